@@ -107,26 +107,30 @@ describe("values beyond 1 MiB (R29)", () => {
     expect(many.elections).toBe(0);
   });
 
-  it("R42: the largest value gets through nodes that are busy with others, within its caller's timeout", () => {
-    const c = new TestCluster(names, { shards: 4, replicas: 3, partition: "hash" });
-    c.network.setDefaultLink({ bytesPerMs: 12_500 });
-    const nodes = [...c.nodes.values()];
-    const sizes = { small: 100, middle: mebibyte / 8, largest: mebibyte };
-    const outcomes = { small: [] as string[], middle: [] as string[], largest: [] as string[] };
-    const write = (size: keyof typeof sizes, n: number): void => {
-      const hear = ({ kind }: { readonly kind: string }): void => {
-        outcomes[size].push(kind);
-        write(size, n);
+  it.each([0, 148, 185])(
+    "R42: the largest value gets through nodes that are busy with others, within its caller's timeout: %i ms after the start",
+    (afterMs) => {
+      const c = new TestCluster(names, { shards: 4, replicas: 3, partition: "hash" });
+      c.clock.advance(afterMs);
+      c.network.setDefaultLink({ bytesPerMs: 12_500 });
+      const nodes = [...c.nodes.values()];
+      const sizes = { small: 100, middle: mebibyte / 8, largest: mebibyte };
+      const outcomes = { small: [] as string[], middle: [] as string[], largest: [] as string[] };
+      const write = (size: keyof typeof sizes, n: number): void => {
+        const hear = ({ kind }: { readonly kind: string }): void => {
+          outcomes[size].push(kind);
+          write(size, n);
+        };
+        c.write(`${size}/${n}`, Buffer.alloc(sizes[size], "x"), hear, nodes[n % nodes.length]);
       };
-      c.write(`${size}/${n}`, Buffer.alloc(sizes[size], "x"), hear, nodes[n % nodes.length]);
-    };
-    for (let n = 0; n < 24; n++) write("middle", n);
-    for (let n = 0; n < 3; n++) write("small", n);
-    write("largest", 0);
-    c.clock.advance(10_000);
-    expect(new Set([...outcomes.largest, ...outcomes.small])).toEqual(new Set(["put"]));
-    expect(outcomes.largest.length).toBeGreaterThan(5);
-    expect(outcomes.small.length).toBeGreaterThan(60);
-    expect(outcomes.middle.filter((kind) => kind === "put").length).toBeGreaterThan(600);
-  });
+      for (let n = 0; n < 24; n++) write("middle", n);
+      for (let n = 0; n < 3; n++) write("small", n);
+      write("largest", 0);
+      c.clock.advance(10_000);
+      expect(new Set(Object.values(outcomes).flat())).toEqual(new Set(["put"]));
+      expect(outcomes.largest.length).toBeGreaterThan(5);
+      expect(outcomes.small.length).toBeGreaterThan(60);
+      expect(outcomes.middle.filter((kind) => kind === "put").length).toBeGreaterThan(600);
+    },
+  );
 });

@@ -63,6 +63,7 @@ export class Link {
   #channels: Channel[] = [];
   #bodies: Uint8Array[] = [];
   #queuedBytes = 0;
+  #bytesSinceLargeRequest = 0;
   #sent: number;
   #acked: number;
   #ackedAtUpkeep: number;
@@ -102,13 +103,16 @@ export class Link {
   /**
    * Whether a normal message may be queued. With nothing under way one always may (R28). Large requests only while most of
    * the window is free: they begin new work, and must not keep out what completes the old, the appends of writes (R42).
+   * But one is due after half a window of other bytes: the appends of a busy leader never leave so much free.
    */
   admits(channel: Channel, bodyBytes: number): boolean {
     const taken = this.#sent - this.#acked + this.#queuedBytes;
     const pacedBytes = Math.max(this.#paced.bytes, this.#context.limits.minWindowBytes);
     const windowBytes = Math.min(this.#windowBytes, pacedBytes);
-    const isLargeRequest = channel === "request" && bodyBytes > largeBytesMin;
-    if (isLargeRequest && taken > windowBytes * largeRequestShare) return false;
+    if (isLargeRequest(channel, bodyBytes)) {
+      const isDue = this.#bytesSinceLargeRequest >= windowBytes / 2;
+      if (!isDue && taken > windowBytes * largeRequestShare) return false;
+    }
     return taken === 0 || taken + messageHeaderBytes + bodyBytes <= windowBytes;
   }
 
@@ -116,6 +120,8 @@ export class Link {
     this.#channels.push(channel);
     this.#bodies.push(body);
     this.#queuedBytes += messageHeaderBytes + body.length;
+    if (isLargeRequest(channel, body.length)) this.#bytesSinceLargeRequest = 0;
+    else this.#bytesSinceLargeRequest += body.length;
   }
 
   /** Forgets the queue; returns how many messages it held. */
@@ -290,4 +296,8 @@ export class Link {
   expireFragments(beforeMs: number, onDropped: () => void): void {
     this.#reassembly.expire(beforeMs, onDropped);
   }
+}
+
+function isLargeRequest(channel: Channel, bodyBytes: number): boolean {
+  return channel === "request" && bodyBytes > largeBytesMin;
 }
