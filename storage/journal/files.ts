@@ -5,7 +5,10 @@ export type Done = (error?: Error) => void;
 export interface JournalFile {
   /** Its size; it grows when something is written behind its end. */
   readonly bytes: number;
-  /** Writes all of `bytes`, which must not change before `done`. Durable only after a later `sync`. */
+  /**
+   * Writes all of `bytes`, which must not change before `done`. Durable only after a later `sync`. A file is written from
+   * front to back: what stood behind these bytes before may be gone.
+   */
   write(bytes: Uint8Array, position: number, done: Done): void;
   /** Makes durable whatever was written before the call. */
   sync(done: Done): void;

@@ -1,4 +1,4 @@
-import { close, fdatasync, fstatSync, openSync, readSync, write, writeSync } from "node:fs";
+import { close, fdatasync, fstatSync, openSync, readSync, write, writevSync } from "node:fs";
 import { mkdir, open, readdir, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Done, JournalFile, JournalFiles } from "./files.ts";
@@ -11,7 +11,10 @@ const unfinished = ".new";
  * wait for the event loop to come round: with a busy one, half the time of a write.
  */
 const directBytesMax = 64 * 1024;
-const zeros: Buffer = Buffer.alloc(2 ** 20);
+/** Of the page cache, and a block of the usual file systems. */
+const pageBytes = 4096;
+/** Linux caches a file in pieces as large as they were written, and each write and sync walks through a whole one. */
+const zeros: Buffer = Buffer.alloc(64 * 1024);
 
 /**
  * Opens the folder of a journal, making it where it is missing. What is there is synced first: a process that died may
@@ -149,13 +152,21 @@ class NodeFile implements JournalFile {
     let at = 0;
     if (bytes.length <= directBytesMax) {
       try {
-        at = writeSync(this.#descriptor, bytes, 0, bytes.length, position);
+        at = writevSync(this.#descriptor, [bytes, this.#restOfPage(position + bytes.length)], position);
       } catch (error) {
         return done(error as Error);
       }
     }
-    if (at === bytes.length) done();
+    if (at >= bytes.length) done();
     else this.#writeFrom(at, bytes, position, this.#underWay.until(done));
+  }
+
+  /**
+   * To write a part of a page that it has not cached, the kernel reads it first, and this thread would wait for the disk.
+   * Not for writes in the thread pool: their zeros could land on a later record that has overtaken them.
+   */
+  #restOfPage(end: number): Uint8Array {
+    return zeros.subarray(0, Math.min(this.#bytes, Math.ceil(end / pageBytes) * pageBytes) - end);
   }
 
   #writeFrom(at: number, bytes: Uint8Array, position: number, done: Done): void {
