@@ -321,7 +321,7 @@ interface KnownSession {
   readonly name: string;
 }
 
-const knownSessionsBits = 13;
+const knownSessionsBits = 15;
 /** Sessions lately read, by their last bytes: each router has one for each shard, and thousands of commands in it. */
 const knownSessions: (KnownSession | undefined)[] = Array.from(
   { length: 2 ** knownSessionsBits },
@@ -329,8 +329,9 @@ const knownSessions: (KnownSession | undefined)[] = Array.from(
 );
 
 function sessionName(bytes: Uint8Array, at: number): string {
-  const high = readU32(bytes, at);
-  const low = readU32(bytes, at + 4);
+  // With a sign they are small integers to V8, and need no boxes.
+  const high = readU32(bytes, at) | 0;
+  const low = readU32(bytes, at + 4) | 0;
   const slot = low >>> (32 - knownSessionsBits);
   const known = knownSessions[slot];
   if (known !== undefined && known.high === high && known.low === low) return known.name;

@@ -141,7 +141,7 @@ export {
   mergeTags,
   readFrozen,
 } from "./merge.ts";
-export { readU16, readU32, readU64, writeSorted } from "./numbers.ts";
+export { ofWords, readU16, readU32, readU64, writeSorted } from "./numbers.ts";
 export {
   type ConfContext,
   type ConfOrder,

@@ -11,12 +11,22 @@ export function readU32(bytes: Uint8Array, at: number): number {
 }
 
 export function readU48(bytes: Uint8Array, at: number): number {
-  return readU32(bytes, at) + readU16(bytes, at + 4) * 2 ** 32;
+  return ofWords(readU32(bytes, at), readU16(bytes, at + 4));
 }
 
 /** Eight bytes; no safe integer when they hold more than 53 bits. */
 export function readU64(bytes: Uint8Array, at: number): number {
-  return readU32(bytes, at) + readU32(bytes, at + 4) * 2 ** 32;
+  return ofWords(readU32(bytes, at), readU32(bytes, at + 4));
+}
+
+/**
+ * The number with these lower and upper 32 bits.
+ *
+ * A small number that comes out of a sum of floats stays a float to V8, boxed wherever it is kept. Ids, terms and indexes
+ * would change the layout of every object that they reach, and code compiled for the old layout is thrown away.
+ */
+export function ofWords(low: number, high: number): number {
+  return high === 0 ? low : low + high * 2 ** 32;
 }
 
 /** Eight bytes that sort like the number, a safe integer of at least 0: for keys. */

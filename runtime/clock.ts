@@ -1,3 +1,5 @@
+import { performance } from "node:perf_hooks";
+
 /** Takes a timer back; calling it after the timer ran, or twice, does nothing. */
 export type Cancel = () => void;
 
@@ -23,9 +25,13 @@ export interface Clock {
 
 /** The real clock. Its timers do not keep a process alive by themselves. */
 export function realClock(): Clock {
+  const { timeOrigin } = performance;
   return {
     nowMs: () => performance.now(),
-    wallMicros: () => Math.floor((performance.timeOrigin + performance.now()) * 1000) + wallDriftMicros(),
+    wallMicros() {
+      const steadyMs = timeOrigin + performance.now();
+      return Math.floor(steadyMs * 1000) + wallDriftMicros(steadyMs);
+    },
     after(delayMs, run) {
       const timer = setTimeout(run, delayMs);
       timer.unref();
@@ -42,7 +48,7 @@ export function realClock(): Clock {
  * `performance.timeOrigin` is fixed at start, so steps of the system clock since then would be missed;
  * beyond 1 ms of difference `Date.now()` is believed.
  */
-function wallDriftMicros(): number {
-  const differenceMs = Date.now() - (performance.timeOrigin + performance.now());
+function wallDriftMicros(steadyMs: number): number {
+  const differenceMs = Date.now() - steadyMs;
   return Math.abs(differenceMs) > 1 ? Math.round(differenceMs * 1000) : 0;
 }

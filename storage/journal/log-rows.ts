@@ -4,7 +4,7 @@
  * journal, and here is only where.
  * @module
  */
-import { writeSorted } from "#proto";
+import { ofWords, writeSorted } from "#proto";
 import type { Range } from "../engine.ts";
 
 const logKeyBytes = 17;
@@ -28,8 +28,8 @@ export function readLogKey(bytes: Uint8Array, at: number, length: number): LogKe
   const groupHigh = wordAt(bytes, at);
   const counterHigh = wordAt(bytes, at + 9);
   if (groupHigh >= 2 ** 13 || counterHigh >= 2 ** 21) return undefined;
-  const log = (groupHigh * 2 ** 32 + wordAt(bytes, at + 4)) * 256 + (bytes[at + 8] as number);
-  return { log, counter: counterHigh * 2 ** 32 + wordAt(bytes, at + 13) };
+  const log = ofWords(wordAt(bytes, at + 4), groupHigh) * 256 + (bytes[at + 8] as number);
+  return { log, counter: ofWords(wordAt(bytes, at + 13), counterHigh) };
 }
 
 export function writeLogKey({ log, counter }: LogKey): Buffer {

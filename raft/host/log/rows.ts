@@ -6,6 +6,7 @@ import {
   type GroupId,
   groupRow,
   metaTags,
+  ofWords,
   ProtocolError,
   type ReplicaId,
   writeSorted,
@@ -59,7 +60,7 @@ export function readEntry(index: number, value: Uint8Array): Entry {
   const bytes = Buffer.from(value.buffer, value.byteOffset, value.byteLength);
   return {
     index,
-    term: bytes.readUIntBE(1, 6),
+    term: ofWords(bytes.readUInt32BE(3), bytes.readUInt16BE(1)),
     kind: bytes[0] === 1 ? "conf" : "normal",
     data: bytes.subarray(headBytes),
   };
