@@ -29,6 +29,8 @@ export const samplesFamily = "samples";
 
 /** With fewer samples than this in a range, it is counted instead. */
 const samplesMin = 8;
+/** Earlier builds sampled more rows: so many of those samples go with the first write after each opening. */
+const surplusSamplesMax = 100_000;
 /** A native batch keeps its largest size for ever; one that grew beyond this is made anew. */
 const keptBatchBytesMax = 4 * 2 ** 20;
 /** The node stops vouching for itself beyond this (R8), so it is worth a line in the log. */
@@ -272,6 +274,7 @@ export class RocksEngine implements Engine {
   #loadSamples(): void {
     const options = { ...this.#samplesRef, keyEncoding: "buffer", valueEncoding: "buffer" } as const;
     const iterator = binding.iterator_init(this.#opened.db, options);
+    let surplus = 0;
     try {
       for (;;) {
         const { rows, finished } = binding.iterator_nextv_sync(iterator, 1024);
@@ -279,7 +282,13 @@ export class RocksEngine implements Engine {
           const key = rows[at] as Buffer;
           const family = families[key[0] ?? -1];
           invariant(family !== undefined, "a sample names one of the families");
-          this.#samples.change(family, key.subarray(1), (rows[at + 1] as Buffer).readUInt32BE());
+          const change = this.#samples.change(
+            family,
+            key.subarray(1),
+            (rows[at + 1] as Buffer).readUInt32BE(),
+          );
+          if (change === "none" && surplus++ < surplusSamplesMax)
+            binding.batch_del(this.#native, key, this.#samplesRef);
         }
         if (finished) return;
       }

@@ -3,23 +3,10 @@ import { hashOfKey } from "./key-hash.ts";
 import { keyText } from "./key-text.ts";
 import { SortedMap } from "./sorted-map.ts";
 
-/** One key in this many is sampled. On-disk format: samples already stored were chosen by it. */
-const sampledOneIn = 32;
-
-/**
- * Whether a key is among the sampled: a hash of its bytes decides, so that
- * overwriting and deleting a key finds its sample again. On-disk format, as above.
- */
-function isSampled(key: Uint8Array): boolean {
-  return (hashOfKey(key, 0, key.length) & (sampledOneIn - 1)) === 0;
-}
-
-/**
- * Rows of users of at least so many bytes are all kept: a few of them weigh as much as thousands of others, and
- * a share of them would say little. As dense, for the data there is, as the samples of rows of 128 bytes.
- * Stored samples were chosen by it, too.
- */
-const largeBytes = 4096;
+/** Of small rows one in this many is sampled. On-disk format: samples already stored were chosen by it. */
+const smallOneIn = 32;
+/** Rows of users of at least so many bytes are all sampled. On-disk format, too. */
+const largeBytes = 32 * 1024;
 
 /** What a range weighs, roughly. */
 export interface Estimate {
@@ -31,19 +18,29 @@ export interface Estimate {
   readonly largeBytes: number;
 }
 
+/** Sizes of the sampled rows, by key, among those of `bytesMin` and more that no stratum before it takes. */
+interface Stratum {
+  readonly bytesMin: number;
+  /** A power of two. A hash of the key decides, so that overwriting and deleting a key finds its sample again. */
+  readonly oneIn: number;
+  readonly sizes: SortedMap<number>;
+}
+
 /**
  * The sampled keys of a store with the sizes of their rows, in memory: tells roughly how large any range
  * is without reading it. RocksDB's own estimate cannot be asked for through the binding.
+ *
+ * The larger a user's row, the likelier it is sampled, as in FoundationDB's byte sample: a few large ones weigh as much as
+ * thousands of others, but each sample is a string that every full garbage collection has to visit.
  */
 export class SizeSamples {
-  readonly #byFamily: Readonly<Record<Family, SortedMap<number>>> = {
-    raft: new SortedMap(sizeOf),
-    data: new SortedMap(sizeOf),
-    history: new SortedMap(sizeOf),
-    meta: new SortedMap(sizeOf),
+  /** The largest rows first. */
+  readonly #strata: Readonly<Record<Family, readonly Stratum[]>> = {
+    raft: [stratum(smallOneIn)],
+    data: [1, 2, 4, 8, smallOneIn].map(stratum),
+    history: [stratum(smallOneIn)],
+    meta: [stratum(smallOneIn)],
   };
-  /** Of `data` alone. */
-  readonly #large: SortedMap<number> = new SortedMap(sizeOf);
 
   /**
    * Takes note of a row.
@@ -51,34 +48,41 @@ export class SizeSamples {
    * @returns what becomes of its stored sample
    */
   change(family: Family, key: Uint8Array, bytes: number | undefined): "put" | "delete" | "none" {
-    const sampled = isSampled(key);
-    const isLarge = family === "data" && bytes !== undefined && bytes >= largeBytes;
-    const mayBeLarge = family === "data" && this.#large.size > 0;
-    if (!sampled && !isLarge && !mayBeLarge) return "none";
-    const text = keyText(key);
-    const wasLarge = mayBeLarge && !isLarge && this.#large.delete(text) !== undefined;
-    const samples = this.#byFamily[family];
-    if (isLarge) this.#large.set(text, bytes);
-    if (sampled && !isLarge && bytes !== undefined) samples.set(text, bytes);
-    else if (sampled) samples.delete(text);
-    if (bytes !== undefined && (sampled || isLarge)) return "put";
-    return sampled || wasLarge ? "delete" : "none";
+    const hash = hashOfKey(key, 0, key.length);
+    let text: string | undefined;
+    let before: number | undefined;
+    let isSampled = false;
+    for (const { bytesMin, oneIn, sizes } of this.#strata[family]) {
+      if ((hash & (oneIn - 1)) !== 0) break;
+      if (!isSampled && bytes !== undefined && bytes >= bytesMin) {
+        isSampled = true;
+        text ??= keyText(key);
+        before = sizes.set(text, bytes) ?? before;
+      } else if (before === undefined && sizes.size > 0) {
+        text ??= keyText(key);
+        before = sizes.delete(text);
+      }
+    }
+    if (isSampled) return before === bytes ? "none" : "put";
+    return before === undefined ? "none" : "delete";
   }
 
   /** Of the rows in [start, end). */
   estimate(family: Family, start: Uint8Array, end: Uint8Array | undefined): Estimate {
     const [from, to] = [keyText(start), end && keyText(end)];
-    const { count, weight } = this.#byFamily[family].measure(from, to);
-    const large = family === "data" ? this.#large.measure(from, to) : { count: 0, weight: 0 };
-    return {
-      bytes: large.weight + weight * sampledOneIn,
-      keys: large.count + count * sampledOneIn,
-      samples: count,
-      largeBytes: large.weight,
-    };
+    const sum = { bytes: 0, keys: 0, samples: 0, largeBytes: 0 };
+    for (const { oneIn, sizes } of this.#strata[family]) {
+      const { count, weight } = sizes.measure(from, to);
+      sum.bytes += weight * oneIn;
+      sum.keys += count * oneIn;
+      if (oneIn === 1) sum.largeBytes += weight;
+      else sum.samples += count;
+    }
+    return sum;
   }
 }
 
-function sizeOf(_key: string, bytes: number): number {
-  return bytes;
+function stratum(oneIn: number): Stratum {
+  const bytesMin = oneIn === smallOneIn ? 0 : largeBytes / oneIn;
+  return { bytesMin, oneIn, sizes: new SortedMap((_key, bytes) => bytes) };
 }
