@@ -2,7 +2,7 @@
 import { mkdir } from "node:fs/promises";
 import { createServer } from "node:net";
 import { type Clock, cryptoRandom, type Logger, realClock } from "#runtime";
-import { createBallast, type Engine, openDataDirectory, spendBallast } from "#storage";
+import { BallastedEngine, createBallast, type Engine, openDataDirectory, spendBallast } from "#storage";
 import { connectNats, type Wire } from "#transport";
 import { type AssembledNode, type AssembledRouter, assembleNode, assembleRouter } from "./assemble.ts";
 import { packageVersion } from "./cli/version.ts";
@@ -26,7 +26,7 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
   const http = await reservePort(options);
   await mkdir(dataDir, { recursive: true });
   await spendBallast(dataDir, { logger });
-  const engine = await openDataDirectory(dataDir, { logger, clock });
+  const engine = new BallastedEngine(await openDataDirectory(dataDir, { logger, clock }), dataDir, logger);
   const closers: Closer[] = [() => engine.close()];
   try {
     await createBallast(dataDir, { logger });

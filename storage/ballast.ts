@@ -1,10 +1,13 @@
-import { open, rename, stat, statfs, unlink } from "node:fs/promises";
+import { open, stat, statfs, unlink } from "node:fs/promises";
 import { join } from "node:path";
 import type { Logger } from "#runtime";
+import { memtableBudgetBytes } from "./disk-room.ts";
+import type { Batch, Engine } from "./engine.ts";
+import { EngineWrapper } from "./engine-wrapper.ts";
 
 const fileName = "ballast";
-const defaultBytes = 64 * 2 ** 20;
-const chunkBytes = 2 ** 20;
+const defaultBytes = memtableBudgetBytes.tight;
+const chunkBytes = 8 * 2 ** 20;
 /** The ballast must stay small beside what is free, or it would bring about what it is for. */
 const freeTimesMin = 16;
 
@@ -23,11 +26,12 @@ export type BallastOutcome = "created" | "present" | "skipped";
  * @returns whether it did
  */
 export async function spendBallast(dir: string, options: BallastOptions): Promise<boolean> {
-  const { logger, bytes = defaultBytes } = options;
+  const { logger, bytes: bytesMin = defaultBytes } = options;
   const path = join(dir, fileName);
+  const bytes = await sizeOf(path);
   const { bavail, bsize } = await statfs(dir);
   const freeBytes = bavail * bsize;
-  if (freeBytes >= bytes || (await sizeOf(path)) === 0) return false;
+  if (bytes === 0 || freeBytes >= Math.max(bytes, bytesMin)) return false;
   await unlink(path);
   logger.warn(
     { path, bytes, freeBytes },
@@ -44,25 +48,61 @@ export async function spendBallast(dir: string, options: BallastOptions): Promis
 export async function createBallast(dir: string, options: BallastOptions): Promise<BallastOutcome> {
   const { logger, bytes = defaultBytes } = options;
   const path = join(dir, fileName);
-  if ((await sizeOf(path)) >= bytes) return "present";
+  const missingBytes = bytes - (await sizeOf(path));
+  if (missingBytes <= 0) return "present";
   const { bavail, bsize } = await statfs(dir);
   if (bavail * bsize < bytes * freeTimesMin) {
     logger.warn({ path, bytes, freeBytes: bavail * bsize }, "too little free space to keep a ballast file");
     return "skipped";
   }
-  await writeBlocks(`${path}.new`, bytes);
-  await rename(`${path}.new`, path);
+  await appendBlocks(path, missingBytes);
   return "created";
 }
 
+/**
+ * Has the ballast grow before an opening could need more room than it frees: that writes what RocksDB had in memory.
+ * Not from the start, as nodes of tests and trials never write so much.
+ */
+export class BallastedEngine extends EngineWrapper {
+  readonly #dir: string;
+  readonly #logger: Logger;
+  #writtenBytes = 0;
+  #growing: Promise<unknown> | undefined;
+
+  constructor(engine: Engine, dir: string, logger: Logger) {
+    super(engine);
+    this.#dir = dir;
+    this.#logger = logger;
+  }
+
+  override write(batch: Batch, options: { readonly sync: boolean }, done: (error?: Error) => void): void {
+    this.#writtenBytes += batch.bytes;
+    if (this.#writtenBytes > defaultBytes / 2) this.#growing ??= this.#grow();
+    this.inner.write(batch, options, done);
+  }
+
+  override async close(): Promise<void> {
+    await Promise.all([this.inner.close(), this.#growing]);
+  }
+
+  #grow(): Promise<unknown> {
+    const logger = this.#logger;
+    return createBallast(this.#dir, { logger, bytes: memtableBudgetBytes.roomy }).catch((error: unknown) =>
+      logger.warn({ error }, "the ballast file could not be made larger"),
+    );
+  }
+}
+
 /** Writes every block, as a hole in a sparse file would free nothing; synced, or the blocks may not exist yet. */
-async function writeBlocks(path: string, bytes: number): Promise<void> {
-  const file = await open(path, "w");
+async function appendBlocks(path: string, bytes: number): Promise<void> {
+  const file = await open(path, "a");
   try {
     const chunk = Buffer.alloc(Math.min(chunkBytes, bytes), 0xa5);
-    for (let at = 0; at < bytes; at += chunk.length)
+    for (let at = 0; at < bytes; at += chunk.length) {
       await file.write(chunk, 0, Math.min(chunk.length, bytes - at));
-    await file.sync();
+      // Piece by piece: the journal's syncs wait behind these.
+      await file.sync();
+    }
   } finally {
     await file.close();
   }

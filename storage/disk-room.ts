@@ -28,3 +28,17 @@ export function roomOf({ freeBytes, totalBytes }: DiskSpace, before: Room = "eno
   if (freeBytes < low * noneShareOfLow * (before === "none" ? ease : 1)) return "none";
   return freeBytes < low * (before === "enough" ? 1 : ease) ? "low" : "enough";
 }
+
+/**
+ * What RocksDB may hold of users' rows in memory, bytes. It is the size of its first level too: the larger that is, the
+ * less often a value is merged and compressed again. But its WAL grows with it, and an opening writes up to so much.
+ */
+export const memtableBudgetBytes: { readonly tight: number; readonly roomy: number } = {
+  tight: 64 * 2 ** 20,
+  roomy: 256 * 2 ** 20,
+};
+
+/** For a database that is opened now: the roomy one where its WAL and the ballast leave most of what is free. */
+export function memtableBudgetOn({ freeBytes }: DiskSpace): number {
+  return freeBytes >= 4 * lowBytesMax ? memtableBudgetBytes.roomy : memtableBudgetBytes.tight;
+}

@@ -3,7 +3,13 @@
  * an in-memory engine that forgets what was not synced.
  * @module
  */
-export { type BallastOptions, type BallastOutcome, createBallast, spendBallast } from "./ballast.ts";
+export {
+  BallastedEngine,
+  type BallastOptions,
+  type BallastOutcome,
+  createBallast,
+  spendBallast,
+} from "./ballast.ts";
 export { CachedEngine, type CacheSize } from "./cached-engine.ts";
 export { openDataDirectory } from "./data-directory.ts";
 export { type DiskSpace, lowRoomBytes, type Room, roomOf } from "./disk-room.ts";

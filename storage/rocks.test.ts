@@ -7,6 +7,7 @@ import {
   readFileSync,
   readlinkSync,
   rmSync,
+  statfsSync,
   statSync,
   truncateSync,
   writeFileSync,
@@ -17,7 +18,8 @@ import { basename, join } from "node:path";
 import binding from "@nxtedition/rocksdb/binding.js";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { type Logger, silentLogger, VirtualClock } from "#runtime";
-import { createBallast, spendBallast } from "./ballast.ts";
+import { BallastedEngine, createBallast, spendBallast } from "./ballast.ts";
+import { memtableBudgetBytes, memtableBudgetOn } from "./disk-room.ts";
 import type { Engine } from "./engine.ts";
 import { StorageError } from "./errors.ts";
 import { openRocks } from "./rocks.ts";
@@ -269,6 +271,34 @@ describe("the ballast (R36)", () => {
     expect(existsSync(join(root, "ballast"))).toBe(false);
     expect(seen.length).toBe(1);
     expect(await spendBallast(root, { logger, bytes: 2 ** 50 })).toBe(false);
+  });
+
+  it("is given up, too, where less is free than it has grown to", async () => {
+    writeFileSync(join(root, "ballast"), "");
+    const { bavail, bsize } = statfsSync(root);
+    truncateSync(join(root, "ballast"), bavail * bsize + 2 ** 33);
+    expect(await spendBallast(root, { logger: silentLogger, bytes: 4096 })).toBe(true);
+  });
+
+  it("grows to what RocksDB may hold in memory, once much is written", async ({ skip }) => {
+    const sizeAfter = async (mebibytes: number): Promise<number> => {
+      const rocks = await openRocks(root, { logger: silentLogger, clock: new VirtualClock() });
+      const isRoomy = memtableBudgetOn(rocks.diskSpace()) === memtableBudgetBytes.roomy;
+      const engine = new BallastedEngine(rocks, root, silentLogger);
+      const batch = engine.batch();
+      batch.put("data", Buffer.from("k"), Buffer.alloc(mebibytes * 2 ** 20));
+      engine.write(batch, { sync: false }, () => {});
+      await engine.close();
+      skip(!isRoomy, "too little is free on this disk");
+      return statSync(join(root, "ballast")).size;
+    };
+    await createBallast(root, { logger: silentLogger, bytes: 4096 });
+    expect(await sizeAfter(1)).toBe(4096);
+    expect(await sizeAfter(33)).toBe(memtableBudgetBytes.roomy);
+  });
+
+  it("need not grow where there is no room for that: RocksDB holds less there", () => {
+    expect(memtableBudgetOn({ freeBytes: 2 ** 32, totalBytes: 2 ** 40 })).toBe(memtableBudgetBytes.tight);
   });
 
   it("is skipped with a warning where little is free", async () => {

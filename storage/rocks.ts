@@ -2,8 +2,8 @@ import { mkdirSync, statfsSync } from "node:fs";
 import { join } from "node:path";
 import binding, { type Column, type ColumnOptions, type Database } from "@nxtedition/rocksdb/binding.js";
 import type { Clock, Logger } from "#runtime";
-import type { DiskSpace } from "./disk-room.ts";
-import { type Engine, type Family, families } from "./engine.ts";
+import { type DiskSpace, memtableBudgetOn } from "./disk-room.ts";
+import type { Engine, Family } from "./engine.ts";
 import { openFailed, StorageError } from "./errors.ts";
 import { RocksEngine, samplesFamily } from "./rocks-engine.ts";
 import { RocksWal } from "./rocks-wal.ts";
@@ -13,15 +13,17 @@ const mebibyte = 2 ** 20;
 
 /**
  * Write buffers are a quarter of the budget each. RocksDB lets the WAL grow to 24 times their sum before it
- * flushes a family for its age (the binding cannot set the limit itself), so here to about 1 GiB, which
- * bounds the time of a restart.
+ * flushes a family for its age (the binding cannot set the limit itself), so here to about 2 GiB at most, which
+ * bounds the time of a restart. Entries of logs seldom come here (ADR 5).
  */
-const columnOptions: Readonly<Record<Family, ColumnOptions>> = {
-  raft: column(64, 16),
-  data: column(64, 64),
-  history: column(16, 16),
-  meta: column(16, 16),
-};
+function columnOptions(space: DiskSpace): Readonly<Record<Family, ColumnOptions>> {
+  return {
+    raft: column(16, 16),
+    data: { ...column(memtableBudgetOn(space) / mebibyte, 64), blockSize: 16 * 1024 },
+    history: column(16, 16),
+    meta: column(16, 16),
+  };
+}
 
 export interface RocksOptions {
   readonly logger: Logger;
@@ -73,8 +75,8 @@ function openDatabase(db: Database, path: string): Promise<Readonly<Record<strin
   const columns: Record<string, ColumnOptions> = {
     default: column(8, 1),
     [samplesFamily]: column(8, 1),
+    ...columnOptions(spaceOf(path)),
   };
-  for (const family of families) columns[family] = columnOptions[family];
   return new Promise((resolve, reject) => {
     const options = { createIfMissing: true, walCompression: false, columns };
     binding.db_open(db, options, (error, opened) => {

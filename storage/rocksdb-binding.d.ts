@@ -24,6 +24,8 @@ declare module "@nxtedition/rocksdb/binding.js" {
     readonly memtableMemoryBudget: number;
     /** Bytes of the block cache. */
     readonly cacheSize: number;
+    /** Bytes that are read and compressed as one; default 4 KiB. */
+    readonly blockSize?: number;
     readonly compression: boolean;
   }
 
