@@ -7,12 +7,14 @@ import { LoadSample } from "./load-sample.ts";
 import type { LogCommand } from "./machine/log-command.ts";
 import { logCommands } from "./machine/log-commands.ts";
 import { byTag, type CommandTable, type ShardObserver, ShardStateMachine } from "./machine/machine.ts";
+import { ShardSize } from "./shard-size.ts";
 
 /** One shard's replica here, with what this node has measured of it. */
 export interface LocalShard {
   readonly machine: ShardStateMachine;
   readonly writes: LoadMeter;
   readonly reads: LoadMeter;
+  readonly size: ShardSize;
   /** Keys lately written or read. */
   readonly sample: LoadSample;
 }
@@ -81,6 +83,7 @@ export class LocalShards implements StateMachineFactory {
       machine,
       writes: new LoadMeter(this.#clock),
       reads: new LoadMeter(this.#clock),
+      size: new ShardSize(machine),
       sample: new LoadSample(),
     };
     this.#shards.set(group, shard);
@@ -140,11 +143,11 @@ export class LocalShards implements StateMachineFactory {
   reportOf(group: GroupId): ShardReport | undefined {
     const shard = this.get(group);
     if (shard === undefined) return undefined;
-    const { machine, descriptor, writes, reads } = shard;
+    const { machine, descriptor, writes, reads, size } = shard;
     return {
       descriptor,
       clockMicros: machine.clockMicros,
-      ...machine.approximateSize(),
+      ...size.get(this.#clock.nowMs(), this.#led.size),
       writesPerSecond: writes.perSecond(),
       readsPerSecond: reads.perSecond(),
     };

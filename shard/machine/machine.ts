@@ -10,7 +10,7 @@ import {
 } from "#proto";
 import type { ConfChange, ConfState, Entry } from "#raft/core";
 import type { ChildInit, GroupView, StateMachine, TakeOver } from "#raft/host";
-import { type Clock, InvariantError } from "#runtime";
+import { type Clock, InvariantError, pushed } from "#runtime";
 import type { Engine, OverlayBatch, Range } from "#storage";
 import { requestRowOf } from "../requests/record.ts";
 import { dataRange, ownedRanges } from "../rows/owned-rows.ts";
@@ -22,6 +22,7 @@ import { withConfiguration } from "./membership.ts";
 import { type Locate, ShardState, type TtlObserver } from "./shard-state.ts";
 
 const formerNodesMax = 16;
+const noChildren: readonly ChildInit[] = [];
 
 /** Entries kept that were read and are not applied yet: more are read again. */
 const unappliedMax = 64;
@@ -32,6 +33,7 @@ interface ReadCommand {
 }
 
 interface ReadEntry {
+  readonly data: Uint8Array;
   readonly stampMicros: number;
   readonly commands: readonly ReadCommand[];
 }
@@ -83,8 +85,9 @@ export class ShardStateMachine extends ShardState implements StateMachine {
   readonly #commands: CommandTable;
   #leadership: Leadership = { isLeader: false, term: 0 };
   #childInits: ChildInit[] = [];
-  /** By their data, what `reads` has read: `apply` need not do so again. */
-  readonly #unapplied = new Map<Uint8Array, ReadEntry>();
+  #appliedBytes = 0;
+  /** What `reads` has read, in that order: `apply` need not do so again. */
+  #unapplied: ReadEntry[] = [];
   /** Nodes of replicas that were removed: they must still be told so for a while (R10). */
   readonly #formerNodes: Map<ReplicaId, NodeId> = new Map();
 
@@ -102,15 +105,20 @@ export class ShardStateMachine extends ShardState implements StateMachine {
     return this.#leadership;
   }
 
+  /** Of the entries applied since this replica was opened. */
+  get appliedBytes(): number {
+    return this.#appliedBytes;
+  }
+
   encodeEntry(commands: readonly Uint8Array[]): Uint8Array {
     return encodeEntry({ stampMicros: this.#clock.wallMicros(), commands });
   }
 
   /** @throws InvariantError for what cannot be read: skipping it would part this replica from the others (R11) */
   apply(entry: Entry, tx: OverlayBatch, takeOver?: TakeOver): readonly CommandResult[] {
+    this.#appliedBytes += entry.data.length;
     try {
-      const { stampMicros, commands } = this.#unapplied.get(entry.data) ?? this.#readEntry(entry.data);
-      this.#unapplied.delete(entry.data);
+      const { stampMicros, commands } = this.#takeUnapplied(entry.data) ?? this.#readEntry(entry.data);
       if (stampMicros > stampMicrosMax) return commands.map(() => this.#refusedForClock());
       const at: Applying = {
         entry,
@@ -135,8 +143,8 @@ export class ShardStateMachine extends ShardState implements StateMachine {
 
   reads(data: Uint8Array): boolean {
     try {
-      if (this.#unapplied.size >= unappliedMax) this.#unapplied.clear();
-      this.#unapplied.set(data, this.#readEntry(data));
+      if (this.#unapplied.length >= unappliedMax) this.#unapplied = [];
+      this.#unapplied = pushed(this.#unapplied, this.#readEntry(data));
       return true;
     } catch (error) {
       if (error instanceof ProtocolError) return false;
@@ -159,10 +167,18 @@ export class ShardStateMachine extends ShardState implements StateMachine {
     return `${name} needs ${since === undefined ? "a later cluster version" : `cluster version ${since}`}, and the cluster is at ${clusterVersion}: some node is older`;
   }
 
+  /** Those read before it came twice or were replaced: they go too. */
+  #takeUnapplied(data: Uint8Array): ReadEntry | undefined {
+    let taken: ReadEntry | undefined;
+    for (let at = this.#unapplied.findIndex((read) => read.data === data); at >= 0; at--)
+      taken = this.#unapplied.shift();
+    return taken;
+  }
+
   /** @throws ProtocolError */
   #readEntry(data: Uint8Array): ReadEntry {
     const { stampMicros, commands } = decodeEntry(data);
-    return { stampMicros, commands: commands.map((bytes) => this.#readCommand(bytes)) };
+    return { data, stampMicros, commands: commands.map((bytes) => this.#readCommand(bytes)) };
   }
 
   #readCommand(bytes: Uint8Array): ReadCommand {
@@ -193,6 +209,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
 
   takeChildren(): readonly ChildInit[] {
     const taken = this.#childInits;
+    if (taken.length === 0) return noChildren;
     this.#childInits = [];
     return taken;
   }
