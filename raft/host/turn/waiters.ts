@@ -1,3 +1,4 @@
+import { pushed } from "#runtime";
 import type { ProposeOutcome } from "../types.ts";
 
 export type ProposeDone = (outcome: ProposeOutcome) => void;
@@ -25,18 +26,19 @@ const none: readonly EntryWaiter[] = [];
  * index can have several waiters, and only an applied entry decides.
  */
 export class Waiters {
-  readonly #byIndex: Map<number, EntryWaiter[]> = new Map();
+  /** By ascending index. No Map: one that is emptied with every entry makes its table anew each time. */
+  #waiting: EntryWaiter[] = [];
   /** At most the lowest term among those that wait. */
   #oldestTerm = Number.POSITIVE_INFINITY;
 
   get size(): number {
-    return this.#byIndex.size;
+    return this.#waiting.length;
   }
 
   add(waiter: EntryWaiter): void {
-    const there = this.#byIndex.get(waiter.index);
-    if (there === undefined) this.#byIndex.set(waiter.index, [waiter]);
-    else there.push(waiter);
+    const isInOrder = waiter.index >= (this.#waiting.at(-1)?.index ?? 0);
+    this.#waiting = pushed(this.#waiting, waiter);
+    if (!isInOrder) this.#waiting.sort((a, b) => a.index - b.index);
     this.#oldestTerm = Math.min(this.#oldestTerm, waiter.term);
   }
 
@@ -46,45 +48,33 @@ export class Waiters {
    * or a later, need not wait until the log has grown that far again.
    */
   settle(index: number, term: number): Settled {
-    if (this.#byIndex.size === 0) return { applied: undefined, dropped: none };
-    const dropped = this.#oldestTerm < term ? this.#takeOlderThan(term) : [];
-    const here = this.#byIndex.get(index);
-    if (here === undefined) return { applied: undefined, dropped };
-    this.#byIndex.delete(index);
-    const applied = here.find((waiter) => waiter.term === term);
-    for (const waiter of here) if (waiter !== applied) dropped.push(waiter);
+    let dropped = this.#oldestTerm < term ? this.#takeOlderThan(term) : none;
+    let applied: EntryWaiter | undefined;
+    for (let next = this.#waiting[0]; next?.index === index; next = this.#waiting[0]) {
+      this.#waiting.shift();
+      if (next.term === term) applied = next;
+      else dropped = [...dropped, next];
+    }
     return { applied, dropped };
   }
 
   /** A snapshot stands for all up to `index`: what was applied on the way cannot be told here any more. */
   jump(index: number, term: number): { readonly unknown: EntryWaiter[]; readonly dropped: EntryWaiter[] } {
-    const unknown: EntryWaiter[] = [];
-    for (const [at, waiters] of this.#byIndex) {
-      if (at > index) continue;
-      unknown.push(...waiters);
-      this.#byIndex.delete(at);
-    }
-    return { unknown, dropped: this.#takeOlderThan(term) };
+    return { unknown: this.#take((waiter) => waiter.index <= index), dropped: this.#takeOlderThan(term) };
   }
 
   takeAll(): EntryWaiter[] {
-    const all = [...this.#byIndex.values()].flat();
-    this.#byIndex.clear();
-    this.#oldestTerm = Number.POSITIVE_INFINITY;
-    return all;
+    return this.#take(() => true);
   }
 
   #takeOlderThan(term: number): EntryWaiter[] {
-    const older: EntryWaiter[] = [];
-    let oldest = Number.POSITIVE_INFINITY;
-    for (const [at, waiters] of this.#byIndex) {
-      const kept = waiters.filter((waiter) => waiter.term >= term);
-      for (const waiter of waiters) if (waiter.term < term) older.push(waiter);
-      for (const waiter of kept) oldest = Math.min(oldest, waiter.term);
-      if (kept.length === 0) this.#byIndex.delete(at);
-      else this.#byIndex.set(at, kept);
-    }
-    this.#oldestTerm = oldest;
-    return older;
+    this.#oldestTerm = term;
+    return this.#take((waiter) => waiter.term < term);
+  }
+
+  #take(isTaken: (waiter: EntryWaiter) => boolean): EntryWaiter[] {
+    const taken = this.#waiting.filter(isTaken);
+    this.#waiting = this.#waiting.filter((waiter) => !isTaken(waiter));
+    return taken;
   }
 }
