@@ -221,7 +221,7 @@ export class Core {
         return this.#forgetLeader();
       case "wake":
         raft.electionElapsed = 0;
-        raft.heartbeatElapsed = raft.config.heartbeatTicks;
+        raft.heartbeatElapsed = input.toPropose === true ? 0 : raft.config.heartbeatTicks;
         return "ok";
       case "contact":
         if (raft.role !== "follower" || raft.lead === 0) return "ignored";

@@ -89,24 +89,24 @@ export interface Message {
    * append: the previous entry's; votes: the last entry's; appendResponse: hinted term on rejection;
    * vote responses that reject: that of the entry at `commit`.
    */
-  readonly logTerm?: number;
+  readonly logTerm?: number | undefined;
   /**
    * append: the previous entry's; votes: the last entry's; appendResponse: acknowledged or rejected;
    * readIndexResponse: to wait for; transferLeader: the id of the replica that shall lead.
    */
-  readonly index?: number;
-  readonly entries?: readonly Entry[];
-  readonly commit?: number;
-  readonly reject?: boolean;
+  readonly index?: number | undefined;
+  readonly entries?: readonly Entry[] | undefined;
+  readonly commit?: number | undefined;
+  readonly reject?: boolean | undefined;
   /** appendResponse with `reject`: where the follower's log could match (fast backtracking). */
-  readonly rejectHint?: number;
-  readonly snapshot?: SnapshotMeta;
+  readonly rejectHint?: number | undefined;
+  readonly snapshot?: SnapshotMeta | undefined;
   /** heartbeat and its response: the leader's read batch; readIndex and its response: the asker's id (R18). */
-  readonly context?: string;
+  readonly context?: string | undefined;
   /** vote, preVote: this campaign follows the leader's own TimeoutNow (exempt from leases, R17). */
-  readonly transfer?: boolean;
+  readonly transfer?: boolean | undefined;
   /** append, heartbeat: leader's monotonic send time in ms, echoed in the response; carries leases (R17). */
-  readonly sentAtMs?: number;
+  readonly sentAtMs?: number | undefined;
 }
 
 /** A read whose index is known: serve it once `index` is applied here. `context` is the asker's id. */
@@ -199,8 +199,11 @@ export type Input =
   | { readonly kind: "hold"; readonly id: number; readonly held: boolean }
   | { readonly kind: "reportSnapshot"; readonly id: number; readonly ok: boolean }
   | { readonly kind: "forgetLeader" }
-  /** The host ticks this core again after a pause (R20): its timers begin anew, a leader beats at the next tick. */
-  | { readonly kind: "wake"; readonly nowMs: number }
+  /**
+   * The host ticks this core again after a pause (R20): its timers begin anew. A leader beats at the next tick, unless it
+   * wakes `toPropose`: then its followers hear of it by the append.
+   */
+  | { readonly kind: "wake"; readonly nowMs: number; readonly toPropose?: boolean }
   /**
    * A follower's node heard from its leader's node over another way (node heartbeats): counts as contact
    * for refusing votes only (R17, R20); it renews no lease and delays no election of one's own.

@@ -116,6 +116,10 @@ export class Liveness {
     return known;
   }
 
+  get anySuspected(): boolean {
+    return this.#suspected.size > 0;
+  }
+
   isSuspected(node: NodeId): boolean {
     return this.#suspected.has(node);
   }

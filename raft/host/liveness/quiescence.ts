@@ -8,6 +8,7 @@ export class Quiescence {
   #without: ReadonlySet<NodeId> = nobody;
   #differs = false;
   #busyAtMs: number;
+  #wroteAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(nowMs: number) {
     this.#busyAtMs = nowMs;
@@ -22,10 +23,9 @@ export class Quiescence {
     this.#without = without;
   }
 
-  end(nowMs: number): void {
+  end(): void {
     this.#active = false;
     this.#without = nobody;
-    this.#busyAtMs = nowMs;
   }
 
   /** Whether a sleeping leader wakes when this node is back: its replica was not known to be level, or cannot campaign. */
@@ -33,12 +33,22 @@ export class Quiescence {
     return this.#without.has(node);
   }
 
-  /** There was an input that is not a mere heartbeat. */
+  /** There was an input that is neither a heartbeat nor part of a write. */
   busy(nowMs: number): void {
     this.#busyAtMs = nowMs;
   }
 
+  /** Commands came, or entries were sent or acknowledged. */
+  wrote(nowMs: number): void {
+    this.#wroteAtMs = nowMs;
+  }
+
   idleMs(nowMs: number): number {
+    return nowMs - Math.max(this.#busyAtMs, this.#wroteAtMs);
+  }
+
+  /** For how long there has been nothing but writes. */
+  onlyWritesMs(nowMs: number): number {
     return nowMs - this.#busyAtMs;
   }
 

@@ -1,11 +1,11 @@
 import type { NodeId, ReplicaId } from "#proto";
 import { isQuorum, type Message } from "#raft/core";
-import type { Clock } from "#runtime";
 import type { HostTiming } from "../config.ts";
 import type { Group } from "../replicas/group.ts";
+import type { Registry } from "../replicas/registry.ts";
 import type { Agenda } from "../turn/agenda.ts";
 import type { Outbox } from "../turn/outbox.ts";
-import type { SleepMark } from "../turn/wire.ts";
+import { isOfWrite, type SleepMark } from "../turn/wire.ts";
 import type { Liveness } from "./liveness.ts";
 
 interface Plan {
@@ -21,35 +21,34 @@ interface Plan {
  */
 export class Quiescing {
   readonly #agenda: Agenda;
+  readonly #registry: Registry;
   readonly #outbox: Outbox;
   readonly #liveness: Liveness;
-  readonly #clock: Clock;
   readonly #timing: HostTiming;
 
   constructor(parts: {
     readonly agenda: Agenda;
+    readonly registry: Registry;
     readonly outbox: Outbox;
     readonly liveness: Liveness;
-    readonly clock: Clock;
     readonly timing: HostTiming;
   }) {
     this.#agenda = parts.agenda;
+    this.#registry = parts.registry;
     this.#outbox = parts.outbox;
     this.#liveness = parts.liveness;
-    this.#clock = parts.clock;
     this.#timing = parts.timing;
   }
 
-  /** Puts a leader's group to sleep where nothing is pending and all live followers are level. */
-  quiesceIfIdle(group: Group, nowMs: number): void {
-    if (group.quiescence.idleMs(nowMs) < this.#timing.quiesceAfterMs) return;
+  /** Puts a leader's group to sleep where nothing is pending and all live followers are level. @returns whether it did */
+  quiesceIfIdle(group: Group, nowMs: number): boolean {
     const { core } = group;
-    // A heartbeat of this very tick would wake the followers again.
-    if (core.role !== "leader" || core.hasReady()) return;
+    // What is still to be sent would wake the followers again.
+    if (core.role !== "leader" || !this.#isIdle(group, nowMs) || core.hasReady()) return false;
     // Heard by a quorum just now: one that is cut off must find out awake, by check-quorum.
-    if (nowMs - core.confirmedMs > this.#timing.leaseMs) return;
+    if (nowMs - core.confirmedMs > this.#timing.leaseMs) return false;
     const plan = this.#plan(group);
-    if (plan === undefined) return;
+    if (plan === undefined) return false;
     for (const to of plan.tell) {
       const node = group.members.nodeOf(to);
       if (node === undefined) continue;
@@ -63,7 +62,25 @@ export class Quiescing {
       };
       this.#outbox.add(node, group.group, ask, "ask");
     }
-    this.#agenda.quiesce(group, plan.without);
+    this.#sleep(group, plan.without);
+    return true;
+  }
+
+  /** Sleep is the one moment at which a follower knows of the others: those on live nodes are level. */
+  #sleep(group: Group, without?: ReadonlySet<NodeId>): void {
+    if (!this.#liveness.anySuspected) group.logAge.level(group.lastIndex);
+    this.#agenda.quiesce(group, without);
+  }
+
+  /**
+   * Writes need no lease and wake the followers themselves: once all have them, nothing is gained by staying awake. Of many
+   * groups each gets a write now and then, and would pay for it with several rounds of heartbeats (ADR 15).
+   */
+  #isIdle({ quiescence, core }: Group, nowMs: number): boolean {
+    const { quiesceAfterMs } = this.#timing;
+    if (quiescence.onlyWritesMs(nowMs) < quiesceAfterMs) return false;
+    // A learner that missed the request to sleep would never ask for the commit index.
+    return (core.isLevel && core.conf.learners.length === 0) || quiescence.idleMs(nowMs) >= quiesceAfterMs;
   }
 
   #plan(group: Group): Plan | undefined {
@@ -91,6 +108,15 @@ export class Quiescing {
     return isQuorum(core.conf.voters, core.conf.outgoing, isWithUs) ? { tell, without } : undefined;
   }
 
+  /** Messages may have been lost: followers that missed a request to sleep would soon campaign against a sound leader. */
+  wakeLatestSleepers(nowMs: number): void {
+    const { quiesceAfterMs, electionMaxMs } = this.#timing;
+    for (const group of this.#registry.all()) {
+      const isLate = group.quiescence.idleMs(nowMs) < quiesceAfterMs + electionMaxMs;
+      if (isLate && group.role === "leader") this.#agenda.wake(group);
+    }
+  }
+
   /** After the heartbeat that asked was stepped: sleeps where this follower is exactly where the leader says. */
   quiesceIfAgreed(group: Group, message: Message): void {
     const { core } = group;
@@ -100,15 +126,17 @@ export class Quiescing {
       core.leader === message.from &&
       core.lastIndex === message.commit &&
       core.commit === message.commit;
-    if (level && !group.hasWork) return this.#agenda.quiesce(group);
+    // A node is lost only once: who went to sleep under one that is suspected already would never be woken.
+    if (level && !group.hasWork && this.#liveness.isLive(group.leaderNode)) return this.#sleep(group);
     group.quiescence.differ();
     this.#agenda.wake(group);
   }
 
   /** Before a message is stepped: most wake the group. */
-  wakeForMessage(group: Group, message: Message, sleep: SleepMark): void {
+  wakeForMessage(group: Group, message: Message, sleep: SleepMark, nowMs: number): void {
     const isHeartbeat = message.kind === "heartbeat" || message.kind === "heartbeatResponse";
-    if (!isHeartbeat) group.quiescence.busy(this.#clock.nowMs());
+    if (isOfWrite(message)) group.quiescence.wrote(nowMs);
+    else if (!isHeartbeat) group.quiescence.busy(nowMs);
     if (!group.quiesced) return;
     if (message.kind === "vote" || message.kind === "preVote") this.#judgeVote(group, message);
     // A sleeping leader still gets answers to what it sent before: only one that differs wakes it, or that ends its term.

@@ -2,6 +2,9 @@ import type { HostLimits } from "../config.ts";
 import type { Liveness } from "../liveness/liveness.ts";
 import type { Group } from "../replicas/group.ts";
 
+/** Entries are old when their node has written so many times `compactLogBytes` since: a quarter of its journal. */
+const ageInLogs = 8;
+
 /**
  * Up to where a group's log may be forgotten, when it has grown beyond its size (R9): never past an
  * outstanding snapshot; held back by the slowest live follower up to a cap of bytes. A follower keeps half of
@@ -18,6 +21,23 @@ export function compactionTarget(
   const applied = log.applied.index;
   const target = heldBack(group, first + ((applied - first) >> 1), limits, liveness);
   return target > first ? target : undefined;
+}
+
+/**
+ * Up to where a log may be forgotten for its age, however small it is. The logs of many groups together outgrow the
+ * journal, and each entry would be read back, written to RocksDB and deleted there (ADR 15). Only what all members
+ * have: one that is away or behind would need a snapshot of every group.
+ * @param writtenBytes - by this node since its start
+ */
+export function agedTarget(
+  group: Group,
+  writtenBytes: number,
+  limits: HostLimits,
+  liveness: Pick<Liveness, "isLive">,
+): number | undefined {
+  const old = group.logAge.oldIndex(writtenBytes, ageInLogs * limits.compactLogBytes);
+  if (old < group.log.firstIndex()) return undefined;
+  return heldBack(group, Math.min(old, group.applied), limits, liveness);
 }
 
 /** `target`, or what R9 allows of it. */

@@ -136,6 +136,8 @@ export class LogStore implements LogReader {
     if (index === this.#last) return this.#lastTerm;
     if (index === this.#truncated.index) return this.#truncated.term;
     if (index < this.#truncated.index || index > this.#last) return undefined;
+    // Terms only grow along a log.
+    if (this.#truncated.term === this.#lastTerm) return this.#lastTerm;
     if (index === this.#applied.index) return this.#applied.term;
     const cached = this.#cache[index - this.#cacheFirst()];
     if (cached !== undefined) return cached.term;

@@ -276,3 +276,12 @@ describe("a learner whose node begins anew while its group sleeps (R20)", () => 
     h.until("it sleeps again", quiesced);
   });
 });
+
+it("a group with a learner stays awake after a write: a learner never asks for a commit that it missed (R20)", () => {
+  const h = started();
+  expect(change(h, learner(4))).toBe("applied");
+  h.run(3_000);
+  h.put(1, "x");
+  h.run(300);
+  expect(h.host(h.leaderOf(1) ?? 0).view(1)?.quiesced).toBe(false);
+});

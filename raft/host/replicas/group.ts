@@ -2,6 +2,7 @@ import type { GroupId, NodeId, ReplicaId } from "#proto";
 import type { ConfState, Core, ProgressStatus, Role } from "#raft/core";
 import { Leadership } from "../liveness/leadership.ts";
 import { Quiescence } from "../liveness/quiescence.ts";
+import { LogAge } from "../log/log-age.ts";
 import type { LogStore } from "../log/log-store.ts";
 import { Members } from "../membership/members.ts";
 import { Settling } from "../membership/settling.ts";
@@ -31,6 +32,7 @@ export class Group implements GroupView {
   readonly quiescence: Quiescence;
   readonly leadership: Leadership;
   readonly outgoing: OutgoingSnapshots = new OutgoingSnapshots();
+  readonly logAge: LogAge = new LogAge();
   #installing = false;
   #closed = false;
   #due = false;

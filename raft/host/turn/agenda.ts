@@ -50,36 +50,41 @@ export class Agenda {
 
   /** Something is to be done for a group, now: a turn comes, and it does not quiesce soon. */
   work(group: Group): void {
-    this.#engage(group);
+    group.quiescence.busy(this.#clock.nowMs());
+    this.wake(group);
+    this.mark(group);
     this.schedule();
   }
 
   /** Commands wait for the group. */
   write(group: Group): void {
-    this.#engage(group);
-    this.scheduleWrites();
-  }
-
-  #engage(group: Group): void {
-    group.quiescence.busy(this.#clock.nowMs());
-    this.wake(group);
+    const nowMs = this.#clock.nowMs();
+    group.quiescence.wrote(nowMs);
+    if (group.quiesced) this.#resume(group, nowMs, true);
     this.mark(group);
+    this.scheduleWrites();
   }
 
   /** Ticks the group again; its core's timers begin anew (R20). */
   wake(group: Group): void {
     if (!group.quiesced) return;
     const nowMs = this.#clock.nowMs();
-    group.quiescence.end(nowMs);
-    this.#awake.add(group);
-    group.core.step({ kind: "wake", nowMs });
+    group.quiescence.busy(nowMs);
+    this.#resume(group, nowMs, false);
     this.mark(group);
+  }
+
+  #resume(group: Group, nowMs: number, toPropose: boolean): void {
+    group.quiescence.end();
+    this.#awake.add(group);
+    group.core.step({ kind: "wake", nowMs, toPropose });
   }
 
   /** @param without - on a leader: nodes whose return wakes the group */
   quiesce(group: Group, without?: ReadonlySet<NodeId>): void {
     group.quiescence.begin(without);
-    group.log.dropCache();
+    // A follower has yet to apply what it learned with the request to sleep.
+    group.log.release(group.applied);
     this.#awake.delete(group);
   }
 

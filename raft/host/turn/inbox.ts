@@ -16,7 +16,7 @@ import { type BulkMessage, decodeBulk } from "../snapshots/wire.ts";
 import type { Agenda } from "./agenda.ts";
 import { whyIncredible } from "./credible.ts";
 import type { FailStop } from "./fail-stop.ts";
-import { readMessages, type SleepMark } from "./wire.ts";
+import { isOfWrite, readMessages, type SleepMark } from "./wire.ts";
 
 interface Incoming {
   readonly sender: Sender;
@@ -74,10 +74,9 @@ export class Inbox {
       const node = nodeOf(sender.address);
       if (failStop.stopped || node === undefined) return;
       let onlyWrites = true;
-      for (const received of readMessages(body)) {
-        this.#waiting.push({ sender, node, ...received });
-        const { kind } = received.message;
-        onlyWrites &&= kind === "append" || kind === "appendResponse";
+      for (const { group, message, sleep } of readMessages(body)) {
+        this.#waiting.push({ sender, node, group, message, sleep });
+        onlyWrites &&= isOfWrite(message);
       }
       if (onlyWrites) agenda.scheduleWrites();
       else agenda.schedule();
@@ -124,8 +123,9 @@ export class Inbox {
     const why = whyIncredible(group, message);
     if (why !== undefined) return this.#refuse(incoming, why);
     removed.onMessage(group, message);
-    quiescing.wakeForMessage(group, message, sleep);
-    group.core.step({ kind: "message", message, nowMs: clock.nowMs() });
+    const nowMs = clock.nowMs();
+    quiescing.wakeForMessage(group, message, sleep, nowMs);
+    group.core.step({ kind: "message", message, nowMs });
     const { leader, term } = group.core;
     if (leader === message.from && term === message.term) group.leadership.heardLeader(sender.boot);
     // Refused by the core: its log is ahead of the snapshot already.
@@ -178,5 +178,6 @@ export class Inbox {
           group.core.step({ kind: "reportUnreachable", id });
       }
     }
+    this.#parts.quiescing.wakeLatestSleepers(this.#parts.clock.nowMs());
   }
 }

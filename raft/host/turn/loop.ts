@@ -6,7 +6,7 @@ import type { HostLimits } from "../config.ts";
 import type { Failover } from "../liveness/failover.ts";
 import type { Liveness } from "../liveness/liveness.ts";
 import type { AskedCompactions } from "../log/asked-compactions.ts";
-import { compactionTarget } from "../log/compaction.ts";
+import { agedTarget, compactionTarget } from "../log/compaction.ts";
 import type { ConfChanges } from "../membership/conf-changes.ts";
 import type { HostStats } from "../options.ts";
 import type { Creation, Creations } from "../replicas/creation.ts";
@@ -202,9 +202,10 @@ export class TurnLoop {
       return;
     }
     const differs = message.kind === "heartbeatResponse" && group.quiescence.takeDiffers();
+    if (!differs && group.quiesced && isBareAnswer(message)) return;
     outbox.add(node, group.group, message, differs ? "differs" : "none");
     if (message.kind === "append" && (message.entries?.length ?? 0) > 0) {
-      group.quiescence.busy(clock.nowMs());
+      group.quiescence.wrote(clock.nowMs());
     }
   }
 
@@ -251,9 +252,14 @@ export class TurnLoop {
   }
 
   #compact(group: Group, batch: Batch): void {
-    const { limits, liveness } = this.#parts;
+    const { limits, liveness, writer } = this.#parts;
     if (group.log.needsSweep) return group.log.sweep(batch, limits.sliceRows);
-    const target = compactionTarget(group, limits, liveness);
+    // R13: logs grow old together, and those that find the batch full wait for their next turn.
+    const aged =
+      batch.size < 4 * limits.sliceRows
+        ? agedTarget(group, writer.writtenBytes, limits, liveness)
+        : undefined;
+    const target = compactionTarget(group, limits, liveness) ?? aged;
     if (target !== undefined) group.log.compact(batch, target, limits.sliceRows);
   }
 
@@ -310,4 +316,9 @@ export class TurnLoop {
 /** A commit index alone is on no disk that anybody waits for. */
 function waitsForWrite({ ready }: Duties): boolean {
   return ready.mustSync || ready.sendAfterSync.length > 0 || (ready.appendAck?.toSelf.length ?? 0) > 0;
+}
+
+/** To a request to sleep: it confirms no lease and no read, and a leader that sleeps takes silence for yes. */
+function isBareAnswer({ kind, sentAtMs, context }: Message): boolean {
+  return kind === "heartbeatResponse" && sentAtMs === undefined && context === undefined;
 }

@@ -76,12 +76,13 @@ export class Ticks {
     this.#count += 1;
     for (const group of agenda.awake) {
       if (group.installing) continue;
+      room.tend(group);
+      // Before its tick, which may bring a heartbeat.
+      if (quiescing.quiesceIfIdle(group, nowMs)) continue;
       // R35, R39: the election timeout of a follower that should not lead is three times as long.
       if (this.#count % 3 === 0 || !failover.yields(group)) group.core.step({ kind: "tick", nowMs });
       group.reads.retry(nowMs);
-      room.tend(group);
       agenda.mark(group);
-      quiescing.quiesceIfIdle(group, nowMs);
     }
     heartbeats.refreshIfChanged();
     if (nowMs - this.#housekeptMs >= housekeepingEveryMs) this.#keepHouse(nowMs);

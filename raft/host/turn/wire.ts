@@ -15,6 +15,11 @@ export interface GroupMessage {
   readonly sleep: SleepMark;
 }
 
+/** Entries on their way, or their acknowledgement. */
+export function isOfWrite({ kind }: Message): boolean {
+  return kind === "append" || kind === "appendResponse";
+}
+
 /** Numbers are for ever. */
 const kinds: readonly MessageKind[] = [
   "append",
@@ -146,16 +151,22 @@ function readMessage(reader: ByteReader): GroupMessage {
   const from = reader.u64(1, idMax);
   const to = reader.u64(1, idMax);
   const term = reader.u64(0, termMax);
-  const message: { -readonly [K in keyof Message]: Message[K] } = { kind, from, to, term };
-  if ((flags & has.logTerm) !== 0) message.logTerm = reader.u64();
-  if ((flags & has.index) !== 0) message.index = reader.u64();
-  if ((flags & has.commit) !== 0) message.commit = reader.u64();
-  if ((flags & has.rejectHint) !== 0) message.rejectHint = reader.u64();
-  if ((flags & has.sentAtMs) !== 0) message.sentAtMs = reader.u64() / 1000;
-  if ((flags & has.context) !== 0) message.context = readContext(reader);
-  if ((flags & has.entries) !== 0) message.entries = readEntries(reader);
-  if ((flags & has.reject) !== 0) message.reject = true;
-  if ((flags & has.transfer) !== 0) message.transfer = true;
+  // All of one shape, whatever their kind: else each look at a field of one is a search.
+  const message: Message = {
+    kind,
+    from,
+    to,
+    term,
+    logTerm: (flags & has.logTerm) === 0 ? undefined : reader.u64(),
+    index: (flags & has.index) === 0 ? undefined : reader.u64(),
+    commit: (flags & has.commit) === 0 ? undefined : reader.u64(),
+    rejectHint: (flags & has.rejectHint) === 0 ? undefined : reader.u64(),
+    sentAtMs: (flags & has.sentAtMs) === 0 ? undefined : reader.u64() / 1000,
+    context: (flags & has.context) === 0 ? undefined : readContext(reader),
+    entries: (flags & has.entries) === 0 ? undefined : readEntries(reader),
+    reject: (flags & has.reject) === 0 ? undefined : true,
+    transfer: (flags & has.transfer) === 0 ? undefined : true,
+  };
   return { group, message, sleep: sleepOf(flags) };
 }
 

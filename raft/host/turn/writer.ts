@@ -17,6 +17,7 @@ export class Writer {
   /** Of the syncs since somebody last asked. */
   #syncsMs = 0;
   #syncs = 0;
+  #writtenBytes = 0;
 
   constructor(parts: {
     readonly engine: Engine;
@@ -33,6 +34,11 @@ export class Writer {
     this.#lastSyncMs = parts.clock.nowMs();
   }
 
+  /** Of all turns' batches since the start. */
+  get writtenBytes(): number {
+    return this.#writtenBytes;
+  }
+
   /** For what a crash may take back; it survives as soon as any later synced write does. */
   writeUnsynced(batch: Batch): void {
     this.#engine.write(batch, { sync: false }, (error) => {
@@ -46,6 +52,7 @@ export class Writer {
    */
   writeTurn(batch: Batch, sync: boolean, then: () => void): void {
     if (batch.size === 0 && this.#underWay.length === 0) return then();
+    this.#writtenBytes += batch.bytes;
     this.#underWay.push(this.#clock.nowMs());
     this.#engine.write(batch, { sync }, (error) => {
       if (this.#failStop.stopped) return;

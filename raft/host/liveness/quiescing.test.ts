@@ -1,0 +1,95 @@
+import { describe, expect, it } from "vitest";
+import { defaultTiming } from "../config.ts";
+import { HostHarness } from "../testing/harness.ts";
+import { readMessages } from "../turn/wire.ts";
+
+const nodes = [1, 2, 3];
+const { tickMs, quiesceAfterMs, leaseMs } = defaultTiming;
+
+/** A group that sleeps, with the Raft messages that are sent from then on. */
+function asleep() {
+  const sent: string[] = [];
+  const faults = { losesAsks: false, withoutBeats: 0 };
+  const h = new HostHarness({
+    tap: (node, transport) => {
+      const [send, heartbeat] = [transport.send.bind(transport), transport.heartbeat.bind(transport)];
+      transport.heartbeat = (peers, body) =>
+        heartbeat(peers, () => (faults.withoutBeats === node ? undefined : body()));
+      transport.send = (to, channel, body, priority) => {
+        const kinds = readMessages(body).map(({ message, sleep }) =>
+          sleep === "none" ? message.kind : sleep,
+        );
+        sent.push(...kinds);
+        return faults.losesAsks && to === String(follower) && kinds.includes("ask")
+          ? "queued"
+          : send(to, channel, body, priority);
+      };
+      return transport;
+    },
+  });
+  const sleeps = (): boolean => nodes.every((node) => h.host(node).view(1)?.quiesced);
+  h.create(1, nodes);
+  h.until("all sleep", sleeps);
+  h.run(1_000);
+  sent.length = 0;
+  const leader = h.leaderOf(1) ?? 0;
+  const follower = (leader % 3) + 1;
+  return { h, sent, faults, sleeps, leader, follower };
+}
+
+describe("a group that gets a write now and then (R20)", () => {
+  it("pays six messages for it, and sleeps again with all of it applied", () => {
+    const { h, sent, sleeps } = asleep();
+    h.put(1, "x");
+    h.run(2 * tickMs);
+    expect(sleeps()).toBe(true);
+    for (const node of nodes) expect(h.machine(node, 1).commands()).toEqual(["x"]);
+    h.run(5_000);
+    expect(sent).toEqual(["append", "append", "appendResponse", "appendResponse", "ask", "ask"]);
+  });
+
+  it("stays awake after a read, so that the next one finds a lease (R17)", () => {
+    const { h, leader } = asleep();
+    h.read(leader, 1);
+    h.put(1, "x");
+    h.run(quiesceAfterMs - leaseMs);
+    expect(h.host(leader).view(1)?.quiesced).toBe(false);
+  });
+
+  it("keeps its leader where the request to sleep is lost, and the follower learns the commit", () => {
+    const { h, faults, sleeps, follower } = asleep();
+    const term = h.host(follower).view(1)?.term;
+    faults.losesAsks = true;
+    h.put(1, "x");
+    h.run(2 * tickMs);
+    expect(h.machine(follower, 1).commands()).toEqual([]);
+    faults.losesAsks = false;
+    h.until("all sleep", sleeps);
+    expect(h.machine(follower, 1).commands()).toEqual(["x"]);
+    expect(h.host(follower).view(1)?.term).toBe(term);
+  });
+
+  it("says it again where the request may have been lost with a connection", () => {
+    const { h, sent, faults, follower } = asleep();
+    faults.losesAsks = true;
+    h.put(1, "x");
+    h.run(2 * tickMs);
+    faults.losesAsks = false;
+    h.network.disconnect(`n${follower}`);
+    h.until("it is applied", () => h.machine(follower, 1).commands().length === 1);
+    expect(sent).not.toContain("preVote");
+  });
+
+  it("does not go to sleep under a node that is suspected: its death would wake nobody", () => {
+    const { h, faults, leader, follower } = asleep();
+    faults.withoutBeats = leader;
+    for (let i = 0; i < 10; i++) {
+      h.read(leader, 1);
+      h.run(leaseMs);
+    }
+    expect(h.host(follower).suspected(leader)).toBe(true);
+    h.run(3 * quiesceAfterMs);
+    h.crash(leader);
+    expect(h.put(1, "x")).toBe("applied");
+  });
+});
