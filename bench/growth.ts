@@ -1,98 +1,188 @@
-/** Whether a write costs more where there is more data. @module */
+/** Whether a write costs more where there is more data, or where there are more shards. @module */
+import { setTimeout as delay } from "node:timers/promises";
 import type { Environment } from "./machine.ts";
+import { cpuUs } from "./proc.ts";
 import { describeEnvironment } from "./report.ts";
 import { Admin, type Kvorum } from "./servers/kvorum.ts";
+import { isCompleteDataGrowth, isCompleteShardGrowth, type Part, type Settings } from "./settings.ts";
 import { median } from "./statistics.ts";
-import { type Column, formatNumber, markdownTable } from "./table.ts";
-import { measureThroughput, type Sample, type ThroughputOptions } from "./throughput.ts";
+import { formatNumber, markdownTable } from "./table.ts";
+import { fill, measure, type Sample, type ThroughputOptions } from "./throughput.ts";
 
-export interface GrowthResult {
-  readonly mebibytes: number;
-  readonly samples: readonly Sample[];
+/** One of the clusters that are compared. */
+export interface Size {
+  /** Of what grows. */
+  readonly amount: number;
+  readonly shards: number;
+  readonly keys: number;
 }
 
-export interface GrowthOptions
-  extends Pick<ThroughputOptions, "repetitions" | "warmUpMs" | "measureMs" | "seed" | "say"> {
-  /** Sizes of the data, without replicas. */
-  readonly growthMib: readonly number[];
+export interface Growth {
+  readonly part: Part;
+  /** What grows. */
+  readonly title: string;
+  /** What stays the same. */
+  readonly constant: string;
+  readonly sizes: readonly Size[];
+  readonly valueBytes: number;
+  readonly connections: readonly number[];
+  /** Whether it shows what its section of the document says it does. */
+  readonly isComplete: boolean;
 }
 
-const valueBytes = 4096;
-const connections = 64;
-/** A node compiles its code for so long: without this the smallest data would pay for it. */
+export interface GrowthSample extends Sample {
+  readonly amount: number;
+}
+
+/** A node compiles its code for so long. */
 const compilingMs = 20_000;
+/** A cluster rests when it takes less than this share of a core for so long. */
+const rest = { coreShare: 0.25, forMs: 250, looksMax: 240 };
 
-/** One cluster that is filled further and further; at each size as many values are replaced as time allows. */
+export function dataGrowth(settings: Settings): Growth {
+  const { growthMib, shards } = settings;
+  const valueBytes = 4096;
+  return {
+    part: "data-growth",
+    title: "data, MiB",
+    constant: `${shards} shards`,
+    sizes: growthMib.map((amount) => ({ amount, shards, keys: Math.ceil((amount * 2 ** 20) / valueBytes) })),
+    valueBytes,
+    connections: [64],
+    isComplete: isCompleteDataGrowth(settings),
+  };
+}
+
+export function shardGrowth(settings: Settings): Growth {
+  const { growthShards, keys, valueBytes, connections } = settings;
+  return {
+    part: "shard-growth",
+    title: "shards",
+    constant: `${formatNumber(keys)} keys`,
+    sizes: growthShards.map((shards) => ({ amount: shards, shards, keys })),
+    valueBytes,
+    connections,
+    isComplete: isCompleteShardGrowth(settings),
+  };
+}
+
+/** A cluster of each size, all running and measured in turns, so that what drifts on the machine hits them alike. */
 export async function measureGrowth(
-  kvorum: Kvorum,
-  options: GrowthOptions,
-): Promise<readonly GrowthResult[]> {
-  // Splits would be measured, too, and at some sizes only.
+  { title, sizes, valueBytes, connections }: Growth,
+  start: (size: Size) => Promise<Kvorum>,
+  options: ThroughputOptions,
+): Promise<readonly GrowthSample[]> {
+  const clusters: { amount: number; kvorum: Kvorum; load: ThroughputOptions }[] = [];
+  for (const size of sizes) {
+    const { amount, keys } = size;
+    options.say(`${title} ${amount}: writing ${keys} keys`);
+    const kvorum = await start(size);
+    const load = { ...options, keys, valueBytes };
+    await keepShape(kvorum);
+    await fill(kvorum, load);
+    await measureWrites(kvorum, 64, 0, { ...load, measureMs: compilingMs });
+    clusters.push({ amount, kvorum, load });
+  }
+  const samples: GrowthSample[] = [];
+  for (let repetition = 1; repetition <= options.repetitions; repetition++) {
+    for (const count of connections) {
+      for (const { amount, kvorum, load } of repetition % 2 === 1 ? clusters : clusters.toReversed()) {
+        const sample = await measureWrites(kvorum, count, repetition, load);
+        options.say(`${title} ${amount}, ${count} connections: ${Math.round(sample.serverCpuUs)} µs/op`);
+        samples.push({ ...sample, amount });
+      }
+    }
+  }
+  return samples;
+}
+
+/** Splits would be measured, too, and at some sizes only. */
+async function keepShape(kvorum: Kvorum): Promise<void> {
   const settings = { split_bytes: 2 ** 40, split_qps: 10_000_000, rebalance_enabled: false };
   const { status, body } = await new Admin(kvorum).send("PATCH", "/v1/admin/config", settings);
   if (status !== 200) throw new Error(`the settings were not taken: ${status} ${body}`);
-  const measure = (mebibytes: number, changes: Partial<GrowthOptions> = {}): Promise<readonly Sample[]> =>
-    measureThroughput([kvorum], {
-      ...options,
-      ...changes,
-      workloads: ["put"],
-      connections: [connections],
-      keys: Math.ceil((mebibytes * 2 ** 20) / valueBytes),
-      valueBytes,
-      loadProcesses: 1,
-    });
-  const results: GrowthResult[] = [];
-  for (const mebibytes of options.growthMib.toSorted((a, b) => a - b)) {
-    options.say(`${mebibytes} MiB`);
-    if (results.length === 0)
-      await measure(mebibytes, { repetitions: 1, measureMs: compilingMs, say: () => {} });
-    results.push({ mebibytes, samples: await measure(mebibytes) });
+}
+
+/** With the CPU of the compactions that they leave behind. */
+async function measureWrites(
+  kvorum: Kvorum,
+  connections: number,
+  repetition: number,
+  load: ThroughputOptions,
+): Promise<Sample> {
+  const sample = await measure(kvorum, "put", connections, { ...load, repetition, newKeysFrom: load.keys });
+  const behindUs = await cpuUsUntilRest(kvorum.pids());
+  return { ...sample, serverCpuUs: sample.serverCpuUs + behindUs / sample.operations };
+}
+
+async function cpuUsUntilRest(pids: readonly number[]): Promise<number> {
+  const startUs = cpuUs(pids);
+  for (let look = 0; look < rest.looksMax; look++) {
+    const beforeUs = cpuUs(pids);
+    await delay(rest.forMs);
+    if (cpuUs(pids) - beforeUs < rest.coreShare * rest.forMs * 1000) break;
   }
-  return results;
+  return cpuUs(pids) - startUs;
 }
 
 export interface GrowthRun {
   readonly environment: Environment;
   readonly version: string;
-  readonly shards: number;
+  readonly growth: Growth;
   readonly repetitions: number;
   readonly seconds: number;
-  readonly results: readonly GrowthResult[];
+  readonly samples: readonly GrowthSample[];
 }
 
-const columns: readonly Column[] = [
-  { title: "data, MiB" },
-  { title: "PUT/s" },
-  { title: "p50 ms" },
-  { title: "p99 ms" },
-  { title: "server CPU µs/op" },
-  { title: "÷ the first" },
-];
-
-export function growthReport(run: GrowthRun): string {
-  const { environment, version, shards, repetitions, seconds, results } = run;
+export function growthReport({
+  environment,
+  version,
+  growth,
+  repetitions,
+  seconds,
+  samples,
+}: GrowthRun): string {
   const about = [
     ...describeEnvironment(environment),
-    `- kvorum ${version} with ${shards} shards on three nodes, each of which holds all the data`,
-    `- values of ${valueBytes} bytes replaced through ${connections} connections, ${repetitions} × ${seconds} s at each size`,
+    `- kvorum ${version} with ${growth.constant} on three nodes, each of which holds all the data`,
+    `- values of ${growth.valueBytes} bytes replaced, ${repetitions} × ${seconds} s in each cluster, in turns`,
   ];
-  const middle = ({ samples }: GrowthResult, of: (sample: Sample) => number): number =>
-    median(samples.map(of));
-  const cpu = (result: GrowthResult | undefined): number =>
-    result === undefined ? Number.NaN : middle(result, ({ serverCpuUs }) => serverCpuUs);
-  const rows = results.map((result) => [
-    formatNumber(result.mebibytes),
-    formatNumber(middle(result, ({ perSecond }) => perSecond)),
-    formatNumber(
-      middle(result, ({ p50Us }) => p50Us / 1000),
-      1,
-    ),
-    formatNumber(
-      middle(result, ({ p99Us }) => p99Us / 1000),
-      1,
-    ),
-    formatNumber(cpu(result)),
-    formatNumber(cpu(result) / cpu(results[0]), 2),
-  ]);
+  const rows = growth.connections.flatMap((count) => {
+    const of = (size: Size | undefined): readonly Sample[] =>
+      samples.filter(({ connections, amount }) => connections === count && amount === size?.amount);
+    return growth.sizes.map((size) => [
+      String(count),
+      formatNumber(size.amount),
+      ...figures(of(size), of(growth.sizes[0])),
+    ]);
+  });
+  const titles = [
+    "connections",
+    growth.title,
+    "PUT/s",
+    "p50 ms",
+    "p99 ms",
+    "server CPU µs/op",
+    "÷ the first",
+  ];
+  const columns = titles.map((title) => ({ title }));
   return `${about.join("\n")}\n\n${markdownTable(columns, rows)}`;
+}
+
+function figures(samples: readonly Sample[], first: readonly Sample[]): readonly string[] {
+  const middle = (field: "perSecond" | "p50Us" | "p99Us"): number =>
+    median(samples.map((sample) => sample[field]));
+  return [
+    formatNumber(middle("perSecond")),
+    formatNumber(middle("p50Us") / 1000, 1),
+    formatNumber(middle("p99Us") / 1000, 1),
+    formatNumber(meanCpuUs(samples)),
+    formatNumber(meanCpuUs(samples) / meanCpuUs(first), 2),
+  ];
+}
+
+/** Over all writes. No median: compactions are few and large, and it would leave them out. */
+function meanCpuUs(samples: readonly Sample[]): number {
+  const totalUs = samples.reduce((sum, { serverCpuUs, operations }) => sum + serverCpuUs * operations, 0);
+  return totalUs / samples.reduce((sum, { operations }) => sum + operations, 0);
 }

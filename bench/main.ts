@@ -5,7 +5,7 @@ import { fileURLToPath } from "node:url";
 import { CommanderError } from "commander";
 import { seededRandom } from "#runtime";
 import { measureBeside } from "./beside.ts";
-import { growthReport, measureGrowth } from "./growth.ts";
+import { dataGrowth, type Growth, growthReport, measureGrowth, type Size, shardGrowth } from "./growth.ts";
 import { type Workload, ycsbWorkloads } from "./load/mixes.ts";
 import { describeEnvironment, type Environment, findRoot, versionOf } from "./machine.ts";
 import { measureRedis, type RedisTarget, redisReport } from "./redis.ts";
@@ -13,13 +13,12 @@ import { shardsReport, throughputReport } from "./report.ts";
 import { measureReshape } from "./reshape/measure.ts";
 import { reshapeReport } from "./reshape/report.ts";
 import { etcdVersion, startEtcd } from "./servers/etcd.ts";
-import { startKvorum } from "./servers/kvorum.ts";
+import { type Kvorum, startKvorum } from "./servers/kvorum.ts";
 import { freePorts } from "./servers/ports.ts";
 import { redisVersion, startRedis, waitEnvironment } from "./servers/redis.ts";
 import type { Served, Stoppable } from "./servers/served.ts";
 import {
   hasThroughput,
-  isCompleteGrowth,
   isCompleteRedis,
   isCompleteReshape,
   isCompleteShards,
@@ -72,7 +71,8 @@ async function run(settings: Settings): Promise<void> {
     if (hasThroughput(settings)) await runThroughput(settings, directory, environment);
     if (ycsbWorkloads.some((part) => settings.only.includes(part)))
       await runYcsb(settings, directory, environment);
-    if (settings.only.includes("data-growth")) await runGrowth(settings, directory, environment);
+    for (const growth of [dataGrowth(settings), shardGrowth(settings)])
+      if (settings.only.includes(growth.part)) await runGrowth(growth, settings, directory, environment);
     if (settings.only.includes("shards")) await runShards(settings, directory, environment);
     if (settings.only.includes("watchers")) await runWatchers(settings, directory, environment);
     if (settings.only.includes("redis")) await runRedis(settings, directory, environment);
@@ -146,17 +146,26 @@ function measuring(settings: Settings, workloads: readonly Workload[]): Settings
   };
 }
 
-async function runGrowth(settings: Settings, directory: string, environment: Environment): Promise<void> {
-  const random = seededRandom(settings.seed).fork("ports of growth");
-  const { growthMib, repetitions, seconds, warmUpSeconds, shards, seed } = settings;
+async function runGrowth(
+  growth: Growth,
+  settings: Settings,
+  directory: string,
+  environment: Environment,
+): Promise<void> {
+  const random = seededRandom(settings.seed).fork(`ports of ${growth.part}`);
   const version = versionOf(root);
-  const options = { root, directory: join(directory, "growth"), version, shards, restart: false };
-  const kvorum = await startKvorum(options, random, keep);
-  const [warmUpMs, measureMs] = [warmUpSeconds * 1000, seconds * 1000];
-  const results = await measureGrowth(kvorum, { growthMib, repetitions, warmUpMs, measureMs, seed, say });
+  const start = ({ amount, shards }: Size): Promise<Kvorum> => {
+    const own = join(directory, `${growth.part}-${amount}`);
+    return startKvorum({ root, directory: own, version, shards, restart: false }, random, keep);
+  };
+  const { repetitions, growthSeconds: seconds } = settings;
+  const samples = await measureGrowth(growth, start, {
+    ...measuring(settings, []),
+    measureMs: seconds * 1000,
+  });
   await stopAll();
-  const report = growthReport({ environment, version, shards, repetitions, seconds, results });
-  publish("data-growth", report, settings.docs && isCompleteGrowth(settings));
+  const report = growthReport({ environment, version, growth, repetitions, seconds, samples });
+  publish(growth.part, report, settings.docs && growth.isComplete);
 }
 
 async function runShards(settings: Settings, directory: string, environment: Environment): Promise<void> {
@@ -247,7 +256,9 @@ async function runReshape(settings: Settings, directory: string, environment: En
 function publish(section: string, report: string, write: boolean): void {
   process.stdout.write(`\n${report}\n\n`);
   if (!write) return;
-  writeFileSync(documentPath, replaceSection(readFileSync(documentPath, "utf8"), section, report));
+  const command = ["npm run bench --", ...process.argv.slice(2)].join(" ");
+  const text = process.argv.length > 2 ? `- \`${command}\`\n${report}` : report;
+  writeFileSync(documentPath, replaceSection(readFileSync(documentPath, "utf8"), section, text));
   say(`written to docs/benchmarks.md, section ${section}`);
 }
 

@@ -1,7 +1,8 @@
 import { describe, expect, it } from "vitest";
 import { besideTable } from "./beside.ts";
-import { growthReport } from "./growth.ts";
+import { dataGrowth, growthReport } from "./growth.ts";
 import { shardsReport, throughputReport, throughputTable } from "./report.ts";
+import { parseSettings } from "./settings.ts";
 import type { Sample } from "./throughput.ts";
 
 const environment = {
@@ -97,13 +98,24 @@ it("reads beside writers have a row for each system", () => {
   expect(cells(theirs).slice(1, -1)).toEqual(["etcd", "0.90", "9.00", "1,000"]);
 });
 
-it("what a write costs is compared with the smallest data", () => {
-  const at = (mebibytes: number, serverCpuUs: number) => ({
-    mebibytes,
-    samples: [{ ...sample("kvorum", 1, 1000), serverCpuUs }],
+it("what a write costs is compared with the smallest data, a rare compaction included", () => {
+  const at = (amount: number, serverCpuUs: number, operations: number) => ({
+    ...sample("kvorum", 1, 1000),
+    connections: 64,
+    amount,
+    serverCpuUs,
+    operations,
   });
-  const run = { environment, version: "0.1.0", shards: 16, repetitions: 1, seconds: 5 };
-  const rows = growthReport({ ...run, results: [at(100, 1000), at(1024, 1250)] }).split("\n");
+  const samples = [at(100, 1000, 200), at(1024, 1000, 200), at(1024, 2250, 100), at(1024, 1000, 200)];
+  const growth = dataGrowth(parseSettings([]));
+  const rows = growthReport({
+    environment,
+    version: "0.1.0",
+    repetitions: 3,
+    seconds: 5,
+    growth,
+    samples,
+  }).split("\n");
   expect(rows.slice(-2).map((row) => cells(row).slice(-3, -1))).toEqual([
     ["1,000", "1.00"],
     ["1,250", "1.25"],

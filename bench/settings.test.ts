@@ -1,8 +1,9 @@
 import { describe, expect, it, vi } from "vitest";
 import {
-  isCompleteGrowth,
+  isCompleteDataGrowth,
   isCompleteRedis,
   isCompleteReshape,
+  isCompleteShardGrowth,
   isCompleteShards,
   isCompleteThroughput,
   isCompleteWatchers,
@@ -17,7 +18,7 @@ describe("the command line", () => {
       only: [
         ...["put", "get", "stale", "beside"],
         ...["ycsb-a", "ycsb-b", "ycsb-c", "ycsb-d", "ycsb-e", "ycsb-f"],
-        ...["data-growth", "shards", "reshape", "watchers", "redis"],
+        ...["data-growth", "shard-growth", "shards", "reshape", "watchers", "redis"],
       ],
       systems: ["kvorum", "etcd"],
       repetitions: 5,
@@ -28,7 +29,7 @@ describe("the command line", () => {
     const complete = [
       isCompleteThroughput(settings),
       isCompleteYcsb(settings),
-      isCompleteGrowth(settings),
+      isCompleteDataGrowth(settings),
       isCompleteShards(settings),
       isCompleteReshape(settings),
       isCompleteWatchers(settings),
@@ -51,7 +52,8 @@ describe("the command line", () => {
     expect(isCompleteThroughput(parseSettings(["--only", "put"]))).toBe(false);
     expect(isCompleteThroughput(parseSettings(["--connections", "64"]))).toBe(false);
     expect(isCompleteYcsb(parseSettings(["--only", "ycsb-a,ycsb-e"]))).toBe(false);
-    expect(isCompleteGrowth(parseSettings(["--growth-mib", "100"]))).toBe(false);
+    expect(isCompleteDataGrowth(parseSettings(["--growth-mib", "100"]))).toBe(false);
+    expect(isCompleteShardGrowth(parseSettings(["--growth-shards", "3,16"]))).toBe(false);
     expect(isCompleteReshape(parseSettings(["--reshape-mib", "64"]))).toBe(false);
     expect(isCompleteWatchers(parseSettings(["--watchers", "100"]))).toBe(false);
     expect(isCompleteRedis(parseSettings(["--redis-requests", "100"]))).toBe(false);

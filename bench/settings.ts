@@ -5,7 +5,15 @@ import { type Workload, ycsbWorkloads } from "./load/mixes.ts";
 import { keysMax, type System } from "./load/requests.ts";
 import type { ReshapePart } from "./reshape/measure.ts";
 
-export type Part = Workload | "beside" | "data-growth" | "shards" | "reshape" | "watchers" | "redis";
+export type Part =
+  | Workload
+  | "beside"
+  | "data-growth"
+  | "shard-growth"
+  | "shards"
+  | "reshape"
+  | "watchers"
+  | "redis";
 
 export interface Settings {
   readonly only: readonly Part[];
@@ -24,6 +32,8 @@ export interface Settings {
   readonly loadProcesses: number;
   readonly syncDelayMs: number;
   readonly growthMib: readonly number[];
+  readonly growthShards: readonly number[];
+  readonly growthSeconds: number;
   readonly reshapeParts: readonly ReshapePart[];
   readonly reshapeMib: number;
   readonly reshapeShards: number;
@@ -44,7 +54,7 @@ const throughputParts: readonly Part[] = [...workloads, "beside"];
 const parts: readonly Part[] = [
   ...throughputParts,
   ...ycsbWorkloads,
-  ...(["data-growth", "shards", "reshape", "watchers", "redis"] as const),
+  ...(["data-growth", "shard-growth", "shards", "reshape", "watchers", "redis"] as const),
 ];
 const reshapeParts: readonly ReshapePart[] = ["work", "growth"];
 const systems: readonly System[] = ["kvorum", "etcd"];
@@ -74,6 +84,13 @@ export function parseSettings(argv: readonly string[]): Settings {
       0,
     )
     .option("--growth-mib <N,…>", "of data that part data-growth writes into", counts, [100, 1024])
+    .option(
+      "--growth-shards <N,…>",
+      "of the clusters that part shard-growth writes into",
+      counts,
+      [3, 16, 1000],
+    )
+    .option("--growth-seconds <N>", "length of each measurement of these two parts", positive, 15)
     .option(
       "--reshape-parts <NAMES>",
       `some of ${reshapeParts.join(", ")}`,
@@ -114,8 +131,12 @@ export function hasThroughput({ only }: Settings): boolean {
   return throughputParts.some((part) => only.includes(part));
 }
 
-export function isCompleteGrowth({ only, growthMib }: Settings): boolean {
+export function isCompleteDataGrowth({ only, growthMib }: Settings): boolean {
   return only.includes("data-growth") && [100, 1024].every((mebibytes) => growthMib.includes(mebibytes));
+}
+
+export function isCompleteShardGrowth({ only, growthShards }: Settings): boolean {
+  return only.includes("shard-growth") && [3, 16, 1000].every((count) => growthShards.includes(count));
 }
 
 export function isCompleteShards({ only, shardCounts }: Settings): boolean {

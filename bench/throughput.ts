@@ -77,7 +77,7 @@ export async function measureThroughput(
 }
 
 /** Writes every key once. */
-async function fill(system: Served, options: ThroughputOptions): Promise<void> {
+export async function fill(system: Served, options: ThroughputOptions): Promise<void> {
   const { keys, valueBytes } = options;
   await runLoad({
     spec: {
@@ -95,7 +95,8 @@ async function fill(system: Served, options: ThroughputOptions): Promise<void> {
   });
 }
 
-async function measure(
+/** One measurement of one system. */
+export async function measure(
   served: Served,
   workload: Workload,
   connections: number,
