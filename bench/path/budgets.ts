@@ -16,9 +16,12 @@ export type Budgets = Readonly<Record<string, Readonly<Record<CountName, number>
  * Few enough to take seconds; more shards than commands of a turn, and fewer; more keys than are written before the
  * journal's rows go on to the base.
  */
-const loads: readonly Load[] = [3, 64].map((shards) => ({
-  shards,
-  clients: [64],
+const loads: readonly Load[] = [
+  { shards: 3, clients: [64] },
+  { shards: 16, clients: [256] },
+  { shards: 64, clients: [64] },
+].map((cell) => ({
+  ...cell,
   operations: ["put", "get", "stale"],
   keys: 3_000,
   requests: 2_000,
