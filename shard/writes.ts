@@ -158,7 +158,7 @@ export class WriteDoor {
         const answer = outcome.result as WriteResponse;
         const bytes = answer.result.kind === "ran" ? answer.result.answer.length : 0;
         asker.answer(number, answer, appendWriteResponse, bytes);
-      } else this.#refuse(shard, asker, number, resultOf(outcome));
+      } else this.#refuse(shard, asker, number, answerTo(outcome));
     });
   }
 
@@ -212,7 +212,7 @@ function brokenBecause(command: Uint8Array): string | undefined {
   }
 }
 
-function resultOf(outcome: Exclude<ProposeOutcome, { kind: "applied" }>): WriteResult {
+function answerTo(outcome: Exclude<ProposeOutcome, { kind: "applied" }>): WriteResult {
   if (outcome.kind !== "refused") return { kind: outcome.kind };
   switch (outcome.reason) {
     case "no_replica":
