@@ -1,8 +1,11 @@
+import { once } from "node:events";
 import { createServer, type Server } from "node:http";
 import { type AddressInfo, connect } from "node:net";
 import { afterEach, beforeEach, expect, it } from "vitest";
+import { VirtualClock } from "#runtime";
 import { answerWhileBodyComes, bodyIsComing } from "./linger.ts";
 
+const clock = new VirtualClock();
 let server: Server;
 let wasComing: boolean[];
 
@@ -11,7 +14,7 @@ beforeEach(async () => {
   server = createServer((request, response) => {
     wasComing.push(bodyIsComing(request));
     response.writeHead(413, { "Content-Length": 9, Connection: "close" });
-    answerWhileBodyComes(request, response, "too large");
+    answerWhileBodyComes(request, response, "too large", clock);
   });
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
 });
@@ -50,4 +53,15 @@ it("no body is awaited where none was announced", async () => {
   const reply = await fetch(`http://127.0.0.1:${port}/`);
   expect(await reply.text()).toBe("too large");
   expect(wasComing).toEqual([false]);
+});
+
+it("a body that never comes is awaited for two seconds", async () => {
+  const socket = connect((server.address() as AddressInfo).port, "127.0.0.1");
+  socket.resume().write("PUT / HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n");
+  const [, response] = await once(server, "request");
+  clock.advance(1_900);
+  expect(response.writableEnded).toBe(false);
+  clock.advance(200);
+  expect(response.writableEnded).toBe(true);
+  await once(socket, "close");
 });

@@ -1,4 +1,5 @@
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
+import type { Clock } from "#runtime";
 
 /** What is thrown away of a refused body before the connection may be cut. */
 const bytesMax = 64 * 1024 * 1024;
@@ -22,10 +23,11 @@ export function answerWhileBodyComes(
   request: IncomingMessage,
   response: ServerResponse,
   body: Uint8Array | string,
+  clock: Clock,
 ): void {
   let bytes = 0;
   const end = (): void => {
-    clearTimeout(timer);
+    cancel();
     request.off("data", onData);
     if (!response.writableEnded) response.end();
   };
@@ -33,7 +35,7 @@ export function answerWhileBodyComes(
     bytes += chunk.length;
     if (bytes > bytesMax) end();
   };
-  const timer = setTimeout(end, timeMaxMs);
+  const cancel = clock.after(timeMaxMs, end);
   request.on("data", onData).once("end", end).once("close", end).on("error", end);
   response.flushHeaders();
   if (body.length > 0) response.write(body);

@@ -55,7 +55,7 @@ export class ServerExchange extends Exchange implements OpenStream {
   protected override send(status: number, head: string, body: Uint8Array | string, last: boolean): void {
     this.#writeHead(status, head, last);
     const { request, response } = this;
-    if (bodyIsComing(request)) answerWhileBodyComes(request, response, body);
+    if (bodyIsComing(request)) answerWhileBodyComes(request, response, body, this.clock);
     else response.end(body);
     if (!response.writableFinished) this.#count(answerBytes + head.length + body.length);
   }

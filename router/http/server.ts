@@ -107,7 +107,7 @@ export class HttpServer {
     this.#data = new DataHandlers({ router, nodeName });
     this.#batch = new BatchHandler({ router, nodeName, clock, limits, budget });
     this.#transaction = new TransactionHandler({ router, nodeName, limits });
-    this.#watch = new WatchHandler({ router, ownName: name });
+    this.#watch = new WatchHandler({ router, ownName: name, clock });
     this.#scan = new ScanHandler({ router, nodeName });
     this.#backup = new BackupHandler({ router, nodeName });
     this.#admin = new AdminHandlers({ router, nodeName, clock });
@@ -174,12 +174,12 @@ export class HttpServer {
   async close(graceMs = 2_000): Promise<void> {
     this.drain();
     this.#direct.close();
-    const cut = setTimeout(() => {
+    const cancel = this.#options.clock.after(graceMs, () => {
       this.#direct.closeAll();
       for (const listener of this.#listeners) listener.closeAll();
-    }, graceMs);
+    });
     await Promise.all(this.#listeners.map((listener) => listener.close()));
-    clearTimeout(cut);
+    cancel();
   }
 
   /** A request without a socket, for tests. */

@@ -1,5 +1,6 @@
 import type { Change, Code } from "#proto";
 import type { WatchEvent, WatchListener } from "#router/routing";
+import type { Clock } from "#runtime";
 import { jsonOfBytes } from "./byte-values.ts";
 import { Problem, problemFields } from "./problem.ts";
 import { headFields } from "./results.ts";
@@ -19,6 +20,7 @@ export interface StreamOptions {
   readonly source: string;
   readonly values: boolean;
   readonly ownName: string;
+  readonly clock: Clock;
   /** It takes no more, or takes more again. */
   readonly onFull: (isFull: boolean) => void;
   readonly onEnd: () => void;
@@ -90,8 +92,8 @@ export class WatchStream implements WatchListener {
         ? line("problem", this.#token, JSON.stringify(others))
         : message("problem", this.#token, JSON.stringify(fields)),
     );
-    const cut = setTimeout(() => response.destroy(), lingerMs);
-    response.once("close", () => clearTimeout(cut));
+    const cancel = this.#options.clock.after(lingerMs, () => response.destroy());
+    response.once("close", cancel);
     this.#leave();
   }
 

@@ -1,7 +1,9 @@
 import { get, type IncomingMessage } from "node:http";
+import { text } from "node:stream/consumers";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { noBytes } from "#proto";
 import type { WatchEvent, WatchIntent, WatchListener } from "#router/routing";
+import { realClock, VirtualClock } from "#runtime";
 import { parseTokenFile } from "./access.ts";
 import { benches } from "./fixture.ts";
 
@@ -221,32 +223,45 @@ describe("clients", () => {
     client.destroy();
   });
 
+  /** A client that has been sent more than the kernels of both sides take, and has read nothing. */
+  async function flooded() {
+    const clock = new VirtualClock();
+    const made = bench({ clock: { ...realClock(), after: (delayMs, run) => clock.after(delayMs, run) } });
+    const large = change("put", "a", "x".repeat(100_000));
+    const watch = { shards: [], resume: vi.fn(), close: vi.fn() };
+    made.onWatch = (listener) => {
+      listener.begun(watch);
+      for (let i = 0; i < 300; i++) listener.event(large, "t");
+    };
+    const { port } = await made.server.listen("127.0.0.1", 0);
+    const client = await connect(port);
+    onTestFinished(() => void client.destroy());
+    return { clock, watch, client };
+  }
+
   it("one that reads nothing for a minute is told so, and its watch ends", async () => {
-    vi.useFakeTimers({ toFake: ["setInterval", "clearInterval", "performance"] });
-    try {
-      const made = bench();
-      const large = change("put", "a", "x".repeat(100_000));
-      let closed = 0;
-      const full = new Promise<void>((resolve) => {
-        made.onWatch = (listener) => {
-          listener.begun({ shards: [], resume: () => {}, close: () => closed++ });
-          // More than the kernels of both sides take.
-          for (let i = 0; i < 300; i++) listener.event(large, "t");
-          resolve();
-        };
-      });
-      const { port } = await made.server.listen("127.0.0.1", 0);
-      const client = await connect(port);
-      await full;
-      vi.advanceTimersByTime(50_000);
-      expect(closed).toBe(0);
-      vi.advanceTimersByTime(20_000);
-      expect(closed).toBeGreaterThan(0);
-      let last = "";
-      for await (const part of client) last = `${last}${part}`.slice(-1_000);
-      expect(last).toMatch(/event: problem\nid: t\ndata: \{.*"code":"too_slow"/);
-    } finally {
-      vi.useRealTimers();
-    }
+    const { clock, watch, client } = await flooded();
+    clock.advance(59_000);
+    expect(watch.close).not.toHaveBeenCalled();
+    clock.advance(2_000);
+    expect(watch.close).toHaveBeenCalled();
+    expect((await text(client)).slice(-1_000)).toMatch(/event: problem\nid: t\ndata: \{.*"code":"too_slow"/);
+  });
+
+  it("one that does not read that either loses its connection", async () => {
+    const { clock, client } = await flooded();
+    clock.advance(66_000);
+    await expect(text(client)).rejects.toMatchObject({ code: "ECONNRESET" });
+  });
+
+  it("one that reads again within the minute keeps its watch", async () => {
+    const { clock, watch, client } = await flooded();
+    clock.advance(59_000);
+    await new Promise((resolve) => {
+      watch.resume.mockImplementation(resolve);
+      client.resume();
+    });
+    clock.advance(120_000);
+    expect(watch.close).not.toHaveBeenCalled();
   });
 });

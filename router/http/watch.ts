@@ -1,5 +1,6 @@
 import { compareBytes, keyBehind, noBytes, prefixEnd } from "#proto";
 import type { KeyRange, Router } from "#router/routing";
+import type { Cancel, Clock } from "#runtime";
 import { negotiate } from "./accept.ts";
 import { authoriseRange } from "./access.ts";
 import { checkKey, readRequest } from "./data-request.ts";
@@ -13,21 +14,20 @@ const streamsMax = 5_000;
 const patienceMs = 60_000;
 /** Of all streams whose clients take nothing at present. */
 const unreadBytesMax = 64 * 1024 * 1024;
-const lookEveryMs = 5_000;
 const types = Object.values(watchTypes);
 
 export interface WatchOptions {
   readonly router: Pick<Router, "watch">;
   readonly ownName: string;
+  readonly clock: Clock;
 }
 
 /** `GET /v1/watch`: reads what is asked for, and keeps an eye on clients that do not read. */
 export class WatchHandler {
   readonly #options: WatchOptions;
   readonly #streams = new Set<WatchStream>();
-  /** Those that take nothing, the longest first, and since when. */
-  readonly #full = new Map<WatchStream, number>();
-  #timer: NodeJS.Timeout | undefined;
+  /** Those that take nothing, the longest first, each with the timer that ends it. */
+  readonly #full = new Map<WatchStream, Cancel>();
 
   constructor(options: WatchOptions) {
     this.#options = options;
@@ -60,10 +60,11 @@ export class WatchHandler {
       source: typeof lastId === "string" ? "Last-Event-ID" : 'parameter "from"',
       values,
       ownName: this.#options.ownName,
+      clock: this.#options.clock,
       onFull: (isFull) => this.#note(stream, isFull),
       onEnd: () => {
         this.#streams.delete(stream);
-        this.#full.delete(stream);
+        this.#note(stream, false);
       },
     });
     this.#streams.add(stream);
@@ -73,10 +74,11 @@ export class WatchHandler {
   }
 
   #note(stream: WatchStream, isFull: boolean): void {
+    this.#full.get(stream)?.();
     this.#full.delete(stream);
     if (!isFull) return;
-    this.#full.set(stream, performance.now());
-    this.#timer ??= setInterval(() => this.#look(), lookEveryMs);
+    const giveUp = (): void => stream.end("too_slow", "nothing was read for a minute");
+    this.#full.set(stream, this.#options.clock.after(patienceMs, giveUp));
     let unread = 0;
     for (const full of this.#full.keys()) unread += full.unreadBytes;
     for (const [full] of this.#full) {
@@ -84,15 +86,6 @@ export class WatchHandler {
       unread -= full.unreadBytes;
       full.end("too_slow", "too much is unread on this node");
     }
-  }
-
-  #look(): void {
-    const longAgoMs = performance.now() - patienceMs;
-    for (const [stream, sinceMs] of this.#full)
-      if (sinceMs < longAgoMs) stream.end("too_slow", "nothing was read for a minute");
-    if (this.#full.size > 0) return;
-    clearInterval(this.#timer);
-    this.#timer = undefined;
   }
 }
 
