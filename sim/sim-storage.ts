@@ -17,6 +17,7 @@ const limits: JournalLimits = {
   journalBytes: 128 * 1024,
   chunkBytes: 16 * 1024,
   lagBytes: 8 * 1024,
+  stateLagBytes: 24 * 1024,
 };
 
 /** So small that the bytes of a row are soon another's. */

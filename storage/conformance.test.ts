@@ -37,7 +37,13 @@ engineConformance("MemoryEngine", () => {
 });
 
 /** So small that rows pass through all that may become of them. */
-const limits = { fileBytes: 16_384, journalBytes: 65_536, chunkBytes: 4096, lagBytes: 2048 };
+const limits = {
+  fileBytes: 16_384,
+  journalBytes: 65_536,
+  chunkBytes: 4096,
+  lagBytes: 2048,
+  stateLagBytes: 8192,
+};
 
 engineConformance("CachedEngine over MemoryEngine", () => {
   const disk = new MemoryDisk();

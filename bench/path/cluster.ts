@@ -27,6 +27,7 @@ const journalLimits: JournalLimits = {
   journalBytes: 1024 * 1024,
   chunkBytes: 64 * 1024,
   lagBytes: 256 * 1024,
+  stateLagBytes: 768 * 1024,
 };
 const compactLogBytes = journalLimits.journalBytes / 32;
 

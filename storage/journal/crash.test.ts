@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { metaTags } from "#proto";
 import { type Random, seededRandom, VirtualClock } from "#runtime";
 import { type Engine, type Family, families } from "../engine.ts";
 import { keyText } from "../key-text.ts";
@@ -8,7 +9,7 @@ import { MemoryFiles } from "../memory-files.ts";
 import { JournaledEngine } from "./journaled-engine.ts";
 
 /** So small that files are given up every few writes. */
-const limits = { fileBytes: 2048, journalBytes: 6144, chunkBytes: 1024, lagBytes: 256 };
+const limits = { fileBytes: 2048, journalBytes: 6144, chunkBytes: 1024, lagBytes: 256, stateLagBytes: 1536 };
 
 function open(disk: MemoryDisk, clock: VirtualClock, random: Random): Engine {
   const base = openMemory(disk, { clock });
@@ -64,6 +65,10 @@ function nextChanges(state: State, random: Random): Change[] {
     const family = families[random.below(4)] ?? "data";
     const key = Buffer.from("abcdefgh"[random.below(8)] ?? "");
     changes.push({ family, key, value: random.chance(0.3) ? undefined : value() });
+  }
+  if (random.chance(0.5)) {
+    const key = Buffer.of(metaTags.shardState, random.below(12));
+    changes.push({ family: "meta", key, value: random.chance(0.2) ? undefined : value() });
   }
   const group = groups[random.below(3)] ?? 1;
   const indexes = [...state.keys()]

@@ -1,13 +1,14 @@
 import { describe, expect, it } from "vitest";
+import { metaTags } from "#proto";
 import { seededRandom, VirtualClock } from "#runtime";
-import type { Engine } from "../engine.ts";
+import type { Engine, Family } from "../engine.ts";
 import { StorageError } from "../errors.ts";
 import { openMemory } from "../memory.ts";
 import { MemoryDisk } from "../memory-disk.ts";
 import { MemoryFiles } from "../memory-files.ts";
 import { JournaledEngine } from "./journaled-engine.ts";
 
-const limits = { fileBytes: 2048, journalBytes: 6144, chunkBytes: 1024, lagBytes: 256 };
+const limits = { fileBytes: 2048, journalBytes: 6144, chunkBytes: 1024, lagBytes: 256, stateLagBytes: 1536 };
 
 function open(disk: MemoryDisk): Engine {
   const files = new MemoryFiles(disk);
@@ -24,6 +25,7 @@ function write(engine: Engine, from: number, to: number): string[] {
     const batch = engine.batch();
     batch.put("data", Buffer.from(name(i)), Buffer.alloc(40, i));
     batch.put("meta", Buffer.from("last"), Buffer.of(i));
+    batch.put("meta", Buffer.of(metaTags.hostApplied, i), Buffer.of(i));
     // Entries that stay, so that giving up a file has something to move.
     batch.put("raft", Buffer.from([0, 0, 0, 0, 0, 0, 0, 1, 2, 0, 0, 0, 0, 0, 0, 0, i]), Buffer.alloc(40, i));
     engine.write(batch, { sync: true }, (error) =>
@@ -33,7 +35,7 @@ function write(engine: Engine, from: number, to: number): string[] {
   return told;
 }
 
-function rows(engine: Engine, family: "data" | "raft"): number {
+function rows(engine: Engine, family: Family): number {
   return engine.scan({ family, start: Buffer.of() }, { limit: 1000 }).rows.length / 2;
 }
 
@@ -74,11 +76,13 @@ describe.each(["failWrites", "failSyncs"] as const)("%s", (fault) => {
       // Reads go on, and see what was written, also what was on its way to the base.
       expect(rows(broken, "data")).toBeGreaterThanOrEqual(durable);
       expect(broken.get("meta", Buffer.from("last"))?.[0]).toBe(rows(broken, "data") - 1);
+      expect(rows(broken, "meta")).toBe(rows(broken, "data") + 1);
       disk.crash(seededRandom(nth));
       const engine = open(disk);
       const found = rows(engine, "data");
       expect(found, `operation ${nth}`).toBeGreaterThanOrEqual(durable);
       expect(rows(engine, "raft")).toBe(found);
+      expect(rows(engine, "meta")).toBe(found === 0 ? 0 : found + 1);
     }
     expect(failed).toBeGreaterThan(operations * 0.9);
   });

@@ -10,6 +10,8 @@ export interface JournalLimits {
   readonly chunkBytes: number;
   /** Rows younger than this many bytes of journal stay out of the base: many are overwritten before. */
   readonly lagBytes: number;
+  /** The same for states of groups: of a thousand groups each writes its own far less often than that. */
+  readonly stateLagBytes: number;
 }
 
 export const journalLimits: JournalLimits = {
@@ -17,4 +19,5 @@ export const journalLimits: JournalLimits = {
   journalBytes: 256 * mebibyte,
   chunkBytes: mebibyte,
   lagBytes: mebibyte / 4,
+  stateLagBytes: 4 * mebibyte,
 };

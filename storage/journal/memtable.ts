@@ -9,6 +9,7 @@ import { RowReader } from "./row-reader.ts";
 import { RowTable } from "./row-table.ts";
 import { familyCode, familyOf, isDeletion, keyBytesAt, kindAt, rowHeaderBytes } from "./rows.ts";
 import { SortedRows } from "./sorted-rows.ts";
+import { isStateKey, mayHaveStates } from "./state-keys.ts";
 
 /** So many deletions are hurried to the base: whoever scans there walks over the rows they are of. */
 const deletionsMax = 256;
@@ -19,17 +20,27 @@ const deletionsMax = 256;
  */
 export class Memtable {
   readonly logs: LogRows;
-  readonly table: RowTable;
+  /** Ordinary rows but for states. */
+  readonly rows: RowTable;
+  /** Apart from the others, as they stay for longer: scans of those would have to pass them. */
+  readonly states: RowTable;
   readonly reader: RowReader;
-  readonly #sorted = new SortedRows();
+  readonly #sortedRows = new SortedRows();
+  readonly #sortedStates = new SortedRows();
   /** What stands before this position should go to the base without delay. */
   hurriedTo = 0;
   #deletions = 0;
 
   constructor(journal: Journal, logs: LogRows, hashBasis: number) {
     this.logs = logs;
-    this.table = new RowTable(journal.tail, hashBasis);
+    this.rows = new RowTable(journal.tail, hashBasis);
+    this.states = new RowTable(journal.tail, hashBasis);
     this.reader = new RowReader(journal);
+  }
+
+  /** Where an ordinary row belongs whose key is `length` bytes from `at` on. */
+  tableOf(family: Family, bytes: Uint8Array, at: number, length: number): RowTable {
+    return isStateKey(family, bytes, at, length) ? this.states : this.rows;
   }
 
   /** Takes in the row at `position` of the journal, which is `at` in `page`. */
@@ -46,8 +57,9 @@ export class Memtable {
         if (!this.logs.delete(log)) return;
       }
     }
-    this.table.set(this.table.hash(kind, page.bytes, at + rowHeaderBytes, length), page, at, position);
-    if (!deletes) return;
+    const table = this.tableOf(family, page.bytes, at + rowHeaderBytes, length);
+    table.set(table.hash(kind, page.bytes, at + rowHeaderBytes, length), page, at, position);
+    if (!deletes || table === this.states) return;
     this.#deletions += 1;
     if (this.#deletions < deletionsMax) return;
     this.#deletions = 0;
@@ -62,12 +74,8 @@ export class Memtable {
       if (position !== undefined) return this.reader.value(position);
       if (!this.logs.mayBeInBase(log)) return null;
     }
-    const position = this.table.find(
-      this.table.hash(familyCode(family), key, 0, key.length),
-      key,
-      0,
-      key.length,
-    );
+    const table = this.tableOf(family, key, 0, key.length);
+    const position = table.find(table.hash(familyCode(family), key, 0, key.length), key, 0, key.length);
     return position === 0 ? undefined : (this.#value(position) ?? null);
   }
 
@@ -88,16 +96,19 @@ export class Memtable {
 
   /** Changes of ordinary rows, and deletions of entries that the base has; in no order. */
   ordinary(range: Range): Change[] {
-    const { family } = range;
-    const { version } = this.table;
-    return (
-      this.#sorted.find(range, version, () => this.#changesIn({ family, start: noBytes })) ??
-      this.#changesIn(range)
-    );
+    const rows = this.#ordinaryOf(this.rows, this.#sortedRows, range);
+    return mayHaveStates(range)
+      ? rows.concat(this.#ordinaryOf(this.states, this.#sortedStates, range))
+      : rows;
   }
 
-  #changesIn(range: Range): Change[] {
-    return this.table.positions(range).map((position) => {
+  #ordinaryOf(table: RowTable, sorted: SortedRows, range: Range): Change[] {
+    const all = (): Change[] => this.#changesIn(table, { family: range.family, start: noBytes });
+    return sorted.find(range, table.version, all) ?? this.#changesIn(table, range);
+  }
+
+  #changesIn(table: RowTable, range: Range): Change[] {
+    return table.positions(range).map((position) => {
       const { page, at } = this.reader.find(position);
       const keyAt = at + rowHeaderBytes;
       const text = page.bytes.toString("latin1", keyAt, keyAt + keyBytesAt(page, at));

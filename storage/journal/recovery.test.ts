@@ -11,7 +11,13 @@ import { readFileName } from "./records.ts";
 
 const mebibyte = 2 ** 20;
 /** Several files, and nothing reaches the base. */
-const limits = { fileBytes: 1024, journalBytes: mebibyte, chunkBytes: 4096, lagBytes: mebibyte };
+const limits = {
+  fileBytes: 1024,
+  journalBytes: mebibyte,
+  chunkBytes: 4096,
+  lagBytes: mebibyte,
+  stateLagBytes: mebibyte,
+};
 
 function open(disk: MemoryDisk, clock: VirtualClock = new VirtualClock()): Engine {
   return new JournaledEngine(openMemory(disk), {

@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
+import { metaTags } from "#proto";
 import { seededRandom, VirtualClock } from "#runtime";
 import type { Batch } from "../engine.ts";
 import { keyText } from "../key-text.ts";
@@ -9,9 +10,15 @@ import { MemoryFiles } from "../memory-files.ts";
 import { JournaledEngine } from "./journaled-engine.ts";
 
 /** Some rows are in the base, some in the journal alone. */
-const limits = { fileBytes: 2048, journalBytes: 6144, chunkBytes: 1024, lagBytes: 256 };
+const limits = { fileBytes: 2048, journalBytes: 6144, chunkBytes: 1024, lagBytes: 256, stateLagBytes: 1536 };
 
-const key = fc.nat({ max: 40 }).map((n) => Buffer.from(String(n)));
+/** States, and other rows on both sides of them. */
+const tag = fc.constantFrom(
+  ...[metaTags.hostApplied, metaTags.shardState].flatMap((tag) => [tag - 1, tag, tag + 1]),
+);
+const key = fc
+  .tuple(tag, fc.array(fc.nat({ max: 2 }), { maxLength: 2 }))
+  .map(([tag, rest]) => Buffer.of(tag, ...rest));
 const change = fc.record({ key, deletes: fc.boolean() });
 const range = fc.record({ start: key, end: fc.option(key, { nil: undefined }), reverse: fc.boolean() });
 const turn = fc.record({
@@ -35,12 +42,12 @@ it("many scans between two writes find what one would, though the later ones go 
         const batches: readonly [Batch, Batch] = [engine.batch(), model.batch()];
         for (const batch of batches)
           for (const { key, deletes } of changes)
-            if (deletes) batch.delete("data", key);
-            else batch.put("data", key, Buffer.from(`value of ${key} ${batch.size}`));
+            if (deletes) batch.delete("meta", key);
+            else batch.put("meta", key, Buffer.from(`value of ${key} ${batch.size}`));
         engine.write(batches[0], { sync: true }, () => {});
         model.write(batches[1], { sync: true }, () => {});
         for (const { start, end, reverse } of scans) {
-          const where = { family: "data", start, ...(end === undefined ? {} : { end }) } as const;
+          const where = { family: "meta", start, ...(end === undefined ? {} : { end }) } as const;
           const [found, wanted] = [engine, model].map((each) =>
             each.scan(where, { limit: 5, reverse }).rows.map(keyText),
           );

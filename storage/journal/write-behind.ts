@@ -1,16 +1,15 @@
 import type { Batch, Engine } from "../engine.ts";
 import type { Journal } from "./journal.ts";
 import type { JournalLimits } from "./limits.ts";
-import { type LogRow, readLogKey, writeLogKey } from "./log-rows.ts";
+import { type LogRow, writeLogKey } from "./log-rows.ts";
 import type { Memtable } from "./memtable.ts";
-import { align, contentBytesAt, headBytes, type Page } from "./records.ts";
-import type { RowTable } from "./row-table.ts";
-import { familyOf, isDeletion, keyBytesAt, kindAt, rowEnd, rowHeaderBytes } from "./rows.ts";
-import type { Chunk } from "./tail.ts";
+import { filled, RowWalk } from "./row-walk.ts";
 
 /** Entries moved to the base with each write, and one more for so many bytes written: faster than files fill. */
 const entriesMin = 64;
 const bytesPerEntry = 64;
+/** Of more states the oldest go sooner: a scan for one group's looks at all. */
+const statesMax = 8192;
 
 /**
  * Brings rows from the journal to the base, a little with every write, and gives up files that nobody needs.
@@ -26,10 +25,8 @@ export class WriteBehind {
   readonly #base: Engine;
   readonly #limits: JournalLimits;
   readonly #onError: (error: Error) => void;
-  /** The next row to look at: ordinary ones before it are in the base. */
-  #at: number;
-  /** Where the record of that row ends. */
-  #recordEnd: number;
+  readonly #rows: RowWalk;
+  readonly #states: RowWalk;
   #stopped = false;
   /** As of the last step. */
   #durable: number;
@@ -50,90 +47,62 @@ export class WriteBehind {
     this.#base = base;
     this.#limits = limits;
     this.#onError = onError;
-    this.#at = journal.head;
     this.#durable = journal.durable;
-    this.#recordEnd = journal.head;
+    this.#rows = new RowWalk(journal.tail, memtable, memtable.rows, journal.head);
+    this.#states = new RowWalk(journal.tail, memtable, memtable.states, journal.head);
   }
 
-  /** Bytes of the journal that it has not looked through. */
+  /** Bytes of the journal in which rows other than states may wait. */
   get backlogBytes(): number {
-    return this.#journal.head - this.#at;
+    return this.#journal.head - this.#rows.position;
   }
 
   /** More of the journal is durable: does work that grows with how much. */
   step(): void {
     const { durable, head } = this.#journal;
     const { lagBytes } = this.#limits;
-    const { hurriedTo } = this.#memtable;
+    const { hurriedTo, states } = this.#memtable;
     const newBytes = durable - this.#durable;
     this.#durable = durable;
-    const sliceBytes = Math.ceil(lagBytes / 4);
-    const upTo = Math.min(durable, Math.max(head - lagBytes, hurriedTo));
-    const worth = hurriedTo > this.#at ? 1 : sliceBytes;
-    const enough = this.#at + 2 * newBytes + sliceBytes;
-    while (!this.#stopped && this.#at < enough && upTo - this.#at >= worth) {
-      this.#slice(Math.min(upTo, this.#at + sliceBytes));
-    }
+    const stateLagBytes = states.size > statesMax ? lagBytes : this.#limits.stateLagBytes;
+    this.#advance(
+      this.#rows,
+      Math.max(head - lagBytes, hurriedTo),
+      newBytes,
+      hurriedTo > this.#rows.position,
+    );
+    this.#advance(this.#states, head - stateLagBytes, newBytes, false);
     if (this.#stopped) return;
+    this.#journal.tail.release(this.#inBaseTo);
     if (this.#moving !== undefined) this.#move(entriesMin + newBytes / bytesPerEntry);
     else if (!this.#syncing) this.#tend();
   }
 
-  /** Looks through rows up to `upTo`, or the end of their chunk: the newest change of each key goes to the base. */
-  #slice(upTo: number): void {
-    const { tail } = this.#journal;
-    const chunk = tail.at(this.#at);
-    const newest: number[] = [];
-    while (this.#at < upTo) {
-      const at = this.#at - chunk.start;
-      if (this.#at < this.#recordEnd) {
-        if (this.#takeOut(chunk, at)) newest.push(at);
-        this.#at = chunk.start + rowEnd(chunk, at);
-      } else if (tail.at(this.#at) === chunk) {
-        this.#at += headBytes;
-        this.#recordEnd = this.#at + contentBytesAt(chunk, at);
-      } else break;
-      if (this.#at === this.#recordEnd) this.#at = this.#recordEnd = align(this.#recordEnd);
-    }
-    const refused = newest.length === 0 ? undefined : this.#write(this.#batchOf(chunk, newest));
-    if (refused === undefined) return tail.release(this.#at);
-    // Reads go on, and have no other place to find them.
-    const { table } = this.#memtable;
-    for (const at of newest) table.set(hashOf(table, chunk, at), chunk, at, chunk.start + at);
-    this.#stop(refused);
+  /** Before this position every ordinary row is in the base, or replaced. */
+  get #inBaseTo(): number {
+    return Math.min(this.#rows.position, this.#states.position);
   }
 
-  /** Takes the row out of the memtable; false for an entry of a log, and where there is a newer change. */
-  #takeOut(chunk: Chunk, at: number): boolean {
-    const { table } = this.#memtable;
-    const kind = kindAt(chunk, at);
-    if (familyOf(kind) === "raft" && !isDeletion(kind)) {
-      if (readLogKey(chunk.bytes, at + rowHeaderBytes, keyBytesAt(chunk, at)) !== undefined) return false;
+  /** Brings rows before `wanted` to the base, faster than new ones came; in whole slices unless it is hurried. */
+  #advance(walk: RowWalk, wanted: number, newBytes: number, isHurried: boolean): void {
+    const sliceBytes = Math.ceil(this.#limits.lagBytes / 4);
+    const upTo = Math.min(this.#durable, wanted);
+    const worth = isHurried ? 1 : sliceBytes;
+    const enough = walk.position + 2 * newBytes + sliceBytes;
+    while (!this.#stopped && walk.position < enough && upTo - walk.position >= worth) {
+      const slice = walk.take(Math.min(upTo, walk.position + sliceBytes));
+      const refused = slice.rows.length === 0 ? undefined : this.#write(filled(this.#base.batch(), slice));
+      if (refused === undefined) continue;
+      walk.putBack(slice);
+      this.#stop(refused);
     }
-    return table.delete(hashOf(table, chunk, at), chunk.start + at);
-  }
-
-  /** The base may keep what it is given, and chunks are used again: so it gets a copy, one for all rows. */
-  #batchOf(chunk: Chunk, rows: readonly number[]): Batch {
-    const first = rows[0] ?? 0;
-    const copied = Buffer.from(chunk.bytes.subarray(first, rowEnd(chunk, rows.at(-1) ?? first)));
-    const batch = this.#base.batch();
-    for (const at of rows) {
-      const kind = kindAt(chunk, at);
-      const keyAt = at - first + rowHeaderBytes;
-      const valueAt = keyAt + keyBytesAt(chunk, at);
-      const key = copied.subarray(keyAt, valueAt);
-      if (isDeletion(kind)) batch.delete(familyOf(kind), key);
-      else batch.put(familyOf(kind), key, copied.subarray(valueAt, rowEnd(chunk, at) - first));
-    }
-    return batch;
   }
 
   /** Settles files that the base has the rows of; gives up the oldest of too many. */
   #tend(): void {
     const journal = this.#journal;
     const { live } = journal;
-    const passed = live.findLast(({ end }) => end !== undefined && end <= this.#at);
+    const passed = live.findLast(({ end }) => end !== undefined && end <= this.#inBaseTo);
     const oldest = live[0];
     if (passed === undefined || oldest === undefined) return;
     if (passed.id.number >= journal.settled) {
@@ -198,8 +167,4 @@ export class WriteBehind {
     taken = true;
     return refused;
   }
-}
-
-function hashOf(table: RowTable, page: Page, at: number): number {
-  return table.hash(kindAt(page, at), page.bytes, at + rowHeaderBytes, keyBytesAt(page, at));
 }

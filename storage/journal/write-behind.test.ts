@@ -1,0 +1,46 @@
+import { expect, it } from "vitest";
+import { groupRow, metaTags, noBytes } from "#proto";
+import { seededRandom, VirtualClock } from "#runtime";
+import type { Engine, Family } from "../engine.ts";
+import { openMemory } from "../memory.ts";
+import { MemoryDisk } from "../memory-disk.ts";
+import { MemoryFiles } from "../memory-files.ts";
+import { JournaledEngine } from "./journaled-engine.ts";
+
+function open(): { readonly engine: Engine; readonly base: Engine } {
+  const disk = new MemoryDisk();
+  const base = openMemory(disk);
+  const options = { files: new MemoryFiles(disk), clock: new VirtualClock(), random: seededRandom(1) };
+  return { base, engine: new JournaledEngine(base, options) };
+}
+
+/** A row of data and a state for each of so many groups, a hundred groups in a batch. */
+function writeRound(engine: Engine, groups: number, valueBytes: number): void {
+  for (let first = 0; first < groups; first += 100) {
+    const batch = engine.batch();
+    for (let group = first; group < first + 100; group++) {
+      batch.put("data", groupRow(0, group), Buffer.alloc(valueBytes));
+      batch.put("meta", groupRow(metaTags.hostApplied, group), Buffer.alloc(20));
+    }
+    engine.write(batch, { sync: true }, (error) => expect(error).toBeUndefined());
+  }
+}
+
+function rows(engine: Engine, family: Family): number {
+  return engine.scan({ family, start: noBytes }, { limit: 100_000 }).rows.length / 2;
+}
+
+it("states of a thousand groups stay out of the base while they change, and go there when they rest", () => {
+  const { engine, base } = open();
+  for (let round = 0; round < 10; round++) writeRound(engine, 1_000, 500);
+  expect([rows(base, "data"), rows(base, "meta"), rows(engine, "meta")]).toEqual([1_000, 0, 1_000]);
+  for (let round = 0; round < 100; round++) writeRound(engine, 100, 500);
+  expect([rows(base, "meta"), rows(engine, "meta")]).toEqual([900, 1_000]);
+});
+
+it("of very many groups only some thousand states wait", () => {
+  const { engine, base } = open();
+  writeRound(engine, 30_000, 20);
+  expect(rows(engine, "meta")).toBe(30_000);
+  expect(rows(base, "meta")).toBeGreaterThan(21_000);
+});
