@@ -2,6 +2,7 @@ import { countedRowsMax, countedSize } from "../counted-size.ts";
 import type { Engine, Range } from "../engine.ts";
 import type { Memtable } from "./memtable.ts";
 import { rowEnd, rowHeaderBytes } from "./rows.ts";
+import { mayHaveStates } from "./state-keys.ts";
 
 /** A range is as large as the base says where that is so many times what may be newer. */
 const negligibleTimes = 16;
@@ -17,7 +18,7 @@ interface Size {
 
 /**
  * The size of a range, roughly: the base's guess, corrected by what is newer.
- * @param backlogBytes - what may not have reached the base weighs less
+ * @param backlogBytes - what may not have reached the base weighs less, but for entries and states
  */
 export function mergedSize(
   engine: Engine,
@@ -27,7 +28,8 @@ export function mergedSize(
   backlogBytes: number,
 ): Size {
   const guess = base.approximateSize(range);
-  if (range.family !== "raft" && guess.bytes >= negligibleTimes * backlogBytes) return guess;
+  const mayWaitLonger = range.family === "raft" || mayHaveStates(range);
+  if (!mayWaitLonger && guess.bytes >= negligibleTimes * backlogBytes) return guess;
   const entries = range.family === "raft" ? entriesSize(memtable, range) : { bytes: 0, keys: 0 };
   const changes = memtable.ordinary(range);
   if (changes.length === 0) return { bytes: guess.bytes + entries.bytes, keys: guess.keys + entries.keys };

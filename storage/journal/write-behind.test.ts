@@ -44,3 +44,14 @@ it("of very many groups only some thousand states wait", () => {
   expect(rows(engine, "meta")).toBe(30_000);
   expect(rows(base, "meta")).toBeGreaterThan(21_000);
 });
+
+it("the size of a large range counts the states that wait", () => {
+  const { engine } = open();
+  const mebibyte = 2 ** 20;
+  for (let group = 0; group < 256; group++) {
+    const batch = engine.batch();
+    batch.put("meta", groupRow(metaTags.shardState, group), Buffer.alloc(mebibyte / 16));
+    engine.write(batch, { sync: true }, () => {});
+  }
+  expect(engine.approximateSize({ family: "meta", start: noBytes }).bytes / mebibyte).toBeCloseTo(16, 0);
+});
