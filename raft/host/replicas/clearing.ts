@@ -60,8 +60,8 @@ export class Clearing {
     if (range === undefined) return;
     const [first, ...rest] = subtract(range, this.#liveRanges(range.family));
     if (first === undefined) return;
-    const finished = deleteSlice(this.#engine, first, this.#limits.sliceRows, batch);
-    ranges.unshift(...(finished ? rest : [range]));
+    const left = deleteSlice(this.#engine, first, this.#limits.sliceRows, batch);
+    ranges.unshift(...(left === undefined ? rest : [{ ...range, start: left.start }]));
   }
 
   /** Rows of one family that replicas here hold. */

@@ -29,6 +29,11 @@ export function subtract(range: Range, others: readonly Range[]): Range[] {
   return left;
 }
 
+/** The same rows, each in one range only. */
+export function disjoint(ranges: readonly Range[]): Range[] {
+  return ranges.flatMap((range, at) => subtract(range, ranges.slice(0, at)));
+}
+
 /** The parts of `range` before and behind `hole`, which overlaps it. */
 function around({ family, start, end }: Range, hole: Range): Range[] {
   const parts: Range[] = [];

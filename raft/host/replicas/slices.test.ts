@@ -1,5 +1,8 @@
-import { expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { VirtualClock } from "#runtime";
+import type { Engine } from "#storage";
+import { markRow } from "../snapshots/rows.ts";
+import { HostHarness } from "../testing/harness.ts";
 import { inSlices } from "./slices.ts";
 
 it.each([
@@ -21,3 +24,47 @@ it.each([
     expect(begunMs).toEqual([0, roundMs, 2 * roundMs]);
   },
 );
+
+describe("no slice of deleting steps over the rows of those before it (R13)", () => {
+  const rows = 20;
+
+  function filled(): { h: HostHarness; follower: number } {
+    const h = new HostHarness({ limits: { compactLogBytes: 1_000, compactCapBytes: 2_000, sliceRows: 2 } });
+    h.create(1, [1, 2, 3]);
+    h.until("leader", () => h.leaderOf(1) !== undefined);
+    for (let i = 0; i < rows; i++) h.put(1, `v${i}`);
+    h.run(1_000);
+    return { h, follower: h.leaderOf(1) === 1 ? 2 : 1 };
+  }
+
+  function expectScansToAdvance(engine: Engine, work: () => void): void {
+    const scan = vi.spyOn(engine, "scan");
+    work();
+    const starts = scan.mock.calls
+      .filter(([{ family }, { limit }]) => family === "data" && limit === 2)
+      .map(([{ start }]) => Buffer.from(start).toString("hex"));
+    expect(starts.length).toBeGreaterThanOrEqual(rows / 2 - 1);
+    expect(starts).toEqual([...new Set(starts)].sort());
+  }
+
+  it("when a replica is removed", () => {
+    const { h, follower } = filled();
+    expectScansToAdvance(h.engines.get(follower) as Engine, () => {
+      const done = vi.fn();
+      h.host(follower).destroy(1, done);
+      h.until("destroyed", () => done.mock.calls.length > 0);
+    });
+  });
+
+  it("when a snapshot takes the place of its rows", () => {
+    const { h, follower } = filled();
+    h.crash(follower, "all");
+    for (let i = 0; i < 40; i++) h.put(1, "x".repeat(80));
+    h.boot(follower);
+    const engine = h.engines.get(follower) as Engine;
+    expectScansToAdvance(engine, () => {
+      h.until("the mark", () => engine.get("meta", markRow(1)) !== undefined);
+      h.until("installed", () => engine.get("meta", markRow(1)) === undefined);
+    });
+  });
+});

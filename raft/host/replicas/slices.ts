@@ -1,3 +1,4 @@
+import { keyBehind } from "#proto";
 import type { Clock } from "#runtime";
 import type { Batch, Engine, Range } from "#storage";
 import type { FailStop } from "../turn/fail-stop.ts";
@@ -21,9 +22,19 @@ export function inSlices(clock: Clock, failStop: Pick<FailStop, "guarded">, slic
   clock.after(restMs, () => failStop.guarded(() => inSlices(clock, failStop, slice)));
 }
 
-/** Deletes the first rows of a range, a slice's worth. @returns whether those were all */
-export function deleteSlice(engine: Engine, range: Range, sliceRows: number, batch: Batch): boolean {
+/**
+ * Deletes the first rows of a range, a slice's worth.
+ * @returns what is left of the range, if anything. Go on with that: a scan from the old start steps over every row
+ *   that was deleted so far, so that each slice would hold the thread longer than the one before.
+ */
+export function deleteSlice(
+  engine: Engine,
+  range: Range,
+  sliceRows: number,
+  batch: Batch,
+): Range | undefined {
   const { rows, finished } = engine.scan(range, { limit: sliceRows, maxBytes: sliceBytes });
   for (let i = 0; i < rows.length; i += 2) batch.delete(range.family, rows[i] ?? new Uint8Array(0));
-  return finished;
+  const last = rows.at(-2);
+  return finished || last === undefined ? undefined : { ...range, start: keyBehind(last) };
 }

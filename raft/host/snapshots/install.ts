@@ -4,7 +4,7 @@ import type { Batch, Engine, Range } from "#storage";
 import type { HostLimits } from "../config.ts";
 import { appliedRow, appliedValue } from "../log/rows.ts";
 import type { Group } from "../replicas/group.ts";
-import { tagRange } from "../replicas/ranges.ts";
+import { disjoint, tagRange } from "../replicas/ranges.ts";
 import { deleteSlice, inSlices } from "../replicas/slices.ts";
 import type { FailStop } from "../turn/fail-stop.ts";
 import type { Writer } from "../turn/writer.ts";
@@ -67,12 +67,11 @@ export class Installs {
       while (next()) if (this.#failStop.stopped) return;
       if (this.#failStop.stopped) return;
     }
-    for (;;) {
+    let staged: Range | undefined = tagRange(metaTags.hostStaging);
+    while (staged !== undefined && !this.#failStop.stopped) {
       const batch = this.#engine.batch();
-      const staged = tagRange(metaTags.hostStaging);
-      const finished = deleteSlice(this.#engine, staged, this.#limits.sliceRows, batch);
+      staged = deleteSlice(this.#engine, staged, this.#limits.sliceRows, batch);
       if (batch.size > 0) this.#writer.writeUnsynced(batch);
-      if (finished || this.#failStop.stopped) return;
     }
   }
 
@@ -97,13 +96,15 @@ function installer(
   const mark = engine.get("meta", markRow(group));
   invariant(mark !== undefined, `group ${group}: an install without its mark`);
   const end = decodeEnd(mark);
-  const toClear: Range[] = [...end.ranges];
+  // The old ranges and the new are mostly the same: a second scan would step over all deleted rows at once.
+  const toClear = disjoint(end.ranges);
   let chunk = 0;
   return () => {
-    const range = toClear[0];
+    const range = toClear.shift();
     const batch = engine.batch();
     if (range !== undefined) {
-      if (deleteSlice(engine, range, sliceRows, batch)) toClear.shift();
+      const left = deleteSlice(engine, range, sliceRows, batch);
+      if (left !== undefined) toClear.unshift(left);
       if (batch.size > 0) write(batch);
       return true;
     }

@@ -50,7 +50,8 @@ describe("a snapshot", () => {
   it("survives a crash after any step of its install (R4)", () => {
     let met = 0;
     for (let step = 0; step < 60; step++) {
-      const { h, away, want } = lagging({ seed: step + 1, syncDelayMs: () => 5 });
+      const limits = { ...small, sliceRows: 2 };
+      const { h, away, want } = lagging({ seed: step + 1, syncDelayMs: () => 5, limits });
       h.boot(away);
       const isMarked = (): boolean => h.engines.get(away)?.get("meta", markRow(1)) !== undefined;
       h.until("the mark", isMarked);
