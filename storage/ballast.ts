@@ -61,13 +61,14 @@ export async function createBallast(dir: string, options: BallastOptions): Promi
 
 /**
  * Has the ballast grow before an opening could need more room than it frees: that writes what RocksDB had in memory.
- * Not from the start, as nodes of tests and trials never write so much.
+ * Step by step, as nodes of tests and trials never write so much.
  */
 export class BallastedEngine extends EngineWrapper {
   readonly #dir: string;
   readonly #logger: Logger;
   #writtenBytes = 0;
-  #growing: Promise<unknown> | undefined;
+  #ballastBytes = defaultBytes;
+  #growing: Promise<unknown> = Promise.resolve();
 
   constructor(engine: Engine, dir: string, logger: Logger) {
     super(engine);
@@ -77,7 +78,7 @@ export class BallastedEngine extends EngineWrapper {
 
   override write(batch: Batch, options: { readonly sync: boolean }, done: (error?: Error) => void): void {
     this.#writtenBytes += batch.bytes;
-    if (this.#writtenBytes > defaultBytes / 2) this.#growing ??= this.#grow();
+    while (this.#ballastBytes < Math.min(2 * this.#writtenBytes, memtableBudgetBytes.roomy)) this.#double();
     this.inner.write(batch, options, done);
   }
 
@@ -85,11 +86,12 @@ export class BallastedEngine extends EngineWrapper {
     await Promise.all([this.inner.close(), this.#growing]);
   }
 
-  #grow(): Promise<unknown> {
-    const logger = this.#logger;
-    return createBallast(this.#dir, { logger, bytes: memtableBudgetBytes.roomy }).catch((error: unknown) =>
-      logger.warn({ error }, "the ballast file could not be made larger"),
-    );
+  #double(): void {
+    this.#ballastBytes *= 2;
+    const options = { logger: this.#logger, bytes: this.#ballastBytes };
+    this.#growing = this.#growing
+      .then(() => createBallast(this.#dir, options))
+      .catch((error: unknown) => this.#logger.warn({ error }, "the ballast file could not be made larger"));
   }
 }
 

@@ -35,10 +35,10 @@ export function roomOf({ freeBytes, totalBytes }: DiskSpace, before: Room = "eno
  */
 export const memtableBudgetBytes: { readonly tight: number; readonly roomy: number } = {
   tight: 64 * 2 ** 20,
-  roomy: 256 * 2 ** 20,
+  roomy: 512 * 2 ** 20,
 };
 
 /** For a database that is opened now: the roomy one where its WAL and the ballast leave most of what is free. */
 export function memtableBudgetOn({ freeBytes }: DiskSpace): number {
-  return freeBytes >= 4 * lowBytesMax ? memtableBudgetBytes.roomy : memtableBudgetBytes.tight;
+  return freeBytes >= 8 * lowBytesMax ? memtableBudgetBytes.roomy : memtableBudgetBytes.tight;
 }

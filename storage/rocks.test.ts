@@ -294,11 +294,12 @@ describe("the ballast (R36)", () => {
     };
     await createBallast(root, { logger: silentLogger, bytes: 4096 });
     expect(await sizeAfter(1)).toBe(4096);
-    expect(await sizeAfter(33)).toBe(memtableBudgetBytes.roomy);
+    expect(await sizeAfter(33)).toBe(128 * 2 ** 20);
+    expect(await sizeAfter(257)).toBe(memtableBudgetBytes.roomy);
   });
 
   it("need not grow where there is no room for that: RocksDB holds less there", () => {
-    expect(memtableBudgetOn({ freeBytes: 2 ** 32, totalBytes: 2 ** 40 })).toBe(memtableBudgetBytes.tight);
+    expect(memtableBudgetOn({ freeBytes: 2 ** 33, totalBytes: 2 ** 40 })).toBe(memtableBudgetBytes.tight);
   });
 
   it("is skipped with a warning where little is free", async () => {

@@ -13,7 +13,7 @@ const mebibyte = 2 ** 20;
 
 /**
  * Write buffers are a quarter of the budget each. RocksDB lets the WAL grow to 24 times their sum before it
- * flushes a family for its age (the binding cannot set the limit itself), so here to about 2 GiB at most, which
+ * flushes a family for its age (the binding cannot set the limit itself), so here to about 3.5 GiB at most, which
  * bounds the time of a restart. Entries of logs seldom come here (ADR 5).
  */
 function columnOptions(space: DiskSpace): Readonly<Record<Family, ColumnOptions>> {
