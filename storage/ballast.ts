@@ -1,5 +1,7 @@
+import { execFile } from "node:child_process";
 import { open, stat, statfs, unlink } from "node:fs/promises";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
+import { promisify } from "node:util";
 import type { Logger } from "#runtime";
 import { memtableBudgetBytes } from "./disk-room.ts";
 import type { Batch, Engine } from "./engine.ts";
@@ -8,6 +10,8 @@ import { EngineWrapper } from "./engine-wrapper.ts";
 const fileName = "ballast";
 const defaultBytes = memtableBudgetBytes.tight;
 const chunkBytes = 8 * 2 ** 20;
+/** What `stat` counts a file's blocks in. */
+const statBlockBytes = 512;
 /** The ballast must stay small beside what is free, or it would bring about what it is for. */
 const freeTimesMin = 16;
 
@@ -48,14 +52,14 @@ export async function spendBallast(dir: string, options: BallastOptions): Promis
 export async function createBallast(dir: string, options: BallastOptions): Promise<BallastOutcome> {
   const { logger, bytes = defaultBytes } = options;
   const path = join(dir, fileName);
-  const missingBytes = bytes - (await sizeOf(path));
-  if (missingBytes <= 0) return "present";
+  const presentBytes = await sizeOf(path);
+  if (presentBytes >= bytes) return "present";
   const { bavail, bsize } = await statfs(dir);
   if (bavail * bsize < bytes * freeTimesMin) {
     logger.warn({ path, bytes, freeBytes: bavail * bsize }, "too little free space to keep a ballast file");
     return "skipped";
   }
-  await appendBlocks(path, missingBytes);
+  if (!(await reserveBlocks(path, bytes))) await writeBlocks(path, presentBytes, bytes);
   return "created";
 }
 
@@ -95,13 +99,29 @@ export class BallastedEngine extends EngineWrapper {
   }
 }
 
+/**
+ * Has the file system set blocks aside without writing them: the ballast grows while a node is busiest, and the
+ * journal's syncs would wait behind its own. Node has no call for it; util-linux and BusyBox have the command.
+ * @returns false where there is no such command, or the file system gave no blocks
+ */
+async function reserveBlocks(path: string, bytes: number): Promise<boolean> {
+  try {
+    await promisify(execFile)("fallocate", ["-l", String(bytes), resolve(path)]);
+    return (await stat(path)).blocks * statBlockBytes >= bytes;
+  } catch {
+    return false;
+  }
+}
+
 /** Writes every block, as a hole in a sparse file would free nothing; synced, or the blocks may not exist yet. */
-async function appendBlocks(path: string, bytes: number): Promise<void> {
+async function writeBlocks(path: string, from: number, to: number): Promise<void> {
   const file = await open(path, "a");
   try {
-    const chunk = Buffer.alloc(Math.min(chunkBytes, bytes), 0xa5);
-    for (let at = 0; at < bytes; at += chunk.length) {
-      await file.write(chunk, 0, Math.min(chunk.length, bytes - at));
+    // Whatever a reservation that failed has left.
+    await file.truncate(from);
+    const chunk = Buffer.alloc(Math.min(chunkBytes, to - from), 0xa5);
+    for (let at = from; at < to; at += chunk.length) {
+      await file.write(chunk, 0, Math.min(chunk.length, to - at));
       // Piece by piece: the journal's syncs wait behind these.
       await file.sync();
     }

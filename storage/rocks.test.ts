@@ -1,3 +1,4 @@
+import { spawnSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import {
   cpSync,
@@ -253,13 +254,33 @@ describe("syncs in the thread pool", () => {
 });
 
 describe("the ballast (R36)", () => {
-  it("takes real blocks, and is made once", async () => {
-    const options = { logger: silentLogger, bytes: 3 * 2 ** 20 + 5 };
-    expect(await createBallast(root, options)).toBe("created");
-    const { size, blocks } = statSync(join(root, "ballast"));
-    expect(size).toBe(options.bytes);
-    expect(blocks * 512).toBeGreaterThanOrEqual(options.bytes);
-    expect(await createBallast(root, options)).toBe("present");
+  afterEach(() => vi.unstubAllEnvs());
+
+  it.each([
+    { where: "on this machine", script: undefined },
+    { where: "where fallocate fails", script: "exit 1" },
+    { where: "where fallocate makes a hole", script: 'dd of="$3" bs=1 seek="$2" count=0' },
+  ])("takes real blocks, and is made once, $where", async ({ script }) => {
+    if (script !== undefined) {
+      writeFileSync(join(root, "fallocate"), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
+      vi.stubEnv("PATH", `${root}:${process.env["PATH"]}`);
+    }
+    for (const bytes of [2 ** 20, 3 * 2 ** 20 + 5]) {
+      const options = { logger: silentLogger, bytes };
+      expect(await createBallast(root, options)).toBe("created");
+      const { size, blocks } = statSync(join(root, "ballast"));
+      expect(size).toBe(bytes);
+      expect(blocks * 512).toBeGreaterThanOrEqual(bytes);
+      expect(await createBallast(root, options)).toBe("present");
+    }
+  });
+
+  it("is not written where the file system sets blocks aside", async ({ skip }) => {
+    const tried = join(root, "tried");
+    const { status } = spawnSync("fallocate", ["-l", "4096", tried]);
+    skip(status !== 0 || statSync(tried).blocks < 8, "this machine cannot");
+    await createBallast(root, { logger: silentLogger, bytes: 4096 });
+    expect(readFileSync(join(root, "ballast"))).toEqual(Buffer.alloc(4096));
   });
 
   it("is given up where less than that is free, and only there", async () => {
