@@ -1,5 +1,5 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import { circlesOf } from "./support/circles.ts";
@@ -127,6 +127,23 @@ describe("the direction of imports", () => {
   it("files of a room import each other in no circle, types included", () => {
     const circles = circlesOf(new Map(files.map((file) => [file, relativeImportsOf(file)])));
     expect(circles).toEqual([]);
+  });
+
+  it.each(["raft/host", "shard"])("folders of %s import only from those below them in its README", (room) => {
+    const rows = read(`${room}/README.md`).matchAll(/^\| \**`([a-z]+)\/`/gm);
+    const order = [...rows].map(([, folder]) => `${room}/${folder}`);
+    const rank = (file: string): number => order.indexOf(dirname(file));
+    const isInFolder = (file: string): boolean => dirname(file).startsWith(`${room}/`);
+    const sources = files.filter(
+      (file) => isInFolder(file) && !testing.test(file) && !file.includes("/testing/"),
+    );
+    expect(sources.filter((file) => rank(file) < 0)).toEqual([]);
+    const upwards = sources.flatMap((file) =>
+      relativeImportsOf(file)
+        .filter((other) => isInFolder(other) && rank(other) < rank(file))
+        .map((other) => `${file} imports ${other}`),
+    );
+    expect(upwards).toEqual([]);
   });
 
   it("the check for circles finds them", () => {

@@ -1,11 +1,11 @@
 import type { Ailment, GroupId, NodeId, ReplicaId } from "#proto";
 import type { ConfChange } from "#raft/core";
-import type { CompactDone } from "./log/asked-compactions.ts";
+import type { CompactDone } from "./compaction/asked-compactions.ts";
+import type { Group } from "./group/group.ts";
+import type { ReadDone } from "./group/reads.ts";
+import type { ProposeDone } from "./group/waiters.ts";
 import type { HostOptions, HostStats } from "./options.ts";
 import { type HostParts, makeParts } from "./parts.ts";
-import type { Group } from "./replicas/group.ts";
-import type { ReadDone } from "./turn/reads.ts";
-import type { ProposeDone } from "./turn/waiters.ts";
 import type { GroupHost, GroupView, ReplicaInit, RoomToGrow } from "./types.ts";
 
 /** All Raft groups of a node, as others see them. What it is asked waits with its group for the next turn. */

@@ -3,10 +3,15 @@
  * @module
  */
 export { defaultLimits, defaultTiming, type HostLimits, type HostTiming } from "./config.ts";
+export type { MakeCore } from "./core-config.ts";
 export { Host } from "./host.ts";
+export {
+  type GroupMessage,
+  readMessages as readRaftMessages,
+  writeMessage as writeRaftMessage,
+} from "./io/wire.ts";
 export { appliedRow, appliedValue, hardStateRow, hardStateValue } from "./log/rows.ts";
 export type { HostOptions, HostStats } from "./options.ts";
-export type { MakeCore } from "./replicas/core-config.ts";
 export {
   lastUnapplied,
   leaveAlone,
@@ -16,11 +21,6 @@ export {
   writeFirstReplica,
 } from "./replicas/stored.ts";
 export { leastShare as slowestStreamShare } from "./snapshots/pace.ts";
-export {
-  type GroupMessage,
-  readMessages as readRaftMessages,
-  writeMessage as writeRaftMessage,
-} from "./turn/wire.ts";
 export type {
   ChildInit,
   GroupHost,

@@ -3,7 +3,7 @@ import type { Clock, Logger, Random } from "#runtime";
 import type { Engine } from "#storage";
 import type { Transport } from "#transport";
 import type { HostLimits, HostTiming } from "./config.ts";
-import type { MakeCore } from "./replicas/core-config.ts";
+import type { MakeCore } from "./core-config.ts";
 import type { GroupView, StateMachineFactory } from "./types.ts";
 
 export interface HostOptions {

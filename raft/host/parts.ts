@@ -1,10 +1,17 @@
 import type { ReplicaId } from "#proto";
+import { AskedCompactions } from "./compaction/asked-compactions.ts";
+import { Agenda } from "./group/agenda.ts";
+import type { Group } from "./group/group.ts";
+import { Registry } from "./group/registry.ts";
+import { Answers } from "./io/answers.ts";
+import { FailStop } from "./io/fail-stop.ts";
+import { Outbox } from "./io/outbox.ts";
+import { Writer } from "./io/writer.ts";
 import { Failover } from "./liveness/failover.ts";
 import { Health } from "./liveness/health.ts";
 import { Heartbeats } from "./liveness/heartbeats.ts";
 import { Liveness } from "./liveness/liveness.ts";
 import { Quiescing } from "./liveness/quiescing.ts";
-import { AskedCompactions } from "./log/asked-compactions.ts";
 import { ConfChanges } from "./membership/conf-changes.ts";
 import { GroupRoom } from "./membership/group-room.ts";
 import { HandOver } from "./membership/hand-over.ts";
@@ -12,11 +19,9 @@ import { RemovedMembers } from "./membership/removed-members.ts";
 import type { HostOptions, HostStats } from "./options.ts";
 import { Clearing } from "./replicas/clearing.ts";
 import { Creations } from "./replicas/creation.ts";
-import type { Group } from "./replicas/group.ts";
 import { Leftovers } from "./replicas/leftovers.ts";
 import { MergeTakeover } from "./replicas/merge-takeover.ts";
 import { Opener } from "./replicas/opener.ts";
-import { Registry } from "./replicas/registry.ts";
 import { Removals } from "./replicas/removal.ts";
 import { Replicas } from "./replicas/replicas.ts";
 import { SplitChildren } from "./replicas/split-children.ts";
@@ -24,15 +29,10 @@ import { Installs } from "./snapshots/install.ts";
 import { SnapshotReceiver } from "./snapshots/receive.ts";
 import { SnapshotSender } from "./snapshots/send.ts";
 import { SplitPatience } from "./snapshots/split-patience.ts";
-import { Agenda } from "./turn/agenda.ts";
-import { Answers } from "./turn/answers.ts";
 import { Applier } from "./turn/apply.ts";
-import { FailStop } from "./turn/fail-stop.ts";
 import { Inbox } from "./turn/inbox.ts";
 import { TurnLoop } from "./turn/loop.ts";
-import { Outbox } from "./turn/outbox.ts";
 import { Ticks } from "./turn/ticks.ts";
-import { Writer } from "./turn/writer.ts";
 
 /** The parts that the host itself speaks to. */
 export interface HostParts {

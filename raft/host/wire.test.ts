@@ -3,6 +3,7 @@ import { describe, expect, it } from "vitest";
 import { ByteWriter, encode, type GroupId, ProtocolError } from "#proto";
 import { entryBytes, type Message } from "#raft/core";
 import { defaultLimits } from "./config.ts";
+import { readMessages, type SleepMark, writeMessage } from "./io/wire.ts";
 import { decodeBeat, encodeBeat } from "./liveness/liveness.ts";
 import {
   readApplied,
@@ -13,7 +14,6 @@ import {
   replicaValue,
 } from "./log/rows.ts";
 import { type BulkMessage, decodeBlock, decodeBulk, encodeBlock, encodeBulk } from "./snapshots/wire.ts";
-import { readMessages, type SleepMark, writeMessage } from "./turn/wire.ts";
 
 const id = fc.integer({ min: 1, max: 2 ** 32 - 1 });
 const count = fc.nat({ max: 2 ** 40 });

@@ -1,5 +1,5 @@
 import type { ReplicaId } from "#proto";
-import type { Group } from "../replicas/group.ts";
+import type { Group } from "../group/group.ts";
 import type { Liveness } from "./liveness.ts";
 
 /**

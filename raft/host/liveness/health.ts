@@ -2,7 +2,7 @@ import type { Ailment } from "#proto";
 import type { Clock, Logger } from "#runtime";
 import { type Engine, type Room, roomOf } from "#storage";
 import type { HostTiming } from "../config.ts";
-import type { Writer } from "../turn/writer.ts";
+import type { Writer } from "../io/writer.ts";
 import type { Liveness } from "./liveness.ts";
 import { SlowSyncs } from "./slow-syncs.ts";
 

@@ -1,8 +1,8 @@
 import type { NodeId } from "#proto";
 import type { Clock } from "#runtime";
-import type { Registry } from "../replicas/registry.ts";
-import type { FailStop } from "../turn/fail-stop.ts";
-import type { Writer } from "../turn/writer.ts";
+import type { Registry } from "../group/registry.ts";
+import type { FailStop } from "../io/fail-stop.ts";
+import type { Writer } from "../io/writer.ts";
 import type { Failover } from "./failover.ts";
 import type { Health } from "./health.ts";
 import { encodeBeat, type Liveness } from "./liveness.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { defaultTiming } from "../config.ts";
+import { readMessages } from "../io/wire.ts";
 import { HostHarness } from "../testing/harness.ts";
-import { readMessages } from "../turn/wire.ts";
 
 const nodes = [1, 2, 3];
 const { tickMs, quiesceAfterMs, leaseMs } = defaultTiming;

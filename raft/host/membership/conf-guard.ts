@@ -1,7 +1,7 @@
 import type { ReplicaId } from "#proto";
 import type { ConfState } from "#raft/core";
+import type { Group } from "../group/group.ts";
 import type { Liveness } from "../liveness/liveness.ts";
-import type { Group } from "../replicas/group.ts";
 
 /** A voter this far behind the leader's log still counts as caught up: what comes in while it is asked. */
 const lagEntriesMax = 256;

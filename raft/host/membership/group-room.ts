@@ -1,8 +1,8 @@
 import type { ReplicaId } from "#proto";
 import { isQuorum } from "#raft/core";
+import type { Group } from "../group/group.ts";
 import type { Health } from "../liveness/health.ts";
 import type { Liveness } from "../liveness/liveness.ts";
-import type { Group } from "../replicas/group.ts";
 import type { RoomToGrow } from "../types.ts";
 import type { HandOver } from "./hand-over.ts";
 

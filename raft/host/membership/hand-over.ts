@@ -1,11 +1,11 @@
 import type { ReplicaId } from "#proto";
 import type { ConfState } from "#raft/core";
 import type { Clock } from "#runtime";
+import type { Agenda } from "../group/agenda.ts";
+import type { Group } from "../group/group.ts";
+import type { Registry } from "../group/registry.ts";
 import type { Failover } from "../liveness/failover.ts";
 import { type Liveness, mostReluctant } from "../liveness/liveness.ts";
-import type { Group } from "../replicas/group.ts";
-import type { Registry } from "../replicas/registry.ts";
-import type { Agenda } from "../turn/agenda.ts";
 
 /** Gives leaderships to other replicas (thesis 3.10). */
 export class HandOver {

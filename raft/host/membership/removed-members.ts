@@ -1,8 +1,8 @@
 import type { NodeId, ReplicaId } from "#proto";
 import type { Message } from "#raft/core";
 import type { Clock } from "#runtime";
-import type { Group } from "../replicas/group.ts";
-import type { Outbox } from "../turn/outbox.ts";
+import type { Group } from "../group/group.ts";
+import type { Outbox } from "../io/outbox.ts";
 
 const catchUpMs = 60_000;
 const bytesMax = 1024 * 1024;

@@ -1,12 +1,12 @@
 import type { Clock } from "#runtime";
 import type { Batch, Engine, Family, Range } from "#storage";
 import type { HostLimits } from "../config.ts";
+import type { Registry } from "../group/registry.ts";
+import type { FailStop } from "../io/fail-stop.ts";
+import { subtract } from "../io/ranges.ts";
+import { deleteSlice, inSlices } from "../io/slices.ts";
+import type { Writer } from "../io/writer.ts";
 import { installedRanges } from "../snapshots/rows.ts";
-import type { FailStop } from "../turn/fail-stop.ts";
-import type { Writer } from "../turn/writer.ts";
-import { subtract } from "./ranges.ts";
-import type { Registry } from "./registry.ts";
-import { deleteSlice, inSlices } from "./slices.ts";
 
 /** Deletes rows that are nobody's any more, in slices (R13), clipped to what no live replica here holds (R34). */
 export class Clearing {

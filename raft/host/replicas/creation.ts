@@ -1,11 +1,11 @@
 import type { GroupId } from "#proto";
 import type { Batch, Engine } from "#storage";
-import type { Agenda } from "../turn/agenda.ts";
-import type { Answers } from "../turn/answers.ts";
+import type { Agenda } from "../group/agenda.ts";
+import type { Registry } from "../group/registry.ts";
+import type { Answers } from "../io/answers.ts";
 import type { ReplicaInit } from "../types.ts";
 import type { Opener } from "./opener.ts";
 import { recordAgainst } from "./records.ts";
-import type { Registry } from "./registry.ts";
 import type { Removals } from "./removal.ts";
 import { writeFirstReplica } from "./stored.ts";
 

@@ -1,9 +1,9 @@
 import { describe, expect, it } from "vitest";
 import { ByteWriter } from "#proto";
 import type { Message } from "#raft/core";
+import { writeMessage } from "../io/wire.ts";
 import { readReplica, replicaRow } from "../log/rows.ts";
 import { HostHarness } from "../testing/harness.ts";
-import { writeMessage } from "../turn/wire.ts";
 
 const three = [1, 2, 3];
 

@@ -2,12 +2,12 @@ import type { GroupId } from "#proto";
 import type { Entry } from "#raft/core";
 import { invariant } from "#runtime";
 import type { OverlayBatch, Range } from "#storage";
+import type { Group } from "../group/group.ts";
+import type { Registry } from "../group/registry.ts";
+import type { Answers } from "../io/answers.ts";
 import type { Installs } from "../snapshots/install.ts";
-import type { Answers } from "../turn/answers.ts";
 import type { TakeOver } from "../types.ts";
-import type { Group } from "./group.ts";
 import type { Opener } from "./opener.ts";
-import type { Registry } from "./registry.ts";
 import type { Removals } from "./removal.ts";
 
 /**

@@ -1,14 +1,14 @@
 import type { GroupId, ReplicaId } from "#proto";
 import { Core } from "#raft/core";
+import { coreConfig } from "../core-config.ts";
+import type { Agenda } from "../group/agenda.ts";
+import { Group } from "../group/group.ts";
+import { ReadIds } from "../group/reads.ts";
+import type { Registry } from "../group/registry.ts";
+import type { Answers } from "../io/answers.ts";
 import type { Failover } from "../liveness/failover.ts";
 import { LogStore } from "../log/log-store.ts";
 import type { HostOptions } from "../options.ts";
-import type { Agenda } from "../turn/agenda.ts";
-import type { Answers } from "../turn/answers.ts";
-import { ReadIds } from "../turn/reads.ts";
-import { coreConfig } from "./core-config.ts";
-import { Group } from "./group.ts";
-import type { Registry } from "./registry.ts";
 
 /** What a replica is made of, and who is told of it. */
 interface OpenerParts

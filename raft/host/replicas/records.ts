@@ -1,7 +1,7 @@
 import { type GroupId, metaTags, type ReplicaId } from "#proto";
 import type { Engine, Range } from "#storage";
+import { tagRange } from "../io/ranges.ts";
 import { type ReplicaRecord, readReplica, replicaRow } from "../log/rows.ts";
-import { tagRange } from "./ranges.ts";
 
 /** All replica records of a node. */
 export const replicaRecords: Range = tagRange(metaTags.hostReplica);

@@ -1,17 +1,17 @@
 import { type GroupId, groupOfRow, type NodeId, type ReplicaId } from "#proto";
 import type { Message } from "#raft/core";
 import type { Engine, Range } from "#storage";
+import type { Group } from "../group/group.ts";
+import type { Registry } from "../group/registry.ts";
+import { anyOverlap } from "../io/ranges.ts";
+import type { Writer } from "../io/writer.ts";
 import { readReplica, replicaRow, replicaValue } from "../log/rows.ts";
 import type { HostStats } from "../options.ts";
-import type { Writer } from "../turn/writer.ts";
 import type { StateMachineFactory } from "../types.ts";
 import type { Creations } from "./creation.ts";
-import type { Group } from "./group.ts";
 import type { Leftovers } from "./leftovers.ts";
 import type { Opener } from "./opener.ts";
-import { anyOverlap } from "./ranges.ts";
 import { recordAgainst, replicaRecords } from "./records.ts";
-import type { Registry } from "./registry.ts";
 import type { Removals } from "./removal.ts";
 
 /** Which replicas this node has: those on its disk, those a leader's message brings, less those that are removed. */

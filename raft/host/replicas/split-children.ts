@@ -1,6 +1,9 @@
 import type { GroupId, ReplicaId } from "#proto";
 import type { Logger } from "#runtime";
 import type { OverlayBatch } from "#storage";
+import type { Agenda } from "../group/agenda.ts";
+import type { Group } from "../group/group.ts";
+import type { Registry } from "../group/registry.ts";
 import type { Failover } from "../liveness/failover.ts";
 import { writeTruncated } from "../log/log-store.ts";
 import {
@@ -13,12 +16,9 @@ import {
   replicaValue,
 } from "../log/rows.ts";
 import { markRow } from "../snapshots/rows.ts";
-import type { Agenda } from "../turn/agenda.ts";
 import type { ChildInit } from "../types.ts";
-import type { Group } from "./group.ts";
 import type { Leftovers } from "./leftovers.ts";
 import type { Opener } from "./opener.ts";
-import type { Registry } from "./registry.ts";
 
 interface Unopened {
   readonly group: GroupId;

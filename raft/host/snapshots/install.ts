@@ -2,12 +2,12 @@ import { type GroupId, groupOfRow, metaTags } from "#proto";
 import { type Clock, invariant } from "#runtime";
 import type { Batch, Engine, Range } from "#storage";
 import type { HostLimits } from "../config.ts";
+import type { Group } from "../group/group.ts";
+import type { FailStop } from "../io/fail-stop.ts";
+import { disjoint, tagRange } from "../io/ranges.ts";
+import { deleteSlice, inSlices } from "../io/slices.ts";
+import type { Writer } from "../io/writer.ts";
 import { appliedRow, appliedValue } from "../log/rows.ts";
-import type { Group } from "../replicas/group.ts";
-import { disjoint, tagRange } from "../replicas/ranges.ts";
-import { deleteSlice, inSlices } from "../replicas/slices.ts";
-import type { FailStop } from "../turn/fail-stop.ts";
-import type { Writer } from "../turn/writer.ts";
 import { markRow, stagingRow } from "./rows.ts";
 import { decodeBlock, decodeEnd } from "./wire.ts";
 

@@ -3,10 +3,10 @@ import type { Message } from "#raft/core";
 import { invariant, type Logger } from "#runtime";
 import type { Batch, Engine, Range } from "#storage";
 import type { Transport } from "#transport";
+import type { Group } from "../group/group.ts";
+import { anyOverlap, holdsRow, ownRows } from "../io/ranges.ts";
+import type { Writer } from "../io/writer.ts";
 import type { HostStats } from "../options.ts";
-import type { Group } from "../replicas/group.ts";
-import { anyOverlap, holdsRow, ownRows } from "../replicas/ranges.ts";
-import type { Writer } from "../turn/writer.ts";
 import { markRow, stagingRow } from "./rows.ts";
 import {
   addChecksum,

@@ -4,8 +4,8 @@ import type { Clock, Logger } from "#runtime";
 import type { Engine, Range, RangeCursor } from "#storage";
 import type { Transport } from "#transport";
 import type { HostLimits } from "../config.ts";
+import type { Group } from "../group/group.ts";
 import type { HostStats } from "../options.ts";
-import type { Group } from "../replicas/group.ts";
 import { Pace } from "./pace.ts";
 import { addChecksum, type BulkMessage, encodeBlock, encodeBulk, type SnapshotEnd } from "./wire.ts";
 

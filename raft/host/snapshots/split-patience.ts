@@ -1,10 +1,10 @@
 import type { NodeId, ReplicaId } from "#proto";
 import type { Message } from "#raft/core";
 import type { Clock } from "#runtime";
-import type { Group } from "../replicas/group.ts";
-import type { Agenda } from "../turn/agenda.ts";
-import type { FailStop } from "../turn/fail-stop.ts";
-import type { Outbox } from "../turn/outbox.ts";
+import type { Agenda } from "../group/agenda.ts";
+import type { Group } from "../group/group.ts";
+import type { FailStop } from "../io/fail-stop.ts";
+import type { Outbox } from "../io/outbox.ts";
 
 /** A replica of a split's child has so long to come by the split, from when a snapshot is first wanted. */
 const patienceMs = 1_000;

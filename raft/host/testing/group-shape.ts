@@ -1,7 +1,7 @@
 import type { ConfState, ProgressStatus } from "#raft/core";
+import type { Group } from "../group/group.ts";
+import { OutgoingSnapshots } from "../group/outgoing-snapshots.ts";
 import type { Liveness } from "../liveness/liveness.ts";
-import type { Group } from "../replicas/group.ts";
-import { OutgoingSnapshots } from "../snapshots/outgoing.ts";
 
 /**
  * Groups made of no more than what a decision looks at.

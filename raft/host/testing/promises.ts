@@ -2,9 +2,9 @@ import type { GroupId, NodeId, ReplicaId } from "#proto";
 import { invariant } from "#runtime";
 import type { Engine } from "#storage";
 import type { Transport } from "#transport";
+import { readMessages } from "../io/wire.ts";
 import { LogStore } from "../log/log-store.ts";
 import { readReplica, replicaRow } from "../log/rows.ts";
-import { readMessages } from "../turn/wire.ts";
 
 interface Promised {
   /** Highest term in which it has granted a vote or acknowledged, and whom it voted for in it. */

@@ -1,14 +1,14 @@
 import type { Entry, Ready } from "#raft/core";
 import { invariant } from "#runtime";
 import { type Batch, type Engine, OverlayBatch } from "#storage";
+import type { Group } from "../group/group.ts";
+import type { Answers } from "../io/answers.ts";
+import type { FailStop } from "../io/fail-stop.ts";
+import type { Writer } from "../io/writer.ts";
 import type { ConfChanges } from "../membership/conf-changes.ts";
 import type { HostStats } from "../options.ts";
-import type { Group } from "../replicas/group.ts";
 import type { MergeTakeover } from "../replicas/merge-takeover.ts";
 import type { SplitChildren } from "../replicas/split-children.ts";
-import type { Answers } from "./answers.ts";
-import type { FailStop } from "./fail-stop.ts";
-import type { Writer } from "./writer.ts";
 
 /** Gives committed entries to the state machines, and their results to who waits for them. */
 export class Applier {

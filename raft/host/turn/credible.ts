@@ -1,6 +1,6 @@
 import { decodeConfContext, ProtocolError } from "#proto";
 import { ConfChangeError, decodeConfChange, type Entry, type Message } from "#raft/core";
-import type { Group } from "../replicas/group.ts";
+import type { Group } from "../group/group.ts";
 
 /**
  * How far a term may be ahead of a replica's own in one message. An election takes a term and a good part of a second:

@@ -2,21 +2,21 @@ import { type GroupId, type NodeId, nodeOf } from "#proto";
 import type { Message } from "#raft/core";
 import type { Clock, Logger } from "#runtime";
 import type { Sender, Transport, TransportEvent } from "#transport";
+import type { Agenda } from "../group/agenda.ts";
+import type { Group } from "../group/group.ts";
+import type { FailStop } from "../io/fail-stop.ts";
+import { isOfWrite, readMessages, type SleepMark } from "../io/wire.ts";
 import type { Failover } from "../liveness/failover.ts";
 import { decodeBeat, type Liveness } from "../liveness/liveness.ts";
 import type { Quiescing } from "../liveness/quiescing.ts";
 import type { RemovedMembers } from "../membership/removed-members.ts";
 import type { HostStats } from "../options.ts";
 import { EarlyVotes } from "../replicas/early-votes.ts";
-import type { Group } from "../replicas/group.ts";
 import type { Replicas } from "../replicas/replicas.ts";
 import type { SnapshotReceiver } from "../snapshots/receive.ts";
 import type { SnapshotSender } from "../snapshots/send.ts";
 import { type BulkMessage, decodeBulk } from "../snapshots/wire.ts";
-import type { Agenda } from "./agenda.ts";
 import { whyIncredible } from "./credible.ts";
-import type { FailStop } from "./fail-stop.ts";
-import { isOfWrite, readMessages, type SleepMark } from "./wire.ts";
 
 interface Incoming {
   readonly sender: Sender;

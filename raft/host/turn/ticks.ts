@@ -1,5 +1,6 @@
 import type { Cancel, Clock } from "#runtime";
 import type { HostTiming } from "../config.ts";
+import type { Agenda } from "../group/agenda.ts";
 import type { Failover } from "../liveness/failover.ts";
 import type { Health } from "../liveness/health.ts";
 import type { Heartbeats } from "../liveness/heartbeats.ts";
@@ -10,7 +11,6 @@ import type { HandOver } from "../membership/hand-over.ts";
 import type { RemovedMembers } from "../membership/removed-members.ts";
 import type { SnapshotReceiver } from "../snapshots/receive.ts";
 import type { SnapshotSender } from "../snapshots/send.ts";
-import type { Agenda } from "./agenda.ts";
 
 const housekeepingEveryMs = 1000;
 

@@ -1,9 +1,9 @@
 import type { Core, Refusal } from "#raft/core";
 import { pushed } from "#runtime";
+import type { Answers } from "../io/answers.ts";
 import type { LogStore } from "../log/log-store.ts";
-import type { Members } from "../membership/members.ts";
 import type { ReadOutcome } from "../types.ts";
-import type { Answers } from "./answers.ts";
+import type { Members } from "./members.ts";
 
 export type ReadDone = (outcome: ReadOutcome) => void;
 

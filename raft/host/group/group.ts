@@ -1,16 +1,16 @@
 import type { GroupId, NodeId, ReplicaId } from "#proto";
 import type { ConfState, Core, ProgressStatus, Role } from "#raft/core";
-import { Leadership } from "../liveness/leadership.ts";
-import { Quiescence } from "../liveness/quiescence.ts";
+import type { Answers } from "../io/answers.ts";
 import { LogAge } from "../log/log-age.ts";
 import type { LogStore } from "../log/log-store.ts";
-import { Members } from "../membership/members.ts";
-import { Settling } from "../membership/settling.ts";
-import { OutgoingSnapshots } from "../snapshots/outgoing.ts";
-import type { Answers } from "../turn/answers.ts";
-import { Proposals } from "../turn/proposals.ts";
-import { type ReadIds, Reads } from "../turn/reads.ts";
 import type { GroupView, StateMachine } from "../types.ts";
+import { Leadership } from "./leadership.ts";
+import { Members } from "./members.ts";
+import { OutgoingSnapshots } from "./outgoing-snapshots.ts";
+import { Proposals } from "./proposals.ts";
+import { Quiescence } from "./quiescence.ts";
+import { type ReadIds, Reads } from "./reads.ts";
+import { Settling } from "./settling.ts";
 
 /** The empty map every non-leader shows. */
 const noProgress: ReadonlyMap<ReplicaId, ProgressStatus> = new Map();

@@ -1,6 +1,6 @@
 import type { HostLimits } from "../config.ts";
+import type { Group } from "../group/group.ts";
 import type { Liveness } from "../liveness/liveness.ts";
-import type { Group } from "../replicas/group.ts";
 
 /** Entries are old when their node has written so many times `compactLogBytes` since: a quarter of its journal. */
 const ageInLogs = 8;

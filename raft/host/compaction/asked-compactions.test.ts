@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import type { NodeId } from "#proto";
-import type { Group } from "../replicas/group.ts";
+import type { Group } from "../group/group.ts";
 import { HostHarness } from "../testing/harness.ts";
 
 const three = [1, 2, 3];

@@ -1,9 +1,9 @@
 import type { Batch } from "#storage";
 import type { HostLimits } from "../config.ts";
+import type { Agenda } from "../group/agenda.ts";
+import type { Group } from "../group/group.ts";
+import type { Answers } from "../io/answers.ts";
 import type { Liveness } from "../liveness/liveness.ts";
-import type { Group } from "../replicas/group.ts";
-import type { Agenda } from "../turn/agenda.ts";
-import type { Answers } from "../turn/answers.ts";
 import { heldBack } from "./compaction.ts";
 
 export type CompactDone = (compacted: boolean) => void;

@@ -1,8 +1,8 @@
 import type { BootId, GroupId, ReplicaId } from "#proto";
 import type { Core, CoreConfig } from "#raft/core";
 import type { Random } from "#runtime";
-import type { HostLimits, HostTiming } from "../config.ts";
-import type { LogStore } from "../log/log-store.ts";
+import type { HostLimits, HostTiming } from "./config.ts";
+import type { LogStore } from "./log/log-store.ts";
 
 /** Lets tests put another core, or a wrapped one, in a group's place. */
 export type MakeCore = (config: CoreConfig, group: GroupId) => Core;

@@ -1,8 +1,8 @@
 import type { ConfChange, Core, Entry } from "#raft/core";
 import { invariant, pushed } from "#runtime";
-import type { Members } from "../membership/members.ts";
+import type { Answers } from "../io/answers.ts";
 import type { ProposeOutcome, StateMachine } from "../types.ts";
-import type { Answers } from "./answers.ts";
+import type { Members } from "./members.ts";
 import { type EntryWaiter, type ProposeDone, Waiters } from "./waiters.ts";
 
 export type RefusalReason = Extract<ProposeOutcome, { kind: "refused" }>["reason"];

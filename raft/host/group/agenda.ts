@@ -1,6 +1,6 @@
 import type { NodeId } from "#proto";
 import type { Clock } from "#runtime";
-import type { Group } from "../replicas/group.ts";
+import type { Group } from "./group.ts";
 
 /** Which groups the next turn has to look at, and which ones are awake: they get ticks, the others none (R20). */
 export class Agenda {

@@ -1,7 +1,7 @@
 import { keyBehind } from "#proto";
 import type { Clock } from "#runtime";
 import type { Batch, Engine, Range } from "#storage";
-import type { FailStop } from "../turn/fail-stop.ts";
+import type { FailStop } from "./fail-stop.ts";
 
 /** Of a thread that works at nothing else, such slices take a quarter. */
 const restsPerWork = 3;
