@@ -17,9 +17,11 @@ export type Budgets = Readonly<Record<string, Readonly<Record<CountName, number>
  * journal's rows go on to the base.
  */
 const loads: readonly Load[] = [
+  { shards: 1, clients: [256] },
   { shards: 3, clients: [64] },
   { shards: 16, clients: [256] },
   { shards: 64, clients: [64] },
+  { shards: 1_000, clients: [256] },
 ].map((cell) => ({
   ...cell,
   operations: ["put", "get", "stale"],

@@ -21,7 +21,7 @@ const read = (key: string): Operation => ({
   consistency: "linearizable",
 });
 
-describe("many operations together", () => {
+describe("many calls at once", () => {
   const halves = () => [
     { shard: shard(7, 0, 128), leader: 2 },
     { shard: shard(8, 128, 256), leader: 3 },
@@ -42,7 +42,7 @@ describe("many operations together", () => {
     return told;
   };
 
-  it("go to their shards at once; outcomes come together, in order, each its own", () => {
+  it("go to their shards without waiting for each other, and each gets its own outcome", () => {
     const bench = new Bench(halves());
     const keys = Array.from({ length: 20 }, (_, i) => `k${i}`);
     const told = ask(bench, [...keys.map(write), ...keys.map(read)]);

@@ -16,6 +16,7 @@ const quick = [
   "merge-waits-for-nobody",
   "merge-loses-dedup",
   "session-lost-on-split",
+  "split-loses-dedup",
   "cut-behind-the-synced-mark",
   "record-of-a-reused-file-accepted",
   "checkpoint-ahead-of-its-log",
