@@ -14,7 +14,7 @@ const bin = (/** @type {string} */ name) => join(root, "node_modules/.bin", name
 /**
  * @typedef {object} Check
  * @property {string} name
- * @property {string[]} command
+ * @property {string[][]} commands - run side by side; all must end well
  * @property {string} [report] - where vitest leaves its counts; without one, the check counts as one test
  */
 
@@ -28,35 +28,41 @@ function vitest(name, project) {
   const reporters = ["--reporter=default", "--reporter=json", `--outputFile.json=${report}`];
   return {
     name,
-    command: [bin("vitest"), "run", "--project", project, "--silent=passed-only", ...reporters],
+    commands: [[bin("vitest"), "run", "--project", project, "--silent=passed-only", ...reporters]],
     report,
   };
 }
 
+/**
+ * @param {number} from
+ * @returns {string[]} the command that simulates ten seeds, and one that nobody has run before
+ */
+function tenSeeds(from) {
+  return [process.execPath, "dist/sim/main.js", "--seeds", "10", "--from", `${from}`, "--fresh", "1"];
+}
+
 /** Cheap ones first: what they find makes the dear ones pointless. @type {Check[]} */
 const checks = [
-  { name: "type check", command: [bin("tsc"), "-p", "tsconfig.json", "--noEmit"] },
-  { name: "type check of the scripts", command: [bin("tsc"), "-p", "scripts/tsconfig.json"] },
-  { name: "lint", command: [bin("biome"), "check", "--diagnostic-level=error", "."] },
+  { name: "type check", commands: [[bin("tsc"), "-p", "tsconfig.json", "--noEmit"]] },
+  { name: "type check of the scripts", commands: [[bin("tsc"), "-p", "scripts/tsconfig.json"]] },
+  { name: "lint", commands: [[bin("biome"), "check", "--diagnostic-level=error", "."]] },
   vitest("direction of imports", "direction"),
   vitest("unit tests", "unit"),
   vitest("golden Raft scripts", "golden"),
   vitest("simulated scenarios", "scenarios"),
-  {
-    name: "simulation",
-    command: [process.execPath, "dist/sim/main.js", "--seeds", "20", "--from", "1", "--fresh", "2"],
-  },
+  // A search has one thread: in one piece it would leave a core idle.
+  { name: "simulation", commands: [tenSeeds(1), tenSeeds(11)] },
   vitest("integration tests", "integration"),
 ];
 
-/** @type {import("node:child_process").ChildProcess | undefined} */
-let running;
+/** @type {Set<import("node:child_process").ChildProcess>} */
+const running = new Set();
 /** @type {NodeJS.Signals | undefined} */
 let interrupted;
 for (const signal of /** @type {const} */ (["SIGINT", "SIGTERM", "SIGHUP"])) {
   process.on(signal, () => {
     interrupted ??= signal;
-    running?.kill(signal);
+    for (const child of running) child.kill(signal);
   });
 }
 
@@ -66,9 +72,13 @@ for (const signal of /** @type {const} */ (["SIGINT", "SIGTERM", "SIGHUP"])) {
  */
 function run([program = "", ...args]) {
   return new Promise((resolve) => {
-    running = spawn(program, args, { cwd: root, stdio: "inherit" });
-    running.on("error", () => resolve(false));
-    running.on("close", (code) => resolve(code === 0));
+    const child = spawn(program, args, { cwd: root, stdio: "inherit" });
+    running.add(child);
+    child.on("error", () => resolve(false));
+    child.on("close", (code) => {
+      running.delete(child);
+      resolve(code === 0);
+    });
   });
 }
 
@@ -76,9 +86,9 @@ function run([program = "", ...args]) {
  * @param {Check} check
  * @returns {Promise<import("./test/report.mjs").Counts>}
  */
-async function perform({ name, command, report }) {
+async function perform({ name, commands, report }) {
   process.stdout.write(`\n== ${name}\n`);
-  const ok = await run(command);
+  const ok = (await Promise.all(commands.map(run))).every(Boolean);
   if (report === undefined) return ok ? { passed: 1, failed: 0 } : { passed: 0, failed: 1 };
   try {
     return countReport(JSON.parse(readFileSync(report, "utf8")), ok);
