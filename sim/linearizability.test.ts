@@ -414,4 +414,17 @@ describe("size", () => {
     // Reads overlap the next put's call, which ends later.
     expect(checkRegister(sane, { maxStates: 100_000 })).toMatchObject({ ok: true });
   });
+
+  // As in seed 8401116: any subset of the unknown ones may have gone with the deletion.
+  it("comes to a verdict on a counter that is deleted behind many increments of unknown outcome", () => {
+    const history = [
+      ...[1, 2, 4, 8, 16, 32, 64, 128].map((by) => op({ kind: "increment", by }, { kind: "unknown" }, [0])),
+      add(1, 1, 1, 1, 2),
+      op({ kind: "delete" }, { kind: "deleted", deleted: true, revision: 2 }, [3, 4]),
+      ...Array.from({ length: 20 }, (_, i) => add(1, i + 1, i + 3, 10 + 2 * i, 11 + 2 * i)),
+    ];
+    const endingIn = (value: number) => checkRegister([...history, add(1, value, 99, 100, 101)]);
+    expect(endingIn(21 + 255)).toMatchObject({ ok: true });
+    expect(endingIn(21 + 256)).toMatchObject({ ok: false, undecided: false });
+  });
 });

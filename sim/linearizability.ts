@@ -91,7 +91,8 @@ class Search {
   readonly #previous: Int32Array;
   /** What was done, in order, to be taken back in reverse. */
   readonly #trail: (Deed | Taking)[] = [];
-  readonly #seen = new Set<string>();
+  /** States tried; for each time, how many of each kind of unknown outcome had been used up. */
+  readonly #seen = new Map<string, (readonly number[])[]>();
   /** Of the set of deeds done: two 32-bit sums of per-deed random numbers (Zobrist). */
   #hashes: [number, number] = [0, 0];
   #writesDone = 0;
@@ -244,11 +245,14 @@ class Search {
 
   readonly #isGhost = (revision: number): boolean => !this.#known.has(revision);
 
+  /** No unknown outcome has to take effect: a state that was tried with more of them left needs no second try. */
   #isNew(): boolean {
-    const taken = this.#unresolved.map((u) => u.taken).join(",");
-    const key = `${this.#hashes[0]} ${this.#hashes[1]} ${taken} ${this.#state.last} ${nameOf(this.#state)}`;
-    if (this.#seen.has(key)) return false;
-    this.#seen.add(key);
+    const key = `${this.#hashes[0]} ${this.#hashes[1]} ${this.#state.last} ${nameOf(this.#state)}`;
+    const taken = this.#unresolved.map((alike) => alike.taken);
+    const tries = this.#seen.get(key) ?? [];
+    if (tries.some((before) => before.every((count, i) => count <= (taken[i] ?? 0)))) return false;
+    tries.push(taken);
+    this.#seen.set(key, tries);
     return true;
   }
 
