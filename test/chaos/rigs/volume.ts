@@ -50,9 +50,17 @@ export class Volume {
 
   /** Leaves this share of the disk free. */
   async fill(share: number): Promise<void> {
-    const { bavail, bsize, blocks } = statfsSync(this.directory);
-    const bytes = Math.floor((bavail - blocks * share) * bsize);
-    if (bytes > 0) await run("fallocate", "--length", `${bytes}`, this.#filler);
+    let offset = 0;
+    // The node goes on writing, so what was free may be gone. A try that fails keeps what it got: the next goes behind it.
+    await until(`${this.directory} is filled`, async () => {
+      const { bavail, bsize, blocks } = statfsSync(this.directory);
+      const bytes = Math.floor((bavail - blocks * share) * bsize);
+      if (bytes <= 0) return true;
+      const from = offset;
+      offset += bytes;
+      await run("fallocate", "--offset", `${from}`, "--length", `${bytes}`, this.#filler);
+      return true;
+    });
   }
 
   clear(): void {
