@@ -5,7 +5,7 @@ import type { FieldReader } from "./codec.ts";
  * apply, such as a new log command, counts it up, and names the new number as that from which on the new may be
  * proposed. A cluster is at the least version that its nodes support, and never goes back (R11).
  */
-export const supportedClusterVersion = 4;
+export const supportedClusterVersion = 5;
 
 /** Why a node of this build has no place in a cluster; undefined: it has. */
 export function whyTooOld(supports: number, clusterVersion: number): string | undefined {
