@@ -1,4 +1,12 @@
-import { type Guard, latin1Of, type Program, programStepsMax, type Step, type StepResult } from "#proto";
+import {
+  equalBytes,
+  type Guard,
+  latin1Of,
+  type Program,
+  programStepsMax,
+  type Step,
+  type StepResult,
+} from "#proto";
 import { Problem } from "#router/http";
 import { contentTypeOf, type Entry } from "./entry.ts";
 
@@ -142,7 +150,13 @@ export class Draft {
 
   #put({ key, value, flags }: Keyed & Value): undefined {
     const name = latin1Of(key);
-    const createIndex = this.#entries.get(name)?.createIndex;
+    const present = this.#entries.get(name);
+    // As in Consul, a write that changes nothing keeps the index and wakes no blocking query.
+    if (present?.flags === flags && present.hasTtl !== true && equalBytes(present.value, value)) {
+      this.#tell(this.#decideOn(key), false);
+      return;
+    }
+    const createIndex = present?.createIndex;
     const contentType = contentTypeOf({ flags, ...(createIndex === undefined ? {} : { createIndex }) });
     const step = this.#steps.push({ kind: "put", key, value, contentType }) - 1;
     const entry = { key, value, flags, createIndex, modifyIndex: undefined, step };

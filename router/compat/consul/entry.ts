@@ -10,6 +10,8 @@ export interface Entry {
   /** Revision with which the key came into being. */
   readonly createIndex: number;
   readonly modifyIndex: number;
+  /** The key was given a TTL through another API. A Consul write removes it. */
+  readonly hasTtl?: boolean;
 }
 
 /**
@@ -21,7 +23,7 @@ export function contentTypeOf({ flags, createIndex }: { flags: bigint; createInd
   return `application/octet-stream${flags === 0n ? "" : `; flags=${flags}`}${created}`;
 }
 
-export function entryOf(key: Uint8Array, { value, revision, contentType }: StoredValue): Entry {
+export function entryOf(key: Uint8Array, { value, revision, contentType, expiresMs }: StoredValue): Entry {
   const flags = /; ?flags=(\d{1,20})\b/.exec(contentType)?.[1] ?? "0";
   const created = /; ?created=(\d{1,16})\b/.exec(contentType)?.[1];
   return {
@@ -30,6 +32,7 @@ export function entryOf(key: Uint8Array, { value, revision, contentType }: Store
     flags: BigInt(flags),
     createIndex: created === undefined ? revision : Number(created),
     modifyIndex: revision,
+    hasTtl: expiresMs !== undefined,
   };
 }
 

@@ -1,6 +1,7 @@
-import { consulKeyspace as keyspace, parseDurationMs } from "#proto";
+import { consulKeyspace as keyspace } from "#proto";
 import { authoriseRange, badParameter, Problem, sandboxHead } from "#router/http";
 import type { FormRequest } from "../form-service.ts";
+import { parseGoDurationMs } from "./duration.ts";
 import { entryJson, entryOf, textJson } from "./entry.ts";
 import { keySelection, prefixSelection, type Selection, type State, stateOf } from "./state.ts";
 import type { Waits } from "./waits.ts";
@@ -85,10 +86,10 @@ function indexOf({ items: [first], clockMicros }: State, { isSingle }: Selection
 function waitMsOf({ parameters }: FormRequest): number {
   const text = parameters.text("wait");
   if (text === undefined || text === "") return waitMsMax;
-  // Consul's clients say nanoseconds without a unit.
-  const ms = /^\d{1,16}$/.test(text) ? Math.ceil(Number(text) / 1e6) : parseDurationMs(text);
-  if (ms === undefined) throw badParameter("wait", "it must be a whole number with its unit, as 30s or 5m");
-  return Math.max(1, Math.min(ms, waitMsMax));
+  const ms = parseGoDurationMs(text);
+  if (ms === undefined) throw badParameter("wait", "it must be a duration such as 30s, 1.5s or 1m30s");
+  // As in Consul, zero or less selects the default.
+  return ms <= 0 ? waitMsMax : Math.min(Math.ceil(ms), waitMsMax);
 }
 
 function entries({ items }: State): readonly string[] {

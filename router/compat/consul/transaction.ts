@@ -1,4 +1,4 @@
-import { consulKeyspace as keyspace } from "#proto";
+import { consulKeyspace as keyspace, type Program, type StepResult } from "#proto";
 import { authorise, authoriseRange, Problem } from "#router/http";
 import type { FormRequest } from "../form-service.ts";
 import { Draft, type Operation, type Refusal, type Result } from "./draft.ts";
@@ -21,13 +21,36 @@ export async function transact(request: FormRequest, operations: readonly Operat
     for (const [at, operation] of operations.entries()) draft.add(operation, at);
     if (draft.refusals.length > 0) return { kind: "refused", refusals: draft.refusals };
     const program = draft.program();
-    if (program.guards.length + program.steps.length === 0) return { kind: "done", results: [] };
     request.check(keyspace, ...program.steps);
-    const { succeeded, results } = await request.calls.run({ keyspace, program });
+    const { succeeded, results } = await commit(request, program);
     if (succeeded) return { kind: "done", results: draft.results(results) };
     if (request.calls.leftMs <= 1)
       throw new Problem("unavailable", "its keys changed all the time", { outcome: "not_applied" });
   }
+}
+
+/**
+ * Runs the program. One that writes nothing is validated by reads where possible, because every log entry raises the index
+ * of prefix queries. A revision never returns, so keys that are still at theirs all had them at one moment; an absent key
+ * gives no such proof.
+ */
+async function commit({ calls }: FormRequest, program: Program): Promise<Committed> {
+  const { guards, steps } = program;
+  if (steps.length > 0 || guards.some((guard) => guard.kind !== "revision" || guard.revision === 0))
+    return await calls.run({ keyspace, program });
+  if (guards.length <= 1) return { succeeded: true, results: [] };
+  const holding = await Promise.all(
+    guards.map(async (guard) => {
+      const read = await calls.read({ keyspace, key: guard.key, consistency: "linearizable" });
+      return read.kind === "found" && guard.kind === "revision" && read.stored.revision === guard.revision;
+    }),
+  );
+  return { succeeded: holding.every(Boolean), results: [] };
+}
+
+interface Committed {
+  readonly succeeded: boolean;
+  readonly results: readonly StepResult[];
 }
 
 const reading: readonly Operation["verb"][] = [
