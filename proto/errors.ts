@@ -37,6 +37,7 @@ export type Code =
   | "too_slow"
   | "headers_too_large"
   | "internal"
+  | "not_implemented"
   | "unavailable"
   | "timeout"
   | "storage_full";
@@ -71,6 +72,7 @@ export const errorCodes: Readonly<Record<Code, CodePolicy>> = {
   too_slow: { status: 429, title: "The stream is not read as fast as it comes", retryable: true },
   headers_too_large: { status: 431, title: "The headers are too large", retryable: false },
   internal: { status: 500, title: "Something went wrong inside", retryable: true },
+  not_implemented: { status: 501, title: "The transfer coding is not supported", retryable: false },
   unavailable: { status: 503, title: "No leader or no quorum can be reached now", retryable: true },
   timeout: { status: 504, title: "No answer before the deadline", retryable: true },
   storage_full: { status: 507, title: "The disk is nearly full", retryable: true },

@@ -106,6 +106,8 @@ describe("/key", () => {
     const put = await ask(made, "POST", "/key?redirect=true", { payload: '{"foo":"bar"}' });
     expect([put.statusCode, put.headers["location"]]).toEqual([307, "http://127.0.0.1:7402/key"]);
     expect([made.reads, made.writes]).toEqual([[], []]);
+    // A proxy would reject such a Location, so the request is served here.
+    expect((await ask(made, "GET", `/key/${"k".repeat(4_000)}?redirect=true`)).statusCode).toBe(200);
     cache.setLeader(7, 1);
     expect((await ask(made, "GET", "/key/a?redirect=true")).json()).toEqual({ a: "value" });
   });

@@ -104,6 +104,9 @@ async function remove(request: FormRequest): Promise<void> {
   request.exchange.answer(200, "", "");
 }
 
+/** A request whose `Location` would be longer is served here: a response head must stay below 4 KiB. */
+const locationBytesMax = 2_048;
+
 /** With `redirect=true` another node's keys are asked for there, and not from here. */
 function redirects({ exchange, behind, parameters }: FormRequest, key: Uint8Array): boolean {
   if (parameters.text("redirect") !== "true") return false;
@@ -115,6 +118,7 @@ function redirects({ exchange, behind, parameters }: FormRequest, key: Uint8Arra
   const rest = query.split("&").filter((part) => part !== "redirect=true");
   const scheme = "encrypted" in exchange.request.socket ? "https" : "http";
   const url = `${scheme}://${leader.address}${path}${rest.length === 0 ? "" : `?${rest.join("&")}`}`;
+  if (url.length > locationBytesMax) return false;
   exchange.answer(307, `Location: ${fieldValue(url)}\r\n`, "");
   return true;
 }

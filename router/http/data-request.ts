@@ -67,9 +67,6 @@ export function readContentType({ headers, contentType }: Exchange): string {
   if (headers["content-range"] !== undefined) {
     throw new Problem("bad_request", "a value is put whole: Content-Range is not supported");
   }
-  if (headers["content-encoding"] !== undefined) {
-    throw new Problem("unsupported_media_type", "Content-Encoding is not supported");
-  }
   if (contentType !== undefined && contentType.length > contentTypeBytesMax) {
     throw new Problem("bad_request", `Content-Type has more than ${contentTypeBytesMax} bytes`);
   }

@@ -118,16 +118,16 @@ export class DataHandlers {
     if (outcome.stalenessMs !== undefined) {
       head += `Kvorum-Staleness-Ms: ${Math.ceil(outcome.stalenessMs)}\r\n`;
     }
-    const revision = outcome.kind === "found" ? outcome.stored.revision : 0;
-    if (condition?.match !== undefined && !matches(condition.match, revision)) {
-      exchange.fail(preconditionFailed(revision, head));
-      return;
-    }
+    // Preconditions are ignored where the response without them would be an error (RFC 9110, 13.2.1).
     if (outcome.kind === "absent") {
       exchange.fail(new Problem("not_found", "the key does not exist", { head }));
       return;
     }
-    const { contentType, expiresMs, value } = outcome.stored;
+    const { revision, contentType, expiresMs, value } = outcome.stored;
+    if (condition?.match !== undefined && !matches(condition.match, revision)) {
+      exchange.fail(preconditionFailed(revision, head));
+      return;
+    }
     head += `ETag: "${revision}"\r\nCache-Control: no-cache\r\n`;
     if (expiresMs !== undefined) head += `Kvorum-Expires: ${new Date(expiresMs).toISOString()}\r\n`;
     if (condition?.noneMatch !== undefined && matches(condition.noneMatch, revision)) {

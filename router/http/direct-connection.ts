@@ -57,6 +57,10 @@ export class DirectConnection implements Receiver {
   #held: Buffer | undefined;
   #isLeaving = false;
   #isFlushing = false;
+  /** Held requests are being parsed. */
+  #isReading = false;
+  /** The client has closed its side. Its complete requests are still served. */
+  #hasClientEnded = false;
   /** Looks at this connection since it became idle, or since a request began to come that is not whole yet. */
   #quietLooks = 0;
 
@@ -223,7 +227,10 @@ export class DirectConnection implements Receiver {
     } else if (this.#waiting.length < waitingMax) {
       this.#held = undefined;
       this.#socket.resume();
+      // A request that is rejected at once is flushed from within `#read`, while later ones are still unparsed.
+      this.#isReading = true;
       this.#read(held, false);
+      this.#isReading = false;
     }
   };
 
@@ -245,6 +252,7 @@ export class DirectConnection implements Receiver {
     if (this.#socket.timeout) this.#socket.setTimeout(0);
     this.#countUnread();
     this.#goOn();
+    this.#endIfDone();
   };
 
   /** Nothing was read for too long. */
@@ -267,6 +275,7 @@ export class DirectConnection implements Receiver {
     this.#sendReady();
     this.#countUnread();
     this.#goOn();
+    this.#endIfDone();
   };
 
   #countUnread(): void {
@@ -302,10 +311,17 @@ export class DirectConnection implements Receiver {
   }
 
   readonly #onEnd = (): void => {
-    // An answer to what was cut short must not be taken for one to a request before it.
-    if (this.#pieces.length > 0 && this.#waiting.length === 0) this.#service.cutShort(this.#socket);
-    else this.#socket.end();
+    this.#hasClientEnded = true;
+    this.#endIfDone();
   };
+
+  /** Closes a half-closed connection after its last response. */
+  #endIfDone(): void {
+    if (!this.#hasClientEnded || this.#isLeaving || this.#isReading || !this.#socket.writable) return;
+    if (this.#waiting.length > 0 || this.#held !== undefined) return;
+    if (this.#pieces.length > 0) this.#service.cutShort(this.#socket);
+    else this.#socket.end();
+  }
 
   readonly #onClose = (): void => {
     this.#service.shared.budget.received(this);

@@ -51,6 +51,12 @@ export class DirectFront {
     const connection = new DirectConnection(socket, this.#service, (rest) => {
       this.#connections.delete(connection);
       accept(socket);
+      if (socket.readableEnded) {
+        // A stream takes nothing back after its end, and node:http has missed that event.
+        socket.emit("data", rest);
+        socket.emit("end");
+        return;
+      }
       socket.unshift(rest);
       socket.resume();
     });

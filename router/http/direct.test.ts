@@ -398,6 +398,44 @@ describe.each(ways)("on one connection over $over", ({ way }) => {
     expect(readByNode).toBe(0);
   });
 
+  const put = `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Length: 1\r\n\r\na`;
+  const scan = `GET /v1/scan?prefix=a HTTP/1.1\r\n${host}\r\n`;
+  const rejected = `GET /v1/kv/k?nonsense=1 HTTP/1.1\r\n${host}\r\n`;
+  it.each([
+    { name: "a write", parts: [put], statuses: [200] },
+    { name: "a pipeline", parts: [put, rejected, get, put, get], statuses: [200, 400, 200, 200, 200] },
+    { name: "a request for node:http", parts: [scan], statuses: [200] },
+    { name: "a pipeline for node:http", parts: [scan, put, get], statuses: [200, 200, 200] },
+    {
+      name: "a pipeline that node:http takes over",
+      parts: [put, put, scan, put],
+      statuses: [200, 200, 200, 200],
+    },
+    { name: "a write and half a request", parts: [put, put.slice(0, -1)], statuses: [200, 400] },
+    { name: "the same for node:http", parts: [scan, put, get.slice(0, 30)], statuses: [200, 200, 400] },
+  ])("a client that half-closes after $name gets every response", async ({ parts, statuses }) => {
+    const { made, talk } = await serve(way);
+    // The client's FIN arrives before the first response is ready.
+    made.delayMs = 10;
+    const answers = answersOf(await talk([parts.join("")], true));
+    expect(answers.map(({ line }) => Number(line.split(" ")[1]))).toEqual(statuses);
+  });
+
+  it("a watch whose client half-closes ends with the reason, and frees its slot", async () => {
+    const { made, talk } = await serve(way);
+    let isClosed = false;
+    made.onWatch = (listener) => {
+      const close = (): void => {
+        isClosed = true;
+      };
+      listener.begun({ shards: [7], resume: () => {}, close });
+      listener.event({ kind: "progress", ready: false }, "token");
+    };
+    const text = await talk([`GET /v1/watch?prefix=a HTTP/1.1\r\n${host}\r\n`], true);
+    expect(text).toMatch(/^HTTP\/1.1 200 .*progress.*closed its side.*\r\n0\r\n\r\n$/s);
+    expect(isClosed).toBe(true);
+  });
+
   it("each request has the rights of its own token", async () => {
     const tokens = parseTokenFile("reader read\nwriter write\n") as TokenRule[];
     const { talk } = await serve({ ...way, tokens });

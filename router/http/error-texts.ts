@@ -44,6 +44,8 @@ export const errorTexts: Readonly<Record<Code, string>> = {
   headers_too_large: "The headers have more than 64 KiB together.",
   internal:
     "A fault of the server, logged there under the `request_id`. A write may or may not have been applied.",
+  not_implemented:
+    "`Transfer-Encoding` names a coding other than `chunked`. Nothing was applied. Send the body uncompressed.",
   unavailable:
     "No leader or no quorum can be reached, or this node is stopping. Writes say by `outcome` whether they can still be applied; mostly they were never proposed. Try again, on another node too.",
   timeout:

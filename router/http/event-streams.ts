@@ -1,7 +1,7 @@
 import type { Router } from "#router/routing";
 import type { Cancel, Clock } from "#runtime";
 import { Problem, problemJson } from "./problem.ts";
-import type { ServerExchange } from "./server-exchange.ts";
+import { clientEndedText, type ServerExchange } from "./server-exchange.ts";
 
 /** How often placement is asked for news while somebody listens, ms. */
 const pollMs = 500;
@@ -55,6 +55,7 @@ export class EventStreams {
     this.#streams.add(stream);
     response.once("close", () => this.#remove(stream));
     response.on("error", () => this.#remove(stream));
+    exchange.whenClientEnds(() => this.#end(stream, new Problem("bad_request", clientEndedText)));
     response.write("retry: 1000\n\n");
     this.#send(stream, eventsOf(first));
     this.#later();
@@ -62,7 +63,8 @@ export class EventStreams {
 
   /** Ends all streams; their clients find another node. */
   close(): void {
-    for (const stream of [...this.#streams]) this.#end(stream);
+    const problem = new Problem("unavailable", "this node is shutting down");
+    for (const stream of [...this.#streams]) this.#end(stream, problem);
   }
 
   #later(): void {
@@ -116,9 +118,9 @@ export class EventStreams {
     stream.exchange.cut();
   }
 
-  #end(stream: Stream): void {
+  #end(stream: Stream, problem: Problem): void {
+    if (!this.#streams.has(stream)) return;
     const { requestId, response } = stream.exchange;
-    const problem = new Problem("unavailable", "this node is shutting down");
     response.end(`event: problem\ndata: ${problemJson(problem, requestId, undefined)}\n\n`);
     this.#remove(stream);
   }

@@ -48,8 +48,24 @@ export class ServedByMany {
 
 export function headOfMany({ shards, nodes }: Contributors, nodeName: NodeName): string {
   const names = nodes.length === 0 ? [nodeName(undefined)] : [...nodes].sort(byNumber).map(nodeName);
-  const list = [...shards].sort(byNumber).join(", ");
-  return `Kvorum-Served-By: ${names.join(", ")}\r\n${list === "" ? "" : `Kvorum-Shard: ${list}\r\n`}`;
+  return listField("Kvorum-Served-By", names) + shardsHead([...shards].sort(byNumber));
+}
+
+/** `Kvorum-Shard`, and `Kvorum-Shard-Count` if the list is truncated. */
+export function shardsHead(shards: readonly number[]): string {
+  const count = shards.join(", ").length > listBytesMax ? `Kvorum-Shard-Count: ${shards.length}\r\n` : "";
+  return listField("Kvorum-Shard", shards) + count;
+}
+
+/** Limit of a header that lists shards or nodes. By default nginx rejects a response whose head exceeds 4 KiB. */
+const listBytesMax = 512;
+
+/** A header with as many leading items as fit into `listBytesMax`; no header for an empty list. */
+function listField(name: string, items: readonly (string | number)[]): string {
+  if (items.length === 0) return "";
+  const list = items.join(", ");
+  const end = list.length > listBytesMax ? list.lastIndexOf(", ", listBytesMax) : list.length;
+  return `${name}: ${list.slice(0, end)}\r\n`;
 }
 
 function byNumber(a: number, b: number): number {

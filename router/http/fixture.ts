@@ -91,6 +91,8 @@ export class HttpBench {
     body: {},
     servedBy: 1,
   });
+  /** How long the router takes to respond. */
+  delayMs = 0;
   readonly server: HttpServer;
   readonly cache: RouteCache;
   readonly #unansweredAdmin: ((outcome: AdminOutcome) => void)[] = [];
@@ -99,6 +101,10 @@ export class HttpBench {
   constructor(options: Partial<HttpServerOptions> = {}) {
     const clock = new VirtualClock();
     const serverClock = realClock();
+    const later = (run: () => void): void => {
+      if (this.delayMs === 0) serverClock.soon(run);
+      else serverClock.after(this.delayMs, run);
+    };
     const random = seededRandom(1);
     const rpc = { call: () => {}, serve: () => {}, send: () => {}, forget: () => {} };
     const common = { clock, random, rpc, logger: silentLogger };
@@ -124,18 +130,18 @@ export class HttpBench {
         write: (intent, done) => {
           this.writes.push(intent);
           const outcome = this.onWrite(intent);
-          if (outcome !== undefined) serverClock.soon(() => done(outcome));
+          if (outcome !== undefined) later(() => done(outcome));
         },
         run: (intent, done) => {
           this.programs.push(intent);
           const outcome = this.onRun(intent);
-          if (outcome !== undefined) serverClock.soon(() => done(outcome));
+          if (outcome !== undefined) later(() => done(outcome));
         },
         read: (intent, done) => {
           this.reads.push(intent);
           const outcome = this.onRead(intent);
           if (outcome === undefined) this.#unanswered = done;
-          else serverClock.soon(() => done(outcome));
+          else later(() => done(outcome));
         },
         watch: (intent, listener) => {
           this.watches.push(intent);
@@ -144,23 +150,23 @@ export class HttpBench {
         scan: (intent, done) => {
           this.scans.push(intent);
           const outcome = this.onScan(intent);
-          serverClock.soon(() => done(outcome));
+          later(() => done(outcome));
         },
         view: (intent, done) => {
           this.views.push(intent);
           const outcome = this.onView(intent);
-          serverClock.soon(() => done(outcome));
+          later(() => done(outcome));
         },
         deleteRange: (intent, done) => {
           this.rangeDeletes.push(intent);
           const outcome = this.onRangeDelete(intent);
-          serverClock.soon(() => done(outcome));
+          later(() => done(outcome));
         },
         admin: (request, _timeoutMs, done) => {
           this.adminRequests.push(request);
           const outcome = this.onAdmin(request);
           if (outcome === undefined) this.#unansweredAdmin.push(done);
-          else serverClock.soon(() => done(outcome));
+          else later(() => done(outcome));
         },
       },
       cache,

@@ -48,10 +48,10 @@ const msgpack: Format = {
 };
 
 /** @throws Problem unsupported_media_type */
-export function formatOfBody({ contentType, headers }: Exchange): Format {
+export function formatOfBody({ contentType }: Exchange): Format {
   const type = mediaType(contentType);
   const format = [json, msgpack].find((known) => known.type === type);
-  if (format !== undefined && headers["content-encoding"] === undefined) return format;
+  if (format !== undefined) return format;
   throw new Problem("unsupported_media_type", `the body must be ${json.type}, in UTF-8, or ${msgpack.type}`);
 }
 

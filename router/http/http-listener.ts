@@ -12,6 +12,7 @@ import type { Logger } from "#runtime";
 import type { Registered } from "./api/resources.ts";
 import { type BodyLimits, collectBody, noRoom, tooLarge } from "./body.ts";
 import { type ClientErrors, connectCode } from "./client-errors.ts";
+import { checkContentEncoding, checkTransferEncoding } from "./codings.ts";
 import { keepAliveMs } from "./direct-exchange.ts";
 import type { Exchange, ExchangeOptions } from "./exchange.ts";
 import { checkHead, type Gate } from "./gate.ts";
@@ -139,6 +140,7 @@ export class HttpListener {
   /** For a request that did not come through node:http. */
   serveWhole(exchange: Exchange, body: Uint8Array, serve: () => void): void {
     try {
+      if (body.length > 0) checkContentEncoding(exchange.headers);
       this.#checkLength(exchange, body.length);
       this.#options.shared.budget.take(exchange, body.length);
       serve();
@@ -188,6 +190,8 @@ export class HttpListener {
     app.server.on("connect", (_request, socket) =>
       clientErrors.answer(Object.assign(new Error(), { code: connectCode }), socket as Socket),
     );
+    // By default node:http closes a connection at the client's FIN, and drops the responses that are still due.
+    Object.assign(app.server, { httpAllowHalfOpen: true });
     app.server.maxHeadersCount = 0;
     app.server.maxConnections = connectionsMax;
     // All is done here, before fastify would judge methods, types and bodies.
@@ -225,6 +229,7 @@ export class HttpListener {
     const { gate, shared } = this.#options;
     const { request, resource, headers, method } = exchange;
     checkHead(request);
+    checkTransferEncoding(headers);
     if (shared.closing && resource?.path !== "/healthz") {
       throw new Problem("unavailable", "this node is shutting down", { retryAfterMs: 1_000, close: true });
     }
@@ -239,6 +244,7 @@ export class HttpListener {
   /** @throws Problem */
   #readBody(exchange: ServerExchange): void {
     const { request, headers } = exchange;
+    checkContentEncoding(headers);
     this.#checkLength(exchange, Number(headers["content-length"] ?? 0));
     if (this.#expectant.has(request)) exchange.response.writeContinue();
     const limits = (): BodyLimits => this.bodyLimits(exchange);

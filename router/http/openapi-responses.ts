@@ -7,11 +7,11 @@ import { contentOf, isList, itemOf, type Json, ref } from "./openapi-parts.ts";
 /** What comes with a body, besides what comes with all. */
 const headersOf: Readonly<Partial<Record<SchemaName, readonly AnswerHeader[]>>> = {
   Value: ["ETag", "Kvorum-Expires", "Kvorum-Staleness-Ms"],
-  ScannedItem: ["Kvorum-Staleness-Ms"],
+  ScannedItem: ["Kvorum-Staleness-Ms", "Kvorum-Shard-Count"],
   Written: ["ETag", "Idempotent-Replay"],
   Deleted: ["Idempotent-Replay"],
   Counted: ["ETag", "Idempotent-Replay"],
-  BatchResults: ["Idempotent-Replay"],
+  BatchResults: ["Idempotent-Replay", "Kvorum-Shard-Count"],
   TransactionResults: ["Idempotent-Replay"],
   Begun: ["Location", "Idempotent-Replay"],
   Plan: ["Location", "Idempotent-Replay"],

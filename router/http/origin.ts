@@ -10,6 +10,8 @@ export interface OriginRules {
 
 /** Remembered verdicts: clients send few different ones. */
 const rememberedMax = 256;
+/** An allowed origin is echoed in the response. This fits a scheme, the longest DNS name and a port. */
+const originBytesMax = 300;
 
 /**
  * Keeps web pages of others away from a server on loopback: a `Host` that is no name of ours means that a
@@ -51,6 +53,8 @@ export class OriginGuard {
 
   /** @returns the origin to allow in the answer @throws Problem forbidden */
   checkOrigin(origin: string, host: string): string {
+    if (origin.length > originBytesMax)
+      throw new Problem("forbidden", `the Origin header has more than ${originBytesMax} bytes`);
     const lower = origin.toLowerCase();
     if (this.#origins.has(lower) || this.#origins.has("*")) return origin;
     if (lower === `http://${host.toLowerCase()}` || lower === `https://${host.toLowerCase()}`) return origin;

@@ -7,6 +7,9 @@ import type { UnreadAnswers } from "./unread.ts";
 /** What an answer takes besides its own bytes, about. */
 const answerBytes = 1_024;
 
+/** The reason with which an endless stream ends after a half-close. */
+export const clientEndedText = "the client has closed its side of the connection";
+
 /** An exchange whose request node:http has read, and whose answer it sends. */
 export class ServerExchange extends Exchange implements OpenStream {
   readonly request: IncomingMessage;
@@ -46,6 +49,20 @@ export class ServerExchange extends Exchange implements OpenStream {
   followRights(): void {
     this.#streams.add(this);
     this.response.once("close", () => this.#streams.delete(this));
+  }
+
+  /**
+   * Calls `stop` once the client has closed its side, unless the response is complete by then. For streams and long polls:
+   * a half-close cannot be told from a client that has gone, which must not keep its slot.
+   */
+  whenClientEnds(stop: () => void): void {
+    const { socket } = this.request;
+    if (socket.readableEnded) {
+      this.response.once("close", this.clock.after(0, stop));
+      return;
+    }
+    socket.once("end", stop);
+    this.response.once("close", () => socket.off("end", stop));
   }
 
   cut(): void {

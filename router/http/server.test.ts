@@ -247,7 +247,7 @@ describe("GET and HEAD", () => {
     { name: "another revision", headers: { "if-none-match": '"41"' }, found: true, status: 200 },
     { name: "If-Match that holds", headers: { "if-match": '"42"' }, found: true, status: 200 },
     { name: "If-Match that does not", headers: { "if-match": '"41"' }, found: true, status: 412 },
-    { name: "If-Match of an absent key", headers: { "if-match": "*" }, found: false, status: 412 },
+    { name: "If-Match of an absent key", headers: { "if-match": "*" }, found: false, status: 404 },
     { name: "If-None-Match of an absent key", headers: { "if-none-match": "*" }, found: false, status: 404 },
     {
       name: "dates are ignored",
@@ -403,7 +403,7 @@ describe("bad input", () => {
     },
     {
       name: "an encoded value",
-      request: { method: "PUT", url: "/v1/kv/k", headers: { "content-encoding": "gzip" } },
+      request: { method: "PUT", url: "/v1/kv/k", headers: { "content-encoding": "gzip" }, payload: "x" },
       status: 415,
       code: "unsupported_media_type",
     },
@@ -647,7 +647,7 @@ describe("over a socket", () => {
     expect(JSON.parse(refused.body)).toMatchObject({ code: "too_busy", outcome: "not_applied" });
     made.onWrite = () => ({ kind: "put", revision: 1, ...served });
     // The first client goes away: what it held is free again.
-    socket.destroy();
+    socket.resetAndDestroy();
     await expect.poll(async () => (await rawRequest(port, put)).status).toBe(200);
   });
 

@@ -52,7 +52,7 @@ it("nothing is served any more once the client has gone", async () => {
   made.onRead = () => undefined;
   const socket = connect(port, "127.0.0.1", () => socket.write(scan + get + put));
   await expect.poll(() => made.reads.length).toBe(1);
-  socket.destroy();
+  socket.resetAndDestroy();
   expect(await statuses(port, [scan, scan])).toEqual([200, 200]);
   made.answerRead({ kind: "absent", shard: 7, servedBy: 2, attempts: 1 });
   expect(await statuses(port, [scan, scan])).toEqual([200, 200]);

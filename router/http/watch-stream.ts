@@ -2,9 +2,10 @@ import type { Change, Code } from "#proto";
 import type { WatchEvent, WatchListener } from "#router/routing";
 import type { Clock } from "#runtime";
 import { jsonOfBytes } from "./byte-values.ts";
+import { shardsHead } from "./failures.ts";
 import { Problem, problemFields } from "./problem.ts";
 import { headFields } from "./results.ts";
-import type { ServerExchange } from "./server-exchange.ts";
+import { clientEndedText, type ServerExchange } from "./server-exchange.ts";
 
 /** A client that leaves so much unread gets no more before it has read it, bytes. */
 const unreadBytesMax = 256 * 1024;
@@ -106,17 +107,16 @@ export class WatchStream implements WatchListener {
 
   #open(): boolean {
     const { type, ownName } = this.#options;
-    const shards = this.#watch?.shards.join(", ") ?? "";
     const head = [
       `Content-Type: ${type}`,
       `Kvorum-Served-By: ${ownName}`,
-      `Kvorum-Shard: ${shards}`,
       "Cache-Control: no-store",
       // Else some proxies keep the events back until there are many.
       "X-Accel-Buffering: no",
       "",
     ];
-    this.#isOpen = this.#exchange.open(200, head.join("\r\n"));
+    this.#isOpen = this.#exchange.open(200, head.join("\r\n") + shardsHead(this.#watch?.shards ?? []));
+    this.#exchange.whenClientEnds(() => this.end("bad_request", clientEndedText));
     return this.#isOpen;
   }
 

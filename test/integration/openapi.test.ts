@@ -134,6 +134,7 @@ const provocations: Readonly<Record<string, (operation: DocumentedOperation) => 
   forbidden: (operation) => ({ ...example(operation), headers: { host: "elsewhere.example" } }),
   uri_too_long: (operation) => ({ ...example(operation), path: `${operation.path}?${long}` }),
   headers_too_large: (operation) => ({ ...example(operation), headers: { "x-long": long } }),
+  not_implemented: (operation) => withHeaders(operation, { "transfer-encoding": "gzip, chunked" }),
   not_acceptable: (operation) => withHeaders(operation, { accept: "image/png" }),
   unsupported_media_type: (operation) =>
     withHeaders(operation, { "content-type": "text/csv", "content-encoding": "gzip" }, "a"),

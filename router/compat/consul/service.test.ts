@@ -1,3 +1,5 @@
+import { connect } from "node:net";
+import { text as textOf } from "node:stream/consumers";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { parseTokenFile, type TokenRule } from "#router/http";
 import { benches, type HttpBench } from "#router/http/fixture";
@@ -145,7 +147,85 @@ describe("honest outcomes (R24)", () => {
   });
 });
 
+describe("a write of the present value and flags", () => {
+  // The fixture's keys all hold "value" at revision 42.
+  const set = (Key: string, text: string): object => ({ KV: { Verb: "set", Key, Value: btoa(text) } });
+
+  it.each(["kv/a", "kv/a?cas=42", "kv/a?flags=0"])("PUT %s succeeds without a log entry", async (path) => {
+    const { made, ask } = await serve();
+    expect(await ask("PUT", path, "value")).toMatchObject({ status: 200, text: "true" });
+    expect(made.programs).toEqual([]);
+  });
+
+  it("still fails on a stale cas", async () => {
+    const { ask } = await serve();
+    expect((await ask("PUT", "kv/a?cas=41", "value")).text).toBe("false");
+  });
+
+  it("is a change if the flags differ or the key has a TTL", async () => {
+    const { made, ask } = await serve();
+    await ask("PUT", "kv/a?flags=1", "value");
+    const stored = { revision: 42, contentType: "a/b", value: Buffer.from("value"), expiresMs: 1 };
+    made.onRead = () => ({ kind: "found", stored, attempts: 1 });
+    await ask("PUT", "kv/a", "value");
+    expect(made.programs.map(({ program }) => program.steps.length)).toEqual([1, 1]);
+  });
+
+  it("keeps its index in a transaction, which commits only if the key is still unchanged", async () => {
+    const { made, ask } = await serve();
+    const answer = { kind: "done", succeeded: true, results: [{ kind: "put", revision: 43 }] } as const;
+    made.onRun = () => ({ kind: "ran", answer, replayed: false, attempts: 1 });
+    const { text } = await ask("PUT", "txn", JSON.stringify([set("a", "value"), set("b", "new")]));
+    expect(JSON.parse(text).Results).toMatchObject([
+      { KV: { ModifyIndex: 42 } },
+      { KV: { ModifyIndex: 43 } },
+    ]);
+    expect(made.programs[0]?.program).toMatchObject({
+      guards: [{ key: Buffer.from("a"), revision: 42 }],
+      steps: [{ key: Buffer.from("b") }],
+    });
+  });
+
+  it("of several keys needs no log entry, unless one of them changes meanwhile", async () => {
+    const { made, ask } = await serve();
+    const body = JSON.stringify([set("a", "value"), set("b", "value")]);
+    expect((await ask("PUT", "txn", body)).status).toBe(200);
+    expect(made.programs).toEqual([]);
+    const { onRead } = made;
+    const changed = { kind: "found", stored: item("a").stored, attempts: 1 } as const;
+    made.reads.length = 0;
+    made.onRead = (intent) => (made.reads.length > 2 ? changed : onRead(intent));
+    await ask("PUT", "txn", body);
+    expect(made.programs[0]?.program.steps).toHaveLength(2);
+  });
+});
+
+it("a compressed body is rejected, not stored", async () => {
+  const { made, ask } = await serve();
+  expect((await ask("PUT", "kv/a", "x", { "content-encoding": "gzip" })).status).toBe(415);
+  expect(made.programs).toEqual([]);
+});
+
 describe("a query that waits", () => {
+  it.each([
+    ["0m1.5s", 1_500],
+    ["1m30s", 60_000],
+    ["0s", 60_000],
+  ])("with wait=%s waits for %d ms", async (wait, timeoutMs) => {
+    const { made, ask } = await serve();
+    made.onWatch = () => made.server.drain();
+    expect((await ask("GET", `kv/a?index=7&wait=${wait}`)).status).toBe(404);
+    expect(made.watches).toMatchObject([{ timeoutMs }]);
+  });
+
+  it("is answered when its client half-closes", async () => {
+    const made = make();
+    const { port } = await made.server.listenFor((behind) => new ConsulService(behind), "127.0.0.1", 0);
+    scanning(made, item("a"));
+    const socket = connect(port, "127.0.0.1").end("GET /v1/kv/a?index=7 HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    expect(await textOf(socket)).toMatch(/^HTTP\/1.1 200 .*X-Consul-Index: 7/s);
+  });
+
   it("is told at once of what is newer than its index", async () => {
     const { made, ask } = await serve();
     scanning(made, item("a"));

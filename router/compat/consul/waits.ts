@@ -31,6 +31,7 @@ export class Waits {
         end = () => resolve(false);
         this.#ends.add(end);
         exchange.response.once("close", end);
+        exchange.whenClientEnds(end);
         const intent = { keyspace, ranges: [range], values: false, initial: false, after, timeoutMs: waitMs };
         behind.router.watch(intent, {
           begun: (watch) => {

@@ -3,7 +3,13 @@ import type { Operation } from "./operation.ts";
 import type { Registered } from "./resources.ts";
 
 /** Of anything that is asked. */
-export const commonCodes: readonly Code[] = ["forbidden", "headers_too_large", "internal", "uri_too_long"];
+export const commonCodes: readonly Code[] = [
+  "forbidden",
+  "headers_too_large",
+  "internal",
+  "not_implemented",
+  "uri_too_long",
+];
 
 /** Every error that an operation can end in: those that all of its kind share, and its own. */
 export function codesOf(
@@ -23,7 +29,7 @@ export function codesOf(
   if (path.includes("{keyspace}")) add("no_such_keyspace");
   if (kind === "key") {
     add("key_empty", "key_too_large");
-    if (body !== undefined) add("value_too_large");
+    if (body !== undefined) add("value_too_large", "unsupported_media_type");
   }
   if (kind === "data") {
     add("not_acceptable");
