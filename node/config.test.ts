@@ -12,7 +12,6 @@ import {
   labelsSetting,
   listSetting,
   numberChoiceSetting,
-  parseConfigFile,
   resolve,
   type Setting,
   type Sources,
@@ -124,10 +123,6 @@ describe("errors name what is wrong", () => {
 
   it("a key of another command is left alone", () => {
     expect(values({ file: { other: 1 } }).get(nodes, 3)).toBe(3);
-  });
-
-  it.each(["", "[]", "null", "{", '"text"'])("a file holding %j is refused with its path", (text) => {
-    expect(() => parseConfigFile("k.json", text)).toThrow(/^k\.json: /);
   });
 });
 

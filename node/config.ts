@@ -31,11 +31,17 @@ export class UsageError extends Error {}
 /** Raw values by flag, as given on the command line; a switch is `"true"` or `"false"`. */
 export type FlagTexts = ReadonlyMap<string, readonly string[]>;
 
+export interface ConfigFile {
+  readonly path: string;
+  readonly keys: Readonly<Record<string, unknown>>;
+  /** The line of each key, for messages. */
+  readonly lines?: ReadonlyMap<string, number>;
+}
+
 export interface Sources {
   readonly flags: FlagTexts;
   readonly environment: Readonly<Record<string, string | undefined>>;
-  /** The parsed config file and its path, for messages. */
-  readonly file?: { readonly path: string; readonly keys: Readonly<Record<string, unknown>> };
+  readonly file?: ConfigFile;
 }
 
 export function environmentName(flag: string): string {
@@ -96,22 +102,32 @@ function find(setting: Setting<unknown>, sources: Sources): Given | undefined {
     return { texts: setting.repeats ? commaList(text) : [text], source: "environment", name: variable };
   }
   const key = fileKey(flag);
-  const value = sources.file?.keys[key];
-  if (value === undefined) return undefined;
-  const name = `${key} in ${sources.file?.path}`;
+  const { file } = sources;
+  const value = file?.keys[key];
+  if (file === undefined || value === undefined) return undefined;
+  const name = `${key} in ${placeOf(file, key)}`;
   return { texts: fileTexts(setting, value, name), source: "file", name };
 }
 
+function placeOf({ path, lines }: ConfigFile, key: string): string {
+  const line = lines?.get(key);
+  return line === undefined ? path : `${path}, line ${line}`;
+}
+
 function fileTexts(setting: Setting<unknown>, value: unknown, name: string): readonly string[] {
-  if (Array.isArray(value) && setting.repeats) return value.map(String);
+  const itemText = (item: unknown): string => {
+    if (typeof item !== "object") return String(item);
+    throw new UsageError(`${name}: expected texts, numbers or booleans in it, not null, lists or objects`);
+  };
+  if (Array.isArray(value) && setting.repeats) return value.map(itemText);
   if (isPlainObject(value) && setting.repeats)
-    return Object.entries(value).map(([key, text]) => `${key}=${text}`);
+    return Object.entries(value).map(([key, item]) => `${key}=${itemText(item)}`);
   if (typeof value === "string") return setting.repeats ? commaList(value) : [value];
   if (typeof value === "number" || typeof value === "boolean") return [String(value)];
   throw new UsageError(`${name}: expected ${setting.repeats ? "a list" : "a text, a number or a boolean"}`);
 }
 
-function isPlainObject(value: unknown): value is Record<string, unknown> {
+export function isPlainObject(value: unknown): value is Record<string, unknown> {
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
@@ -124,10 +140,14 @@ function parseNamed(setting: Setting<unknown>, given: Given): unknown {
   }
 }
 
-function checkFileKeys(sources: Sources, known: readonly string[]): void {
-  for (const key of Object.keys(sources.file?.keys ?? {})) {
-    if (!known.includes(key)) throw new UsageError(`${sources.file?.path}: unknown key ${key}`);
-  }
+function checkFileKeys({ file }: Sources, known: readonly string[]): void {
+  const key = Object.keys(file?.keys ?? {}).find((each) => !known.includes(each));
+  if (file === undefined || key === undefined) return;
+  const bare = (text: string): string => text.toLowerCase().replaceAll(/[^a-z0-9]/g, "");
+  const similar = known.find((each) => bare(each) === bare(key));
+  const shown = /^[\w-]+$/.test(key) ? key : quote(key);
+  const hint = similar === undefined ? "" : `: did you mean ${similar}?`;
+  throw new UsageError(`${placeOf(file, key)}: unknown key ${shown}${hint}`);
 }
 
 function commaList(text: string): string[] {
@@ -135,18 +155,6 @@ function commaList(text: string): string[] {
     .split(",")
     .map((part) => part.trim())
     .filter((part) => part !== "");
-}
-
-/** @throws UsageError when the file cannot be read as a JSON object */
-export function parseConfigFile(path: string, text: string): NonNullable<Sources["file"]> {
-  let parsed: unknown;
-  try {
-    parsed = JSON.parse(text);
-  } catch (error) {
-    throw new UsageError(`${path}: not JSON: ${error instanceof Error ? error.message : String(error)}`);
-  }
-  if (!isPlainObject(parsed)) throw new UsageError(`${path}: expected a JSON object`);
-  return { path, keys: parsed };
 }
 
 // Kinds of settings

@@ -295,6 +295,7 @@ export {
   type SplitCommand,
   splitTag,
 } from "./split.ts";
+export { type AccessLevel, accessLevels, parseTokenLines, tokenComment } from "./token-file.ts";
 export {
   contentTypeBytesMax,
   decodeValueRow,

@@ -9,4 +9,6 @@ export { InvariantError, invariant, unreachable } from "./invariant.ts";
 export { type Logger, silentLogger } from "./logger.ts";
 export { pushed } from "./pushed.ts";
 export { cryptoRandom, type Random, seededRandom } from "./random.ts";
+export { parseSavedJson } from "./saved-json.ts";
+export { decodeLines, decodePem, decodeText, TextError, type TextLine } from "./saved-text.ts";
 export { VirtualClock } from "./virtual-clock.ts";

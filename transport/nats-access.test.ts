@@ -5,17 +5,22 @@ import { fileURLToPath } from "node:url";
 import { afterAll, afterEach, describe, expect, it, vi } from "vitest";
 import { type Logger, silentLogger } from "#runtime";
 import { connectNats, type NatsOptions } from "./nats.ts";
-import type { NatsAccess } from "./nats-access.ts";
+import { accessOptions, type NatsAccess } from "./nats-access.ts";
 import { type NatsServer, startNatsServer } from "./nats-server.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "kvorum-nats-access-"));
 afterAll(() => rmSync(folder, { recursive: true }));
 
-function fileOf(content: string): string {
-  const path = join(folder, `${Buffer.from(content).toString("hex").slice(0, 40)}.txt`);
+let files = 0;
+function fileOf(content: string | Uint8Array): string {
+  const path = join(folder, `${++files}.txt`);
   writeFileSync(path, content);
   return path;
 }
+
+/** As Windows PowerShell saves it: UTF-16 with a byte order mark and CRLF. */
+const windowsFileOf = (text: string): string =>
+  fileOf(Buffer.from(`\ufeff${text.replaceAll("\n", "\r\n")}`, "utf16le"));
 
 let server: NatsServer;
 let logged: string;
@@ -72,6 +77,25 @@ describe("a server that asks for a login", () => {
     expect(await refusal(configuration, { login: right })).toBeUndefined();
   });
 
+  it.each(rows)("reads a $by that was saved on Windows", async ({ configuration, right }) => {
+    const file = windowsFileOf(`\n${readFileSync(right.file, "utf8")}`);
+    expect(await refusal(configuration, { login: { ...right, file } })).toBeUndefined();
+  });
+
+  it("reads credentials that were saved on Windows", async () => {
+    const block = (name: string, text: string): string =>
+      `-----BEGIN ${name}-----\n${text}\n------END ${name}------\n\n`;
+    const file = windowsFileOf(block("NATS USER JWT", "a.b.c") + block("USER NKEY SEED", seed));
+    expect(await refusal(rows[2].configuration, { login: { by: "credentials", file } })).toBeUndefined();
+  });
+
+  it("names the file if a rejected token has several lines", async () => {
+    const file = fileOf("# staging\nsesame\n");
+    const why = await refusal(rows[1].configuration, { login: { by: "token", file } });
+    expect(why).toContain(`${file} has 2 lines`);
+    expect(why).not.toContain("sesame");
+  });
+
   it.each(rows)("refuses a wrong $by at once, and nobody tells what it was", async (row) => {
     const why = await refusal(row.configuration, { login: row.wrong });
     expect(why).toBe(`no connection to NATS at ${server.url}: it refuses this ${row.by}`);
@@ -115,6 +139,20 @@ describe("TLS", () => {
     expect(await refusal(mutual, { tls: { caFile, certificate } })).toBeUndefined();
   });
 
+  it("with PEM files that were saved on Windows", async () => {
+    const saved = (file: string): string => windowsFileOf(readFileSync(file, "utf8"));
+    const certificate = { certFile: saved(certFile), keyFile: saved(keyFile) };
+    expect(await refusal(mutual, { tls: { caFile: saved(caFile), certificate } })).toBeUndefined();
+  });
+
+  it("reads a renewed file at the next connect", async () => {
+    server = await startNatsServer();
+    const file = fileOf(readFileSync(caFile));
+    const { tls } = accessOptions({ tls: { caFile: file } }, [server.url]);
+    writeFileSync(file, readFileSync(certFile));
+    expect(tls).toMatchObject({ ca: readFileSync(certFile, "utf8") });
+  });
+
   it.each([
     { name: "signed by a stranger", access: {}, host: "127.0.0.1", want: /TLS: unable to verify/ },
     { name: "of another host", access: { tls: { caFile } }, host: "localhost", want: /TLS: Hostname/ },
@@ -135,6 +173,11 @@ describe("a file", () => {
       name: "that is not there",
       login: { by: "token", file: "/none" },
       want: /cannot be read: ENOENT.*none/,
+    },
+    {
+      name: "in Windows-1252",
+      login: { by: "token", file: fileOf(Buffer.from("secret-\u00e9", "latin1")) },
+      want: /\.txt, line 1: not UTF-8/,
     },
     { name: "that is empty", login: { by: "token", file: fileOf("\n") }, want: /is empty/ },
     { name: "without a seed", login: { by: "nkey", file: fileOf("secret-3") }, want: /no seed of an nkey$/ },

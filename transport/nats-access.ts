@@ -10,6 +10,7 @@ import {
   tokenAuthenticator,
   usernamePasswordAuthenticator,
 } from "@nats-io/transport-node";
+import { decodePem, decodeText } from "#runtime";
 
 /** Secrets stand in files: whoever is on the machine can read arguments, and logs tell them on. */
 export type NatsLogin =
@@ -62,12 +63,14 @@ function authenticatorOf(login: NatsLogin): Authenticator {
 }
 
 function readAuthenticator(login: NatsLogin): Authenticator {
-  const secret = readText(login.file).trimEnd();
+  const secret = readSecret(login.file);
   if (secret === "") throw new Error(`${login.file} is empty: it should hold the ${login.by} for NATS`);
   if (login.by === "password") return usernamePasswordAuthenticator(login.user, secret);
   if (login.by === "token") return tokenAuthenticator(secret);
   const isNkey = login.by === "nkey";
-  const bytes = new TextEncoder().encode(isNkey ? secret : `${secret}\n`);
+  const bytes = new TextEncoder().encode(
+    isNkey ? secret.trim() : `${secret.replaceAll(/^[ \t]+|[ \t]+$/gm, "")}\n`,
+  );
   const authenticator = isNkey ? nkeyAuthenticator(bytes) : credsAuthenticator(bytes);
   try {
     authenticator("tried");
@@ -78,24 +81,51 @@ function readAuthenticator(login: NatsLogin): Authenticator {
 }
 
 function tlsOptions({ caFile, certificate }: NatsTls, servers: readonly string[]): TlsOptions {
-  const files = { ...(caFile === undefined ? {} : { caFile }), ...certificate };
-  for (const file of Object.values(files)) readText(file);
   const hosts = servers.map((server) => new URL(server).hostname.replaceAll(/[[\]]/g, ""));
-  const options = {
-    ...files,
+  const options: TlsOptions & { checkServerIdentity: typeof checkServerIdentity } = {
     // The client compares the certificate of a server without a name, only an address, with `localhost`.
     checkServerIdentity(_host: string, certificate: PeerCertificate): Error | undefined {
       const problems = hosts.map((host) => checkServerIdentity(host, certificate));
       return problems.includes(undefined) ? undefined : problems[0];
     },
   };
+  const files = { ca: caFile, cert: certificate?.certFile, key: certificate?.keyFile };
+  for (const [name, file] of Object.entries(files)) {
+    if (file === undefined) continue;
+    const get = (): string => decodePem(file, readBytes(file));
+    get();
+    // The client reads the property at each connect, so a renewed file takes effect without a restart.
+    Object.defineProperty(options, name, { get, enumerable: true });
+  }
   return options;
 }
 
-function readText(file: string): string {
+/** Explains a rejected password or token if its file holds more than the secret seems to be. @returns "" otherwise */
+export function secretHint({ by, file }: NatsLogin): string {
+  if (by !== "password" && by !== "token") return "";
   try {
-    return readFileSync(file, "utf8");
+    const secret = readSecret(file);
+    const lines = secret.split("\n").length;
+    if (lines > 1) return `; ${file} has ${lines} lines, and all of them count as the ${by}`;
+    return /\s|^["']/.test(secret) ? `; the spaces or quotes in ${file} count as part of the ${by}` : "";
+  } catch {
+    return "";
+  }
+}
+
+/** Drops blank lines around the secret, and white space after it. */
+function readSecret(file: string): string {
+  return decodeText(file, readBytes(file))
+    .replace(/^\s*\n/, "")
+    .trimEnd();
+}
+
+function readBytes(file: string): Uint8Array {
+  try {
+    return readFileSync(file);
   } catch (error) {
-    throw new Error(`a file for NATS cannot be read: ${error instanceof Error ? error.message : error}`);
+    throw new Error(
+      `${file}, a file for NATS, cannot be read: ${error instanceof Error ? error.message : error}`,
+    );
   }
 }

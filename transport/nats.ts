@@ -8,7 +8,7 @@ import {
   type Server,
 } from "@nats-io/transport-node";
 import type { Logger } from "#runtime";
-import { accessOptions, type NatsAccess } from "./nats-access.ts";
+import { accessOptions, type NatsAccess, secretHint } from "./nats-access.ts";
 import type { Wire, WireHandler } from "./wire.ts";
 
 export interface NatsOptions extends NatsAccess {
@@ -64,7 +64,7 @@ function refusalOf(error: unknown, { login }: NatsAccess): string | undefined {
   if (!(error instanceof Error)) return undefined;
   // A timeout is one of these errors, too: a busy machine's, which may pass.
   if (error instanceof errors.AuthorizationError && /violation/i.test(error.message)) {
-    return login === undefined ? "it asks for a login" : `it refuses this ${login.by}`;
+    return login === undefined ? "it asks for a login" : `it refuses this ${login.by}${secretHint(login)}`;
   }
   const { message, cause = error } = error;
   const code = typeof cause === "object" && cause !== null && "code" in cause ? cause.code : "";

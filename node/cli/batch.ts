@@ -1,12 +1,14 @@
+import { decodeText, parseSavedJson, TextError } from "#runtime";
+import { UsageError } from "../config.ts";
 import { answerText } from "./answers.ts";
 import type { Context, Run } from "./command.ts";
 import { asDocument, type Document, documentsOf, print } from "./documents.ts";
 import { openApi } from "./http.ts";
-import { documentGiven } from "./input.ts";
+import { openInput, readWhole } from "./input.ts";
 import { pathOf } from "./keys.ts";
 import { exitCodeOf, exitCodes } from "./outcome.ts";
 import { RequestId } from "./request-id.ts";
-import { idempotencyId, json } from "./settings.ts";
+import { file, idempotencyId, json } from "./settings.ts";
 
 /** `kvorum batch`: what one operation failed with is told in its place, and the gravest is the exit code. */
 export const batch: Run = async (context) => {
@@ -35,6 +37,18 @@ async function send(context: Context, resource: string): Promise<Document> {
   return asDocument(
     await openApi(context).json({ method: "POST", path: pathOf(context, resource), headers, id, body }),
   );
+}
+
+/** Reads the JSON document as UTF-8. @throws UsageError for a syntax error, before anything is sent */
+async function documentGiven(context: Context): Promise<Uint8Array> {
+  const input = openInput(context, context.values.get(file));
+  try {
+    const text = decodeText(input.name, await readWhole(input));
+    parseSavedJson(input.name, text);
+    return Buffer.from(text);
+  } catch (error) {
+    throw error instanceof TextError ? new UsageError(error.message) : error;
+  }
 }
 
 /** The codes of outcome.ts grow with what they mean to whoever has to clean up. */

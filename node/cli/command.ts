@@ -15,8 +15,8 @@ export interface Io {
   /** Milliseconds, from an arbitrary zero. */
   nowMs(): number;
   sleep(ms: number): Promise<void>;
-  /** Stdin, as it comes. */
-  input(): AsyncIterable<Uint8Array>;
+  /** Streams a file, or standard input if there is no path. */
+  input(path?: string): AsyncIterable<Uint8Array>;
   /** Asks whoever sits there; undefined: stdin is no terminal. */
   ask(question: string): Promise<string | undefined>;
   readFile(path: string): Promise<Uint8Array>;

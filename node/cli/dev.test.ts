@@ -51,6 +51,10 @@ describe("a token file", () => {
     writeFileSync(file, "r read\np admin users/\na admin\n");
     expect(options({ "token-file": file }).token).toBe("a");
   });
+  it("is read as the nodes read it", () => {
+    writeFileSync(file, Buffer.from("\ufeff#old admin\r\na admin # ops\r\n", "utf16le"));
+    expect(options({ "token-file": file }).token).toBe("a");
+  });
   it("without one is refused, and so is a missing one", () => {
     writeFileSync(file, "r read\n");
     expect(() => options({ "token-file": file })).toThrow(/admin token/);

@@ -1,4 +1,6 @@
 import { readFileSync } from "node:fs";
+import { parseTokenLines, tokenComment } from "#proto";
+import { decodeText } from "#runtime";
 import { startNatsServer } from "#transport";
 import { addressText, isHostPort, type Setting, type Source, UsageError, type Values } from "../config.ts";
 import { DevFailure } from "../dev/failure.ts";
@@ -87,12 +89,13 @@ function flagsOf(values: Values, settings: readonly Setting<unknown>[]): readonl
 function adminToken(path: string): string {
   let text: string;
   try {
-    text = readFileSync(path, "utf8");
+    text = decodeText(path, readFileSync(path), tokenComment);
   } catch (error) {
     throw new UsageError(`--token-file: ${error instanceof Error ? error.message : String(error)}`);
   }
-  const lines = text.split("\n").map((line) => line.trim().split(/\s+/));
-  const admin = lines.find(([, right, prefix]) => right === "admin" && prefix === undefined)?.[0];
+  const lines = parseTokenLines(text);
+  if (typeof lines === "string") throw new UsageError(`--token-file ${path}: ${lines}`);
+  const admin = lines.find(({ level, keyspace }) => level === "admin" && keyspace === undefined)?.token;
   if (admin === undefined)
     throw new UsageError(`--token-file ${path}: dev needs one admin token without a prefix in it`);
   return admin;

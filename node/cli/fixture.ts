@@ -1,3 +1,4 @@
+import { createReadStream } from "node:fs";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { Readable } from "node:stream";
@@ -28,8 +29,8 @@ export interface Outcome {
 
 export interface Given {
   readonly environment?: Readonly<Record<string, string>>;
-  readonly input?: string;
-  readonly files?: Readonly<Record<string, string>>;
+  readonly input?: string | Uint8Array;
+  readonly files?: Readonly<Record<string, string | Uint8Array>>;
   readonly terminal?: boolean;
   /** What somebody at a terminal says when asked. */
   readonly answer?: string;
@@ -68,7 +69,7 @@ export class CliBench {
     const out: Buffer[] = [];
     let err = "";
     let sleptMs = 0;
-    const bytes = (text: string | undefined): Uint8Array => {
+    const bytes = (text: string | Uint8Array | undefined): Uint8Array => {
       if (text === undefined) throw new Error("no such file");
       return Buffer.from(text);
     };
@@ -92,7 +93,11 @@ export class CliBench {
           sleptMs += ms;
           return Promise.resolve();
         },
-        input: () => Readable.from(given.input === undefined ? [] : [bytes(given.input)]),
+        input: (path) => {
+          if (path === undefined) return Readable.from([bytes(given.input ?? "")]);
+          const content = given.files?.[path];
+          return content === undefined ? createReadStream(path) : Readable.from([bytes(content)]);
+        },
         ask: () => Promise.resolve(given.answer),
         readFile: (path) => Promise.resolve().then(() => bytes(given.files?.[path])),
         onStop: (stop) => {

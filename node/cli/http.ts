@@ -110,11 +110,13 @@ export function tlsReader(values: Context["values"], io: Context["io"]): () => P
     const found: Record<string, Buffer> = {};
     for (const [name, path] of Object.entries(files)) {
       if (path === undefined) continue;
+      const { decodePem, TextError } = await import("#runtime");
       try {
-        found[name] = Buffer.from(await io.readFile(path));
+        found[name] = Buffer.from(decodePem(path, await io.readFile(path)));
       } catch (error) {
+        const why = error instanceof Error ? error.message : error;
         throw new UsageError(
-          `--tls-${name}: ${path} cannot be read: ${error instanceof Error ? error.message : error}`,
+          `--tls-${name}: ${error instanceof TextError ? "" : `${path} cannot be read: `}${why}`,
         );
       }
     }

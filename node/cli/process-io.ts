@@ -1,3 +1,4 @@
+import { createReadStream } from "node:fs";
 import { readFile } from "node:fs/promises";
 import type { Writable } from "node:stream";
 import type { Io } from "./command.ts";
@@ -17,7 +18,7 @@ export function processIo(): Io {
     errColumns: stderr.columns || 80,
     nowMs: () => performance.now(),
     sleep: (ms) => new Promise((resolve) => setTimeout(resolve, ms)),
-    input: () => stdin,
+    input: (path) => (path === undefined ? stdin : createReadStream(path)),
     ask,
     readFile: (path) => readFile(path),
     onStop(run) {

@@ -1,4 +1,4 @@
-import { fileKey, parseConfigFile, resolve, type Sources, UsageError } from "../config.ts";
+import { fileKey, resolve, type Sources, UsageError } from "../config.ts";
 import { parseArguments } from "./arguments.ts";
 import type { Io } from "./command.ts";
 import { commands } from "./commands.ts";
@@ -51,15 +51,16 @@ async function parseAndRun({ argv, environment, io }: Invocation): Promise<numbe
 async function withFile(sources: Sources, io: Io): Promise<Sources> {
   const path = resolve([config], sources, []).get(config);
   if (path === undefined) return sources;
-  let text: string;
+  let bytes: Uint8Array;
   try {
-    text = new TextDecoder().decode(await io.readFile(path));
+    bytes = await io.readFile(path);
   } catch (error) {
     throw new UsageError(
       `the config file cannot be read: ${error instanceof Error ? error.message : String(error)}`,
     );
   }
-  return { ...sources, file: parseConfigFile(path, text) };
+  const { parseConfigFile } = await import("./config-file.ts");
+  return { ...sources, file: parseConfigFile(path, bytes) };
 }
 
 function allFileKeys(): readonly string[] {

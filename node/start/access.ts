@@ -1,6 +1,8 @@
 import { readFile } from "node:fs/promises";
 import { createSecureContext } from "node:tls";
+import { tokenComment } from "#proto";
 import { parseTokenFile, type TlsIdentity, type TokenRule } from "#router/http";
+import { decodePem, decodeText } from "#runtime";
 import type { ServerOptions } from "../options.ts";
 
 /** What the HTTP listener's files hold. */
@@ -10,7 +12,10 @@ export interface HttpAccess {
 }
 
 /** @throws Error that names the file which cannot be used, and never tells a secret */
-export async function readAccess({ tokenFile, tls }: ServerOptions): Promise<HttpAccess> {
+export async function readAccess({
+  tokenFile,
+  tls,
+}: Pick<ServerOptions, "tokenFile" | "tls">): Promise<HttpAccess> {
   return {
     ...(tokenFile === undefined ? {} : { tokens: await readTokens(tokenFile) }),
     ...(tls === undefined ? {} : { tls: await readTls(tls) }),
@@ -18,7 +23,7 @@ export async function readAccess({ tokenFile, tls }: ServerOptions): Promise<Htt
 }
 
 async function readTokens(path: string): Promise<TokenRule[]> {
-  const rules = parseTokenFile(await readText(path));
+  const rules = parseTokenFile(decodeText(path, await readBytes(path), tokenComment));
   if (typeof rules === "string") throw new Error(`the token file ${path}: ${rules}`);
   return rules;
 }
@@ -28,8 +33,8 @@ async function readTls({
   keyFile,
   clientCaFile,
 }: NonNullable<ServerOptions["tls"]>): Promise<TlsIdentity> {
-  const [cert, key] = [await readText(certFile), await readText(keyFile)];
-  const clientCa = clientCaFile === undefined ? {} : { clientCa: await readText(clientCaFile) };
+  const [cert, key] = [await readPem(certFile), await readPem(keyFile)];
+  const clientCa = clientCaFile === undefined ? {} : { clientCa: await readPem(clientCaFile) };
   try {
     createSecureContext({ cert, key, ca: clientCa.clientCa });
   } catch (error) {
@@ -39,10 +44,14 @@ async function readTls({
   return { cert, key, ...clientCa };
 }
 
-async function readText(path: string): Promise<string> {
+async function readPem(path: string): Promise<string> {
+  return decodePem(path, await readBytes(path));
+}
+
+async function readBytes(path: string): Promise<Uint8Array> {
   try {
-    return await readFile(path, "utf8");
+    return await readFile(path);
   } catch (error) {
-    throw new Error(`a file for HTTP cannot be read: ${error instanceof Error ? error.message : error}`);
+    throw new Error(`${path} cannot be read: ${error instanceof Error ? error.message : error}`);
   }
 }

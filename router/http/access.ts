@@ -1,11 +1,9 @@
 import { createHash, timingSafeEqual } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
-import { compareBytes, isName, prefixEnd } from "#proto";
+import { type AccessLevel, accessLevels, compareBytes, parseTokenLines, prefixEnd } from "#proto";
 import { Problem } from "./problem.ts";
 
-const levels = ["read", "write", "admin"] as const;
-/** Each includes the ones before it. */
-export type AccessLevel = (typeof levels)[number];
+export type { AccessLevel };
 
 export interface TokenRule {
   /** SHA-256 of the token: the token itself is not kept. */
@@ -17,30 +15,15 @@ export interface TokenRule {
   readonly prefix?: Buffer;
 }
 
-/**
- * Reads a token file: lines `TOKEN read|write|admin [PREFIX]`, blanks between; empty lines and lines that
- * begin with `#` are skipped. `write@users` is for the keyspace `users` alone, a prefix without such a word for the
- * keyspace `default`. The word has no room in keys, so that any prefix can follow.
- * @returns text that names the line when one is bad; never the token
- */
+/** @returns the rules of a token file, or a message that names the bad line and never the token */
 export function parseTokenFile(text: string): TokenRule[] | string {
-  const rules: TokenRule[] = [];
-  for (const [i, line] of text.split(/\r?\n/).entries()) {
-    if (line.trim() === "" || line.startsWith("#")) continue;
-    const [token = "", level = "", prefix, ...rest] = line.trim().split(/[ \t]+/);
-    const [name, place, ...more] = level.split("@");
-    const known = levels.find((candidate) => candidate === name);
-    if (known === undefined) return `line ${i + 1}: the second word must be read, write or admin`;
-    if (more.length > 0 || (place !== undefined && !isName(place)))
-      return `line ${i + 1}: behind the @ must stand the name of a keyspace`;
-    if (rest.length > 0) return `line ${i + 1}: more than TOKEN, level and PREFIX`;
-    const keyspace = place ?? (prefix === undefined ? undefined : "default");
-    const rule = { digest: digestOf(token), level: known, ...(keyspace === undefined ? {} : { keyspace }) };
-    if (rules.some((other) => other.digest.equals(rule.digest)))
-      return `line ${i + 1}: the token stands twice`;
-    rules.push(prefix === undefined ? rule : { ...rule, prefix: Buffer.from(prefix) });
-  }
-  return rules.length === 0 ? "there is no token in it" : rules;
+  const lines = parseTokenLines(text);
+  if (typeof lines === "string") return lines;
+  return lines.map(({ token, prefix, ...scope }) => ({
+    digest: digestOf(token),
+    ...scope,
+    ...(prefix === undefined ? {} : { prefix: Buffer.from(prefix) }),
+  }));
 }
 
 /** What a request's token lets it do. */
@@ -105,7 +88,7 @@ export function grantWithin(grant: Grant, keyspace: string): Grant {
  * @throws Problem forbidden
  */
 export function authorise(grant: Grant, wanted: AccessLevel, key?: Uint8Array): void {
-  if (levels.indexOf(grant.level) < levels.indexOf(wanted)) {
+  if (accessLevels.indexOf(grant.level) < accessLevels.indexOf(wanted)) {
     throw new Problem("forbidden", `the token allows ${grant.level}, this needs ${wanted}`);
   }
   const { keyspace, prefix } = grant;

@@ -1,0 +1,60 @@
+/** The syntax of a token file. @module */
+import { isName } from "./ids.ts";
+
+/** Each level includes the ones before it. */
+export const accessLevels = ["read", "write", "admin"] as const;
+export type AccessLevel = (typeof accessLevels)[number];
+
+/** Matches where a comment may start in a line. */
+export const tokenComment: RegExp = /(?:^|[ \t])#/;
+
+export interface TokenLine {
+  readonly token: string;
+  readonly level: AccessLevel;
+  /** Absent: all keyspaces, and the resources that are not keys. */
+  readonly keyspace?: string;
+  readonly prefix?: string;
+}
+
+/**
+ * Parses lines of `TOKEN read|write|admin[@KEYSPACE] [PREFIX] [# comment]`. A prefix without a keyspace belongs to the
+ * keyspace `default`.
+ * @returns the tokens, or a message that names the bad line and never the token
+ */
+export function parseTokenLines(text: string): TokenLine[] | string {
+  const tokens = new Map<string, TokenLine>();
+  for (const [i, untrimmed] of text.split(/\r?\n/).entries()) {
+    const line = untrimmed.trim();
+    if (line === "" || line.startsWith("#")) continue;
+    const parsed = parseLine(line);
+    if (typeof parsed === "string") return `line ${i + 1}: ${parsed}`;
+    if (tokens.has(parsed.token)) return `line ${i + 1}: the token is listed twice`;
+    tokens.set(parsed.token, parsed);
+  }
+  return tokens.size === 0 ? "there is no token in it" : [...tokens.values()];
+}
+
+function parseLine(line: string): TokenLine | string {
+  const [token = "", access = "", ...words] = line.split(/[ \t]+/);
+  if (/[\p{Cc}\p{Cf}\s]/u.test(token + access))
+    return "an invisible character or a no-break space is in the token or the level: type the line again";
+  const [name, named, ...more] = access.split("@");
+  const level = accessLevels.find((candidate) => candidate === name);
+  if (level === undefined) return "the second word must be read, write or admin";
+  if (more.length > 0 || (named !== undefined && !isName(named)))
+    return "the name of a keyspace must follow the @";
+  const [word, next] = words[0] === "#" && words.length > 1 ? [] : words;
+  // Earlier releases read "#ci" as a prefix. Taken as a comment, it would open all keys to the token.
+  if (word?.startsWith("#"))
+    return 'the third word could be a comment or a key prefix: write "# text" for a comment, or "\\#text" for a prefix';
+  if (next !== undefined && !next.startsWith("#"))
+    return 'more than TOKEN, level and PREFIX: start a comment with "# "';
+  const prefix = word?.replace(/^\\#/, "#");
+  const keyspace = named ?? (prefix === undefined ? undefined : "default");
+  return {
+    token,
+    level,
+    ...(keyspace === undefined ? {} : { keyspace }),
+    ...(prefix === undefined ? {} : { prefix }),
+  };
+}
