@@ -36,11 +36,14 @@ export interface StoredPlacement {
   readonly clockMicros: number;
   /** What the cluster's ids are made from. */
   readonly secret: string;
+  /** The setting `max_clock_skew_ms`. Absent in surveys written by builds of cluster version 4. */
+  readonly clockSkewMs?: number;
 }
 
 /** @throws ProtocolError where it cannot be read */
 export function storedPlacement(engine: Engine): StoredPlacement {
-  const { nodes, keyspaces, own, shards, retired, counters, clockMicros, cluster } = loadState(engine);
+  const { nodes, keyspaces, own, shards, retired, counters, clockMicros, cluster, settings } =
+    loadState(engine);
   return {
     nodes: [...nodes.values()].map(({ id, name, http }) => ({ id, name, http })),
     keyspaces: [...keyspaces.values()],
@@ -50,6 +53,7 @@ export function storedPlacement(engine: Engine): StoredPlacement {
     counters,
     clockMicros,
     secret: cluster?.secret ?? "",
+    clockSkewMs: settings.max_clock_skew_ms,
   };
 }
 
@@ -63,6 +67,8 @@ export interface PlacementRecovery {
   readonly counters: Counters;
   readonly left: readonly { readonly id: NodeId; readonly name: string; readonly nonce: string }[];
   readonly lost: readonly NodeId[];
+  /** Above every revision that the lost replicas may have issued, µs. */
+  readonly recoveredMicros: number;
   /** What is told to those who ask later: of one shard, or of all. */
   readonly manifest: readonly { readonly shard?: GroupId; readonly reason: string }[];
 }
@@ -84,10 +90,11 @@ export function recoverPlacement(
   const { state } = tables;
   const { cluster } = state;
   if (cluster === undefined) throw new Error("placement has no state here");
-  const { clusterId: id, secret } = recovery;
+  const { clusterId: id, secret, recoveredMicros } = recovery;
   tables.putCluster({ ...cluster, id, secret, version: supportedClusterVersion });
   tables.putCounters(recovery.counters);
   tables.putOwn(recovery.own);
+  for (const keyspace of [...state.keyspaces.values()]) tables.putKeyspace({ ...keyspace, recoveredMicros });
   const shards = new Set(recovery.shards.map(({ id }) => id));
   for (const id of [...state.shards.keys()]) if (!shards.has(id)) tables.retireShard(id);
   // Without what was left of its birth: replicas that were never made will not be.

@@ -44,6 +44,11 @@ export interface KeyspaceDescriptor {
   readonly replicas: number;
   /** `replicas` was asked for when it was made: the setting of that name does not change it. */
   readonly ownReplicas?: true;
+  /**
+   * Set by the latest recovery without a quorum, µs. Revisions below it may belong to writes that were lost, and a client
+   * that holds one may have seen a state that no longer exists (R43).
+   */
+  readonly recoveredMicros?: number;
 }
 
 const roles = ["voter", "learner", "incoming", "outgoing"] as const;
@@ -77,7 +82,8 @@ export function readDescriptor(value: unknown): ShardDescriptor {
 }
 
 export function keyspaceFields(k: KeyspaceDescriptor): unknown[] {
-  return [k.id, k.name, k.partition, k.slots, k.replicas, k.ownReplicas ?? false];
+  const fields = [k.id, k.name, k.partition, k.slots, k.replicas, k.ownReplicas ?? false];
+  return k.recoveredMicros === undefined ? fields : [...fields, k.recoveredMicros];
 }
 
 /** @throws ProtocolError */
@@ -91,7 +97,12 @@ export function readKeyspace(value: unknown): KeyspaceDescriptor {
     replicas: f.integer(1),
   };
   const own = f.optional((r) => r.boolean()) ?? false;
-  return own ? { ...keyspace, ownReplicas: true } : keyspace;
+  const recoveredMicros = f.optional((r) => r.integer());
+  return {
+    ...keyspace,
+    ...(own ? { ownReplicas: true } : {}),
+    ...(recoveredMicros === undefined ? {} : { recoveredMicros }),
+  };
 }
 
 /** Newer by membership or by range: what replaces what in caches and reports (R32). */

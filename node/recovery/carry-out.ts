@@ -1,7 +1,7 @@
 import { recoverPlacement } from "#placement";
-import { firstLogIndex, firstLogTerm, placementGroup, supportedClusterVersion } from "#proto";
+import { encodeFloor, firstLogIndex, firstLogTerm, placementGroup, supportedClusterVersion } from "#proto";
 import { leaveAlone, loneVoter, writeFirstReplica } from "#raft/host";
-import { initialRows, putDescriptor } from "#shard";
+import { encodeEntry, initialRows, putDescriptor } from "#shard";
 import type { Batch, Engine } from "#storage";
 import { putIdentity, readIdentity } from "../identity.ts";
 import { nameOf, type Recovery, type ShardPlan } from "./plan.ts";
@@ -20,14 +20,17 @@ export function carryOut(
   const identity = readIdentity(engine);
   if (identity?.kind !== "member") return done(new Error("no node of a cluster lives here"));
   const { clusterId, placement, shards, left, lost } = recovery;
+  const recoveredMicros = Math.max(wallMicros, recovery.latestMicros) + recovery.skewMicros;
   const batch = engine.batch();
   const { leftBehindBy: _, ...member } = identity;
   putIdentity(batch, { ...member, clusterId, clusterVersion: supportedClusterVersion });
-  for (const shard of shards) if (shard.node === identity.nodeId) writeShard(engine, batch, shard);
+  for (const shard of shards)
+    if (shard.node === identity.nodeId) writeShard(engine, batch, shard, recoveredMicros);
   if (placement.node === identity.nodeId) {
     const state = {
       ...placement,
       clusterId,
+      recoveredMicros,
       left,
       lost: lost.map(({ id }) => id),
       manifest: manifestOf(recovery),
@@ -38,13 +41,20 @@ export function carryOut(
   engine.write(batch, { sync: true }, done);
 }
 
-function writeShard(engine: Engine, batch: Batch, { id: group, replica, fate, descriptor }: ShardPlan): void {
+/**
+ * Raises the shard's clock to `recoveredMicros`, so that new revisions exceed those that lost replicas issued (R43). An entry
+ * at the end of the log does that: the entries before it must be applied with the revisions that were acknowledged.
+ */
+function writeShard(engine: Engine, batch: Batch, shard: ShardPlan, recoveredMicros: number): void {
+  const { id: group, replica, fate, descriptor } = shard;
   if (fate === "alone") {
-    leaveAlone(engine, batch, { group, replica });
+    const entry = encodeEntry({ stampMicros: recoveredMicros, commands: [encodeFloor()] });
+    leaveAlone(engine, batch, { group, replica }, [entry]);
     putDescriptor(batch, descriptor);
   } else if (fate === "empty") {
     const first = { index: firstLogIndex, term: firstLogTerm, conf: loneVoter(replica) };
-    writeFirstReplica(engine, batch, { group, replica, ...first, rows: initialRows(descriptor) });
+    const rows = initialRows(descriptor, recoveredMicros);
+    writeFirstReplica(engine, batch, { group, replica, ...first, rows });
   }
 }
 

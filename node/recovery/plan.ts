@@ -2,6 +2,7 @@ import { createHash } from "node:crypto";
 import type { Counters, PlacementRecovery, StoredNode, StoredPlacement } from "#placement";
 import {
   type ClusterId,
+  defaultSettings,
   encode,
   type GroupId,
   isNewerEpoch,
@@ -12,6 +13,7 @@ import {
 } from "#proto";
 import { isQuorum } from "#raft/core";
 import type { StoredReplica } from "#raft/host";
+import { stampMicrosMax } from "#shard";
 import { firstClusterId, recoveredClusterId, supersedes } from "../cluster-ids.ts";
 import type { Survey, SurveyedShard } from "./survey.ts";
 import { type KeyRange, tile } from "./tiling.ts";
@@ -50,13 +52,17 @@ export interface Recovery {
   readonly left: readonly Survey["node"][];
   readonly lost: readonly StoredNode[];
   readonly shards: readonly ShardPlan[];
+  /** The latest stamp in any shard's log on the nodes that are left, µs. */
+  readonly latestMicros: number;
+  /** How far the clock of a lost leader may have been ahead of any other node's, µs. */
+  readonly skewMicros: number;
   /** Where placement goes on, and with which state. */
   readonly placement: {
     readonly node: NodeId;
     readonly replica: ReplicaId;
     /** Changes of the cluster up to this moment are kept: nodes, keyspaces, settings. */
     readonly keptMicros: number;
-  } & Omit<PlacementRecovery, "lost" | "left" | "clusterId" | "manifest">;
+  } & Omit<PlacementRecovery, "lost" | "left" | "clusterId" | "manifest" | "recoveredMicros">;
 }
 
 /** Of a node that is left. */
@@ -93,6 +99,9 @@ export function planRecovery(surveys: readonly Survey[]): Recovery {
     left,
     lost,
     shards,
+    latestMicros: latestStampOf(surveys),
+    // Each of the two clocks may be off by the limit, in opposite directions (R25).
+    skewMicros: 2_000 * (state.clockSkewMs ?? defaultSettings.max_clock_skew_ms),
     placement: {
       node: placement.node,
       replica: placement.replica,
@@ -103,6 +112,17 @@ export function planRecovery(surveys: readonly Survey[]): Recovery {
       counters,
     },
   };
+}
+
+/**
+ * Taken over all shards: a clock that stamped one shard ahead of time stamped the others that it led too, and those entries
+ * may be lost. An entry stamped beyond the limit is rejected at apply, and issues no revision (R25).
+ */
+function latestStampOf(surveys: readonly Survey[]): number {
+  return surveys
+    .flatMap(({ shards }) => shards)
+    .map(({ keptMicros, logMicros }) => (logMicros > stampMicrosMax ? keptMicros : logMicros))
+    .reduce((latest, micros) => Math.max(latest, micros), 0);
 }
 
 function demandOneCluster(surveys: readonly Survey[]): void {

@@ -2,44 +2,10 @@ import { describe, expect, it } from "vitest";
 import { encodeConfContext } from "#proto";
 import type { WriteOutcome } from "#router/routing";
 import { type Random, seededRandom } from "#runtime";
-import { type Engine, MemoryDisk, openMemory } from "#storage";
-import { TestCluster } from "../fixture.ts";
-import { carryOut } from "./carry-out.ts";
-import { planRecovery, type Recovery, RecoveryError } from "./plan.ts";
-import { type Survey, surveyOf } from "./survey.ts";
+import { Cluster } from "./fixture.ts";
+import { type Recovery, RecoveryError } from "./plan.ts";
 
 const wish = { shards: 4, replicas: 3, partition: "hash" } as const;
-
-class Cluster extends TestCluster {
-  /** What stands on the disk of a node that does not run. */
-  on<T>(name: string, look: (engine: Engine) => T): T {
-    const disk = this.disks.get(name) ?? new MemoryDisk();
-    const found = look(openMemory(disk, { clock: this.clock }));
-    disk.crash(seededRandom(1), { keep: "all" });
-    return found;
-  }
-
-  survey(name: string): Survey {
-    const found = this.on(name, surveyOf);
-    if (found === undefined) throw new Error(`no node on the disk of ${name}`);
-    return found;
-  }
-
-  plan(...names: readonly string[]): Recovery {
-    return planRecovery(names.map((name) => this.survey(name)));
-  }
-
-  recover(recovery: Recovery, ...names: readonly string[]): void {
-    for (const name of names) {
-      this.on(name, (engine) => {
-        const ends: (Error | undefined)[] = [];
-        carryOut(engine, recovery, this.clock.wallMicros(), (error) => ends.push(error));
-        this.until(`${name} is written`, () => ends.length > 0);
-        expect(ends).toEqual([undefined]);
-      });
-    }
-  }
-}
 
 interface Acknowledged {
   readonly key: string;
