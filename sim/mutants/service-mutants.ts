@@ -26,12 +26,11 @@ function skipsShards({ router }: NodeProcess): void {
 }
 
 function withoutMarks(token: string): string {
-  // Its form stands before it.
-  const selection = Buffer.from(token, "base64url").subarray(1, 9);
-  const content = decodeToken(selection, token);
+  const content = decodeToken(token);
   if (content === undefined || content.walk !== undefined) return token;
   const { floor, marks } = content.standing;
-  return encodeToken(selection, {
+  return encodeToken(content.selection, {
+    ...content,
     standing: { floor: Math.max(floor, ...marks.values()), marks: new Map() },
   });
 }

@@ -1,7 +1,7 @@
 import type { GroupId } from "#proto";
 
-/** A token has room for so many shards beside its floor (R27). */
-export const marksMax = 64;
+/** A token names at most this many shards, besides its floor and its origin (R27). */
+export const marksMax = 63;
 
 /** How far a watch is with all its keys: what a token says. */
 export interface Standing {

@@ -1,12 +1,13 @@
 import fc from "fast-check";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import type { Change } from "#proto";
 import { seededRandom } from "#runtime";
 import { table } from "../fixture.ts";
 import { everything, Listening, WatchBench } from "./fixture.ts";
-import { tokenCharsMax } from "./token.ts";
+import { decodeToken, encodeToken, tokenCharsMax } from "./token.ts";
 
 const name = ({ key, revision }: Change): string => `${Buffer.from(key)}@${revision}`;
+const many = Array.from({ length: 75 }, (_, i) => `k${String(i).padStart(2, "0")}`);
 
 describe("a watch", () => {
   it("says first that it goes on, then what changes", () => {
@@ -83,8 +84,71 @@ describe("a watch", () => {
   });
 });
 
+describe("a token of another history (R27, R43)", () => {
+  /** Has a watch of all keys issue a token. */
+  function issue(b: WatchBench): string {
+    const client = new Listening(b, everything);
+    b.clock.advance(1_000);
+    client.close();
+    return client.heard.at(-1)?.token ?? "";
+  }
+
+  /** The token as a build of cluster version 4 issues it. */
+  function withoutOrigin(token: string): string {
+    const { selection, standing } = decodeToken(token) ?? expect.unreachable();
+    return encodeToken(selection, { standing });
+  }
+
+  function resume(b: WatchBench, token: string, ranges = everything): string | undefined {
+    const client = new Listening(b, ranges, token);
+    b.clock.advance(1_000);
+    return client.heard.length > 0 ? "resumed" : client.ended;
+  }
+
+  it.each([1, 63, 64, 65])("is compacted in another cluster with the same %i shards", (shards) => {
+    const b = new WatchBench(seededRandom(1), many.slice(0, shards - 1));
+    const token = issue(b);
+    expect(resume(b, token)).toBe("resumed");
+    vi.spyOn(b.cache, "clusterId", "get").mockReturnValue("another");
+    expect(resume(b, token)).toBe("compacted");
+  });
+
+  it("is compacted once its keyspace is re-created, and a bad parameter while that keyspace exists", () => {
+    const b = new WatchBench(seededRandom(1));
+    const token = issue(b);
+    expect(resume(b, token, [{ start: Buffer.from("a"), end: Buffer.from("b") }])).toBe("bad_parameter");
+    const recreated = { ...b.keyspace, id: 2 };
+    b.cache.applyTable(table(100, [], { keyspaces: [{ ...b.keyspace, name: "other" }, recreated] }));
+    expect(resume(b, token)).toBe("bad_parameter");
+    b.cache.applyTable(table(101, [], { keyspaces: [recreated] }));
+    expect(resume(b, token)).toBe("compacted");
+  });
+
+  it("without an origin resumes, unless the keyspace has been recovered", () => {
+    const b = new WatchBench(seededRandom(1), ["m"]);
+    const token = withoutOrigin(issue(b));
+    b.put("a");
+    const client = new Listening(b, everything, token);
+    b.clock.advance(1_000);
+    expect(client.changes.map(name)).toEqual(b.changes.map(name));
+    b.cache.applyTable(table(100, [], { keyspaces: [{ ...b.keyspace, recoveredMicros: 1 }] }));
+    expect(resume(b, token)).toBe("compacted");
+  });
+
+  it("without an origin resumes with all of its 64 shards named", () => {
+    const b = new WatchBench(seededRandom(1), many.slice(0, 63));
+    const { selection } = decodeToken(issue(b)) ?? expect.unreachable();
+    for (const key of many) b.put(key);
+    const marks = new Map([...b.shards].map(([id, { clock }]) => [id, clock]));
+    const token = encodeToken(selection, { standing: { floor: Math.min(...marks.values()), marks } });
+    for (const key of many) b.put(key);
+    const client = new Listening(b, everything, token);
+    b.clock.advance(10_000);
+    expect(revisionsOf(client.changes)).toEqual(revisionsOf(b.changes.slice(many.length)));
+  });
+});
+
 const keys = ["a", "b", "c", "d", "e", "f", "g", "h"];
-const many = Array.from({ length: 75 }, (_, i) => `k${String(i).padStart(2, "0")}`);
 
 type Step =
   | { readonly kind: "put"; readonly key: string }

@@ -38,6 +38,8 @@ export interface WatchListener {
 
 export interface WatchSpec {
   readonly selection: Selection;
+  /** Goes into every token: see `originOf`. */
+  readonly origin: number;
   readonly values: boolean;
   /** Where it goes on; absent: from now on. */
   readonly from?: TokenContent;
@@ -257,7 +259,8 @@ export class Watch extends WheelTimer implements PartOwner {
     if (!this.#isOpen) this.#open();
     const standing = standingOf(this.parts, this.#marks);
     const walk = this.#initial === undefined ? {} : { walk: this.#initial.walk.position };
-    if (this.#listener.event(event, encodeToken(this.#spec.selection.mark, { standing, ...walk }))) return;
+    const { selection, origin } = this.#spec;
+    if (this.#listener.event(event, encodeToken(selection.mark, { standing, origin, ...walk }))) return;
     this.isFull = true;
     this.#initial?.letGo();
     for (const part of this.parts) part.letGo();

@@ -1,6 +1,8 @@
+import { type Code, equalBytes, type KeyspaceDescriptor } from "#proto";
 import type { Context } from "../call.ts";
 import type { KeyspaceRoutes } from "../route-map.ts";
 import { Feeds } from "./feeds.ts";
+import { originOf } from "./origin.ts";
 import { type KeyRange, Selection } from "./selection.ts";
 import { decodeToken, type TokenContent } from "./token.ts";
 import { Watch, type WatchListener } from "./watch.ts";
@@ -21,6 +23,17 @@ export interface WatchIntent {
   readonly timeoutMs: number;
 }
 
+interface Rejection {
+  readonly code: Code;
+  readonly detail: string;
+}
+
+const badToken: Rejection = { code: "bad_parameter", detail: "the token is none of a watch on these keys" };
+const otherHistory: Rejection = {
+  code: "compacted",
+  detail: "the token was issued before a recovery, by another cluster, or for a keyspace that was deleted",
+};
+
 /** All watches of this process. */
 export class Watches {
   readonly #context: Context;
@@ -37,19 +50,39 @@ export class Watches {
 
   begin(routes: KeyspaceRoutes, intent: WatchIntent, listener: WatchListener): void {
     const selection = new Selection(routes.descriptor, intent.ranges);
-    const from = intent.from === undefined ? behind(intent.after) : decodeToken(selection.mark, intent.from);
-    if (intent.from !== undefined && from === undefined) {
-      listener.ended("bad_parameter", "the token is none of a watch on these keys");
+    const from =
+      intent.from === undefined ? behind(intent.after) : this.#read(intent.from, routes, selection);
+    if (from !== undefined && "code" in from) {
+      listener.ended(from.code, from.detail);
       return;
     }
+    const origin = originOf(this.#context.cache.clusterId, routes.descriptor);
     const { values, initial, timeoutMs } = intent;
-    const spec = { selection, values, initial, timeoutMs, ...(from === undefined ? {} : { from }) };
+    const spec = { selection, origin, values, initial, timeoutMs, ...(from === undefined ? {} : { from }) };
     const watch = new Watch(this.#context, this.#feeds, routes, spec, listener, (closed) => {
       this.#watches.delete(closed);
     });
     this.#watches.add(watch);
     listener.begun(watch);
     watch.followRoutes();
+  }
+
+  /**
+   * A token of another history is `compacted`, not a bad parameter: its holder did nothing wrong, and clients react to that
+   * code by reading the current state (R27, R43).
+   */
+  #read(text: string, { descriptor }: KeyspaceRoutes, selection: Selection): TokenContent | Rejection {
+    const token = decodeToken(text);
+    if (token === undefined) return badToken;
+    const { origin } = token;
+    const { cache } = this.#context;
+    const isOrigin = (keyspace: KeyspaceDescriptor): boolean =>
+      originOf(cache.clusterId, keyspace) === origin;
+    if (origin !== undefined && !isOrigin(descriptor))
+      return cache.keyspaces().some((other) => isOrigin(other.descriptor)) ? badToken : otherHistory;
+    if (!equalBytes(token.selection, selection.mark)) return badToken;
+    // Its revisions prove nothing: nodes that the recovery left behind may have issued later ones.
+    return origin === undefined && descriptor.recoveredMicros !== undefined ? otherHistory : token;
   }
 
   close(detail: string): void {
