@@ -57,7 +57,8 @@ async function settled(request: FormRequest, selection: Selection, waits: Waits)
   const isChanged = await waits.changed(request, selection.range, first, waitMs);
   request.calls.restart();
   const state = await stateOf(request, selection);
-  const isSame = !isChanged && !hasNews(state, known);
+  // A present key always reports its own revision: `known` may come from another cluster, and must not vouch for the value.
+  const isSame = !isChanged && !hasNews(state, known) && !isPresentKey(state, selection);
   return { state, index: isSame ? known : indexOf(state, selection) };
 }
 
@@ -65,9 +66,24 @@ async function settled(request: FormRequest, selection: Selection, waits: Waits)
 async function look(request: FormRequest, selection: Selection, known: number): Promise<Settled | number> {
   const consistency = request.parameters.has("stale") ? "stale" : "linearizable";
   const state = await stateOf(request, selection, consistency);
-  if (known === 0 || hasNews(state, known)) return { state, index: indexOf(state, selection) };
+  const index = indexOf(state, selection);
+  if (known === 0 || hasNews(state, known)) return { state, index };
+  if (known !== index && mayBeLost(request, state, known)) return { state, index };
   // A key that is there as it was cannot have been away: nothing that old needs to be known of it.
-  return selection.isSingle && state.items.length > 0 ? state.clockMicros : known;
+  return isPresentKey(state, selection) ? state.clockMicros : known;
+}
+
+function isPresentKey({ items }: State, { isSingle }: Selection): boolean {
+  return isSingle && items.length > 0;
+}
+
+/**
+ * Whether the index may describe a state that a recovery has undone (R43). The shard's clock bounds the comparison: an idle
+ * shard's can stay below the time of the recovery, and the index that it issues must block.
+ */
+function mayBeLost({ behind }: FormRequest, { clockMicros }: State, known: number): boolean {
+  const recoveredMicros = behind.cache.keyspace(keyspace)?.descriptor.recoveredMicros ?? 0;
+  return known < Math.min(recoveredMicros, clockMicros);
 }
 
 function hasNews({ items }: State, known: number): boolean {

@@ -251,6 +251,13 @@ describe("a query that waits", () => {
     expect(made.watches).toMatchObject([{ keyspace: "consul", values: false, after: 99 }]);
   });
 
+  it("reports a key's own revision after the wait, whatever index it was given", async () => {
+    const { made, ask } = await serve();
+    scanning(made, item("a"));
+    made.onWatch = () => made.server.drain();
+    expect(await ask("GET", "kv/a?index=50&wait=10m")).toMatchObject({ status: 200, index: "7" });
+  });
+
   it("is cut when its token is taken away", async () => {
     const tokens = (text: string): TokenRule[] => parseTokenFile(text) as TokenRule[];
     const { made, ask } = await serve({ tokens: tokens("reader read\nother read") });
