@@ -5,6 +5,7 @@ import type { Clock, Logger, Random } from "#runtime";
 import { JoinExchange, Mesh, Rpc, type TransportLimits, type Wire, windowsFor } from "#transport";
 
 import { routesWaitFor } from "./readiness.ts";
+import { RouterGuard } from "./recovery/router-guard.ts";
 
 export interface AssembleRouterOptions {
   readonly cluster: string;
@@ -15,6 +16,8 @@ export interface AssembleRouterOptions {
   readonly random: Random;
   readonly logger: Logger;
   readonly transportLimits?: Partial<TransportLimits>;
+  /** Called once, after the router has stopped because its cluster was recovered (R43). */
+  readonly onFatal?: (error: Error) => void;
 }
 
 /** A stateless router: the same routing, no data. `done` runs once it has been let in. */
@@ -43,6 +46,7 @@ export class AssembledRouter {
   readonly routes: RouteCache;
   readonly router: Router;
   readonly #registration: Registration;
+  readonly #guard: RouterGuard;
   readonly #transportLimits: Partial<TransportLimits> | undefined;
   #settings: Settings = defaultSettings;
   #clusterVersion = 1;
@@ -84,6 +88,15 @@ export class AssembledRouter {
         this.#clusterVersion = Math.max(this.#clusterVersion, version);
       },
     });
+    this.#guard = new RouterGuard({
+      ...{ cluster, clusterId, clock, logger },
+      openJoins: () => new JoinExchange({ clusterName: cluster, self, wire, logger }),
+      lastSeenMs: () => Math.max(...seeds().map((node) => this.mesh.lastHeardMs(node) ?? 0)),
+      onRecovered: (error) => {
+        this.kill();
+        options.onFatal?.(error);
+      },
+    });
     this.mesh.handle("event", (from, body) => this.routes.onEvent(from, body));
     this.routes.start();
     this.#registration.start();
@@ -104,7 +117,8 @@ export class AssembledRouter {
   }
 
   waitsFor(): readonly string[] {
-    return this.#stopped ? ["the router has stopped"] : routesWaitFor(this.routes);
+    if (this.#stopped) return ["the router has stopped"];
+    return [...routesWaitFor(this.routes), ...this.#guard.waitsFor()];
   }
 
   get settings(): Settings {
@@ -114,6 +128,7 @@ export class AssembledRouter {
   kill(): void {
     if (this.#stopped) return;
     this.#stopped = true;
+    this.#guard.close();
     this.#registration.close();
     this.routes.close();
     this.router.close();

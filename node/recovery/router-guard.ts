@@ -1,0 +1,89 @@
+import { askForClusters } from "#placement";
+import type { ClusterId } from "#proto";
+import type { Cancel, Clock, Logger } from "#runtime";
+import type { JoinExchange } from "#transport";
+import { supersedes } from "../cluster-ids.ts";
+
+const checkEveryMs = 1_000;
+/** Longer than the interval at which placement responds to a router's registration. */
+const silenceMs = 5_000;
+
+export interface RouterGuardParts {
+  readonly cluster: string;
+  readonly clusterId: ClusterId;
+  /** When a packet last arrived from any node of the router's cluster, on the monotonic clock, ms. */
+  readonly lastSeenMs: () => number;
+  /** Called for each probe: an open exchange receives a copy of every packet that the router gets. */
+  readonly openJoins: () => Pick<JoinExchange, "ask" | "close">;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly onRecovered: (error: Error) => void;
+}
+
+/**
+ * Detects that the cluster of a stateless router was replaced. While that cluster is silent, the guard probes for other
+ * clusters of the same name.
+ * - A recovered cluster proves its descent, and the router must stop: its routes, sessions and shard clocks describe a
+ *   history that no longer exists (R43).
+ * - An unrelated cluster only makes the router unready. A restart would join that cluster, which is the operator's decision:
+ *   the router's own cluster may merely be down (R30).
+ */
+export class RouterGuard {
+  readonly #parts: RouterGuardParts;
+  readonly #startedMs: number;
+  #foreign: ClusterId | undefined;
+  #cancelProbe: Cancel = () => {};
+  #cancelCheck: Cancel = () => {};
+
+  constructor(parts: RouterGuardParts) {
+    this.#parts = parts;
+    this.#startedMs = parts.clock.nowMs();
+    this.#check();
+  }
+
+  /** Why the router is not ready; empty unless an unrelated cluster responds in place of its own. */
+  waitsFor(): readonly string[] {
+    if (this.#foreign === undefined) return [];
+    const { cluster, clusterId } = this.#parts;
+    return [
+      `cluster ${cluster} has the id ${this.#foreign}, not ${clusterId}: restart this router to join it`,
+    ];
+  }
+
+  close(): void {
+    this.#cancelProbe();
+    this.#cancelCheck();
+  }
+
+  #check(): void {
+    const { clock, lastSeenMs } = this.#parts;
+    this.#cancelProbe();
+    this.#cancelCheck = clock.after(checkEveryMs, () => this.#check());
+    if (clock.nowMs() - Math.max(this.#startedMs, lastSeenMs()) < silenceMs) this.#foreign = undefined;
+    else this.#probe();
+  }
+
+  #probe(): void {
+    const joins = this.#parts.openJoins();
+    const cancel = askForClusters(joins, (_from, id) => this.#found(id));
+    this.#cancelProbe = () => {
+      this.#cancelProbe = () => {};
+      cancel();
+      joins.close();
+    };
+  }
+
+  #found(id: ClusterId): void {
+    const { cluster, clusterId, logger, onRecovered } = this.#parts;
+    if (supersedes(id, clusterId)) {
+      this.close();
+      onRecovered(
+        new Error(`cluster ${cluster} was recovered and has the id ${id} now: restart this router`),
+      );
+    } else if (id !== clusterId && !supersedes(clusterId, id)) {
+      if (this.#foreign === undefined)
+        logger.error({ cluster: id }, "another cluster responds under this name");
+      this.#foreign = id;
+    }
+  }
+}
