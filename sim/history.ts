@@ -13,6 +13,8 @@ export type KeyCall =
       readonly kind: "put";
       readonly value: string;
       readonly ttlMs?: number;
+      /** The key keeps the TTL that it has. */
+      readonly keepsTtl?: true;
       readonly condition?: HistoryCondition;
     }
   | { readonly kind: "delete"; readonly condition?: HistoryCondition }

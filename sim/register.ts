@@ -90,7 +90,7 @@ function written(
   if (met === undefined) return undefined;
   if (told.kind === "deleted")
     return told.deleted === (met.revision !== 0) ? absentAbove(revision) : undefined;
-  if (told.kind === "put") return call.kind === "put" ? put(call, revision, at) : undefined;
+  if (told.kind === "put") return call.kind === "put" ? put(call, revision, met, at) : undefined;
   if (call.kind !== "increment") return undefined;
   const next = counted(call, revision, met, at);
   return next.value === String(told.value) ? withExpiry(next, told.expiresMs, at.clocks) : undefined;
@@ -102,7 +102,7 @@ function playUntold(call: KeyCall, now: Value, before: Circumstances): Value | u
   const at = { ...before, last: Math.max(before.last, met.revision) };
   switch (call.kind) {
     case "put":
-      return put(call, unresolved, at);
+      return put(call, unresolved, met, at);
     case "delete":
       return met.revision === 0 ? now : absentAbove(at.last);
     case "increment":
@@ -119,11 +119,12 @@ function absentAbove(last: number): Value {
 }
 
 function put(
-  { value, ttlMs }: Extract<KeyCall, { kind: "put" }>,
+  { value, ttlMs, keepsTtl }: Extract<KeyCall, { kind: "put" }>,
   revision: number,
+  now: Value,
   at: Circumstances,
 ): Value {
-  return { revision, above: at.last, value, ttl: ttlOf(ttlMs, at) };
+  return { revision, above: at.last, value, ttl: keepsTtl ? now.ttl : ttlOf(ttlMs, at) };
 }
 
 /** A TTL runs from the making of a counter, whatever is added later. */

@@ -51,6 +51,18 @@ describe("changes of one key that go as a program", () => {
       body: { revision: 42 },
     },
     {
+      request: "PUT /v1/kv/k?keep_ttl=true",
+      headers: { "if-match": '"41"' },
+      step: {
+        kind: "replace",
+        value: Buffer.from("v"),
+        lifetime: { kind: "kept" },
+        condition: { match: [41] },
+      },
+      answer: put,
+      body: { revision: 42 },
+    },
+    {
       request: "POST /v1/kv/k?increment=-3",
       step: { kind: "increment", key, by: -3 },
       answer: counted,
@@ -131,6 +143,7 @@ describe("changes of one key that go as a program", () => {
       { request: "PUT /v1/kv/k?ttl=-5s" },
       { request: "PUT /v1/kv/k?ttl=4000d" },
       { request: "PUT /v1/kv/k?increment=1" },
+      { request: "PUT /v1/kv/k?ttl=5s&keep_ttl=true" },
       { request: "DELETE /v1/kv/k?ttl=5s" },
       { request: "POST /v1/kv/k" },
       { request: "POST /v1/kv/k", payload: "value", code: "bad_request" },

@@ -48,6 +48,13 @@ export class DataHandlers {
     authorise(grant, "write", key);
     const contentType = readContentType(exchange);
     const ttlMs = query.take("ttl");
+    if (query.take("keep_ttl") === true) {
+      if (ttlMs !== undefined)
+        throw new Problem("bad_parameter", "a PUT takes ttl or keep_ttl=true, not both");
+      const step = { kind: "replace", key, value, contentType, lifetime: { kind: "kept" } } as const;
+      this.#perform(exchange, request, { ...step, ...conditionField(exchange) });
+      return;
+    }
     this.#perform(exchange, request, {
       kind: "put",
       key,

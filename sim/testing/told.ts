@@ -28,6 +28,10 @@ export interface NamedStep {
 export function namedStep(step: Step, keyOf: (key: Uint8Array) => string): NamedStep {
   const { key: bytes, ...call } = step;
   const key = keyOf(bytes);
+  if (call.kind === "replace" && call.lifetime.kind === "kept") {
+    const condition = call.condition === undefined ? {} : { condition: call.condition };
+    return { key, call: { kind: "put", value: contentOf(call), keepsTtl: true, ...condition } };
+  }
   if (call.kind === "replace" || call.kind === "append" || call.kind === "expire")
     throw new Error(`a test cluster speaks HTTP alone, which has no ${call.kind}`);
   if (call.kind !== "put") return { key, call };

@@ -13,7 +13,7 @@ export const keyResources = {
     PUT: {
       id: "putKey",
       summary: "Writes a value",
-      query: ["ttl"],
+      query: ["ttl", "keep_ttl"],
       headers: ["If-Match", "If-None-Match", "Idempotency-Key"],
       body: "Value",
       answers: { 200: "Written" },

@@ -34,6 +34,7 @@ export const queryKinds = {
     description: "What is added to the value, a whole number in decimal text; absent counts as 0",
   },
   initial: { kind: "truth", description: "First the keys as they are; then a `progress` says `ready`" },
+  keep_ttl: { kind: "truth", description: "Keep the expiry time that the key has; not together with `ttl`" },
   key: {
     kind: "bytes",
     description: "1 to 4,096 bytes; also for those that URL libraries would rewrite in a path",
