@@ -1,5 +1,6 @@
+import { textOf } from "./bytes.ts";
 import type { Request } from "./caller.ts";
-import type { Codec } from "./codec.ts";
+import type { Decoding } from "./entry.ts";
 import type { Result } from "./errors.ts";
 import { KvorumError } from "./errors.ts";
 import { errorOfProblem, Unfinished } from "./failure.ts";
@@ -22,11 +23,16 @@ export async function runBatch<const Ops extends readonly Operation<unknown>[]>(
   options: Omit<Write, "ttl"> & Read = {},
 ): Promise<BatchResults<Ops>> {
   const answers = await send(space, operations, options);
-  const results = answers.map((answer, i) =>
-    answer.error === undefined || isCondition(answer.error.code)
-      ? operations[i]?.read(answer)
-      : errorOfProblem(answer.error),
-  );
+  const results = answers.map(async (answer, i) => {
+    if (answer.error !== undefined && !isCondition(answer.error.code)) return errorOfProblem(answer.error);
+    try {
+      return await operations[i]?.read(answer);
+    } catch (error) {
+      // One invalid value must not hide the results of the other operations, which may be writes.
+      if (KvorumError.is(error, "invalid_value")) return error;
+      throw error;
+    }
+  });
   return (await Promise.all(results)) as BatchResults<Ops>;
 }
 
@@ -34,13 +40,13 @@ export async function runBatch<const Ops extends readonly Operation<unknown>[]>(
 export async function getMany<T>(
   space: Space,
   keys: readonly { readonly own: Key; readonly whole: Key }[],
-  codec: Codec<T>,
+  decoding: Decoding<T>,
   options: Read,
 ): Promise<(Entry<T> | null)[]> {
   const entries: (Entry<T> | null)[] = [];
   for (let at = 0; at < keys.length; at += operationsMax) {
     const part = keys.slice(at, at + operationsMax);
-    const gets = part.map(({ own, whole }) => getOperation(own, codec, whole));
+    const gets = part.map(({ own, whole }) => getOperation(own, decoding, whole));
     for (const result of await runBatch(space, gets, options)) {
       if (result instanceof KvorumError) throw result;
       entries.push(result);
@@ -58,7 +64,7 @@ async function send(
   operations: readonly Operation<unknown>[],
   options: Write & Read,
 ): Promise<readonly OperationResult[]> {
-  const keys = new Set(operations.map(({ key }) => JSON.stringify(key)));
+  const keys = new Set(operations.map(({ key }) => textOf(key)));
   const request: Request = {
     method: "POST",
     path: `${path}/batch`,

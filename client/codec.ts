@@ -1,5 +1,5 @@
-import { toText } from "./bytes.ts";
-import { type Issue, KvorumError } from "./errors.ts";
+import { isWellFormed, utf8Of } from "./bytes.ts";
+import { type ErrorFacts, type Issue, KvorumError } from "./errors.ts";
 import type { Json, Value } from "./types.ts";
 
 /** How values of one type are kept. What it throws reaches the caller as it is. */
@@ -31,10 +31,27 @@ const textType = "text/plain; charset=utf-8";
 const bytesType = "application/octet-stream";
 const jsonType = "application/json";
 
+/** UTF-8 text. @throws KvorumError `invalid_value` for a string or bytes that would not come back exactly */
 export const text: Codec<string> = {
   contentType: textType,
-  encode: (value) => value,
-  decode: toText,
+  encode: (value) => (isWellFormed(value) ? value : reject("the text to write has an unpaired surrogate")),
+  decode: textIn,
+};
+
+/**
+ * Safe integers in decimal text, the format of `increment`.
+ * @throws KvorumError `invalid_value` for any other value
+ */
+export const counter: Codec<number> = {
+  contentType: "text/plain",
+  encode: (value) =>
+    Number.isSafeInteger(value) ? `${value}` : reject("the counter to write is not a safe integer"),
+  decode(value) {
+    const digits = textIn(value);
+    const number = Number(digits);
+    const isCounter = Number.isSafeInteger(number) && `${number}` === digits;
+    return isCounter ? number : reject("the value read is not a counter");
+  },
 };
 
 export const bytes: Codec<Uint8Array> = {
@@ -52,10 +69,7 @@ export function json<S extends StandardSchemaV1>(schema: S): Codec<InferOutput<S
   async function check(encoded: string, when: string): Promise<InferOutput<S>> {
     const result = await schema["~standard"].validate(parse(encoded));
     if (result.issues === undefined) return result.value as InferOutput<S>;
-    throw new KvorumError("invalid_value", `${when}: ${result.issues.map(issueText).join("; ")}`, {
-      issues: result.issues,
-      outcome: "not_applied",
-    });
+    return reject(`${when}: ${result.issues.map(issueText).join("; ")}`, { issues: result.issues });
   }
   return {
     contentType: jsonType,
@@ -64,39 +78,79 @@ export function json<S extends StandardSchemaV1>(schema: S): Codec<InferOutput<S
       await check(encoded, "the value to write is not what the schema wants");
       return encoded;
     },
-    decode: (value) => check(toText(value), "the value read is not what the schema wants"),
+    decode: (value) => check(textIn(value), "the value read is not what the schema wants"),
   };
 }
 
-/** For values of all kinds. Their content type tells them apart. */
+/**
+ * For values of all kinds, which their content type tells apart. A string that has no UTF-8 form is stored as JSON, and
+ * stored text that is not UTF-8 is read as bytes, so that neither changes.
+ */
 export const anyValue: Codec<Value> = {
   contentType: "",
-  encode: (value) => (typeof value === "string" || value instanceof Uint8Array ? value : stringify(value)),
+  encode: (value) => (isText(value) ? value : (bytesOf(value) ?? stringify(value))),
   decode(value, contentType) {
-    if (/[/+]json\b/.test(contentType)) return parse(toText(value)) as Json;
-    return contentType.startsWith("text/") ? toText(value) : value;
+    if (/[/+]json\b/.test(contentType)) return parse(textIn(value)) as Json;
+    return (contentType.startsWith("text/") ? utf8Of(value) : undefined) ?? value;
   },
 };
 
 export function contentTypeOf<T>(codec: Codec<T>, value: T): string {
   if (codec.contentType !== "") return codec.contentType;
-  if (typeof value === "string") return textType;
-  return value instanceof Uint8Array ? bytesType : jsonType;
+  if (isText(value)) return textType;
+  return bytesOf(value) === undefined ? jsonType : bytesType;
 }
 
-/** What JSON has no words for must not become an empty value. */
+/** Encodes a value for a request. A string from a custom codec must have a UTF-8 form, too. */
+export async function encodeValue<T>(codec: Codec<T>, value: T): Promise<string | Uint8Array> {
+  const encoded = await codec.encode(value);
+  return typeof encoded === "string" ? text.encode(encoded) : encoded;
+}
+
+function isText(value: unknown): value is string {
+  return typeof value === "string" && isWellFormed(value);
+}
+
+/** The name of a built-in class. Unlike `instanceof`, it also holds for objects of another realm, as under Jest. */
+function classOf(value: unknown): string {
+  return Object.prototype.toString.call(value).slice(8, -1);
+}
+
+function bytesOf(value: unknown): Uint8Array | undefined {
+  if (ArrayBuffer.isView(value)) return new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
+  return classOf(value) === "ArrayBuffer" ? new Uint8Array(value as ArrayBuffer) : undefined;
+}
+
+function textIn(value: Uint8Array): string {
+  return utf8Of(value) ?? reject("the value read is not UTF-8 text");
+}
+
+/** Rejects what `JSON.stringify` would silently turn into `null`, `{}` or an object of indexes. */
 function stringify(value: unknown): string {
-  const encoded: string | undefined = JSON.stringify(value);
-  if (encoded !== undefined) return encoded;
-  throw new KvorumError("invalid_value", `${typeof value} has no form in JSON`, { outcome: "not_applied" });
+  const encoded: string | undefined = JSON.stringify(value, (name, field: unknown) => {
+    const isLost =
+      typeof field === "number"
+        ? !Number.isFinite(field)
+        : typeof field === "object" &&
+          (ArrayBuffer.isView(field) || /^(Map|Set|ArrayBuffer)$/.test(classOf(field)));
+    if (!isLost) return field;
+    const what = typeof field === "number" ? field : classOf(field);
+    return reject(`${what}${name === "" ? "" : ` in the field "${name}"`} has no form in JSON`);
+  });
+  return encoded ?? reject(`${typeof value} has no form in JSON`);
 }
 
 function parse(encoded: string): unknown {
   try {
-    return JSON.parse(encoded);
+    // RFC 8259 lets a parser ignore a byte order mark.
+    return JSON.parse(encoded.replace(/^\ufeff/, ""));
   } catch (cause) {
-    throw new KvorumError("invalid_value", "the value read is no JSON", { cause });
+    return reject("the value read is no JSON", { cause });
   }
+}
+
+function reject(message: string, facts?: ErrorFacts): never {
+  throw new KvorumError("invalid_value", message, { outcome: "not_applied", ...facts });
 }
 
 function issueText({ message, path = [] }: Issue): string {

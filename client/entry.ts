@@ -1,6 +1,7 @@
-import { fromJson, type JsonBytes, toBytes, toText } from "./bytes.ts";
+import { fromJson, type JsonBytes, textOf, toBytes } from "./bytes.ts";
 import { type Codec, contentTypeOf } from "./codec.ts";
-import type { Counted, Entry, Key } from "./types.ts";
+import { KvorumError } from "./errors.ts";
+import type { Counted, Entry, Key, OnInvalid } from "./types.ts";
 
 /** A value as answers in JSON hold it. */
 export interface Item {
@@ -40,17 +41,37 @@ class KeyEntry<T> implements Entry<T> {
   }
 }
 
-export function textOf(key: Key): string {
-  return typeof key === "string" ? key : toText(key);
+/** How the values of one read are decoded. */
+export interface Decoding<T> extends OnInvalid {
+  readonly codec: Codec<T>;
+  /** What the entries' keys lack. Messages name the complete key. */
+  readonly prefix: string;
 }
 
-/** @throws KvorumError `invalid_value`, or what the codec throws */
+/**
+ * @returns null if the codec rejects the value and `onInvalid` skips it
+ * @throws KvorumError `invalid_value` with the key, or what a custom codec throws
+ */
 export async function entryOf<T>(
   key: Key,
-  codec: Codec<T>,
+  { codec, prefix, onInvalid = "throw" }: Decoding<T>,
   { value, revision, contentType, expires }: Stored,
-): Promise<Entry<T>> {
-  return new KeyEntry(key, await codec.decode(value, contentType), revision, contentType, expires);
+): Promise<Entry<T> | null> {
+  try {
+    return new KeyEntry(key, await codec.decode(value, contentType), revision, contentType, expires);
+  } catch (thrown) {
+    const isOwn = KvorumError.is(thrown, "invalid_value");
+    if (!isOwn && onInvalid === "throw") throw thrown;
+    const own = textOf(key);
+    const error = new KvorumError(
+      "invalid_value",
+      `key ${JSON.stringify(prefix + own)}: ${isOwn ? thrown.message : String(thrown)}`,
+      isOwn ? { ...thrown, cause: thrown.cause, key: own } : { cause: thrown, key: own },
+    );
+    if (typeof onInvalid === "function") onInvalid(error);
+    else if (onInvalid !== "skip") throw error;
+    return null;
+  }
 }
 
 export interface Stored {

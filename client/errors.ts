@@ -1,6 +1,6 @@
 import type { Outcome, Code as ServerCode } from "#proto";
 
-/** What servers answer with (docs/errors.md), and `invalid_value`: a schema refuses the value. */
+/** What servers answer with (docs/errors.md), and `invalid_value`: a codec rejects the value. */
 export type Code = ServerCode | "invalid_value";
 
 export interface Attempt {
@@ -23,8 +23,12 @@ export interface ErrorFacts {
   readonly requestId?: string | undefined;
   readonly attempts?: readonly Attempt[];
   readonly issues?: readonly Issue[];
+  readonly key?: string | undefined;
   readonly cause?: unknown;
 }
+
+/** Marks the errors of every copy of this module: ESM and CommonJS, `kvorum` and `kvorum-client`. */
+const brand = Symbol.for("kvorum.KvorumError");
 
 /** Why a call failed. Recognise it by `code`, never by its text. */
 export class KvorumError<C extends Code = Code> extends Error {
@@ -41,6 +45,20 @@ export class KvorumError<C extends Code = Code> extends Error {
   readonly attempts: readonly Attempt[];
   /** `invalid_value`: what the schema says. */
   readonly issues: readonly Issue[];
+  /** `invalid_value` of a read: the key of the value, as its entry would have it. */
+  readonly key: string | undefined;
+
+  static {
+    Object.defineProperty(KvorumError.prototype, brand, { value: true });
+    // A subclass inherits this method, and must keep the ordinary test.
+    Object.defineProperty(KvorumError, Symbol.hasInstance, {
+      value(this: unknown, error: unknown): boolean {
+        return this === KvorumError
+          ? brand in Object(error)
+          : Function.prototype[Symbol.hasInstance].call(this, error);
+      },
+    });
+  }
 
   constructor(code: C, message: string, facts: ErrorFacts = {}) {
     super(message, facts.cause === undefined ? undefined : { cause: facts.cause });
@@ -51,11 +69,13 @@ export class KvorumError<C extends Code = Code> extends Error {
     this.requestId = facts.requestId;
     this.attempts = facts.attempts ?? [];
     this.issues = facts.issues ?? [];
+    this.key = facts.key;
   }
 
   /** Also true for errors of another copy of this package. */
   static is<C extends Code = Code>(error: unknown, ...codes: readonly C[]): error is KvorumError<C> {
-    if (!(error instanceof Error) || error.name !== "KvorumError") return false;
+    const isNamed = error instanceof Error && error.name === "KvorumError";
+    if (!isNamed && !(error instanceof KvorumError)) return false;
     return codes.length === 0 || codes.includes((error as KvorumError<C>).code);
   }
 }

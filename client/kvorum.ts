@@ -14,12 +14,18 @@ import type { Duration, Key, Keys, Lock, LockOptions, Read, Value, Write } from 
 
 const timeoutMsDefault = 10_000;
 
+/** A URL or `host:port`. A string may hold several, separated by commas. */
+type Address = string | { readonly href: string };
+export type Addresses = Address | readonly Address[];
+
 export interface KvorumOptions {
   /**
    * Of any nodes or routers of one cluster, in a list or with commas between. Without it `KVORUM_URL`, in a page where the
    * page came from, else `http://127.0.0.1:7401`.
    */
-  readonly urls?: string | readonly string[] | undefined;
+  readonly urls?: Addresses | undefined;
+  /** Another name for `urls`. */
+  readonly url?: Addresses | undefined;
   /** `default` unless said. */
   readonly keyspace?: string | undefined;
   /** Where the cluster asks for one: the token, or what is asked for it before each request. `KVORUM_TOKEN` unless said. */
@@ -47,9 +53,12 @@ export class Kvorum extends TypedKeys<Value> {
   readonly #space: Space;
   #admin: Admin | undefined;
 
-  /** @param options - or the address alone */
-  constructor(options: string | KvorumOptions = {}) {
-    const all = typeof options === "string" ? { urls: options } : options;
+  /**
+   * @param options - or the addresses alone
+   * @throws TypeError if an address is invalid, or the list is empty
+   */
+  constructor(options: Addresses | KvorumOptions = {}) {
+    const all = isAddresses(options) ? { urls: options } : options;
     const { keyspace = "default" } = all;
     const caller = callers.get(all) ?? callerFor(all);
     const path = keyspace === "default" ? "/v1" : `/v1/ks/${encodeURIComponent(keyspace)}`;
@@ -117,10 +126,15 @@ export class Kvorum extends TypedKeys<Value> {
   }
 }
 
-function callerFor({ urls = defaultUrls(), token = defaultToken(), ...options }: KvorumOptions): Caller {
+function callerFor({
+  url,
+  urls = url ?? defaultUrls(),
+  token = defaultToken(),
+  ...options
+}: KvorumOptions): Caller {
   const seams = { ...defaultSeams, ...options.seams };
   return new Caller({
-    urls: (typeof urls === "string" ? urls.split(",") : urls).map(addressOf),
+    urls: addressesOf(urls),
     token: typeof token === "function" ? token : () => token,
     timeoutMs: options.timeout === undefined ? timeoutMsDefault : msOf(options.timeout),
     retry: options.retry ?? true,
@@ -128,8 +142,19 @@ function callerFor({ urls = defaultUrls(), token = defaultToken(), ...options }:
   });
 }
 
-/** @throws TypeError where it is none */
-function addressOf(url: string): string {
-  const { href } = new URL(/^https?:/.test(url.trim()) ? url : `http://${url.trim()}`);
-  return href.replace(/\/+$/, "");
+/** Anything but an options object, so that an argument of a wrong type fails and does not select the default address. */
+function isAddresses(options: Addresses | KvorumOptions): options is Addresses {
+  return typeof options !== "object" || Array.isArray(options) || "href" in options;
+}
+
+/** @throws TypeError */
+function addressesOf(urls: Addresses): string[] {
+  const list = [urls].flat().map((url) => (typeof url === "string" ? url : url?.href));
+  if (list.length === 0 || !list.every(Boolean)) throw new TypeError("an address is missing or not a string");
+  return list
+    .join()
+    .split(",")
+    .map((url) =>
+      new URL(/^https?:/i.test(url.trim()) ? url : `http://${url.trim()}`).href.replace(/\/+$/, ""),
+    );
 }

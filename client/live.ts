@@ -1,6 +1,6 @@
 import type { Caller } from "./caller.ts";
 import { KvorumError } from "./errors.ts";
-import type { Call, Entry, Keys, Live, Range, Watch } from "./types.ts";
+import type { Call, Entry, Keys, Live, OnInvalid, Range, Watch } from "./types.ts";
 import { timedOut, within } from "./within.ts";
 
 /** What is left of the time for the keys themselves, once somebody has answered. */
@@ -13,12 +13,13 @@ export async function openLive<T>(
   caller: Caller,
   keys: Keys<T>,
   range: Range | readonly Range[],
-  options: Call,
+  options: Call & OnInvalid,
 ): Promise<Live<T>> {
   const timeoutMs = caller.timeoutMs(options);
   const map = new LiveMap<T>(options.signal);
   const timeout = timeoutMs * shareOfBeginning;
-  const watch = keys.watch(range, { ...options, timeout, initial: true, signal: map.lost });
+  const onInvalid = map.removingInvalid(options);
+  const watch = keys.watch(range, { ...options, timeout, initial: true, signal: map.lost, onInvalid });
   try {
     await within(caller.seams, timeoutMs, undefined, () => map.follow(watch));
     return map;
@@ -54,6 +55,15 @@ class LiveMap<T> extends Map<string, Entry<T>> implements Live<T> {
 
   [Symbol.dispose](): void {
     this.close();
+  }
+
+  /** A skipped key leaves the map, which would otherwise keep a value that the store no longer has. */
+  removingInvalid({ onInvalid }: OnInvalid): OnInvalid["onInvalid"] {
+    if (onInvalid !== "skip" && typeof onInvalid !== "function") return onInvalid;
+    return (error) => {
+      this.#note(error.key ?? "", undefined);
+      if (onInvalid !== "skip") onInvalid(error);
+    };
   }
 
   /** @returns once it has all keys; it goes on behind that */

@@ -5,9 +5,9 @@
  */
 export type { Admin, PlanOptions } from "./admin.ts";
 export type { BatchResults } from "./batch.ts";
-export { bytes, type Codec, type InferOutput, json, type StandardSchemaV1, text } from "./codec.ts";
+export { bytes, type Codec, counter, type InferOutput, json, type StandardSchemaV1, text } from "./codec.ts";
 export { type Attempt, type Code, type Issue, KvorumError, type Result } from "./errors.ts";
-export { Kvorum, type KvorumOptions } from "./kvorum.ts";
+export { type Addresses, Kvorum, type KvorumOptions } from "./kvorum.ts";
 export {
   type Condition,
   type Conditions,
@@ -29,11 +29,13 @@ export type {
   Entry,
   If,
   Json,
+  KeepTtl,
   Key,
   Keys,
   Live,
   Lock,
   LockOptions,
+  OnInvalid,
   Page,
   Range,
   Read,

@@ -1,6 +1,6 @@
 import { toJson } from "./bytes.ts";
-import { anyValue, type Codec, contentTypeOf } from "./codec.ts";
-import { countedOf, entryOf, type Item, storedOf } from "./entry.ts";
+import { anyValue, type Codec, contentTypeOf, encodeValue } from "./codec.ts";
+import { countedOf, type Decoding, entryOf, type Item, storedOf } from "./entry.ts";
 import type { Problem } from "./failure.ts";
 import { expectedRevision, ttlOf } from "./space.ts";
 import type { Counted, Done, Duration, Entry, If, Key, Refused, Value } from "./types.ts";
@@ -43,7 +43,10 @@ export const op: Operations = {
     writes: true,
     async body() {
       const codec = options.codec ?? (anyValue as unknown as Codec<T>);
-      const fields = { content_type: contentTypeOf(codec, value), value: toJson(await codec.encode(value)) };
+      const fields = {
+        content_type: contentTypeOf(codec, value),
+        value: toJson(await encodeValue(codec, value)),
+      };
       return {
         put: { key: toJson(key), ...fields, ttl: ttlOf(options), if_revision: expectedRevision(options) },
       };
@@ -51,7 +54,7 @@ export const op: Operations = {
     // Without a condition it is never refused.
     read: writtenOf as () => Done,
   }),
-  get: <T>(key: Key, codec = anyValue as unknown as Codec<T>) => getOperation(key, codec),
+  get: <T>(key: Key, codec = anyValue as unknown as Codec<T>) => getOperation(key, { codec, prefix: "" }),
   delete: ((key: Key, options?: { readonly ifRevision: number }) => ({
     ...writing("delete", key, { if_revision: options?.ifRevision }),
     read: options === undefined ? ({ deleted }: OperationResult) => ({ deleted }) : writtenOf,
@@ -64,12 +67,16 @@ export const op: Operations = {
 };
 
 /** @param whole - the key as the keyspace has it, where the entry is to have another */
-export function getOperation<T>(key: Key, codec: Codec<T>, whole: Key = key): Operation<Entry<T> | null> {
+export function getOperation<T>(
+  key: Key,
+  decoding: Decoding<T>,
+  whole: Key = key,
+): Operation<Entry<T> | null> {
   return {
     key: whole,
     writes: false,
     body: () => Promise.resolve({ get: { key: toJson(whole) } }),
-    read: (item) => (item.value === null ? null : entryOf(key, codec, storedOf(item))),
+    read: (item) => (item.value === null ? null : entryOf(key, decoding, storedOf(item))),
   };
 }
 
@@ -90,7 +97,7 @@ export interface Conditions {
 export const when: Conditions = {
   revision: (key, revision) => condition(key, { revision }),
   value: <T>(key: Key, value: T, codec = anyValue as unknown as Codec<T>) => ({
-    body: async () => ({ key: toJson(key), value: toJson(await codec.encode(value)) }),
+    body: async () => ({ key: toJson(key), value: toJson(await encodeValue(codec, value)) }),
   }),
   exists: (key) => condition(key, { exists: true }),
   absent: (key) => condition(key, { exists: false }),

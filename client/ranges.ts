@@ -1,13 +1,20 @@
-import { escapeKey, fromJson, type JsonBytes, toBytes } from "./bytes.ts";
+import { escapeKey, fromJson, isWellFormed, type JsonBytes, toBytes } from "./bytes.ts";
+import { KvorumError } from "./errors.ts";
 import type { Key, Range } from "./types.ts";
 
 /** Keys of a keyspace that begin with a text, and are told without it. */
 export class KeyPrefix {
-  readonly #text: string;
+  readonly text: string;
   readonly #escaped: string;
 
+  /** @throws KvorumError `bad_parameter` unless the prefix has a UTF-8 form, on which `ownKey` and `#end` rely */
   constructor(text: string) {
-    this.#text = text;
+    if (!isWellFormed(text)) {
+      throw new KvorumError("bad_parameter", "the prefix has an unpaired surrogate", {
+        outcome: "not_applied",
+      });
+    }
+    this.text = text;
     this.#escaped = escapeKey(text);
   }
 
@@ -23,8 +30,8 @@ export class KeyPrefix {
 
   /** As operations of a batch name it. */
   wholeKey(key: Key): Key {
-    if (typeof key === "string") return this.#text + key;
-    const start = toBytes(this.#text);
+    if (typeof key === "string") return this.text + key;
+    const start = toBytes(this.text);
     const whole = new Uint8Array(start.length + key.length);
     whole.set(start);
     whole.set(key, start.length);
@@ -34,8 +41,8 @@ export class KeyPrefix {
   /** A key of ours, as an answer has it. */
   ownKey(key: JsonBytes): Key {
     return typeof key === "string"
-      ? key.slice(this.#text.length)
-      : fromJson(key).subarray(toBytes(this.#text).length);
+      ? key.slice(this.text.length)
+      : fromJson(key).subarray(toBytes(this.text).length);
   }
 
   /** What selects it in a query. */
@@ -63,7 +70,7 @@ export class KeyPrefix {
 
   /** The first key behind all of ours: text has no byte 0xff, so the last one can be raised. */
   #end(): string {
-    const end = toBytes(this.#text).slice();
+    const end = toBytes(this.text).slice();
     const last = end.length - 1;
     if (last >= 0) end[last] = (end[last] ?? 0) + 1;
     return escapeKey(end);

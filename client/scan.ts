@@ -10,19 +10,17 @@ export interface ScannedItem extends Item {
   readonly key: JsonBytes;
 }
 
+/** @returns null for an item that is skipped */
+type Reader<T> = (item: ScannedItem) => Entry<T> | Promise<Entry<T> | null>;
+
 /** A scan that goes on from page to page; each is asked for anew, of whoever answers. */
 export class Pages<T> implements Scan<T> {
   readonly #space: Space;
   readonly #selector: string;
   readonly #options: ScanOptions;
-  readonly #read: (item: ScannedItem) => Entry<T> | Promise<Entry<T>>;
+  readonly #read: Reader<T>;
 
-  constructor(
-    space: Space,
-    selector: string,
-    options: ScanOptions,
-    read: (item: ScannedItem) => Entry<T> | Promise<Entry<T>>,
-  ) {
+  constructor(space: Space, selector: string, options: ScanOptions, read: Reader<T>) {
     this.#space = space;
     this.#selector = selector;
     this.#options = options;
@@ -42,8 +40,9 @@ export class Pages<T> implements Scan<T> {
         request,
         this.#options,
       );
-      left -= page.items.length;
-      yield { entries: await Promise.all(page.items.map(this.#read)), cursor: page.cursor };
+      const entries = (await Promise.all(page.items.map(this.#read))).filter((entry) => entry !== null);
+      left -= entries.length;
+      yield { entries, cursor: page.cursor };
       cursor = page.cursor ?? undefined;
     } while (cursor !== undefined && left > 0);
   }

@@ -1,7 +1,8 @@
-import { toText } from "./bytes.ts";
 import type { Caller, CallOptions, Query, Reply, Request } from "./caller.ts";
 import { spanOf } from "./duration.ts";
 import type { Consistency, If, Write } from "./types.ts";
+
+const decoder = new TextDecoder();
 
 /** One keyspace, and who asks for it. */
 export interface Space {
@@ -15,7 +16,7 @@ export async function callJson<T>(caller: Caller, request: Request, options?: Ca
 }
 
 export function jsonOf<T>({ body }: Reply): T {
-  return JSON.parse(toText(body));
+  return JSON.parse(decoder.decode(body));
 }
 
 export function freshness(consistency: Consistency | undefined): Query {

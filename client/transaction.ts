@@ -1,3 +1,4 @@
+import { KvorumError } from "./errors.ts";
 import { bodiesOf, type Condition, type Operation, type OperationResult } from "./operations.ts";
 import { callJson, type Space } from "./space.ts";
 import type { Write } from "./types.ts";
@@ -26,7 +27,10 @@ type StepResults<Steps extends readonly Operation<unknown>[]> = {
   -readonly [I in keyof Steps]: Steps[I] extends Operation<infer R> ? R : never;
 };
 
-/** @throws KvorumError `cross_shard`, or what a step of it failed with: then none was done */
+/**
+ * @throws KvorumError `cross_shard`, or what a step of it failed with: then none was done. `invalid_value` with the
+ *   outcome `unknown`: the transaction was applied, but a codec rejects a value that it read.
+ */
 export async function runTransaction<
   const Then extends readonly Operation<unknown>[],
   const Else extends readonly Operation<unknown>[],
@@ -53,6 +57,13 @@ export async function runTransaction<
     options,
   );
   const steps = succeeded ? onTrue : onFalse;
-  const read = await Promise.all(results.map((result, i) => steps[i]?.read(result)));
+  const read = await Promise.all(results.map((result, i) => steps[i]?.read(result))).catch(
+    (error: unknown) => {
+      if (!KvorumError.is(error, "invalid_value") || !steps.some(({ writes }) => writes)) throw error;
+      // `not_applied` would invite the caller to repeat the writes (R24).
+      const message = `the transaction was applied, but its result is invalid: ${error.message}`;
+      throw new KvorumError(error.code, message, { ...error, outcome: "unknown", cause: error });
+    },
+  );
   return { succeeded, results: read } as TransactionResult<Then, Else>;
 }

@@ -1,7 +1,7 @@
 import { getMany } from "./batch.ts";
 import type { Request } from "./caller.ts";
-import { type Codec, contentTypeOf } from "./codec.ts";
-import { bareEntry, countedOf, entryOf, type Item, storedOf } from "./entry.ts";
+import { type Codec, contentTypeOf, encodeValue } from "./codec.ts";
+import { bareEntry, countedOf, type Decoding, entryOf, type Item, storedOf } from "./entry.ts";
 import type { Code } from "./errors.ts";
 import { openLive } from "./live.ts";
 import { KeyPrefix } from "./ranges.ts";
@@ -14,9 +14,11 @@ import type {
   Duration,
   Entry,
   If,
+  KeepTtl,
   Key,
   Keys,
   Live,
+  OnInvalid,
   Range,
   Read,
   Refused,
@@ -51,7 +53,7 @@ export class TypedKeys<T> implements Keys<T> {
     const request = { method: "GET", path: this.#pathOf(key), query, accepts: ["not_found"] } as const;
     const { status, headers, body } = await this.#space.caller.call(request, options);
     if (status === 404) return null;
-    return entryOf(key, this.#codec, {
+    return entryOf(key, this.#decoding({}), {
       value: body,
       revision: Number(headers.get("etag")?.replace(/\D/g, "")),
       contentType: headers.get("content-type") ?? "",
@@ -61,22 +63,22 @@ export class TypedKeys<T> implements Keys<T> {
 
   async getMany<const K extends readonly Key[]>(
     keys: K,
-    options: Read = {},
+    options: Read & OnInvalid = {},
   ): Promise<{ [I in keyof K]: Entry<T> | null }> {
     const named = keys.map((own) => ({ own, whole: this.#prefix.wholeKey(own) }));
-    const entries = await getMany(this.#space, named, this.#codec, options);
+    const entries = await getMany(this.#space, named, this.#decoding(options), options);
     return entries as { [I in keyof K]: Entry<T> | null };
   }
 
-  put<V>(key: Key, value: Writable<T, V>, options: Write & If): Promise<Done | Refused>;
-  put<V>(key: Key, value: Writable<T, V>, options?: Write): Promise<Done>;
-  async put(key: Key, value: T, options: Write & Partial<If> = {}): Promise<Done | Refused> {
+  put<V>(key: Key, value: Writable<T, V>, options: Write & KeepTtl & If): Promise<Done | Refused>;
+  put<V>(key: Key, value: Writable<T, V>, options?: Write & KeepTtl): Promise<Done>;
+  async put(key: Key, value: T, options: Write & KeepTtl & Partial<If> = {}): Promise<Done | Refused> {
     const request = {
       method: "PUT",
       path: this.#pathOf(key),
-      query: { ttl: ttlOf(options) },
+      query: { ttl: ttlOf(options), keep_ttl: options.keepTtl || undefined },
       headers: { ...conditionHeaders(options), "content-type": contentTypeOf(this.#codec, value) },
-      body: await this.#codec.encode(value),
+      body: await encodeValue(this.#codec, value),
     } as const;
     return this.#change(request, options, ({ revision }) => ({ ok: true, revision }));
   }
@@ -123,7 +125,7 @@ export class TypedKeys<T> implements Keys<T> {
   update(
     key: Key,
     change: (old: T | null) => T | null | Promise<T | null>,
-    options: Omit<Write, "idempotencyKey"> = {},
+    options: Omit<Write, "idempotencyKey"> & KeepTtl = {},
   ): Promise<Entry<T> | null> {
     return update(this.#space.caller, this, this.#codec, key, change, options);
   }
@@ -132,7 +134,7 @@ export class TypedKeys<T> implements Keys<T> {
   scan(range: Range, options?: ScanOptions): Scan<T>;
   scan(range: Range, options: ScanOptions = {}): Scan<T | undefined> {
     return new Pages<T | undefined>(this.#space, this.#prefix.scanQuery(range), options, (item) => {
-      return options.keysOnly ? bareEntry(this.#prefix.ownKey(item.key), item) : this.#entryOf(item);
+      return options.keysOnly ? bareEntry(this.#prefix.ownKey(item.key), item) : this.#entryOf(item, options);
     });
   }
 
@@ -140,11 +142,11 @@ export class TypedKeys<T> implements Keys<T> {
     const selector = [range].flat().map((one) => this.#prefix.query(one));
     return new KeyWatch(this.#space, selector.join("&"), options, {
       key: (key) => this.#prefix.ownKey(key),
-      entry: (item) => this.#entryOf(item),
+      entry: (item) => this.#entryOf(item, options),
     });
   }
 
-  live(range: Range | readonly Range[], options: Call = {}): Promise<Live<T>> {
+  live(range: Range | readonly Range[], options: Call & OnInvalid = {}): Promise<Live<T>> {
     return openLive(this.#space.caller, this, range, options);
   }
 
@@ -169,8 +171,12 @@ export class TypedKeys<T> implements Keys<T> {
     }
   }
 
-  #entryOf(item: ScannedItem): Promise<Entry<T>> {
-    return entryOf(this.#prefix.ownKey(item.key), this.#codec, storedOf(item));
+  #entryOf(item: ScannedItem, options: OnInvalid): Promise<Entry<T> | null> {
+    return entryOf(this.#prefix.ownKey(item.key), this.#decoding(options), storedOf(item));
+  }
+
+  #decoding({ onInvalid }: OnInvalid): Decoding<T> {
+    return { codec: this.#codec, prefix: this.#prefix.text, onInvalid };
   }
 
   async #change<R>(

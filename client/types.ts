@@ -1,6 +1,8 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
-/** Text stands for its UTF-8. 1 to 4,096 bytes. */
+import type { KvorumError } from "./errors.ts";
+
+/** 1 to 4,096 bytes. A string stands for its UTF-8, or is the `key` of an entry. */
 export type Key = string | Uint8Array;
 
 /** A field that is undefined is left out. */
@@ -64,11 +66,27 @@ export interface Write extends Call {
   readonly idempotencyKey?: string | undefined;
 }
 
+export interface KeepTtl {
+  /** The key keeps its expiry time, or its lack of one. */
+  readonly keepTtl?: boolean | undefined;
+}
+
+export interface OnInvalid {
+  /**
+   * What a read of several keys does with a value that the codec rejects. `throw`, the default: the read fails. `skip`:
+   * the entry is left out. A function: the entry is left out, and the function receives the error, which has the `key`.
+   */
+  readonly onInvalid?: "throw" | "skip" | ((error: KvorumError<"invalid_value">) => void) | undefined;
+}
+
 /** Decided where the write is applied: of two writers that expect the same, one wins. */
 export type If = { readonly ifRevision: number } | { readonly ifAbsent: true };
 
 export interface Entry<T> {
-  /** Where it is no UTF-8, `keyBytes` is exact. */
+  /**
+   * Identifies the key exactly, in any call. A byte that is not part of valid UTF-8 appears as the unpaired surrogate
+   * U+DC00 plus the byte.
+   */
   readonly key: string;
   readonly keyBytes: Uint8Array;
   readonly value: T;
@@ -103,7 +121,7 @@ export type Range =
   | { readonly key: Key }
   | { readonly start?: Key; readonly end?: Key };
 
-export interface ScanOptions extends Read {
+export interface ScanOptions extends Read, OnInvalid {
   readonly reverse?: boolean | undefined;
   /** So many entries at most, over all pages. */
   readonly limit?: number | undefined;
@@ -124,7 +142,7 @@ export interface Scan<T> extends AsyncIterable<Entry<T>> {
   pages(): AsyncIterable<Page<T>>;
 }
 
-export interface WatchOptions extends Call {
+export interface WatchOptions extends Call, OnInvalid {
   /** Of an earlier watch of the same keys: goes on behind it. Wins over `initial`. */
   readonly from?: string | undefined;
   /** First the keys as they are, as `put`s, then `ready`. */
@@ -204,13 +222,13 @@ export interface Lock extends AsyncDisposable {
 export interface Keys<T> {
   /** @returns null for an absent key */
   get(key: Key, options?: Read): Promise<Entry<T> | null>;
-  /** In as few requests as possible. No snapshot: each is read on its own. */
+  /** In as few requests as possible. No snapshot: each is read on its own. A skipped entry is null. */
   getMany<const K extends readonly Key[]>(
     keys: K,
-    options?: Read,
+    options?: Read & OnInvalid,
   ): Promise<{ [I in keyof K]: Entry<T> | null }>;
-  put<V>(key: Key, value: Writable<T, V>, options: Write & If): Promise<Done | Refused>;
-  put<V>(key: Key, value: Writable<T, V>, options?: Write): Promise<Done>;
+  put<V>(key: Key, value: Writable<T, V>, options: Write & KeepTtl & If): Promise<Done | Refused>;
+  put<V>(key: Key, value: Writable<T, V>, options?: Write & KeepTtl): Promise<Done>;
   delete(key: Key, options: Write & { readonly ifRevision: number }): Promise<Done | Refused>;
   delete(key: Key, options?: Write): Promise<{ readonly deleted: boolean }>;
   /**
@@ -226,13 +244,14 @@ export interface Keys<T> {
   ): Promise<Done | Refused>;
   /**
    * Puts what `change` makes of the present value, which is null for an absent key; null deletes. Where somebody else
-   * writes in between, `change` is asked again. Without `ttl` the key stays, whatever it had before.
+   * writes in between, `change` is asked again. Without `ttl` or `keepTtl` the key no longer expires. With both,
+   * `ttl` applies only if the update creates the key.
    * @returns what is there now
    */
   update(
     key: Key,
     change: (old: T | null) => T | null | Promise<T | null>,
-    options?: Omit<Write, "idempotencyKey">,
+    options?: Omit<Write, "idempotencyKey"> & KeepTtl,
   ): Promise<Entry<T> | null>;
   scan(range: Range, options: ScanOptions & { readonly keysOnly: true }): Scan<undefined>;
   scan(range: Range, options?: ScanOptions): Scan<T>;
@@ -240,6 +259,6 @@ export interface Keys<T> {
   deleteRange(range: Range, options?: Call): Promise<{ readonly deleted: number }>;
   /** Of up to 16 keys and prefixes, or of one range between two keys. */
   watch(range: Range | readonly Range[], options?: WatchOptions): Watch<T>;
-  /** Comes with all keys as they are. */
-  live(range: Range | readonly Range[], options?: Call): Promise<Live<T>>;
+  /** Comes with all keys as they are. A key whose value is skipped as invalid is absent from the map. */
+  live(range: Range | readonly Range[], options?: Call & OnInvalid): Promise<Live<T>>;
 }

@@ -2,7 +2,7 @@ import type { Caller } from "./caller.ts";
 import type { Codec } from "./codec.ts";
 import { writtenEntry } from "./entry.ts";
 import { KvorumError } from "./errors.ts";
-import type { Call, Entry, Key, Keys, Write } from "./types.ts";
+import type { Call, Entry, KeepTtl, Key, Keys, Write } from "./types.ts";
 import { pause } from "./within.ts";
 
 /** Before the next try where others were faster, ms: doubled each time. Who waits for long would never be the first. */
@@ -16,7 +16,7 @@ export async function update<T>(
   codec: Codec<T>,
   key: Key,
   change: (old: T | null) => T | null | Promise<T | null>,
-  options: Omit<Write, "idempotencyKey">,
+  { keepTtl, ...options }: Omit<Write, "idempotencyKey"> & KeepTtl,
 ): Promise<Entry<T> | null> {
   const { nowMs } = caller.seams;
   const endMs = nowMs() + caller.timeoutMs(options);
@@ -30,8 +30,14 @@ export async function update<T>(
       const done = await keys.delete(key, rest({ ...options, ifRevision: old?.revision ?? 0 }));
       if (done.ok) return null;
     } else {
-      const done = await keys.put(key, value, rest({ ...options, ...condition }));
-      if (done.ok) return writtenEntry(key, value, codec, done.revision, caller.expiryOf(options));
+      // The server keeps the TTL. One computed from `old` would drift, and would undo a concurrent touch, which leaves
+      // the revision unchanged.
+      const keeps = keepTtl === true && old !== null;
+      const lifetime = keeps ? { keepTtl, ttl: undefined } : {};
+      const done = await keys.put(key, value, rest({ ...options, ...lifetime, ...condition }));
+      if (done.ok) {
+        return writtenEntry(key, value, codec, done.revision, keeps ? old.expires : caller.expiryOf(options));
+      }
     }
     if (nowMs() + pauseMs >= endMs) {
       const why = "update: others have changed the key each time, until the time was over";

@@ -1,5 +1,4 @@
-import { type JsonBytes, toBytes } from "./bytes.ts";
-import { textOf } from "./entry.ts";
+import { type JsonBytes, textOf, toBytes } from "./bytes.ts";
 import { KvorumError } from "./errors.ts";
 import { errorOfProblem, type Problem } from "./failure.ts";
 import type { ScannedItem } from "./scan.ts";
@@ -23,7 +22,8 @@ interface Line extends ScannedItem, Omit<Problem, "type" | "revision"> {
 /** How keys and values of a watch are read. */
 export interface Reading<T> {
   readonly key: (key: JsonBytes) => Key;
-  readonly entry: (item: ScannedItem) => Promise<Entry<T>>;
+  /** @returns null for an item that is skipped */
+  readonly entry: (item: ScannedItem) => Promise<Entry<T> | null>;
 }
 
 /** A watch over as many connections as it takes: each goes on behind the last event that was heard. */
@@ -46,8 +46,10 @@ export class KeyWatch<T> implements Watch<T> {
     let isNew = this.token === undefined && this.#options.initial !== true;
     for await (const line of this.#lines()) {
       const { type, token, revision } = line;
-      if (type === "put") yield { type, token, entry: await this.#reading.entry(line) };
-      else if (type === "delete" || type === "expire") {
+      if (type === "put") {
+        const entry = await this.#reading.entry(line);
+        if (entry !== null) yield { type, token, entry };
+      } else if (type === "delete" || type === "expire") {
         const key = this.#reading.key(line.key);
         yield { type, token, key: textOf(key), keyBytes: toBytes(key), revision };
       } else if (type === "reset") yield { type, token };
