@@ -1,4 +1,5 @@
 import type { AddressInfo } from "node:net";
+import { promisify } from "node:util";
 import express, { type Express } from "express";
 import { rateLimit } from "express-rate-limit";
 import type { SessionData } from "express-session";
@@ -11,7 +12,7 @@ import { KeyvKvorum } from "kvorum/keyv";
 import { startTestCluster, type TestCluster } from "kvorum/testing";
 import kvorumDriver from "kvorum/unstorage";
 import { createStorage } from "unstorage";
-import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 
 let cluster: TestCluster;
 let kv: Kvorum;
@@ -51,6 +52,17 @@ async function serve(app: Express): Promise<Ask> {
   };
 }
 
+it("an adapter takes a client or addresses in the place of its options", async () => {
+  await new KeyvKvorum(kv).set("a", "1");
+  expect(await keysThere()).toEqual(["keyv/a"]);
+  const fetched = vi.spyOn(globalThis, "fetch").mockImplementation(cluster.fetch);
+  onTestFinished(() => fetched.mockRestore());
+  const urls = cluster.nodes.map(({ url }) => url);
+  for (const argument of [urls, urls.join(), { url: urls[0] }]) {
+    expect(await new KeyvKvorum(argument).get("a")).toBe("1");
+  }
+});
+
 describe("Keyv", () => {
   it("keeps a value for its time", async () => {
     const cache = new Keyv(new KeyvKvorum({ client: kv }));
@@ -78,6 +90,35 @@ describe("Keyv", () => {
     expect(await cache.get("1000")).toBe("1000");
     expect(await cache.deleteMany(keys)).toBe(true);
     expect(await cache.deleteMany(["0", "1000"])).toBe(false);
+  });
+
+  it("reports an absent key as not deleted, in the form that each major version expects", async () => {
+    const store = new KeyvKvorum({ client: kv });
+    const cache = new Keyv(store);
+    await cache.set("a", 1);
+    expect(await cache.deleteMany(["a", "absent"])).toBe(false);
+    expect(await keysThere()).toEqual([]);
+    // Keyv 6 needs Node 22. This is what it does with a store that it adopts.
+    expect(store.capabilities).toBeUndefined();
+    await store.set("a", "1");
+    expect(await store.deleteMany(["a", "absent"])).toEqual([true, false]);
+  });
+
+  it("stores an item whose TTL is infinite or beyond the servers' limit, and drops one whose TTL is negative", async () => {
+    const cache = new Keyv(new KeyvKvorum({ client: kv }));
+    const ttls = { endless: Number.POSITIVE_INFINITY, long: Number.MAX_SAFE_INTEGER, over: -1 };
+    await cache.setMany(["over", "many-over"].map((key) => ({ key, value: "old" })));
+    for (const [key, ttl] of Object.entries(ttls)) expect(await cache.set(key, key, ttl)).toBe(true);
+    const items = Object.entries(ttls).map(([key, ttl]) => ({ key: `many-${key}`, value: key, ttl }));
+    expect(await cache.setMany(items)).toEqual([true, true, true]);
+    expect(await keysThere()).toHaveLength(4);
+    expect(await cache.get(["endless", "long", "many-endless", "many-long"])).toEqual([
+      "endless",
+      "long",
+      "endless",
+      "long",
+    ]);
+    expect((await kv.get("keyv/keyv:endless"))?.expires).toBeUndefined();
   });
 
   it("goes through what is there", async () => {
@@ -124,6 +165,24 @@ describe("unstorage", () => {
     expect(await keysThere()).toEqual([]);
   });
 
+  it("stores an item whose TTL is infinite or beyond the servers' limit", async () => {
+    const storage = createStorage({ driver: kvorumDriver({ client: kv, ttl: 60 }) });
+    await storage.setItem("a", 1, { ttl: Number.POSITIVE_INFINITY });
+    await storage.setItems([{ key: "b", value: 2 }], { ttl: 1e12 });
+    await cluster.advance("61s");
+    expect([await storage.getItem("a"), await storage.getItem("b")]).toEqual([1, 2]);
+  });
+
+  it("returns exactly what was set, whichever method reads it", async () => {
+    const storage = createStorage({ driver: kvorumDriver({ client: kv }) });
+    for (const value of ["\ufeffmarked", "cut \ud83d"]) {
+      await storage.setItem("text", value);
+      expect(await storage.getItem("text")).toBe(value);
+    }
+    await storage.setItemRaw("raw", new DataView(Uint8Array.of(1, 0x80, 0xff).buffer, 1));
+    expect(await storage.getItem("raw")).toEqual(Uint8Array.of(0x80, 0xff));
+  });
+
   it("keeps bytes as they are", async () => {
     const storage = createStorage({ driver: kvorumDriver({ client: kv, ttl: 60 }) });
     const raw = Uint8Array.of(0, 255, 10);
@@ -152,6 +211,15 @@ describe("express-rate-limit", () => {
     expect(Number(refused.headers.get("retry-after"))).toBeGreaterThan(50);
     await cluster.advance("61s");
     expect((await one("/")).status).toBe(200);
+  });
+
+  it("never counts below zero, however many hits are taken back at once", async () => {
+    const store = new KvorumRateLimitStore({ client: kv });
+    await store.increment("::1");
+    const { resetTime } = await store.increment("::1");
+    await Promise.all(Array.from({ length: 5 }, () => store.decrement("::1")));
+    expect(await store.get("::1")).toEqual({ totalHits: 0, resetTime });
+    expect(await store.increment("::1")).toEqual({ totalHits: 1, resetTime });
   });
 
   it("takes back nothing from a window that is over", async () => {
@@ -203,6 +271,30 @@ describe("express-session", () => {
     expect(await keysThere()).toHaveLength(1);
     await visit("/leave", cookie);
     expect(await keysThere()).toEqual([]);
+  });
+
+  const dayMs = 86_400_000;
+  it.each([
+    { name: "15 minutes", cookie: { maxAge: 900_000 }, ttlMs: 900_000 },
+    { name: "30 days", cookie: { maxAge: 30 * dayMs }, ttlMs: 30 * dayMs },
+    { name: "100 years", cookie: { maxAge: 36_500 * dayMs }, ttlMs: 3_650 * dayMs },
+    { name: "the browser's lifetime", cookie: { expires: false }, ttlMs: dayMs },
+  ])("a cookie of $name decides the TTL, also of a session that was read back", async ({ cookie, ttlMs }) => {
+    const store = new KvorumSessionStore({ client: kv });
+    const data = { cookie: Object.assign(new session.Cookie(), cookie) };
+    /** In minutes, measured against a key that is written at the same time by the cluster's clock. */
+    const ttlLeft = async (): Promise<number> => {
+      await kv.put("now", "", { ttl: "1m" });
+      const [stored, now] = await kv.getMany(["sessions/1", "now"]);
+      return Math.round((Number(stored?.expires) - Number(now?.expires)) / 60_000) + 1;
+    };
+    await promisify(store.set.bind(store))("1", data);
+    expect(await ttlLeft()).toBe(ttlMs / 60_000);
+    const read = await promisify(store.get.bind(store))("1");
+    for (const write of [store.set, store.touch]) {
+      await promisify(write.bind(store))("1", read!);
+      expect(await ttlLeft()).toBe(ttlMs / 60_000);
+    }
   });
 
   it("lists, counts and clears sessions; a touch brings none back", async () => {

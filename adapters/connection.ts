@@ -1,20 +1,48 @@
-import { Kvorum, KvorumError, type Operation } from "#client";
+import { type Addresses, Kvorum, KvorumError, type Operation } from "#client";
 
 /** Operations that one request takes. */
 const batchMax = 1_000;
 
+/** The longest TTL that servers accept: 3,650 days. */
+const ttlMsMax = 315_360_000_000;
+
 export interface AdapterOptions {
   /** The program's own client. Without it one is made of `urls`, as `new Kvorum` does. */
   readonly client?: Kvorum | undefined;
-  readonly urls?: string | readonly string[] | undefined;
+  readonly urls?: Addresses | undefined;
+  /** Another name for `urls`. */
+  readonly url?: Addresses | undefined;
   /** The client's unless said. */
   readonly keyspace?: string | undefined;
   /** Before all keys. What has another one is never read, changed or cleared. */
   readonly prefix?: string | undefined;
 }
 
-export function connect({ client, urls, keyspace }: AdapterOptions): Kvorum {
-  if (client === undefined) return new Kvorum({ urls, keyspace });
+/** What an adapter's constructor takes: its options, or the client or the addresses alone. */
+export type AdapterArgument<Options = AdapterOptions> = Options | Kvorum | Addresses;
+
+/** Without this, an address in the place of the options would silently select the default address. */
+export function optionsOf<Options extends AdapterOptions>(
+  argument: AdapterArgument<Options>,
+): Partial<Options> & AdapterOptions {
+  const isAddresses = typeof argument !== "object" || Array.isArray(argument) || "href" in argument;
+  // Not `instanceof`: the client may come from the other module form.
+  const options = isAddresses ? { urls: argument } : "txn" in argument ? { client: argument } : argument;
+  return options as Partial<Options> & AdapterOptions;
+}
+
+/** A positive time in ms as a TTL that servers accept. */
+export function boundedTtl(ms: number): number {
+  return Math.min(Math.ceil(ms), ttlMsMax);
+}
+
+/** The options of a put for a cache's TTL in ms. Caches use 0 and `Infinity` for an item that never expires. */
+export function cacheTtl(ms: number | undefined): { readonly ttl?: number } {
+  return !ms || ms === Number.POSITIVE_INFINITY ? {} : { ttl: boundedTtl(ms) };
+}
+
+export function connect({ client, urls, url, keyspace }: AdapterOptions): Kvorum {
+  if (client === undefined) return new Kvorum({ urls, url, keyspace });
   return keyspace === undefined ? client : client.keyspace(keyspace);
 }
 

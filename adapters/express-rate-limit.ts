@@ -3,8 +3,8 @@
  * @module
  */
 import type { ClientRateLimitInfo, Options, Store } from "express-rate-limit";
-import { type Kvorum, op, when } from "#client";
-import { type AdapterOptions, connect } from "./connection.ts";
+import { type Kvorum, KvorumError, op, when } from "#client";
+import { type AdapterArgument, boundedTtl, connect, optionsOf } from "./connection.ts";
 
 export type { AdapterOptions } from "./connection.ts";
 
@@ -18,13 +18,14 @@ export class KvorumRateLimitStore implements Store {
   readonly #kv: Kvorum;
   #windowMs = 60_000;
 
-  constructor(options: AdapterOptions = {}) {
+  constructor(argument: AdapterArgument = {}) {
+    const options = optionsOf(argument);
     this.prefix = options.prefix ?? "rate-limit/";
     this.#kv = connect(options);
   }
 
   init({ windowMs }: Pick<Options, "windowMs">): void {
-    this.#windowMs = windowMs;
+    this.#windowMs = boundedTtl(windowMs);
   }
 
   async get(key: string): Promise<ClientRateLimitInfo | undefined> {
@@ -38,10 +39,17 @@ export class KvorumRateLimitStore implements Store {
     return { totalHits: value, resetTime: expires };
   }
 
-  /** Where the window is over, there is nothing to take back. */
+  /** Takes one hit back. Does nothing if the window is over or the count is zero. */
   async decrement(key: string): Promise<void> {
     const name = this.prefix + key;
-    await this.#kv.txn({ if: [when.exists(name)], then: [op.increment(name, -1)] });
+    // Transactions have no "greater than" condition. The last two steps cancel out, but leave the range of counters, and
+    // so abort the transaction, exactly if the new count is negative. Unlike compare-and-swap, this needs no retries.
+    const steps = [-1, Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER].map((by) => op.increment(name, by));
+    try {
+      await this.#kv.txn({ if: [when.exists(name)], then: steps });
+    } catch (error) {
+      if (!KvorumError.is(error, "out_of_range")) throw error;
+    }
   }
 
   async resetKey(key: string): Promise<void> {

@@ -3,9 +3,9 @@
  * `import { KvorumSessionStore } from "kvorum/express-session"`.
  * @module
  */
-import session, { type SessionData } from "express-session";
+import { type SessionData, Store } from "express-session";
 import { type Codec, type Keys, text } from "#client";
-import { type AdapterOptions, connect } from "./connection.ts";
+import { type AdapterArgument, boundedTtl, connect, optionsOf } from "./connection.ts";
 
 export type { AdapterOptions } from "./connection.ts";
 
@@ -22,11 +22,12 @@ const sessionCodec: Codec<SessionData> = {
 };
 
 /** A session is JSON at `prefix`, `sessions/` unless said, and its id. It goes when its cookie ends. */
-export class KvorumSessionStore extends session.Store {
+export class KvorumSessionStore extends Store {
   readonly #sessions: Keys<SessionData>;
 
-  constructor(options: AdapterOptions = {}) {
+  constructor(argument: AdapterArgument = {}) {
     super();
+    const options = optionsOf(argument);
     this.#sessions = connect(options).at(options.prefix ?? "sessions/", sessionCodec);
   }
 
@@ -79,9 +80,13 @@ export class KvorumSessionStore extends session.Store {
   }
 }
 
-/** Until its cookie ends, ms. */
+/**
+ * The time until the session's cookie expires, in ms. A session that `get` returned is plain JSON: its cookie has
+ * `expires` as a string, and no `maxAge`. `expires` is null or false for a cookie that ends with the browser.
+ */
 function lifeMs({ cookie }: SessionData): number {
-  return cookie.maxAge ?? dayMs;
+  const ms = cookie.expires ? new Date(cookie.expires).getTime() - Date.now() : cookie.maxAge;
+  return typeof ms === "number" && !Number.isNaN(ms) ? boundedTtl(ms) : dayMs;
 }
 
 /** What comes of `work`, in the way of callbacks. What these throw is not ours to catch. */

@@ -5,7 +5,7 @@
 import { EventEmitter } from "node:events";
 import type { KeyvStoreAdapter, StoredData } from "keyv";
 import { type Kvorum, op, type Value } from "#client";
-import { type AdapterOptions, connect, doAll } from "./connection.ts";
+import { type AdapterArgument, cacheTtl, connect, doAll, optionsOf } from "./connection.ts";
 
 export type { AdapterOptions } from "./connection.ts";
 
@@ -23,11 +23,19 @@ export class KeyvKvorum extends EventEmitter implements KeyvStoreAdapter {
   readonly opts = { dialect: "etcd", url: "" };
   readonly #kv: Kvorum;
   readonly #prefix: string;
+  #isKeyv6 = false;
 
-  constructor(options: AdapterOptions = {}) {
+  constructor(argument: AdapterArgument = {}) {
     super();
+    const options = optionsOf(argument);
     this.#kv = connect(options);
     this.#prefix = options.prefix ?? "keyv/";
+  }
+
+  /** Keyv 6 reads this when it adopts a store, and Keyv 5 never does. The two expect different results of `deleteMany`. */
+  get capabilities(): undefined {
+    this.#isKeyv6 = true;
+    return undefined;
   }
 
   async get<T>(key: string): Promise<StoredData<T> | undefined> {
@@ -41,28 +49,36 @@ export class KeyvKvorum extends EventEmitter implements KeyvStoreAdapter {
   }
 
   async set(key: string, value: Value, ttl?: number): Promise<boolean> {
-    await this.#kv.put(this.#name(key), value, { ttl: ttl || undefined });
+    if (isExpired(ttl)) await this.delete(key);
+    else await this.#kv.put(this.#name(key), value, cacheTtl(ttl));
     return true;
   }
 
-  async setMany(items: Item[]): Promise<void> {
-    await doAll(
+  /** Resolves to `true` for each item. Keyv 5 hands that to its caller, although its type for stores says `void`. */
+  setMany(items: Item[]): Promise<void>;
+  async setMany(items: Item[]): Promise<unknown> {
+    await doAll<unknown>(
       this.#kv,
-      items.map(({ key, value, ttl }) => op.put(this.#name(key), value, ttl ? { ttl } : {})),
+      items.map(({ key, value, ttl }) =>
+        isExpired(ttl) ? op.delete(this.#name(key)) : op.put(this.#name(key), value, cacheTtl(ttl)),
+      ),
     );
+    return items.map(() => true);
   }
 
   async delete(key: string): Promise<boolean> {
     return (await this.#kv.delete(this.#name(key))).deleted;
   }
 
-  /** @returns whether any was there */
-  async deleteMany(keys: string[]): Promise<boolean> {
+  /** @returns whether all keys existed; under Keyv 6, whether each key existed */
+  deleteMany(keys: string[]): Promise<boolean>;
+  async deleteMany(keys: string[]): Promise<boolean | boolean[]> {
     const results = await doAll(
       this.#kv,
       keys.map((key) => op.delete(this.#name(key))),
     );
-    return results.some(({ deleted }) => deleted);
+    const existed = results.map(({ deleted }) => deleted);
+    return this.#isKeyv6 ? existed : existed.every(Boolean);
   }
 
   async has(key: string): Promise<boolean> {
@@ -85,4 +101,9 @@ export class KeyvKvorum extends EventEmitter implements KeyvStoreAdapter {
     const space = this.namespace === undefined ? "" : `${this.namespace}:`;
     return this.#prefix + (key.startsWith(space) ? key : space + key);
   }
+}
+
+/** Keyv 5 passes a negative TTL on. Such an item still replaces the previous one. */
+function isExpired(ttl: number | undefined): boolean {
+  return ttl !== undefined && ttl < 0;
 }

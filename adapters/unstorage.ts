@@ -3,8 +3,15 @@
  * @module
  */
 import type { Driver, WatchCallback } from "unstorage";
-import { bytes, type Kvorum, KvorumError, op, text, type Watch } from "#client";
-import { type AdapterOptions, connect, doAll } from "./connection.ts";
+import { bytes, type Codec, type Kvorum, KvorumError, op, text, type Watch } from "#client";
+import {
+  type AdapterArgument,
+  type AdapterOptions,
+  cacheTtl,
+  connect,
+  doAll,
+  optionsOf,
+} from "./connection.ts";
 
 export type { AdapterOptions } from "./connection.ts";
 
@@ -20,17 +27,31 @@ interface Lasting {
 /** Before a watch that was refused is tried again: tokens may just be changing. */
 const refusedMs = 5_000;
 
+/** `getItem` may meet an item of `setItemRaw`, as `snapshot` does. Bytes that are not UTF-8 stay bytes. */
+const itemCodec: Codec<string | Uint8Array> = {
+  contentType: text.contentType,
+  encode: (value) => value,
+  async decode(value, contentType) {
+    try {
+      return await text.decode(value, contentType);
+    } catch {
+      return value;
+    }
+  },
+};
+
 /** Items are at `prefix`, `unstorage/` unless said, and their key. */
-export function kvorumDriver(options: KvorumDriverOptions = {}): Driver<KvorumDriverOptions, Kvorum> {
+export function kvorumDriver(
+  argument: AdapterArgument<KvorumDriverOptions> = {},
+): Driver<KvorumDriverOptions, Kvorum> {
+  const options = optionsOf(argument);
   const { prefix = "unstorage/" } = options;
   const kv = connect(options);
-  const texts = kv.at(prefix, text);
+  const texts = kv.at(prefix, itemCodec);
   const raw = kv.at(prefix, bytes);
   const watches = new Set<AbortController>();
-  const lasting = (own: Lasting = {}, common: Lasting = {}): Lasting => {
-    const seconds = own.ttl ?? common.ttl ?? options.ttl;
-    return seconds ? { ttl: seconds * 1_000 } : {};
-  };
+  const lasting = (own: Lasting = {}, common: Lasting = {}): Lasting =>
+    cacheTtl((own.ttl ?? common.ttl ?? options.ttl ?? 0) * 1_000);
 
   return {
     name: "kvorum",
@@ -44,7 +65,7 @@ export function kvorumDriver(options: KvorumDriverOptions = {}): Driver<KvorumDr
       return items.map(({ key }, i) => ({ key, value: entries[i]?.value ?? null }));
     },
     async setItem(key, value, own) {
-      await texts.put(key, value, lasting(own));
+      await kv.put(prefix + key, value, lasting(own));
     },
     async setItems(items, common) {
       await doAll(
@@ -53,9 +74,7 @@ export function kvorumDriver(options: KvorumDriverOptions = {}): Driver<KvorumDr
       );
     },
     async setItemRaw(key, value, own) {
-      if (value instanceof Uint8Array) await raw.put(key, value, lasting(own));
-      else if (value instanceof ArrayBuffer) await raw.put(key, new Uint8Array(value), lasting(own));
-      else await texts.put(key, typeof value === "string" ? value : JSON.stringify(value), lasting(own));
+      await kv.put(prefix + key, value, lasting(own));
     },
     async removeItem(key) {
       await raw.delete(key);

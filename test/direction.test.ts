@@ -68,7 +68,7 @@ const real: readonly RegExp[] = [
   /^transport\/nats[^/]*\.ts$/,
   /^storage\/(rocks|ballast|sequence-file|data-directory)[^/]*\.ts$/,
   /^storage\/journal\/node-files\.ts$/,
-  /^adapters\/unstorage\.ts$/,
+  /^adapters\/(unstorage|express-session)\.ts$/,
   /^client\/(defaults|fixture)\.ts$/,
   /^sim\/(main|cli)[^/]*\.ts$/,
   /^sim\/testing\/outside\.ts$/,
