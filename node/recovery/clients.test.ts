@@ -216,9 +216,10 @@ describe("revisions after a recovery exceed those of the lost replicas (R43)", (
 
   it.each([3, 1])("if their clocks were ahead within the limit, with %i replicas", (replicas) => {
     const c = start(replicas, () => 450_000);
+    if (replicas === 3) c.stop("n3");
     const lost = putAll(c);
     c.hostOffsetMicros = -450_000;
-    for (const name of three) c.crash(name);
+    for (const name of [...c.nodes.keys()]) c.crash(name);
     const plan = c.plan("n3");
     expect(plan.shards.some(({ fate }) => fate === (replicas === 1 ? "empty" : "alone"))).toBe(true);
     c.recover(plan, "n3");
