@@ -27,7 +27,8 @@ export const errorTexts: Readonly<Record<Code, string>> = {
     "Something that exists, or has changed since, is in the way; `detail` names it. A plan that no longer fits the cluster: make a new one.",
   blocked:
     "The work cannot begin, and nothing of it was begun. `blockers` says, by shard and node, what would have to change first.",
-  compacted: "The history from that token on is no longer kept. Read the present state and go on from there.",
+  compacted:
+    "The history from that token on is no longer kept, or the token was issued before a recovery, by another cluster, or for a keyspace that was deleted. Read the present state and go on from there.",
   precondition_failed:
     "`If-Match` or `If-None-Match` does not hold. `ETag` (and `revision`) tell the present revision; without them the key does not exist.",
   value_too_large: "Values have at most `max_value_bytes` (1 MiB unless set otherwise).",
