@@ -37,6 +37,8 @@ export interface Request {
   /** A write without one is not sent again when nobody knows what became of it, unless that is `harmless`. */
   readonly id?: RequestId;
   readonly harmless?: boolean;
+  /** Called for each attempt that may have been applied without a response, even if a later one succeeds. */
+  readonly onUnknown?: () => void;
 }
 
 /** Why one attempt came to nothing. */

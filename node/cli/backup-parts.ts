@@ -2,9 +2,12 @@ import { createHash } from "node:crypto";
 import { createReadStream } from "node:fs";
 import { open, readdir, rename } from "node:fs/promises";
 import { join } from "node:path";
+import { isName, type Partition } from "#proto";
+import { decodeLines, TextError, type TextLine } from "#runtime";
+import { plainText } from "./answers.ts";
 import { asDocument, type Document } from "./documents.ts";
-import { linesOf } from "./lines.ts";
 import { CommandError, exitCodes } from "./outcome.ts";
+import { parseRow, type Row } from "./rows.ts";
 
 /**
  * A backup is a sequence of parts, each what one shard held at one revision, as `/v1/backup` gives it: a line that says
@@ -16,7 +19,11 @@ import { CommandError, exitCodes } from "./outcome.ts";
 /** The first line of a part. */
 export interface PartHead {
   readonly keyspace: string;
-  readonly partition: string;
+  readonly partition: Partition;
+  /** The keyspace's shape, which earlier releases did not record. `replicas` only if it overrides the cluster's setting. */
+  readonly slots?: number;
+  readonly shards?: number;
+  readonly replicas?: number;
   readonly start: string;
   /** Where the next part begins; empty: this one is the keyspace's last. */
   readonly end: string;
@@ -26,7 +33,7 @@ export interface PartHead {
 
 export type PartLine =
   | { readonly kind: "head"; readonly head: PartHead }
-  | { readonly kind: "item"; readonly item: Document }
+  | { readonly kind: "item"; readonly row: Row; readonly revision: number }
   /** What came since the head is whole and undamaged. */
   | { readonly kind: "end"; readonly keys: number }
   /** Nothing is missing before it. */
@@ -37,30 +44,42 @@ export class PartReader {
   #hash = createHash("sha256");
   #head: PartHead | undefined;
   #keys = 0;
+  #number: number | undefined;
+  readonly #file: string;
+
+  /** @param file - the name for error messages */
+  constructor(file: string) {
+    this.#file = file;
+  }
 
   /** @throws CommandError where it is damaged or cut short */
-  take(line: string): PartLine {
-    const fields = documentIn(line);
-    if (fields === undefined) throw this.#damaged("a line is no JSON, or cut short");
+  take({ number, text }: TextLine): PartLine {
+    this.#number = number;
+    const fields = documentIn(text);
+    if (fields === undefined) throw this.#damaged("the line is not JSON, or is cut short");
     if (this.#head === undefined) {
       if (typeof fields["complete"] === "boolean")
         return { kind: "complete", parts: Number(fields["parts"]) };
-      if (fields["backup"] !== 1) throw this.#damaged("this is no backup, or one of a newer version");
-      const head = fields as unknown as PartHead;
-      this.#head = head;
+      if (fields["key"] !== undefined)
+        throw this.#damaged("a key precedes the header; for an export, use kvorum import");
+      if (fields["backup"] !== 1) throw this.#damaged("this is not a backup, or one of a newer version");
+      if (!isHead(fields)) throw this.#damaged("the header is invalid");
+      this.#head = fields;
       this.#keys = 0;
-      this.#hash = createHash("sha256").update(`${line}\n`);
-      return { kind: "head", head };
+      this.#hash = createHash("sha256").update(`${text}\n`);
+      return { kind: "head", head: fields };
     }
     if (fields["key"] !== undefined) {
-      this.#hash.update(`${line}\n`);
+      const row = parseRow(fields);
+      if (typeof row === "string") throw this.#damaged(row);
+      this.#hash.update(`${text}\n`);
       this.#keys += 1;
-      return { kind: "item", item: fields };
+      return { kind: "item", row, revision: Number(fields["revision"]) };
     }
     const { sha256, keys, error } = fields;
-    if (error !== undefined) throw this.#damaged(String(asDocument(error)["detail"]));
+    if (error !== undefined) throw this.#damaged(plainText(asDocument(error)["detail"]));
     if (keys !== this.#keys || sha256 !== this.#hash.digest("hex"))
-      throw this.#damaged("its checksum is that of something else");
+      throw this.#damaged("its checksum does not match");
     this.#head = undefined;
     return { kind: "end", keys: this.#keys };
   }
@@ -74,8 +93,20 @@ export class PartReader {
     const { keyspace, start } = this.#head ?? {};
     const which =
       keyspace === undefined ? "" : ` in the part of ${keyspace} from ${start || "its beginning"}`;
-    return new CommandError(exitCodes.failed, `the backup is damaged${which}: ${why}`);
+    const place = this.#number === undefined ? this.#file : `${this.#file}, line ${this.#number}`;
+    return new CommandError(exitCodes.failed, `${place}: the backup is damaged${which}: ${why}`);
   }
+}
+
+function isHead(fields: Document): fields is Document & PartHead {
+  const { keyspace, partition, start, end, slots, shards, replicas } = fields;
+  return (
+    typeof keyspace === "string" &&
+    isName(keyspace) &&
+    (partition === "hash" || partition === "range") &&
+    [start, end].every((bound) => typeof bound === "string" && /^(?:[\da-f]{2})*$/.test(bound)) &&
+    [slots, shards, replicas].every((count) => count === undefined || Number.isSafeInteger(count))
+  );
 }
 
 function documentIn(line: string): Document | undefined {
@@ -118,15 +149,19 @@ function missing(keyspace: string, start: string): CommandError {
 
 /** What a file of one part holds, once all of it was read and is whole. @throws CommandError */
 export async function checkPart(path: string): Promise<PartHead & { readonly keys: number }> {
-  const reader = new PartReader();
+  const reader = new PartReader(path);
   let head: PartHead | undefined;
   let keys: number | undefined;
-  for await (const lines of linesOf(createReadStream(path))) {
-    for (const line of lines) {
-      const read = reader.take(line);
-      if (read.kind === "head") head = read.head;
-      if (read.kind === "end") ({ keys } = read);
+  try {
+    for await (const lines of decodeLines(path, createReadStream(path))) {
+      for (const line of lines) {
+        const read = reader.take(line);
+        if (read.kind === "head") head = read.head;
+        if (read.kind === "end") ({ keys } = read);
+      }
     }
+  } catch (error) {
+    throw error instanceof TextError ? new CommandError(exitCodes.failed, error.message) : error;
   }
   reader.end();
   if (head !== undefined && keys !== undefined) return { ...head, keys };
@@ -152,9 +187,9 @@ export function partPath(folder: string, number: number): string {
   return join(folder, `${String(number).padStart(6, "0")}.ndjson`);
 }
 
-/** Files of whole parts, in their order; none where there is no such folder. */
+/** Files of whole parts, in their order. */
 export async function partsIn(folder: string): Promise<readonly string[]> {
-  const names = await readdir(folder).catch(() => []);
+  const names = await readdir(folder);
   return names
     .filter((name) => /^\d+\.ndjson$/.test(name))
     .sort()

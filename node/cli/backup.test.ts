@@ -3,7 +3,8 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "n
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { type Answer, type Asked, CliBench, ndjson } from "./fixture.ts";
+import { evenBoundaries, slotOf } from "#proto";
+import { type Answer, type Asked, CliBench, ndjson, problem } from "./fixture.ts";
 
 let bench: CliBench;
 let folder: string;
@@ -23,13 +24,15 @@ const item = (key: string, revision: number, more: object = {}): object => ({
   ...more,
 });
 
+/** @param keyspace - its name, or the fields of the header that describe it */
 function partOf(
-  keyspace: string,
+  keyspace: string | object,
   [start, end]: readonly [string, string],
   ...items: readonly object[]
 ): string {
   const at = `2026-11-21T09:00:0${start.length}.000Z`;
-  const head = { backup: 1, keyspace, partition: "range", start, end, revision: 9, at };
+  const about = typeof keyspace === "string" ? { keyspace, partition: "range" } : keyspace;
+  const head = { backup: 1, ...about, start, end, revision: 9, at };
   const lines = ndjson(head, ...items);
   const sha256 = createHash("sha256").update(lines).digest("hex");
   return lines + ndjson({ keys: items.length, sha256 });
@@ -46,6 +49,7 @@ function serving({ url }: Asked): Answer {
     return { body: JSON.stringify({ items, cursor: null }) };
   }
   const found: Readonly<Record<string, string>> = {
+    "/v1/admin/config": '{"max_value_bytes":100}',
     "/v1/backup": first,
     "/v1/backup?part=62": second,
     "/v1/ks/users/backup": users,
@@ -138,7 +142,7 @@ describe("kvorum restore", () => {
     const input = whole(partOf("jobs", ["", ""], gone, later));
     expect(await bench.kvorum(["restore", "-"], { input })).toMatchObject({ out: "restored 1 key\n" });
     const made = bench.requests.find(({ method, url }) => method === "POST" && url === "/v1/admin/keyspaces");
-    expect(JSON.parse(made?.body ?? "")).toEqual({ name: "jobs", partition: "range" });
+    expect(JSON.parse(made?.body ?? "")).toEqual({ name: "jobs", partition: "range", shards: 1 });
     const [put] = bench.requests.filter(({ url }) => url === "/v1/ks/jobs/batch").flatMap(putsOf);
     expect(Number.parseInt(put?.ttl ?? "", 10)).toBeGreaterThan(3_000_000);
   });
@@ -151,12 +155,12 @@ describe("kvorum restore", () => {
     bench.requests.length = 0;
     expect(await bench.kvorum(["restore", folder])).toMatchObject({
       code: 1,
-      err: "kvorum: the backup is damaged in the part of default from 62: its checksum is that of something else\n",
+      err: `kvorum: ${path}, line 3: the backup is damaged in the part of default from 62: its checksum does not match\n  no key was restored\n`,
     });
     rmSync(path);
     expect(await bench.kvorum(["restore", folder])).toMatchObject({
       code: 1,
-      err: "kvorum: the backup is damaged: the part of default from 62 is missing\n",
+      err: "kvorum: the backup is damaged: the part of default from 62 is missing\n  no key was restored\n",
     });
     rmSync(join(folder, "backup.json"));
     expect(await bench.kvorum(["restore", folder])).toMatchObject({ code: 1 });
@@ -169,7 +173,7 @@ describe("kvorum restore", () => {
     rmSync(join(folder, "users"), { recursive: true });
     expect(await bench.kvorum(["restore", folder])).toMatchObject({
       code: 1,
-      err: "kvorum: the backup is damaged: of its 3 parts 2 are here\n",
+      err: "kvorum: the backup is damaged: of its 3 parts 2 are here\n  no key was restored\n",
     });
   });
 
@@ -178,17 +182,17 @@ describe("kvorum restore", () => {
     { name: "is cut within a part", rest: second.slice(0, 150), why: "cut short" },
     { name: "is damaged", rest: second.replace("of b", "of c"), why: "checksum" },
     { name: "lacks a part", rest: users, why: "the part of default from 62 is missing" },
-  ])(
-    "puts nothing of a part that is not whole, and says what it has put: a stream that $name",
-    async (at) => {
-      bench.answer = holding({});
-      const cut = await bench.kvorum(["restore", "-"], { input: first + at.rest });
-      expect(cut).toMatchObject({ code: 1, out: "", err: expect.stringContaining(at.why) });
-      expect(cut.err).toContain("; 2 keys were restored before that, and stay\n");
-      const puts = bench.requests.filter(({ url }) => url.endsWith("/batch")).flatMap(putsOf);
-      expect(puts.map(({ key }) => key)).toEqual(["a", "aa"]);
-    },
-  );
+  ])("writes nothing of a stream that $name, and with --stream only its complete parts", async (at) => {
+    bench.answer = holding({});
+    const refused = await bench.kvorum(["restore", "-"], { input: first + at.rest });
+    expect(refused).toMatchObject({ code: 1, out: "", err: expect.stringContaining(at.why) });
+    expect(bench.requests).toEqual([]);
+    const cut = await bench.kvorum(["restore", "-", "--stream"], { input: first + at.rest });
+    expect(cut).toMatchObject({ code: 1, out: "", err: expect.stringContaining(at.why) });
+    expect(cut.err).toContain("\n  restored 2 keys; they stay");
+    const puts = bench.requests.filter(({ url }) => url.endsWith("/batch")).flatMap(putsOf);
+    expect(puts.map(({ key }) => key)).toEqual(["a", "aa"]);
+  });
 
   it("counts what a batch had put before one of its shards was asked again", async () => {
     const present: Record<string, number> = {};
@@ -202,4 +206,120 @@ describe("kvorum restore", () => {
     const input = whole(partOf("default", ["", ""], item("a", 5), item("aa", 6)));
     expect(await bench.kvorum(["restore", "-"], { input })).toMatchObject({ out: "restored 2 keys\n" });
   });
+
+  const posts = (): readonly Asked[] => bench.requests.filter(({ method }) => method === "POST");
+  const created = (): readonly unknown[] =>
+    posts().flatMap(({ url, body }) => (url === "/v1/admin/keyspaces" ? [JSON.parse(body)] : []));
+
+  it("counts its own writes as restored after a lost response", async () => {
+    bench.answer = (asked) => {
+      if (asked.url.startsWith("/v1/kv?")) return { body: asked.url.endsWith("=%61") ? "of a" : "a user's" };
+      return asked.method === "POST" && posts().length === 1 ? "hang up" : holding({ a: 99, aa: 99 })(asked);
+    };
+    const input = whole(partOf("default", ["", ""], item("a", 5), item("aa", 6)));
+    expect((await bench.kvorum(["restore", "-"], { input })).out).toBe(
+      "restored 1 key, left 1 that are newer here\n",
+    );
+  });
+
+  it("counts the keys of a batch that failed in part", async () => {
+    const failed = (outcome: string): object => ({ error: { status: 507, code: "storage_full", outcome } });
+    const results = [{}, failed("not_applied"), {}, failed("unknown")];
+    bench.answer = (asked) =>
+      asked.method === "POST" ? { body: JSON.stringify({ results }) } : serving(asked);
+    const input = whole(partOf("default", ["", ""], ...["a", "b", "c", "d"].map((key) => item(key, 5))));
+    expect(await bench.kvorum(["restore", "-"], { input })).toMatchObject({
+      code: 5,
+      err: expect.stringContaining("restored 2 keys; 1 more may have been written"),
+    });
+  });
+
+  it("changes nothing if a value exceeds max_value_bytes, unless its keyspace is left out", async () => {
+    bench.answer = holding({});
+    const input = whole(first, second, partOf("jobs", ["", ""], item("big", 5, { value: "x".repeat(101) })));
+    expect(await bench.kvorum(["restore", "-"], { input })).toEqual({
+      code: 1,
+      out: "",
+      err:
+        "kvorum: the value of big in keyspace jobs has 101 bytes, but max_value_bytes of this cluster is 100: " +
+        'raise it with "kvorum config set max_value_bytes=101"\n  no key was restored\n',
+    });
+    expect(posts()).toEqual([]);
+    expect((await bench.kvorum(["restore", "-", "--keyspace", "default"], { input })).out).toBe(
+      "restored 3 keys\n",
+    );
+  });
+
+  it("fails for a keyspace that the backup lacks", async () => {
+    const missing = await bench.kvorum(["restore", "-", "--keyspace", "user"], { input: whole(users) });
+    expect(missing).toMatchObject({ code: 3, err: "kvorum: the backup has no keyspace user\n" });
+  });
+
+  it("reads a stream that PowerShell saved to a file", async () => {
+    bench.answer = holding({});
+    const path = join(folder, "all.ndjson");
+    writeFileSync(path, `\ufeff${whole(first, second).replaceAll("\n", "\r\n")}`, "utf16le");
+    expect(await bench.kvorum(["restore", path])).toEqual({ code: 0, out: "restored 3 keys\n", err: "" });
+  });
+
+  const jobs = { keyspace: "jobs", partition: "hash", slots: 8, shards: 2, replicas: 5 };
+  const withJobs = whole(first, second, partOf(jobs, ["", "0004"]), partOf(jobs, ["0004", ""]));
+
+  it.each([{ flags: [] }, { flags: ["--stream"] }])(
+    "creates a keyspace in its saved shape: $flags",
+    async ({ flags }) => {
+      bench.answer = holding({});
+      expect(await bench.kvorum(["restore", "-", ...flags], { input: withJobs })).toMatchObject({ code: 0 });
+      expect(created()).toEqual([{ name: "jobs", partition: "hash", slots: 8, shards: 2, replicas: 5 }]);
+    },
+  );
+
+  it("writes no key if a keyspace cannot be created", async () => {
+    bench.answer = (asked) => (asked.method === "POST" ? problem(409, "blocked") : serving(asked));
+    const { code, err } = await bench.kvorum(["restore", "-"], { input: withJobs });
+    expect(code).toBe(1);
+    expect(err).toContain("kvorum keyspaces create jobs --partition hash --slots 8 --shards 2 --replicas 5");
+    expect(posts().map(({ url }) => url)).toEqual(["/v1/admin/keyspaces"]);
+  });
+
+  it("warns if an existing keyspace has another shape", async () => {
+    const items = [{ name: "jobs", partition: "hash", slots: 256, shards: 2, replicas: 5 }];
+    bench.answer = (asked) =>
+      asked.url === "/v1/admin/keyspaces" ? { body: JSON.stringify({ items }) } : holding({})(asked);
+    expect(await bench.kvorum(["restore", "-"], { input: withJobs })).toMatchObject({
+      code: 0,
+      err: "kvorum: warning: keyspace jobs exists and keeps its slots 256 (backup: 8)\n",
+    });
+  });
+
+  it.each([
+    { slots: 1, shards: 1, keys: 20 },
+    { slots: 16, shards: 1, keys: 20 },
+    { slots: 256, shards: 1, keys: 0 },
+    { slots: 1_024, shards: 3, keys: 0 },
+    { slots: 65_536, shards: 2, keys: 20 },
+  ])(
+    "infers $slots slots and $shards shards from an old backup of $keys keys",
+    async ({ slots, shards, keys }) => {
+      const all = Array.from({ length: keys }, (_, i) => `k${i}`)
+        .sort()
+        .map((key) => ({ key, slot: slotOf(Buffer.from(key), slots) }))
+        .sort((a, b) => a.slot - b.slot);
+      const bounds = evenBoundaries(slots, shards).map((bound) => Buffer.from(bound).toString("hex"));
+      const parts = bounds.slice(1).map((end, i) => {
+        const start = bounds[i] ?? "";
+        const own = all.filter(
+          ({ slot }) => slot >= Number(`0x0${start}`) && (end === "" || slot < Number(`0x${end}`)),
+        );
+        return partOf(
+          { keyspace: "jobs", partition: "hash" },
+          [start, end],
+          ...own.map(({ key }) => item(key, 5)),
+        );
+      });
+      bench.answer = holding({});
+      await bench.kvorum(["restore", "-"], { input: whole(...parts) });
+      expect(created()).toEqual([{ name: "jobs", partition: "hash", slots, shards }]);
+    },
+  );
 });

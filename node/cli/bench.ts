@@ -7,7 +7,8 @@ import { asDocument, type Document, print } from "./documents.ts";
 import { defaultUrls, openApi, tlsReader } from "./http.ts";
 import { CommandError, exitCodes } from "./outcome.ts";
 import { benchProgram } from "./program.ts";
-import { batchesOf, putAll, type Row } from "./puts.ts";
+import { batchesOf, putAll } from "./puts.ts";
+import type { Row } from "./rows.ts";
 import * as set from "./settings.ts";
 
 const keys = 10_000;
@@ -36,7 +37,10 @@ export const bench: Run = async (context) => {
 async function fill(context: Context, base: string): Promise<void> {
   const api = openApi(context);
   const rows = rowsOf(context.values.get(set.valueBytes, 128));
-  for await (const batch of batchesOf(rows)) await putAll(context, api, base, batch);
+  for await (const batch of batchesOf(rows)) {
+    const { error } = await putAll(context, api, base, batch);
+    if (error !== undefined) throw error;
+  }
 }
 
 /** With keys as `bench/load` names them. */

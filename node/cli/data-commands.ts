@@ -129,11 +129,11 @@ export const dataCommands: readonly Command[] = [
   },
   {
     name: "import",
-    summary: "put the rows that export wrote, from stdin",
+    summary: "import NDJSON rows, as export writes them, from stdin or --file",
     args: [],
     examples: ["kvorum import < backup.ndjson", "kvorum export --url $OLD | kvorum import --url $NEW"],
     passes: false,
-    settings: set.dataSettings,
+    settings: [set.file, set.stream, ...set.dataSettings],
     load: async () => (await import("./import.ts")).importRows,
   },
   {
@@ -150,11 +150,11 @@ export const dataCommands: readonly Command[] = [
   },
   {
     name: "restore",
-    summary: "put what is missing or older than in a backup, into a cluster of any size",
-    args: ["<dir|->"],
+    summary: "restore the keyspaces and keys of a backup; keys that are newer here are kept",
+    args: ["<dir|file|->"],
     examples: ["kvorum restore /backups/2026-11-21", "gunzip < users.gz | kvorum restore -"],
     passes: false,
-    settings: set.dataSettings,
+    settings: [set.stream, ...set.dataSettings],
     load: async () => (await import("./restore.ts")).restore,
   },
 ];

@@ -54,6 +54,7 @@ export function openApi(
         if (timeoutMs < 1) throw doubt ?? last;
         const tried = await attempt(base, { request, bearer, tls, timeoutMs, read });
         if (!(tried instanceof Failure)) return tried;
+        if (tried.exitCode === exitCodes.unknown) request.onUnknown?.();
         if (doubt === undefined && tried.refusesId && request.id?.follow(tried.serverMs) === true) {
           waitMs = Math.max(waitMs, pauseMs);
           continue;

@@ -1,41 +1,146 @@
+import { decodeLines, parseSavedJson, TextError, type TextLine } from "#runtime";
+import { plainText } from "./answers.ts";
 import type { Context, Run } from "./command.ts";
 import { asDocument, print } from "./documents.ts";
 import { openApi } from "./http.ts";
+import { openInput } from "./input.ts";
 import { basePath } from "./keys.ts";
-import { linesOf } from "./lines.ts";
-import { CommandError, exitCodes } from "./outcome.ts";
-import { batchesOf, putAll, type Row, rowOf } from "./puts.ts";
-import { keyspace } from "./settings.ts";
+import { batchesOf, checkValueSize, deferInterrupt, keyCount, putAll, withProgress } from "./puts.ts";
+import { byteLength, exceedsTtlLimit, isExpired, parseRow, type Row, rowFields } from "./rows.ts";
+import { file, keyspace, stream } from "./settings.ts";
+import { Spool } from "./spool.ts";
 
-/** `kvorum import`: puts the rows that `export` wrote, in their order. */
+/** Distinct unknown fields that get a warning. */
+const warningsMax = 20;
+
+type Lines = AsyncIterable<readonly TextLine[]>;
+
+interface NumberedRow extends Row {
+  readonly line: number;
+}
+
+/** `kvorum import`: validates all rows, then writes them in order. A failure reports which lines were written. */
 export const importRows: Run = async (context) => {
-  const api = openApi(context);
-  const base = basePath(context.values.get(keyspace, "default"));
-  let imported = 0;
-  for await (const batch of batchesOf(rowsFrom(context))) {
-    await putAll(context, api, base, batch);
-    imported += batch.length;
+  const { values, io } = context;
+  const input = openInput(context, values.get(file));
+  const importer = new Importer(context, input.name);
+  const lines = decodeLines(input.name, input.chunks);
+  const spool = new Spool();
+  try {
+    if (values.get(stream, false)) await importer.write(lines);
+    else {
+      await importer.check(lines, spool);
+      await importer.write(spool.lines(), deferInterrupt(context));
+    }
+  } catch (error) {
+    throw withProgress(error, importer.progress());
+  } finally {
+    await spool.clear();
   }
-  return print(context, { imported }, () => `imported ${imported} ${imported === 1 ? "key" : "keys"}\n`);
+  const { imported, expired } = importer;
+  if (expired > 0) io.err(`kvorum: skipped ${keyCount(expired)} that had expired\n`);
+  return print(context, { imported, expired }, () => `imported ${keyCount(imported)}\n`);
 };
 
-async function* rowsFrom({ io }: Context): AsyncIterable<Row> {
-  let line = 0;
-  for await (const lines of linesOf(io.input())) {
-    for (const text of lines) {
-      line += 1;
-      const row = rowOf(asDocument(parsed(text)));
-      if (row === undefined)
-        throw new CommandError(exitCodes.failed, `line ${line}: no key and value in JSON`);
-      if (row !== "expired") yield row;
+class Importer {
+  imported = 0;
+  expired = 0;
+  readonly #context: Context;
+  readonly #name: string;
+  readonly #warned = new Set<string>();
+  /** Every line up to this one is written or expired. */
+  #lastLine = 0;
+  /** Lines of the batch that failed. */
+  readonly #written: number[] = [];
+  readonly #unknown: number[] = [];
+
+  constructor(context: Context, name: string) {
+    this.#context = context;
+    this.#name = name;
+  }
+
+  /** Validates every line and buffers it in `spool`. @throws TextError, CommandError */
+  async check(input: Lines, spool: Spool): Promise<void> {
+    let largest = { bytes: 0, line: 0 };
+    for await (const lines of input) {
+      for (const line of lines) {
+        const row = this.#parse(line);
+        const bytes = byteLength(row.value);
+        if (bytes > largest.bytes && !isExpired(row)) largest = { bytes, line: row.line };
+      }
+      await spool.add(lines);
     }
+    if (largest.bytes > 0)
+      await checkValueSize(this.#context, largest.bytes, `${this.#name}, line ${largest.line}: the value`);
+  }
+
+  /** @throws TextError, CommandError */
+  async write(input: Lines, checkInterrupt?: () => void): Promise<void> {
+    const api = openApi(this.#context);
+    const base = basePath(this.#context.values.get(keyspace, "default"));
+    for await (const batch of batchesOf(this.#liveRows(input))) {
+      checkInterrupt?.();
+      const { outcomes, error } = await putAll(this.#context, api, base, batch);
+      for (const [i, { line }] of batch.entries()) {
+        const kind = outcomes[i]?.kind;
+        if (kind === "written") this.imported += 1;
+        if (error === undefined) this.#lastLine = line;
+        else if (kind === "written") this.#written.push(line);
+        else if (kind === "unknown") this.#unknown.push(line);
+      }
+      if (error !== undefined) throw error;
+    }
+  }
+
+  /** What was written before a failure. */
+  progress(): string {
+    if (this.imported === 0 && this.#unknown.length === 0) return "nothing was imported";
+    const complete = this.#lastLine === 0 ? [] : [[1, this.#lastLine] as const];
+    const written = this.imported === 0 ? "" : ` from ${linesText(this.#written, complete)}`;
+    const unknown = this.#unknown.length === 0 ? "" : `; ${linesText(this.#unknown)} may have been written`;
+    return `imported ${keyCount(this.imported)}${written}${unknown}; no other line was written`;
+  }
+
+  async *#liveRows(input: Lines): AsyncIterable<NumberedRow> {
+    for await (const lines of input) {
+      for (const line of lines) {
+        const row = this.#parse(line);
+        if (isExpired(row)) this.expired += 1;
+        else yield row;
+      }
+    }
+  }
+
+  #parse({ number, text }: TextLine): NumberedRow {
+    if (/^\s*[[{]\s*$/.test(text))
+      throw new TextError(
+        this.#name,
+        number,
+        "expected one complete object per line: convert the file with jq -c",
+      );
+    const item = parseSavedJson(this.#name, text, number);
+    const row = parseRow(item);
+    if (typeof row === "string") throw new TextError(this.#name, number, row);
+    if (exceedsTtlLimit(row))
+      throw new TextError(this.#name, number, '"expires" is more than 3650 days ahead');
+    for (const field of Object.keys(asDocument(item))) {
+      if (rowFields.includes(field) || this.#warned.has(field) || this.#warned.size >= warningsMax) continue;
+      this.#warned.add(field);
+      const what = `ignoring the unknown field "${plainText(field.slice(0, 64))}" (known: ${rowFields.join(", ")})`;
+      this.#context.io.err(`kvorum: warning: ${this.#name}, line ${number}: ${what}\n`);
+    }
+    return { ...row, line: number };
   }
 }
 
-function parsed(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
+/** `lines 1-3, 5` @param before - ranges that precede `lines` */
+function linesText(lines: readonly number[], before: readonly (readonly [number, number])[] = []): string {
+  const ranges = [...before];
+  for (const line of lines) {
+    const last = ranges.at(-1);
+    if (last?.[1] === line - 1) ranges[ranges.length - 1] = [last[0], line];
+    else ranges.push([line, line]);
   }
+  const text = ranges.map(([first, last]) => (first === last ? first : `${first}-${last}`)).join(", ");
+  return `${/^\d+$/.test(text) ? "line" : "lines"} ${text}`;
 }

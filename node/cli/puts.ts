@@ -1,43 +1,41 @@
+/** Bulk writes for `import` and `restore`, with the outcome of every row. @module */
+import { ttlMsMax, valueBytesMax } from "#proto";
+import { TextError } from "#runtime";
+import { UsageError } from "../config.ts";
 import { bytesOf, plainText } from "./answers.ts";
-import { Failure } from "./attempt.ts";
+import { Failure, type Request } from "./attempt.ts";
 import type { Context } from "./command.ts";
-import { asDocument, type Document, documentsOf } from "./documents.ts";
-import type { Api } from "./http.ts";
+import { asDocument, documentsOf } from "./documents.ts";
+import { type Api, openApi } from "./http.ts";
 import { durationOf } from "./keys.ts";
 import { CommandError, describeProblem, exitCodeOf, exitCodes, type Problem } from "./outcome.ts";
+import type { Row } from "./rows.ts";
 
-/** The cluster takes 1,000 operations and 4 MiB at once. */
+/** The cluster accepts 1,000 operations and 4 MiB in one batch. */
 const rowsMax = 1000;
 const batchBytesMax = 3 * 2 ** 20;
-/** Behind each of them a shard that had no leader, or no room, is asked again. */
+/** Back-off before each retry of a batch that met a leaderless or overloaded shard. */
 const pausesMs = [100, 200, 400, 800, 1600, 3200];
 
-/** A key to be put, as operations of a batch have it. */
-export interface Row {
-  readonly key: unknown;
-  readonly value: unknown;
-  readonly content_type?: unknown;
-  readonly ttl?: string | undefined;
-  /** The present revision that it may replace; 0: it must be absent. */
-  readonly if_revision?: number;
+export type PutOutcome =
+  | { readonly kind: "written" | "not written" | "unknown" }
+  /** The key is at `revision`, not at the row's `ifRevision`. */
+  | { readonly kind: "conflict"; readonly revision: number };
+
+export interface PutResult {
+  /** One for each row. Without an error, each is "written" or "conflict". */
+  readonly outcomes: readonly PutOutcome[];
+  readonly error?: CommandError;
 }
 
-/** A row that export or backup wrote. @returns undefined for what is none, "expired" for one whose time is over */
-export function rowOf(item: Document): Row | "expired" | undefined {
-  const { key, value, content_type, expires } = item;
-  if (key === undefined || value === undefined) return undefined;
-  const ttlMs = typeof expires === "string" ? Math.max(0, Date.parse(expires) - Date.now()) : undefined;
-  return ttlMs === 0 ? "expired" : { key, value, content_type, ttl: durationOf(ttlMs) };
-}
-
-/** So many together as a cluster takes at once. */
-export async function* batchesOf<Item>(
+/** Groups rows, in order, into batches that the cluster accepts. */
+export async function* batchesOf<Item extends Row>(
   rows: AsyncIterable<Item> | Iterable<Item>,
 ): AsyncIterable<readonly Item[]> {
   let batch: Item[] = [];
   let bytes = 0;
   for await (const row of rows) {
-    const more = Buffer.byteLength(JSON.stringify(row));
+    const more = weightOf(row);
     if (batch.length === rowsMax || (batch.length > 0 && bytes + more > batchBytesMax)) {
       yield batch;
       batch = [];
@@ -49,69 +47,178 @@ export async function* batchesOf<Item>(
   if (batch.length > 0) yield batch;
 }
 
+/** A row's share of a batch, in bytes. A PUT accepts a content type that is not ASCII, but a batch does not. */
+function weightOf(row: Row): number {
+  if (/[\x80-\xff]/.test(row.contentType ?? "")) return Number.POSITIVE_INFINITY;
+  return Buffer.byteLength(JSON.stringify(operationOf(row)));
+}
+
+function operationOf({ key, value, contentType, ifRevision, ...lifetime }: Row): object {
+  return { put: { key, value, content_type: contentType, ttl: ttlOf(lifetime), if_revision: ifRevision } };
+}
+
+function ttlOf({ ttlMs, expiresMs }: Pick<Row, "ttlMs" | "expiresMs">): string | undefined {
+  return durationOf(
+    expiresMs === undefined ? ttlMs : Math.min(ttlMsMax, Math.max(1, expiresMs - Date.now())),
+  );
+}
+
 /**
- * Puts a batch. All of it once more when one row could not be put: of two values for one key the later has to stay.
+ * Writes a batch. A retry resends all rows, so that the later of two values for one key stays.
  * @param base - the keyspace's path: `/v1`, or `/v1/ks/NAME`
- * @returns for each row undefined, or what its condition failed with
- * @throws CommandError for every other failure
  */
 export async function putAll(
   { io }: Pick<Context, "io">,
   api: Api,
   base: string,
   rows: readonly Row[],
-): Promise<readonly (Problem | undefined)[]> {
-  const [first] = rows;
-  const body = Buffer.from(JSON.stringify({ ops: rows.map((put) => ({ put })) }));
-  if (first !== undefined && rows.length === 1 && body.length > batchBytesMax)
-    return [await putAlone(api, base, first)];
-  const done = new Set<number>();
-  for (const pauseMs of [...pausesMs, undefined]) {
-    const headers = { "content-type": "application/json" };
-    const request = { method: "POST", path: `${base}/batch`, headers, body, harmless: true } as const;
-    const answer = asDocument(await api.json(request));
-    const problems = documentsOf(answer["results"]).map(({ error }) =>
-      error === undefined ? undefined : (asDocument(error) as Problem),
-    );
-    const at = problems.findIndex((problem) => problem !== undefined && !isCondition(problem));
-    const problem = problems[at];
-    // What was put by an attempt before meets its own revision now.
-    if (problem === undefined) return problems.map((failed, i) => (done.has(i) ? undefined : failed));
-    for (const [i, failed] of problems.entries()) if (failed === undefined) done.add(i);
-    if (pauseMs === undefined || problem.retryable !== true) {
-      const what = `${plainText(rows[at]?.key)}: ${describeProblem(problem)}`;
-      throw new CommandError(exitCodeOf(problem, true), what);
+): Promise<PutResult> {
+  const outcomes: PutOutcome[] = rows.map(() => ({ kind: "not written" }));
+  const markUnknown = (i: number): void => {
+    if (outcomes[i]?.kind !== "written") outcomes[i] = { kind: "unknown" };
+  };
+  const onUnknown = (): void => rows.forEach((_, i) => void markUnknown(i));
+  try {
+    for (let tries = 0; ; tries++) {
+      const problems = await send(api, base, rows, onUnknown);
+      const conflicts: (readonly [number, Row, Problem])[] = [];
+      for (const [i, row] of rows.entries()) {
+        const problem = problems[i];
+        if (problem === undefined) outcomes[i] = { kind: "written" };
+        else if (isConflict(problem)) conflicts.push([i, row, problem]);
+        else if (exitCodeOf(problem, true) === exitCodes.unknown) markUnknown(i);
+      }
+      // A conditional write conflicts with its own earlier attempt, if that one was applied.
+      for (const [i, row, { revision }] of conflicts) {
+        const before = outcomes[i]?.kind;
+        const isOwn = before === "written" || (before === "unknown" && (await holds(api, base, row)));
+        outcomes[i] = isOwn ? { kind: "written" } : { kind: "conflict", revision: Number(revision) };
+      }
+      const at = problems.findIndex((problem) => problem !== undefined && !isConflict(problem));
+      const problem = problems[at];
+      if (problem === undefined) return { outcomes };
+      const pauseMs = pausesMs[tries];
+      if (pauseMs === undefined || problem.retryable !== true) {
+        const what = `${plainText(rows[at]?.key)}: ${describeProblem(problem)}`;
+        throw new CommandError(exitCodeOf(problem, true), what);
+      }
+      await io.sleep(pauseMs);
     }
-    await io.sleep(pauseMs);
+  } catch (error) {
+    if (error instanceof CommandError) return { outcomes, error };
+    throw error;
   }
-  throw new CommandError(exitCodes.failed, "the last pause has none behind it");
 }
 
-function isCondition({ code }: Problem): boolean {
+function isConflict({ code }: Problem): boolean {
   return code === "precondition_failed";
 }
 
-async function putAlone(api: Api, base: string, row: Row): Promise<Problem | undefined> {
-  const { key, value, content_type, ttl, if_revision } = row;
-  const condition: Readonly<Record<string, string>> =
-    if_revision === undefined
-      ? {}
-      : if_revision === 0
-        ? { "if-none-match": "*" }
-        : { "if-match": `"${if_revision}"` };
-  const request = {
-    method: "PUT",
-    path: `${base}/kv`,
-    query: { key: bytesOf(key), ttl },
-    headers: { "content-type": String(content_type), ...condition },
+/** @returns for each row its problem, or undefined if it was written @throws CommandError if the request failed */
+async function send(
+  api: Api,
+  base: string,
+  rows: readonly Row[],
+  onUnknown: () => void,
+): Promise<readonly (Problem | undefined)[]> {
+  const [first] = rows;
+  if (first !== undefined && rows.length === 1 && weightOf(first) > batchBytesMax) {
+    try {
+      await api.call({ ...singlePut(base, first), harmless: true, onUnknown });
+      return [undefined];
+    } catch (error) {
+      if (error instanceof Failure && error.problem.code !== undefined) return [error.problem];
+      throw error;
+    }
+  }
+  const body = Buffer.from(JSON.stringify({ ops: rows.map(operationOf) }));
+  const headers = { "content-type": "application/json" };
+  const answer = await api.json({
+    method: "POST",
+    path: `${base}/batch`,
+    headers,
+    body,
     harmless: true,
-    body: bytesOf(value),
-  } as const;
+    onUnknown,
+  });
+  const results = documentsOf(asDocument(answer)["results"]);
+  if (results.length !== rows.length)
+    throw new CommandError(exitCodes.failed, "the response lacks the results: is this a Kvorum node?");
+  return results.map(({ error }) => (error === undefined ? undefined : asDocument(error)));
+}
+
+function singlePut(base: string, row: Row): Request {
+  const { key, value, contentType, ifRevision } = row;
+  const headers: Record<string, string> = contentType === undefined ? {} : { "content-type": contentType };
+  if (ifRevision === 0) headers["if-none-match"] = "*";
+  else if (ifRevision !== undefined) headers["if-match"] = `"${ifRevision}"`;
+  const query = { key: bytesOf(key), ttl: ttlOf(row) };
+  return { method: "PUT", path: `${base}/kv`, query, headers, body: bytesOf(value) };
+}
+
+/** Whether the key has the row's value now. */
+async function holds(api: Api, base: string, { key, value }: Row): Promise<boolean> {
   try {
-    await api.call(request);
-    return undefined;
+    const { body } = await api.call({ method: "GET", path: `${base}/kv`, query: { key: bytesOf(key) } });
+    return Buffer.compare(body, bytesOf(value)) === 0;
   } catch (error) {
-    if (error instanceof Failure && isCondition(error.problem)) return error.problem;
+    if (error instanceof CommandError && error.exitCode === exitCodes.notFound) return false;
     throw error;
   }
+}
+
+/**
+ * Checks the largest value of an input against the cluster's `max_value_bytes`. The check is skipped if the settings cannot
+ * be read: a token for one keyspace may not read them, and writes also work while placement is unavailable.
+ * @param describe - names the value in the error
+ * @throws CommandError
+ */
+export async function checkValueSize(context: Context, bytes: number, describe: string): Promise<void> {
+  let limit: unknown;
+  try {
+    limit = asDocument(await openApi(context).json({ method: "GET", path: "/v1/admin/config" }))[
+      "max_value_bytes"
+    ];
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+  }
+  if (typeof limit !== "number" || bytes <= limit) return;
+  const fix =
+    bytes > valueBytesMax
+      ? `no cluster accepts more than ${valueBytesMax}`
+      : `raise it with "kvorum config set max_value_bytes=${bytes}"`;
+  throw new CommandError(
+    exitCodes.failed,
+    `${describe} has ${bytes} bytes, but max_value_bytes of this cluster is ${limit}: ${fix}`,
+  );
+}
+
+/**
+ * Defers Ctrl-C to the end of the current batch, so that the command can report what it wrote.
+ * @returns a function that throws CommandError after Ctrl-C
+ */
+export function deferInterrupt({ io }: Pick<Context, "io">): () => void {
+  let isInterrupted = false;
+  io.onStop(() => {
+    isInterrupted = true;
+  });
+  return () => {
+    if (isInterrupted) throw new CommandError(exitCodes.failed, "interrupted");
+  };
+}
+
+/** Adds to an expected error the report of what was written before it. Other errors are returned unchanged. */
+export function withProgress(error: unknown, progress: string): unknown {
+  if (!(error instanceof CommandError || error instanceof TextError || error instanceof UsageError))
+    return error;
+  const otherwise = error instanceof UsageError ? exitCodes.usage : exitCodes.failed;
+  return new CommandError(
+    error instanceof CommandError ? error.exitCode : otherwise,
+    `${error.message}\n  ${progress}`,
+  );
+}
+
+/** `1 key`, `2 keys` */
+export function keyCount(count: number): string {
+  return `${count} ${count === 1 ? "key" : "keys"}`;
 }

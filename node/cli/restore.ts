@@ -1,137 +1,128 @@
-import { createReadStream, existsSync } from "node:fs";
-import { readdir, readFile } from "node:fs/promises";
-import { join } from "node:path";
-import { completeName } from "./backup.ts";
-import { checkPart, type PartHead, PartOrder, PartReader, partsIn } from "./backup-parts.ts";
+import { plainText } from "./answers.ts";
+import type { PartLine } from "./backup-parts.ts";
+import { type Section, sectionsOf } from "./backup-source.ts";
 import type { Context, Run } from "./command.ts";
-import { type Document, fetchAll, print } from "./documents.ts";
+import { print } from "./documents.ts";
 import { type Api, openApi } from "./http.ts";
 import { basePath } from "./keys.ts";
-import { linesOf } from "./lines.ts";
 import { CommandError, exitCodes } from "./outcome.ts";
-import { partsFrom } from "./part-stream.ts";
-import { batchesOf, putAll, type Row, rowOf } from "./puts.ts";
-import { keyspace } from "./settings.ts";
+import { batchesOf, checkValueSize, deferInterrupt, keyCount, putAll, withProgress } from "./puts.ts";
+import { KeyspaceRestorer } from "./restore-keyspaces.ts";
+import { isExpired, type Row } from "./rows.ts";
+import { keyspace, stream } from "./settings.ts";
 
-/** A key with the revision that it had. */
-interface Kept {
-  readonly row: Row;
+interface SavedRow extends Row {
+  /** The revision in the backup. */
   readonly revision: number;
 }
 
-/** Characters of lines that are read before they are put. */
-const waitingBytesMax = 8 * 2 ** 20;
-
-/** `kvorum restore DIR|-`: puts what is missing or older than in the backup, and leaves what is newer. */
+/**
+ * `kvorum restore DIR|FILE|-`: writes the keys that are missing or older than in the backup, and keeps newer ones. The
+ * backup is checked, compared with the cluster's limits, and given its keyspaces before the first key is written.
+ */
 export const restore: Run = async (context) => {
-  const [source = ""] = context.args;
-  const parts = source === "-" ? partsFrom(context.io.input()) : await wholeBackup(source);
-  const restoring = new Restoring(context);
+  const restorer = new Restorer(context);
   try {
-    for await (const path of parts) await restoring.part(path);
+    for await (const section of sectionsOf(context, context.args[0] ?? "")) await restorer.restore(section);
   } catch (error) {
-    if (!(error instanceof CommandError) || restoring.restored === 0) throw error;
-    const done = `${restoring.restored} keys were restored before that, and stay`;
-    throw new CommandError(error.exitCode, `${error.message}; ${done}`);
+    throw withProgress(error, restorer.progress());
   }
-  const { restored, newer } = restoring;
-  return print(context, { restored, newer }, () => {
-    const rest = newer === 0 ? "" : `, left ${newer} that are newer here`;
-    return `restored ${restored} ${restored === 1 ? "key" : "keys"}${rest}\n`;
-  });
+  const { restored, newer, expired, hasFoundKeyspace } = restorer;
+  const wanted = context.values.get(keyspace);
+  if (wanted !== undefined && !hasFoundKeyspace)
+    throw new CommandError(exitCodes.notFound, `the backup has no keyspace ${wanted}`);
+  if (expired > 0) context.io.err(`kvorum: skipped ${keyCount(expired)} that had expired\n`);
+  return print(context, { restored, newer, expired }, () => `${restorer.summary()}\n`);
 };
 
-/** The files of a backup, all of them checked: of a damaged one nothing is restored. @throws CommandError */
-async function wholeBackup(folder: string): Promise<readonly string[]> {
-  const complete = join(folder, completeName);
-  if (!existsSync(complete)) {
-    const what = "there is no backup, or one that broke off: kvorum backup goes on with it";
-    throw new CommandError(exitCodes.failed, `${folder}: ${what}`);
-  }
-  const names = await readdir(folder, { withFileTypes: true });
-  const folders = names.filter((name) => name.isDirectory()).map(({ name }) => join(folder, name));
-  const paths = (await Promise.all(folders.map(partsIn))).flat();
-  const order = new PartOrder();
-  for (const path of paths) order.add(await checkPart(path));
-  const last = new PartReader().take(await readFile(complete, "utf8"));
-  order.end(last.kind === "complete" ? last.parts : 0);
-  return paths;
-}
-
-class Restoring {
+class Restorer {
   restored = 0;
   newer = 0;
+  expired = 0;
+  hasFoundKeyspace = false;
+  /** Keys whose write got no definite response. */
+  #unknown = 0;
   readonly #context: Context;
-  readonly #api: Api;
-  readonly #wanted: string | undefined;
-  readonly #known = new Set<string>();
-  #waiting: Kept[] = [];
-  #waitingBytes = 0;
+  readonly #keyspaces: KeyspaceRestorer;
+  #api: Api | undefined;
 
   constructor(context: Context) {
     this.#context = context;
-    this.#api = openApi(context);
-    this.#wanted = context.values.get(keyspace);
+    this.#keyspaces = new KeyspaceRestorer(context);
   }
 
-  /** @param path - of a part that was checked */
-  async part(path: string): Promise<void> {
-    const reader = new PartReader();
-    let base = "";
-    for await (const lines of linesOf(createReadStream(path))) {
-      for (const line of lines) {
-        const read = reader.take(line);
-        if (read.kind === "head") {
-          if (this.#wanted !== undefined && this.#wanted !== read.head.keyspace) return;
-          await this.#demandKeyspace(read.head);
-          base = basePath(read.head.keyspace);
-        } else if (read.kind === "item") {
-          this.#take(read.item, line.length);
-          if (this.#waitingBytes >= waitingBytesMax) await this.#flush(base);
+  async restore(section: Section): Promise<void> {
+    const context = this.#context;
+    const keyspaces = section.keyspaces.filter(({ name }) => this.#isWanted(name));
+    const [heaviest] = keyspaces.toSorted((a, b) => b.largest.bytes - a.largest.bytes);
+    if (heaviest === undefined) return;
+    this.hasFoundKeyspace = true;
+    const { bytes, key } = heaviest.largest;
+    await checkValueSize(context, bytes, `the value of ${plainText(key)} in keyspace ${heaviest.name}`);
+    await this.#keyspaces.prepare(keyspaces);
+    // With --stream the command may be blocked on its input, where Ctrl-C must still end it.
+    const checkInterrupt = context.values.get(stream, false) ? undefined : deferInterrupt(context);
+    const lines = section.content()[Symbol.asyncIterator]();
+    try {
+      for (let next = await lines.next(); next.done !== true; next = await lines.next()) {
+        if (next.value.kind !== "head" || !this.#isWanted(next.value.head.keyspace)) continue;
+        const base = basePath(next.value.head.keyspace);
+        for await (const batch of batchesOf(this.#rowsOfPart(lines))) {
+          checkInterrupt?.();
+          await this.#put(base, batch);
         }
       }
+    } finally {
+      await lines.return?.();
     }
-    await this.#flush(base);
   }
 
-  #take(item: Document, bytes: number): void {
-    const row = rowOf(item);
-    if (row === undefined || row === "expired") return;
-    this.#waiting.push({ row: { ...row, if_revision: 0 }, revision: Number(item["revision"]) });
-    this.#waitingBytes += bytes;
+  summary(): string {
+    const kept = this.newer === 0 ? "" : `, left ${this.newer} that are newer here`;
+    return `restored ${keyCount(this.restored)}${kept}`;
   }
 
-  async #flush(base: string): Promise<void> {
-    for await (const batch of batchesOf(this.#waiting)) {
-      const older = await this.#put(base, batch);
-      if (older.length > 0) this.newer += (await this.#put(base, older)).length;
+  /** What was changed before a failure. */
+  progress(): string {
+    const { created } = this.#keyspaces;
+    const keyspaces = created.length === 0 ? "" : `; keyspaces created: ${created.join(", ")}`;
+    if (this.restored + this.#unknown === 0) return `no key was restored${keyspaces}`;
+    const unknown = this.#unknown === 0 ? "" : `; ${this.#unknown} more may have been written`;
+    return `${this.summary()}${unknown}${keyspaces}; they stay, and a repeated restore skips them`;
+  }
+
+  #isWanted(name: string): boolean {
+    return this.#context.values.get(keyspace, name) === name;
+  }
+
+  /** Consumes `lines` up to the end of the current part. */
+  async *#rowsOfPart(lines: AsyncIterator<PartLine>): AsyncIterable<SavedRow> {
+    for (
+      let next = await lines.next();
+      next.done !== true && next.value.kind === "item";
+      next = await lines.next()
+    ) {
+      const { row, revision } = next.value;
+      if (isExpired(row)) this.expired += 1;
+      else yield { ...row, revision, ifRevision: 0 };
     }
-    this.#waiting = [];
-    this.#waitingBytes = 0;
   }
 
-  /** @returns those that are at another revision here than expected, and at an older one than in the backup */
-  async #put(base: string, batch: readonly Kept[]): Promise<readonly Kept[]> {
-    const rows = batch.map(({ row }) => row);
-    const problems = await putAll(this.#context, this.#api, base, rows);
-    return batch.flatMap(({ row, revision }, i) => {
-      const problem = problems[i];
-      if (problem === undefined) this.restored += 1;
-      else if (Number(problem.revision) < revision)
-        return [{ row: { ...row, if_revision: Number(problem.revision) }, revision }];
+  /** Creates the absent keys, then replaces the older ones unless they have changed again. */
+  async #put(base: string, batch: readonly SavedRow[]): Promise<void> {
+    this.#api ??= openApi(this.#context);
+    const { outcomes, error } = await putAll(this.#context, this.#api, base, batch);
+    const older: SavedRow[] = [];
+    for (const [i, row] of batch.entries()) {
+      const outcome = outcomes[i];
+      if (outcome?.kind === "written") this.restored += 1;
+      else if (outcome?.kind === "unknown") this.#unknown += 1;
+      else if (outcome?.kind !== "conflict") continue;
+      else if (row.ifRevision === 0 && outcome.revision > 0 && outcome.revision < row.revision)
+        older.push({ ...row, ifRevision: outcome.revision });
       else this.newer += 1;
-      return [];
-    });
-  }
-
-  async #demandKeyspace({ keyspace: name, partition }: PartHead): Promise<void> {
-    if (this.#known.has(name)) return;
-    const there = await fetchAll<"Keyspace">(this.#api, "/v1/admin/keyspaces");
-    if (name !== "default" && !there.some((one) => one.name === name)) {
-      const headers = { "content-type": "application/json" };
-      const body = Buffer.from(JSON.stringify({ name, partition }));
-      await this.#api.call({ method: "POST", path: "/v1/admin/keyspaces", headers, body, harmless: true });
     }
-    this.#known.add(name);
+    if (error !== undefined) throw error;
+    if (older.length > 0) await this.#put(base, older);
   }
 }

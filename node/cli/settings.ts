@@ -96,6 +96,10 @@ export const file: Setting<string> = textSetting({
   value: "FILE",
   help: "read it from FILE, not from stdin",
 });
+export const stream: Setting<boolean> = switchSetting({
+  flag: "stream",
+  help: "write while reading, instead of buffering the input in TMPDIR and checking all of it first",
+});
 export const ttl: Setting<number> = durationSetting({
   flag: "ttl",
   value: "TIME",

@@ -51,7 +51,7 @@ it("gives a shard as lines: what it is, its keys with all that is theirs, and wh
   const lines = body.split("\n");
   expect(lines.slice(0, 3).map((line) => JSON.parse(line))).toEqual([
     {
-      ...{ backup: 1, keyspace: "default", partition: "hash", start: "0040", end: "0080" },
+      ...{ backup: 1, keyspace: "default", partition: "hash", slots: 256, start: "0040", end: "0080" },
       ...{ revision: 1_795_251_623_667_083, at: expect.stringMatching(/^\d{4}-.*Z$/) },
     },
     {

@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import { decodeKey, noBytes } from "#proto";
-import type { Router, ViewOutcome, ViewPage } from "#router/routing";
+import type { RouteCache, Router, ViewOutcome, ViewPage } from "#router/routing";
 import { authoriseRange } from "./access.ts";
 import { demandJson } from "./admin.ts";
 import { jsonOfBytes } from "./byte-values.ts";
@@ -16,6 +16,7 @@ const linesType = "application/x-ndjson";
 
 export interface BackupOptions {
   readonly router: Pick<Router, "view">;
+  readonly cache: Pick<RouteCache, "keyspace">;
   readonly nodeName: NodeName;
 }
 
@@ -42,7 +43,11 @@ export class BackupHandler {
     this.#options.router.view({ keyspace, start, timeoutMs }, (outcome) => {
       const head = servedHead(outcome, this.#options.nodeName);
       if (outcome.kind === "failed") exchange.fail(problemOf(outcome, head));
-      else new BackupLines(exchange, outcome, part).begin(head);
+      else
+        new BackupLines(exchange, outcome, part).begin(
+          head,
+          this.#options.cache.keyspace(keyspace)?.sorted.length,
+        );
     });
   }
 }
@@ -61,7 +66,8 @@ class BackupLines {
     this.#start = start;
   }
 
-  begin(head: string): void {
+  /** @param shards - of the keyspace, as far as this router knows them */
+  begin(head: string, shards: number | undefined): void {
     const { method, response } = this.#exchange;
     const { view, revision, keyspace, end } = this.#opened;
     const isOpen = this.#exchange.open(
@@ -74,9 +80,17 @@ class BackupLines {
       return;
     }
     const { name, partition } = keyspace;
+    const shape = {
+      slots: partition === "hash" ? keyspace.slots : undefined,
+      shards: shards === 0 ? undefined : shards,
+      // A keyspace that follows the cluster's `replicas` follows that of the cluster it is restored into.
+      replicas: keyspace.ownReplicas === true ? keyspace.replicas : undefined,
+    };
     const at = new Date().toISOString();
     const bounds = { start: this.#start, end: Buffer.from(end).toString("hex") };
-    this.#write(`${JSON.stringify({ backup: 1, keyspace: name, partition, ...bounds, revision, at })}\n`);
+    this.#write(
+      `${JSON.stringify({ backup: 1, keyspace: name, partition, ...shape, ...bounds, revision, at })}\n`,
+    );
   }
 
   #write(text: string): void {

@@ -109,7 +109,7 @@ export class HttpServer {
     this.#transaction = new TransactionHandler({ router, nodeName, limits });
     this.#watch = new WatchHandler({ router, ownName: name, clock });
     this.#scan = new ScanHandler({ router, nodeName });
-    this.#backup = new BackupHandler({ router, nodeName });
+    this.#backup = new BackupHandler({ router, cache, nodeName });
     this.#admin = new AdminHandlers({ router, nodeName, clock });
     this.#pages = new Pages(options, {
       metrics,
