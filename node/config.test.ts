@@ -139,6 +139,9 @@ describe("kinds of values", () => {
   it.each([
     ["127.0.0.1:7401", { host: "127.0.0.1", port: 7401 }],
     ["[::1]:7401", { host: "::1", port: 7401 }],
+    ["[0:0:0:0:0:0:0:1]:7401", { host: "::1", port: 7401 }],
+    ["[FE80::1%eth0]:7401", { host: "fe80::1%eth0", port: 7401 }],
+    ["[1::2::3]:7401", "refused"],
     ["localhost:0", { host: "localhost", port: 0 }],
     ["7401", "refused"],
     ["::1:7401", "refused"],

@@ -275,19 +275,40 @@ export function isHostPort(value: unknown): value is HostPort {
   return typeof value === "object" && value !== null && "host" in value && "port" in value;
 }
 
-/** As `addressSetting` reads it. */
+/** The inverse of `parseAddress`. */
 export function addressText({ host, port }: HostPort): string {
   return `${host.includes(":") ? `[${host}]` : host}:${port}`;
 }
 
-/** `127.0.0.1:7401`, `[::1]:7401`. */
+/** @returns the shortest spelling of an IPv6 address without brackets or zone; undefined for any other text */
+export function canonicalIpv6(text: string): string | undefined {
+  const url = `http://[${text}]`;
+  return /^[\da-f:.]+$/i.test(text) && URL.canParse(url) ? new URL(url).hostname.slice(1, -1) : undefined;
+}
+
+/** Parses `127.0.0.1:7401`, `[::1]:7401` or `[fe80::1%eth0]:7401`. @returns undefined if it is none of these */
+export function parseAddress(text: string): HostPort | undefined {
+  const [, literal, zone = "", name, digits] =
+    /^(?:\[([^%]+)(%[\w.-]+)?\]|([^\s:/[\]]+)):(\d{1,5})$/.exec(text) ?? [];
+  // An IPv4 address needs no brackets, but may have them.
+  const host = literal === undefined ? name : /^[\d.]+$/.test(literal) ? literal : canonicalIpv6(literal);
+  const port = Number(digits);
+  return host === undefined || port > 65_535 ? undefined : { host: host + zone, port };
+}
+
+/** The addition to an error message if `text` looks like an IPv6 address without brackets; otherwise empty. */
+export function bracketHint(text: string): string {
+  return /^(?:\w+:\/\/)?[\da-f]*:[\da-f]*:/i.test(text)
+    ? "; put an IPv6 address in brackets, as in [::1]"
+    : "";
+}
+
 export function addressSetting(named: Valued): Setting<HostPort> {
   return single(named, (text) => {
-    const match = /^(?:\[([0-9a-fA-F:.%]+)\]|([^\s:/[\]]+)):(\d{1,5})$/.exec(text);
-    const host = match?.[1] ?? match?.[2];
-    const port = Number(match?.[3]);
-    if (host === undefined || port > 65_535) throw new BadValue(`expected HOST:PORT, got ${quote(text)}`);
-    return { host, port };
+    const address = parseAddress(text);
+    if (address === undefined)
+      throw new BadValue(`expected HOST:PORT, got ${quote(text)}${bracketHint(text)}`);
+    return address;
   });
 }
 

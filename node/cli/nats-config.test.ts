@@ -126,6 +126,43 @@ it("who has no certificate of one of its hosts is not let in", async () => {
   await expect(connectNats({ ...stranger, tls: { caFile, certificate } })).rejects.toThrow("no connection");
 });
 
+it("writes IP addresses as routes and as subjects of certificates", async () => {
+  const hosts = ["2001:db8::1", "[2001:db8::2]=4", "192.0.2.3", "--client", "2001:db8::4=gate"];
+  const { out } = await bench.kvorum(["nats-config", "--cluster", "p", ...hosts]);
+  expect(out.match(/(?<=@).*(?=")/g)).toEqual(["[2001:db8::1]:6222", "[2001:db8::2]:6222", "192.0.2.3:6222"]);
+  expect(out.match(/(?<=user: "CN=)[^"]*/g)).toEqual([
+    "2001:db8::1",
+    "2001:db8::2",
+    "192.0.2.3",
+    "2001:db8::4",
+  ]);
+});
+
+it("nats-server admits the certificate of an IPv6 host as its node", async () => {
+  const { out } = await bench.kvorum(["nats-config", "--cluster", "six", "::1"]);
+  const file = pem("host-ipv6");
+  // Over IPv4, because the machine may have no IPv6. The certificate is its own authority.
+  const configuration = out
+    .replace(/^port: 4222$/m, "")
+    .replace(/^cluster \{[\s\S]*/m, "")
+    .replace(/\/etc\/kvorum\/ca\.pem/, file)
+    .replaceAll(/\/etc\/kvorum\/(cert|key)\.pem/g, pem("host-a"));
+  const server = await startNatsServer({ configuration });
+  servers.push(server);
+  const tls = { caFile, certificate: { certFile: file, keyFile: file } };
+  const wire = await connectNats({
+    servers: [server.url],
+    name: "six",
+    logger: silentLogger,
+    timeoutMs: 10_000,
+    tls,
+  });
+  wires.push(wire);
+  const received = new Promise((resolve) => wire.subscribe("kvorum.six.1.*", resolve));
+  wire.publish("kvorum.six.1.1", new Uint8Array(1));
+  expect(await received).toBe("kvorum.six.1.1");
+});
+
 it("a router speaks under its name, and hears no one that wants to join", async () => {
   const { out } = await bench.kvorum([
     "nats-config",
@@ -144,7 +181,10 @@ it("a router speaks under its name, and hears no one that wants to join", async 
 it.each([
   { args: ["a.test"], names: "--cluster" },
   { args: ["--cluster", "prod"], names: "<host>" },
-  { args: ["--cluster", "prod", "10.0.0.1"], names: "10.0.0.1" },
+  { args: ["--cluster", "prod", "10.0.0.256"], names: "10.0.0.256" },
+  { args: ["--cluster", "prod", "[::1]:4222"], names: "without a port" },
+  { args: ["--cluster", "prod", "fe80::1%eth0"], names: "or zone" },
+  { args: ["--cluster", "prod", "::1", "[0::1]"], names: "::1 and 0::1" },
   { args: ["--cluster", "prod", 'a"b'], names: 'a\\"b' },
   { args: ["--cluster", "prod", "a.test=gate"], names: "HOST=N" },
   { args: ["--cluster", "prod", "a.test", "--client", "b.test"], names: "HOST=NAME" },

@@ -1,11 +1,13 @@
 import { randomBytes } from "node:crypto";
-import { UsageError } from "../config.ts";
+import { isIP, isIPv4 } from "node:net";
+import { addressText, canonicalIpv6, UsageError } from "../config.ts";
 import type { Run } from "./command.ts";
 import { exitCodes } from "./outcome.ts";
 import { cluster, natsClient } from "./settings.ts";
 
 /** Whom a certificate of `host` lets in. */
 interface User {
+  /** A DNS name, or an IP address as it was typed, without brackets. */
   readonly host: string;
   /** What it speaks under: a node's id, or `x` and a router's name. */
   readonly address: string;
@@ -18,18 +20,28 @@ export const natsConfig: Run = ({ values, args, io }) => {
   const servers = args.map((text, at) => userOf(text, String(at + 1)));
   const users = [...servers, ...values.get(natsClient, []).map((text) => userOf(text))];
   for (const [at, { host, address }] of users.entries()) {
-    const other = users.slice(0, at).find((user) => user.host === host || user.address === address);
+    const other = users
+      .slice(0, at)
+      .find((user) => identityOf(user.host) === identityOf(host) || user.address === address);
     if (other !== undefined) throw new UsageError(`${other.host} and ${host} would be the same`);
   }
   io.out(natsConfiguration(name, servers, users));
   return Promise.resolve(exitCodes.ok);
 };
 
+function identityOf(host: string): string {
+  return canonicalIpv6(host) ?? host.toLowerCase();
+}
+
 /** @param nodeId - where the text has none @throws UsageError */
 function userOf(text: string, nodeId?: string): User {
-  const [host = "", who = nodeId, ...rest] = text.split("=");
-  if (!/^(?=.*[a-z])[a-z0-9]([a-z0-9.-]*[a-z0-9])?$/i.test(host) || rest.length > 0)
-    throw new UsageError(`expected the name of a host, got ${JSON.stringify(text)}`);
+  const [typed = "", who = nodeId, ...rest] = text.split("=");
+  const host = typed.replace(/^\[(.*:.*)\]$/, "$1");
+  const isName = /^(?=.*[a-z])[a-z0-9]([a-z0-9.-]*[a-z0-9])?$/i.test(host);
+  if (!(isName || isIPv4(host) || canonicalIpv6(host) !== undefined) || rest.length > 0)
+    throw new UsageError(
+      `expected a host name or an IP address, without a port or zone, got ${JSON.stringify(text)}`,
+    );
   if (who !== undefined && /^[1-9]\d{0,5}$/.test(who)) return { host, address: who };
   if (who !== undefined && nodeId === undefined && /^[a-z][a-z0-9_-]{0,62}$/.test(who))
     return { host, address: `x${who}` };
@@ -57,7 +69,7 @@ ping_max: 2
 write_deadline: "1s"
 ${tls("verify_and_map")}
 authorization {
-  # Nodes and routers, by the DNS name in their certificates. Each speaks and listens under its own address alone.
+  # Nodes and routers, by the DNS name or the subject of their certificates. Each speaks and listens under its own address alone.
   users: [
 ${users.map((user) => userLines(name, user)).join("")}  ]
 }
@@ -67,7 +79,7 @@ cluster {
   authorization { user: server, password: "${secret}" }
   ${tls("verify")}
   routes: [
-${hosts.map((host) => `    "nats-route://server:${secret}@${host}:6222"\n`).join("")}  ]
+${hosts.map((host) => `    "nats-route://server:${secret}@${addressText({ host, port: 6222 })}"\n`).join("")}  ]
 }
 `;
 }
@@ -77,7 +89,9 @@ function userLines(cluster: string, { host, address }: User): string {
   const subscribe = [`kvorum.${cluster}.${address}.*`, `kvorum-bulk.${cluster}.${address}.*`];
   // Nodes answer those who want to join.
   if (!address.startsWith("x")) subscribe.push(`kvorum.${cluster}.join.*`);
-  return `    { user: "${host}", permissions: {
+  // nats-server maps a certificate to a user by its DNS names or its subject, but not by its IP addresses.
+  const user = isIP(host) === 0 ? host : `CN=${host}`;
+  return `    { user: "${user}", permissions: {
       publish: ${JSON.stringify(publish)}
       subscribe: ${JSON.stringify(subscribe)}
     } }

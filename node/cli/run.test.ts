@@ -264,3 +264,11 @@ describe("commands about the command", () => {
     },
   );
 });
+
+it.each([
+  ["get", "k", "--url", "::1:7401"],
+  ["router", "--http", "2001:db8::1:7401"],
+  ["router", "--nats", "nats://::1:4222"],
+])("asks for brackets around an IPv6 address: %s %s %s", async (...argv) => {
+  expect(await kvorum(argv)).toMatchObject({ code: 2, err: expect.stringContaining("in brackets") });
+});

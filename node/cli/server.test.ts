@@ -62,8 +62,10 @@ describe("off loopback", () => {
   });
 
   it("knows the loopback's names", () => {
-    expect(["127.0.0.1", "127.9.9.9", "localhost", "::1"].every(isLoopback)).toBe(true);
-    expect(["0.0.0.0", "::", "127.0.0.1.evil.example", "10.0.0.1"].some(isLoopback)).toBe(false);
+    expect(["127.0.0.1", "127.9.9.9", "localhost", "::1", "::ffff:7f00:1"].every(isLoopback)).toBe(true);
+    expect(
+      ["0.0.0.0", "::", "::ffff:a00:1", "::ffff:7f:1", "127.0.0.1.evil.example", "10.0.0.1"].some(isLoopback),
+    ).toBe(false);
   });
 });
 

@@ -128,7 +128,8 @@ function required<T>(values: Values, setting: Setting<T>): T {
 }
 
 export function isLoopback(host: string): boolean {
-  return host === "localhost" || host === "::1" || /^127(?:\.\d{1,3}){3}$/.test(host);
+  // The last form is 127.0.0.0/8 mapped to IPv6, as `parseAddress` spells it.
+  return /^(?:localhost|::1|127(?:\.\d{1,3}){3}|::ffff:7f[\da-f]{2}:[\da-f]{1,4})$/.test(host);
 }
 
 function serve(

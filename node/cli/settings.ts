@@ -1,6 +1,7 @@
 /** Every flag of every command, so that a name means one thing everywhere. @module */
 import {
   addressSetting,
+  bracketHint,
   bytesSetting,
   choiceSetting,
   durationSetting,
@@ -29,7 +30,7 @@ function urlProblem(schemes: readonly string[]): (text: string) => string | unde
     const scheme = URL.canParse(text) ? new URL(text).protocol : "";
     return schemes.includes(scheme)
       ? undefined
-      : `expected a URL (${schemes.join("//, ")}//), got ${JSON.stringify(text)}`;
+      : `expected a URL (${schemes.join("//, ")}//), got ${JSON.stringify(text)}${bracketHint(text)}`;
   };
 }
 
@@ -38,7 +39,7 @@ function natsProblem(text: string): string | undefined {
   if (text.includes("@"))
     return "a login does not belong in a URL, where others can read it: give --nats-user and --nats-password-file";
   const isServer = /^(?:nats|tls):\/\/[^/]/.test(text) && URL.canParse(text);
-  return isServer ? undefined : "expected URLs as nats://HOST:PORT or tls://HOST:PORT";
+  return isServer ? undefined : `expected URLs as nats://HOST:PORT or tls://HOST:PORT${bracketHint(text)}`;
 }
 
 const partitions = ["hash", "range"] as const;

@@ -49,7 +49,9 @@ export async function localViews(context: Context): Promise<readonly LocalView[]
   const asked = new Set(given.map((base) => new URL(base).host));
   const others = first
     .flatMap((view) => view?.nodes ?? [])
-    .flatMap(({ http = "" }) => (http === "" || asked.has(http) ? [] : [`${protocol}//${http}`]));
+    .flatMap(({ http = "" }) => (http === "" || asked.has(http) ? [] : [`${protocol}//${http}`]))
+    // A URL cannot name the zone of a link-local IPv6 address.
+    .filter((address) => URL.canParse(address));
   const more = await Promise.all([...new Set(others)].map((base) => ask(context, base)));
   const views = [...first, ...more].filter((view) => view !== undefined);
   return views.filter(({ node }, i) => views.findIndex((one) => one.node === node) === i);

@@ -88,7 +88,7 @@ async function listenAt(
     await listen(address);
   } catch (error) {
     const why = error instanceof Error ? error.message : String(error);
-    throw new Error(`--${flag} ${address.host}:${address.port} cannot be used: ${why}`);
+    throw new Error(`--${flag} ${addressText(address)} cannot be used: ${why}`);
   }
 }
 

@@ -23,13 +23,13 @@ export class OriginGuard {
   readonly #remembered = new Map<string, boolean>();
 
   constructor(rules: OriginRules) {
-    this.#hosts = new Set(rules.hosts.map((host) => host.toLowerCase()));
+    this.#hosts = new Set(rules.hosts.map(canonical));
     this.#origins = new Set(rules.corsOrigins.map((origin) => origin.toLowerCase().replace(/\/$/, "")));
   }
 
   /** One more name of this server. */
   allow(host: string): void {
-    this.#hosts.add(host.toLowerCase());
+    this.#hosts.add(canonical(host));
     this.#remembered.clear();
   }
 
@@ -40,11 +40,11 @@ export class OriginGuard {
   checkHost(host: string, localAddress: string | undefined): void {
     let ours = this.#remembered.get(host);
     if (ours === undefined) {
-      ours = this.#isOurs(host.toLowerCase());
+      ours = this.#isOurs(canonical(host));
       if (this.#remembered.size >= rememberedMax) this.#remembered.clear();
       this.#remembered.set(host, ours);
     }
-    if (ours || isLocalAddress(nameOf(host), localAddress)) return;
+    if (ours || isLocalAddress(host, localAddress)) return;
     throw new Problem(
       "forbidden",
       `the Host ${JSON.stringify(host)} is none of this server's; --host allows it`,
@@ -70,6 +70,14 @@ export class OriginGuard {
   }
 }
 
+/** One spelling for each host: lower case, an IPv6 address in its shortest form, and in brackets only before a port. */
+function canonical(host: string): string {
+  const [, literal = host, port] = /^\[([^\]]*)\](:\d*)?$/.exec(host) ?? [];
+  if (isIP(literal) !== 6) return host.toLowerCase();
+  const bracketed = new URL(`http://[${literal.replace(/%.*/, "")}]`).hostname;
+  return port === undefined ? bracketed.slice(1, -1) : bracketed + port;
+}
+
 /** Without port and brackets. */
 function nameOf(host: string): string {
   const match = /^\[([^\]]*)\](?::\d*)?$/.exec(host) ?? /^([^:]*)(?::\d*)?$/.exec(host);
@@ -85,7 +93,9 @@ function isLoopback(name: string): boolean {
   );
 }
 
-function isLocalAddress(name: string, localAddress: string | undefined): boolean {
+function isLocalAddress(host: string, localAddress: string | undefined): boolean {
+  const name = nameOf(host);
   if (localAddress === undefined || isIP(name) === 0) return false;
-  return name === localAddress || `::ffff:${name}` === localAddress;
+  if (name === localAddress || `::ffff:${name}` === localAddress) return true;
+  return canonical(name) === canonical(localAddress);
 }

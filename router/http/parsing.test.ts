@@ -274,7 +274,7 @@ describe("token files", () => {
 
 describe("Host and Origin", () => {
   const guard = new OriginGuard({
-    hosts: ["kv.example", "10.0.0.5:7401"],
+    hosts: ["kv.example", "10.0.0.5:7401", "[2001:DB8:0::1]", "2001:db8::0:2", "[2001:db8:0::3]:7401"],
     corsOrigins: ["https://app.example/"],
   });
 
@@ -284,6 +284,13 @@ describe("Host and Origin", () => {
     { host: "127.0.0.1", code: "none" },
     { host: "127.9.9.9:1", code: "none" },
     { host: "[::1]:7401", code: "none" },
+    { host: "[0:0:0:0:0:0:0:1]:7401", code: "none" },
+    { host: "[2001:db8::1]:7401", code: "none" },
+    { host: "[2001:db8::2]", code: "none" },
+    { host: "[2001:db8::3]:7401", code: "none" },
+    { host: "[2001:db8::3]:7402", code: "forbidden" },
+    { host: "[::ffff:c0a8:102]:7401", code: "none" },
+    { host: "[1::2::3]:7401", code: "forbidden" },
     { host: "KV.example:80", code: "none" },
     { host: "10.0.0.5:7401", code: "none" },
     { host: "10.0.0.6:7401", code: "forbidden" },
