@@ -32,3 +32,25 @@ export function decodeExpire(bytes: Uint8Array): ExpireCommand {
     }),
   };
 }
+
+export const watermarkTag = 75;
+
+/** Moves a shard's expiry watermark (R26). `ms` is wall clock in ms since 1970. */
+export type WatermarkCommand =
+  /** Every key whose TTL ends at or before `ms` is absent from here on. */
+  | { readonly kind: "raise"; readonly ms: number }
+  /** No hidden row is left. Void unless the watermark is still `ms` and the shard's range is still at `version`. */
+  | { readonly kind: "clear"; readonly ms: number; readonly version: number };
+
+export function encodeWatermark(command: WatermarkCommand): Uint8Array {
+  return encode([watermarkTag, command.ms, command.kind === "clear" ? command.version : null]);
+}
+
+/** @throws ProtocolError */
+export function decodeWatermark(bytes: Uint8Array): WatermarkCommand {
+  const f = FieldReader.of(bytes, "expiry watermark");
+  f.choice([watermarkTag]);
+  const ms = f.integer();
+  const version = f.optional((r) => r.integer());
+  return version === undefined ? { kind: "raise", ms } : { kind: "clear", ms, version };
+}

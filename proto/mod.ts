@@ -74,7 +74,17 @@ export {
   KvorumError,
   type Outcome,
 } from "./errors.ts";
-export { decodeExpire, type ExpireCommand, type Expired, encodeExpire, expireTag } from "./expire.ts";
+export {
+  decodeExpire,
+  decodeWatermark,
+  type ExpireCommand,
+  type Expired,
+  encodeExpire,
+  encodeWatermark,
+  expireTag,
+  type WatermarkCommand,
+  watermarkTag,
+} from "./expire.ts";
 export {
   type Address,
   addressOf,
@@ -300,6 +310,7 @@ export {
   contentTypeBytesMax,
   decodeValueRow,
   encodeValueRow,
+  expiryOfRow,
   revisionOfRow,
   rowWithoutValue,
   type StoredValue,

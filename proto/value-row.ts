@@ -78,6 +78,11 @@ export function revisionOfRow(row: Uint8Array | undefined): number {
   return readInteger(row, revisionAt);
 }
 
+/** When the row's TTL ends, wall clock in ms since 1970; infinite without a TTL or a row. @throws ProtocolError */
+export function expiryOfRow(row: Uint8Array | undefined): number {
+  return row?.[0] === formatExpiring ? readInteger(row, expiresAt) : Number.POSITIVE_INFINITY;
+}
+
 const scratch = new DataView(new ArrayBuffer(8));
 
 /** A view of the whole row, made for one number, would cost ten times as much. */

@@ -5,10 +5,12 @@ import {
   encodeKeepHistory,
   encodeMergeStep,
   encodeSplit,
+  encodeWatermark,
   type GroupId,
   type KeepHistory,
   type MergeStep,
   type SplitCommand,
+  type WatermarkCommand,
 } from "#proto";
 import type { GroupHost, ProposeOutcome } from "#raft/host";
 import type {
@@ -74,6 +76,11 @@ export function expireOrder(command: ExpireCommand): ShardOrder<number> {
     encode: () => encodeExpire(command),
     resultOf: (applied) => (applied as ExpireApplied).expired,
   };
+}
+
+/** Moves a shard's expiry watermark (R26). The result is the shard's clock. */
+export function watermarkOrder(command: WatermarkCommand): ShardOrder<number> {
+  return { ...floorOrder, encode: () => encodeWatermark(command) };
 }
 
 /** Has a shard keep its changes for who follows them; it comes to where its clock stands. */

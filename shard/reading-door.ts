@@ -2,6 +2,7 @@ import { appendReadRefusal, type ReadRefusal, type ReadTerms, type ShardDescript
 import type { GroupHost, ReadOutcome } from "#raft/host";
 import type { Engine } from "#storage";
 import type { Asker } from "#transport";
+import type { OverdueReads } from "./expiry/overdue-reads.ts";
 import type { ReadPace } from "./read-pace.ts";
 import type { LocalShard, LocalShards } from "./shards.ts";
 
@@ -11,6 +12,8 @@ export interface Question<Request> {
   readonly shard: LocalShard;
   readonly asker: Asker;
   readonly number: number;
+  /** The leader has expired what was due when the request arrived. */
+  readonly hasExpired?: true;
 }
 
 /**
@@ -22,12 +25,14 @@ export abstract class ReadingDoor<Request extends ReadTerms> {
   protected readonly pace: ReadPace;
   readonly #host: GroupHost;
   readonly #shards: LocalShards;
+  readonly #overdue: OverdueReads;
 
-  constructor(host: GroupHost, engine: Engine, shards: LocalShards, pace: ReadPace) {
+  constructor(host: GroupHost, engine: Engine, shards: LocalShards, pace: ReadPace, overdue: OverdueReads) {
     this.#host = host;
     this.engine = engine;
     this.pace = pace;
     this.#shards = shards;
+    this.#overdue = overdue;
   }
 
   /** @throws ProtocolError */
@@ -59,6 +64,32 @@ export abstract class ReadingDoor<Request extends ReadTerms> {
     const stale = request.consistency === "stale" ? this.#host.stalenessMs(request.shard) : undefined;
     if (stale === undefined) this.#readConfirmed(question, descriptor);
     else this.#read(question, stale);
+  }
+
+  /**
+   * Keeps a read from returning a key past its TTL, however far deletion or this replica lags (R26). A stale read falls
+   * back to a confirmed one, a follower redirects to the leader, and the leader raises the watermark and reads again.
+   * @param expiresMs - the earliest expiry among the rows to be returned
+   * @returns true if the request was taken over, and the caller must not respond
+   */
+  protected divertsForExpiry(
+    question: Question<Request>,
+    expiresMs: number,
+    stalenessMs: number | undefined,
+  ): boolean {
+    if (expiresMs === Number.POSITIVE_INFINITY || question.hasExpired === true) return false;
+    if (stalenessMs !== undefined) {
+      if (!this.#overdue.mayBeExpired(expiresMs)) return false;
+      refuse(question, { kind: "too_stale" });
+      return true;
+    }
+    if (!this.#overdue.isOverdue(expiresMs)) return false;
+    const { machine } = question.shard;
+    this.#overdue.expire(machine.group, (mayRead) => {
+      if (mayRead) this.#read({ ...question, hasExpired: true }, undefined);
+      else refuse(question, notLeader(machine.leadership.leaderNode));
+    });
+    return true;
   }
 
   /** R19: a stale read of a replica that does not know how stale it is goes this way too, staleness 0. */

@@ -1,4 +1,11 @@
-import { appendFoundRow, dataKey, type ReadRequest, readReadRequest, type ShardDescriptor } from "#proto";
+import {
+  appendFoundRow,
+  dataKey,
+  expiryOfRow,
+  type ReadRequest,
+  readReadRequest,
+  type ShardDescriptor,
+} from "#proto";
 import { type Question, ReadingDoor } from "./reading-door.ts";
 
 /** A smaller row is read and handed on in no time. */
@@ -15,13 +22,17 @@ export class ReadDoor extends ReadingDoor<ReadRequest> {
   }
 
   protected override answer(
-    { request, shard, asker, number }: Question<ReadRequest>,
+    question: Question<ReadRequest>,
     _descriptor: ShardDescriptor,
     stalenessMs: number | undefined,
   ): void {
+    const { request, shard, asker, number } = question;
     const { keyspace, key } = request;
-    const row = this.engine.get("data", dataKey(keyspace, key));
+    let row = this.engine.get("data", dataKey(keyspace, key));
     if (row !== undefined && row.length > largeBytesMin) this.pace.spend(row.length);
+    const expiresMs = expiryOfRow(row);
+    if (expiresMs <= shard.machine.watermarkMs) row = undefined;
+    else if (this.divertsForExpiry(question, expiresMs, stalenessMs)) return;
     shard.reads.add();
     shard.sample.note(key);
     const found = { clockMicros: shard.machine.clockMicros, stalenessMs, row };

@@ -188,3 +188,19 @@ it("a page is mostly full, though little more is read than is sent", () => {
     expect(read / sent, `${limit} of ${slots} slots`).toBeLessThan(slots === 256 ? 12 : 6);
   }
 });
+
+it.each([false, true])(
+  "R26: a page passes hundreds of hidden rows of a hash keyspace at once (reverse: %s)",
+  (reverse) => {
+    const engine = openMemory(new MemoryDisk());
+    const batch = engine.batch();
+    for (let i = 100; i < 1_000; i++) {
+      const stored = { revision: 1, contentType: "", value: noBytes, expiresMs: i % 450 === 0 ? 6 : 5 };
+      batch.put("data", dataKey(1, encodeKey(Buffer.from(`k${i}`), "hash", 16)), encodeValueRow(stored));
+    }
+    engine.write(batch, { sync: false }, () => {});
+    const keys = { start: noBytes, end: Buffer.from("k899"), slots: 16 };
+    const { rows } = readPage(engine, { ...plain, reverse, limit: 1, keys }, whole, 5);
+    expect(Buffer.from(decodeKey(rows[0]!, "hash")).toString()).toBe("k450");
+  },
+);

@@ -2,6 +2,7 @@ import {
   compareBytes,
   dataKey,
   encodedKeyOf,
+  expiryOfRow,
   keyBehind,
   type RawPage,
   rowWithoutValue,
@@ -33,8 +34,30 @@ const userKeyAt = encodedAt + 2;
 type Found = Pick<RawPage, "rows" | "rest" | "upTo">;
 type ByKeys = ScanRequest & Required<Pick<ScanRequest, "keys">>;
 
-/** @param shard - holds `start` */
-export function readPage(engine: Engine, request: ScanRequest, shard: ShardDescriptor): Found {
+/**
+ * @param shard - holds `start`
+ * @param watermarkMs - rows whose TTL ends at or before it are left out (R26)
+ */
+export function readPage(
+  engine: Engine,
+  request: ScanRequest,
+  shard: ShardDescriptor,
+  watermarkMs = 0,
+): Found {
+  const page = readRows(engine, request, request, shard, watermarkMs);
+  if (watermarkMs === 0 || page.rows.length > 0 || page.rest === undefined) return page;
+  // With a small limit, a long run of hidden rows would otherwise take one request for every few rows.
+  return readRows(engine, { ...request, limit: rowsMax, maxBytes: bytesMax }, request, shard, watermarkMs);
+}
+
+/** Reads as much as `request` allows, and returns as much of it as `wanted` allows. */
+function readRows(
+  engine: Engine,
+  request: ScanRequest,
+  wanted: ScanRequest,
+  shard: ShardDescriptor,
+  watermarkMs: number,
+): Found {
   const isCut =
     shard.end.length > 0 && (request.end.length === 0 || compareBytes(shard.end, request.end) < 0);
   const { keyspace, start } = request;
@@ -42,13 +65,13 @@ export function readPage(engine: Engine, request: ScanRequest, shard: ShardDescr
   const upTo = isCut ? shard.end : undefined;
   if (hasKeys(request)) {
     const { runs, upTo: readTo = upTo } = readSlots(engine, request, part);
-    return { ...pageOf(runs, request, userKeyAt), upTo: readTo };
+    return { ...pageOf(runs, wanted, userKeyAt, watermarkMs), upTo: readTo };
   }
   const { reverse } = request;
   const limit = Math.min(request.limit, rowsMax);
   const maxBytes = request.keysOnly ? readBytesMax : Math.min(request.maxBytes, bytesMax);
   const run = engine.scan(dataRange(part), { limit, maxBytes, reverse });
-  return { ...pageOf([run], request, encodedAt), upTo };
+  return { ...pageOf([run], wanted, encodedAt, watermarkMs), upTo };
 }
 
 function hasKeys(request: ScanRequest): request is ByKeys {
@@ -121,7 +144,12 @@ interface FoundRow {
 }
 
 /** Rows of the runs in one order, as far as none can be missing between them, and as far as they fit. */
-function pageOf(runs: readonly Rows[], request: ScanRequest, keyAt: number): Omit<Found, "upTo"> {
+function pageOf(
+  runs: readonly Rows[],
+  request: ScanRequest,
+  keyAt: number,
+  watermarkMs: number,
+): Omit<Found, "upTo"> {
   const { reverse, keysOnly, strict } = request;
   const compare = reverse ? (a: Uint8Array, b: Uint8Array) => compareBytes(b, a) : compareBytes;
   // A run that has more may have it right behind its last row.
@@ -137,6 +165,7 @@ function pageOf(runs: readonly Rows[], request: ScanRequest, keyAt: number): Omi
   let bytes = 0;
   for (const { key, encoded, row } of found) {
     if (last !== undefined && compare(key, last) > 0) break;
+    if (expiryOfRow(row) <= watermarkMs) continue;
     const sent = keysOnly ? rowWithoutValue(row) : row;
     bytes += encoded.length + sent.length;
     const isFull = rows.length === limit || (bytes > maxBytes && (strict || rows.length > 0));

@@ -1,4 +1,10 @@
-import { appendScanPage, decodeScanRequest, type ScanRequest, type ShardDescriptor } from "#proto";
+import {
+  appendScanPage,
+  decodeScanRequest,
+  expiryOfRow,
+  type ScanRequest,
+  type ShardDescriptor,
+} from "#proto";
 import { type Question, ReadingDoor } from "./reading-door.ts";
 import { readPage } from "./scan-page.ts";
 
@@ -16,17 +22,26 @@ export class ScanDoor extends ReadingDoor<ScanRequest> {
   }
 
   protected override answer(
-    { request, shard, asker, number }: Question<ScanRequest>,
+    question: Question<ScanRequest>,
     descriptor: ShardDescriptor,
     stalenessMs: number | undefined,
   ): void {
-    const page = readPage(this.engine, request, descriptor);
+    const { request, shard, asker, number } = question;
+    const page = readPage(this.engine, request, descriptor, shard.machine.watermarkMs);
+    const bytes = page.rows.reduce((sum, { length }) => sum + length, 0);
+    this.pace.spend(bytes + pageCostBytes);
+    if (this.divertsForExpiry(question, earliestExpiryMs(page.rows), stalenessMs)) return;
     const [first] = page.rows;
     if (first !== undefined) shard.sample.note(first);
     shard.reads.add();
-    const bytes = page.rows.reduce((sum, { length }) => sum + length, 0);
-    this.pace.spend(bytes + pageCostBytes);
     const { clockMicros } = shard.machine;
     asker.answer(number, { ...page, clockMicros, stalenessMs }, appendScanPage, bytes);
   }
+}
+
+/** @param rows - flat: key, value, key, value… */
+function earliestExpiryMs(rows: readonly Uint8Array[]): number {
+  let earliestMs = Number.POSITIVE_INFINITY;
+  for (let i = 1; i < rows.length; i += 2) earliestMs = Math.min(earliestMs, expiryOfRow(rows[i]));
+  return earliestMs;
 }

@@ -115,6 +115,8 @@ beforeEach(() => {
   engine.write(tx.batch, { sync: true }, () => {});
   host.machine.load();
   lead("leader", 1);
+  // The sweeper finds that the shard has no TTL.
+  clock.advance(0);
 });
 
 /** The answer, where it came at once; never a second one. */

@@ -15,8 +15,10 @@ import type { Clock, Logger } from "#runtime";
 import type { Engine } from "#storage";
 import type { Rpc } from "#transport";
 import { ChangesDoor } from "./changes/door.ts";
+import { OverdueReads } from "./expiry/overdue-reads.ts";
 import { ExpirySweeper } from "./expiry/sweeper.ts";
 import type { LogCommand } from "./machine/log-command.ts";
+import { watermarkSince } from "./machine/log-commands.ts";
 import type { ShardStateMachine } from "./machine/machine.ts";
 import {
   expireOrder,
@@ -28,6 +30,7 @@ import {
   type SplitOutcome,
   splitOrder,
   type Undecided,
+  watermarkOrder,
 } from "./orders.ts";
 import { ReadPace } from "./read-pace.ts";
 import { ReadDoor } from "./reads.ts";
@@ -68,9 +71,10 @@ export class ShardService implements StateMachineFactory {
     this.#options = options;
     this.#settings = options.settings;
     const { engine, clock, commands } = options;
-    this.#expiry = new ExpirySweeper(engine, clock, (group, command, done) =>
-      this.#propose(group, expireOrder(command), done),
-    );
+    this.#expiry = new ExpirySweeper(engine, clock, {
+      expire: (group, command, done) => this.#propose(group, expireOrder(command), done),
+      watermark: (group, command, done) => this.#propose(group, watermarkOrder(command), done),
+    });
     this.#shards = new LocalShards(engine, clock, this.#expiry, commands);
   }
 
@@ -83,12 +87,14 @@ export class ShardService implements StateMachineFactory {
       settings: () => this.#settings,
       closedBecause: (shard) => this.#closedBecause(shard),
       clusterVersion,
+      beforeWrite: (group) => this.#expiry.beforeWrite(group),
     };
     const writes = new WriteDoor(host, this.#shards, gate, clock);
     const readPace = new ReadPace(clock);
-    const reads = new ReadDoor(host, engine, this.#shards, readPace);
-    const scans = new ScanDoor(host, engine, this.#shards, new ReadPace(clock));
-    const views = new ViewDoor(host, engine, this.#shards, readPace, clock);
+    const overdue = new OverdueReads(clock, this.#expiry, () => clusterVersion() >= watermarkSince);
+    const reads = new ReadDoor(host, engine, this.#shards, readPace, overdue);
+    const scans = new ScanDoor(host, engine, this.#shards, new ReadPace(clock), overdue);
+    const views = new ViewDoor(host, engine, this.#shards, readPace, overdue, clock);
     this.#views = views;
     const changes = new ChangesDoor(host, this.#shards, orders, {
       clock,

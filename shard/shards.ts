@@ -73,6 +73,7 @@ export class LocalShards implements StateMachineFactory {
         closed: (gone) => this.#closed(gone),
         ttlSet: (changed, key, expiresMs) => this.#expiry.ttlSet(changed, key, expiresMs),
         keysCame: (changed) => this.#expiry.keysCame(changed),
+        watermarkRaised: (changed) => this.#expiry.watermarkRaised(changed),
         hasNews: (changed) => this.onNews(changed.group),
       },
       locate: (keyspace, key) => this.locate(keyspace, key),

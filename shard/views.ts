@@ -4,6 +4,7 @@ import {
   appendScanPage,
   decodeViewPageRequest,
   encodedKeyOf,
+  expiryOfRow,
   noBytes,
   type RawPage,
   type ReadRequest,
@@ -15,6 +16,7 @@ import type { GroupHost } from "#raft/host";
 import type { Cancel, Clock } from "#runtime";
 import type { Engine, RangeCursor } from "#storage";
 import type { Asker } from "#transport";
+import type { OverdueReads } from "./expiry/overdue-reads.ts";
 import type { ReadPace } from "./read-pace.ts";
 import { type Question, ReadingDoor } from "./reading-door.ts";
 import { dataRange } from "./rows/owned-rows.ts";
@@ -29,6 +31,8 @@ const pageBytes = 256 * 1024;
 interface View {
   readonly cursor: RangeCursor;
   readonly clockMicros: number;
+  /** The expiry watermark when the view was opened (R26). */
+  readonly watermarkMs: number;
   /** Which page `last` is; -1: none was read. */
   page: number;
   last: RawPage | undefined;
@@ -41,8 +45,15 @@ export class ViewDoor extends ReadingDoor<ReadRequest> {
   readonly #views = new Map<number, View>();
   #opened = 0;
 
-  constructor(host: GroupHost, engine: Engine, shards: LocalShards, pace: ReadPace, clock: Clock) {
-    super(host, engine, shards, pace);
+  constructor(
+    host: GroupHost,
+    engine: Engine,
+    shards: LocalShards,
+    pace: ReadPace,
+    overdue: OverdueReads,
+    clock: Clock,
+  ) {
+    super(host, engine, shards, pace, overdue);
     this.#clock = clock;
   }
 
@@ -77,7 +88,7 @@ export class ViewDoor extends ReadingDoor<ReadRequest> {
     { request, shard, asker, number }: Question<ReadRequest>,
     { end }: ShardDescriptor,
   ): void {
-    const { clockMicros } = shard.machine;
+    const { clockMicros, watermarkMs } = shard.machine;
     if (this.#views.size >= viewsMax) {
       const result = {
         kind: "too_busy",
@@ -90,7 +101,7 @@ export class ViewDoor extends ReadingDoor<ReadRequest> {
     const cursor = this.engine.cursor([dataRange({ keyspace, start, end })]);
     this.#opened += 1;
     const id = this.#opened;
-    const view: View = { cursor, clockMicros, page: -1, last: undefined, cancel: () => {} };
+    const view: View = { cursor, clockMicros, watermarkMs, page: -1, last: undefined, cancel: () => {} };
     this.#views.set(id, view);
     this.#keep(id, view);
     asker.answer(number, { clockMicros, view: id, end }, appendOpenedView);
@@ -115,7 +126,12 @@ function pageOf(view: View, page: number): RawPage | undefined {
   if (page === view.page) return view.last;
   if (page !== view.page + 1) return undefined;
   const found = view.cursor.next(pageRows, pageBytes);
-  const rows = found?.rows.map((bytes, i) => (i % 2 === 0 ? encodedKeyOf(bytes) : bytes)) ?? [];
+  const stored = found?.rows ?? [];
+  const rows: Uint8Array[] = [];
+  for (let i = 0; i < stored.length; i += 2) {
+    const [key, row] = [stored[i] as Uint8Array, stored[i + 1] as Uint8Array];
+    if (expiryOfRow(row) > view.watermarkMs) rows.push(encodedKeyOf(key), row);
+  }
   const rest = found === undefined ? undefined : noBytes;
   view.page = page;
   view.last = { clockMicros: view.clockMicros, stalenessMs: undefined, rows, rest, upTo: undefined };

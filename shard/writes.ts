@@ -56,6 +56,8 @@ export interface WriteGate {
   closedBecause(shard: ShardDescriptor): string | undefined;
   /** What all nodes of the cluster know (R11). */
   clusterVersion(): number;
+  /** May propose commands that must precede the write in the log (R26). */
+  beforeWrite(group: GroupId): void;
 }
 
 /** The leader's door for routers' writes: all that can be refused is refused here, before the log (R12). */
@@ -149,6 +151,7 @@ export class WriteDoor {
   /** The command goes into the log as it came. */
   #propose(group: GroupId, command: Uint8Array, shard: LocalShard, asker: Asker, number: number): void {
     if (commandId(command).length > 0) this.#tellLimits(group, shard);
+    this.#gate.beforeWrite(group);
     const lane = this.#room.laneOf(command.length);
     const enteredAtMs = lane.enter(command.length);
     this.#host.propose(group, command, (outcome) => {

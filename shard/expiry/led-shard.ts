@@ -1,4 +1,11 @@
-import { type ExpireCommand, type Expired, type GroupId, keyBehind, latin1Of } from "#proto";
+import {
+  type ExpireCommand,
+  type Expired,
+  type GroupId,
+  keyBehind,
+  latin1Of,
+  type WatermarkCommand,
+} from "#proto";
 import type { Engine, Range } from "#storage";
 import type { ShardStateMachine } from "../machine/machine.ts";
 import { expiryRow, readExpiryRow } from "../rows/expiry-rows.ts";
@@ -10,32 +17,65 @@ const keysMax = 256;
 /** Rows read at once, at most. */
 const sliceRows = 1_024;
 const sliceBytes = 2 ** 20;
+/** Deletion that lags by more than this is covered by the watermark. Longer than the sweeper's period. */
+const lagMsMax = 300;
+/** Least time between two raises of a shard's watermark. */
+const raiseEveryMs = 200;
 
-/** Puts the command into the shard's log. `done` hears how many keys have gone; undefined: it did not get there. */
-export type Expire = (
-  group: GroupId,
-  command: ExpireCommand,
-  done: (expired: number | undefined) => void,
-) => void;
+/** Proposes commands to the log of a shard led here. `done` receives undefined if a command may not have been applied. */
+export interface ExpiryLog {
+  /** `done` receives the number of deleted keys. */
+  expire(group: GroupId, command: ExpireCommand, done: (expired: number | undefined) => void): void;
+  /** `done` receives the shard's clock. */
+  watermark(group: GroupId, command: WatermarkCommand, done: (clockMicros: number | undefined) => void): void;
+}
 
 /** What a piece of work has left: `more` at once, something for `later`, or `nothing` until a TTL is set. */
 export type Left = "more" | "later" | "nothing";
 
-/** Which keys of a shard led here are past their TTL. */
+interface Raise {
+  readonly ms: number;
+  /** Undefined after the command was applied. */
+  waiting: ((isApplied: boolean) => void)[] | undefined;
+}
+
+/**
+ * Expires the keys of a shard led here (R26). Deletes the keys that are due, raises the watermark while deletion lags,
+ * and clears it after deletion has caught up. All times are wall clock in ms since 1970.
+ */
 export class LedShard {
   readonly #machine: ShardStateMachine;
   readonly #engine: Pick<Engine, "get" | "scan">;
-  readonly #expire: Expire;
+  readonly #log: ExpiryLog;
   readonly #upcoming = new Upcoming();
   /** Rows not read yet: they may have expiries that memory lacks. */
   #unread: Range | undefined;
+  #unreadSinceMs: number | undefined;
   #isUnderWay = false;
+  #lastRaise: Raise | undefined;
+  /** Entries of earlier leaders were not applied at the election. They may set TTLs that have ended already. */
+  #hasInheritedEntries: boolean;
 
-  constructor(machine: ShardStateMachine, engine: Pick<Engine, "get" | "scan">, expire: Expire) {
+  constructor(
+    machine: ShardStateMachine,
+    engine: Pick<Engine, "get" | "scan">,
+    log: ExpiryLog,
+    hasInheritedEntries: boolean,
+  ) {
     this.#machine = machine;
     this.#engine = engine;
-    this.#expire = expire;
+    this.#log = log;
+    this.#hasInheritedEntries = hasInheritedEntries;
     this.readAgain();
+  }
+
+  /** False if the shard is known to have no TTL. */
+  get mayHaveTtls(): boolean {
+    return this.#isUninformed || this.#upcoming.nextMs < Number.POSITIVE_INFINITY;
+  }
+
+  get #isUninformed(): boolean {
+    return this.#hasInheritedEntries || this.#unread !== undefined;
   }
 
   /** Keys may have come of which nothing was told. */
@@ -48,34 +88,72 @@ export class LedShard {
     this.#upcoming.note(latin1Of(key), expiresMs);
   }
 
+  /** Raises the watermark if deletion lags, or if reading the rows takes so long that it might. */
+  coverLag(nowMs: number): void {
+    this.#unreadSinceMs = this.#unread === undefined ? undefined : (this.#unreadSinceMs ?? nowMs);
+    if (Math.min(this.#upcoming.nextMs, this.#unreadSinceMs ?? nowMs) <= nowMs - lagMsMax) this.raise(nowMs);
+  }
+
+  /** Raises the watermark ahead of a write, unless the write is certain to meet no overdue key. */
+  beforeWrite(nowMs: number): void {
+    if (this.#isUninformed || this.#upcoming.nextMs <= nowMs - lagMsMax) this.raise(nowMs);
+  }
+
+  /** Proposes a watermark of `nowMs`, or joins a recent proposal. */
+  raise(nowMs: number, done?: (isApplied: boolean) => void): void {
+    const last = this.#lastRaise;
+    if (last !== undefined && Math.abs(nowMs - last.ms) < raiseEveryMs) {
+      if (last.waiting === undefined) done?.(true);
+      else if (done !== undefined) last.waiting.push(done);
+      return;
+    }
+    const waiting = done === undefined ? [] : [done];
+    const raise: Raise = { ms: nowMs, waiting };
+    this.#lastRaise = raise;
+    this.#log.watermark(this.#machine.group, { kind: "raise", ms: nowMs }, (clockMicros) => {
+      const isApplied = clockMicros !== undefined;
+      raise.waiting = undefined;
+      if (isApplied) this.#hasInheritedEntries = false;
+      else if (this.#lastRaise === raise) this.#lastRaise = undefined;
+      for (const waiter of waiting) waiter(isApplied);
+    });
+  }
+
   /**
    * Does one piece: a command with what is due, or a slice of the rows.
-   * @param nowMs - wall clock
    * @param done - runs when a command under way is decided; says whether it was applied
    */
   work(nowMs: number, done: (expired: number | undefined) => void): Left {
+    const { group, frozen, present, watermarkMs } = this.#machine;
     // A frozen shard changes nothing; it thaws, or its keys become another's.
-    if (this.#isUnderWay || this.#machine.frozen !== undefined) return "later";
-    const names = this.#upcoming.due(nowMs, keysMax);
+    if (this.#isUnderWay || frozen !== undefined) return "later";
+    // An earlier leader's clock may have been ahead of this one.
+    const dueMs = Math.max(nowMs, watermarkMs);
+    const names = this.#upcoming.due(dueMs, keysMax);
     if (names.length > 0) {
-      const { keyspace } = this.#machine.present;
-      const keys = this.#stillDue(names, keyspace, nowMs);
+      const keys = this.#stillDue(names, present.keyspace, dueMs);
       if (keys.length === 0) return "more";
       this.#isUnderWay = true;
-      this.#expire(this.#machine.group, { keyspace, keys }, (expired) => {
+      this.#log.expire(group, { keyspace: present.keyspace, keys }, (expired) => {
         this.#isUnderWay = false;
         done(expired);
       });
       return "later";
     }
-    if (this.#unread === undefined && this.#upcoming.beyondMs <= nowMs) this.readAgain();
+    if (this.#unread === undefined && this.#upcoming.beyondMs <= dueMs) this.readAgain();
     if (this.#unread !== undefined) {
       this.#readSlice(this.#unread);
       return "more";
     }
     const { nextMs } = this.#upcoming;
-    if (nextMs <= nowMs) return "more";
-    return nextMs === Number.POSITIVE_INFINITY ? "nothing" : "later";
+    if (nextMs <= dueMs) return "more";
+    if (watermarkMs === 0) return nextMs === Number.POSITIVE_INFINITY ? "nothing" : "later";
+    // Every row was read and none is due, so the watermark hides nothing.
+    this.#isUnderWay = true;
+    this.#log.watermark(group, { kind: "clear", ms: watermarkMs, version: present.epoch.version }, () => {
+      this.#isUnderWay = false;
+    });
+    return "later";
   }
 
   /**

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { type ExpireCommand, encodeExpire, encodeProgram, type Step } from "#proto";
+import { type ExpireCommand, encodeExpire, encodeProgram, encodeWatermark, type Step } from "#proto";
 import type { GroupView } from "#raft/host";
 import { VirtualClock } from "#runtime";
 import type { Engine } from "#storage";
@@ -44,13 +44,19 @@ class Scene extends MachineRig {
         return found;
       },
     };
-    this.sweeper = new ExpirySweeper(engine, time, (_group, command, done) => {
-      if (this.closed) return done(undefined);
-      this.commands.push(command);
-      time.after(5, () => {
-        const [applied] = this.apply(this.time.wallMicros(), encodeExpire(command));
-        done((applied as ExpireApplied).expired);
-      });
+    this.sweeper = new ExpirySweeper(engine, time, {
+      expire: (_group, command, done) => {
+        if (this.closed) return done(undefined);
+        this.commands.push(command);
+        time.after(5, () => {
+          const [applied] = this.apply(this.time.wallMicros(), encodeExpire(command));
+          done((applied as ExpireApplied).expired);
+        });
+      },
+      watermark: (_group, command, done) => {
+        if (this.closed) return done(undefined);
+        time.after(5, () => done(this.apply(time.wallMicros(), encodeWatermark(command))[0]?.clockMicros));
+      },
     });
     this.observer = this.sweeper;
     this.reload();
@@ -161,13 +167,17 @@ it("who leads anew learns of TTLs from the rows; who leads no more proposes noth
   expect(s.left).toEqual([0, 0]);
 });
 
-it("R25: nothing goes while the node may not propose, nor while a clock that jumped ahead is not judged", () => {
+it("R25: nothing goes while the node may not propose, nor by a clock that jumped ahead and is not judged", () => {
   const s = new Scene();
   s.put("k", 10_000);
+  s.put("due", 2_000);
   s.time.advance(1_000);
   s.time.jumpedMs = 3_600_000;
+  s.sweeper.beforeWrite(s.group);
+  s.sweeper.expireNow(s.group, () => {});
   s.time.advance(2_000);
-  expect(s.commands).toEqual([]);
+  // By the clock as it was before the jump.
+  expect([s.left, s.machine.watermarkMs]).toEqual([[1, 1], 0]);
   s.closed = true;
   s.time.advance(5_000);
   expect(s.left).toEqual([1, 1]);

@@ -3,7 +3,7 @@ import type { GroupView } from "#raft/host";
 import type { Cancel, Clock } from "#runtime";
 import type { Engine } from "#storage";
 import type { ShardObserver, ShardStateMachine } from "../machine/machine.ts";
-import { type Expire, LedShard } from "./led-shard.ts";
+import { type ExpiryLog, LedShard } from "./led-shard.ts";
 
 /** So much later a key may go than its TTL says; and how long a jump of the clock can stay unseen. */
 const lookEveryMs = 250;
@@ -22,7 +22,7 @@ const doubtMs = 3_000;
 export class ExpirySweeper implements ShardObserver {
   readonly #engine: Pick<Engine, "get" | "scan">;
   readonly #clock: Clock;
-  readonly #expire: Expire;
+  readonly #log: ExpiryLog;
   readonly #led: Map<GroupId, LedShard> = new Map();
   /** Those that have a TTL, or may have one. Who had its turn goes to the end. */
   readonly #active: Set<LedShard> = new Set();
@@ -31,12 +31,14 @@ export class ExpirySweeper implements ShardObserver {
   /** How far the wall clock was ahead of the monotonic one, ms. */
   #aheadMs: number | undefined;
   #doubtedUntilMs = 0;
+  /** By how much the wall clock has jumped ahead while in doubt. */
+  #ignoredMs = 0;
   #expired = 0;
 
-  constructor(engine: Pick<Engine, "get" | "scan">, clock: Clock, expire: Expire) {
+  constructor(engine: Pick<Engine, "get" | "scan">, clock: Clock, log: ExpiryLog) {
     this.#engine = engine;
     this.#clock = clock;
-    this.#expire = expire;
+    this.#log = log;
   }
 
   /** Keys that went here as leader, since the start. */
@@ -49,10 +51,11 @@ export class ExpirySweeper implements ShardObserver {
     this.#timer?.cancel();
   }
 
-  leadershipChanged(machine: ShardStateMachine, { role }: GroupView): void {
+  leadershipChanged(machine: ShardStateMachine, { role, applied, lastIndex }: GroupView): void {
     this.closed(machine);
     if (role !== "leader") return;
-    const shard = new LedShard(machine, this.#engine, this.#expire);
+    // The last entry is the new leader's own no-op.
+    const shard = new LedShard(machine, this.#engine, this.#log, applied < lastIndex - 1);
     this.#led.set(machine.group, shard);
     this.#activate(shard);
   }
@@ -78,6 +81,27 @@ export class ExpirySweeper implements ShardObserver {
     this.#activate(shard);
   }
 
+  watermarkRaised(group: GroupId): void {
+    const shard = this.#led.get(group);
+    if (shard !== undefined) this.#activate(shard);
+  }
+
+  /** Runs before a write is proposed, so that its conditions meet no overdue key even if the timer is late. */
+  beforeWrite(group: GroupId): void {
+    const shard = this.#led.get(group);
+    if (shard?.mayHaveTtls === true) shard.beforeWrite(this.#trustedWallMs());
+  }
+
+  /**
+   * Raises the watermark of a shard led here to the present.
+   * @param done - receives false if the shard is not led here, or the command may not have been applied
+   */
+  expireNow(group: GroupId, done: (isApplied: boolean) => void): void {
+    const shard = this.#led.get(group);
+    if (shard === undefined) done(false);
+    else shard.raise(this.#trustedWallMs(), done);
+  }
+
   #activate(shard: LedShard): void {
     if (this.#active.has(shard)) return;
     this.#active.add(shard);
@@ -94,14 +118,15 @@ export class ExpirySweeper implements ShardObserver {
   #look(): void {
     this.#timer = undefined;
     const startMs = this.#clock.nowMs();
-    const wallMs = Math.floor(this.#clock.wallMicros() / 1000);
-    const isMoreLeft = !this.#isDoubtful(startMs, wallMs) && this.#work(startMs, wallMs);
+    const isMoreLeft = this.#work(startMs, this.#trustedWallMs());
     const tookMs = this.#clock.nowMs() - startMs;
     if (this.#active.size > 0) this.#workIn(isMoreLeft ? Math.max(1, tookMs * restsPerWork) : lookEveryMs);
   }
 
   /** One slice. @returns whether there is more to do at once */
   #work(startMs: number, wallMs: number): boolean {
+    // For every shard in every slice: this must not queue behind the deletions of other shards.
+    for (const shard of this.#active) shard.coverLag(wallMs);
     let isMoreLeft = false;
     for (const shard of [...this.#active]) {
       const left = shard.work(wallMs, (expired) => this.#decided(expired));
@@ -120,11 +145,17 @@ export class ExpirySweeper implements ShardObserver {
     this.#workIn(0);
   }
 
-  /** A clock that jumps ahead would end TTLs early, and with them locks. */
-  #isDoubtful(nowMs: number, wallMs: number): boolean {
-    const aheadMs = wallMs - nowMs;
-    if (aheadMs - (this.#aheadMs ?? aheadMs) > jumpMs) this.#doubtedUntilMs = nowMs + doubtMs;
-    this.#aheadMs = aheadMs;
-    return nowMs < this.#doubtedUntilMs;
+  /**
+   * The wall clock. A jump ahead is ignored until placement has judged it: it would end TTLs early, and with them locks.
+   */
+  #trustedWallMs(): number {
+    const nowMs = this.#clock.nowMs();
+    const wallMs = Math.floor(this.#clock.wallMicros() / 1000);
+    const jumpedMs = wallMs - nowMs - (this.#aheadMs ?? wallMs - nowMs);
+    this.#aheadMs = wallMs - nowMs;
+    if (nowMs >= this.#doubtedUntilMs) this.#ignoredMs = 0;
+    if (jumpedMs > jumpMs) this.#doubtedUntilMs = nowMs + doubtMs;
+    if (Math.abs(jumpedMs) > jumpMs) this.#ignoredMs = Math.max(0, this.#ignoredMs + Math.round(jumpedMs));
+    return wallMs - this.#ignoredMs;
   }
 }

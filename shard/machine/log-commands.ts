@@ -7,6 +7,7 @@ import {
   decodeProgram,
   decodeRequestLimits,
   decodeSplit,
+  decodeWatermark,
   expireTag,
   floorTag,
   type KeepHistory,
@@ -18,6 +19,7 @@ import {
   type RequestLimits,
   requestLimitsTag,
   splitTag,
+  watermarkTag,
 } from "#proto";
 import { applyExpire } from "./expire.ts";
 import type { FloorResult, LogCommand } from "./log-command.ts";
@@ -26,10 +28,14 @@ import { runOnce } from "./once.ts";
 import { put, remove } from "./operations.ts";
 import type { ShardState } from "./shard-state.ts";
 import { applySplit } from "./split.ts";
+import { applyWatermark } from "./watermark.ts";
 import { writeBy } from "./write.ts";
 
 /** Of a merge: proposed by the shard's node, on placement's order. */
 const mergeStep = { read: decodeMergeStep, apply: applyMergeStep } satisfies Partial<LogCommand<MergeStep>>;
+
+/** The cluster version that introduced the expiry watermark. */
+export const watermarkSince = 5;
 
 /** A frozen shard changes nothing. */
 function limitRequests(shard: ShardState, limits: RequestLimits): FloorResult {
@@ -53,6 +59,13 @@ export const logCommands: readonly LogCommand[] = [
     apply: writeBy(runOnce),
   },
   { tag: expireTag, name: "expire", since: 2, read: decodeExpire, apply: applyExpire },
+  {
+    tag: watermarkTag,
+    name: "expiry watermark",
+    since: watermarkSince,
+    read: decodeWatermark,
+    apply: applyWatermark,
+  },
   {
     tag: requestLimitsTag,
     name: "limits of what is known of requests",

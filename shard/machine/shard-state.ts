@@ -17,10 +17,12 @@ import {
   loadDescriptor,
   loadFrozen,
   loadTakenOver,
+  loadWatermark,
   putClock,
   putDescriptor,
   putFrozen,
   putTakenOver,
+  putWatermark,
   type RowWriter,
   stateParts,
   stateRow,
@@ -40,6 +42,8 @@ export interface TtlObserver {
   ttlSet(group: GroupId, key: Uint8Array, expiresMs: number): void;
   /** Keys of another shard have come, some perhaps with a TTL. */
   keysCame(group: GroupId): void;
+  /** The watermark may hide rows that are still to be deleted. */
+  watermarkRaised(group: GroupId): void;
 }
 
 /**
@@ -60,6 +64,7 @@ export class ShardState {
   #takenOver: readonly GroupId[] = [];
   /** What the last split made: named in refusals, and not yet open while the turn that applied it lasts. */
   #children: readonly ShardDescriptor[] = [];
+  #watermarkMs = 0;
   #clockMicros = 0;
   /**
    * A put leaves the clock's new reading as a revision among the attempts; only where it moved without one it has
@@ -104,6 +109,24 @@ export class ShardState {
   /** Set while the shard stands still, to be taken over by a neighbour. */
   get frozen(): Frozen | undefined {
     return this.#frozen;
+  }
+
+  /** Keys whose TTL ends at or before this are absent (R26). Wall clock in ms since 1970; 0 while no row is hidden. */
+  get watermarkMs(): number {
+    return this.#watermarkMs;
+  }
+
+  raiseWatermark(ms: number, tx: RowWriter): void {
+    if (ms <= this.#watermarkMs) return;
+    this.#watermarkMs = ms;
+    putWatermark(tx, this.group, ms);
+    this.ttls?.watermarkRaised(this.group);
+  }
+
+  /** Only after every hidden row is deleted: a remaining one would reappear. */
+  clearWatermark(tx: RowWriter): void {
+    this.#watermarkMs = 0;
+    putWatermark(tx, this.group, 0);
   }
 
   /** Shards that have ended in this one. */
@@ -187,6 +210,7 @@ export class ShardState {
     this.#moveClock(Math.max(this.#clockMicros, source.#clockMicros));
     this.#takenOver = [...this.#takenOver, ...source.#takenOver, source.group].slice(-takenOverMax);
     putTakenOver(tx, this.group, this.#takenOver);
+    this.raiseWatermark(source.#watermarkMs, tx);
     this.ttls?.keysCame(this.group);
     this.history.join(source.history, source.#clockMicros, merged, this.#clockMicros, tx);
   }
@@ -209,6 +233,7 @@ export class ShardState {
     this.#descriptor = loadDescriptor(engine, group);
     this.#frozen = loadFrozen(engine, group);
     this.#takenOver = loadTakenOver(engine, group);
+    this.#watermarkMs = loadWatermark(engine, group);
     this.#children = [];
     this.#writtenMicros = loadClock(engine, group);
     this.#unrecordedMicros = this.#writtenMicros;

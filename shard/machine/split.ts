@@ -13,7 +13,7 @@ import {
 import type { ConfState } from "#raft/core";
 import type { ChildInit } from "#raft/host";
 import { keyedRanges } from "../rows/owned-rows.ts";
-import { initialRows, type RowsCopy, type RowWriter } from "../rows/state-rows.ts";
+import { initialRows, putWatermark, type RowsCopy, type RowWriter } from "../rows/state-rows.ts";
 import type { Applying, SplitApplied, SplitResult } from "./log-command.ts";
 import type { ShardState } from "./shard-state.ts";
 
@@ -80,6 +80,9 @@ function split(shard: ShardState, command: SplitCommand, { tx, replica, childIni
   const { parent, children } = splitDescriptors(command, current);
   const history = shard.part(parent, children, tx);
   const known = [shard.attempts.copy(), shard.requests.copy()];
+  const { watermarkMs } = shard;
+  // The children take over hidden rows, which must stay hidden (R26).
+  if (watermarkMs > 0) known.push((group, rows) => putWatermark(rows, group, watermarkMs));
   for (const [i, child] of children.entries()) {
     const here = replicaHere(command.children[i], replica);
     childInits.push(initOf(child, here, shard.clockMicros, { known, history }));

@@ -13,6 +13,7 @@ import { hashOfKey } from "../attempts/key-hash.ts";
 import type { Applying } from "./log-command.ts";
 import type { Operation } from "./operations.ts";
 import type { ShardState } from "./shard-state.ts";
+import { deleteHiddenRows } from "./watermark.ts";
 
 const reusedSequence: WriteResult = {
   kind: "bad_command",
@@ -49,11 +50,16 @@ function resultOf(
   // `deadline` says that no copy was or will be applied (R24). Of a key that went to another shard only that
   // one can say so: it has the record.
   if (current !== undefined && !shard.holds(keyspace, key)) return { kind: "epoch_mismatch", current };
-  const revision = shard.clockMicros;
-  if (revision > attempt.deadlineMicros) return { kind: "deadline" };
+  if (shard.clockMicros > attempt.deadlineMicros) return { kind: "deadline" };
   if (current !== undefined) return { kind: "epoch_mismatch", current };
   const row = dataKey(keyspace, key);
-  const effect = operate({ command, shard, revision, wallMicros: stampMicros, row, tx });
+  let wallMicros = stampMicros;
+  if (shard.watermarkMs > 0) {
+    deleteHiddenRows(shard, command, tx);
+    // A leader whose clock is behind the watermark must not set a TTL that has ended already (R26).
+    wallMicros = Math.max(stampMicros, (shard.watermarkMs + 1) * 1000);
+  }
+  const effect = operate({ command, shard, revision: shard.clockMicros, wallMicros, row, tx });
   shard.record(attempt, keyHash, effect);
   return effect;
 }

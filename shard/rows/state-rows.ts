@@ -26,6 +26,7 @@ export const stateParts = {
   attempts: 4,
   requests: 5,
   history: 6,
+  watermark: 7,
 } as const;
 
 const stateFormat = 1;
@@ -102,6 +103,18 @@ export function putTakenOver(tx: RowWriter, group: GroupId, takenOver: readonly 
 export function loadTakenOver(engine: Engine, group: GroupId): readonly GroupId[] {
   const fields = loadPart(engine, group, stateParts.takenOver);
   return fields?.list((id) => new FieldReader([id], "shard id").integer(1)) ?? [];
+}
+
+/** @param ms - the expiry watermark; 0 for none, which leaves no row */
+export function putWatermark(tx: RowWriter, group: GroupId, ms: number): void {
+  const row = stateRow(group, stateParts.watermark);
+  if (ms === 0) tx.delete("meta", row);
+  else tx.put("meta", row, encode([stateFormat, ms]));
+}
+
+/** @throws ProtocolError */
+export function loadWatermark(engine: Engine, group: GroupId): number {
+  return loadPart(engine, group, stateParts.watermark)?.integer() ?? 0;
 }
 
 /** Behind its format; undefined where there is none. @throws ProtocolError */

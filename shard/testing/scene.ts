@@ -1,5 +1,5 @@
 import type { GroupId, KvCommand, NodeId, ShardDescriptor, WriteResult } from "#proto";
-import { ShardCluster } from "./cluster.ts";
+import { type ClusterOptions, ShardCluster } from "./cluster.ts";
 import { rigCommand } from "./rig.ts";
 
 const farMicros = 2 ** 52;
@@ -10,7 +10,7 @@ export class Scene {
   /** Of the last attempt. */
   sequence = 0;
 
-  constructor(seed: number, compactLogBytes: number) {
+  constructor(seed: number, compactLogBytes: number, options: Partial<ClusterOptions> = {}) {
     this.cluster = new ShardCluster({
       seed,
       nodes: 4,
@@ -20,6 +20,7 @@ export class Scene {
         sliceRows: 2,
         snapshotChunkBytes: 300,
       },
+      ...options,
     });
   }
 

@@ -10,9 +10,11 @@ import {
   encodeFloor,
   encodeValueRow,
   expireTag,
+  floorTag,
   operationTags,
   revisionOfRow,
   type WriteResponse,
+  watermarkTag,
 } from "#proto";
 import type { Entry } from "#raft/core";
 import type { StateMachine, TakeOver } from "#raft/host";
@@ -47,6 +49,19 @@ function expireBlindly(machine: StateMachine): StateMachine {
     if (commandTag(command) !== expireTag) return;
     const { keyspace, keys } = decodeExpire(command);
     for (const { key } of keys) if (machine.holds(keyspace, key)) tx.delete("data", dataKey(keyspace, key));
+  });
+}
+
+/** Commands with these tags have no effect. */
+function dropping(machine: StateMachine, ...tags: readonly number[]): StateMachine {
+  return new Recodes(machine, (command) => (tags.includes(commandTag(command)) ? encodeFloor() : command));
+}
+
+/** Deletion lags, and each attempt at it clears the watermark. */
+function clearsWatermarkEarly(machine: StateMachine): StateMachine {
+  if (!(machine instanceof ShardStateMachine)) return machine;
+  return new Adds(dropping(machine, expireTag), (command, _result, tx) => {
+    if (commandTag(command) === floorTag) machine.clearWatermark(tx);
   });
 }
 
@@ -120,9 +135,13 @@ export const programMutants: readonly Mutant[] = [
     about: "R26: what is past its TTL stays",
     plan: withPrograms,
     machine: (machine) =>
-      machine instanceof ShardStateMachine
-        ? new Recodes(machine, (command) => (commandTag(command) === expireTag ? encodeFloor() : command))
-        : machine,
+      machine instanceof ShardStateMachine ? dropping(machine, expireTag, watermarkTag) : machine,
+  },
+  {
+    name: "watermark-cleared-early",
+    about: "R26: the expiry watermark is cleared while it hides rows, and their keys reappear",
+    plan: withPrograms,
+    machine: clearsWatermarkEarly,
   },
   {
     name: "transaction-half-applied",

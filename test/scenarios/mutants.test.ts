@@ -22,6 +22,7 @@ const quick = [
   "checkpoint-ahead-of-its-log",
   "read-past-the-journal",
   "newer-value-expires",
+  "watermark-cleared-early",
   "id-looked-up-after-conditions",
   "transaction-half-applied",
   "history-lost-on-split",
