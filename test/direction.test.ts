@@ -217,7 +217,9 @@ function complain(file: string, name: string): string[] {
   const inTests = testing.test(file) || from === "test";
   if (name.startsWith("#")) {
     // What a room's own tests stand on may be of use to those of others.
-    const target = inTests ? name.slice(1).replace(/\/fixture$/, "") : name.slice(1);
+    const entry = inTests ? name.slice(1).replace(/\/fixture$/, "") : name.slice(1);
+    // `kvorum demo` is shipped, and takes only the checker of histories from the simulator.
+    const target = entry.replace(/^sim\/(history|linearizability)$/, "sim");
     if (rooms[target] === undefined) return [`${file}: ${name} is no room's entry`];
     if (target === from) return [`${file}: ${name} is its own room: import relatively`];
     return open.includes(target) || room.sees.includes(target)

@@ -1,6 +1,8 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { type Kvorum, KvorumError } from "#client";
-import { type Answer, type Call, checkRegister, History, isRead } from "#sim";
+// Not `#sim`, which would put the whole simulator and its mutants into the package.
+import { type Answer, type Call, History, isRead } from "#sim/history";
+import { checkRegister } from "#sim/linearizability";
 
 /** Between two calls of one client: load, not overload. */
 const restMs = 5;

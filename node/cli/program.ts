@@ -3,7 +3,7 @@ import { fileURLToPath } from "node:url";
 
 /**
  * A program of `bench/`, which stands on every other room and so is no part of the command: it runs as a process of its
- * own, and what it measures waits for nothing else.
+ * own, and what it measures waits for nothing else. The package ships it only if `scripts/setup/distribution.mjs` names it.
  * @returns the command that starts it
  */
 export function benchProgram(name: string): readonly string[] {

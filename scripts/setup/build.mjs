@@ -1,19 +1,14 @@
 import { spawnSync } from "node:child_process";
-import {
-  chmodSync,
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from "node:fs";
+import { chmodSync, existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { clientPackage, distribute } from "./distribution.mjs";
 import { planBuild } from "./plan.mjs";
 
 /** Beside the output it describes, so that removing dist/ forgets both. */
 const stampName = "dist/.sources.json";
+
+/** Everything as ES modules, with the type check; then the client and the adapters as CommonJS. */
+const projects = ["tsconfig.build.json", "tsconfig.cjs.json"];
 
 /**
  * Compiles to dist/ what changed since the last build.
@@ -24,18 +19,20 @@ export function build(root) {
   const sources = listSources(root);
   const stamp = join(root, stampName);
   const { compile, stale } = planBuild(readStamp(stamp), sources);
-  if (!compile) return true;
-  process.stdout.write("building\n");
+  if (!compile && existsSync(join(root, clientPackage, "dist"))) return true;
+  // Not to stdout, where `npm pack` prints the name of the tarball.
+  process.stderr.write("building\n");
   for (const output of stale) rmSync(join(root, output), { force: true });
   // The compiler writes its output even when it finds errors: what is there then is of no known sources.
   rmSync(stamp, { force: true });
   const tsc = join(root, "node_modules/.bin/tsc");
-  const result = spawnSync(tsc, ["-p", "tsconfig.build.json"], { cwd: root, stdio: "inherit" });
-  if (result.error !== undefined) throw result.error;
-  if (result.status !== 0) return false;
-  const command = join(root, "dist/node/main.js");
-  if (existsSync(command)) chmodSync(command, 0o755);
-  mkdirSync(join(root, "dist"), { recursive: true });
+  for (const project of projects) {
+    const result = spawnSync(tsc, ["-p", project], { cwd: root, stdio: "inherit" });
+    if (result.error !== undefined) throw result.error;
+    if (result.status !== 0) return false;
+  }
+  chmodSync(join(root, "dist/node/main.js"), 0o755);
+  distribute(root);
   writeFileSync(stamp, JSON.stringify(sources));
   return true;
 }
@@ -60,7 +57,8 @@ function listSources(root) {
   const config = JSON.parse(readFileSync(join(root, "tsconfig.build.json"), "utf8"));
   /** @type {Record<string, string>} */
   const sources = {};
-  for (const path of ["package.json", "tsconfig.json", "tsconfig.build.json"]) note(root, path, sources);
+  for (const path of ["package.json", "tsconfig.json", ...projects]) note(root, path, sources);
+  for (const name of ["distribution.mjs", "modules.mjs"]) note(root, `scripts/setup/${name}`, sources);
   for (const pattern of config.include) {
     const folder = pattern.replace(/\/\*.*$/, "");
     if (existsSync(join(root, folder))) walk(root, folder, sources);

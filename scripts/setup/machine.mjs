@@ -1,14 +1,41 @@
 import { spawnSync } from "node:child_process";
 import { accessSync, constants, existsSync, statSync } from "node:fs";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { createInterface } from "node:readline/promises";
-import { isYes, nodeProblem, packagesAreStale, planServer, serverCandidates } from "./plan.mjs";
+import {
+  isYes,
+  needsPreparing,
+  nodeProblem,
+  packagesAreStale,
+  planServer,
+  serverCandidates,
+} from "./plan.mjs";
 
 /** A step that cannot work; its message says in one line what to install and how. */
 export class SetupError extends Error {}
 
 /** @param {string} text */
 const say = (text) => process.stdout.write(`${text}\n`);
+
+/** Set for the `npm ci` that the set-up itself runs. */
+const nestedVariable = "KVORUM_SETUP_INSTALLS";
+
+/**
+ * @param {string} root - the repository
+ * @returns {boolean} whether npm's `prepare` hook has anything to do
+ */
+export function mustPrepare(root) {
+  const project = process.env["npm_config_local_prefix"];
+  return needsPreparing({
+    isNested: process.env[nestedVariable] !== undefined,
+    isOwnInstall:
+      ["ci", "install"].includes(process.env["npm_command"] ?? "") &&
+      process.env["npm_config_global"] !== "true" &&
+      project !== undefined &&
+      resolve(project) === resolve(root),
+    hasCompiler: existsSync(join(root, "node_modules/.bin/tsc")),
+  });
+}
 
 export function checkNode() {
   const problem = nodeProblem(process.versions.node);
@@ -26,9 +53,19 @@ export function installPackages(root) {
   say("installing npm packages: npm ci");
   // Inside `npm start` this is that very npm; NODE_ENV=production must not leave the compiler out.
   const npm = process.env["npm_execpath"];
-  const args = ["ci", "--include=dev", "--no-fund", "--no-audit", "--loglevel=error"];
+  // An npm that installs or packs this checkout passes its own flags on through the environment.
+  const inherited = [
+    "--global=false",
+    "--location=project",
+    "--dry-run=false",
+    "--package-lock",
+    "--prefix",
+    root,
+  ];
+  const args = ["ci", "--include=dev", "--no-fund", "--no-audit", "--loglevel=error", ...inherited];
+  const env = { [nestedVariable]: "1" };
   const inNpm = npm !== undefined && /npm-cli\.js$/.test(npm);
-  const result = inNpm ? run(process.execPath, [npm, ...args], root) : run("npm", args, root);
+  const result = inNpm ? run(process.execPath, [npm, ...args], root, env) : run("npm", args, root, env);
   if (!result) {
     throw new SetupError(
       "the npm packages could not be installed: run npm ci and see what it says (it needs a registry)",

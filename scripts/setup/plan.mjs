@@ -23,6 +23,19 @@ export function packagesAreStale(installedMs, lockMs) {
   return installedMs === undefined || installedMs < lockMs;
 }
 
+/**
+ * npm runs `prepare` before it packs this checkout, when a project installs it by path or git URL, and after an install
+ * in the checkout itself.
+ * @param {object} facts
+ * @param {boolean} facts.isNested - the set-up started this npm, and builds after it
+ * @param {boolean} facts.isOwnInstall - `npm ci` or `npm install` in the checkout
+ * @param {boolean} facts.hasCompiler - false after `npm ci --omit=dev`, whose choice must stand
+ * @returns {boolean} whether to install what is missing and to build
+ */
+export function needsPreparing({ isNested, isOwnInstall, hasCompiler }) {
+  return !isNested && (hasCompiler || !isOwnInstall);
+}
+
 /** Where a server is looked for besides the PATH: an ordinary user's often leaves these out. */
 const serverFolders = ["/usr/sbin", "/usr/local/sbin", "/usr/local/bin", "/opt/homebrew/bin"];
 

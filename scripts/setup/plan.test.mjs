@@ -1,5 +1,13 @@
 import { describe, expect, it } from "vitest";
-import { isYes, nodeProblem, packagesAreStale, planBuild, planServer, serverCandidates } from "./plan.mjs";
+import {
+  isYes,
+  needsPreparing,
+  nodeProblem,
+  packagesAreStale,
+  planBuild,
+  planServer,
+  serverCandidates,
+} from "./plan.mjs";
 
 /** @param {...string} programs */
 const having =
@@ -22,6 +30,27 @@ it("packages are installed when missing or older than the lock file", () => {
   expect(packagesAreStale(undefined, 5)).toBe(true);
   expect(packagesAreStale(4, 5)).toBe(true);
   expect(packagesAreStale(5, 5)).toBe(false);
+});
+
+it.each([
+  { name: "npm ci in the checkout", isNested: false, isOwnInstall: true, hasCompiler: true, want: true },
+  {
+    name: "npm ci --omit=dev in the checkout",
+    isNested: false,
+    isOwnInstall: true,
+    hasCompiler: false,
+    want: false,
+  },
+  {
+    name: "an install of a bare checkout",
+    isNested: false,
+    isOwnInstall: false,
+    hasCompiler: false,
+    want: true,
+  },
+  { name: "the set-up's own npm ci", isNested: true, isOwnInstall: true, hasCompiler: true, want: false },
+])("prepare builds after $name: $want", ({ want, ...facts }) => {
+  expect(needsPreparing(facts)).toBe(want);
 });
 
 describe("finding a nats-server", () => {

@@ -197,10 +197,3 @@ async function expectRows(directory: string): Promise<void> {
     await engine.close();
   }
 }
-
-it("demo kills the node that leads most, under load, and finds nothing lost or done twice", async () => {
-  const { code, out, err } = await kvorum(["demo"], folder);
-  expect(code, out + err).toBe(0);
-  expect(out).toMatch(/ 0 lost, 0 applied twice, 0 calls failed\nhistory .*: linearizable\n$/);
-  tell(out.trimEnd().split("\n").slice(-3).join("; "));
-});

@@ -1,19 +1,54 @@
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import {
+  cpSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  utimesSync,
+  writeFileSync,
+} from "node:fs";
+import { basename, join } from "node:path";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { importsOf } from "../support/source.ts";
 import { runCommand } from "./support/command.ts";
 import { devPorts } from "./support/dev.ts";
+import { tell } from "./support/figures.ts";
+import { OwnProcess } from "./support/processes.ts";
 import { root } from "./support/root.ts";
+import { until } from "./support/wait.ts";
 
 /** Inside the repository, whose node_modules have what the package depends on: the network is not needed. */
-const app = join(root, ".cache/test/package");
+const folder = join(root, ".cache/test/package");
+const app = join(folder, "app");
 const installed = join(app, "node_modules/kvorum");
+const main = join(installed, "dist/node/main.js");
+const tsc = join(root, "node_modules/typescript/bin/tsc");
+const adapters = ["express-rate-limit", "express-session", "keyv", "unstorage"];
 
 /** @returns what it printed @throws Error with what it said, where it failed */
-async function run(program: string, args: readonly string[], environment = {}): Promise<string> {
-  const { code, out, err } = await runCommand(program, args, { folder: app, environment });
+async function run(program: string, args: readonly string[], options = {}): Promise<string> {
+  const { code, out, err } = await runCommand(program, args, { folder: app, ...options });
   if (code !== 0) throw new Error(`${program} ${args.join(" ")}: ${code}\n${out}${err}`);
   return out;
+}
+
+function manifestOf(name: string): Record<string, Record<string, unknown> | undefined> {
+  return JSON.parse(readFileSync(join(app, "node_modules", name, "package.json"), "utf8"));
+}
+
+function filesOf(name: string): readonly string[] {
+  const paths = readdirSync(join(app, "node_modules", name), { recursive: true, encoding: "utf8" });
+  return paths.filter((path) => /\.[jt]s$/.test(path));
+}
+
+/** The other packages that a package's code and types import. */
+function importedBy(name: string): readonly string[] {
+  const specifiers = filesOf(name).flatMap((path) =>
+    importsOf(readFileSync(join(app, "node_modules", name, path), "utf8")),
+  );
+  const packages = specifiers.flatMap((text) => /^(?![.#]|node:)(@[^/]+\/)?[^/]+/.exec(text)?.[0] ?? []);
+  return [...new Set(packages)].sort();
 }
 
 function examplesOf(page: string): readonly string[] {
@@ -30,12 +65,15 @@ declare function run(job: string, options: { fence: number }): Promise<void>;
 `;
 
 beforeAll(async () => {
-  rmSync(app, { recursive: true, force: true });
-  mkdirSync(installed, { recursive: true });
+  rmSync(folder, { recursive: true, force: true });
+  mkdirSync(app, { recursive: true });
   writeFileSync(join(app, "package.json"), JSON.stringify({ type: "module" }));
-  await run("npm", ["pack", root, "--ignore-scripts", "--pack-destination", app]);
-  const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
-  await run("tar", ["-xzf", `kvorum-${version}.tgz`, "--strip-components=1", "-C", installed]);
+  for (const [name, source] of Object.entries({ kvorum: ".", "kvorum-client": "packages/client" })) {
+    const tarball = await run("npm", ["pack", join(root, source), "--ignore-scripts"]);
+    const target = join(app, "node_modules", name);
+    mkdirSync(target, { recursive: true });
+    await run("tar", ["-xzf", tarball.trim(), "--strip-components=1", "-C", target]);
+  }
   const pages = { readme: "README.md", client: "docs/client.md" };
   for (const [name, page] of Object.entries(pages))
     examplesOf(page).forEach((code, i) => {
@@ -44,7 +82,7 @@ beforeAll(async () => {
   writeFileSync(join(app, "around.d.ts"), around);
 });
 
-afterAll(() => rmSync(app, { recursive: true, force: true }));
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 describe("the package as it is packed", () => {
   it.each([
@@ -59,30 +97,225 @@ describe("the package as it is packed", () => {
       outDir: where,
     };
     writeFileSync(join(app, "tsconfig.json"), JSON.stringify({ compilerOptions, include: ["*.ts"] }));
-    await run(process.execPath, [join(root, "node_modules/typescript/bin/tsc")]);
+    await run(process.execPath, [tsc]);
   });
 
-  it("runs a cluster, and against it what the README shows", async () => {
+  it("holds no test support but kvorum/testing", () => {
+    const support =
+      /fixture|harness|\brig\b|fuzz|mutants|conformance|\.test\.|^dist\/test\/|(?<!sim)\/testing\//;
+    expect(filesOf("kvorum").filter((path) => support.test(path))).toEqual([]);
+    expect(filesOf("kvorum")).toContain("dist/sim/testing/mod.js");
+  });
+
+  it("depends on exactly the packages that it imports", () => {
+    const { dependencies, peerDependencies } = manifestOf("kvorum");
+    // Served as a file by /docs.
+    const used = [...importedBy("kvorum"), "rapidoc"];
+    expect(Object.keys({ ...dependencies, ...peerDependencies }).sort()).toEqual(used.sort());
+  });
+
+  it("has a prepare hook that succeeds without the build scripts, as npm install in the unpacked tarball needs", async () => {
+    for (const name of ["kvorum", "kvorum-client"]) {
+      const hook = String(manifestOf(name)["scripts"]?.["prepare"]);
+      expect(await run("sh", ["-c", hook], { folder: join(app, "node_modules", name) })).toBe("");
+    }
+  });
+
+  it("loads each export", async () => {
+    const names = Object.keys(manifestOf("kvorum")["exports"] ?? {}).map((path) => join("kvorum", path));
+    const code = `for (const name of ${JSON.stringify(names)}) console.log(Object.keys(await import(name)).length > 0)`;
+    expect(await run(process.execPath, ["--input-type=module", "-e", code])).toBe(
+      "true\n".repeat(names.length),
+    );
+  });
+
+  it("runs every command, and what the README shows", async () => {
+    const { http, nats } = await devPorts(2);
+    const environment = { KVORUM_URL: `http://127.0.0.1:${http}` };
+    const ran = new Set<string>();
+    const kvorum = (line: string, input = ""): Promise<string> => {
+      ran.add(line.split(" ")[0] ?? "");
+      return run(process.execPath, [main, ...line.split(" ")], { environment, input });
+    };
+    const start = async (
+      args: readonly string[],
+      isReady: (lines: string) => unknown,
+    ): Promise<OwnProcess> => {
+      ran.add(args[0] ?? "");
+      const lines: string[] = [];
+      const logPath = join(folder, `${args[0]}.log`);
+      const command = [process.execPath, main, ...args];
+      const child = new OwnProcess({ command, environment, logPath, onLine: (line) => lines.push(line) });
+      onTestFinished(() => child.kill());
+      await until(`${args[0]} is ready`, async () => !child.running || (await isReady(lines.join("\n"))));
+      expect(child.running, readFileSync(logPath, "utf8")).toBe(true);
+      return child;
+    };
+
+    const data = join(folder, "data");
+    const ports = ["--http-port", `${http}`, "--nats-port", `${nats}`];
+    const dev = await start(["dev", "--data", data, "--nodes", "1", "--shards", "2", ...ports], (lines) =>
+      /^ready/m.test(lines),
+    );
+    // `dev` starts its node with this command.
+    ran.add("node");
+
     // It would watch for ever.
     const end = `const { log } = console;
       console.log = (said) => { log(JSON.stringify(said)); if (said.type === "ready") process.exit(0); };`;
     writeFileSync(join(app, "end.js"), end);
-    const { http, nats } = await devPorts();
-    const flags = ["--ephemeral", "--shards", "4", "--http-port", `${http}`, "--nats-port", `${nats}`];
-    const example = ["node", "--import", "./end.js", "Node/readme0.js"];
-    const said = await run(process.execPath, [
-      join(installed, "dist/node/main.js"),
-      "dev",
-      ...flags,
-      "--",
-      ...example,
-    ]);
-    const lines = said.split("\n").filter((line) => line.startsWith("{"));
-    expect(lines.map((line) => JSON.parse(line))).toMatchObject([
+    const said = await run(process.execPath, ["--import", "./end.js", "Node/readme0.js"], { environment });
+    expect(
+      said
+        .trim()
+        .split("\n")
+        .map((line) => JSON.parse(line)),
+    ).toMatchObject([
       { key: "users/ada", value: { name: "Ada" } },
       { value: 1 },
       { type: "put", entry: { key: "users/ada" } },
       { type: "ready" },
     ]);
+    expect((await fetch(`${environment.KVORUM_URL}/docs`)).status).toBe(200);
+
+    await kvorum("put a 1");
+    const login = ["--nats-token-file", join(data, "nats/token")];
+    const router = ["router", "--cluster", "dev", "--nats", `nats://127.0.0.1:${nats}`, ...login];
+    const viaRouter = async (): Promise<boolean> => (await fetch(`http://127.0.0.1:${http + 1}/v1/kv/a`)).ok;
+    await Promise.all([
+      start([...router, "--http", `127.0.0.1:${http + 1}`], viaRouter).then((child) => child.kill()),
+      start(["watch", "a", "--initial"], (lines) => lines.includes("put\ta\t1")).then((child) =>
+        child.kill(),
+      ),
+    ]);
+    const lines = [
+      ...[
+        "get a",
+        "incr n",
+        "touch a --ttl 1h",
+        "del visits",
+        "scan",
+        "status",
+        "nodes",
+        "shards",
+        "keyspaces",
+      ],
+      ...["operations", "rebalance --dry-run", "config", "locate a", "why a", "version", "completion bash"],
+      "nats-config --cluster prod a.example b.example c.example",
+    ];
+    await Promise.all([
+      ...lines.map((line) => kvorum(line)),
+      kvorum("batch", '{"ops":[{"get":{"key":"a"}}]}'),
+      kvorum("txn", '{"then":[{"get":{"key":"a"}}]}'),
+      kvorum("export").then((rows) => kvorum("import", rows)),
+    ]);
+    await kvorum("backup backup");
+    await kvorum("restore backup");
+    // Its exit code depends on the machine.
+    const doctor = await runCommand(process.execPath, [main, "doctor"], { folder: app, environment });
+    expect(doctor.out).toContain("nats-server");
+    ran.add("doctor");
+    expect(await kvorum("bench --seconds 1 --clients 2 --value-bytes 1")).toMatch(
+      /^[1-9]\d* operations\/s\n/,
+    );
+    dev.signal("SIGTERM");
+    await dev.exited;
+    expect(await kvorum(`recover ${join("../data", "n1")} --survey`)).toContain("n1");
+
+    const demo = await kvorum("demo");
+    expect(demo).toMatch(/ 0 lost, 0 applied twice, 0 calls failed\nhistory .*: linearizable\n$/);
+    tell(demo.trimEnd().split("\n").slice(-3).join("; "));
+
+    const help = await run(process.execPath, [main, "--help"]);
+    const commands = [...help.matchAll(/^ {2}([a-z-]+) /gm)].map(([, name]) => name);
+    expect([...ran].sort()).toEqual(commands.sort());
   });
+});
+
+describe("the client and the adapters", () => {
+  const entries = ["kvorum", "kvorum-client"].flatMap((name) => [
+    name,
+    ...adapters.map((adapter) => `${name}/${adapter}`),
+  ]);
+
+  it("load as CommonJS with the same exports, and share KvorumError across forms and packages", async () => {
+    const code = `(async () => {
+      const assert = require("node:assert");
+      for (const name of ${JSON.stringify(entries)}) {
+        assert.deepEqual(Object.keys(require(name)).sort(), Object.keys(await import(name)).sort(), name);
+      }
+      const forms = [require("kvorum"), await import("kvorum"), require("kvorum-client"), await import("kvorum-client")];
+      const errors = await Promise.all(forms.map(({ Kvorum }) => new Kvorum().put("a", NaN).catch((error) => error)));
+      assert(errors.every((error) => forms.every(({ KvorumError }) => error instanceof KvorumError)));
+      console.log(new Set(forms.map(({ KvorumError }) => KvorumError)).size);
+    })()`;
+    // Jest and older bundlers cannot require an ES module, as Node can.
+    expect(await run(process.execPath, ["--no-experimental-require-module", "-e", code])).toBe("4\n");
+  });
+
+  it("have types for CommonJS, which accept a client of another form or package", async () => {
+    const project = join(app, "commonjs");
+    mkdirSync(project);
+    const imports = entries.map((name, i) => `export * as entry${i} from "${name}";`);
+    const use = `import { Kvorum } from "kvorum"; import { KeyvKvorum } from "kvorum-client/keyv";
+      new KeyvKvorum({ client: new Kvorum() });
+      void import("kvorum").then((esm) => new KeyvKvorum({ client: new esm.Kvorum() }));
+      // @ts-expect-error: the types are not \`any\`
+      void new Kvorum().admin.getShard("one");`;
+    writeFileSync(join(project, "use.cts"), [...imports, use].join("\n"));
+    const compilerOptions = {
+      module: "node16",
+      strict: true,
+      noEmit: true,
+      skipLibCheck: true,
+      types: ["node"],
+    };
+    writeFileSync(join(project, "tsconfig.json"), JSON.stringify({ compilerOptions }));
+    await run(process.execPath, [tsc, "-p", project]);
+  });
+
+  it.each(["kvorum", "kvorum-client"])(
+    "%s has types for moduleResolution node, which ignores exports and imports",
+    (name) => {
+      const { exports, types, typesVersions } = manifestOf(name);
+      const mapped = { ".": [types], ...(typesVersions?.["*"] as object) } as Record<string, unknown>;
+      for (const path of [".", ...adapters]) {
+        const target = exports?.[path === "." ? path : `./${path}`] as { require: { types: string } };
+        expect(mapped[path], path).toEqual([target.require.types]);
+      }
+      const specifiers = filesOf(name)
+        .filter((path) => path.startsWith("dist/cjs/"))
+        .flatMap((path) => importsOf(readFileSync(join(app, "node_modules", name, path), "utf8")));
+      expect(specifiers.filter((text) => text.startsWith("#"))).toEqual([]);
+    },
+  );
+
+  it("are all of kvorum-client, which has no dependencies and follows kvorum's manifest", () => {
+    const [whole, client] = [manifestOf("kvorum"), manifestOf("kvorum-client")];
+    for (const field of ["version", "engines", "license", "peerDependencies", "peerDependenciesMeta"]) {
+      expect(client[field], field).toEqual(whole[field]);
+    }
+    const { "./testing": _, "./raft": __, ...shared } = whole["exports"] ?? {};
+    expect([client["exports"], client["dependencies"]]).toEqual([shared, undefined]);
+    expect(importedBy("kvorum-client")).toEqual(adapters);
+    const code = filesOf("kvorum-client").filter((path) => path.endsWith(".js"));
+    expect(code.filter((path) => !/^dist\/(cjs\/)?(client|adapters)\//.test(path))).toEqual([]);
+  });
+});
+
+/** An install from a git URL runs the same `prepare` hook, but needs a registry. */
+it("an install by path builds a checkout that was never built", async () => {
+  const [checkout, user] = [join(folder, "checkout"), join(folder, "user")];
+  const filter = (path: string): boolean => !/^(\..*|dist|data|node_modules)$/.test(basename(path));
+  for (const name of readdirSync(root))
+    cpSync(join(root, name), join(checkout, name), { recursive: true, filter });
+  // A lock file that is older than the installed packages keeps the set-up from running `npm ci`.
+  utimesSync(join(checkout, "package-lock.json"), 0, 0);
+  symlinkSync(join(root, "node_modules"), join(checkout, "node_modules"));
+  mkdirSync(user);
+  writeFileSync(join(user, "package.json"), "{}");
+  await run("npm", ["install", "--offline", "--no-audit", checkout], { folder: user });
+  const code = 'import("kvorum").then(({ Kvorum }) => console.log(Kvorum.name))';
+  expect(await run(process.execPath, ["-e", code], { folder: user })).toBe("Kvorum\n");
+  expect(await run(join(user, "node_modules/.bin/kvorum"), ["version"])).toMatch(/^kvorum \d/);
 });

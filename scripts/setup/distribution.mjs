@@ -1,0 +1,80 @@
+// Turns the compiler's output into what the two packages ship (ADR 21).
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { reachableFrom, withRelativeImports } from "./modules.mjs";
+
+/** The package `kvorum-client`. */
+export const clientPackage = "packages/client";
+
+/** Programs that commands start by path (node/cli/program.ts), so that no import leads to them. */
+const programs = ["dist/bench/demo/main.js", "dist/bench/load/once.js"];
+
+/**
+ * @typedef {object} Manifest
+ * @property {Record<string, { types: string, default: string, require?: { types: string, default: string } }>} exports
+ * @property {Record<string, string>} bin
+ * @property {import("./modules.mjs").Imports} imports
+ */
+
+/**
+ * Completes `dist/cjs/`, fills the client package, and hides from `npm pack` what `kvorum` never loads.
+ * @param {string} root - the repository, with the output of both compiler runs
+ */
+export function distribute(root) {
+  /** @param {string} file */
+  const read = (file) => readFileSync(join(root, file), "utf8");
+  /** @type {(file: string, content: string) => void} */
+  const write = (file, content) => {
+    mkdirSync(dirname(join(root, file)), { recursive: true });
+    writeFileSync(join(root, file), content);
+  };
+  /** @type {Manifest} */
+  const { exports, bin, imports } = JSON.parse(read("package.json"));
+  /** @param {Manifest["exports"][string][]} targets */
+  const filesOf = (targets) => targets.flatMap((target) => [target.types, target.default]);
+
+  const dual = Object.values(exports).filter((target) => target.require !== undefined);
+  const commonJs = new Map([["dist/cjs/package.json", '{ "type": "commonjs" }\n']]);
+  rmSync(join(root, clientPackage, "dist"), { recursive: true, force: true });
+  for (const file of reachableFrom(root, filesOf(dual), imports)) {
+    const isTypes = file.endsWith(".d.ts");
+    if (isTypes) write(file, structural(read(file)));
+    write(`${clientPackage}/${file}`, withRelativeImports(file, read(file), imports));
+    const twin = file.replace("dist/", "dist/cjs/");
+    commonJs.set(twin, withRelativeImports(file, read(isTypes ? file : twin), imports));
+  }
+  for (const [file, content] of commonJs) {
+    write(file, content);
+    write(`${clientPackage}/${file}`, content);
+  }
+  write(`${clientPackage}/LICENSE`, read("LICENSE"));
+
+  const entries = [...filesOf(Object.values(exports)), ...Object.values(bin), ...programs];
+  const shipped = new Set([...reachableFrom(root, entries, imports), ...commonJs.keys()]);
+  ignoreOthers(root, "dist", shipped);
+}
+
+/**
+ * `#private` makes a class nominal. Without it, a client from one module form or package fits the types of the other.
+ * @param {string} types
+ */
+function structural(types) {
+  return types.replace(/^ *#private;\n/gm, "");
+}
+
+/**
+ * Writes an `.npmignore` into the folder and those below it. npm matches each rule against each file in the rule's scope,
+ * so a single file for all folders would make packing take seconds.
+ * @param {string} root
+ * @param {string} folder
+ * @param {ReadonlySet<string>} shipped
+ */
+function ignoreOthers(root, folder, shipped) {
+  const rules = [".*"];
+  for (const entry of readdirSync(join(root, folder), { withFileTypes: true })) {
+    const path = `${folder}/${entry.name}`;
+    if (entry.isDirectory()) ignoreOthers(root, path, shipped);
+    else if (!shipped.has(path)) rules.push(`/${entry.name}`);
+  }
+  writeFileSync(join(root, folder, ".npmignore"), `${rules.join("\n")}\n`);
+}
