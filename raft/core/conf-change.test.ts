@@ -1,6 +1,13 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { ConfChangeError, changeConf, confProblem, entersJoint, leavesJoint } from "./conf-change.ts";
+import {
+  ConfChangeError,
+  changeConf,
+  confProblem,
+  entersJoint,
+  leavesJoint,
+  sameConf,
+} from "./conf-change.ts";
 import { decodeConfChange, encodeConfChange } from "./conf-codec.ts";
 import { confOf } from "./testing/cluster.ts";
 import type { ConfChange, ConfState, MemberChange } from "./types.ts";
@@ -182,4 +189,14 @@ describe("a configuration from outside", () => {
     { name: "joint with no incoming half", conf: { ...joint, voters: [] } },
     { name: "an id that is none", conf: confOf([0]) },
   ])("unsound: $name", ({ conf }) => expect(confProblem(conf)).toBeDefined());
+});
+
+it("sameConf compares every list of ids, and autoLeave", () => {
+  const conf = { voters: [1, 2], outgoing: [1, 3], learners: [4], learnersNext: [3], autoLeave: true };
+  expect(sameConf(conf, structuredClone(conf))).toBe(true);
+  expect(sameConf(conf, { ...conf, autoLeave: false })).toBe(false);
+  for (const list of ["voters", "outgoing", "learners", "learnersNext"] as const) {
+    expect(sameConf(conf, { ...conf, [list]: [...conf[list], 9] }), list).toBe(false);
+    expect(sameConf(conf, { ...conf, [list]: conf[list].with(-1, 9) }), list).toBe(false);
+  }
 });

@@ -152,3 +152,18 @@ export function confProblem(conf: ConfState): string | undefined {
   if (isJoint(conf) && conf.voters.length === 0) return "joint without incoming voters";
   return undefined;
 }
+
+/** Whether two configurations are equal. Their id lists must be sorted, as `confProblem` requires. */
+export function sameConf(a: ConfState, b: ConfState): boolean {
+  return (
+    a.autoLeave === b.autoLeave &&
+    sameIds(a.voters, b.voters) &&
+    sameIds(a.outgoing, b.outgoing) &&
+    sameIds(a.learners, b.learners) &&
+    sameIds(a.learnersNext, b.learnersNext)
+  );
+}
+
+function sameIds(a: readonly number[], b: readonly number[]): boolean {
+  return a.length === b.length && a.every((id, at) => id === b[at]);
+}

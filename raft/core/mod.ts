@@ -11,6 +11,7 @@ export {
   isJoint,
   leavesJoint,
   type NextConf,
+  sameConf,
 } from "./conf-change.ts";
 export { decodeConfChange, encodeConfChange } from "./conf-codec.ts";
 export { Core } from "./core.ts";
