@@ -1,5 +1,5 @@
-import { type ClusterId, encode, FieldReader, metaTags, type NodeId } from "#proto";
-import type { Batch, Engine } from "#storage";
+import { type ClusterId, encode, FieldReader, type NodeId } from "#proto";
+import { type Batch, type Engine, guardIdentity, identityKey, unguardIdentity } from "#storage";
 
 /** How the default keyspace of a new cluster is to be made. */
 export interface Wish {
@@ -31,11 +31,17 @@ export type Identity =
 
 export type Member = Extract<Identity, { kind: "member" }>;
 
-const row: Uint8Array = Uint8Array.of(metaTags.node);
+/**
+ * From this cluster version on, the row is guarded (ADR 18). The version field alone is not enough: `kvorum recover`
+ * of the build that supports version 4 ignores it, and would lower it.
+ */
+const guardedSince = 5;
+/** On-disk format. */
+const guardReason = "version 5 or later (start a newer build)";
 
 /** @throws ProtocolError when the row cannot be read */
 export function readIdentity(engine: Engine): Identity | undefined {
-  const value = engine.get("meta", row);
+  const value = unguardIdentity(guardReason, engine.get("meta", identityKey));
   if (value === undefined) return undefined;
   const f = FieldReader.of(value, "node identity");
   const kind = f.choice(["joining", "member"] as const);
@@ -75,5 +81,7 @@ export function putIdentity(batch: Batch, identity: Identity): void {
     fields.push(wish === undefined ? null : [wish.shards, wish.replicas, wish.partition]);
     fields.push(identity.clusterVersion, identity.leftBehindBy ?? null);
   }
-  batch.put("meta", row, encode(fields));
+  const row = encode(fields);
+  const isGuarded = identity.kind === "member" && identity.clusterVersion >= guardedSince;
+  batch.put("meta", identityKey, isGuarded ? guardIdentity(guardReason, row) : row);
 }

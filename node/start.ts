@@ -2,7 +2,14 @@
 import { mkdir } from "node:fs/promises";
 import { createServer } from "node:net";
 import { type Clock, cryptoRandom, type Logger, realClock } from "#runtime";
-import { BallastedEngine, createBallast, type Engine, openDataDirectory, spendBallast } from "#storage";
+import {
+  BallastedEngine,
+  checkFormat,
+  createBallast,
+  type Engine,
+  openDataDirectory,
+  spendBallast,
+} from "#storage";
 import { connectNats, type Wire } from "#transport";
 import { type AssembledNode, type AssembledRouter, assembleNode, assembleRouter } from "./assemble.ts";
 import { packageVersion } from "./cli/version.ts";
@@ -25,6 +32,7 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
   const access = await readAccess(options);
   const http = await reservePort(options);
   await mkdir(dataDir, { recursive: true });
+  await checkFormat(dataDir);
   await spendBallast(dataDir, { logger });
   const engine = new BallastedEngine(await openDataDirectory(dataDir, { logger, clock }), dataDir, logger);
   const closers: Closer[] = [() => engine.close()];

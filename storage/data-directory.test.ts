@@ -1,11 +1,14 @@
-import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { crc32 } from "node:zlib";
 import { afterEach, beforeEach, expect, it } from "vitest";
+import { decode, encode } from "#proto";
 import { silentLogger, VirtualClock } from "#runtime";
 import { openDataDirectory } from "./data-directory.ts";
 import type { Engine } from "./engine.ts";
 import { StorageError } from "./errors.ts";
+import { identityKey } from "./format-guard.ts";
 import { openRocks } from "./rocks.ts";
 
 let dir: string;
@@ -75,3 +78,49 @@ it("leaves no file half made behind", async () => {
   await (await openDataDirectory(dir, options)).close();
   expect(existsSync(half)).toBe(false);
 });
+
+it("R11: guards the identity row in RocksDB at the first opening, and still reads it", async () => {
+  const identity = encode(["joining", "cluster", "n1", "nonce"]);
+  const old = await openRocks(dir, options);
+  const batch = old.batch();
+  batch.put("meta", identityKey, identity);
+  old.write(batch, { sync: true }, () => {});
+  await old.close();
+
+  for (const round of ["first", "second"]) {
+    const engine = await openDataDirectory(dir, options);
+    expect(decode(engine.get("meta", identityKey)!), round).toEqual(decode(identity));
+    await engine.close();
+    const withoutJournal = await openRocks(dir, options);
+    expect(decode(withoutJournal.get("meta", identityKey)!), round).toContain(
+      "version 4 or later (start a newer build)",
+    );
+    await withoutJournal.close();
+  }
+});
+
+it.each([
+  { format: "3\n", message: /has data format 3, and this build reads formats up to 2: start a newer build/ },
+  { format: "2 compressed\n", message: /format names no known format/ },
+  { format: "", message: /format names no known format/ },
+])("R11: rejects the format $format and changes no file", async ({ format, message }) => {
+  const engine = await openDataDirectory(dir, options);
+  await write(engine, 5);
+  await engine.close();
+  expect(readFileSync(join(dir, "format"), "utf8")).toBe("2\n");
+  writeFileSync(join(dir, "format"), format);
+  const before = contents();
+
+  await expect(openDataDirectory(dir, options)).rejects.toMatchObject({
+    code: "unknown_format",
+    message: expect.stringMatching(message),
+  });
+  expect(contents()).toEqual(before);
+});
+
+/** The checksum of every file, by path. */
+function contents(): Record<string, number> {
+  const paths = readdirSync(dir, { recursive: true, encoding: "utf8" }).map((name) => join(dir, name));
+  const files = paths.filter((path) => statSync(path).isFile());
+  return Object.fromEntries(files.map((path) => [path, crc32(readFileSync(path))]));
+}

@@ -3,6 +3,7 @@ import type { DiskSpace } from "./disk-room.ts";
 /**
  * - `locked`: another engine has the directory (or simulated disk) open.
  * - `truncated_recovery`: what was synced is missing after recovery (R7); the node must be replaced.
+ * - `unknown_format`: a newer build wrote the directory, which is left unchanged (R11).
  * - `open_failed`: the directory cannot be opened, for instance because its files are damaged.
  * - `write_failed`: this write or its sync failed; the engine takes no more writes (R8).
  * - `stopped`: an earlier write failed, so this one was refused unattempted (R8).
@@ -12,6 +13,7 @@ import type { DiskSpace } from "./disk-room.ts";
 export type StorageErrorCode =
   | "locked"
   | "truncated_recovery"
+  | "unknown_format"
   | "open_failed"
   | "write_failed"
   | "stopped"

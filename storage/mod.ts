@@ -11,7 +11,7 @@ export {
   spendBallast,
 } from "./ballast.ts";
 export { CachedEngine, type CacheSize } from "./cached-engine.ts";
-export { openDataDirectory } from "./data-directory.ts";
+export { checkFormat, openDataDirectory } from "./data-directory.ts";
 export { type DiskSpace, lowRoomBytes, type Room, roomOf } from "./disk-room.ts";
 export {
   type Batch,
@@ -25,6 +25,7 @@ export {
 } from "./engine.ts";
 export { EngineWrapper } from "./engine-wrapper.ts";
 export { StorageError, type StorageErrorCode } from "./errors.ts";
+export { guardIdentity, identityKey, unguardIdentity } from "./format-guard.ts";
 export type { JournalFile, JournalFiles } from "./journal/files.ts";
 export { JournaledEngine, type JournaledOptions } from "./journal/journaled-engine.ts";
 export type { JournalLimits } from "./journal/limits.ts";

@@ -1,5 +1,5 @@
 import { invariant } from "#runtime";
-import type { Batch, Family } from "./engine.ts";
+import type { Batch, Engine, Family } from "./engine.ts";
 
 /** The changes of a batch in the order they were added, in three arrays of one length. */
 export class OpBatch implements Batch {
@@ -43,5 +43,14 @@ export class OpBatch implements Batch {
 export function useBatch(batch: Batch): OpBatch {
   invariant(batch instanceof OpBatch, "a batch is written to the kind of engine that made it");
   batch.use();
+  return batch;
+}
+
+/** A batch that writes the current state of one row again: its value, or a deletion if it has none. */
+export function rewriteOf(engine: Engine, family: Family, key: Uint8Array): OpBatch {
+  const batch = new OpBatch();
+  const value = engine.get(family, key);
+  if (value === undefined) batch.delete(family, key);
+  else batch.put(family, key, value);
   return batch;
 }

@@ -31,7 +31,7 @@ describe.each(Object.keys(openers) as Opener[])("%s in a process of its own", (o
 
     const engine = await openers[opener](dir, { logger: silentLogger, clock: new VirtualClock() });
     const counts = crashFamilies.map((family) => {
-      const { rows } = engine.scan({ family, start: Buffer.of() }, { limit: 1_000_000 });
+      const { rows } = engine.scan({ family, start: Buffer.from("0") }, { limit: 1_000_000 });
       return rows.length / 2;
     });
     for (let i = 0; i <= last; i++)

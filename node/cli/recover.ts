@@ -1,8 +1,9 @@
 import { stat } from "node:fs/promises";
 import { connect } from "node:net";
-import { decode, encode } from "#proto";
+import { decode, encode, supportedClusterVersion, whyTooOld } from "#proto";
 import { realClock, silentLogger } from "#runtime";
 import { type Engine, openDataDirectory, StorageError } from "#storage";
+import { readIdentity } from "../identity.ts";
 import { carryOut, timeOf } from "../recovery/carry-out.ts";
 import { nameOf, planRecovery, type Recovery, RecoveryError, type ShardPlan } from "../recovery/plan.ts";
 import { type Survey, surveyOf } from "../recovery/survey.ts";
@@ -82,6 +83,9 @@ async function inDirectory<T>(path: string, run: (engine: Engine) => Promise<T>)
     throw new CommandError(exitCodes.failed, `${path}: ${why}`);
   }
   try {
+    const identity = readIdentity(engine);
+    const tooOld = identity?.kind === "member" && whyTooOld(supportedClusterVersion, identity.clusterVersion);
+    if (tooOld) throw new CommandError(exitCodes.failed, `${path}: ${tooOld}`);
     return await run(engine);
   } finally {
     await engine.close();

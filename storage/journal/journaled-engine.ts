@@ -2,7 +2,7 @@ import type { Clock, Random } from "#runtime";
 import type { Batch, Engine, Family, Range, RangeCursor, Rows, ScanOptions } from "../engine.ts";
 import { StorageError } from "../errors.ts";
 import { type Change, overlaid, pageBytes, pageOf, restOf, rowsOf } from "../merged-rows.ts";
-import { OpBatch, useBatch } from "../op-batch.ts";
+import { OpBatch, rewriteOf, useBatch } from "../op-batch.ts";
 import { stopped, WriteCallbacks } from "../write-callbacks.ts";
 import { logsInBase } from "./base-logs.ts";
 import type { JournalFiles } from "./files.ts";
@@ -24,6 +24,11 @@ export interface JournaledOptions {
   readonly random: Random;
   /** For tests and simulation: small ones have all happen often. */
   readonly limits?: JournalLimits;
+  /**
+   * A row that every replay must write to the base. The engine writes it again whenever it settles a file. The caller
+   * writes it once after opening, because an earlier build may have settled all its copies (ADR 18).
+   */
+  readonly pinned?: { readonly family: Family; readonly key: Uint8Array };
 }
 
 /**
@@ -35,6 +40,7 @@ export class JournaledEngine implements Engine {
   readonly #journal: Journal;
   readonly #memtable: Memtable;
   readonly #behind: WriteBehind;
+  readonly #pinned: JournaledOptions["pinned"];
   readonly #callbacks: WriteCallbacks = new WriteCallbacks();
   #failed = false;
   #closing: Promise<void> | undefined;
@@ -44,13 +50,15 @@ export class JournaledEngine implements Engine {
   constructor(base: Engine, options: JournaledOptions) {
     const { files, clock, random, limits = journalLimits } = options;
     this.#base = base;
+    this.#pinned = options.pinned;
     const logs = logsInBase(base);
     const recovered = replay(base, files, logs);
     const onDurable = (): void => this.#durable();
     const onError = (error: Error): void => this.#fail(error);
     this.#journal = new Journal({ files, clock, random, limits, onDurable, onError }, recovered);
     this.#memtable = new Memtable(this.#journal, logs, random.below(2 ** 32) | 0);
-    this.#behind = new WriteBehind(this.#journal, this.#memtable, base, limits, onError);
+    const settle = (before: number): void => this.#settle(before);
+    this.#behind = new WriteBehind(this.#journal, this.#memtable, base, limits, { onError, settle });
   }
 
   /** Records synced since the opening. */
@@ -166,6 +174,13 @@ export class JournaledEngine implements Engine {
       at = end;
     }
     this.#journal.wrote(at - from);
+  }
+
+  /** The pinned row is appended first, so any record that carries the new boundary is recovered together with the row. */
+  #settle(before: number): void {
+    if (this.#failed || this.#closing !== undefined) return;
+    if (this.#pinned !== undefined) this.#append(rewriteOf(this, this.#pinned.family, this.#pinned.key));
+    this.#journal.settled = before;
   }
 
   #durable(): void {

@@ -11,6 +11,12 @@ const bytesPerEntry = 64;
 /** Of more states the oldest go sooner: a scan for one group's looks at all. */
 const statesMax = 8192;
 
+export interface WriteBehindEvents {
+  readonly onError: (error: Error) => void;
+  /** The base has synced the ordinary rows of all files numbered below `before`: a replay may skip them. */
+  readonly settle: (before: number) => void;
+}
+
 /**
  * Brings rows from the journal to the base, a little with every write, and gives up files that nobody needs.
  *
@@ -24,7 +30,7 @@ export class WriteBehind {
   readonly #memtable: Memtable;
   readonly #base: Engine;
   readonly #limits: JournalLimits;
-  readonly #onError: (error: Error) => void;
+  readonly #events: WriteBehindEvents;
   readonly #rows: RowWalk;
   readonly #states: RowWalk;
   #stopped = false;
@@ -40,13 +46,13 @@ export class WriteBehind {
     memtable: Memtable,
     base: Engine,
     limits: JournalLimits,
-    onError: (error: Error) => void,
+    events: WriteBehindEvents,
   ) {
     this.#journal = journal;
     this.#memtable = memtable;
     this.#base = base;
     this.#limits = limits;
-    this.#onError = onError;
+    this.#events = events;
     this.#durable = journal.durable;
     this.#rows = new RowWalk(journal.tail, memtable, memtable.rows, journal.head);
     this.#states = new RowWalk(journal.tail, memtable, memtable.states, journal.head);
@@ -106,9 +112,7 @@ export class WriteBehind {
     const oldest = live[0];
     if (passed === undefined || oldest === undefined) return;
     if (passed.id.number >= journal.settled) {
-      this.#whenSynced(() => {
-        journal.settled = passed.id.number + 1;
-      });
+      this.#whenSynced(() => this.#events.settle(passed.id.number + 1));
       return;
     }
     const bytes = live.reduce((sum, { file }) => sum + file.bytes, 0);
@@ -152,7 +156,7 @@ export class WriteBehind {
 
   #stop(error: Error): void {
     this.#stopped = true;
-    this.#onError(error);
+    this.#events.onError(error);
   }
 
   /** @returns why the base did not take it */
