@@ -49,6 +49,8 @@ function parseLine(line: string): TokenLine | string {
     return 'the third word could be a comment or a key prefix: write "# text" for a comment, or "\\#text" for a prefix';
   if (next !== undefined && !next.startsWith("#"))
     return 'more than TOKEN, level and PREFIX: start a comment with "# "';
+  if (/[\p{Cc}\u00a0\u200b\ufeff]/u.test(word ?? ""))
+    return "an invisible character or a no-break space is in the prefix: type the line again";
   const prefix = word?.replace(/^\\#/, "#");
   const keyspace = named ?? (prefix === undefined ? undefined : "default");
   return {

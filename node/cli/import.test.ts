@@ -226,3 +226,10 @@ it("buffers a large input in a temporary file, and names TMPDIR if that fails", 
   expect(await importing(input)).toMatchObject({ code: 0, out: "imported 11 keys\n" });
   expect(ndjson(...puts()) === input).toBe(true);
 });
+
+it("warns of an empty input", async () => {
+  expect(await importing("\n")).toMatchObject({
+    code: 0,
+    err: "kvorum: warning: standard input has no rows\n",
+  });
+});

@@ -38,6 +38,8 @@ export const importRows: Run = async (context) => {
     await spool.clear();
   }
   const { imported, expired } = importer;
+  // A failed export in a pipeline looks like this.
+  if (imported + expired === 0) io.err(`kvorum: warning: ${input.name} has no rows\n`);
   if (expired > 0) io.err(`kvorum: skipped ${keyCount(expired)} that had expired\n`);
   return print(context, { imported, expired }, () => `imported ${keyCount(imported)}\n`);
 };

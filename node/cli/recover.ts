@@ -1,8 +1,9 @@
 import { stat } from "node:fs/promises";
 import { connect } from "node:net";
 import { decode, encode, supportedClusterVersion, whyTooOld } from "#proto";
-import { realClock, silentLogger } from "#runtime";
+import { decodeText, parseSavedJson, realClock, silentLogger, TextError } from "#runtime";
 import { type Engine, openDataDirectory, StorageError } from "#storage";
+import { parseAddress } from "../config.ts";
 import { readIdentity } from "../identity.ts";
 import { carryOut, timeOf } from "../recovery/carry-out.ts";
 import { nameOf, planRecovery, type Recovery, RecoveryError, type ShardPlan } from "../recovery/plan.ts";
@@ -67,7 +68,7 @@ async function read({ io }: Context, path: string): Promise<Source> {
   const isDirectory = found.isDirectory();
   const survey = isDirectory
     ? await asOwnerOf(path, () => inDirectory(path, (engine) => Promise.resolve(surveyOf(engine))))
-    : surveyIn(new TextDecoder().decode(await io.readFile(path)));
+    : surveyIn(path, await io.readFile(path));
   if (survey === undefined)
     throw new CommandError(exitCodes.failed, `${path}: no node of a cluster lives there`);
   return { path, isDirectory, survey };
@@ -113,12 +114,13 @@ function surveyText(survey: Survey): string {
 }
 
 /** Only what this very command wrote elsewhere. */
-function surveyIn(text: string): Survey | undefined {
+function surveyIn(path: string, bytes: Uint8Array): Survey | undefined {
   try {
-    const fields = asDocument(JSON.parse(text));
+    const fields = asDocument(parseSavedJson(path, decodeText(path, bytes)));
     if (fields[surveyName] !== 1) return undefined;
     return decode(Buffer.from(String(fields["data"]), "base64")) as Survey;
-  } catch {
+  } catch (error) {
+    if (error instanceof TextError) throw new CommandError(exitCodes.failed, error.message);
     return undefined;
   }
 }
@@ -135,13 +137,9 @@ async function demandSilence({ lost }: Recovery): Promise<void> {
 }
 
 function isListening(http: string): Promise<boolean> {
-  if (http === "") return Promise.resolve(false);
-  const { hostname, port } = new URL(`http://${http}`);
-  const socket = connect({
-    host: hostname.replace(/^\[|\]$/g, ""),
-    port: Number(port),
-    timeout: lostTimeoutMs,
-  });
+  const address = parseAddress(http);
+  if (address === undefined) return Promise.resolve(false);
+  const socket = connect({ ...address, timeout: lostTimeoutMs });
   return new Promise((resolve) => {
     const end = (answers: boolean) => () => {
       socket.destroy();

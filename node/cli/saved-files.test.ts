@@ -1,3 +1,4 @@
+import { fileURLToPath } from "node:url";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { CliBench } from "./fixture.ts";
 
@@ -75,4 +76,14 @@ it("put stores a file as it is, up to a limit", async () => {
   expect(bench.requests.map(({ body }) => body)).toEqual(["\ufeffa\r\n"]);
   const large = await bench.kvorum(["put", "k"], { input: new Uint8Array(16 * 2 ** 20 + 1) });
   expect(large).toMatchObject({ code: 1, err: "kvorum: standard input: larger than the limit of 16 MiB\n" });
+});
+
+it("recover decodes a survey in UTF-16, and locates the damage in it", async () => {
+  // The command checks that the path is a file; the fixture supplies the content.
+  const path = fileURLToPath(import.meta.url);
+  const files = { [path]: Buffer.from('\ufeff{"kvorum survey":1,\r\n"data":"AA', "utf16le") };
+  expect(await bench.kvorum(["recover", path], { files })).toMatchObject({
+    code: 1,
+    err: `kvorum: ${path}, line 2: not JSON at column 11: it ends before the value is complete\n`,
+  });
 });

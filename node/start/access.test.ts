@@ -37,6 +37,7 @@ it.each([
   { line: "secret read #", want: "could be a comment or a key prefix" },
   { line: "secret\u200b read", want: "invisible character" },
   { line: "secret\u00a0read", want: "no-break space" },
+  { line: "secret read a/\u200b", want: "is in the prefix" },
   { line: Buffer.from("secret read josé/", "latin1"), want: "not UTF-8" },
 ])("the token line $line is rejected: $want", async ({ line, want }) => {
   const tokenFile = fileOf("tokens", Buffer.concat([Buffer.from("one admin\n"), Buffer.from(line)]));
