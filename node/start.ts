@@ -63,10 +63,11 @@ export async function startRouter(options: RouterOptions): Promise<RunningServer
   const denied = new Latch();
   const wire = await connectTo(options, "router", denied);
   const closers: Closer[] = [() => wire.close()];
+  const fatal = new Latch();
   try {
     const router = await letIn<AssembledRouter>(denied, (resolve) => {
       const named = name === undefined ? {} : { name };
-      const seams = { wire, clock, random: cryptoRandom(), logger };
+      const seams = { wire, clock, random: cryptoRandom(), logger, onFatal: fatal.raise };
       return assembleRouter({ cluster, ...named, ...seams, ...limitsOf(options) }, resolve);
     });
     closers.unshift(() => Promise.resolve(router.kill()));
@@ -83,7 +84,7 @@ export async function startRouter(options: RouterOptions): Promise<RunningServer
         await front.close();
         await closeAll(closers, logger);
       },
-      onFatal: () => {},
+      onFatal: (handler) => fatal.listen(handler),
     };
   } catch (error) {
     await closeAll(closers, logger);
