@@ -27,6 +27,8 @@ export interface PartHead {
   readonly start: string;
   /** Where the next part begins; empty: this one is the keyspace's last. */
   readonly end: string;
+  /** Changes with a recovery, another cluster or a re-created keyspace. Earlier releases did not record it. */
+  readonly origin?: number;
   readonly revision: number;
   readonly at: string;
 }

@@ -97,6 +97,23 @@ describe("kvorum backup", () => {
     expect(urls()).toEqual(["/v1/admin/keyspaces", "/v1/backup?part=62"]);
   });
 
+  it.each([
+    { change: "another origin", before: { origin: 1 }, after: { origin: 2 }, code: 1 },
+    { change: "another partition", before: {}, after: { partition: "hash" }, code: 1 },
+    { change: "an upgrade", before: {}, after: { origin: 2 }, code: 0 },
+    { change: "an older node", before: { origin: 1 }, after: {}, code: 0 },
+  ])("joins parts of one history only (R43): $change", async ({ before, after, code }) => {
+    const about = { keyspace: "default", partition: "range" };
+    const parts: Readonly<Record<string, string>> = {
+      "/v1/backup": partOf({ ...about, ...before }, ["", "62"]),
+      "/v1/backup?part=62": partOf({ ...about, ...after }, ["62", ""]),
+    };
+    bench.answer = (asked) => (asked.url in parts ? { body: parts[asked.url] ?? "" } : serving(asked));
+    const err = code === 0 ? "" : expect.stringContaining("was recovered or re-created");
+    expect(await bench.kvorum(["backup", folder, "--keyspace", "default"])).toMatchObject({ code, err });
+    expect(readdirSync(folder).includes("backup.json")).toBe(code === 0);
+  });
+
   it("does not make up a keyspace", async () => {
     bench.answer = serving;
     expect(await bench.kvorum(["backup", folder, "--keyspace", "none"])).toMatchObject({ code: 3 });

@@ -2,7 +2,7 @@ import { createReadStream, existsSync } from "node:fs";
 import { mkdir, mkdtemp, open, rename, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { checkPart, PartOrder, partPath, partsIn, writePart } from "./backup-parts.ts";
+import { checkPart, type PartHead, PartOrder, partPath, partsIn, writePart } from "./backup-parts.ts";
 import type { Context, Run } from "./command.ts";
 import { fetchAll } from "./documents.ts";
 import { type Api, openApi } from "./http.ts";
@@ -104,10 +104,13 @@ async function backUpKeyspace(
   const left = await partsIn(folder);
   const order = new PartOrder();
   const sum = { keyspace: name, parts: 0, keys: 0, from: "", to: "" };
+  let previous: PartHead | undefined;
   for (let part = ""; sum.parts === 0 || part !== ""; ) {
     const path = left[sum.parts] ?? partPath(folder, sum.parts + 1);
     if (sum.parts >= left.length) await fetchPart(io, api, { name, part, path });
     const whole = await checkPart(path);
+    if (previous !== undefined) checkSameHistory(previous, whole);
+    previous = whole;
     order.add(whole);
     await take(path);
     const { end, keys, at } = whole;
@@ -118,6 +121,19 @@ async function backUpKeyspace(
     sum.to = at > sum.to ? at : sum.to;
   }
   return sum;
+}
+
+/**
+ * Parts of different histories describe no state that ever existed, and their boundaries may not even refer to the same keys.
+ * @throws CommandError
+ */
+function checkSameHistory(previous: PartHead, next: PartHead): void {
+  const { origin = next.origin, partition } = previous;
+  if (partition === next.partition && origin === (next.origin ?? origin)) return;
+  throw new CommandError(
+    exitCodes.failed,
+    `keyspace ${next.keyspace} was recovered or re-created after this backup started, or this is another cluster: start a new backup, in an empty directory`,
+  );
 }
 
 async function fetchPart(

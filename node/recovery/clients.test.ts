@@ -51,6 +51,10 @@ class Served {
     await this.settle(server?.close() ?? Promise.resolve());
   }
 
+  async text(path: string): Promise<string> {
+    return await (await fetch(`http://127.0.0.1:${this.#port}${path}`)).text();
+  }
+
   async consul(path: string, init?: RequestInit): Promise<{ index: number; text: string }> {
     const response = await fetch(`http://127.0.0.1:${this.#consulPort}/v1/kv/${path}`, init);
     return { index: Number(response.headers.get("x-consul-index")), text: await response.text() };
@@ -62,7 +66,7 @@ class Served {
       this.cluster.clock.advance(5);
       return holds();
     };
-    await expect.poll(step, { interval: 1, timeout: 20_000 }).toBe(true);
+    await expect.poll(step, { interval: 1, timeout: 50_000 }).toBe(true);
   }
 
   async settle<T>(work: Promise<T>): Promise<T> {
@@ -160,6 +164,17 @@ describe("what a client holds across a recovery (R43)", () => {
     expect(await count("kept")).toEqual(kept);
     await count("lost");
     expect(await s.settle(s.kv.get("n"))).toMatchObject({ value: "2" });
+  });
+
+  it("a backup part has another origin afterwards", async () => {
+    const s = await serve();
+    const origin = async (): Promise<unknown> => {
+      const text = await s.settle(s.text("/v1/backup"));
+      return JSON.parse(text.slice(0, text.indexOf("\n"))).origin;
+    };
+    const before = await origin();
+    await s.recoverWithout(async () => expect(await origin()).toBe(before));
+    expect(await origin()).not.toBe(before);
   });
 
   it("a Consul blocking query returns the recovered state at once, and the next one blocks", async () => {

@@ -91,7 +91,7 @@ export const operationSchemas = {
   },
   BackupPart: {
     description:
-      'What it is: {"backup":1,"keyspace","partition","slots"?,"shards"?,"replicas"?,"start","end","revision","at"}; then an item a line; then {"keys":N,"sha256"} of all lines before, or {"error":…}',
+      'What it is: {"backup":1,"keyspace","partition","slots"?,"shards"?,"replicas"?,"start","end","origin"?,"revision","at"}; then an item a line; then {"keys":N,"sha256"} of all lines before, or {"error":…}',
     type: "string",
     contentMediaType: "application/x-ndjson",
   },

@@ -26,6 +26,7 @@ function answering(made: HttpBench, pages: ViewPage[]): { closed: number } {
   made.onView = () => ({
     kind: "opened",
     keyspace: { id: 1, name: "default", partition: "hash", slots: 256, replicas: 3 },
+    origin: 77,
     revision: 1_795_251_623_667_083,
     end: Uint8Array.of(0, 128),
     view: {
@@ -52,7 +53,7 @@ it("gives a shard as lines: what it is, its keys with all that is theirs, and wh
   expect(lines.slice(0, 3).map((line) => JSON.parse(line))).toEqual([
     {
       ...{ backup: 1, keyspace: "default", partition: "hash", slots: 256, start: "0040", end: "0080" },
-      ...{ revision: 1_795_251_623_667_083, at: expect.stringMatching(/^\d{4}-.*Z$/) },
+      ...{ origin: 77, revision: 1_795_251_623_667_083, at: expect.stringMatching(/^\d{4}-.*Z$/) },
     },
     {
       ...{ key: "a", value: "1", revision: 5, content_type: "text/plain" },

@@ -69,7 +69,7 @@ class BackupLines {
   /** @param shards - of the keyspace, as far as this router knows them */
   begin(head: string, shards: number | undefined): void {
     const { method, response } = this.#exchange;
-    const { view, revision, keyspace, end } = this.#opened;
+    const { view, revision, keyspace, origin, end } = this.#opened;
     const isOpen = this.#exchange.open(
       200,
       `${head}Cache-Control: no-store\r\nContent-Type: ${linesType}\r\n`,
@@ -89,7 +89,7 @@ class BackupLines {
     const at = new Date().toISOString();
     const bounds = { start: this.#start, end: Buffer.from(end).toString("hex") };
     this.#write(
-      `${JSON.stringify({ backup: 1, keyspace: name, partition, ...shape, ...bounds, revision, at })}\n`,
+      `${JSON.stringify({ backup: 1, keyspace: name, partition, ...shape, ...bounds, origin, revision, at })}\n`,
     );
   }
 

@@ -10,11 +10,14 @@ import type { Failure, Served } from "./outcome.ts";
 import { ReadingCall } from "./reading-call.ts";
 import type { KeyspaceRoutes } from "./route-map.ts";
 import { ShardView } from "./shard-view.ts";
+import { originOf } from "./watch/origin.ts";
 
 export type ViewOutcome =
   | (Served & {
       readonly kind: "opened";
       readonly keyspace: KeyspaceDescriptor;
+      /** The history that the view belongs to: see `originOf`. */
+      readonly origin: number;
       /** The shard's clock then: what has come with a later revision is not in it, and all before is. */
       readonly revision: number;
       /** Where the shard ended, encoded; empty: with the keyspace. */
@@ -53,6 +56,7 @@ export class ViewCall extends ReadingCall {
     this.#done({
       kind: "opened",
       keyspace: this.keyspace.descriptor,
+      origin: originOf(this.context.cache.clusterId, this.keyspace.descriptor),
       revision: answer.clockMicros,
       end: answer.end,
       view: new ShardView(this.context, attempt.node, answer.view),
