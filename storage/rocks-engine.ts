@@ -1,5 +1,6 @@
 import binding, { type Column, type Database, type WriteBatch } from "@nxtedition/rocksdb/binding.js";
 import { type Clock, invariant, type Logger } from "#runtime";
+import { CountedRanges } from "./counted-ranges.ts";
 import { countedBytesMax, countedSize } from "./counted-size.ts";
 import type { DiskSpace } from "./disk-room.ts";
 import {
@@ -60,6 +61,8 @@ export class RocksEngine implements Engine {
   readonly #refs: Refs;
   readonly #samplesRef: { readonly column: Column };
   readonly #samples: SizeSamples = new SizeSamples();
+  /** Of users' rows, whose sizes every report asks for. */
+  readonly #counted: CountedRanges = new CountedRanges(this, "data");
   readonly #cursors: Set<RocksCursor> = new Set();
   #native: WriteBatch = binding.batch_init();
   readonly #callbacks: WriteCallbacks = new WriteCallbacks();
@@ -166,7 +169,8 @@ export class RocksEngine implements Engine {
     this.#mustNotBeClosed();
     const { samples, largeBytes, ...guessed } = this.#samples.estimate(range.family, range.start, range.end);
     if (samples >= samplesMin || largeBytes >= countedBytesMax) return guessed;
-    const { finished, ...counted } = countedSize(this, range);
+    const { finished, ...counted } =
+      range.family === "data" ? this.#counted.count(range) : countedSize(this, range);
     if (finished) return counted;
     return { bytes: Math.max(counted.bytes, guessed.bytes), keys: Math.max(counted.keys, guessed.keys) };
   }
@@ -259,6 +263,7 @@ export class RocksEngine implements Engine {
 
   #sample(family: Family, key: Uint8Array, value: Uint8Array | undefined): void {
     const bytes = value === undefined ? undefined : key.length + value.length;
+    if (family === "data") this.#counted.change(key, bytes);
     const change = this.#samples.change(family, key, bytes);
     if (change === "none") return;
     const sampleKey = Buffer.concat([Buffer.of(families.indexOf(family)), key]);

@@ -12,7 +12,7 @@ import { SortedRows } from "./sorted-rows.ts";
 import { isStateKey, mayHaveStates } from "./state-keys.ts";
 
 /** So many deletions are hurried to the base: whoever scans there walks over the rows they are of. */
-const deletionsMax = 256;
+export const deletionsMax = 256;
 
 /**
  * What is newer than the base: ordinary rows that are still to go there, and entries of logs, which stay in the

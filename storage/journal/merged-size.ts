@@ -1,6 +1,6 @@
 import { countedRowsMax, countedSize } from "../counted-size.ts";
 import type { Engine, Range } from "../engine.ts";
-import type { Memtable } from "./memtable.ts";
+import { deletionsMax, type Memtable } from "./memtable.ts";
 import { rowEnd, rowHeaderBytes } from "./rows.ts";
 import { mayHaveStates } from "./state-keys.ts";
 
@@ -46,8 +46,10 @@ export function mergedSize(
     bytes += times * (sizeOf(text, value) - sizeOf(text, old));
     keys += times * ((value === undefined ? 0 : 1) - (old === undefined ? 0 : 1));
   }
-  // What seems small, or much smaller than its changes, is counted.
-  if (times > 1 && keys < Math.max(countedRowsMax, changes.length / 8)) {
+  // What seems small, or much smaller than its changes, is counted. The count walks over the base's tombstones, so it
+  // is done only for as many deletions as are hurried to the base: an idle node has fewer.
+  const seemsSmall = times > 1 && keys < Math.max(countedRowsMax, changes.length / 8);
+  if (seemsSmall && changes.filter(({ value }) => value === undefined).length > deletionsMax) {
     const { finished, ...counted } = countedSize(engine, range);
     if (finished) return counted;
   }
