@@ -130,7 +130,7 @@ async function reservePort({ http }: ServerOptions): Promise<{ host: string; por
   return await new Promise((resolve, reject) => {
     server.once("error", (error: NodeJS.ErrnoException) => {
       const why = error.code === "EADDRINUSE" ? "is in use" : `cannot be used: ${error.message}`;
-      reject(new Error(`the HTTP address ${http.host}:${http.port} ${why}`));
+      reject(new Error(`the HTTP address ${addressText(http)} ${why}`));
     });
     server.listen(http.port, http.host, () => {
       const address = server.address();
