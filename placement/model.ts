@@ -50,6 +50,8 @@ export interface GroupModel {
   readonly lead?: LeadReport;
   /** Replicas of the descriptor that are there, on nodes that are up. */
   readonly present: ReadonlySet<ReplicaId>;
+  /** Those of `present` that the leader does not report as unreachable or stalled. Only they count for health. */
+  readonly working: ReadonlySet<ReplicaId>;
   readonly health: Health;
   readonly operation?: OperationRow;
 }
@@ -226,14 +228,20 @@ function buildGroup(
   );
   // A live replica in a higher term than the claim: its voters have moved on to elect another.
   const leader = seen?.leader !== undefined && seen.leader.term >= seen.term ? seen.leader : undefined;
+  const inactive = leader === undefined ? [] : (seen?.lead?.peers.filter((peer) => !peer.active) ?? []);
+  const working =
+    inactive.length === 0
+      ? present
+      : new Set([...present].filter((id) => !inactive.some((peer) => peer.replicaId === id)));
   const wanted = keyspace?.replicas ?? 0;
   const voters = descriptor.replicas.filter(isVoter);
-  const living = voters.filter((r) => present.has(r.replicaId) && nodes.get(r.nodeId)?.liveness === "up");
+  const living = voters.filter((r) => working.has(r.replicaId) && nodes.get(r.nodeId)?.liveness === "up");
   const short = birth !== undefined || living.length < voters.length || living.length < wanted;
   return {
     id: descriptor.id,
     descriptor,
     present,
+    working,
     health: leader === undefined ? "leaderless" : short ? "under_replicated" : "healthy",
     ...(keyspace === undefined ? {} : { keyspace }),
     ...(birth === undefined ? {} : { birth }),
@@ -273,7 +281,7 @@ export function halves(descriptor: ShardDescriptor): readonly (readonly ReplicaD
   return [incoming, descriptor.replicas.filter((r) => r.role === "voter" || r.role === "outgoing")];
 }
 
-/** Voters that are up in one half of a configuration, and how many more than its quorum they are. */
+/** Voters that are up and make progress in one half of a configuration, and how many more than its quorum they are. */
 export interface Quorum {
   readonly live: number;
   readonly voters: number;
@@ -285,7 +293,7 @@ export interface Quorum {
 export function quorumsOf(model: Pick<Model, "nodes">, group: GroupModel): readonly Quorum[] {
   return halves(group.descriptor).map((half) => {
     const isUp = ({ replicaId, nodeId }: ReplicaDescriptor): boolean =>
-      group.present.has(replicaId) && model.nodes.get(nodeId)?.liveness === "up";
+      group.working.has(replicaId) && model.nodes.get(nodeId)?.liveness === "up";
     const live = half.filter(isUp).length;
     return { live, voters: half.length, margin: live - (Math.floor(half.length / 2) + 1) };
   });

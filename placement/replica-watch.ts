@@ -12,6 +12,7 @@ import {
 } from "#proto";
 import type { GroupView } from "#raft/host";
 import type { PlacementParts, ShardStats, SplitQuestion } from "./parts.ts";
+import { Stalls } from "./stalls.ts";
 
 /** Sizes and rates of a shard are asked for this often, ms; they cost more than the rest. */
 const statsEveryMs = 2_000;
@@ -33,6 +34,7 @@ export class ReplicaWatch {
   readonly #touched = new Set<GroupId>();
   readonly #stats = new Map<GroupId, { readonly atMs: number; readonly stats: ShardStats | undefined }>();
   readonly #hints = new Map<GroupId, SplitHint>();
+  readonly #stalls = new Stalls();
   #sweptAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(
@@ -92,6 +94,7 @@ export class ReplicaWatch {
       this.#told.delete(group);
       this.#stats.delete(group);
       this.#hints.delete(group);
+      this.#stalls.forget(group);
     }
     for (const report of replicas) this.#told.set(report.group, report);
   }
@@ -119,7 +122,7 @@ export class ReplicaWatch {
     const frozen = this.#frozenOf(view, descriptor);
     return {
       descriptor,
-      peers: this.#peers(view, descriptor),
+      peers: this.#peers(view, descriptor, nowMs),
       bytes: Math.round(stats?.bytes ?? 0),
       keys: Math.round(stats?.keys ?? 0),
       writesPerSecond: stats?.writesPerSecond ?? 0,
@@ -152,7 +155,7 @@ export class ReplicaWatch {
     return undefined;
   }
 
-  #peers(view: GroupView, descriptor: ShardDescriptor): PeerReport[] {
+  #peers(view: GroupView, descriptor: ShardDescriptor, nowMs: number): PeerReport[] {
     const host = this.#parts.host();
     const peers: PeerReport[] = [];
     const { progress, lastIndex } = view;
@@ -160,7 +163,8 @@ export class ReplicaWatch {
       const peer = progress.get(replicaId);
       if (peer === undefined || replicaId === view.replica) continue;
       const lag = Math.max(0, lastIndex - peer.match);
-      peers.push({ replicaId, lag, active: !host.suspected(nodeId), state: peer.state });
+      const isStalled = this.#stalls.observe(view, replicaId, peer.match, nowMs);
+      peers.push({ replicaId, lag, active: !host.suspected(nodeId) && !isStalled, state: peer.state });
     }
     return peers;
   }

@@ -103,7 +103,7 @@ export interface PeerReport {
   readonly replicaId: ReplicaId;
   /** Entries it is behind the leader's last. */
   readonly lag: number;
-  /** Heard of within the last check-quorum round. */
+  /** Its node is live, and it acknowledges the entries that it lacks. */
   readonly active: boolean;
   readonly state: "Probe" | "Replicate" | "Snapshot";
 }

@@ -20,7 +20,7 @@ export function canLose(model: Model): CanLose {
   const count = `${live} of the ${voters} ${voters === 1 ? "voter" : "voters"} of ${name} up`;
   if (margin < 0) return { nodes: 0, reason: `${count}: no quorum now` };
   if (margin === 0) {
-    const needed = group.descriptor.replicas.filter((r) => group.present.has(r.replicaId));
+    const needed = group.descriptor.replicas.filter((r) => group.working.has(r.replicaId));
     const names = needed.map((r) => nameOf(model, r.nodeId)).join(", ");
     return { nodes: 0, reason: `${count}: it needs each of ${names}` };
   }

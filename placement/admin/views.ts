@@ -118,7 +118,7 @@ function replicaState(
   if (replica.role === "incoming") return "joining";
   if (replica.role === "outgoing") return "leaving";
   if (progress === "Snapshot") return "snapshot";
-  return progress === "Probe" ? "catching_up" : "follower";
+  return progress === "Probe" || !shard.working.has(replica.replicaId) ? "catching_up" : "follower";
 }
 
 export function locateView(model: Model, shard: GroupModel): ApiType<"Location"> {

@@ -110,6 +110,7 @@ function groupOf({ id, on, bytes = 0, rate = 0, slots = 0 }: ShardWish): GroupMo
     leader: { nodeId, replicaId: id * 10 + nodeId, term: 6 },
     lead,
     present: new Set(replicas.map((r) => r.replicaId)),
+    working: new Set(replicas.map((r) => r.replicaId)),
     health: "healthy",
   };
 }
