@@ -7,3 +7,5 @@ export { AssembledNode } from "./assembled-node.ts";
 export { AssembledRouter, type AssembleRouterOptions, assembleRouter } from "./assembled-router.ts";
 export type { AssembleOptions } from "./assembly-options.ts";
 export { type AssembleResult, assembleNode } from "./entry.ts";
+export { readSequence } from "./lineage/history.ts";
+export { readWitnessRow } from "./lineage/rows.ts";

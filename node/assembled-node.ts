@@ -20,6 +20,7 @@ import { JoinExchange, Mesh, Rpc, windowsFor } from "#transport";
 import { type AssembleOptions, supportsOf } from "./assembly-options.ts";
 import { isExpected } from "./expected-replica.ts";
 import { type Member, type Wish, writeIdentity } from "./identity.ts";
+import type { DirectoryFence } from "./lineage/fence.ts";
 import { MeteredEngine } from "./metered-engine.ts";
 import { OtherClusters } from "./other-clusters.ts";
 import { routesWaitFor } from "./readiness.ts";
@@ -46,6 +47,7 @@ export class AssembledNode {
   readonly router: Router;
   readonly #options: AssembleOptions;
   readonly #identity: Member;
+  readonly #fence: DirectoryFence;
   readonly #joins: JoinExchange;
   readonly #others: OtherClusters;
   #members: readonly NodeId[];
@@ -54,15 +56,16 @@ export class AssembledNode {
   #stopping = false;
   #stopped = false;
 
-  constructor(options: AssembleOptions, identity: Member, members: readonly NodeId[]) {
+  constructor(options: AssembleOptions, identity: Member, fence: DirectoryFence, members: readonly NodeId[]) {
     const { clock, random, logger, wire } = options;
     this.#options = options;
     this.#identity = identity;
+    this.#fence = fence;
     this.#members = members;
     this.nodeId = identity.nodeId;
     this.clusterId = identity.clusterId;
-    this.boot = random.hex(6);
-    this.engine = new MeteredEngine(options.engine, clock);
+    this.boot = fence.boot;
+    this.engine = new MeteredEngine(fence.engine, clock);
     const timing = { ...defaultTiming, ...options.timing };
     this.mesh = this.#makeMesh(timing);
     this.rpc = new Rpc({ transport: this.mesh, boot: this.boot, clock, logger });
@@ -107,6 +110,7 @@ export class AssembledNode {
       ...(bulkWire === undefined ? {} : { bulkWire }),
       clock,
       logger,
+      fence: this.#fence,
       heartbeatMs: timing.heartbeatMs,
       absence: { leaseMs: timing.leaseMs, minConnectionAgeMs: timing.electionMinMs },
       ...(transportLimits === undefined ? {} : { limits: transportLimits }),
@@ -242,6 +246,7 @@ export class AssembledNode {
   }
 
   #start(): void {
+    this.#fence.onFatal({ halt: () => this.#halt(), report: this.#options.onFatal });
     this.routes.serve();
     this.routes.start();
     this.mesh.handle("event", (from, body) => this.routes.onEvent(from, body));
@@ -322,7 +327,10 @@ export class AssembledNode {
    */
   stop(options: { readonly handOver: boolean }, done: () => void): void {
     const end = (): void => {
-      this.#end(() => this.host.stop());
+      this.#end(() => {
+        this.host.stop();
+        this.#fence.stop();
+      });
       done();
     };
     if (options.handOver && !this.#stopped) this.handOver(end);
@@ -331,6 +339,11 @@ export class AssembledNode {
 
   /** As if the process were gone: nothing is called, sent or answered afterwards. */
   kill(): void {
+    this.#halt();
+    this.#fence.kill();
+  }
+
+  #halt(): void {
     this.#end(() => this.host.kill());
   }
 

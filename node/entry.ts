@@ -1,11 +1,13 @@
 import { askToJoin, probeCluster } from "#placement";
 import { addressOf, isName, type NodeId, whyTooOld } from "#proto";
+import { defaultTiming } from "#raft/host";
 import type { Cancel } from "#runtime";
 import { JoinExchange } from "#transport";
 import { AssembledNode } from "./assembled-node.ts";
 import { type AssembleOptions, supportsOf } from "./assembly-options.ts";
 import { firstClusterId } from "./cluster-ids.ts";
 import { type Member, readIdentity, type Wish, writeIdentity } from "./identity.ts";
+import { DirectoryFence } from "./lineage/fence.ts";
 import { leftBehindText } from "./other-clusters.ts";
 
 export type AssembleResult =
@@ -36,11 +38,31 @@ export function assembleNode(options: AssembleOptions, done: (result: AssembleRe
   if (identity?.kind === "member" && identity.leftBehindBy !== undefined)
     return refuseNow(done, leftBehindText(identity, identity.leftBehindBy));
   // R30: --bootstrap on a directory that holds a node does nothing.
-  if (identity?.kind === "member") {
-    done({ ok: true, node: new AssembledNode(options, identity, []) });
-    return () => {};
-  }
+  if (identity?.kind === "member") return startMember(options, identity, { members: [], isNew: false }, done);
   return new Entry(options, identity?.nonce, done).begin();
+}
+
+/**
+ * Runs the node after its fence has found no sign that the data directory is a copy or out of date (R1).
+ * @param entry.isNew - this process created the identity, so no copy of the directory can exist yet
+ */
+function startMember(
+  options: AssembleOptions,
+  identity: Member,
+  entry: { readonly members: readonly NodeId[]; readonly isNew: boolean },
+  done: (result: AssembleResult) => void,
+): Cancel {
+  const fence = new DirectoryFence({ ...options, identity });
+  const roundMs = (options.timing?.heartbeatMs ?? defaultTiming.heartbeatMs) / 2;
+  let isStarted = false;
+  fence.start(entry.isNew ? undefined : roundMs, (refusal) => {
+    if (refusal !== undefined) return done({ ok: false, refusal });
+    isStarted = true;
+    done({ ok: true, node: new AssembledNode(options, identity, fence, entry.members) });
+  });
+  return () => {
+    if (!isStarted) fence.kill();
+  };
 }
 
 function refuseNow(done: (result: AssembleResult) => void, refusal: string): () => void {
@@ -143,7 +165,7 @@ class Entry {
     writeIdentity(this.#options.engine, identity, (error) => {
       if (error !== undefined) return this.#refuse(`the data directory cannot be written: ${error.message}`);
       this.#close();
-      this.#done({ ok: true, node: new AssembledNode(this.#options, identity, members) });
+      this.#cancel = startMember(this.#options, identity, { members, isNew: this.#isNew }, this.#done);
     });
   }
 }

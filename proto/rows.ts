@@ -12,6 +12,7 @@ export const metaTags = {
   hostInstalling: 0x04,
   hostStaging: 0x05,
   hostLeftover: 0x06,
+  nodeLineage: 0x07,
   shardState: 0x10,
   shardDedup: 0x11,
   shardIdempotency: 0x12,

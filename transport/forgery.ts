@@ -1,16 +1,21 @@
 import {
   asBuffer,
+  flagFenced,
   flagFragment,
   flagHeartbeat,
   flagJoin,
   fragmentBytes,
+  isNotice,
   messageHeaderBytes,
   numbersBytes,
   readMessages,
+  syncPointBytes,
+  syncPointVersion,
   writeFragment,
   writeMessage,
 } from "./packet.ts";
 import type { Channel } from "./transport.ts";
+import type { Wire } from "./wire.ts";
 
 /**
  * Packets as a peer with a bug might send them (R40), made out of real ones: for tests and for the search for packets
@@ -24,11 +29,11 @@ export interface PacketMessage {
 
 const flagsOfOtherLayouts = flagHeartbeat | flagJoin | flagFragment;
 
-/** Where the numbers of a sound packet's header begin: behind four texts. */
+/** Where the numbers of a sound packet's header begin: after four texts and the sync point. */
 function numbersAt(packet: Buffer): number {
   let at = 2;
   for (let text = 0; text < 4; text++) at += 1 + (packet[at] ?? 0);
-  return at;
+  return packet[0] === syncPointVersion ? at + syncPointBytes : at;
 }
 
 /** Those of a packet that holds whole messages; none of any other. */
@@ -49,7 +54,7 @@ export function withMessages(packet: Uint8Array, messages: readonly PacketMessag
   const bodyBytes = messages.reduce((sum, { body }) => sum + messageHeaderBytes + body.length, 0);
   const forged = Buffer.alloc(head.length + bodyBytes);
   head.copy(forged);
-  forged[1] = 0;
+  forged[1] = (bytes[1] ?? 0) & flagFenced;
   let at = head.length;
   for (const { channel, body } of messages) at = writeMessage(forged, at, channel, body);
   return forged;
@@ -63,7 +68,7 @@ export function withFragments(
 ): Buffer[] {
   const bytes = asBuffer(packet);
   const head = Buffer.from(bytes.subarray(0, numbersAt(bytes) + numbersBytes));
-  head[1] = flagFragment;
+  head[1] = flagFragment | ((bytes[1] ?? 0) & flagFenced);
   const whole = Buffer.alloc(messages.reduce((sum, { body }) => sum + messageHeaderBytes + body.length, 0));
   let end = 0;
   for (const { channel, body } of messages) end = writeMessage(whole, end, channel, body);
@@ -90,4 +95,30 @@ export function withBoot(packet: Uint8Array): Buffer {
   const bootAt = destinationAt + 1 + (forged[destinationAt] ?? 0);
   forged[bootAt + 1] = (forged[bootAt + 1] ?? 0) ^ 1;
   return forged;
+}
+
+/** Makes the process behind `wire` look like one without a fence, which neither sends nor receives notices. */
+export function withoutFence(wire: Wire): Wire {
+  return {
+    get connected() {
+      return wire.connected;
+    },
+    get epoch() {
+      return wire.epoch;
+    },
+    get maxPayloadBytes() {
+      return wire.maxPayloadBytes;
+    },
+    publish: (subject, data, reply) => {
+      if (isNotice(data)) return wire.connected;
+      data[1] = (data[1] ?? 0) & ~flagFenced;
+      return wire.publish(subject, data, reply);
+    },
+    subscribe: (pattern, handler) =>
+      wire.subscribe(pattern, (subject, data, noResponders) => {
+        if (!isNotice(data)) handler(subject, data, noResponders);
+      }),
+    onStatus: (handler) => wire.onStatus(handler),
+    close: () => wire.close(),
+  };
 }

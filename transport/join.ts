@@ -1,6 +1,6 @@
 import type { Address } from "#proto";
 import { invariant, type Logger } from "#runtime";
-import { asBuffer, flagJoin, plainView } from "./packet.ts";
+import { asBuffer, flagJoin, isNotice, plainView } from "./packet.ts";
 import { inboxSubject, joinAddress, packetSubject, sourceOf } from "./subjects.ts";
 import type { Wire } from "./wire.ts";
 
@@ -71,6 +71,7 @@ export class JoinExchange {
     this.#serving = true;
     const { clusterName, self, wire } = this.#options;
     const onQuestion = (subject: string, data: Uint8Array): void => {
+      if (isNotice(data)) return;
       const packet = decode(data);
       if (packet?.kind !== ask) {
         this.malformed++;
@@ -102,8 +103,8 @@ export class JoinExchange {
       if (from === joinAddress) this.#tellAll({ kind: "nobody" });
       return;
     }
-    // The mesh of the same address listens to the same subject: its packets are no business of ours.
-    if (((data[1] ?? 0) & flagJoin) === 0) return;
+    // The mesh and the notices of this address use the same subject.
+    if (((data[1] ?? 0) & flagJoin) === 0 || isNotice(data)) return;
     const packet = decode(data);
     if (packet?.kind !== answer) {
       this.malformed++;

@@ -1,5 +1,6 @@
 import type { Address, BootId, ClusterId } from "#proto";
 import type { Clock } from "#runtime";
+import type { Fence } from "./fence.ts";
 import type { TransportLimits } from "./limits.ts";
 import { Link, type LinkContext } from "./link.ts";
 import type { TransportStats } from "./stats.ts";
@@ -19,6 +20,7 @@ export interface LaneOptions {
   readonly wire: Wire;
   readonly stats: TransportStats;
   readonly clock: Clock;
+  readonly fence: Fence | undefined;
   readonly limits: TransportLimits;
 }
 
@@ -44,6 +46,7 @@ export class Lane {
       wire: options.wire,
       stats: options.stats,
       clock: options.clock,
+      fence: options.fence,
       limits: options.limits,
       grantBytes: options.limits.windowBytes,
       totalSent: 0,

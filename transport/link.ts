@@ -1,9 +1,11 @@
 import type { Address, BootId, ClusterId } from "#proto";
 import type { Clock } from "#runtime";
+import type { Fence } from "./fence.ts";
 import type { TransportLimits } from "./limits.ts";
 import { PacedWindow } from "./paced-window.ts";
 import {
   type Fragment,
+  flagFenced,
   flagProbe,
   type Header,
   headerBytes,
@@ -33,6 +35,7 @@ export interface LinkContext {
   readonly wire: Wire;
   readonly stats: TransportStats;
   readonly clock: Clock;
+  readonly fence: Fence | undefined;
   limits: TransportLimits;
   /** The window this node grants each source now. */
   grantBytes: number;
@@ -217,9 +220,16 @@ export class Link {
   }
 
   #writeHeader(target: Buffer, flags: number, fragment?: Fragment, counted = target.length): number {
-    const { wire, grantBytes } = this.#context;
+    const { wire, grantBytes, fence } = this.#context;
     const position = this.#sent + counted;
-    const numbers = { flags, epoch: wire.epoch, position, grantBytes, acked: this.#received };
+    const numbers = {
+      flags: fence === undefined ? flags : flags | flagFenced,
+      epoch: wire.epoch,
+      position,
+      grantBytes,
+      acked: this.#received,
+      syncPoint: fence?.syncPoint,
+    };
     return writeHeader(target, this.#prefix, numbers, fragment);
   }
 
@@ -247,7 +257,9 @@ export class Link {
     const reconnected = header.boot === this.#knownBoot && header.epoch > this.#peerEpoch;
     if (header.boot !== this.#knownBoot) {
       this.#knownBoot = header.boot;
-      this.#prefix = headerPrefix(this.#context.cluster, this.address, this.#context.boot, header.boot);
+      const { cluster, boot, fence } = this.#context;
+      const hasSyncPoint = fence !== undefined && (header.flags & flagFenced) !== 0;
+      this.#prefix = headerPrefix(cluster, this.address, boot, header.boot, hasSyncPoint);
       this.#received = 0;
       this.#ackSent = 0;
       this.#peerEpoch = header.epoch;

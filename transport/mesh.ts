@@ -1,9 +1,11 @@
 import type { Address, BootId, ClusterId } from "#proto";
 import { type Cancel, type Clock, invariant, type Logger } from "#runtime";
+import type { Fence } from "./fence.ts";
 import { Lane } from "./lane.ts";
 import { defaultLimits, type TransportLimits } from "./limits.ts";
 import {
   asBuffer,
+  flagFenced,
   flagHeartbeat,
   flagJoin,
   type Header,
@@ -30,6 +32,8 @@ export interface MeshOptions {
   readonly bulkWire?: Wire;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** A node has one; a stateless router does not. */
+  readonly fence?: Fence;
   /** Default 100. */
   readonly heartbeatMs?: number;
   /** When "no responders" makes a peer absent (R21); default L 200 ms, connection age 600 ms. */
@@ -111,7 +115,7 @@ export class Mesh implements Transport {
   }
 
   #lane(name: LaneName, wire: Wire): Lane {
-    const { clusterName, clusterId, self, boot } = this.#options;
+    const { clusterName, clusterId, self, boot, fence } = this.#options;
     return new Lane({
       name,
       clusterName,
@@ -121,6 +125,7 @@ export class Mesh implements Transport {
       wire,
       stats: this.stats,
       clock: this.#clock,
+      fence,
       limits: this.#limits,
     });
   }
@@ -304,6 +309,12 @@ export class Mesh implements Transport {
   }
 
   #onPacket(lane: Lane, from: Address, header: Header, packet: Buffer): void {
+    const { fence } = this.#options;
+    // First, so that a fenced-off process does not displace the current one in the peer table.
+    if ((header.flags & flagFenced) !== 0 && fence?.admit(from, header.boot, header.syncPoint) === false) {
+      this.#drop("unverified_boot", from);
+      return;
+    }
     const nowMs = this.#clock.nowMs();
     const epoch = lane === this.#main ? lane.wire.epoch : undefined;
     const heard = this.#peers.heard(from, header.boot, nowMs, epoch);
@@ -314,6 +325,11 @@ export class Mesh implements Transport {
     }
     const link = lane.link(from);
     const reconnected = link.onHeader(header, nowMs);
+    // Two processes at one address receive the same packets. Each must count only the votes and acknowledgements that are
+    // meant for it, and serve only its own requests (R1). An acknowledgement tells the sender which process is here.
+    const isForOther =
+      fence !== undefined && header.knownBoot !== "" && header.knownBoot !== this.#sender.boot;
+    if (isForOther) link.ackDue = true;
     if (link.ackDue) {
       lane.markDirty(link);
       this.#scheduleFlush();
@@ -326,6 +342,10 @@ export class Mesh implements Transport {
       const body = plainView(packet, header.bodyStart, packet.length - header.bodyStart);
       for (const handler of this.#heartbeatHandlers)
         this.#guard("heartbeat", from, () => handler(sender, body));
+      return;
+    }
+    if (isForOther) {
+      this.#drop("other_process", from);
       return;
     }
     // Correlation ids of an earlier process of this node may mean something else now.

@@ -3,12 +3,14 @@
  * NATS and the simulated network. Imports `#proto` and `#runtime` alone.
  * @module
  */
+export type { Fence, SyncPoint } from "./fence.ts";
 export {
   messagesOf,
   type PacketMessage,
   withBoot,
   withFragments,
   withMessages,
+  withoutFence,
   withPosition,
 } from "./forgery.ts";
 export { type JoinAnswer, JoinExchange, type JoinOptions } from "./join.ts";
@@ -30,6 +32,7 @@ export {
   type NatsServerOptions,
   startNatsServer,
 } from "./nats-server.ts";
+export { Notices } from "./notices.ts";
 export type { AbsenceRule } from "./peers.ts";
 export { Request } from "./request.ts";
 export { Rpc, type RpcHandler, type RpcOptions, type RpcResult } from "./rpc.ts";

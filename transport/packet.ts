@@ -1,4 +1,5 @@
 import { type Address, type BootId, type ClusterId, shortText } from "#proto";
+import type { SyncPoint } from "./fence.ts";
 import type { Channel } from "./transport.ts";
 
 /**
@@ -7,6 +8,7 @@ import type { Channel } from "./transport.ts";
  *     u8 version | u8 flags
  *     u8 length, cluster id | u8 length, destination | u8 length, source's boot id
  *     u8 length, destination's boot id as the source knows it (length 0: not at all)
+ *     in version 3: f64 sequence | u32 check, the source's sync point
  *     u32 source's connection epoch | f64 position | u32 granted window | f64 acknowledged position
  *     with flag `fragment`: u32 packet number | u16 index | u16 count | u32 bytes a fragment | u32 total
  *     then: heartbeat: its body. Else: messages, each u8 channel | u32 length | body
@@ -15,6 +17,8 @@ import type { Channel } from "./transport.ts";
  * for the layout of what the messages hold, too: nodes that differ in it do not hear each other.
  */
 const packetVersion = 2;
+/** Version 2 with a sync point. Sent only to a process whose own packets have `flagFenced`. */
+export const syncPointVersion = 3;
 
 export const flagHeartbeat = 1;
 export const flagFragment = 2;
@@ -22,7 +26,12 @@ export const flagFragment = 2;
 export const flagProbe = 4;
 /** Join traffic: another layout follows; not for the mesh. */
 export const flagJoin = 8;
+/** With `flagJoin`: a notice, not a request to join. */
+export const flagNotice = 16;
+/** The source has a `Fence` and reads `syncPointVersion`. */
+export const flagFenced = 32;
 
+export const syncPointBytes = 12;
 export const numbersBytes = 24;
 export const fragmentBytes = 16;
 /** In front of each message: channel and length. */
@@ -70,6 +79,7 @@ export interface Header {
   readonly grantBytes: number;
   /** Highest position the source has received from the destination. */
   readonly acked: number;
+  readonly syncPoint: SyncPoint | undefined;
   readonly fragment: Fragment | undefined;
   readonly bodyStart: number;
 }
@@ -79,16 +89,18 @@ export type HeaderFault =
   | { readonly fault: "version" | "destination" | "malformed" }
   | { readonly fault: "cluster"; readonly cluster: ClusterId };
 
-/** The part of the header that stays the same between two boots of the destination. */
+/** The part of the header that stays the same between two boots of the destination, with space for a sync point. */
 export function headerPrefix(
   cluster: ClusterId,
   destination: Address,
   boot: BootId,
   knownBoot: BootId,
+  hasSyncPoint = false,
 ): Buffer {
   const texts = [cluster, destination, boot, knownBoot].map((text) => Buffer.from(text, "latin1"));
   const parts = texts.flatMap((text) => [Buffer.of(text.length), text]);
-  return Buffer.concat([Buffer.of(packetVersion, 0), ...parts]);
+  if (hasSyncPoint) parts.push(Buffer.alloc(syncPointBytes));
+  return Buffer.concat([Buffer.of(hasSyncPoint ? syncPointVersion : packetVersion, 0), ...parts]);
 }
 
 export interface HeaderNumbers {
@@ -97,6 +109,12 @@ export interface HeaderNumbers {
   readonly position: number;
   readonly grantBytes: number;
   readonly acked: number;
+  /** Written if the prefix has space for it. */
+  readonly syncPoint?: SyncPoint | undefined;
+}
+
+export function isNotice(packet: Uint8Array): boolean {
+  return packet[1] === (flagJoin | flagNotice);
 }
 
 export function headerBytes(prefix: Buffer, fragmented: boolean): number {
@@ -112,6 +130,10 @@ export function writeHeader(
 ): number {
   target.set(prefix, 0);
   target[1] = numbers.flags | (fragment === undefined ? 0 : flagFragment);
+  if (prefix[0] === syncPointVersion && numbers.syncPoint !== undefined) {
+    const checkAt = target.writeDoubleLE(numbers.syncPoint.sequence, prefix.length - syncPointBytes);
+    target.writeUInt32LE(numbers.syncPoint.check, checkAt);
+  }
   let at = target.writeUInt32LE(numbers.epoch, prefix.length);
   at = target.writeDoubleLE(numbers.position, at);
   at = target.writeUInt32LE(numbers.grantBytes, at);
@@ -151,7 +173,7 @@ export class HeaderReader {
   /** @param packet - the bytes as they came; never throws, whatever they are */
   read(packet: Buffer): Header | HeaderFault {
     if (packet.length < 2) return { fault: "malformed" };
-    if (packet[0] !== packetVersion) return { fault: "version" };
+    if (packet[0] !== packetVersion && packet[0] !== syncPointVersion) return { fault: "version" };
     const expected = this.#expected;
     const identityEnd = 2 + expected.length;
     if (packet.length < identityEnd || expected.compare(packet, 2, identityEnd) !== 0) {
@@ -176,13 +198,17 @@ export class HeaderReader {
   }
 }
 
-function readNumbers(packet: Buffer, start: number, boot: BootId, knownBoot: BootId): Header | HeaderFault {
+function readNumbers(packet: Buffer, at: number, boot: BootId, knownBoot: BootId): Header | HeaderFault {
   const flags = packet[1] ?? 0;
+  const start = packet[0] === syncPointVersion ? at + syncPointBytes : at;
   let bodyStart = start + numbersBytes;
   if (packet.length < bodyStart) return { fault: "malformed" };
   const position = packet.readDoubleLE(start + 4);
   const acked = packet.readDoubleLE(start + 16);
   if (!isPosition(position) || !isPosition(acked)) return { fault: "malformed" };
+  const syncPoint =
+    start === at ? undefined : { sequence: packet.readDoubleLE(at), check: packet.readUInt32LE(at + 8) };
+  if (syncPoint !== undefined && !isPosition(syncPoint.sequence)) return { fault: "malformed" };
   let fragment: Fragment | undefined;
   if ((flags & flagFragment) !== 0) {
     fragment = readFragment(packet, bodyStart);
@@ -191,7 +217,7 @@ function readNumbers(packet: Buffer, start: number, boot: BootId, knownBoot: Boo
   }
   const grantBytes = packet.readUInt32LE(start + 12);
   const epoch = packet.readUInt32LE(start);
-  return { flags, boot, knownBoot, epoch, position, grantBytes, acked, fragment, bodyStart };
+  return { flags, boot, knownBoot, epoch, position, grantBytes, acked, syncPoint, fragment, bodyStart };
 }
 
 /** Takes only what fits together: with it, pieces cannot overlap or leave gaps. */

@@ -9,6 +9,10 @@ export type DropReason =
   | "malformed"
   /** From a process that another one at the same address has followed. */
   | "stale_boot"
+  /** From a process that has not yet shown that its data directory is current (R1). */
+  | "unverified_boot"
+  /** Meant for another process of this node: an earlier one, or one on a copy of the data directory (R1). */
+  | "other_process"
   /** An answer to an earlier process of this node. */
   | "stale_response"
   | "unknown_channel"
@@ -68,6 +72,8 @@ export function emptyStats(): TransportStats {
       destination: 0,
       malformed: 0,
       stale_boot: 0,
+      unverified_boot: 0,
+      other_process: 0,
       stale_response: 0,
       unknown_channel: 0,
       unhandled: 0,

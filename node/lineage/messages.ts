@@ -1,0 +1,57 @@
+import { type BootId, type ClusterId, encode, FieldReader, ProtocolError } from "#proto";
+import { type RunPoint, readRunPoint, runPointFields } from "./run-point.ts";
+
+/** What fences exchange, as notices. */
+export type FenceMessage =
+  /** From a starting process to all nodes. `sequence` decides between two copies that start at the same time. */
+  | { readonly kind: "announce"; readonly boot: BootId; readonly sequence: number }
+  /** To the starting process `boot`, from another process of the same node: the node id is taken. */
+  | { readonly kind: "occupied"; readonly boot: BootId }
+  /** The latest point that the sender has received from the recipient's node. */
+  | { readonly kind: "challenge"; readonly witnessed: RunPoint }
+  /** The sender's directory contains `witnessed`, and the sender has reached `latest`. */
+  | { readonly kind: "confirm"; readonly witnessed: RunPoint; readonly latest: RunPoint };
+
+const kinds = ["announce", "occupied", "challenge", "confirm"] as const;
+
+export function encodeFenceMessage(cluster: ClusterId, message: FenceMessage): Uint8Array {
+  return encode([cluster, message.kind, ...fieldsOf(message)]);
+}
+
+function fieldsOf(message: FenceMessage): readonly unknown[] {
+  switch (message.kind) {
+    case "announce":
+      return [message.boot, message.sequence];
+    case "occupied":
+      return [message.boot];
+    case "challenge":
+      return runPointFields(message.witnessed);
+    default:
+      return [...runPointFields(message.witnessed), ...runPointFields(message.latest)];
+  }
+}
+
+/** @returns undefined if the message is malformed or belongs to another cluster */
+export function decodeFenceMessage(cluster: ClusterId, body: Uint8Array): FenceMessage | undefined {
+  try {
+    const f = FieldReader.of(body, "fence message");
+    return f.text() === cluster ? readMessage(f) : undefined;
+  } catch (error) {
+    if (error instanceof ProtocolError) return undefined;
+    throw error;
+  }
+}
+
+function readMessage(f: FieldReader): FenceMessage {
+  const kind = f.choice(kinds);
+  switch (kind) {
+    case "announce":
+      return { kind, boot: f.text(), sequence: f.integer() };
+    case "occupied":
+      return { kind, boot: f.text() };
+    case "challenge":
+      return { kind, witnessed: readRunPoint(f) };
+    default:
+      return { kind, witnessed: readRunPoint(f), latest: readRunPoint(f) };
+  }
+}

@@ -1,0 +1,31 @@
+import { type Address, encode, FieldReader } from "#proto";
+import type { Engine } from "#storage";
+import type { Member } from "../identity.ts";
+import { outdatedRow } from "./rows.ts";
+
+export function duplicateText({ name, cluster }: Member): string {
+  return `another process is running as node ${name} of cluster ${cluster}, on a copy of this data directory. Keep that process, and do not use this directory again`;
+}
+
+export function outdatedText({ name }: Member, witness: Address): string {
+  return `this data directory is out of date: node ${witness} has received writes from ${name} that it does not contain. It was restored from an older disk image, or a copy of it has run. Start ${name} on its latest directory, or replace the node: run "kvorum nodes rm ${name} --force", then start it with an empty directory`;
+}
+
+/**
+ * The peer that proved the directory out of date. The mark applies to one cluster id, so it does not affect a cluster that
+ * `kvorum recover` creates from the directory (R43).
+ */
+export function readOutdatedMark(engine: Engine, { clusterId }: Member): Address | undefined {
+  const value = engine.get("meta", outdatedRow);
+  if (value === undefined) return undefined;
+  const f = FieldReader.of(value, "outdated mark");
+  return f.text() === clusterId ? f.text() : undefined;
+}
+
+/** Makes the rejection permanent, because the witness may be down at the next start. */
+export function writeOutdatedMark(engine: Engine, member: Member, witness: Address, done: () => void): void {
+  const batch = engine.batch();
+  batch.put("meta", outdatedRow, encode([member.clusterId, witness]));
+  // The process exits whether or not the write succeeds, and the rejection is the more useful message.
+  engine.write(batch, { sync: true }, () => done());
+}
