@@ -11,6 +11,7 @@ import { invariant } from "#runtime";
 import { calmLink, type SimLink } from "#transport";
 import { entryOf } from "./checks/entry-of.ts";
 import { Violation } from "./checks/violation.ts";
+import { DirectoryCopies } from "./directory-copies.ts";
 import { Faults } from "./faults.ts";
 import { Links } from "./links.ts";
 import type { Port } from "./port.ts";
@@ -28,6 +29,7 @@ export class SimCluster {
   readonly nodes: SimNode[] = [];
   readonly routers: SimRouter[] = [];
   readonly links: Links;
+  readonly copies: DirectoryCopies;
   readonly faults: Faults;
   readonly reshaper: Reshaper;
   /** Names whose machine lost its disk: their return must be refused. */
@@ -40,8 +42,14 @@ export class SimCluster {
   constructor(world: World) {
     this.world = world;
     const { network, plan } = world;
-    const hosts = (): string[] => [...this.nodes, ...this.routers].map((host) => host.name);
+    const hosts = (): string[] => this.ports.map((host) => host.name);
     this.links = new Links(network, calmLink, hosts);
+    this.copies = new DirectoryCopies({
+      world,
+      links: this.links,
+      nodes: () => this.nodes,
+      count: (kind) => this.faults.count(kind),
+    });
     for (let i = 1; i <= plan.nodes; i++) this.#addNode(`n${i}`, i === 1);
     for (let i = 1; i <= plan.statelessRouters; i++) this.routers.push(new SimRouter(world, `r${i}`));
     this.links.refresh();
@@ -52,6 +60,7 @@ export class SimCluster {
     this.faults = new Faults({
       world,
       links: this.links,
+      copies: this.copies,
       nodes: () => this.nodes,
       leaderOf: (shard) => this.leaderOf(this.groupAt(shard)),
       canLose: (node) => this.#canLose(node),
@@ -140,7 +149,7 @@ export class SimCluster {
   // ---- views
 
   get ports(): readonly Port[] {
-    return [...this.nodes, ...this.routers];
+    return [...this.nodes, ...this.routers, ...this.copies.running];
   }
 
   /** Groups in order, placement first; numbers beyond the last wrap. */

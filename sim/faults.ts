@@ -1,6 +1,7 @@
 import type { Random } from "#runtime";
+import type { DirectoryCopies } from "./directory-copies.ts";
 import type { Links } from "./links.ts";
-import type { Fault, Reshape, Target } from "./plan-faults.ts";
+import type { CopyFault, Fault, Reshape, Target } from "./plan-faults.ts";
 import type { SimNode } from "./sim-node.ts";
 import type { World } from "./world.ts";
 
@@ -8,6 +9,7 @@ import type { World } from "./world.ts";
 export interface FaultGround {
   readonly world: World;
   readonly links: Links;
+  readonly copies: DirectoryCopies;
   readonly nodes: () => readonly SimNode[];
   /** The node that leads a shard, by the shard's place in order; 0 is placement. */
   readonly leaderOf: (shard: number) => SimNode | undefined;
@@ -104,6 +106,11 @@ export class Faults {
         return this.#ground.reshape(fault);
       case "wipe":
         return this.#wipe(fault);
+      case "duplicateProcess":
+      case "diskRolledBack":
+        this.#copy(fault);
+        // It is counted, and ends, only after the copy has started.
+        return undefined;
       case "powerLoss":
         return fault.all ? this.#blackout(fault.keep) : this.#die(this.#target(fault.target), fault.keep);
       default:
@@ -114,7 +121,7 @@ export class Faults {
   #beginOnNode(
     fault: Exclude<
       Fault,
-      Reshape | { kind: "partition" | "natsRestart" | "transferLeader" | "wipe" | "powerLoss" }
+      Reshape | CopyFault | { kind: "partition" | "natsRestart" | "transferLeader" | "wipe" | "powerLoss" }
     >,
   ): (() => void) | undefined {
     const node = this.#target(fault.kind === "slowLink" ? fault.from : fault.target);
@@ -148,6 +155,13 @@ export class Faults {
       default:
         return this.#hurtDisk(node, fault);
     }
+  }
+
+  #copy(fault: CopyFault): void {
+    const node = this.#target(fault.target);
+    // Until placement has its voters, a copy of the first node would be a quorum by itself.
+    if (node !== undefined && this.#ground.canLose(node))
+      this.#ground.copies.begin(node, fault, () => this.#healed);
   }
 
   #resume(node: SimNode): void {

@@ -28,6 +28,8 @@ export const faultKinds = [
   "rebalance",
   "repair",
   "merge",
+  "duplicateProcess",
+  "diskRolledBack",
 ] as const;
 export type FaultKind = (typeof faultKinds)[number];
 
@@ -73,7 +75,23 @@ export type Fault = { readonly atMs: number; readonly forMs: number } & (
   | { readonly kind: "natsRestart" }
   | { readonly kind: "transferLeader"; readonly shard: number; readonly to: number }
   | Reshape
+  | Copy
 );
+
+/**
+ * A node's directory is copied, and the copy is started later: beside the node's process, or for `forMs` in its place. The copy
+ * must exit without having been counted (R1).
+ */
+interface Copy {
+  readonly kind: "duplicateProcess" | "diskRolledBack";
+  readonly target: Target;
+  /** The node is restarted right after the copy, as if it had been stopped for it. */
+  readonly restarts: boolean;
+  /** The copy is cut off from everything for this long after its start. */
+  readonly isolatedMs: number;
+}
+
+export type CopyFault = Extract<Fault, Copy>;
 
 /** What an operator asks placement for; no fault, but the worst time for one. Ended by its opposite, if it has one. */
 export type Reshape =
@@ -102,9 +120,13 @@ export interface FaultSetting {
 
 const lasting: ReadonlySet<FaultKind> = new Set(["loss", "delay", "duplicate", "reorder", "drift", "repair"]);
 
+const copying: ReadonlySet<FaultKind> = new Set(["duplicateProcess", "diskRolledBack"]);
+
 /** Draws the events of a run: more kinds mean fewer of each, so that the cluster also gets to work. */
 export function planFaults(random: Random, kinds: readonly FaultKind[], setting: FaultSetting): Fault[] {
-  const events = kinds.filter((kind) => !lasting.has(kind));
+  // A machine that replaces a wiped one has never seen the original, so it could admit a copy.
+  const isExcluded = (kind: FaultKind): boolean => copying.has(kind) && kinds.includes("wipe");
+  const events = kinds.filter((kind) => !lasting.has(kind) && !isExcluded(kind));
   const faults: Fault[] = [];
   for (const kind of events) {
     const own = random.fork(kind);
@@ -155,6 +177,13 @@ function planFault(random: Random, kind: FaultKind, setting: FaultSetting): Faul
       return setting.replicas < 3
         ? undefined
         : { ...base, kind, node: random.below(nodes), damaged: random.chance(0.5) };
+    case "duplicateProcess":
+    case "diskRolledBack": {
+      // A lone voter needs no other node, so no other node can stop its copy.
+      if (setting.replicas < 3) return undefined;
+      const isolatedMs = random.chance(0.5) ? 0 : span(timing.heartbeatMs, 2 * timing.electionMaxMs);
+      return { atMs: Math.floor(atMs * 0.7), forMs, kind, target, restarts: random.chance(0.5), isolatedMs };
+    }
     case "natsRestart":
       return { atMs, forMs: span(20, timing.electionMaxMs), kind };
     case "transferLeader":

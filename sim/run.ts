@@ -170,6 +170,9 @@ class Run {
       cluster.reshaper.activate();
       return cluster.isReady;
     });
+    const { running } = cluster.copies;
+    const names = (): string => running.map(({ name }) => name).join(", ");
+    this.#until("processes on copied directories exit (R1)", 10_000, () => running.length === 0, names);
     // Nobody comes back for the replicas of a machine that is gone, nor for moves to it.
     if (cluster.hasLostMachines) this.#setDownAfter(2000);
     this.#until(

@@ -1,9 +1,10 @@
+import { readSequence } from "#node";
 import { type GroupId, groupRow, metaTags, type NodeId } from "#proto";
 import { Core } from "#raft/core";
 import type { StateMachine } from "#raft/host";
 import { type Clock, invariant, type Random, seededRandom, VirtualClock } from "#runtime";
 import { readExpiryRow } from "#shard";
-import { type CrashOptions, type Engine, MemoryDisk, StorageError } from "#storage";
+import { type CrashOptions, type Engine, families, MemoryDisk, type Range, StorageError } from "#storage";
 import type { Wire } from "#transport";
 import type { NodeParts, NodeProcess, Seams } from "./assembly.ts";
 import type { LeaseHolder } from "./checks/leader-lease.ts";
@@ -40,6 +41,8 @@ export interface SimNodeOptions {
   readonly world: World;
   readonly name: string;
   readonly bootstrap: boolean;
+  /** Runs under the name of another node, on a copy of its disk. The checks of replicas do not apply to it. */
+  readonly copy?: { readonly of: string; readonly disk: MemoryDisk };
   /** It stopped itself (R8), or was refused at joining. */
   readonly onEnded: (why: string) => void;
 }
@@ -72,7 +75,7 @@ export class SimNode implements Port {
     const syncs = this.#random.fork("syncs");
     const micros = plan.syncMsMax * 1000;
     this.#syncDelayMs = () => (micros === 0 ? 0 : syncs.below(micros + 1) / 1000);
-    this.#disk = this.#newDisk();
+    this.#disk = options.copy?.disk ?? this.#newDisk();
     const offsetMicros = 1000 * plan.wallOffsetMsMax;
     this.#wallOffsetMicros = this.#random.below(2 * offsetMicros + 1) - offsetMicros;
   }
@@ -131,11 +134,11 @@ export class SimNode implements Port {
 
   start(): void {
     if (this.#boot !== undefined) return;
-    const { world, bootstrap } = this.#options;
+    const { world, bootstrap, copy } = this.#options;
     this.#starts += 1;
     const { plan, network, trace, assembly, monitor, mutant } = world;
     const random = this.#random.fork(`start ${this.#starts}`);
-    const place: Place = { node: this.name, start: this.#starts, random };
+    const place: Place = { node: this.name, start: this.#starts, isCopy: copy !== undefined, random };
     const clock = new NodeClock(world.clock, random.fork("clock"), {
       driftPpm: random.below(2 * plan.driftPpmMax + 1) - plan.driftPpmMax,
       wallOffsetMicros: this.#wallOffsetMicros,
@@ -152,7 +155,7 @@ export class SimNode implements Port {
       return mutant?.wire?.(wire, place) ?? wire;
     };
     const wires = [newWire(), newWire()] as const;
-    const watched = new WatchedEngine(storage, this.diskName, monitor);
+    const watched = copy === undefined ? new WatchedEngine(storage, this.diskName, monitor) : storage;
     const engine = mutant?.engine?.(watched, place) ?? watched;
     const boot: Boot = {
       clock,
@@ -165,7 +168,7 @@ export class SimNode implements Port {
     this.#boot = boot;
     const seen: Clock = mutant?.clock?.(clock, place) ?? clock;
     const parts: NodeParts = {
-      name: this.name,
+      name: copy?.of ?? this.name,
       cluster: clusterName,
       wire: wires[0],
       bulkWire: wires[1],
@@ -184,7 +187,7 @@ export class SimNode implements Port {
       engine,
       timing: { ...plan.timing, ...mutant?.timing },
       limits: plan.limits,
-      seams: this.#seams(boot, place, seen),
+      seams: copy === undefined ? this.#seams(boot, place, seen) : plainSeams,
       onFatal: (error) => this.#ended(boot, error.message),
     };
     trace.note(nowMs(), `${this.name} starts${this.#starts > 1 ? ` again (${this.#starts})` : ""}`);
@@ -305,6 +308,20 @@ export class SimNode implements Port {
     this.healDisk();
   }
 
+  /** A copy of the disk as it is now, with its number of synced writes; undefined while the process does not run. */
+  image(): { readonly disk: MemoryDisk; readonly sequence: number } | undefined {
+    if (this.#boot?.process === undefined) return undefined;
+    const { engine } = this.#boot;
+    const disk = new MemoryDisk();
+    copyRows(
+      engine,
+      disk,
+      families.map((family) => ({ family, start: none })),
+    );
+    disk.faults.syncDelayMs = this.#syncDelayMs;
+    return { disk, sequence: readSequence(engine) };
+  }
+
   /** @returns false where the disk has nothing yet whose loss would show */
   damage(): boolean {
     invariant(this.#boot === undefined, "only a dead machine's disk is damaged");
@@ -384,6 +401,8 @@ export class SimNode implements Port {
   }
 }
 
+const plainSeams: Seams = { makeCore: (config) => new Core(config), wrapMachine: (machine) => machine };
+
 function leaseHolder(core: Core, group: GroupId, clock: Clock): LeaseHolder {
   return {
     group,
@@ -414,17 +433,26 @@ function openAtRest(disk: MemoryDisk): Engine {
 
 /** Who the node is and which replicas it has, without their logs and data. */
 function copyIdentity(from: MemoryDisk, to: MemoryDisk): void {
-  to.faults.syncDelayMs = () => 0;
   const source = openAtRest(from);
+  const rangeOf = (tag: number): Range => ({
+    family: "meta",
+    start: Uint8Array.of(tag),
+    end: Uint8Array.of(tag + 1),
+  });
+  copyRows(source, to, [metaTags.node, metaTags.hostReplica].map(rangeOf));
+  void source.close();
+}
+
+function copyRows(source: Engine, to: MemoryDisk, ranges: readonly Range[]): void {
+  to.faults.syncDelayMs = () => 0;
   const target = openAtRest(to);
   const batch = target.batch();
-  for (const tag of [metaTags.node, metaTags.hostReplica]) {
-    const range = { family: "meta", start: Uint8Array.of(tag), end: Uint8Array.of(tag + 1) } as const;
+  for (const range of ranges) {
     const { rows } = source.scan(range, { limit: Number.MAX_SAFE_INTEGER });
-    for (let i = 0; i + 1 < rows.length; i += 2) batch.put("meta", rows[i] ?? none, rows[i + 1] ?? none);
+    for (let i = 0; i + 1 < rows.length; i += 2)
+      batch.put(range.family, rows[i] ?? none, rows[i + 1] ?? none);
   }
   target.write(batch, { sync: true }, () => {});
-  void source.close();
   void target.close();
 }
 

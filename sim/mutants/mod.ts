@@ -5,6 +5,7 @@
 import { coreMutants } from "./core-mutants.ts";
 import { historyMutants } from "./history-mutants.ts";
 import { journalMutants } from "./journal-mutants.ts";
+import { lineageMutants } from "./lineage-mutants.ts";
 import { mergeMutants } from "./merge-mutants.ts";
 import type { Mutant } from "./mutant.ts";
 import { programMutants } from "./program-mutants.ts";
@@ -28,4 +29,5 @@ export const mutants: readonly Mutant[] = [
   ...historyMutants,
   ...serviceMutants,
   ...sicknessMutants,
+  ...lineageMutants,
 ];

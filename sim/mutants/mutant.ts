@@ -13,6 +13,8 @@ export interface Place {
   readonly node: string;
   /** Counts the starts of this node on this disk, from 1. */
   readonly start: number;
+  /** The process runs on a copy of the node's directory. */
+  readonly isCopy: boolean;
   readonly random: Random;
 }
 

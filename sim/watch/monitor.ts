@@ -6,6 +6,7 @@ import { LeaderLease } from "../checks/leader-lease.ts";
 import { LogMatching } from "../checks/log-matching.ts";
 import { OneLeaderPerTerm } from "../checks/one-leader-per-term.ts";
 import { Violation } from "../checks/violation.ts";
+import { Witnessed } from "./witnessed.ts";
 
 /**
  * All checks of a run. They throw; what they throw passes through product code that is made to survive
@@ -18,6 +19,7 @@ export class Monitor {
   readonly committed: CommittedEntries = new CommittedEntries();
   readonly durability: Durability = new Durability();
   readonly agreement: ApplyAgreement = new ApplyAgreement();
+  readonly witnessed: Witnessed = new Witnessed();
   readonly #onElected: (group: GroupId, term: number, replica: ReplicaId, disk: string) => void;
   #violation: Violation | undefined;
 

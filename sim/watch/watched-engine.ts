@@ -1,3 +1,4 @@
+import { readWitnessRow } from "#node";
 import {
   ByteReader,
   FieldReader,
@@ -104,6 +105,7 @@ export class WatchedEngine extends EngineWrapper {
     this.inner.write(batch.inner, options, (error) => {
       if (error !== undefined) failed = true;
       else if (options.sync) this.#monitor.see(() => this.#synced(covered));
+      if (error === undefined && options.sync) this.#noteWitnessed(batch);
       done(error);
     });
     if (!failed && batch.families.includes("raft")) this.#monitor.see(() => this.#checkSuffixes(batch));
@@ -131,6 +133,14 @@ export class WatchedEngine extends EngineWrapper {
         "removed suffix",
         `${this.#disk}: entries behind the last one appended are still there (R3)`,
       );
+    }
+  }
+
+  #noteWitnessed({ families, keys, values }: RecordedBatch): void {
+    for (const [i, key] of keys.entries()) {
+      const value = values[i];
+      const row = families[i] === "meta" && value !== undefined ? readWitnessRow(key, value) : undefined;
+      if (row !== undefined) this.#monitor.witnessed.set(this.#disk, Number(row[0]), row[1].sequence);
     }
   }
 

@@ -1,0 +1,33 @@
+import { type Wire, withoutFence } from "#transport";
+import type { Plan } from "../plan.ts";
+import type { CopyFault } from "../plan-faults.ts";
+import type { Mutant, Place } from "./mutant.ts";
+
+function withCopy(kind: CopyFault["kind"]): (plan: Plan) => Plan {
+  return (plan) => ({
+    ...plan,
+    nodes: 3,
+    replicas: 3,
+    early: false,
+    faults: [{ kind, atMs: 1500, forMs: 3000, target: { leaderOf: 1 }, restarts: true, isolatedMs: 0 }],
+  });
+}
+
+const unfenceCopies = (wire: Wire, { isCopy }: Place): Wire => (isCopy ? withoutFence(wire) : wire);
+
+/** A data directory is trusted without a check. */
+export const lineageMutants: readonly Mutant[] = [
+  {
+    name: "duplicate-process-admitted",
+    about: "R1: a second process on a copy of a node's directory takes part in the cluster",
+    plan: withCopy("duplicateProcess"),
+    wire: unfenceCopies,
+  },
+  {
+    name: "rolled-back-disk-admitted",
+    about:
+      "R1: a node that starts from an older disk image votes and acknowledges as if it had forgotten nothing",
+    plan: withCopy("diskRolledBack"),
+    wire: unfenceCopies,
+  },
+];
