@@ -22,6 +22,8 @@ export class TestCluster {
   readonly refusals: Map<string, string> = new Map();
   /** Why nodes stopped by themselves. Whoever expects it takes it out. */
   readonly fatal: Map<string, Error> = new Map();
+  /** Restarted nodes that are still announcing themselves (R1). */
+  readonly #restarting = new Set<string>();
   readonly #random = seededRandom(11);
   #boots = 0;
 
@@ -35,6 +37,7 @@ export class TestCluster {
 
   /** Starts a node, on the disk it had where there is one. */
   start(name: string, options: Partial<AssembleOptions> = {}): void {
+    if (this.disks.has(name)) this.#restarting.add(name);
     const disk = this.disks.get(name) ?? new MemoryDisk();
     this.disks.set(name, disk);
     this.#boots += 1;
@@ -58,6 +61,7 @@ export class TestCluster {
         ...options,
       },
       (result) => {
+        this.#restarting.delete(name);
         if (result.ok) this.nodes.set(name, result.node);
         else this.refusals.set(name, result.refusal);
       },
@@ -95,7 +99,9 @@ export class TestCluster {
     return [...this.nodes.values()][0] as AssembledNode;
   }
 
+  /** Waits for a node that is restarting. */
   node(name: string): AssembledNode {
+    this.until(`${name} has restarted`, () => !this.#restarting.has(name));
     const node = this.nodes.get(name);
     if (node === undefined) throw new Error(`${name} is not up`);
     return node;
@@ -108,7 +114,7 @@ export class TestCluster {
 
   get isWhole(): boolean {
     const { model } = this;
-    if (model === undefined || model.shards.size === 0) return false;
+    if (model === undefined || model.shards.size === 0 || this.#restarting.size > 0) return false;
     return (
       [...model.shards.values()].every((s) => s.health === "healthy") &&
       [...this.nodes.values()].every((node) => node.ready())
