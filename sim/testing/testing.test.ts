@@ -83,8 +83,9 @@ describe("a test cluster", () => {
 
   it("goes with the program's time where it is told to", async () => {
     const cluster = await start({ clock: "real" });
-    await put(cluster, "a", "1", "?ttl=100ms");
+    await put(cluster, "a", "1");
     expect(await get(cluster, "a")).toBe("1");
+    await put(cluster, "a", "1", "?ttl=100ms");
     await expect.poll(() => get(cluster, "a"), { timeout: 30_000 }).toBeUndefined();
     await put(cluster, "a", "2", "?ttl=1h");
     await cluster.advance("61m");
