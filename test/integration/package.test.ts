@@ -115,6 +115,9 @@ describe("the package as it is packed", () => {
   });
 
   it("has a prepare hook that succeeds without the build scripts, as npm install in the unpacked tarball needs", async () => {
+    // A script of the user's project must not be mistaken for ours.
+    mkdirSync(join(app, "scripts"));
+    writeFileSync(join(app, "scripts/setup.mjs"), "process.exit(1);");
     for (const name of ["kvorum", "kvorum-client"]) {
       const hook = String(manifestOf(name)["scripts"]?.["prepare"]);
       expect(await run("sh", ["-c", hook], { folder: join(app, "node_modules", name) })).toBe("");
