@@ -1,6 +1,6 @@
 import type { Ailment, GroupId, NodeId, ReplicaId } from "#proto";
 import type { ConfChange } from "#raft/core";
-import type { CompactDone } from "./compaction/asked-compactions.ts";
+import type { CompactDone } from "./compaction/manual-compactions.ts";
 import type { Group } from "./group/group.ts";
 import type { ReadDone } from "./group/reads.ts";
 import type { ProposeDone } from "./group/waiters.ts";

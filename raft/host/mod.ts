@@ -20,7 +20,7 @@ export {
   storedReplicas,
   writeFirstReplica,
 } from "./replicas/stored.ts";
-export { leastShare as slowestStreamShare } from "./snapshots/pace.ts";
+export { leastShare as slowestStreamShare } from "./snapshots/rate-limiter.ts";
 export type {
   ChildInit,
   GroupHost,

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { defaultLimits } from "../config.ts";
-import { groupOf, live } from "../testing/group-shape.ts";
+import { groupOf, live } from "../testing/fake-group.ts";
 import { compactionTarget, heldBack } from "./compaction.ts";
 
 describe("compaction (R9)", () => {

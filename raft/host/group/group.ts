@@ -1,6 +1,6 @@
 import type { GroupId, NodeId, ReplicaId } from "#proto";
 import type { ConfState, Core, ProgressStatus, Role } from "#raft/core";
-import type { Answers } from "../io/answers.ts";
+import type { Answers } from "../io/callbacks.ts";
 import { LogAge } from "../log/log-age.ts";
 import type { LogStore } from "../log/log-store.ts";
 import type { GroupView, StateMachine } from "../types.ts";
@@ -10,7 +10,7 @@ import { OutgoingSnapshots } from "./outgoing-snapshots.ts";
 import { Proposals } from "./proposals.ts";
 import { Quiescence } from "./quiescence.ts";
 import { type ReadIds, Reads } from "./reads.ts";
-import { Settling } from "./settling.ts";
+import { Settling } from "./removal-barrier.ts";
 
 /** The empty map every non-leader shows. */
 const noProgress: ReadonlyMap<ReplicaId, ProgressStatus> = new Map();

@@ -1,6 +1,6 @@
 import type { ConfChange, Core, Entry } from "#raft/core";
 import { invariant, pushed } from "#runtime";
-import type { Answers } from "../io/answers.ts";
+import type { Answers } from "../io/callbacks.ts";
 import type { ProposeOutcome, StateMachine } from "../types.ts";
 import type { Members } from "./members.ts";
 import { type EntryWaiter, type ProposeDone, Waiters } from "./waiters.ts";

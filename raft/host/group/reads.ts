@@ -1,6 +1,6 @@
 import type { Core, Refusal } from "#raft/core";
 import { pushed } from "#runtime";
-import type { Answers } from "../io/answers.ts";
+import type { Answers } from "../io/callbacks.ts";
 import type { LogStore } from "../log/log-store.ts";
 import type { ReadOutcome } from "../types.ts";
 import type { Members } from "./members.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { confOf, groupOf, live } from "../testing/group-shape.ts";
+import { confOf, groupOf, live } from "../testing/fake-group.ts";
 import { campaignRank } from "./campaign-order.ts";
 
 describe("the order of campaigning (R20)", () => {

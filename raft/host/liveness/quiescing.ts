@@ -1,9 +1,9 @@
 import type { NodeId, ReplicaId } from "#proto";
 import { isQuorum, type Message } from "#raft/core";
 import type { HostTiming } from "../config.ts";
-import type { Agenda } from "../group/agenda.ts";
 import type { Group } from "../group/group.ts";
 import type { Registry } from "../group/registry.ts";
+import type { Agenda } from "../group/scheduler.ts";
 import type { Outbox } from "../io/outbox.ts";
 import { isOfWrite, type SleepMark } from "../io/wire.ts";
 import type { Liveness } from "./liveness.ts";

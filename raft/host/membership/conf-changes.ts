@@ -1,13 +1,13 @@
 import { type ConfChange, ConfChangeError, type ConfState, decodeConfChange, type Entry } from "#raft/core";
 import type { Logger } from "#runtime";
 import type { OverlayBatch } from "#storage";
-import type { Agenda } from "../group/agenda.ts";
 import type { Group } from "../group/group.ts";
 import type { RefusalReason } from "../group/proposals.ts";
 import type { Registry } from "../group/registry.ts";
+import type { Agenda } from "../group/scheduler.ts";
 import type { Liveness } from "../liveness/liveness.ts";
 import { judgeConfChange } from "./conf-guard.ts";
-import type { HandOver } from "./hand-over.ts";
+import type { HandOver } from "./leader-transfer.ts";
 import type { RemovedMembers } from "./removed-members.ts";
 
 /** How long a joint configuration may stand that whoever ordered it does not leave (R10). */

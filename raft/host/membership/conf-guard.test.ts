@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import type { ConfState } from "#raft/core";
-import { confOf, groupOf, live } from "../testing/group-shape.ts";
+import { confOf, groupOf, live } from "../testing/fake-group.ts";
 import { judgeConfChange } from "./conf-guard.ts";
 
 describe("a membership change (R10)", () => {

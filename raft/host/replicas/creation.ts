@@ -1,8 +1,8 @@
 import type { GroupId } from "#proto";
 import type { Batch, Engine } from "#storage";
-import type { Agenda } from "../group/agenda.ts";
 import type { Registry } from "../group/registry.ts";
-import type { Answers } from "../io/answers.ts";
+import type { Agenda } from "../group/scheduler.ts";
+import type { Answers } from "../io/callbacks.ts";
 import type { ReplicaInit } from "../types.ts";
 import type { Opener } from "./opener.ts";
 import { recordAgainst } from "./records.ts";

@@ -4,7 +4,7 @@ import { invariant } from "#runtime";
 import type { OverlayBatch, Range } from "#storage";
 import type { Group } from "../group/group.ts";
 import type { Registry } from "../group/registry.ts";
-import type { Answers } from "../io/answers.ts";
+import type { Answers } from "../io/callbacks.ts";
 import type { Installs } from "../snapshots/install.ts";
 import type { TakeOver } from "../types.ts";
 import type { Opener } from "./opener.ts";

@@ -1,11 +1,11 @@
 import type { GroupId, ReplicaId } from "#proto";
 import { Core } from "#raft/core";
 import { coreConfig } from "../core-config.ts";
-import type { Agenda } from "../group/agenda.ts";
 import { Group } from "../group/group.ts";
 import { ReadIds } from "../group/reads.ts";
 import type { Registry } from "../group/registry.ts";
-import type { Answers } from "../io/answers.ts";
+import type { Agenda } from "../group/scheduler.ts";
+import type { Answers } from "../io/callbacks.ts";
 import type { Failover } from "../liveness/failover.ts";
 import { LogStore } from "../log/log-store.ts";
 import type { HostOptions } from "../options.ts";

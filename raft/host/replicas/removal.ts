@@ -1,12 +1,12 @@
 import type { GroupId, ReplicaId } from "#proto";
 import type { Batch, Engine, Range } from "#storage";
-import type { Agenda } from "../group/agenda.ts";
 import type { Group } from "../group/group.ts";
-import type { Answers } from "../io/answers.ts";
+import type { Agenda } from "../group/scheduler.ts";
+import type { Answers } from "../io/callbacks.ts";
 import { rowRange, subtract } from "../io/ranges.ts";
 import { appliedRow, type ReplicaRecord, raftBounds, replicaRow, replicaValue } from "../log/rows.ts";
 import { installedRanges, markRow, stagingRange } from "../snapshots/rows.ts";
-import type { Clearing } from "./clearing.ts";
+import type { Clearing } from "./range-cleaner.ts";
 
 /** What a replica has apart from its state machine's rows. */
 function ownRanges(group: GroupId): Range[] {

@@ -9,8 +9,8 @@ import { readReplica, replicaRow, replicaValue } from "../log/rows.ts";
 import type { HostStats } from "../options.ts";
 import type { StateMachineFactory } from "../types.ts";
 import type { Creations } from "./creation.ts";
-import type { Leftovers } from "./leftovers.ts";
 import type { Opener } from "./opener.ts";
+import type { Leftovers } from "./orphaned-ranges.ts";
 import { recordAgainst, replicaRecords } from "./records.ts";
 import type { Removals } from "./removal.ts";
 

@@ -1,9 +1,9 @@
 import type { GroupId, ReplicaId } from "#proto";
 import type { Logger } from "#runtime";
 import type { OverlayBatch } from "#storage";
-import type { Agenda } from "../group/agenda.ts";
 import type { Group } from "../group/group.ts";
 import type { Registry } from "../group/registry.ts";
+import type { Agenda } from "../group/scheduler.ts";
 import type { Failover } from "../liveness/failover.ts";
 import { writeTruncated } from "../log/log-store.ts";
 import {
@@ -17,8 +17,8 @@ import {
 } from "../log/rows.ts";
 import { markRow } from "../snapshots/rows.ts";
 import type { ChildInit } from "../types.ts";
-import type { Leftovers } from "./leftovers.ts";
 import type { Opener } from "./opener.ts";
+import type { Leftovers } from "./orphaned-ranges.ts";
 
 interface Unopened {
   readonly group: GroupId;

@@ -6,7 +6,7 @@ import type { Transport } from "#transport";
 import type { HostLimits } from "../config.ts";
 import type { Group } from "../group/group.ts";
 import type { HostStats } from "../options.ts";
-import { Pace } from "./pace.ts";
+import { Pace } from "./rate-limiter.ts";
 import { addChecksum, type BulkMessage, encodeBlock, encodeBulk, type SnapshotEnd } from "./wire.ts";
 
 /** A message that is read and encoded, and has not left yet. */

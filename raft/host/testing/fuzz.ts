@@ -2,9 +2,9 @@ import type { GroupId, NodeId, ReplicaId } from "#proto";
 import type { ConfChange, MemberChange } from "#raft/core";
 import { invariant, type Random, seededRandom } from "#runtime";
 import type { GroupView } from "../types.ts";
+import { Promises } from "./durability-checker.ts";
 import { HostHarness } from "./harness.ts";
 import { nodeOfReplica } from "./list-machine.ts";
-import { Promises } from "./promises.ts";
 
 const nodeIds: readonly NodeId[] = [1, 2, 3, 4, 5];
 

@@ -2,7 +2,7 @@ import type { Entry, Ready } from "#raft/core";
 import { invariant } from "#runtime";
 import { type Batch, type Engine, OverlayBatch } from "#storage";
 import type { Group } from "../group/group.ts";
-import type { Answers } from "../io/answers.ts";
+import type { Answers } from "../io/callbacks.ts";
 import type { FailStop } from "../io/fail-stop.ts";
 import type { Writer } from "../io/writer.ts";
 import type { ConfChanges } from "../membership/conf-changes.ts";

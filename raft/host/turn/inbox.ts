@@ -2,8 +2,8 @@ import { type GroupId, type NodeId, nodeOf } from "#proto";
 import type { Message } from "#raft/core";
 import type { Clock, Logger } from "#runtime";
 import type { Sender, Transport, TransportEvent } from "#transport";
-import type { Agenda } from "../group/agenda.ts";
 import type { Group } from "../group/group.ts";
+import type { Agenda } from "../group/scheduler.ts";
 import type { FailStop } from "../io/fail-stop.ts";
 import { isOfWrite, readMessages, type SleepMark } from "../io/wire.ts";
 import type { Failover } from "../liveness/failover.ts";
@@ -16,7 +16,7 @@ import type { Replicas } from "../replicas/replicas.ts";
 import type { SnapshotReceiver } from "../snapshots/receive.ts";
 import type { SnapshotSender } from "../snapshots/send.ts";
 import { type BulkMessage, decodeBulk } from "../snapshots/wire.ts";
-import { whyIncredible } from "./credible.ts";
+import { whyIncredible } from "./validate-message.ts";
 
 interface Incoming {
   readonly sender: Sender;

@@ -2,13 +2,13 @@ import type { Message, Ready } from "#raft/core";
 import type { Cancel, Clock } from "#runtime";
 import type { Batch, Engine } from "#storage";
 import type { Transport } from "#transport";
-import type { AskedCompactions } from "../compaction/asked-compactions.ts";
 import { agedTarget, compactionTarget } from "../compaction/compaction.ts";
+import type { AskedCompactions } from "../compaction/manual-compactions.ts";
 import type { HostLimits } from "../config.ts";
-import type { Agenda } from "../group/agenda.ts";
 import type { Group } from "../group/group.ts";
 import type { Registry } from "../group/registry.ts";
-import type { Answers } from "../io/answers.ts";
+import type { Agenda } from "../group/scheduler.ts";
+import type { Answers } from "../io/callbacks.ts";
 import type { FailStop } from "../io/fail-stop.ts";
 import type { Outbox } from "../io/outbox.ts";
 import type { Writer } from "../io/writer.ts";
@@ -23,12 +23,12 @@ import type { SplitChildren } from "../replicas/split-children.ts";
 import type { Installs } from "../snapshots/install.ts";
 import type { SnapshotReceiver } from "../snapshots/receive.ts";
 import type { SnapshotSender } from "../snapshots/send.ts";
-import type { SplitPatience } from "../snapshots/split-patience.ts";
+import type { SplitPatience } from "../snapshots/split-grace.ts";
 import type { GroupView } from "../types.ts";
 import type { Applier } from "./apply.ts";
 import type { Inbox } from "./inbox.ts";
 import type { Ticks } from "./ticks.ts";
-import { WritePace } from "./write-pace.ts";
+import { WritePace } from "./write-delay.ts";
 
 /** What a turn takes from and gives to. */
 export interface TurnParts {

@@ -1,13 +1,13 @@
 import type { Cancel, Clock } from "#runtime";
 import type { HostTiming } from "../config.ts";
-import type { Agenda } from "../group/agenda.ts";
+import type { Agenda } from "../group/scheduler.ts";
 import type { Failover } from "../liveness/failover.ts";
 import type { Health } from "../liveness/health.ts";
 import type { Heartbeats } from "../liveness/heartbeats.ts";
 import type { Quiescing } from "../liveness/quiescing.ts";
 import type { ConfChanges } from "../membership/conf-changes.ts";
-import type { GroupRoom } from "../membership/group-room.ts";
-import type { HandOver } from "../membership/hand-over.ts";
+import type { GroupRoom } from "../membership/disk-space.ts";
+import type { HandOver } from "../membership/leader-transfer.ts";
 import type { RemovedMembers } from "../membership/removed-members.ts";
 import type { SnapshotReceiver } from "../snapshots/receive.ts";
 import type { SnapshotSender } from "../snapshots/send.ts";

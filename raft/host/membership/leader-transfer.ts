@@ -1,9 +1,9 @@
 import type { ReplicaId } from "#proto";
 import type { ConfState } from "#raft/core";
 import type { Clock } from "#runtime";
-import type { Agenda } from "../group/agenda.ts";
 import type { Group } from "../group/group.ts";
 import type { Registry } from "../group/registry.ts";
+import type { Agenda } from "../group/scheduler.ts";
 import type { Failover } from "../liveness/failover.ts";
 import { type Liveness, mostReluctant } from "../liveness/liveness.ts";
 

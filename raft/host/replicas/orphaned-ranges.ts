@@ -2,7 +2,7 @@ import { type GroupId, groupOfRow, metaTags } from "#proto";
 import type { Batch, Engine, Range } from "#storage";
 import { tagRange } from "../io/ranges.ts";
 import { leftoverRow, leftoverValue, readLeftover } from "../log/rows.ts";
-import type { Clearing } from "./clearing.ts";
+import type { Clearing } from "./range-cleaner.ts";
 
 const leftoverRows = tagRange(metaTags.hostLeftover);
 

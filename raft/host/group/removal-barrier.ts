@@ -1,5 +1,5 @@
 import type { ConfState, Core } from "#raft/core";
-import type { Answers } from "../io/answers.ts";
+import type { Answers } from "../io/callbacks.ts";
 
 /**
  * R10: when members leave, they are needed until those who stay know so for good. What a group has committed is

@@ -1,8 +1,8 @@
 import type { Batch } from "#storage";
 import type { HostLimits } from "../config.ts";
-import type { Agenda } from "../group/agenda.ts";
 import type { Group } from "../group/group.ts";
-import type { Answers } from "../io/answers.ts";
+import type { Agenda } from "../group/scheduler.ts";
+import type { Answers } from "../io/callbacks.ts";
 import type { Liveness } from "../liveness/liveness.ts";
 import { heldBack } from "./compaction.ts";
 

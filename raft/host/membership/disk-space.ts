@@ -4,7 +4,7 @@ import type { Group } from "../group/group.ts";
 import type { Health } from "../liveness/health.ts";
 import type { Liveness } from "../liveness/liveness.ts";
 import type { RoomToGrow } from "../types.ts";
-import type { HandOver } from "./hand-over.ts";
+import type { HandOver } from "./leader-transfer.ts";
 
 /** Whether there is room for what a group writes, on the disks of its replicas (R36, R39; ADR 12). */
 export class GroupRoom {

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { VirtualClock } from "#runtime";
-import { Pace } from "./pace.ts";
+import { Pace } from "./rate-limiter.ts";
 
 it("never lets more go than its limit, a burst and one piece, whatever arrives when", () => {
   const step = fc.record({

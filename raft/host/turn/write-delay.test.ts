@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { VirtualClock } from "#runtime";
-import { WritePace } from "./write-pace.ts";
+import { WritePace } from "./write-delay.ts";
 
 /** A pace on a thread that rests so much of its time. */
 function paced(idleShare: () => number) {

@@ -1,8 +1,8 @@
 import type { NodeId, ReplicaId } from "#proto";
 import type { Message } from "#raft/core";
 import type { Clock } from "#runtime";
-import type { Agenda } from "../group/agenda.ts";
 import type { Group } from "../group/group.ts";
+import type { Agenda } from "../group/scheduler.ts";
 import type { FailStop } from "../io/fail-stop.ts";
 import type { Outbox } from "../io/outbox.ts";
 
