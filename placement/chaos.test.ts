@@ -1,8 +1,8 @@
 import { expect, it } from "vitest";
 import { tiles } from "#proto";
 import { seededRandom } from "#runtime";
-import { PlacementHarness } from "./harness.ts";
-import { halves } from "./model.ts";
+import { halves } from "./model/model.ts";
+import { PlacementHarness } from "./testing/harness.ts";
 
 const names = ["n1", "n2", "n3", "n4", "n5"];
 const shards = 8;

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
-import { PlacementHarness } from "./harness.ts";
-import type { OperationRow } from "./state.ts";
+import type { OperationRow } from "./state/state.ts";
+import { PlacementHarness } from "./testing/harness.ts";
 
 const dayMicros = 86_400_000_000;
 

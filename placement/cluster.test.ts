@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { tiles } from "#proto";
-import { PlacementHarness } from "./harness.ts";
-import type { JoinOutcome } from "./join.ts";
+import type { JoinOutcome } from "./agent/join.ts";
+import { PlacementHarness } from "./testing/harness.ts";
 
 interface ShardBody {
   id: number;

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { tiles } from "#proto";
 import { seededRandom } from "#runtime";
-import { PlacementHarness } from "./harness.ts";
+import { PlacementHarness } from "./testing/harness.ts";
 
 const names = ["n1", "n2", "n3", "n4"];
 

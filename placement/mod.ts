@@ -3,7 +3,7 @@
  * and the read side of the admin API. See README.md.
  * @module
  */
-export type { PlacementEvent } from "./events.ts";
+
 export {
   type AskParts,
   askAsRouter,
@@ -12,8 +12,7 @@ export {
   type JoinOutcome,
   probeCluster,
   type RouterWelcome,
-} from "./join.ts";
-export { type BootstrapNode, bootstrapReplica } from "./machine.ts";
+} from "./agent/join.ts";
 export type {
   Capacity,
   PlacementEvents,
@@ -24,13 +23,15 @@ export type {
   ShardStats,
   SplitAnswer,
   SplitQuestion,
-} from "./parts.ts";
+} from "./dependencies.ts";
 export { Placement } from "./placement.ts";
+export type { PlacementEvent } from "./state/events.ts";
+export { type BootstrapNode, bootstrapReplica } from "./state/machine.ts";
 export {
   type PlacementRecovery,
   recoverPlacement,
   type StoredNode,
   type StoredPlacement,
   storedPlacement,
-} from "./recovery.ts";
-export type { Counters, KeyspaceWish } from "./state.ts";
+} from "./state/recovery.ts";
+export type { Counters, KeyspaceWish } from "./state/state.ts";

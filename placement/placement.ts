@@ -21,14 +21,14 @@ import {
 import type { GroupView, StateMachine } from "#raft/host";
 import type { Sender } from "#transport";
 import { answerAdmin } from "./admin/admin.ts";
-import { Agent } from "./agent.ts";
-import { compactHere, readCompaction } from "./compaction.ts";
-import { EventRing, type PlacementEvent } from "./events.ts";
-import { serveJoins } from "./join.ts";
-import { Leader } from "./leader.ts";
-import { PlacementMachine } from "./machine.ts";
-import type { Model } from "./model.ts";
-import type { PlacementParts } from "./parts.ts";
+import { Agent } from "./agent/agent.ts";
+import { serveJoins } from "./agent/join.ts";
+import type { PlacementParts } from "./dependencies.ts";
+import { compactHere, readCompaction } from "./leader/compaction.ts";
+import { Leader } from "./leader/leader.ts";
+import type { Model } from "./model/model.ts";
+import { EventRing, type PlacementEvent } from "./state/events.ts";
+import { PlacementMachine } from "./state/machine.ts";
 
 /**
  * One node's placement: group 0's state machine where this node is a member, the leader's work while it

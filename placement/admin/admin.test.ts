@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import type { AdminResponse } from "#proto";
-import { PlacementHarness } from "../harness.ts";
+import { PlacementHarness } from "../testing/harness.ts";
 
 function healthyCluster(): PlacementHarness {
   const h = new PlacementHarness();

@@ -1,6 +1,6 @@
 import type { AdminResponse } from "#proto";
-import { mismatchDetail } from "../apply.ts";
-import { operationStates } from "../state.ts";
+import { mismatchDetail } from "../state/apply/apply.ts";
+import { operationStates } from "../state/state.ts";
 import { setConfig, whenTold } from "./config.ts";
 import {
   type AdminContext,

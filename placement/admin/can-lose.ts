@@ -1,4 +1,4 @@
-import { type GroupModel, type Model, nameOf, type Quorum, quorumsOf } from "../model.ts";
+import { type GroupModel, type Model, nameOf, type Quorum, quorumsOf } from "../model/model.ts";
 
 export interface CanLose {
   /** However chosen, so many of the nodes that are up may die now and every group still has its quorum. */

@@ -1,9 +1,9 @@
 import type { AdminResponse, GroupId } from "#proto";
-import type { Command, Written } from "../commands.ts";
-import type { EventRing } from "../events.ts";
-import type { GroupModel, Model, NodeModel } from "../model.ts";
-import type { PlanBook } from "../plan/book.ts";
-import { findKeyspace } from "../state.ts";
+import type { GroupModel, Model, NodeModel } from "../model/model.ts";
+import type { PlanBook } from "../schedulers/plan-cache.ts";
+import type { Command, Written } from "../state/commands.ts";
+import type { EventRing } from "../state/events.ts";
+import { findKeyspace } from "../state/state.ts";
 import { type Parameters, Refusal } from "./parameters.ts";
 
 export interface AdminContext {

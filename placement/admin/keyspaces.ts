@@ -1,7 +1,7 @@
 import { defaultSlots, isName } from "#proto";
-import { nameRule } from "../applied.ts";
-import { defaultKeyspace, planKeyspace } from "../plan/births.ts";
-import { findKeyspace } from "../state.ts";
+import { defaultKeyspace, planKeyspace } from "../checkers/keyspaces.ts";
+import { nameRule } from "../state/apply/result.ts";
+import { findKeyspace } from "../state/state.ts";
 import {
   type AdminContext,
   type Answer,

@@ -1,5 +1,5 @@
 import { encodeKey, inRange } from "#proto";
-import { type GroupModel, type Health, type Model, nameOf } from "../model.ts";
+import { type GroupModel, type Health, type Model, nameOf } from "../model/model.ts";
 import { type AdminContext, demandKeyspace, list } from "./context.ts";
 import { type Parameters, Refusal } from "./parameters.ts";
 import { shardView } from "./views.ts";

@@ -1,7 +1,7 @@
-import { halves, isVoter, type Model, type NodeModel } from "../model.ts";
-import { leadersToGive } from "../plan/jobs.ts";
-import { planDecommission, tasksOf } from "../plan/plans.ts";
-import { groupsOn } from "../state.ts";
+import { leadersToGive } from "../checkers/jobs.ts";
+import { halves, isVoter, type Model, type NodeModel } from "../model/model.ts";
+import { planDecommission, tasksOf } from "../schedulers/plans.ts";
+import { groupsOn } from "../state/state.ts";
 import { type AdminContext, type Answer, carryOut, takeNode } from "./context.ts";
 import { type Parameters, Refusal } from "./parameters.ts";
 import { answerPlan, blockersView, planView, takePlan } from "./rebalance.ts";

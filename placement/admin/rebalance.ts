@@ -1,7 +1,7 @@
 import type { ApiType, NodeId } from "#proto";
-import { type Model, nameOf } from "../model.ts";
-import type { Blocker, Plan } from "../plan/book.ts";
-import { planRebalance, tasksOf } from "../plan/plans.ts";
+import { type Model, nameOf } from "../model/model.ts";
+import type { Blocker, Plan } from "../schedulers/plan-cache.ts";
+import { planRebalance, tasksOf } from "../schedulers/plans.ts";
 import { type AdminContext, type Answer, carryOut } from "./context.ts";
 import { type Parameters, Refusal } from "./parameters.ts";
 

@@ -1,11 +1,11 @@
 import { areNeighbours, boundaryNear, encodeKey, inRange, slotOf } from "#proto";
-import { type GroupModel, isCaughtUp, isVoter, type Model, type NodeModel } from "../model.ts";
-import { draftOf } from "../plan/board.ts";
-import { beginMerge } from "../plan/merges.ts";
-import { beginMove, beginTransfer } from "../plan/moves.ts";
-import { planScatter, tasksOf } from "../plan/plans.ts";
-import { beginSplit, isOneSlot, splitAt } from "../plan/splits.ts";
-import type { Step } from "../state.ts";
+import { beginMerge } from "../checkers/merges.ts";
+import { beginSplit, isOneSlot, splitAt } from "../checkers/splits.ts";
+import { type GroupModel, isCaughtUp, isVoter, type Model, type NodeModel } from "../model/model.ts";
+import { beginMove, beginTransfer } from "../operators/create.ts";
+import { draftOf } from "../planner/from-model.ts";
+import { planScatter, tasksOf } from "../schedulers/plans.ts";
+import type { Step } from "../state/state.ts";
 import { type AdminContext, type Answer, carryOut, takeNode, takeShard } from "./context.ts";
 import { type Parameters, Refusal } from "./parameters.ts";
 

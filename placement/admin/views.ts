@@ -1,11 +1,11 @@
 import { type ApiType, hexOf, type KeyspaceDescriptor, type ReplicaDescriptor } from "#proto";
-import type { PlacementEvent } from "../events.ts";
-import { type GroupModel, type Model, type NodeModel, nameOf } from "../model.ts";
-import { leftOf, waitsFor } from "../plan/jobs.ts";
-import { MoveRoom } from "../plan/limits.ts";
-import { groupOf } from "../plan/operations.ts";
-import { etaOf, planDecommission } from "../plan/plans.ts";
-import type { JobRow, OperationRow, Step, Task } from "../state.ts";
+import { leftOf, waitsFor } from "../checkers/jobs.ts";
+import { type GroupModel, type Model, type NodeModel, nameOf } from "../model/model.ts";
+import { MoveRoom } from "../operators/move-limiter.ts";
+import { groupOf } from "../operators/progress.ts";
+import { etaOf, planDecommission } from "../schedulers/plans.ts";
+import type { PlacementEvent } from "../state/events.ts";
+import type { JobRow, OperationRow, Step, Task } from "../state/state.ts";
 import { canLose } from "./can-lose.ts";
 import { isoOf } from "./iso.ts";
 

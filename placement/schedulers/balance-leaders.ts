@@ -1,0 +1,68 @@
+import { ageOf, isCaughtUp, isJoint, type Model, nameOf } from "../model/model.ts";
+import type { Checker } from "../operators/checker.ts";
+import { leaderMoves, type Seat } from "../planner/leader-moves.ts";
+import type { Command } from "../state/commands.ts";
+
+/** Leader transfers under way at once: each is a short pause of one shard. */
+const transfersMax = 8;
+/** A shard whose leader was moved is left alone for this long, or longer after a failure. */
+const restMs = 5_000;
+const restAfterFailureMs = 60_000;
+
+/** Spreads leaders over the nodes that may lead. Balanced, it plans nothing. */
+export const balanceLeaders: Checker = (model) => {
+  if (!model.settings.rebalance_enabled || !model.warm) return [];
+  const running = [...model.state.operations.values()].filter(
+    (row) => row.kind === "transfer_leader" && row.state === "running",
+  ).length;
+  // One at a time would do, but a whole plan is only right while nothing of an earlier one is under way.
+  if (running > 0) return [];
+  const resting = restingGroups(model);
+  const targets = restingTargets(model);
+  const nodes = [...model.nodes.values()]
+    .filter((node) => node.settled && !targets.has(node.row.id))
+    .map((node) => node.row.id);
+  const seats: Seat[] = [];
+  for (const shard of model.shards.values()) {
+    if (shard.leader === undefined) continue;
+    const leader = shard.leader.nodeId;
+    const still = shard.operation !== undefined || resting.has(shard.id) || shard.birth !== undefined;
+    const candidates = shard.descriptor.replicas
+      .filter((r) => r.role === "voter" && r.nodeId !== leader && shard.present.has(r.replicaId))
+      .filter((r) => isCaughtUp(shard, r.replicaId))
+      .map((r) => r.nodeId);
+    seats.push({ group: shard.id, leader, candidates: still || isJoint(shard.descriptor) ? [] : candidates });
+  }
+  const moves = leaderMoves(nodes, seats, transfersMax);
+  return moves.flatMap(({ group, from, to, most, fewest }): Command[] => {
+    const target = model.shards.get(group)?.descriptor.replicas.find((r) => r.nodeId === to);
+    if (target === undefined) return [];
+    const reason = `leaders are uneven: some node has ${most}, another ${fewest}; from ${nameOf(model, from)} to ${nameOf(model, to)}`;
+    const steps = [{ kind: "transfer", to: target.replicaId } as const];
+    const background = true;
+    return [{ name: "operation.begin", kind: "transfer_leader", group, reason, steps, background }];
+  });
+};
+
+/** Nodes that a leader failed to go to lately: the next would fail there too (R39). */
+function restingTargets(model: Model): Set<number> {
+  const resting = new Set<number>();
+  for (const row of model.state.operations.values()) {
+    if (row.state !== "failed" || ageOf(model, row) >= restAfterFailureMs) continue;
+    for (const step of row.steps) {
+      if (step.kind !== "transfer") continue;
+      const { replicas = [] } = model.shards.get(row.group)?.descriptor ?? {};
+      for (const { replicaId, nodeId } of replicas) if (replicaId === step.to) resting.add(nodeId);
+    }
+  }
+  return resting;
+}
+
+function restingGroups(model: Model): Set<number> {
+  const resting = new Set<number>();
+  for (const row of model.state.operations.values()) {
+    if (row.kind !== "transfer_leader" || row.state === "running") continue;
+    if (ageOf(model, row) < (row.state === "failed" ? restAfterFailureMs : restMs)) resting.add(row.group);
+  }
+  return resting;
+}

@@ -1,0 +1,67 @@
+import { describe, expect, it } from "vitest";
+import { checkVersion } from "../checkers/reports.ts";
+import { ReplicaRig } from "../testing/machine-fixture.ts";
+import { modelOf } from "../testing/model-fixture.ts";
+import { whyNotYet } from "./command-versions.ts";
+import type { Command, CommandResult } from "./commands.ts";
+import { loadState } from "./tables.ts";
+
+const join = (node: string, supports: number): Command => {
+  return { name: "node.join", nonce: node, node, http: "h:1", labels: {}, version: "1", supports };
+};
+const refresh = (id: number, supports: number): Command => {
+  return { name: "node.refresh", id, http: "h:1", labels: {}, version: "1", supports };
+};
+
+/** Node 1 and, with id 2, one that supports cluster version 3; the cluster is at 1. */
+function two(): { one: (command: Command) => CommandResult; version: () => number | undefined } {
+  const rig = new ReplicaRig({ shards: 1, replicas: 1, partition: "hash" });
+  const one = (command: Command): CommandResult => rig.one(command, 2_000);
+  expect(one(join("n2", 3))).toEqual({ ok: true, value: 2 });
+  return { one, version: () => loadState(rig.engine).cluster?.version };
+}
+
+describe("the cluster's version (R11)", () => {
+  it("rises to what every node supports, never beyond, and never goes back", () => {
+    const { one, version } = two();
+    expect(one({ name: "cluster.raise", version: 2 })).toMatchObject({ ok: false });
+    one(refresh(1, 2));
+    expect(one({ name: "cluster.raise", version: 3 })).toMatchObject({ ok: false });
+    expect(one({ name: "cluster.raise", version: 2 })).toEqual({ ok: true, value: 2 });
+    expect(one({ name: "cluster.raise", version: 1 })).toMatchObject({ ok: false });
+    expect(version()).toBe(2);
+  });
+
+  it("an older build is refused at joining, with a word of what to do", () => {
+    const { one } = two();
+    one(refresh(1, 2));
+    one({ name: "cluster.raise", version: 2 });
+    const detail = "this build supports cluster version 1, the cluster is at 2: start a newer build";
+    expect(one(join("n3", 1))).toEqual({ ok: false, detail });
+    expect(one(join("n3", 2))).toMatchObject({ ok: true });
+  });
+
+  it.each([
+    { name: "nobody is behind", said: [3, 2, 2], want: 2 },
+    { name: "one is down, and had an older build", said: [3, 1, 3], want: undefined },
+    { name: "it is there already", said: [1, 1, 1], want: undefined },
+  ])("is planned from what nodes last said: $name", ({ said, want }) => {
+    const model = modelOf(3, []);
+    const wish = { shards: 1, replicas: 1, partition: "hash" } as const;
+    model.state.cluster = { id: "c", name: "test", createdMicros: 0, version: 1, wish, secret: "" };
+    for (const [i, supports] of said.entries()) {
+      const node = model.nodes.get(i + 1);
+      Object.assign(node ?? {}, { liveness: i === 1 ? "down" : "up", row: { ...node?.row, supports } });
+    }
+    expect(checkVersion(model)).toEqual(want === undefined ? [] : [{ name: "cluster.raise", version: want }]);
+  });
+
+  it("below what a command needs it is not proposed, under an idempotency key neither", () => {
+    const command: Command = { name: "config.set", changes: {} };
+    const once: Command = { name: "once", key: "k", fingerprint: "f", status: 200, body: null, command };
+    for (const wanted of [command, once]) {
+      expect(whyNotYet(wanted, 0)).toMatch(/config.set needs cluster version 1/);
+      expect(whyNotYet(wanted, 1)).toBeUndefined();
+    }
+  });
+});
