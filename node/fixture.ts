@@ -1,7 +1,7 @@
 import type { ReadOutcome, WriteOutcome } from "#router/routing";
 import { seededRandom, silentLogger, VirtualClock } from "#runtime";
-import { MemoryDisk, openMemory } from "#storage";
-import { SimNetwork } from "#transport";
+import { MemoryDisk, openMemory } from "#storage/testing";
+import { SimNetwork } from "#transport/testing";
 import { type AssembledNode, type AssembleOptions, assembleNode } from "./assemble.ts";
 import type { Wish } from "./identity.ts";
 

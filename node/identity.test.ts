@@ -1,6 +1,7 @@
 import { expect, it } from "vitest";
 import { decode } from "#proto";
-import { identityKey, MemoryDisk, openMemory } from "#storage";
+import { identityKey } from "#storage";
+import { MemoryDisk, openMemory } from "#storage/testing";
 import { type Member, readIdentity, writeIdentity } from "./identity.ts";
 
 const member = { kind: "member", cluster: "c", name: "n1", nonce: "ab", clusterId: "cd", nodeId: 1 } as const;

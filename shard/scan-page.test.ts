@@ -12,7 +12,8 @@ import {
   type ShardDescriptor,
   slotBoundary,
 } from "#proto";
-import { type Engine, MemoryDisk, openMemory } from "#storage";
+import type { Engine } from "#storage";
+import { MemoryDisk, openMemory } from "#storage/testing";
 import { readPage } from "./scan-page.ts";
 import { rigDescriptor } from "./testing/rig.ts";
 

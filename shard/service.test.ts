@@ -19,7 +19,8 @@ import {
 } from "#proto";
 import type { GroupHost, GroupView, ProposeOutcome, ReadOutcome, RoomToGrow, StateMachine } from "#raft/host";
 import { silentLogger, VirtualClock } from "#runtime";
-import { type Engine, MemoryDisk, OverlayBatch, openMemory } from "#storage";
+import { type Engine, OverlayBatch } from "#storage";
+import { MemoryDisk, openMemory } from "#storage/testing";
 import { initialRows } from "./rows/state-rows.ts";
 import { ShardService } from "./service.ts";
 import { Doors } from "./testing/asking.ts";

@@ -1,7 +1,8 @@
 import { describe, expect, it } from "vitest";
 import { compareBytes, dataKey, inRange, type ShardDescriptor, slotBoundary } from "#proto";
 import { VirtualClock } from "#runtime";
-import { type Engine, MemoryDisk, openMemory } from "#storage";
+import type { Engine } from "#storage";
+import { MemoryDisk, openMemory } from "#storage/testing";
 import { LoadSample } from "./load-sample.ts";
 import { type SplitSuggestion, splitByLoad, splitBySize } from "./split-keys.ts";
 import { rigDescriptor } from "./testing/rig.ts";

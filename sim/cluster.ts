@@ -8,7 +8,7 @@ import {
   tiles,
 } from "#proto";
 import { invariant } from "#runtime";
-import { calmLink, type SimLink } from "#transport";
+import { calmLink, type SimLink } from "#transport/testing";
 import { entryOf } from "./checks/entry-of.ts";
 import { Violation } from "./checks/violation.ts";
 import { DirectoryCopies } from "./directory-copies.ts";

@@ -1,4 +1,5 @@
-import { align, headBytes, type MemoryDisk, pageOf, readFileName, readHead } from "#storage";
+import { align, headBytes, pageOf, readFileName, readHead } from "#storage";
+import type { MemoryDisk } from "#storage/testing";
 
 /**
  * Spoils the last record of the journal of which a later one says that it was synced: as a disk does that loses a

@@ -1,4 +1,4 @@
-import type { MemoryDisk } from "#storage";
+import type { MemoryDisk } from "#storage/testing";
 import { Violation } from "./checks/violation.ts";
 import type { Links } from "./links.ts";
 import type { CopyFault } from "./plan-faults.ts";

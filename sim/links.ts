@@ -1,4 +1,4 @@
-import type { SimLink, SimNetwork } from "#transport";
+import type { SimLink, SimNetwork } from "#transport/testing";
 
 /** One thing that is wrong with some links. Later ones are laid over earlier ones. */
 export interface LinkFault {

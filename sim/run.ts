@@ -1,5 +1,5 @@
 import { seededRandom, VirtualClock } from "#runtime";
-import { calmLink, SimNetwork } from "#transport";
+import { calmLink, SimNetwork } from "#transport/testing";
 import type { Assembly } from "./assembly.ts";
 import { checkHistory, checkRevisionOrder } from "./checks/linearizable-history.ts";
 import { checkService } from "./checks/service.ts";

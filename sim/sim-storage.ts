@@ -6,10 +6,8 @@ import {
   JournaledEngine,
   type JournalFiles,
   type JournalLimits,
-  type MemoryDisk,
-  MemoryFiles,
-  openMemory,
 } from "#storage";
+import { type MemoryDisk, MemoryFiles, openMemory } from "#storage/testing";
 
 /** So small that files of the journal are given up all the time. */
 const limits: JournalLimits = {

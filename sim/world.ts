@@ -1,5 +1,5 @@
 import type { Random, VirtualClock } from "#runtime";
-import type { SimNetwork } from "#transport";
+import type { SimNetwork } from "#transport/testing";
 import type { Assembly } from "./assembly.ts";
 import type { Mutant } from "./mutants/mutant.ts";
 import type { MachinesPlan } from "./plan.ts";

@@ -1,4 +1,4 @@
-import type { DiskSpace } from "./disk-room.ts";
+import type { DiskSpace } from "./disk/free-space.ts";
 import type { Batch, Engine, Family, Range, RangeCursor, Rows, ScanOptions } from "./engine.ts";
 
 /** Hands everything on; who extends it overrides what it adds to. */

@@ -1,4 +1,4 @@
-import type { DiskSpace } from "./disk-room.ts";
+import type { DiskSpace } from "./disk/free-space.ts";
 
 /** The column families, fixed and shared by all groups of a node (docs/architecture.md). */
 export const families = ["raft", "data", "history", "meta"] as const;

@@ -1,4 +1,4 @@
-import type { DiskSpace } from "./disk-room.ts";
+import type { DiskSpace } from "./disk/free-space.ts";
 
 /**
  * - `locked`: another engine has the directory (or simulated disk) open.

@@ -3,16 +3,18 @@
  * an in-memory engine that forgets what was not synced.
  * @module
  */
+
+export { CachedEngine, type CacheSize } from "./cache/cached-engine.ts";
 export {
   BallastedEngine,
   type BallastOptions,
   type BallastOutcome,
   createBallast,
   spendBallast,
-} from "./ballast.ts";
-export { CachedEngine, type CacheSize } from "./cached-engine.ts";
-export { checkFormat, openDataDirectory } from "./data-directory.ts";
-export { type DiskSpace, lowRoomBytes, type Room, roomOf } from "./disk-room.ts";
+} from "./disk/ballast.ts";
+export { checkFormat, openDataDirectory } from "./disk/data-directory.ts";
+export { guardIdentity, identityKey, unguardIdentity } from "./disk/format-guard.ts";
+export { type DiskSpace, lowRoomBytes, type Room, roomOf } from "./disk/free-space.ts";
 export {
   type Batch,
   type Engine,
@@ -25,7 +27,6 @@ export {
 } from "./engine.ts";
 export { EngineWrapper } from "./engine-wrapper.ts";
 export { StorageError, type StorageErrorCode } from "./errors.ts";
-export { guardIdentity, identityKey, unguardIdentity } from "./format-guard.ts";
 export type { JournalFile, JournalFiles } from "./journal/files.ts";
 export { JournaledEngine, type JournaledOptions } from "./journal/journaled-engine.ts";
 export type { JournalLimits } from "./journal/limits.ts";
@@ -40,9 +41,6 @@ export {
   readHead,
   writeHead,
 } from "./journal/records.ts";
-export { type MemoryOptions, openMemory } from "./memory.ts";
-export { type CrashOptions, type CrashOutcome, type DiskFaults, MemoryDisk } from "./memory-disk.ts";
-export { MemoryFiles } from "./memory-files.ts";
-export { openRocks } from "./open-rocks.ts";
-export { OverlayBatch } from "./overlay.ts";
-export type { RocksOptions } from "./rocks.ts";
+export { openRocks } from "./rocks/load.ts";
+export type { RocksOptions } from "./rocks/rocks.ts";
+export { OverlayBatch } from "./rows/overlay.ts";

@@ -65,8 +65,9 @@ const real: readonly RegExp[] = [
   /^node\/packets\/main\.ts$/,
   /^router\/http\//,
   /^router\/compat\/redis\/(server|connection)\.ts$/,
-  /^transport\/nats[^/]*\.ts$/,
-  /^storage\/(rocks|ballast|sequence-file|data-directory)[^/]*\.ts$/,
+  /^transport\/nats\//,
+  /^storage\/rocks\/(rocks[^/]*|sequence-file)\.ts$/,
+  /^storage\/disk\/(ballast|data-directory)\.ts$/,
   /^storage\/journal\/node-files\.ts$/,
   /^adapters\/(unstorage|express-session)\.ts$/,
   /^client\/(defaults|fixture)\.ts$/,
@@ -219,7 +220,7 @@ function complain(file: string, name: string): string[] {
     // What a room's own tests stand on may be of use to those of others.
     const entry = inTests ? name.slice(1).replace(/\/fixture$/, "") : name.slice(1);
     // `kvorum demo` is shipped, and takes only the checker of histories from the simulator.
-    const target = entry.replace(/^sim\/(history|linearizability)$/, "sim");
+    const target = entry.replace(/^sim\/(history|linearizability)$/, "sim").replace(/\/testing(\/.+)?$/, "");
     if (rooms[target] === undefined) return [`${file}: ${name} is no room's entry`];
     if (target === from) return [`${file}: ${name} is its own room: import relatively`];
     return open.includes(target) || room.sees.includes(target)

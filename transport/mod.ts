@@ -3,46 +3,27 @@
  * NATS and the simulated network. Imports `#proto` and `#runtime` alone.
  * @module
  */
-export type { Fence, SyncPoint } from "./fence.ts";
-export {
-  messagesOf,
-  type PacketMessage,
-  withBoot,
-  withFragments,
-  withMessages,
-  withoutFence,
-  withPosition,
-} from "./forgery.ts";
-export { type JoinAnswer, JoinExchange, type JoinOptions } from "./join.ts";
-export { type TransportLimits, windowsFor } from "./limits.ts";
-export {
-  calmLink,
-  type SimLink,
-  SimNetwork,
-  type SimNetworkOptions,
-  type SimNetworkStats,
-} from "./memory.ts";
-export { Mesh, type MeshOptions } from "./mesh.ts";
-export { connectNats, type NatsOptions } from "./nats.ts";
-export type { NatsAccess, NatsLogin, NatsTls } from "./nats-access.ts";
+export type { Fence, SyncPoint } from "./mesh/fence.ts";
+export { type JoinAnswer, JoinExchange, type JoinOptions } from "./mesh/join.ts";
+export { type TransportLimits, windowsFor } from "./mesh/limits.ts";
+export { Mesh, type MeshOptions } from "./mesh/mesh.ts";
+export { Notices } from "./mesh/notices.ts";
+export type { AbsenceRule } from "./mesh/peers.ts";
+export type { DropReason, TransportStats } from "./mesh/stats.ts";
+export { inboxSubject } from "./mesh/subjects.ts";
+export type { NatsAccess, NatsLogin, NatsTls } from "./nats/access.ts";
+export { connectNats, type NatsOptions } from "./nats/nats-wire.ts";
 export {
   findNatsServer,
   freePort,
   type NatsServer,
   type NatsServerOptions,
   startNatsServer,
-} from "./nats-server.ts";
-export { Notices } from "./notices.ts";
-export type { AbsenceRule } from "./peers.ts";
-export { Request } from "./request.ts";
-export { Rpc, type RpcHandler, type RpcOptions, type RpcResult } from "./rpc.ts";
-export type { Asker, RequestHandler } from "./rpc-server.ts";
-export type { RpcFailure, RpcStats } from "./rpc-stats.ts";
-export type { DropReason, TransportStats } from "./stats.ts";
-export type { StreamFailure } from "./stream-layout.ts";
-export { type IncomingStream, StreamReader, type StreamReceiver } from "./stream-reader.ts";
-export { type OutgoingStream, type StreamHandler, type StreamSource, StreamWriter } from "./stream-writer.ts";
-export { inboxSubject } from "./subjects.ts";
+} from "./nats/server.ts";
+export { Request } from "./rpc/request.ts";
+export { Rpc, type RpcHandler, type RpcOptions, type RpcResult } from "./rpc/rpc.ts";
+export type { Asker, RequestHandler } from "./rpc/server.ts";
+export type { RpcFailure, RpcStats } from "./rpc/stats.ts";
 export type {
   Channel,
   Priority,

@@ -1,7 +1,9 @@
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "#runtime";
-import { families, MemoryDisk } from "#storage";
-import { calmLink, withoutFence } from "#transport";
+import { families } from "#storage";
+import { MemoryDisk } from "#storage/testing";
+import { calmLink } from "#transport/testing";
+import { withoutFence } from "#transport/testing/forgery";
 import { TestCluster } from "../fixture.ts";
 import { storeDelayMs } from "./witnesses.ts";
 

@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { type Engine, MemoryDisk, openMemory } from "#storage";
+import type { Engine } from "#storage";
+import { MemoryDisk, openMemory } from "#storage/testing";
 import { DirectoryHistory, runsMax } from "./history.ts";
 
 const everything = { family: "meta", start: new Uint8Array(0) } as const;

@@ -1,7 +1,13 @@
 import type { Message } from "#raft/core";
 import type { GroupMessage } from "#raft/host";
 import type { Random } from "#runtime";
-import { messagesOf, type PacketMessage, withBoot, withMessages, withPosition } from "#transport";
+import {
+  messagesOf,
+  type PacketMessage,
+  withBoot,
+  withMessages,
+  withPosition,
+} from "#transport/testing/forgery";
 import { raftBody, raftMessagesOf } from "./wiretap.ts";
 
 /** Numbers that begin something, end it, or do not fit it. */

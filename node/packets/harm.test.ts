@@ -3,7 +3,7 @@ import { encode } from "#proto";
 import type { Message } from "#raft/core";
 import type { GroupMessage } from "#raft/host";
 import { families } from "#storage";
-import { type PacketMessage, withBoot, withPosition } from "#transport";
+import { type PacketMessage, withBoot, withPosition } from "#transport/testing/forgery";
 import { TestCluster } from "../fixture.ts";
 import { raftBody, Wiretap } from "./wiretap.ts";
 

@@ -1,13 +1,7 @@
 import { addressOf, ByteWriter } from "#proto";
 import { type GroupMessage, readRaftMessages, writeRaftMessage } from "#raft/host";
-import {
-  inboxSubject,
-  messagesOf,
-  type PacketMessage,
-  type Wire,
-  withFragments,
-  withMessages,
-} from "#transport";
+import { inboxSubject, type Wire } from "#transport";
+import { messagesOf, type PacketMessage, withFragments, withMessages } from "#transport/testing/forgery";
 import type { TestCluster } from "../fixture.ts";
 
 export interface Heard {

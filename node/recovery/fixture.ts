@@ -1,5 +1,6 @@
 import { seededRandom } from "#runtime";
-import { type Engine, MemoryDisk, openMemory } from "#storage";
+import type { Engine } from "#storage";
+import { MemoryDisk, openMemory } from "#storage/testing";
 import { TestCluster } from "../fixture.ts";
 import { carryOut } from "./carry-out.ts";
 import { planRecovery, type Recovery } from "./plan.ts";

@@ -25,8 +25,10 @@ import {
 import type { ConfChange, ConfState, Entry } from "#raft/core";
 import { defaultLimits, defaultTiming, type GroupView, Host, type StateMachine } from "#raft/host";
 import { type Logger, seededRandom, silentLogger, VirtualClock } from "#runtime";
-import { type Engine, MemoryDisk, type OverlayBatch, openMemory, type Range } from "#storage";
-import { JoinExchange, Mesh, Rpc, SimNetwork } from "#transport";
+import type { Engine, OverlayBatch, Range } from "#storage";
+import { MemoryDisk, openMemory } from "#storage/testing";
+import { JoinExchange, Mesh, Rpc } from "#transport";
+import { SimNetwork } from "#transport/testing";
 import { jobView, operationView } from "../admin/views.ts";
 import { askToJoin, type JoinOutcome } from "../agent/join.ts";
 import type { PlacementParts } from "../dependencies.ts";

@@ -1,7 +1,8 @@
 import { encode } from "#proto";
 import type { Entry } from "#raft/core";
 import { VirtualClock } from "#runtime";
-import { type Engine, MemoryDisk, OverlayBatch, openMemory } from "#storage";
+import { type Engine, OverlayBatch } from "#storage";
+import { MemoryDisk, openMemory } from "#storage/testing";
 import { type Command, type CommandResult, encodeCommand } from "../state/commands.ts";
 import { bootstrapReplica, PlacementMachine } from "../state/machine.ts";
 import type { KeyspaceWish } from "../state/state.ts";

@@ -1,7 +1,8 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { type Attempt, escapeKey, keyspaceRow, metaTags } from "#proto";
-import { type Engine, MemoryDisk, OverlayBatch, openMemory } from "#storage";
+import { type Engine, OverlayBatch } from "#storage";
+import { MemoryDisk, openMemory } from "#storage/testing";
 import { allRows } from "../rows/all-rows.ts";
 import { formerAttemptsRange } from "../rows/owned-rows.ts";
 import { attemptsRange } from "../rows/state-rows.ts";

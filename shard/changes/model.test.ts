@@ -18,7 +18,8 @@ import {
   type Step,
 } from "#proto";
 import { VirtualClock } from "#runtime";
-import { type Engine, MemoryDisk, OverlayBatch, openMemory } from "#storage";
+import { type Engine, OverlayBatch } from "#storage";
+import { MemoryDisk, openMemory } from "#storage/testing";
 import { encodeEntry } from "../machine/entry.ts";
 import { ShardStateMachine } from "../machine/machine.ts";
 import { allRows } from "../rows/all-rows.ts";

@@ -8,7 +8,8 @@ import {
   revisionOfRow,
   type WriteResult,
 } from "#proto";
-import { MemoryDisk, OverlayBatch, openMemory } from "#storage";
+import { OverlayBatch } from "#storage";
+import { MemoryDisk, openMemory } from "#storage/testing";
 import { keepMicros } from "../attempts/attempts.ts";
 import { MachineRig, rigCommand, rigDescriptor } from "../testing/rig.ts";
 

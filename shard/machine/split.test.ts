@@ -18,7 +18,8 @@ import {
   type WriteResult,
 } from "#proto";
 import type { ChildInit } from "#raft/host";
-import { MemoryDisk, OverlayBatch, openMemory } from "#storage";
+import { OverlayBatch } from "#storage";
+import { MemoryDisk, openMemory } from "#storage/testing";
 import { allRows } from "../rows/all-rows.ts";
 import { ownedRanges } from "../rows/owned-rows.ts";
 import { MachineRig, rigCommand, rigDescriptor } from "../testing/rig.ts";

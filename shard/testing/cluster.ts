@@ -19,8 +19,10 @@ import {
 import type { ConfChange, MemberChange } from "#raft/core";
 import { defaultLimits, defaultTiming, Host, type HostLimits, type StateMachine } from "#raft/host";
 import { type Logger, type Random, seededRandom, silentLogger, VirtualClock } from "#runtime";
-import { type CrashOptions, type Engine, MemoryDisk, openMemory } from "#storage";
-import { Mesh, SimNetwork } from "#transport";
+import type { Engine } from "#storage";
+import { type CrashOptions, MemoryDisk, openMemory } from "#storage/testing";
+import { Mesh } from "#transport";
+import { SimNetwork } from "#transport/testing";
 import type { LogCommand } from "../machine/log-command.ts";
 import type { ShardStateMachine } from "../machine/machine.ts";
 import { initialRows } from "../rows/state-rows.ts";

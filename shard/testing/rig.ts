@@ -11,7 +11,8 @@ import {
   type WriteResponse,
 } from "#proto";
 import { type Clock, VirtualClock } from "#runtime";
-import { type Engine, MemoryDisk, OverlayBatch, openMemory } from "#storage";
+import { type Engine, OverlayBatch } from "#storage";
+import { MemoryDisk, openMemory } from "#storage/testing";
 import { encodeEntry } from "../machine/entry.ts";
 import type { CommandResult } from "../machine/log-command.ts";
 import { type ShardObserver, ShardStateMachine } from "../machine/machine.ts";

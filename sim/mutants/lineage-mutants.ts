@@ -1,4 +1,5 @@
-import { type Wire, withoutFence } from "#transport";
+import type { Wire } from "#transport";
+import { withoutFence } from "#transport/testing/forgery";
 import type { Plan } from "../plan.ts";
 import type { CopyFault } from "../plan-faults.ts";
 import type { Mutant, Place } from "./mutant.ts";

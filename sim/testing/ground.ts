@@ -1,6 +1,6 @@
 import { defaultLimits, defaultTiming } from "#raft/host";
 import { type Random, seededRandom, VirtualClock } from "#runtime";
-import { SimNetwork } from "#transport";
+import { SimNetwork } from "#transport/testing";
 import { SimCluster } from "../cluster.ts";
 import type { MachinesPlan } from "../plan.ts";
 import { productAssembly } from "../product.ts";

@@ -2,10 +2,10 @@ import { describe, expect, it } from "vitest";
 import { metaTags } from "#proto";
 import { type Random, seededRandom, VirtualClock } from "#runtime";
 import { type Engine, type Family, families } from "../engine.ts";
-import { keyText } from "../key-text.ts";
-import { openMemory } from "../memory.ts";
-import { MemoryDisk } from "../memory-disk.ts";
-import { MemoryFiles } from "../memory-files.ts";
+import { keyText } from "../rows/key-text.ts";
+import { MemoryDisk } from "../testing/memory-disk.ts";
+import { openMemory } from "../testing/memory-engine.ts";
+import { MemoryFiles } from "../testing/memory-files.ts";
 import { JournaledEngine } from "./journaled-engine.ts";
 
 /** So small that files are given up every few writes. */

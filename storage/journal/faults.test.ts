@@ -3,9 +3,9 @@ import { metaTags } from "#proto";
 import { seededRandom, VirtualClock } from "#runtime";
 import type { Engine, Family } from "../engine.ts";
 import { StorageError } from "../errors.ts";
-import { openMemory } from "../memory.ts";
-import { MemoryDisk } from "../memory-disk.ts";
-import { MemoryFiles } from "../memory-files.ts";
+import { MemoryDisk } from "../testing/memory-disk.ts";
+import { openMemory } from "../testing/memory-engine.ts";
+import { MemoryFiles } from "../testing/memory-files.ts";
 import { JournaledEngine } from "./journaled-engine.ts";
 
 const limits = { fileBytes: 2048, journalBytes: 6144, chunkBytes: 1024, lagBytes: 256, stateLagBytes: 1536 };

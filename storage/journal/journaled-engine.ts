@@ -1,8 +1,8 @@
 import type { Clock, Random } from "#runtime";
 import type { Batch, Engine, Family, Range, RangeCursor, Rows, ScanOptions } from "../engine.ts";
 import { StorageError } from "../errors.ts";
-import { type Change, overlaid, pageBytes, pageOf, restOf, rowsOf } from "../merged-rows.ts";
-import { OpBatch, rewriteOf, useBatch } from "../op-batch.ts";
+import { type Change, overlaid, pageBytes, pageOf, restOf, rowsOf } from "../rows/merged-rows.ts";
+import { OpBatch, rewriteOf, useBatch } from "../rows/op-batch.ts";
 import { stopped, WriteCallbacks } from "../write-callbacks.ts";
 import { logsInBase } from "./base-logs.ts";
 import type { JournalFiles } from "./files.ts";

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { keyText } from "../key-text.ts";
+import { keyText } from "../rows/key-text.ts";
 import { LogRows, readLogKey, writeLogKey } from "./log-rows.ts";
 
 const step = fc.record({

@@ -1,7 +1,7 @@
 import { noBytes } from "#proto";
 import type { Family, Range } from "../engine.ts";
-import { keyBytes, keyText } from "../key-text.ts";
-import { type Change, inOrder, overlaid } from "../merged-rows.ts";
+import { keyBytes, keyText } from "../rows/key-text.ts";
+import { type Change, inOrder, overlaid } from "../rows/merged-rows.ts";
 import type { Journal } from "./journal.ts";
 import { type LogRows, readLogKey, writeLogKey } from "./log-rows.ts";
 import type { Page } from "./records.ts";

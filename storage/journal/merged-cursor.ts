@@ -1,7 +1,7 @@
 import { invariant } from "#runtime";
 import type { Family, RangeCursor } from "../engine.ts";
 import { StorageError } from "../errors.ts";
-import { type Change, overlaid, type Row, rowsOf } from "../merged-rows.ts";
+import { type Change, overlaid, type Row, rowsOf } from "../rows/merged-rows.ts";
 
 /** Read of the base at a time. */
 const pageRows = 256;

@@ -1,5 +1,5 @@
-import { countedRowsMax, countedSize } from "../counted-size.ts";
 import type { Engine, Range } from "../engine.ts";
+import { countedRowsMax, countedSize } from "../rocks/counted-size.ts";
 import { deletionsMax, type Memtable } from "./memtable.ts";
 import { rowEnd, rowHeaderBytes } from "./rows.ts";
 import { mayHaveStates } from "./state-keys.ts";

@@ -2,7 +2,7 @@ import { close, fdatasync, fstatSync, openSync, readSync, write, writevSync } fr
 import { mkdir, open, readdir, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Done, JournalFile, JournalFiles } from "./files.ts";
-import { UnderWay } from "./under-way.ts";
+import { UnderWay } from "./in-flight.ts";
 
 /** Of a file that is being made: it gets its name when it is whole. */
 const unfinished = ".new";

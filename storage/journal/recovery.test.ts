@@ -2,10 +2,10 @@ import { describe, expect, it } from "vitest";
 import { seededRandom, VirtualClock } from "#runtime";
 import type { Engine } from "../engine.ts";
 import { StorageError } from "../errors.ts";
-import { openMemory } from "../memory.ts";
-import { MemoryDisk } from "../memory-disk.ts";
-import { MemoryFiles } from "../memory-files.ts";
-import { MemoryFile } from "../memory-folder.ts";
+import { MemoryDisk } from "../testing/memory-disk.ts";
+import { openMemory } from "../testing/memory-engine.ts";
+import { MemoryFiles } from "../testing/memory-files.ts";
+import { MemoryFile } from "../testing/memory-folder.ts";
 import { JournaledEngine } from "./journaled-engine.ts";
 import { readFileName } from "./records.ts";
 

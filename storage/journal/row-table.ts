@@ -1,5 +1,5 @@
 import type { Range } from "../engine.ts";
-import { hashOfKey } from "../key-hash.ts";
+import { hashOfKey } from "../rows/key-hash.ts";
 import type { Page } from "./records.ts";
 import { familyCode, keyBytesAt, rowHeaderBytes } from "./rows.ts";
 import type { Tail } from "./tail.ts";

@@ -3,10 +3,10 @@ import { expect, it } from "vitest";
 import { metaTags } from "#proto";
 import { seededRandom, VirtualClock } from "#runtime";
 import type { Batch } from "../engine.ts";
-import { keyText } from "../key-text.ts";
-import { openMemory } from "../memory.ts";
-import { MemoryDisk } from "../memory-disk.ts";
-import { MemoryFiles } from "../memory-files.ts";
+import { keyText } from "../rows/key-text.ts";
+import { MemoryDisk } from "../testing/memory-disk.ts";
+import { openMemory } from "../testing/memory-engine.ts";
+import { MemoryFiles } from "../testing/memory-files.ts";
 import { JournaledEngine } from "./journaled-engine.ts";
 
 /** Some rows are in the base, some in the journal alone. */

@@ -1,6 +1,6 @@
 import type { Family, Range } from "../engine.ts";
-import { keyText } from "../key-text.ts";
-import type { Change } from "../merged-rows.ts";
+import { keyText } from "../rows/key-text.ts";
+import type { Change } from "../rows/merged-rows.ts";
 
 /** So many scans through the hash table cost about as much as sorting it. */
 const unsortedScans = 4;

@@ -2,9 +2,9 @@ import { expect, it } from "vitest";
 import { groupRow, metaTags, noBytes } from "#proto";
 import { seededRandom, VirtualClock } from "#runtime";
 import type { Engine, Family } from "../engine.ts";
-import { openMemory } from "../memory.ts";
-import { MemoryDisk } from "../memory-disk.ts";
-import { MemoryFiles } from "../memory-files.ts";
+import { MemoryDisk } from "../testing/memory-disk.ts";
+import { openMemory } from "../testing/memory-engine.ts";
+import { MemoryFiles } from "../testing/memory-files.ts";
 import { JournaledEngine } from "./journaled-engine.ts";
 
 function open(): { readonly engine: Engine; readonly base: Engine } {

@@ -5,7 +5,8 @@ import fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import type { Entry } from "#raft/core";
 import { realClock, seededRandom, silentLogger } from "#runtime";
-import { type Batch, type Engine, MemoryDisk, openMemory, openRocks } from "#storage";
+import { type Batch, type Engine, openRocks } from "#storage";
+import { MemoryDisk, openMemory } from "#storage/testing";
 import { LogStore, writeFirstState } from "./log-store.ts";
 import { appliedRow, appliedValue } from "./rows.ts";
 

@@ -1,7 +1,8 @@
 import { describe, expect, it } from "vitest";
 import type { NodeId } from "#proto";
 import { silentLogger, VirtualClock } from "#runtime";
-import { type Engine, MemoryDisk, openMemory } from "#storage";
+import type { Engine } from "#storage";
+import { MemoryDisk, openMemory } from "#storage/testing";
 import type { Transport } from "#transport";
 import { defaultLimits } from "../config.ts";
 import type { Group } from "../group/group.ts";

@@ -1,8 +1,10 @@
 import type { GroupId, NodeId, ReplicaId } from "#proto";
 import type { ConfState } from "#raft/core";
 import { type Random, seededRandom, silentLogger, VirtualClock } from "#runtime";
-import { type CrashOptions, type Engine, MemoryDisk, openMemory } from "#storage";
-import { Mesh, SimNetwork, type Transport } from "#transport";
+import type { Engine } from "#storage";
+import { type CrashOptions, MemoryDisk, openMemory } from "#storage/testing";
+import { Mesh, type Transport } from "#transport";
+import { SimNetwork } from "#transport/testing";
 import { defaultLimits, defaultTiming, type HostLimits, type HostTiming } from "../config.ts";
 import { Host } from "../host.ts";
 import type { HostOptions } from "../options.ts";

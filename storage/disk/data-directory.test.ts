@@ -1,0 +1,126 @@
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { crc32 } from "node:zlib";
+import { afterEach, beforeEach, expect, it } from "vitest";
+import { decode, encode } from "#proto";
+import { silentLogger, VirtualClock } from "#runtime";
+import type { Engine } from "../engine.ts";
+import { StorageError } from "../errors.ts";
+import { openRocks } from "../rocks/rocks.ts";
+import { openDataDirectory } from "./data-directory.ts";
+import { identityKey } from "./format-guard.ts";
+
+let dir: string;
+beforeEach(() => {
+  dir = mkdtempSync(join(tmpdir(), "kvorum-data-"));
+});
+afterEach(() => rmSync(dir, { recursive: true }));
+
+const options = { logger: silentLogger, clock: new VirtualClock() };
+
+/** Entries 1 to `last` of a group's log, and a row of data. */
+async function write(engine: Engine, last: number): Promise<void> {
+  const batch = engine.batch();
+  for (let index = 1; index <= last; index++)
+    batch.put("raft", entryKey(index), Buffer.from(`entry ${index}`));
+  batch.put("data", Buffer.from("key"), Buffer.from("value"));
+  await new Promise<void>((resolve, reject) => {
+    engine.write(batch, { sync: true }, (error) => (error === undefined ? resolve() : reject(error)));
+  });
+}
+
+function entryKey(index: number): Buffer {
+  return Buffer.from([0, 0, 0, 0, 0, 0, 0, 7, 2, 0, 0, 0, 0, 0, 0, 0, index]);
+}
+
+function entries(engine: Engine): string[] {
+  const { rows } = engine.scan({ family: "raft", start: Buffer.of() }, { limit: 100 });
+  return rows.filter((_, at) => at % 2 === 1).map(String);
+}
+
+it("takes over a directory that had no journal: deletions reach the rows that RocksDB has", async () => {
+  const old = await openRocks(dir, options);
+  await write(old, 5);
+  await old.close();
+
+  let engine = await openDataDirectory(dir, options);
+  expect(engine.get("raft", entryKey(5))?.toString()).toBe("entry 5");
+  const batch = engine.batch();
+  for (const index of [1, 2, 5]) batch.delete("raft", entryKey(index));
+  batch.put("raft", entryKey(4), Buffer.from("another 4"));
+  engine.write(batch, { sync: false }, () => {});
+  for (const round of ["before", "after"]) {
+    expect(entries(engine), round).toEqual(["entry 3", "another 4"]);
+    expect(engine.get("raft", entryKey(5)), round).toBeUndefined();
+    expect(engine.get("data", Buffer.from("key"))?.toString(), round).toBe("value");
+    await engine.close();
+    engine = await openDataDirectory(dir, options);
+  }
+  await engine.close();
+});
+
+it("does not start without the journal it had (R7)", async () => {
+  const engine = await openDataDirectory(dir, options);
+  await write(engine, 5);
+  await engine.close();
+  for (const name of readdirSync(join(dir, "journal"))) rmSync(join(dir, "journal", name));
+  const error = await openDataDirectory(dir, options).catch((e: unknown) => e);
+  expect(StorageError.is(error, "truncated_recovery")).toBe(true);
+  // And lets go of the directory.
+  await (await openRocks(dir, options)).close();
+});
+
+it("leaves no file half made behind", async () => {
+  await (await openDataDirectory(dir, options)).close();
+  const half = join(dir, "journal", "00000009-00000000.journal.new");
+  writeFileSync(half, "");
+  await (await openDataDirectory(dir, options)).close();
+  expect(existsSync(half)).toBe(false);
+});
+
+it("R11: guards the identity row in RocksDB at the first opening, and still reads it", async () => {
+  const identity = encode(["joining", "cluster", "n1", "nonce"]);
+  const old = await openRocks(dir, options);
+  const batch = old.batch();
+  batch.put("meta", identityKey, identity);
+  old.write(batch, { sync: true }, () => {});
+  await old.close();
+
+  for (const round of ["first", "second"]) {
+    const engine = await openDataDirectory(dir, options);
+    expect(decode(engine.get("meta", identityKey)!), round).toEqual(decode(identity));
+    await engine.close();
+    const withoutJournal = await openRocks(dir, options);
+    expect(decode(withoutJournal.get("meta", identityKey)!), round).toContain(
+      "version 4 or later (start a newer build)",
+    );
+    await withoutJournal.close();
+  }
+});
+
+it.each([
+  { format: "3\n", message: /has data format 3, and this build reads formats up to 2: start a newer build/ },
+  { format: "2 compressed\n", message: /format names no known format/ },
+  { format: "", message: /format names no known format/ },
+])("R11: rejects the format $format and changes no file", async ({ format, message }) => {
+  const engine = await openDataDirectory(dir, options);
+  await write(engine, 5);
+  await engine.close();
+  expect(readFileSync(join(dir, "format"), "utf8")).toBe("2\n");
+  writeFileSync(join(dir, "format"), format);
+  const before = contents();
+
+  await expect(openDataDirectory(dir, options)).rejects.toMatchObject({
+    code: "unknown_format",
+    message: expect.stringMatching(message),
+  });
+  expect(contents()).toEqual(before);
+});
+
+/** The checksum of every file, by path. */
+function contents(): Record<string, number> {
+  const paths = readdirSync(dir, { recursive: true, encoding: "utf8" }).map((name) => join(dir, name));
+  const files = paths.filter((path) => statSync(path).isFile());
+  return Object.fromEntries(files.map((path) => [path, crc32(readFileSync(path))]));
+}

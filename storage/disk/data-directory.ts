@@ -1,0 +1,106 @@
+import { existsSync } from "node:fs";
+import { open, readFile, rename, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { cryptoRandom } from "#runtime";
+import { CachedEngine } from "../cache/cached-engine.ts";
+import type { Engine } from "../engine.ts";
+import { openFailed, StorageError, truncatedRecovery } from "../errors.ts";
+import type { JournalFiles } from "../journal/files.ts";
+import { JournaledEngine } from "../journal/journaled-engine.ts";
+import { openJournalFiles, syncPath } from "../journal/node-files.ts";
+import { fileName } from "../journal/records.ts";
+import { openRocks } from "../rocks/load.ts";
+import type { RocksOptions } from "../rocks/rocks.ts";
+import { rewriteOf } from "../rows/op-batch.ts";
+import { GuardedEngine, identityKey } from "./format-guard.ts";
+
+/** Says that the folder of the journal was never empty since. */
+const markName = "journaled";
+
+const formatName = "format";
+/** The newest layout of a data directory that this build reads: 1 is RocksDB alone, 2 has the journal (ADR 18). */
+const supportedFormat = 2;
+
+/**
+ * Opens a node's data directory, making it where it is missing: RocksDB, and a journal before it. After it resolves,
+ * builds without a journal reject the directory.
+ * @throws StorageError `locked` where another engine has it open, `truncated_recovery` where the node must be replaced,
+ *   `unknown_format` as `checkFormat`, `open_failed` for all else
+ */
+export async function openDataDirectory(dir: string, options: RocksOptions): Promise<Engine> {
+  await checkFormat(dir);
+  let engine: Engine = new GuardedEngine(await openRocks(dir, options));
+  try {
+    await rewriteIdentity(engine);
+    await recordFormat(dir);
+    const files = await openJournalFiles(join(dir, "journal"));
+    await demandJournal(dir, files);
+    engine = new JournaledEngine(new CachedEngine(engine), {
+      files,
+      clock: options.clock,
+      random: cryptoRandom(),
+      pinned: { family: "meta", key: identityKey },
+    });
+    // A build that reads the journal replays this unguarded copy over the guard, and so still starts.
+    await rewriteIdentity(engine);
+    return engine;
+  } catch (error) {
+    const space = engine.diskSpace();
+    await engine.close();
+    if (StorageError.is(error) && error.code !== "write_failed") throw error;
+    throw openFailed(`the journal in ${dir} cannot be opened`, error, space);
+  }
+}
+
+/**
+ * Checks that this build can read the data directory, without changing it (R11).
+ * @returns the recorded format, or undefined if the directory is new or an earlier build wrote it
+ * @throws StorageError `unknown_format` if the format is newer or unrecognized, `open_failed` if it cannot be read
+ */
+export async function checkFormat(dir: string): Promise<number | undefined> {
+  const path = join(dir, formatName);
+  if (!existsSync(path)) return undefined;
+  const text = await readFile(path, "latin1").catch((error: Error) => {
+    throw new StorageError("open_failed", `${path} cannot be read: ${error.message}`, error);
+  });
+  const format = /^[1-9]\d{0,8}\n?$/.test(text) ? Number(text) : undefined;
+  if (format !== undefined && format <= supportedFormat) return format;
+  const found = format === undefined ? `${path} names no known format` : `${dir} has data format ${format}`;
+  throw new StorageError(
+    "unknown_format",
+    `${found}, and this build reads formats up to ${supportedFormat}: start a newer build`,
+  );
+}
+
+/** Checks again, because a newer build may have held the lock after the first check. */
+async function recordFormat(dir: string): Promise<void> {
+  if ((await checkFormat(dir)) === supportedFormat) return;
+  const next = join(dir, `${formatName}.new`);
+  await writeFile(next, `${supportedFormat}\n`);
+  await syncPath(next);
+  await rename(next, join(dir, formatName));
+  await syncPath(dir);
+}
+
+function rewriteIdentity(engine: Engine): Promise<void> {
+  return new Promise((resolve, reject) => {
+    engine.write(rewriteOf(engine, "meta", identityKey), { sync: true }, (error) =>
+      error === undefined ? resolve() : reject(error),
+    );
+  });
+}
+
+/** A journal that somebody deleted must not pass for one that was never there (R7). */
+async function demandJournal(dir: string, files: JournalFiles): Promise<void> {
+  const mark = join(dir, markName);
+  if (existsSync(mark)) {
+    if (files.list().length === 0) throw truncatedRecovery(`the journal in ${dir} is gone`);
+    return;
+  }
+  await new Promise<void>((resolve, reject) => {
+    const first = fileName({ number: 0, salt: 0 });
+    files.create(first, 0, (_, error) => (error === undefined ? resolve() : reject(error)));
+  });
+  await (await open(mark, "w")).close();
+  await syncPath(dir);
+}

@@ -1,0 +1,22 @@
+import { expect, it } from "vitest";
+import { roomOf } from "./free-space.ts";
+
+const gib = 2 ** 30;
+
+it.each([
+  { name: "above 5 %", totalBytes: gib, freeBytes: 60e6, want: "enough" },
+  { name: "below 5 %", totalBytes: gib, freeBytes: 50e6, want: "low" },
+  { name: "above 2 GiB of much", totalBytes: 1024 * gib, freeBytes: 2.2e9, want: "enough" },
+  { name: "below 2 GiB of much", totalBytes: 1024 * gib, freeBytes: 2e9, want: "low" },
+  { name: "below a quarter of that", totalBytes: 1024 * gib, freeBytes: 0.5e9, want: "none" },
+])("room is $want $name (R36)", ({ want, ...space }) => {
+  expect(roomOf(space)).toBe(want);
+});
+
+it("a little more free than when it became low is not enough again", () => {
+  const at = (freeBytes: number) => ({ totalBytes: 1024 * gib, freeBytes });
+  expect(roomOf(at(2.1 * gib), "low")).toBe("low");
+  expect(roomOf(at(2.3 * gib), "low")).toBe("enough");
+  expect(roomOf(at(0.51 * gib), "none")).toBe("none");
+  expect(roomOf(at(0.6 * gib), "none")).toBe("low");
+});

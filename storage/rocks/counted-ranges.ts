@@ -1,0 +1,113 @@
+import type { Engine, Family, Range } from "../engine.ts";
+import { keyBytes, keyText } from "../rows/key-text.ts";
+import { type CountedSize, countedBytesMax, countedRowsMax } from "./counted-size.ts";
+
+/** A span that outgrows this is dropped: it has enough samples by then to be estimated. */
+const spanRowsMax = 4 * countedRowsMax;
+/** Rows of all spans. Each is a string that every full garbage collection visits. */
+const rowsMax = 65_536;
+const spansMax = 16_384;
+/** Sorts after every key text, whose characters are bytes. */
+const openEnd = "\u0100";
+
+/** The keys [start, end) as texts, with the size of every row among them. */
+interface Span {
+  readonly start: string;
+  readonly end: string;
+  readonly rows: Map<string, number>;
+}
+
+/**
+ * Counts small ranges of one family, and remembers the rows it has read. RocksDB keeps a tombstone for each deleted row
+ * until a compaction, which an idle node may never run, and a scan walks over all of them. A remembered span follows
+ * every write, so it stays exact and is not scanned again.
+ */
+export class CountedRanges {
+  readonly #engine: Pick<Engine, "scan">;
+  readonly #family: Family;
+  /** Disjoint, in key order. */
+  #spans: Span[] = [];
+  #rows = 0;
+
+  constructor(engine: Pick<Engine, "scan">, family: Family) {
+    this.#engine = engine;
+    this.#family = family;
+  }
+
+  /** Like `countedSize`, but it may count beyond the limits where that needs no scan. */
+  count(range: Omit<Range, "family">): CountedSize {
+    const [start, end] = [keyText(range.start), range.end === undefined ? openEnd : keyText(range.end)];
+    let [bytes, keys] = [0, 0];
+    for (let from = start; from < end; ) {
+      if (keys >= countedRowsMax || bytes >= countedBytesMax) return { bytes, keys, finished: false };
+      const span = this.#spanAt(from, end);
+      for (const [key, size] of span.rows) {
+        if (key < start || key >= end) continue;
+        bytes += size;
+        keys += 1;
+      }
+      from = span.end;
+    }
+    return { bytes, keys, finished: true };
+  }
+
+  /**
+   * Must be called for every write to the family.
+   * @param bytes - of key and value; undefined for a deletion
+   */
+  change(key: Uint8Array, bytes: number | undefined): void {
+    if (this.#spans.length === 0) return;
+    const text = keyText(key);
+    const at = this.#firstEndingAfter(text);
+    const span = this.#spans[at];
+    if (span === undefined || span.start > text) return;
+    const { rows } = span;
+    this.#rows -= rows.size;
+    if (bytes === undefined) rows.delete(text);
+    else rows.set(text, bytes);
+    if (rows.size > spanRowsMax || this.#rows + rows.size > rowsMax) this.#spans.splice(at, 1);
+    else this.#rows += rows.size;
+  }
+
+  /** The span that contains `from`. A missing one is read, up to `end` or the next span. */
+  #spanAt(from: string, end: string): Span {
+    const at = this.#firstEndingAfter(from);
+    const next = this.#spans[at];
+    if (next !== undefined && next.start <= from) return next;
+    const span = this.#read(from, next !== undefined && next.start < end ? next.start : end);
+    if (this.#spans.length >= spansMax) {
+      this.#spans = [];
+      this.#rows = 0;
+    } else if (this.#rows + span.rows.size <= rowsMax) {
+      this.#spans.splice(at, 0, span);
+      this.#rows += span.rows.size;
+    }
+    return span;
+  }
+
+  #read(start: string, end: string): Span {
+    const range = {
+      family: this.#family,
+      start: keyBytes(start),
+      ...(end !== openEnd && { end: keyBytes(end) }),
+    };
+    const found = this.#engine.scan(range, { limit: countedRowsMax, maxBytes: countedBytesMax });
+    const rows = new Map<string, number>();
+    let last = start;
+    for (let i = 0; i < found.rows.length; i += 2) {
+      last = keyText(found.rows[i] as Uint8Array);
+      rows.set(last, last.length + (found.rows[i + 1] as Uint8Array).length);
+    }
+    return { start, end: found.finished ? end : `${last}\0`, rows };
+  }
+
+  #firstEndingAfter(key: string): number {
+    let [low, high] = [0, this.#spans.length];
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if ((this.#spans[middle] as Span).end > key) high = middle;
+      else low = middle + 1;
+    }
+    return low;
+  }
+}

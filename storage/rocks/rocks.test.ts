@@ -1,0 +1,332 @@
+import { spawnSync } from "node:child_process";
+import { randomBytes } from "node:crypto";
+import {
+  cpSync,
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+  statfsSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from "node:fs";
+import { type FileHandle, open } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { basename, join } from "node:path";
+import binding from "@nxtedition/rocksdb/binding.js";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { type Logger, silentLogger, VirtualClock } from "#runtime";
+import { BallastedEngine, createBallast, spendBallast } from "../disk/ballast.ts";
+import { memtableBudgetBytes, memtableBudgetOn } from "../disk/free-space.ts";
+import type { Engine } from "../engine.ts";
+import { StorageError } from "../errors.ts";
+import { openRocks } from "./rocks.ts";
+import { RocksWal } from "./rocks-wal.ts";
+
+let root: string;
+beforeEach(() => {
+  root = mkdtempSync(join(tmpdir(), "kvorum-rocks-"));
+});
+afterEach(() => rmSync(root, { recursive: true }));
+
+async function writeSynced(engine: Engine, from: number, to: number): Promise<void> {
+  const errors: (Error | undefined)[] = [];
+  for (let i = from; i < to; i++) {
+    const batch = engine.batch();
+    batch.put("raft", Buffer.from(`k${i}`), Buffer.alloc(100, i));
+    engine.write(batch, { sync: true }, (error) => errors.push(error));
+  }
+  await expect.poll(() => errors).toEqual(Array.from({ length: to - from }));
+}
+
+/** A logger that keeps its warnings. */
+function warnings(): { logger: Logger; seen: string[] } {
+  const seen: string[] = [];
+  const logger: Logger = { ...silentLogger, warn: (_fields, message) => seen.push(message) };
+  return { logger, seen };
+}
+
+describe("a truncated recovery (R7)", () => {
+  /** A directory as a power loss leaves it after 100 synced writes and `waitMs`, and its WAL cut short. */
+  async function damaged(waitMs: number): Promise<string> {
+    const clock = new VirtualClock();
+    const [live, copy] = [join(root, "live"), join(root, "copy")];
+    const engine = await openRocks(live, { logger: silentLogger, clock });
+    await writeSynced(engine, 0, 100);
+    clock.advance(waitMs);
+    if (waitMs >= 1000) await vi.waitFor(() => statSync(join(live, "sequence")));
+    cpSync(live, copy, { recursive: true });
+    await engine.close();
+    for (const name of readdirSync(join(copy, "rocksdb")).filter((file) => file.endsWith(".log"))) {
+      const wal = join(copy, "rocksdb", name);
+      truncateSync(wal, Math.floor(statSync(wal).size / 2));
+    }
+    return copy;
+  }
+
+  it("is refused once a second passed since the synced write, each time again", async () => {
+    const dir = await damaged(1000);
+    for (let attempt = 0; attempt < 2; attempt++) {
+      const error = await openRocks(dir, { logger: silentLogger, clock: new VirtualClock() }).catch(
+        (e: unknown) => e,
+      );
+      expect(StorageError.is(error, "truncated_recovery")).toBe(true);
+      expect(String(error)).toContain("replace the node");
+    }
+  });
+
+  it("goes unnoticed within the last second: the gap ADR 1 owns up to", async () => {
+    const { logger, seen } = warnings();
+    const engine = await openRocks(await damaged(999), { logger, clock: new VirtualClock() });
+    expect(engine.get("raft", Buffer.from("k0"))).toBeDefined();
+    expect(engine.get("raft", Buffer.from("k99"))).toBeUndefined();
+    expect(seen).toEqual(["no readable sequence file: a truncated recovery would go unnoticed"]);
+    await engine.close();
+  });
+
+  it.each([
+    { name: "missing", spoil: (path: string) => rmSync(path) },
+    { name: "torn", spoil: (path: string) => truncateSync(path, statSync(path).size - 1) },
+    { name: "half overwritten", spoil: (path: string) => writeFileSync(path, "100 10\n") },
+  ])("only warns of a $name sequence file", async ({ spoil }) => {
+    const dir = await damaged(1000);
+    spoil(join(dir, "sequence"));
+    const { logger, seen } = warnings();
+    const engine = await openRocks(dir, { logger, clock: new VirtualClock() });
+    expect(seen.length).toBe(1);
+    await engine.close();
+  });
+
+  it("is guarded against after a power loss too: the file is synced before it replaces the last one", async () => {
+    const [path, next] = [join(root, "sequence"), join(root, "sequence.new")];
+    const engine = await openRocks(root, { logger: silentLogger, clock: new VirtualClock() });
+    await writeSynced(engine, 0, 10);
+    const handle = await open(root, "r");
+    const sync = vi.spyOn(Object.getPrototypeOf(handle), "sync");
+    const order: string[] = [];
+    sync.mockImplementation(function (this: FileHandle) {
+      order.push(existsSync(next) ? "before" : existsSync(path) ? "behind" : "other");
+      return this.datasync();
+    });
+    await engine.close();
+    sync.mockRestore();
+    await handle.close();
+    expect(order).toEqual(["before", "behind"]);
+  });
+
+  it("lets a whole recovery pass, and a fresh directory without a word", async () => {
+    const { logger, seen } = warnings();
+    const clock = new VirtualClock();
+    let engine = await openRocks(root, { logger, clock });
+    await writeSynced(engine, 0, 10);
+    await engine.close();
+    expect(readFileSync(join(root, "sequence"), "latin1")).toMatch(/^(\d+) \1\n$/);
+    engine = await openRocks(root, { logger, clock });
+    expect(engine.get("raft", Buffer.from("k9"))).toBeDefined();
+    await engine.close();
+    expect([seen, clock.pending]).toEqual([[], 0]);
+  });
+
+  it("is also a database that vanished beside its sequence file (R1)", async () => {
+    const engine = await openRocks(root, { logger: silentLogger, clock: new VirtualClock() });
+    await writeSynced(engine, 0, 3);
+    await engine.close();
+    rmSync(join(root, "rocksdb"), { recursive: true });
+    const error = await openRocks(root, { logger: silentLogger, clock: new VirtualClock() }).catch(
+      (e: unknown) => e,
+    );
+    expect(StorageError.is(error, "truncated_recovery")).toBe(true);
+  });
+});
+
+it("says open_failed where the directory cannot be one", async () => {
+  writeFileSync(join(root, "file"), "");
+  const error = await openRocks(join(root, "file"), {
+    logger: silentLogger,
+    clock: new VirtualClock(),
+  }).catch((e: unknown) => e);
+  expect(StorageError.is(error, "open_failed")).toBe(true);
+});
+
+describe("syncs in the thread pool", () => {
+  let engine: Engine;
+  let told: (string | undefined)[];
+  beforeEach(async () => {
+    engine = await openRocks(root, { logger: silentLogger, clock: new VirtualClock() });
+    told = [];
+  });
+  afterEach(() => engine.close());
+
+  function write(sync = true): void {
+    const batch = engine.batch();
+    batch.put("data", Buffer.from("k"), Buffer.from(`${told.length}`));
+    engine.write(batch, { sync }, (error) => told.push(StorageError.is(error) ? error.code : "durable"));
+  }
+
+  it("one serves all writes before it, and those that come meanwhile wait for the next", async () => {
+    for (let i = 0; i < 10; i++) write();
+    expect(told).toEqual([]);
+    await expect.poll(() => told.length).toBe(10);
+    expect(engine.syncs).toBe(2);
+  });
+
+  it("closing waits for what is under way", async () => {
+    for (let i = 0; i < 10; i++) write(i % 2 === 0);
+    await engine.close();
+    expect(told).toEqual(Array.from({ length: 10 }, () => "durable"));
+  });
+
+  const linux = process.platform === "linux";
+  it.runIf(linux)(
+    "reach every log file that was written to, and the folder that names a new one",
+    async () => {
+      const synced: string[] = [];
+      const handle = await open(root, "r");
+      const prototype = Object.getPrototypeOf(handle) as FileHandle;
+      await handle.close();
+      const nameOf = (file: FileHandle): string => readlinkSync(`/proc/self/fd/${file.fd}`);
+      for (const call of ["sync", "datasync"] as const) {
+        const original = prototype[call];
+        vi.spyOn(prototype, call).mockImplementation(function (this: FileHandle) {
+          synced.push(basename(nameOf(this)));
+          return original.call(this);
+        });
+      }
+      write();
+      await expect.poll(() => told.length).toBe(1);
+      const before = logs();
+      expect(synced).toEqual(["rocksdb", ...before]);
+      synced.length = 0;
+      // Fills write buffers of `history`, each of which begins another log file; the first stays for `data`.
+      while (logs().length < 3) {
+        const batch = engine.batch();
+        for (let i = 0; i < 16; i++) batch.put("history", randomBytes(8), Buffer.alloc(64 * 1024));
+        engine.write(batch, { sync: false }, () => {});
+      }
+      const files = logs();
+      write();
+      await expect.poll(() => told.length).toBe(2);
+      expect(synced.filter((name) => name.endsWith(".log"))).toEqual(files);
+      expect(synced).toContain("rocksdb");
+      synced.length = 0;
+      write();
+      await expect.poll(() => told.length).toBe(3);
+      expect(synced).toEqual(files.slice(-1));
+      vi.restoreAllMocks();
+    },
+  );
+
+  const logs = (): string[] =>
+    readdirSync(join(root, "rocksdb"))
+      .filter((name) => name.endsWith(".log"))
+      .sort();
+
+  it("a refused write stops the engine for good (R8)", async () => {
+    write();
+    await expect.poll(() => told.length).toBe(1);
+    const spy = vi.spyOn(binding, "batch_write").mockImplementationOnce(() => {
+      throw new Error("IO error: No space left on device");
+    });
+    write();
+    write();
+    expect(spy).toHaveBeenCalledTimes(1);
+    spy.mockRestore();
+    expect(told).toEqual(["durable", "write_failed", "stopped"]);
+    expect(engine.get("data", Buffer.from("k"))?.toString()).toBe("0");
+    expect(engine.syncs).toBe(1);
+  });
+
+  it("a failed sync stops the engine for good, and is never repeated (R8)", async () => {
+    const spy = vi.spyOn(RocksWal.prototype, "sync").mockRejectedValue(new Error("EIO"));
+    write();
+    write(false);
+    write();
+    await expect.poll(() => told.length).toBe(3);
+    write();
+    expect(told).toEqual(["write_failed", "stopped", "stopped", "stopped"]);
+    expect(spy).toHaveBeenCalledTimes(1);
+    spy.mockRestore();
+    expect(engine.syncs).toBe(0);
+  });
+});
+
+describe("the ballast (R36)", () => {
+  afterEach(() => vi.unstubAllEnvs());
+
+  it.each([
+    { where: "on this machine", script: undefined },
+    { where: "where fallocate fails", script: "exit 1" },
+    { where: "where fallocate makes a hole", script: 'dd of="$3" bs=1 seek="$2" count=0' },
+  ])("takes real blocks, and is made once, $where", async ({ script }) => {
+    if (script !== undefined) {
+      writeFileSync(join(root, "fallocate"), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
+      vi.stubEnv("PATH", `${root}:${process.env["PATH"]}`);
+    }
+    for (const bytes of [2 ** 20, 3 * 2 ** 20 + 5]) {
+      const options = { logger: silentLogger, bytes };
+      expect(await createBallast(root, options)).toBe("created");
+      const { size, blocks } = statSync(join(root, "ballast"));
+      expect(size).toBe(bytes);
+      expect(blocks * 512).toBeGreaterThanOrEqual(bytes);
+      expect(await createBallast(root, options)).toBe("present");
+    }
+  });
+
+  it("is not written where the file system sets blocks aside", async ({ skip }) => {
+    const tried = join(root, "tried");
+    const { status } = spawnSync("fallocate", ["-l", "4096", tried]);
+    skip(status !== 0 || statSync(tried).blocks < 8, "this machine cannot");
+    await createBallast(root, { logger: silentLogger, bytes: 4096 });
+    expect(readFileSync(join(root, "ballast"))).toEqual(Buffer.alloc(4096));
+  });
+
+  it("is given up where less than that is free, and only there", async () => {
+    const { logger, seen } = warnings();
+    await createBallast(root, { logger, bytes: 4096 });
+    expect(await spendBallast(root, { logger, bytes: 4096 })).toBe(false);
+    expect(existsSync(join(root, "ballast"))).toBe(true);
+    expect(await spendBallast(root, { logger, bytes: 2 ** 50 })).toBe(true);
+    expect(existsSync(join(root, "ballast"))).toBe(false);
+    expect(seen.length).toBe(1);
+    expect(await spendBallast(root, { logger, bytes: 2 ** 50 })).toBe(false);
+  });
+
+  it("is given up, too, where less is free than it has grown to", async () => {
+    writeFileSync(join(root, "ballast"), "");
+    const { bavail, bsize } = statfsSync(root);
+    truncateSync(join(root, "ballast"), bavail * bsize + 2 ** 33);
+    expect(await spendBallast(root, { logger: silentLogger, bytes: 4096 })).toBe(true);
+  });
+
+  it("grows to what RocksDB may hold in memory, once much is written", async ({ skip }) => {
+    const sizeAfter = async (mebibytes: number): Promise<number> => {
+      const rocks = await openRocks(root, { logger: silentLogger, clock: new VirtualClock() });
+      const isRoomy = memtableBudgetOn(rocks.diskSpace()) === memtableBudgetBytes.roomy;
+      const engine = new BallastedEngine(rocks, root, silentLogger);
+      const batch = engine.batch();
+      batch.put("data", Buffer.from("k"), Buffer.alloc(mebibytes * 2 ** 20));
+      engine.write(batch, { sync: false }, () => {});
+      await engine.close();
+      skip(!isRoomy, "too little is free on this disk");
+      return statSync(join(root, "ballast")).size;
+    };
+    await createBallast(root, { logger: silentLogger, bytes: 4096 });
+    expect(await sizeAfter(1)).toBe(4096);
+    expect(await sizeAfter(33)).toBe(128 * 2 ** 20);
+    expect(await sizeAfter(257)).toBe(memtableBudgetBytes.roomy);
+  });
+
+  it("need not grow where there is no room for that: RocksDB holds less there", () => {
+    expect(memtableBudgetOn({ freeBytes: 2 ** 33, totalBytes: 2 ** 40 })).toBe(memtableBudgetBytes.tight);
+  });
+
+  it("is skipped with a warning where little is free", async () => {
+    const { logger, seen } = warnings();
+    expect(await createBallast(root, { logger, bytes: 2 ** 50 })).toBe("skipped");
+    expect(seen.length).toBe(1);
+    expect(readdirSync(root)).toEqual([]);
+  });
+});

@@ -1,0 +1,106 @@
+import { mkdirSync, statfsSync } from "node:fs";
+import { join } from "node:path";
+import binding, { type Column, type ColumnOptions, type Database } from "@nxtedition/rocksdb/binding.js";
+import type { Clock, Logger } from "#runtime";
+import { type DiskSpace, memtableBudgetOn } from "../disk/free-space.ts";
+import type { Engine, Family } from "../engine.ts";
+import { openFailed, StorageError } from "../errors.ts";
+import { RocksEngine, samplesFamily } from "./rocks-engine.ts";
+import { RocksWal } from "./rocks-wal.ts";
+import { SequenceFile } from "./sequence-file.ts";
+
+const mebibyte = 2 ** 20;
+
+/**
+ * Write buffers are a quarter of the budget each. RocksDB lets the WAL grow to 24 times their sum before it
+ * flushes a family for its age (the binding cannot set the limit itself), so here to about 3.5 GiB at most, which
+ * bounds the time of a restart. Entries of logs seldom come here (ADR 5).
+ */
+function columnOptions(space: DiskSpace): Readonly<Record<Family, ColumnOptions>> {
+  return {
+    raft: column(16, 16),
+    data: { ...column(memtableBudgetOn(space) / mebibyte, 64), blockSize: 16 * 1024 },
+    history: column(16, 16),
+    meta: column(16, 16),
+  };
+}
+
+export interface RocksOptions {
+  readonly logger: Logger;
+  readonly clock: Clock;
+}
+
+/**
+ * Opens the data directory `dir`, making it where it is missing: the database is in `dir/rocksdb`, the
+ * guard against truncated recovery in `dir/sequence` (R7).
+ * @throws StorageError `locked` where another engine has it open, `truncated_recovery` where the node must
+ *   be replaced, `open_failed` for all else
+ */
+export async function openRocks(dir: string, options: RocksOptions): Promise<Engine> {
+  const { logger, clock } = options;
+  const path = join(dir, "rocksdb");
+  makeDirectory(path);
+  const db = binding.db_init(path);
+  const columns = await openDatabase(db, path);
+  const sequence = new SequenceFile(dir, clock, logger);
+  try {
+    sequence.check(binding.db_get_latest_sequence(db));
+    const wal = new RocksWal(path);
+    return new RocksEngine({ db, columns, wal, sequence, clock, logger, space: () => spaceOf(path) });
+  } catch (error) {
+    await closeDatabase(db);
+    throw error;
+  }
+}
+
+function spaceOf(path: string): DiskSpace {
+  const { bavail, bsize, blocks } = statfsSync(path);
+  return { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
+}
+
+/** Closes iterators, syncs the WAL, lets the directory go. */
+function closeDatabase(db: Database): Promise<void> {
+  return new Promise((resolve) => binding.db_close(db, () => resolve()));
+}
+
+function makeDirectory(path: string): void {
+  try {
+    mkdirSync(path, { recursive: true });
+  } catch (error) {
+    throw new StorageError("open_failed", `cannot make ${path}`, error);
+  }
+}
+
+function openDatabase(db: Database, path: string): Promise<Readonly<Record<string, Column>>> {
+  const columns: Record<string, ColumnOptions> = {
+    default: column(8, 1),
+    [samplesFamily]: column(8, 1),
+    ...columnOptions(spaceOf(path)),
+  };
+  return new Promise((resolve, reject) => {
+    const options = { createIfMissing: true, walCompression: false, columns };
+    binding.db_open(db, options, (error, opened) => {
+      if (error === null || error === undefined) resolve(opened);
+      else if (isLocked(error)) {
+        reject(new StorageError("locked", `${path} is open already, here or in another process`, error));
+      } else reject(openFailed(`${path} cannot be opened: ${error.message}`, error, spaceOf(path)));
+    });
+  });
+}
+
+function isLocked(error: Error): boolean {
+  return "code" in error && error.code === "LEVEL_LOCKED";
+}
+
+/**
+ * With `level` all but the youngest files are compressed. What the binding calls `compression` has a dictionary trained
+ * for each of them, too: with 1 GiB of data that took more of the processor than all else together.
+ */
+function column(memtableMebibytes: number, cacheMebibytes: number): ColumnOptions {
+  return {
+    compaction: "level",
+    memtableMemoryBudget: memtableMebibytes * mebibyte,
+    cacheSize: cacheMebibytes * mebibyte,
+    compression: false,
+  };
+}

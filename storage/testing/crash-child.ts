@@ -1,0 +1,33 @@
+/**
+ * Run as a process of its own by the crash tests: writes synced batches over three families for ever (or
+ * `count` of them), and says each one's number on standard output once it is durable.
+ * @module
+ */
+import { writeSync } from "node:fs";
+import { realClock, silentLogger } from "#runtime";
+import { openDataDirectory } from "../disk/data-directory.ts";
+import { openRocks } from "../rocks/rocks.ts";
+
+/** The families a batch of the child touches. */
+export const crashFamilies = ["raft", "data", "meta"] as const;
+
+/** The engines that have a disk. */
+export type Opener = "RocksEngine" | "JournaledEngine";
+export const openers: Readonly<Record<Opener, typeof openRocks>> = {
+  RocksEngine: openRocks,
+  JournaledEngine: openDataDirectory,
+};
+
+export async function writeUntilKilled(opener: Opener, dir: string, count: number): Promise<void> {
+  const engine = await openers[opener](dir, { logger: silentLogger, clock: realClock() });
+  for (let i = 0; i < count; i++) {
+    const batch = engine.batch();
+    for (const family of crashFamilies) batch.put(family, Buffer.from(String(i)), Buffer.alloc(100, i));
+    await new Promise<void>((resolve) => {
+      engine.write(batch, { sync: true }, (error) => {
+        if (error === undefined) writeSync(1, `synced ${i}\n`);
+        resolve();
+      });
+    });
+  }
+}

@@ -1,0 +1,7 @@
+/**
+ * The simulated disk and the in-memory engine, for tests and the simulator. Production code must not import them.
+ * @module
+ */
+export { type CrashOptions, MemoryDisk } from "./memory-disk.ts";
+export { openMemory } from "./memory-engine.ts";
+export { MemoryFiles } from "./memory-files.ts";

@@ -1,0 +1,194 @@
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { afterAll, afterEach, describe, expect, it, vi } from "vitest";
+import { type Logger, silentLogger } from "#runtime";
+import { accessOptions, type NatsAccess } from "./access.ts";
+import { connectNats, type NatsOptions } from "./nats-wire.ts";
+import { type NatsServer, startNatsServer } from "./server.ts";
+
+const folder = mkdtempSync(join(tmpdir(), "kvorum-nats-access-"));
+afterAll(() => rmSync(folder, { recursive: true }));
+
+let files = 0;
+function fileOf(content: string | Uint8Array): string {
+  const path = join(folder, `${++files}.txt`);
+  writeFileSync(path, content);
+  return path;
+}
+
+/** As Windows PowerShell saves it: UTF-16 with a byte order mark and CRLF. */
+const windowsFileOf = (text: string): string =>
+  fileOf(Buffer.from(`\ufeff${text.replaceAll("\n", "\r\n")}`, "utf16le"));
+
+let server: NatsServer;
+let logged: string;
+afterEach(() => server.stop());
+
+/** Connects to a server of this configuration; @returns why not, or undefined when it was let in */
+async function refusal(
+  configuration: string,
+  access: NatsAccess,
+  url = (port: number) => `nats://127.0.0.1:${port}`,
+): Promise<string | undefined> {
+  server = await startNatsServer({ configuration });
+  logged = "";
+  const log = (...line: readonly unknown[]): void => {
+    logged += JSON.stringify(line);
+  };
+  const logger: Logger = { ...silentLogger, info: log, warn: log, error: log };
+  const options: NatsOptions = { servers: [url(server.port)], name: "test", logger, ...access };
+  try {
+    await (await connectNats(options)).close();
+    return undefined;
+  } catch (error) {
+    return error instanceof Error ? error.message : String(error);
+  }
+}
+
+const publicKey = "UAQGLXABLBXPEWG75RA7E3FG32EXQTZEG75HY4DVLYVB5OC2ELYHHLVK";
+const seed = "SUAJN34NWVT3Z7KCEBCXFXNG2OAANNNVQRG7VJ5VQ4LYGFHPASQNPVZ2XA";
+const otherSeed = "SUACOGOUBPCNK7VZORNQXMXD7DWF4RIJNUFL6Q7GHOP2IEBNGR4YT4EFNY";
+
+describe("a server that asks for a login", () => {
+  const rows = [
+    {
+      by: "password",
+      configuration: 'authorization { user: kvorum, password: "sesame" }',
+      right: { by: "password", user: "kvorum", file: fileOf("sesame\n") },
+      wrong: { by: "password", user: "kvorum", file: fileOf("secret-1") },
+    },
+    {
+      by: "token",
+      configuration: 'authorization { token: "sesame" }',
+      right: { by: "token", file: fileOf("sesame\n") },
+      wrong: { by: "token", file: fileOf("secret-2") },
+    },
+    {
+      by: "nkey",
+      configuration: `authorization { users: [{ nkey: ${publicKey} }] }`,
+      right: { by: "nkey", file: fileOf(`${seed}\n`) },
+      wrong: { by: "nkey", file: fileOf(otherSeed) },
+    },
+  ] as const;
+
+  it.each(rows)("lets the right $by in", async ({ configuration, right }) => {
+    expect(await refusal(configuration, { login: right })).toBeUndefined();
+  });
+
+  it.each(rows)("reads a $by that was saved on Windows", async ({ configuration, right }) => {
+    const file = windowsFileOf(`\n${readFileSync(right.file, "utf8")}`);
+    expect(await refusal(configuration, { login: { ...right, file } })).toBeUndefined();
+  });
+
+  it("reads credentials that were saved on Windows", async () => {
+    const block = (name: string, text: string): string =>
+      `-----BEGIN ${name}-----\n${text}\n------END ${name}------\n\n`;
+    const file = windowsFileOf(block("NATS USER JWT", "a.b.c") + block("USER NKEY SEED", seed));
+    expect(await refusal(rows[2].configuration, { login: { by: "credentials", file } })).toBeUndefined();
+  });
+
+  it("names the file if a rejected token has several lines", async () => {
+    const file = fileOf("# staging\nsesame\n");
+    const why = await refusal(rows[1].configuration, { login: { by: "token", file } });
+    expect(why).toContain(`${file} has 2 lines`);
+    expect(why).not.toContain("sesame");
+  });
+
+  it.each(rows)("refuses a wrong $by at once, and nobody tells what it was", async (row) => {
+    const why = await refusal(row.configuration, { login: row.wrong });
+    expect(why).toBe(`no connection to NATS at ${server.url}: it refuses this ${row.by}`);
+    expect(logged).toBe("");
+  });
+
+  it("refuses who has none", async () => {
+    const why = await refusal(rows[1].configuration, {});
+    expect(why).toBe(`no connection to NATS at ${server.url}: it asks for a login`);
+  });
+});
+
+it("a token that changes is read anew at the next connect", async () => {
+  const storeDir = mkdtempSync(join(folder, "nats-"));
+  const file = fileOf("first");
+  server = await startNatsServer({ storeDir, configuration: "authorization { token: first }" });
+  const login = { by: "token", file } as const;
+  const wire = await connectNats({ servers: [server.url], name: "test", logger: silentLogger, login });
+  await server.kill();
+  const configuration = join(storeDir, "nats-server.conf");
+  writeFileSync(configuration, readFileSync(configuration, "utf8").replace("first", "second"));
+  writeFileSync(file, "second");
+  await server.restart();
+  await vi.waitFor(() => expect(wire).toMatchObject({ connected: true, epoch: 2 }), { timeout: 10_000 });
+  await wire.close();
+});
+
+describe("TLS", () => {
+  const pem = (name: string): string => fileURLToPath(new URL(`../testing/${name}.pem`, import.meta.url));
+  const [caFile, certFile, keyFile] = [pem("authority"), pem("certificate"), pem("key")];
+  const files = `cert_file: "${certFile}", key_file: "${keyFile}", ca_file: "${caFile}"`;
+  const encrypted = `tls { ${files} }`;
+  const mutual = `tls { ${files}, verify: true }`;
+
+  it("with a server whose certificate names its address", async () => {
+    expect(await refusal(encrypted, { tls: { caFile } })).toBeUndefined();
+  });
+
+  it("with a certificate of our own, where the server asks for one", async () => {
+    const certificate = { certFile, keyFile };
+    expect(await refusal(mutual, { tls: { caFile, certificate } })).toBeUndefined();
+  });
+
+  it("with PEM files that were saved on Windows", async () => {
+    const saved = (file: string): string => windowsFileOf(readFileSync(file, "utf8"));
+    const certificate = { certFile: saved(certFile), keyFile: saved(keyFile) };
+    expect(await refusal(mutual, { tls: { caFile: saved(caFile), certificate } })).toBeUndefined();
+  });
+
+  it("reads a renewed file at the next connect", async () => {
+    server = await startNatsServer();
+    const file = fileOf(readFileSync(caFile));
+    const { tls } = accessOptions({ tls: { caFile: file } }, [server.url]);
+    writeFileSync(file, readFileSync(certFile));
+    expect(tls).toMatchObject({ ca: readFileSync(certFile, "utf8") });
+  });
+
+  it.each([
+    { name: "signed by a stranger", access: {}, host: "127.0.0.1", want: /TLS: unable to verify/ },
+    { name: "of another host", access: { tls: { caFile } }, host: "localhost", want: /TLS: Hostname/ },
+  ])("not with a certificate $name", async ({ access, host, want }) => {
+    expect(await refusal(encrypted, access, (port) => `tls://${host}:${port}`)).toMatch(want);
+  });
+
+  it("tells a server in clear nothing, where tls:// was asked for", async () => {
+    const login = { by: "token", file: fileOf("sesame") } as const;
+    const why = await refusal("", { login }, (port) => `tls://127.0.0.1:${port}`);
+    expect(why).toMatch(/TLS: server does not support/);
+  });
+});
+
+describe("a file", () => {
+  it.each([
+    {
+      name: "that is not there",
+      login: { by: "token", file: "/none" },
+      want: /cannot be read: ENOENT.*none/,
+    },
+    {
+      name: "in Windows-1252",
+      login: { by: "token", file: fileOf(Buffer.from("secret-\u00e9", "latin1")) },
+      want: /\.txt, line 1: not UTF-8/,
+    },
+    { name: "that is empty", login: { by: "token", file: fileOf("\n") }, want: /is empty/ },
+    { name: "without a seed", login: { by: "nkey", file: fileOf("secret-3") }, want: /no seed of an nkey$/ },
+    {
+      name: "without credentials",
+      login: { by: "credentials", file: fileOf("secret-4") },
+      want: /holds no NATS credentials$/,
+    },
+  ] as const)("$name is told by its name", async ({ login, want }) => {
+    const why = await refusal("", { login });
+    expect(why).toMatch(want);
+    expect(why).not.toContain("secret");
+  });
+});
