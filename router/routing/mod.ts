@@ -3,9 +3,9 @@
  * the simulator runs it as it is. Imports `#transport` (types), `#proto` and `#runtime` alone.
  * @module
  */
-export type { AdminOutcome } from "./admin-call.ts";
-export { Contributions } from "./contributions.ts";
-export type { RouterLimits } from "./load.ts";
+export type { AdminOutcome } from "./calls/admin-call.ts";
+export type { RouterLimits } from "./calls/in-flight.ts";
+export type { ReadSpec } from "./calls/replica-read-call.ts";
 export type {
   Contributors,
   Failure,
@@ -17,16 +17,6 @@ export type {
   Served,
   WriteOutcome,
 } from "./outcome.ts";
-export type { RangeDeleteIntent } from "./range-delete.ts";
-export type { ReadSpec } from "./reading-call.ts";
-export { Registration, type RegistrationOptions } from "./registration.ts";
-export {
-  isWhole,
-  RouteCache,
-  type RouteCacheOptions,
-  type RouteStats,
-} from "./route-cache.ts";
-export { encodedIn, type KeyspaceRoutes, type RouteEntry } from "./route-map.ts";
 export {
   type ProgramIntent,
   type ReadIntent,
@@ -36,9 +26,19 @@ export {
   type ViewIntent,
   type WriteIntent,
 } from "./router.ts";
-export type { ScannedItem } from "./scan-merge.ts";
-export type { ShardView, ViewPage } from "./shard-view.ts";
-export type { ViewOutcome } from "./view-call.ts";
+export { Registration, type RegistrationOptions } from "./routes/registration.ts";
+export {
+  isWhole,
+  RouteCache,
+  type RouteCacheOptions,
+  type RouteStats,
+} from "./routes/route-cache.ts";
+export { encodedIn, type KeyspaceRoutes, type RouteEntry } from "./routes/route-map.ts";
+export { Contributions } from "./scan/contributions.ts";
+export type { RangeDeleteIntent } from "./scan/range-delete.ts";
+export type { ScannedItem } from "./scan/scan-merge.ts";
+export type { ShardView, ViewPage } from "./scan/shard-snapshot.ts";
+export type { ViewOutcome } from "./scan/snapshot-call.ts";
 export type { KeyRange } from "./watch/selection.ts";
 export { decodeToken, encodeToken } from "./watch/token.ts";
 export type { WatchEvent, WatchListener } from "./watch/watch.ts";

@@ -9,7 +9,7 @@ import type {
   ScanResponse,
   StoredValue,
 } from "#proto";
-import type { ScannedItem } from "./scan-merge.ts";
+import type { ScannedItem } from "./scan/scan-merge.ts";
 
 /** Who answered, and how hard it was. */
 export interface Served {

@@ -9,10 +9,17 @@ import {
 } from "#proto";
 import { type Clock, invariant, type Logger, type Random } from "#runtime";
 import type { RequestHandler, Rpc } from "#transport";
-import { AdminCall, type AdminOutcome } from "./admin-call.ts";
-import { Budget } from "./budget.ts";
-import type { Context } from "./call.ts";
-import { defaultRouterLimits, Load, type RouterLimits } from "./load.ts";
+import { AdminCall, type AdminOutcome } from "./calls/admin-call.ts";
+import type { Context } from "./calls/call.ts";
+import { defaultRouterLimits, Load, type RouterLimits } from "./calls/in-flight.ts";
+import { Peers } from "./calls/peers.ts";
+import { ReadCall } from "./calls/read-call.ts";
+import { Relay } from "./calls/relay.ts";
+import type { ReadSpec } from "./calls/replica-read-call.ts";
+import { Budget } from "./calls/retry-budget.ts";
+import { CallsByShard } from "./calls/shard-calls.ts";
+import { TimerWheel } from "./calls/timer-wheel.ts";
+import { bytesOf, WriteCall } from "./calls/write-call.ts";
 import {
   emptyRouterStats,
   type Failure,
@@ -25,21 +32,14 @@ import {
   type ScanOutcome,
   type WriteOutcome,
 } from "./outcome.ts";
-import { Peers } from "./peers.ts";
-import { partedKeysIn, programOutcome } from "./program-outcome.ts";
-import { type KeyspaceAccess, RangeDelete, type RangeDeleteIntent } from "./range-delete.ts";
-import { ReadCall } from "./read-call.ts";
-import type { ReadSpec } from "./reading-call.ts";
-import { Relay } from "./relay.ts";
-import type { RouteCache } from "./route-cache.ts";
-import { encodedIn, type KeyspaceRoutes } from "./route-map.ts";
-import { Scan, type ScanWish } from "./scan.ts";
-import { CallsByShard } from "./shard-calls.ts";
-import { TimerWheel } from "./timer-wheel.ts";
-import { ViewCall, type ViewOutcome } from "./view-call.ts";
+import type { RouteCache } from "./routes/route-cache.ts";
+import { encodedIn, type KeyspaceRoutes } from "./routes/route-map.ts";
+import { type KeyspaceAccess, RangeDelete, type RangeDeleteIntent } from "./scan/range-delete.ts";
+import { Scan, type ScanWish } from "./scan/scan.ts";
+import { ViewCall, type ViewOutcome } from "./scan/snapshot-call.ts";
+import { partedKeysIn, programOutcome } from "./txn-outcome.ts";
 import type { WatchListener } from "./watch/watch.ts";
 import { Watches, type WatchIntent } from "./watch/watches.ts";
-import { bytesOf, WriteCall } from "./write-call.ts";
 
 /** Everything of a command but key and value, roughly, bytes. */
 const overheadBytes = 512;

@@ -1,7 +1,7 @@
 import type { Change, GroupId } from "#proto";
-import type { Context } from "../call.ts";
-import { WheelTimer } from "../timer-wheel.ts";
-import { Question, type Told } from "./question.ts";
+import type { Context } from "../calls/call.ts";
+import { WheelTimer } from "../calls/timer-wheel.ts";
+import { Question, type Told } from "./changes-poll.ts";
 import { hullOf, isInside, type KeyRange } from "./selection.ts";
 
 /** A replica may wait so long for a change, ms: short enough to notice soon when it hears of none any more. */

@@ -1,5 +1,5 @@
 import type { GroupId } from "#proto";
-import type { Context } from "../call.ts";
+import type { Context } from "../calls/call.ts";
 import { Feed, type Follower } from "./feed.ts";
 
 /** Nobody who has heard all from some replica is so far behind a feed, µs. */

@@ -1,11 +1,11 @@
 import { type Code, inRange, keyBehind, type ScannedRow } from "#proto";
-import type { Context } from "../call.ts";
+import type { Context } from "../calls/call.ts";
 import type { Failure, PageOutcome } from "../outcome.ts";
-import { PageCall } from "../page-call.ts";
-import type { KeyspaceRoutes } from "../route-map.ts";
-import type { PageWish } from "../scan-merge.ts";
-import type { Part } from "./part.ts";
-import type { Walk, WalkPage } from "./walk.ts";
+import type { KeyspaceRoutes } from "../routes/route-map.ts";
+import { PageCall } from "../scan/page-call.ts";
+import type { PageWish } from "../scan/scan-merge.ts";
+import type { Walk, WalkPage } from "./key-iterator.ts";
+import type { Part } from "./shard-cursor.ts";
 
 /** For a page, ms. */
 const pageTimeoutMs = 10_000;

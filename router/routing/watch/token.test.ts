@@ -1,8 +1,8 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { originMin } from "./origin.ts";
+import { marksMax } from "./position.ts";
 import { markBytes } from "./selection.ts";
-import { marksMax } from "./standing.ts";
 import { decodeToken, encodeToken, tokenCharsMax } from "./token.ts";
 
 const selection = new Uint8Array(markBytes).fill(7);

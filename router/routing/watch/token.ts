@@ -1,8 +1,8 @@
 import { ByteReader, ByteWriter, type GroupId, ProtocolError } from "#proto";
+import type { WalkPosition } from "./key-iterator.ts";
 import { originMin } from "./origin.ts";
+import type { Standing } from "./position.ts";
 import { markBytes } from "./selection.ts";
-import type { Standing } from "./standing.ts";
-import type { WalkPosition } from "./walk.ts";
 
 /** Characters of a token. */
 export const tokenCharsMax = 2_048;

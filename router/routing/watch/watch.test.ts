@@ -2,8 +2,8 @@ import fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 import type { Change } from "#proto";
 import { seededRandom } from "#runtime";
-import { table } from "../fixture.ts";
-import { everything, Listening, WatchBench } from "./fixture.ts";
+import { table } from "../testing/fixture.ts";
+import { everything, Listening, WatchBench } from "../testing/watch-fixture.ts";
 import { decodeToken, encodeToken, tokenCharsMax } from "./token.ts";
 
 const name = ({ key, revision }: Change): string => `${Buffer.from(key)}@${revision}`;

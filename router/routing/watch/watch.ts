@@ -1,15 +1,15 @@
 import { type Change, type Code, decodeKey, type GroupId, isSameRange, type ShardDescriptor } from "#proto";
-import type { Context } from "../call.ts";
-import { isWhole } from "../route-cache.ts";
-import type { KeyspaceRoutes } from "../route-map.ts";
-import { WheelTimer } from "../timer-wheel.ts";
+import type { Context } from "../calls/call.ts";
+import { WheelTimer } from "../calls/timer-wheel.ts";
+import { isWhole } from "../routes/route-cache.ts";
+import type { KeyspaceRoutes } from "../routes/route-map.ts";
 import type { Feeds } from "./feeds.ts";
 import { InitialState } from "./initial-state.ts";
-import { type Beginning, Part, type PartOwner } from "./part.ts";
+import { Walk } from "./key-iterator.ts";
+import { type Marks, marksMax, mayTell, standingOf } from "./position.ts";
 import { commonRange, type Selection } from "./selection.ts";
-import { type Marks, marksMax, mayTell, standingOf } from "./standing.ts";
+import { type Beginning, Part, type PartOwner } from "./shard-cursor.ts";
 import { encodeToken, type TokenContent } from "./token.ts";
-import { Walk } from "./walk.ts";
 
 /** A sign of life comes at least so often, ms: the API promises 5 s. */
 const progressEveryMs = 4_000;

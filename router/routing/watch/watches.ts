@@ -1,6 +1,6 @@
 import { type Code, equalBytes, type KeyspaceDescriptor } from "#proto";
-import type { Context } from "../call.ts";
-import type { KeyspaceRoutes } from "../route-map.ts";
+import type { Context } from "../calls/call.ts";
+import type { KeyspaceRoutes } from "../routes/route-map.ts";
 import { Feeds } from "./feeds.ts";
 import { originOf } from "./origin.ts";
 import { type KeyRange, Selection } from "./selection.ts";

@@ -1,0 +1,51 @@
+import { expect, it } from "vitest";
+import { appendScanPage, ByteWriter, decodeViewPageRequest, noBytes } from "#proto";
+import { silentLogger, VirtualClock } from "#runtime";
+import type { Rpc, RpcResult } from "#transport";
+import { emptyRouterStats } from "../outcome.ts";
+import { ShardView, type ViewPage } from "./shard-snapshot.ts";
+
+function opened(answer: (page: number | undefined) => RpcResult) {
+  const clock = new VirtualClock();
+  const asked: (number | undefined)[] = [];
+  const rpc: Pick<Rpc, "call" | "send" | "forget"> = {
+    call: (_to, _method, body, _timeoutMs, done) => {
+      const { page } = decodeViewPageRequest(body);
+      asked.push(page);
+      clock.after(1, () => done(answer(page)));
+    },
+    send: () => {},
+    forget: () => {},
+  };
+  const view = new ShardView({ clock, logger: silentLogger, rpc, stats: emptyRouterStats() }, 1, 7);
+  const next = (): ViewPage | undefined => {
+    let found: ViewPage | undefined;
+    view.next((page) => {
+      found = page;
+    });
+    clock.advance(60_000);
+    return found;
+  };
+  return { next, asked };
+}
+
+function pageOf(rest: Uint8Array | undefined): RpcResult {
+  const writer = new ByteWriter();
+  appendScanPage(writer, { clockMicros: 9, stalenessMs: undefined, rows: [], rest, upTo: undefined });
+  return { ok: true, body: writer.take() };
+}
+
+it("asks for a page again whose answer was lost, and never skips one", () => {
+  let losses = 2;
+  const { next, asked } = opened(() =>
+    losses-- > 0 ? { ok: false, reason: "disconnected", sent: true } : pageOf(noBytes),
+  );
+  expect(next()).toMatchObject({ kind: "page", isLast: false });
+  expect(next()).toMatchObject({ kind: "page", isLast: false });
+  expect(asked).toEqual([0, 0, 0, 1]);
+});
+
+it("gives up where the node is gone, instead of reading on elsewhere", () => {
+  const { next } = opened(() => ({ ok: false, reason: "unreachable", sent: true }));
+  expect(next()).toEqual({ kind: "gone", detail: "the replica does not answer any more" });
+});

@@ -1,0 +1,253 @@
+import {
+  type Address,
+  appendFoundRow,
+  appendReadRefusal,
+  appendScanPage,
+  appendWriteResponse,
+  ByteWriter,
+  decodeCommand,
+  decodeScanRequest,
+  encodeRouteTable,
+  encodeValueRow,
+  type GroupId,
+  type KeyspaceDescriptor,
+  type KvCommand,
+  kvMethods,
+  type NodeId,
+  type RawPage,
+  type ReadRefusal,
+  type ReadRequest,
+  type ReadResult,
+  type Route,
+  type RouteTable,
+  readReadRequest,
+  requestedShard,
+  requestHeadBytes,
+  routesMethod,
+  type ScanRequest,
+  type ShardDescriptor,
+  slotBoundary,
+  type WriteResult,
+} from "#proto";
+import { invariant, seededRandom, silentLogger, VirtualClock } from "#runtime";
+import type { Request, Rpc, RpcHandler, RpcResult } from "#transport";
+import { Router, type RouterOptions } from "../router.ts";
+import { RouteCache } from "../routes/route-cache.ts";
+
+/** For the tests of this room: requests that wait for the test to answer them, and a small route table. */
+export interface SentCall {
+  readonly to: Address;
+  readonly node: NodeId;
+  readonly method: number;
+  readonly body: Uint8Array;
+  readonly atMs: number;
+  answered: boolean;
+  fail(reason: "timeout" | "unreachable" | "too_busy" | "disconnected", sent: boolean): void;
+  reply(body: Uint8Array): void;
+}
+
+/** Stands in for `Rpc`: nothing is delivered, the test answers. */
+class ScriptedRpc implements Pick<Rpc, "call" | "serve" | "send" | "forget"> {
+  readonly sent: SentCall[] = [];
+  readonly served: Map<number, RpcHandler> = new Map();
+  /** When anything came from a node last, ms. */
+  readonly heardMs: Map<NodeId, number> = new Map();
+  /** Told of each request as it is sent. */
+  onCall: (call: SentCall) => void = () => {};
+  readonly #clock: VirtualClock;
+  readonly #forgotten = new Set<Request>();
+  readonly #writer = new ByteWriter();
+
+  constructor(clock: VirtualClock) {
+    this.#clock = clock;
+  }
+
+  call(
+    to: Address,
+    method: number,
+    body: Uint8Array,
+    timeoutMs: number,
+    done: (result: RpcResult) => void,
+  ): void {
+    const call = this.#record(to, method, body, done);
+    this.#clock.after(timeoutMs, () => call.fail("timeout", true));
+    this.onCall(call);
+  }
+
+  send(to: Address, method: number, request: Request): void {
+    request.write(this.#writer);
+    const call = this.#record(to, method, this.#writer.take(), (result) => {
+      if (this.#forgotten.has(request)) return;
+      if (result.ok) request.answered(result.body, 0, result.body.length);
+      else request.failed(result.reason, result.sent);
+    });
+    this.onCall(call);
+  }
+
+  forget(request: Request): void {
+    this.#forgotten.add(request);
+  }
+
+  #record(to: Address, method: number, body: Uint8Array, done: (result: RpcResult) => void): SentCall {
+    const answer = (result: RpcResult): void => {
+      if (call.answered) return;
+      call.answered = true;
+      if (result.ok) this.heardMs.set(call.node, this.#clock.nowMs());
+      done(result);
+    };
+    const call: SentCall = {
+      to,
+      node: Number(to),
+      method,
+      body,
+      atMs: this.#clock.nowMs(),
+      answered: false,
+      fail: (reason, sent) => answer({ ok: false, reason, sent }),
+      reply: (bytes) => answer({ ok: true, body: bytes }),
+    };
+    this.sent.push(call);
+    return call;
+  }
+
+  serve(method: number, handler: RpcHandler): void {
+    this.served.set(method, handler);
+  }
+
+  of(method: number): SentCall[] {
+    return this.sent.filter((call) => call.method === method);
+  }
+}
+
+export const keyspace: KeyspaceDescriptor = {
+  id: 1,
+  name: "default",
+  partition: "hash",
+  slots: 256,
+  replicas: 3,
+};
+
+export function shard(
+  id: number,
+  fromSlot: number,
+  toSlot: number,
+  more: Partial<ShardDescriptor> = {},
+): ShardDescriptor {
+  return {
+    id,
+    keyspace: 1,
+    start: fromSlot === 0 ? new Uint8Array(0) : slotBoundary(fromSlot),
+    end: toSlot === 256 ? new Uint8Array(0) : slotBoundary(toSlot),
+    epoch: { version: 1, confVersion: 1 },
+    replicas: [1, 2, 3].map((node) => ({ replicaId: node, nodeId: node, role: "voter" })),
+    ...more,
+  };
+}
+
+export function table(
+  sequence: number,
+  routes: readonly Route[],
+  more: Partial<RouteTable> = {},
+): RouteTable {
+  return {
+    clusterId: "c".repeat(32),
+    version: { term: 1, sequence },
+    placementMembers: [1, 2, 3],
+    placementLeader: 1,
+    nodes: [1, 2, 3].map((id) => ({ id, name: `n${id}`, http: `127.0.0.1:${7400 + id}` })),
+    keyspaces: [keyspace],
+    routes,
+    ...more,
+  };
+}
+
+/** A router with one shard (7) on nodes 1, 2 and 3, led by 2, unless said otherwise. */
+export class Bench {
+  readonly clock: VirtualClock = new VirtualClock();
+  readonly rpc: ScriptedRpc;
+  readonly cache: RouteCache;
+  readonly router: Router;
+
+  constructor(
+    routes: readonly Route[] = [{ shard: shard(7, 0, 256), leader: 2 }],
+    options: Partial<RouterOptions> = {},
+  ) {
+    const { clock } = this;
+    const random = seededRandom(1);
+    this.rpc = new ScriptedRpc(clock);
+    const common = { clock, random, logger: silentLogger, rpc: this.rpc };
+    this.cache = new RouteCache({ ...common, seeds: () => [], self: "x1" });
+    if (routes.length > 0) this.cache.applyTable(table(1, routes));
+    const lastHeardMs = (node: NodeId): number | undefined => this.rpc.heardMs.get(node);
+    this.router = new Router({ ...common, cache: this.cache, lastHeardMs, ...options });
+  }
+
+  get writes(): SentCall[] {
+    return this.rpc.of(kvMethods.write);
+  }
+
+  get reads(): SentCall[] {
+    return this.rpc.of(kvMethods.read);
+  }
+
+  get scans(): SentCall[] {
+    return this.rpc.of(kvMethods.scan);
+  }
+}
+
+export function scanOf(call: SentCall): ScanRequest {
+  return decodeScanRequest(call.body);
+}
+
+export function commandOf(call: SentCall): KvCommand {
+  return decodeCommand(call.body.subarray(requestHeadBytes));
+}
+
+export function shardOf(call: SentCall): GroupId {
+  return requestedShard(call.body, 0);
+}
+
+export function readOf(call: SentCall): ReadRequest {
+  return readReadRequest(call.body, 0, call.body.length);
+}
+
+export function answerWrite(call: SentCall | undefined, result: WriteResult, clockMicros = 0): void {
+  invariant(call !== undefined, "there is such a request");
+  const answer = new ByteWriter();
+  appendWriteResponse(answer, { clockMicros, result });
+  call.reply(new Uint8Array(answer.take()));
+}
+
+export function answerRead(call: SentCall | undefined, result: ReadResult, clockMicros = 0): void {
+  invariant(call !== undefined, "there is such a request");
+  const answer = new ByteWriter();
+  if (result.kind === "found" || result.kind === "absent") {
+    const row = result.kind === "found" ? encodeValueRow(result.stored) : undefined;
+    appendFoundRow(answer, { clockMicros, stalenessMs: result.stalenessMs, row });
+  } else appendReadRefusal(answer, { clockMicros, result });
+  call.reply(new Uint8Array(answer.take()));
+}
+
+/** @param page - flat: encoded keys and values' rows in turns */
+export function answerScan(
+  call: SentCall | undefined,
+  page: Partial<RawPage> | { readonly refusal: ReadRefusal },
+): void {
+  invariant(call !== undefined, "there is such a request");
+  const answer = new ByteWriter();
+  if ("refusal" in page) appendReadRefusal(answer, { clockMicros: 0, result: page.refusal });
+  else {
+    const empty = { clockMicros: 0, stalenessMs: undefined, rows: [], rest: undefined, upTo: undefined };
+    appendScanPage(answer, { ...empty, ...page });
+  }
+  call.reply(new Uint8Array(answer.take()));
+}
+
+/** Answers fetches of routes from here on with what `current` gives. */
+export function serveRoutes(rpc: ScriptedRpc, current: (from: NodeId) => RouteTable | undefined): void {
+  rpc.onCall = (call) => {
+    if (call.method !== routesMethod) return;
+    const found = current(call.node);
+    if (found === undefined) call.fail("unreachable", false);
+    else call.reply(encodeRouteTable(found));
+  };
+}

@@ -1,0 +1,350 @@
+import {
+  appendReadRefusal,
+  appendScanPage,
+  ByteWriter,
+  type Change,
+  type ChangesRequest,
+  type ChangesResult,
+  changesMethod,
+  compareBytes,
+  decodeChangesRequest,
+  decodeScanRequest,
+  encodeChangesResult,
+  encodeKey,
+  encodeRouteTable,
+  encodeValueRow,
+  type GroupId,
+  inRange,
+  type KeyspaceDescriptor,
+  kvMethods,
+  noBytes,
+  type Position,
+  type RouteTable,
+  routesMethod,
+  type ShardDescriptor,
+} from "#proto";
+import { type Random, silentLogger } from "#runtime";
+import { Router } from "../router.ts";
+import { RouteCache } from "../routes/route-cache.ts";
+import { isInside, type KeyRange } from "../watch/selection.ts";
+import type { WatchEvent } from "../watch/watch.ts";
+import { Bench, type SentCall, table } from "./fixture.ts";
+
+/** One shard's history, as proto/changes.ts promises it, kept whole. */
+class ModelShard {
+  descriptor: ShardDescriptor;
+  clock: number;
+  readonly changes: Change[] = [];
+  /** What it has held, from which revision on. */
+  readonly spans: (KeyRange & { readonly from: number })[];
+  readonly origin: { readonly group: GroupId; readonly at: number } | undefined;
+  /** Shards that have ended in this one. */
+  readonly joined: { readonly group: GroupId; readonly last: number; readonly at: number }[] = [];
+  /** It is to end in another one, and tells all who follow how far they are. */
+  isFrozen = false;
+
+  constructor(descriptor: ShardDescriptor, clock: number, origin?: ModelShard["origin"]) {
+    this.descriptor = descriptor;
+    this.clock = clock;
+    this.origin = origin;
+    this.spans = [{ from: clock, start: descriptor.start, end: descriptor.end }];
+  }
+}
+
+/** For this folder's tests: a router before shards that keep the contract of proto/changes.ts and nothing else. */
+export class WatchBench extends Bench {
+  readonly shards: Map<GroupId, ModelShard> = new Map();
+  readonly keyspace: KeyspaceDescriptor;
+  readonly #random: Random;
+  readonly #waiting = new Map<GroupId, Set<() => boolean>>();
+  /** What placement has said so far, the latest last. */
+  readonly #tables: RouteTable[] = [];
+  #front: Router = this.router;
+  #sequence = 1;
+  /** All changes there ever were. */
+  readonly changes: Change[] = [];
+  /** Entries that moved an idle shard's clock on. */
+  floors = 0;
+
+  /** @param boundaries - between the shards, as keys of a range keyspace */
+  constructor(random: Random, boundaries: readonly string[] = []) {
+    super([]);
+    this.#random = random;
+    this.keyspace = { id: 1, name: "default", partition: "range", slots: 0, replicas: 1 };
+    const bounds = [noBytes, ...boundaries.map((key) => Buffer.from(key)), noBytes];
+    for (let i = 0; i + 1 < bounds.length; i++) {
+      const [start = noBytes, end = noBytes] = bounds.slice(i, i + 2);
+      this.shards.set(i + 1, new ModelShard(this.#describe(i + 1, start, end, 1), this.clock.wallMicros()));
+    }
+    this.rpc.onCall = (call) => {
+      // Each answer takes a while of its own, so that they overtake each other.
+      if (call.method === changesMethod) this.clock.after(1 + random.below(5), () => this.#answer(call));
+      if (call.method === kvMethods.scan) this.clock.after(1 + random.below(5), () => this.#scan(call));
+      if (call.method === routesMethod)
+        this.clock.after(1, () => call.reply(encodeRouteTable(this.#table())));
+    };
+    this.cache.applyTable(this.#table());
+  }
+
+  /** The router that clients use now. */
+  get front(): Router {
+    return this.#front;
+  }
+
+  /** Clients use another router from now on, which has not heard of the last `news` changes of the routes. */
+  goElsewhere(news: number): void {
+    const { clock, rpc } = this;
+    const common = { clock, rpc, random: this.#random, logger: silentLogger };
+    const cache = new RouteCache({ ...common, seeds: () => [], self: "x2" });
+    const known = this.#tables.at(-1 - news) ?? this.#tables[0];
+    if (known !== undefined) cache.applyTable(known);
+    this.#front = new Router({ ...common, cache, lastHeardMs: () => undefined });
+  }
+
+  put(key: string, kind: Change["kind"] = "put"): void {
+    const encoded = encodeKey(Buffer.from(key), this.keyspace.partition, this.keyspace.slots);
+    const shard = [...this.shards.values()].find(({ descriptor: { start, end } }) =>
+      inRange(encoded, start, end),
+    );
+    if (shard === undefined) throw new Error("shards tile the keyspace");
+    const revision = this.#stamp(shard);
+    const change: Change =
+      kind === "put"
+        ? { kind, key: encoded, revision, value: Buffer.from(String(revision)) }
+        : { kind, key: encoded, revision };
+    shard.changes.push(change);
+    this.changes.push(change);
+    this.#wake(shard.descriptor.id);
+  }
+
+  /** @param told - whether the router hears of it at once, and not only from shards that it asks */
+  split(at: string, told: boolean): void {
+    const key = Buffer.from(at);
+    const parent = [...this.shards.values()].find(({ descriptor: { start, end } }) =>
+      inRange(key, start, end),
+    );
+    if (parent === undefined || compareBytes(parent.descriptor.start, key) === 0) return;
+    const { id, start, end, epoch } = parent.descriptor;
+    const clock = this.#stamp(parent);
+    const version = epoch.version + 1;
+    const child = this.#describe(this.shards.size + 1, key, end, version);
+    this.shards.set(child.id, new ModelShard(child, clock, { group: id, at: clock }));
+    parent.descriptor = this.#describe(id, start, key, version);
+    parent.spans.push({ from: clock, start, end: key });
+    const table = this.#table();
+    if (told) this.cache.applyTable(table);
+    this.#wake(id);
+  }
+
+  /** Takes no changes from now on, as it is to end in its neighbour. */
+  freeze(id: GroupId): void {
+    const shard = this.#shard(id);
+    this.#stamp(shard);
+    shard.isFrozen = true;
+    this.#wake(id);
+  }
+
+  /** `source`, which is frozen, ends in the shard before it. */
+  merge(source: GroupId, target: GroupId): void {
+    const [ended, shard] = [this.#shard(source), this.#shard(target)];
+    const { start, epoch } = shard.descriptor;
+    const { end } = ended.descriptor;
+    shard.clock = Math.max(shard.clock, ended.clock);
+    const at = this.#stamp(shard);
+    shard.joined.push({ group: source, last: ended.clock, at });
+    shard.spans.push({ from: at, start, end });
+    shard.descriptor = this.#describe(target, start, end, epoch.version + 1);
+    this.shards.delete(source);
+    this.#wake(source);
+    this.#wake(target);
+  }
+
+  /** Placement's latest is heard of here. */
+  tell(): void {
+    this.cache.applyTable(this.#table());
+  }
+
+  #shard(id: GroupId): ModelShard {
+    const shard = this.shards.get(id);
+    if (shard === undefined) throw new Error(`there is no shard ${id}`);
+    return shard;
+  }
+
+  #describe(id: GroupId, start: Uint8Array, end: Uint8Array, version: number): ShardDescriptor {
+    const replicas = [1, 2, 3].map((node) => ({ replicaId: node, nodeId: node, role: "voter" as const }));
+    return { id, keyspace: 1, start, end, epoch: { version, confVersion: 1 }, replicas };
+  }
+
+  #table(): ReturnType<typeof table> {
+    this.#sequence += 1;
+    const routes = [...this.shards.values()].map(({ descriptor: shard }) => ({ shard, leader: 2 }));
+    const current = table(this.#sequence, routes, { keyspaces: [this.keyspace] });
+    this.#tables.push(current);
+    return current;
+  }
+
+  /** Clocks of different leaders differ. */
+  #stamp(shard: ModelShard): number {
+    const skew = 1_000 * (shard.descriptor.id % 7);
+    shard.clock = Math.max(this.clock.wallMicros() + skew, shard.clock + 1);
+    return shard.clock;
+  }
+
+  #waitingFor(shard: GroupId): Set<() => boolean> {
+    const waiting = this.#waiting.get(shard) ?? new Set();
+    this.#waiting.set(shard, waiting);
+    return waiting;
+  }
+
+  #wake(shard: GroupId): void {
+    const waiting = this.#waitingFor(shard);
+    for (const look of [...waiting]) if (look()) waiting.delete(look);
+  }
+
+  /** Keys as they are, a few at a time. */
+  #scan(call: SentCall): void {
+    const { shard: id, version, start, end } = decodeScanRequest(call.body);
+    const shard = this.shards.get(id);
+    const { descriptor, clock: clockMicros } = shard ?? { descriptor: undefined, clock: 0 };
+    const to = new ByteWriter();
+    if (
+      descriptor === undefined ||
+      version !== descriptor.epoch.version ||
+      !inRange(start, descriptor.start, descriptor.end)
+    ) {
+      const current = descriptor === undefined ? [] : [descriptor];
+      appendReadRefusal(to, { clockMicros, result: { kind: "epoch_mismatch", current } });
+      call.reply(to.take());
+      return;
+    }
+    const isCut = descriptor.end.length > 0 && (end.length === 0 || compareBytes(descriptor.end, end) < 0);
+    const latest = new Map(this.changes.map((change) => [String(Buffer.from(change.key)), change]));
+    const found = [...latest.values()]
+      .filter(({ key, kind }) => kind === "put" && inRange(key, start, isCut ? descriptor.end : end))
+      .sort((a, b) => compareBytes(a.key, b.key));
+    const count = 1 + this.#random.below(3);
+    const rows = found.slice(0, count).flatMap(({ key, revision, value = noBytes }) => {
+      return [key, encodeValueRow({ revision, contentType: "text/plain", value })];
+    });
+    const rest = found[count]?.key;
+    const upTo = isCut ? descriptor.end : undefined;
+    appendScanPage(to, { clockMicros, stalenessMs: undefined, rows, rest, upTo });
+    call.reply(to.take());
+  }
+
+  #answer(call: SentCall): void {
+    const request = decodeChangesRequest(call.body);
+    const look = (): boolean => {
+      const result = this.#resultOf(request);
+      const isEmpty = result.kind === "changes" && result.changes.length === 0;
+      const isEnd = this.shards.get(request.shard)?.isFrozen;
+      if (isEmpty && !isEnd && request.after !== undefined && this.clock.nowMs() < endMs) return false;
+      if (!call.answered) call.reply(encodeChangesResult(result));
+      return true;
+    };
+    const endMs = this.clock.nowMs() + request.waitMs;
+    if (look()) return;
+    const waiting = this.#waitingFor(request.shard);
+    waiting.add(look);
+    this.clock.after(request.waitMs, () => waiting.delete(look) && look());
+  }
+
+  /** Whose the keys of a shard that has ended are now. */
+  #holder(request: ChangesRequest): ChangesResult {
+    const current = [...this.shards.values()].filter(({ descriptor }) => isInside(request, descriptor));
+    return { kind: "epoch_mismatch", current: current.map(({ descriptor }) => descriptor) };
+  }
+
+  #resultOf(request: ChangesRequest): ChangesResult {
+    const shard = this.shards.get(request.shard);
+    if (shard === undefined) return this.#holder(request);
+    if (request.floor) {
+      this.floors += 1;
+      this.#stamp(shard);
+    }
+    const { descriptor, origin, clock } = shard;
+    const news = request.version === descriptor.epoch.version ? {} : { shard: descriptor };
+    const after = request.after === undefined ? clock : placeOf(request.after, shard);
+    if (origin !== undefined && after < origin.at) return { kind: "before", ...origin };
+    // Of a range that was given away it tells all from before.
+    const held = shard.spans.findLast(({ from }) => from <= after);
+    if (held === undefined || !isInside(request, held)) {
+      if (isInside(request, descriptor)) return { kind: "compacted", since: clock };
+      return { kind: "epoch_mismatch", current: [descriptor] };
+    }
+    const given = shard.spans.find((span) => span.from > after && !isInside(request, span))?.from;
+    const until = Math.min(request.until ?? clock, given ?? clock, clock);
+    const found = shard.changes.filter(
+      ({ key, revision }) =>
+        revision > after && revision <= until && inRange(key, request.start, request.end),
+    );
+    const count = 1 + this.#random.below(3);
+    const changes = found.slice(0, count);
+    const more = found.length > count;
+    const upTo = more ? (changes.at(-1)?.revision ?? 0) : Math.max(until, after);
+    return { kind: "changes", changes, upTo, more, ...news };
+  }
+}
+
+function placeOf({ revision, of }: Position, { descriptor, joined, origin }: ModelShard): number {
+  const ended = joined.find(({ group }) => group === of);
+  if (ended !== undefined) return revision >= ended.last ? ended.at : 0;
+  return of === undefined || of === descriptor.id || origin?.group !== of
+    ? revision
+    : Math.min(revision, origin.at);
+}
+
+export interface Heard {
+  readonly event: WatchEvent;
+  readonly token: string;
+}
+
+/** A client that writes down what it hears. */
+export class Listening {
+  readonly heard: Heard[] = [];
+  ended: string | undefined;
+  /** Events that it takes before it says that it is full. */
+  room: number = Number.POSITIVE_INFINITY;
+  #watch: { resume(): void; close(): void } | undefined;
+
+  constructor(bench: WatchBench, ranges: readonly KeyRange[], from?: string, initial = false) {
+    bench.front.watch(
+      {
+        keyspace: "default",
+        ranges,
+        values: true,
+        initial,
+        timeoutMs: 5_000,
+        ...(from === undefined ? {} : { from }),
+      },
+      {
+        begun: (watch) => {
+          this.#watch = watch;
+        },
+        event: (event, token) => {
+          this.heard.push({ event, token });
+          this.room -= 1;
+          return this.room > 0;
+        },
+        ended: (code) => {
+          this.ended = code;
+        },
+      },
+    );
+  }
+
+  get changes(): Change[] {
+    return this.heard.flatMap(({ event }) => (event.kind === "change" ? [event.change] : []));
+  }
+
+  resume(room: number): void {
+    this.room = room;
+    this.#watch?.resume();
+  }
+
+  close(): void {
+    this.#watch?.close();
+  }
+}
+
+export const everything: readonly KeyRange[] = [{ start: noBytes, end: noBytes }];
