@@ -40,7 +40,8 @@ const rooms: Readonly<Record<string, Room>> = {
     sees: ["client"],
     packages: ["express", "express-rate-limit", "express-session", "keyv", "kvorum", "unstorage"],
   },
-  node: { sees: [...product, "client"], packages: ["fastify", "pino", "prom-client"] },
+  node: { sees: [...product, "client"], packages: ["fastify", "prom-client"] },
+  cli: { sees: [...adapters, "client", "node"], packages: ["pino"] },
   sim: { sees: [...product, "client", "node"] },
   web: { sees: ["client"] },
   bench: { sees: [...product, "client", "node", "sim"], packages: ["commander", "@msgpack/msgpack"] },
@@ -60,8 +61,8 @@ const testing = /(\.test|conformance|\/crash-[a-z]+)\.ts$|\/conformance\//;
 /** Where time, chance, the process, the network and the disk are real (R37). */
 const real: readonly RegExp[] = [
   /^runtime\/(clock|random)\.ts$/,
-  /^node\/(main|start[^/]*|dev|lifecycle|logger|http-request)\.ts$/,
-  /^node\/(cli|dev|start)\//,
+  /^cli\//,
+  /^node\/(server\/|config\/version\.ts$)/,
   /^node\/packets\/main\.ts$/,
   /^router\/http\//,
   /^router\/compat\/redis\/(server|connection)\.ts$/,
@@ -211,6 +212,7 @@ function complain(file: string, name: string): string[] {
   const from = roomOf(file);
   const room = rooms[from];
   if (room === undefined) return [];
+  if (file === "node/main.ts") return [];
   if (name.startsWith(".")) {
     const target = join(file, "..", name);
     return roomOf(target) === from ? [] : [`${file}: ${name} leaves the room: say #${roomOf(target)}`];
@@ -220,7 +222,10 @@ function complain(file: string, name: string): string[] {
     // What a room's own tests stand on may be of use to those of others.
     const entry = inTests ? name.slice(1).replace(/\/fixture$/, "") : name.slice(1);
     // `kvorum demo` is shipped, and takes only the checker of histories from the simulator.
-    const target = entry.replace(/^sim\/(history|linearizability)$/, "sim").replace(/\/testing(\/.+)?$/, "");
+    const target = entry
+      .replace(/^(node|client)\/\w+$/, "$1")
+      .replace(/^sim\/(history|linearizability)$/, "sim")
+      .replace(/\/testing(\/.+)?$/, "");
     if (rooms[target] === undefined) return [`${file}: ${name} is no room's entry`];
     if (target === from) return [`${file}: ${name} is its own room: import relatively`];
     return open.includes(target) || room.sees.includes(target)

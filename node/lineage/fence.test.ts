@@ -4,7 +4,7 @@ import { families } from "#storage";
 import { MemoryDisk } from "#storage/testing";
 import { calmLink } from "#transport/testing";
 import { withoutFence } from "#transport/testing/forgery";
-import { TestCluster } from "../fixture.ts";
+import { TestCluster } from "../testing/cluster.ts";
 import { storeDelayMs } from "./witnesses.ts";
 
 const names = ["n1", "n2", "n3"];

@@ -2,7 +2,7 @@ import { type Address, addressOf, type BootId, nodeOf } from "#proto";
 import type { Cancel, Clock, Random } from "#runtime";
 import type { Engine } from "#storage";
 import { type Fence, Notices, type SyncPoint, type Wire } from "#transport";
-import type { Member } from "../identity.ts";
+import type { Member } from "../identity/identity.ts";
 import { DirectoryHistory } from "./history.ts";
 import { decodeFenceMessage, encodeFenceMessage, type FenceMessage } from "./messages.ts";
 import { duplicateText, outdatedText, readOutdatedMark, writeOutdatedMark } from "./rejections.ts";

@@ -1,6 +1,6 @@
 import { type Address, encode, FieldReader } from "#proto";
 import type { Engine } from "#storage";
-import type { Member } from "../identity.ts";
+import type { Member } from "../identity/identity.ts";
 import { outdatedRow } from "./rows.ts";
 
 export function duplicateText({ name, cluster }: Member): string {

@@ -1,8 +1,8 @@
 import { ProtocolError } from "#proto";
 import type { WriteOutcome } from "#router/routing";
 import { type Logger, type Random, seededRandom, silentLogger } from "#runtime";
-import type { AssembledNode } from "../assemble.ts";
-import { TestCluster } from "../fixture.ts";
+import type { AssembledNode } from "../mod.ts";
+import { TestCluster } from "../testing/cluster.ts";
 import { damage } from "./damage.ts";
 import { type Heard, Wiretap } from "./wiretap.ts";
 

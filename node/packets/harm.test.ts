@@ -4,7 +4,7 @@ import type { Message } from "#raft/core";
 import type { GroupMessage } from "#raft/host";
 import { families } from "#storage";
 import { type PacketMessage, withBoot, withPosition } from "#transport/testing/forgery";
-import { TestCluster } from "../fixture.ts";
+import { TestCluster } from "../testing/cluster.ts";
 import { raftBody, Wiretap } from "./wiretap.ts";
 
 const names = ["n1", "n2", "n3"];

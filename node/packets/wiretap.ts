@@ -2,7 +2,7 @@ import { addressOf, ByteWriter } from "#proto";
 import { type GroupMessage, readRaftMessages, writeRaftMessage } from "#raft/host";
 import { inboxSubject, type Wire } from "#transport";
 import { messagesOf, type PacketMessage, withFragments, withMessages } from "#transport/testing/forgery";
-import type { TestCluster } from "../fixture.ts";
+import type { TestCluster } from "../testing/cluster.ts";
 
 export interface Heard {
   readonly subject: string;

@@ -3,8 +3,8 @@ import { Kvorum } from "#client";
 import { ConsulService } from "#router/compat";
 import { HttpServer } from "#router/http";
 import { type Clock, seededRandom, silentLogger } from "#runtime";
-import { type AssembledRouter, assembleRouter } from "../assemble.ts";
-import { Cluster } from "./fixture.ts";
+import { type AssembledRouter, assembleRouter } from "../mod.ts";
+import { Cluster } from "../testing/recovery.ts";
 
 const three = ["n1", "n2", "n3"] as const;
 const wish = { shards: 2, replicas: 3, partition: "hash" } as const;

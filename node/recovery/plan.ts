@@ -14,7 +14,7 @@ import {
 import { isQuorum } from "#raft/core";
 import type { StoredReplica } from "#raft/host";
 import { stampMicrosMax } from "#shard";
-import { firstClusterId, recoveredClusterId, supersedes } from "../cluster-ids.ts";
+import { firstClusterId, recoveredClusterId, supersedes } from "../identity/cluster-ids.ts";
 import type { Survey, SurveyedShard } from "./survey.ts";
 import { type KeyRange, tile } from "./tiling.ts";
 

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { encodeConfContext } from "#proto";
 import type { WriteOutcome } from "#router/routing";
 import { type Random, seededRandom } from "#runtime";
-import { Cluster } from "./fixture.ts";
+import { Cluster } from "../testing/recovery.ts";
 import { type Recovery, RecoveryError } from "./plan.ts";
 
 const wish = { shards: 4, replicas: 3, partition: "hash" } as const;

@@ -3,7 +3,7 @@ import { type NodeId, placementGroup, type ShardDescriptor } from "#proto";
 import { lastUnapplied, type StoredReplica, storedReplicas } from "#raft/host";
 import { decodeEntry, ShardState } from "#shard";
 import type { Engine } from "#storage";
-import { readIdentity } from "../identity.ts";
+import { readIdentity } from "../identity/identity.ts";
 
 /** What a node that does not run has on its disk, as far as a recovery must know it. */
 export interface Survey {

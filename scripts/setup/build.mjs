@@ -1,5 +1,5 @@
 import { spawnSync } from "node:child_process";
-import { chmodSync, existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { clientPackage, distribute } from "./distribution.mjs";
 import { planBuild } from "./plan.mjs";
@@ -31,7 +31,6 @@ export function build(root) {
     if (result.error !== undefined) throw result.error;
     if (result.status !== 0) return false;
   }
-  chmodSync(join(root, "dist/node/main.js"), 0o755);
   distribute(root);
   writeFileSync(stamp, JSON.stringify(sources));
   return true;

@@ -1,13 +1,16 @@
 // Turns the compiler's output into what the two packages ship (ADR 21).
-import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { reachableFrom, withRelativeImports } from "./modules.mjs";
 
 /** The package `kvorum-client`. */
 export const clientPackage = "packages/client";
 
-/** Programs that commands start by path (node/cli/program.ts), so that no import leads to them. */
+/** Programs that commands start by path (cli/commands/dev/bench-program.ts), so that no import leads to them. */
 const programs = ["dist/bench/demo/main.js", "dist/bench/load/once.js"];
+
+/** The package's `bin`. It only loads the command line, but service units name this path, so it must not move. */
+const launcher = "dist/node/main.js";
 
 /**
  * @typedef {object} Manifest
@@ -17,7 +20,7 @@ const programs = ["dist/bench/demo/main.js", "dist/bench/load/once.js"];
  */
 
 /**
- * Completes `dist/cjs/`, fills the client package, and hides from `npm pack` what `kvorum` never loads.
+ * Writes the launcher, completes `dist/cjs/`, fills the client package, and hides from `npm pack` what `kvorum` never loads.
  * @param {string} root - the repository, with the output of both compiler runs
  */
 export function distribute(root) {
@@ -32,6 +35,9 @@ export function distribute(root) {
   const { exports, bin, imports } = JSON.parse(read("package.json"));
   /** @param {Manifest["exports"][string][]} targets */
   const filesOf = (targets) => targets.flatMap((target) => [target.types, target.default]);
+
+  write(launcher, '#!/usr/bin/env node\nimport "../cli/main.js";\n');
+  chmodSync(join(root, launcher), 0o755);
 
   const dual = Object.values(exports).filter((target) => target.require !== undefined);
   const commonJs = new Map([["dist/cjs/package.json", '{ "type": "commonjs" }\n']]);

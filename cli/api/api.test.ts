@@ -1,0 +1,155 @@
+import { readFileSync } from "node:fs";
+import { createServer } from "node:https";
+import type { AddressInfo } from "node:net";
+import { fileURLToPath } from "node:url";
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
+import { type Answer, CliBench, type Outcome, problem } from "../testing/fixture.ts";
+
+let first: CliBench;
+let second: CliBench;
+
+beforeEach(async () => {
+  first = await CliBench.open();
+  second = await CliBench.open();
+});
+
+afterEach(() => {
+  first.close();
+  second.close();
+});
+
+/** Runs the command with both addresses. */
+const kvorum = (...argv: readonly string[]): Promise<Outcome> =>
+  first.kvorum([...argv, "--url", `${first.url},${second.url}`]);
+
+const unknown = { outcome: "unknown", retryable: true };
+const refused = { outcome: "not_applied", retryable: true };
+const done: Answer = { body: '{"revision":7}' };
+
+describe("--timeout", () => {
+  it("is for all URLs together, of which each has its share", async () => {
+    first.answer = () => "silence";
+    second.answer = () => "silence";
+    expect(await kvorum("get", "k", "--timeout", "400ms")).toMatchObject({ code: 5 });
+    const told = [...first.requests, ...second.requests].map(({ timeoutMs }) => timeoutMs);
+    expect(told.length).toBe(2);
+    // The cluster is to answer before nobody listens any more.
+    for (const ms of told) expect(ms).toBeLessThanOrEqual(180);
+  });
+
+  it("leaves a URL the time that those before it did not need", async () => {
+    first.answer = () => "hang up";
+    second.answer = () => ({ body: "v" });
+    expect(await kvorum("get", "k", "--timeout", "60s")).toMatchObject({ code: 0 });
+    expect(second.requests[0]?.timeoutMs).toBeGreaterThan(30_000);
+  });
+
+  it("may be longer than what a cluster takes", async () => {
+    await kvorum("get", "k", "--timeout", "10m");
+    expect(first.requests[0]?.timeoutMs).toBe(60_000);
+  });
+
+  it("bounds a stream that never ends", async () => {
+    first.answer = () => ({ body: '{"key":"a","value":"v"}\n', behind: "go on" });
+    second.answer = first.answer;
+    expect(await kvorum("scan", "--timeout", "300ms")).toMatchObject({ code: 5 });
+  });
+});
+
+describe("over https", () => {
+  const pem = (name: string): string =>
+    readFileSync(fileURLToPath(new URL(`../../transport/testing/${name}.pem`, import.meta.url)), "utf8");
+  const files = { ca: pem("authority"), cert: pem("certificate"), key: pem("key") };
+  const server = createServer({ ...files, requestCert: true }, (_request, response) =>
+    response.end('{"revision":7}'),
+  );
+  let url: string;
+  beforeAll(async () => {
+    await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+    url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  });
+  afterAll(() => server.close());
+  const own = ["--tls-cert", "cert", "--tls-key", "key"];
+
+  it.each([
+    { flags: ["--tls-ca", "ca", ...own], code: 0, says: "" },
+    { flags: own, code: 5, says: "--tls-ca" },
+    { flags: ["--tls-ca", "ca"], code: 5, says: "--tls-cert" },
+    { flags: ["--tls-ca", "ca", "--tls-cert", "cert"], code: 2, says: "--tls-cert needs --tls-key" },
+    { flags: ["--tls-ca", "none"], code: 2, says: "--tls-ca: none cannot be read" },
+  ])("$flags ends with $code", async ({ flags, code, says }) => {
+    const put = ["put", "k", "v", "--url", url, "--timeout", "500ms", ...flags];
+    const ended = await first.kvorum(put, { files });
+    expect(ended.err).toContain(says);
+    expect(ended.code).toBe(code);
+  });
+});
+
+describe("another try", () => {
+  it("is made while the cluster says that it may help", async () => {
+    second.answer = () => problem(503, "unavailable", refused);
+    first.answer = () => (first.requests.length < 3 ? problem(429, "too_busy", refused) : done);
+    expect(await kvorum("put", "k", "v")).toMatchObject({ code: 0 });
+    expect(second.requests.length).toBe(2);
+  });
+
+  it("is not made when nobody is there", async () => {
+    const nobody = "http://127.0.0.1:1";
+    expect(await first.kvorum(["put", "k", "v", "--url", `${nobody},${nobody}`])).toMatchObject({ code: 5 });
+  });
+
+  it.each([
+    { name: "of its own", argv: [], id: /^[\da-f]{8}-[\da-f]{4}-7[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}$/ },
+    { name: "that was given", argv: ["--id", "a1"], id: /^a1$/ },
+  ])("is made under an id $name when nobody knows what became of the first", async ({ argv, id }) => {
+    first.answer = () => (first.requests.length === 1 ? "hang up" : problem(504, "timeout", unknown));
+    second.answer = () => (second.requests.length === 1 ? problem(503, "unavailable", refused) : done);
+    expect(await kvorum("put", "k", "v", ...argv)).toMatchObject({ code: 0 });
+    const ids = [...first.requests, ...second.requests].map(({ headers }) => headers["idempotency-key"]);
+    expect(ids.length).toBe(4);
+    expect(new Set(ids).size).toBe(1);
+    expect(ids[0]).toMatch(id);
+  });
+
+  it.each(["bad_parameter", "idempotency_expired"])(
+    "is made by the server's clock where ours is wrong: %s",
+    async (code) => {
+      const serverMs = Date.parse("2031-05-06T07:08:09Z");
+      const headers = { date: new Date(serverMs).toUTCString() };
+      first.answer = () => ({ ...problem(400, code), headers });
+      second.answer = () => done;
+      expect(await kvorum("incr", "k")).toMatchObject({ code: 0 });
+      const id = String(second.requests[0]?.headers["idempotency-key"]);
+      expect(Number.parseInt(id.slice(0, 13).replace("-", ""), 16)).toBe(serverMs);
+    },
+  );
+
+  it.each([
+    {
+      name: "a condition that did not hold is the answer to both",
+      answer: problem(412, "precondition_failed"),
+      code: 4,
+    },
+    {
+      name: "that the second may not write tells nothing of the first",
+      answer: problem(403, "forbidden"),
+      code: 6,
+    },
+    {
+      name: "nor does it that the second had no leader",
+      answer: problem(503, "unavailable", refused),
+      code: 6,
+    },
+    {
+      name: "an id whose record is gone ends it",
+      answer: problem(409, "idempotency_expired", { outcome: "unknown", retryable: false }),
+      code: 6,
+    },
+  ])("$name", async ({ answer, code }) => {
+    first.answer = () => "hang up";
+    second.answer = () => answer;
+    expect(await kvorum("put", "k", "v", "--if-absent", "--id", "a1", "--timeout", "30s")).toMatchObject({
+      code,
+    });
+  });
+});

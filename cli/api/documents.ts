@@ -1,0 +1,70 @@
+import type { SchemaName } from "#proto";
+import { json } from "../args/flags.ts";
+import type { Context } from "../command.ts";
+import { CommandError, exitCodes } from "../exit-codes.ts";
+import { type Column, facts, table } from "../output/table.ts";
+import { type Api, openApi } from "./api.ts";
+import type { Answered } from "./response-types.ts";
+
+/** A JSON object whose fields are read by name. */
+export type Document = Readonly<Record<string, unknown>>;
+
+export function asDocument(value: unknown): Document {
+  return typeof value === "object" && value !== null ? { ...value } : {};
+}
+
+export function documentsOf(value: unknown): readonly Document[] {
+  return Array.isArray(value) ? value.map(asDocument) : [];
+}
+
+/** One document of the admin API. */
+export async function fetchOne<Name extends SchemaName>(
+  context: Context,
+  path: string,
+  query: Readonly<Record<string, string>> = {},
+): Promise<Answered<Name>> {
+  return asDocument(await openApi(context).json({ method: "GET", path, query })) as Answered<Name>;
+}
+
+/** All pages of a list. */
+export async function fetchAll<Name extends SchemaName>(
+  api: Api,
+  path: string,
+  query: Readonly<Record<string, string>> = {},
+): Promise<readonly Answered<Name>[]> {
+  const items: Answered<Name>[] = [];
+  let cursor: string | undefined;
+  do {
+    const more = cursor === undefined ? query : { ...query, cursor };
+    const page = asDocument(await api.json({ method: "GET", path, query: more }));
+    if (!Array.isArray(page["items"]))
+      throw new CommandError(exitCodes.failed, `${path}: the answer holds no items`);
+    items.push(...page["items"]);
+    cursor = typeof page["cursor"] === "string" && page["cursor"] !== "" ? page["cursor"] : undefined;
+  } while (cursor !== undefined);
+  return items;
+}
+
+/** One document: as it is for scripts. */
+export function print(context: Context, document: object, forPeople: () => string): number {
+  context.io.out(context.values.get(json, false) ? `${JSON.stringify(document)}\n` : forPeople());
+  return exitCodes.ok;
+}
+
+/** Fetches one document and shows all its fields. */
+export async function showOne(context: Context, path: string): Promise<number> {
+  const found = asDocument(await fetchOne(context, path));
+  return print(context, found, () => facts(Object.entries(found)));
+}
+
+/** A list: a row a line for scripts. */
+export function printList<Row extends object>(
+  context: Context,
+  columns: readonly Column<Row>[],
+  items: readonly Row[],
+): number {
+  const asJson = context.values.get(json, false);
+  const rows = (): string => items.map((item) => `${JSON.stringify(item)}\n`).join("");
+  context.io.out(asJson ? rows() : table(columns, items));
+  return exitCodes.ok;
+}

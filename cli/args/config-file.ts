@@ -1,0 +1,30 @@
+import { decodeText, parseSavedJson, TextError } from "#runtime";
+import { type ConfigFile, isPlainObject, UsageError } from "./setting.ts";
+
+/** Parses the file of `--config`. @throws UsageError unless it holds a JSON object */
+export function parseConfigFile(path: string, bytes: Uint8Array): ConfigFile {
+  try {
+    const text = decodeText(path, bytes);
+    const keys = parseSavedJson(path, text);
+    if (!isPlainObject(keys)) throw new UsageError(`${path}: expected a JSON object`);
+    return { path, keys, lines: linesOfKeys(text) };
+  } catch (error) {
+    throw error instanceof TextError ? new UsageError(error.message) : error;
+  }
+}
+
+/** The line of each top-level key in valid JSON. Of a repeated key the last counts, as in `JSON.parse`. */
+function linesOfKeys(text: string): ReadonlyMap<string, number> {
+  const lines = new Map<string, number>();
+  let line = 1;
+  let depth = 0;
+  for (const [token, key] of text.matchAll(
+    /("[^"\\]*(?:\\.[^"\\]*)*")(?=\s*:)|"[^"\\]*(?:\\.[^"\\]*)*"|[{}\n]/g,
+  )) {
+    if (token === "\n") line += 1;
+    else if (token === "{") depth += 1;
+    else if (token === "}") depth -= 1;
+    else if (key !== undefined && depth === 1) lines.set(JSON.parse(key), line);
+  }
+  return lines;
+}

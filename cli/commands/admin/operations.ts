@@ -1,0 +1,87 @@
+import { openApi } from "../../api/api.ts";
+import { fetchAll, print, printList, showOne } from "../../api/documents.ts";
+import type { Answered } from "../../api/response-types.ts";
+import { type Action, withActions } from "../../args/actions.ts";
+import * as set from "../../args/flags.ts";
+import type { Run } from "../../command.ts";
+import { durationText } from "../../output/plan.ts";
+import { follow, waitingText } from "../../output/progress.ts";
+import { type Column, show as shown } from "../../output/table.ts";
+import { changeByPlan, send } from "./change.ts";
+
+const columns: readonly Column<Answered<"Operation">>[] = [
+  { title: "ID", cell: (operation) => operation.id, right: true },
+  { title: "KIND", cell: (operation) => operation.kind },
+  { title: "STATE", cell: (operation) => operation.state },
+  { title: "DONE", cell: doneText, right: true },
+  { title: "LEFT", cell: leftText, right: true },
+  { title: "STARTED", cell: (operation) => operation.started_at },
+  { title: "REASON", cell: reasonText },
+];
+
+function doneText({ progress }: Answered<"Operation">): string {
+  return typeof progress === "number" ? `${Math.floor(progress * 100)} %` : "-";
+}
+
+function leftText(operation: Answered<"Operation">): string {
+  return operation.state === "running" ? durationText(operation.eta_ms) : "-";
+}
+
+function reasonText({ reason, blocked_by: blocked, detail }: Answered<"Operation">): string {
+  return [
+    shown(reason),
+    ...(typeof detail === "string" ? [detail] : []),
+    ...(typeof blocked === "string" ? [waitingText(blocked)] : []),
+  ].join("; ");
+}
+
+function pathOf(id: string): string {
+  return `/v1/admin/operations/${encodeURIComponent(id)}`;
+}
+
+const list: Action = {
+  flags: [set.operationState],
+  run: async (context) => {
+    const state = context.values.get(set.operationState);
+    const query = state === undefined ? {} : { state };
+    return printList(
+      context,
+      columns,
+      await fetchAll<"Operation">(openApi(context), "/v1/admin/operations", query),
+    );
+  },
+};
+
+const show: Action = {
+  names: "operation",
+  flags: [],
+  run: (context, id) => showOne(context, pathOf(id)),
+};
+
+const wait: Action = {
+  names: "operation",
+  flags: [],
+  run: (context, id) => follow(context, id, `operation ${id} is done`),
+};
+
+const cancel: Action = {
+  names: "operation",
+  flags: [],
+  run: async (context, id) => {
+    const after = await send(context, { method: "DELETE", path: pathOf(id) });
+    return print(context, after, () => `operation ${id} is ${shown(after["state"] ?? "cancelled")}\n`);
+  },
+};
+
+/** `kvorum operations [show|wait|cancel ID]` */
+export const operations: Run = withActions("operations", [set.operationState], list, { show, wait, cancel });
+
+/** `kvorum rebalance [--dry-run] [--plan ID]` */
+export const rebalance: Run = (context) => {
+  const body = { plan: context.values.get(set.plan) };
+  return changeByPlan(
+    context,
+    { method: "POST", path: "/v1/admin/rebalance", body },
+    "the cluster is rebalanced",
+  );
+};

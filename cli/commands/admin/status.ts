@@ -1,0 +1,72 @@
+import { fetchOne, print } from "../../api/documents.ts";
+import type { Answered } from "../../api/response-types.ts";
+import { keyspace } from "../../args/flags.ts";
+import { UsageError } from "../../args/setting.ts";
+import type { Context, Run } from "../../command.ts";
+import { facts, show } from "../../output/table.ts";
+import { orWithoutQuorum } from "./without-quorum.ts";
+
+/** `kvorum status` */
+export const status: Run = orWithoutQuorum(async (context) => {
+  const cluster = await fetchOne<"Cluster">(context, "/v1/admin/cluster");
+  const { placement = {}, nodes = {}, shards = {}, can_lose: canLose = {} } = cluster;
+  return print(context, cluster, () =>
+    facts([
+      ["cluster", `${cluster.cluster} (${cluster.cluster_id})`],
+      ["version", cluster.version],
+      [
+        "placement",
+        `leader ${placement.leader ?? "none"}, term ${placement.term}, on ${listText(placement.members)}`,
+      ],
+      ["nodes", counts(nodes)],
+      ["shards", counts(shards)],
+      [
+        "can lose",
+        `${canLose.nodes ?? "-"} ${canLose.nodes === 1 ? "node" : "nodes"}: ${canLose.reason ?? "-"}`,
+      ],
+    ]),
+  );
+});
+
+/** `kvorum locate KEY` */
+export const locate: Run = async (context) => {
+  const found = await findKey<"Location">(context, "/v1/admin/locate");
+  return print(context, found, () => facts(placeOf(found)));
+};
+
+/** `kvorum why KEY` */
+export const why: Run = async (context) => {
+  const found = await findKey<"Why">(context, "/v1/admin/why");
+  const decisions = (found.decisions ?? []).map(
+    ({ at, kind, reason }) => `${show(at)}  ${show(kind)}: ${show(reason)}\n`,
+  );
+  const told = decisions.length === 0 ? ["no decision about it is kept\n"] : decisions;
+  return print(context, found, () => `${facts(placeOf(found))}\n${told.join("")}`);
+};
+
+function findKey<Name extends "Location" | "Why">(context: Context, path: string): Promise<Answered<Name>> {
+  const key = context.args[0] ?? "";
+  if (key === "") throw new UsageError("key: expected at least one byte");
+  const name = context.values.get(keyspace);
+  const query = name === undefined ? { key } : { key, keyspace: name };
+  return fetchOne<Name>(context, path, query);
+}
+
+function placeOf({ shard, leader, replicas, epoch }: Answered<"Location">): [string, unknown][] {
+  return [
+    ["shard", shard],
+    ["leader", leader],
+    ["replicas", replicas],
+    ["epoch", `version ${epoch?.version}, conf_version ${epoch?.conf_version}`],
+  ];
+}
+
+function counts(document: object): string {
+  return Object.entries(document)
+    .map(([what, count]) => `${count} ${what.replaceAll("_", "-")}`)
+    .join(", ");
+}
+
+function listText(names: readonly string[] = []): string {
+  return names.length > 0 ? names.join(", ") : "-";
+}

@@ -1,0 +1,81 @@
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { type Answer, type Asked, CliBench } from "../../testing/fixture.ts";
+
+let bench: CliBench;
+
+beforeEach(async () => {
+  bench = await CliBench.open();
+});
+
+afterEach(() => bench.close());
+
+const group = (id: number, hasQuorum: boolean): object => ({
+  ...{ id, has_quorum: hasQuorum, leader: null, leaderless_since: null },
+  replicas: ["n1", "n2", "n3"],
+});
+
+const heardAt = "2026-11-21T09:46:24.821Z";
+/** n3 of a cluster whose other two nodes are gone; n4 was never met. */
+const view = {
+  ...{ node: "n3", at: "2026-11-21T09:50:00.000Z", cluster_id: "c" },
+  nodes: [
+    { name: "n1", http: "127.0.0.1:1", up: false, heard_at: heardAt },
+    { name: "n2", http: "127.0.0.1:1", up: false, heard_at: null },
+  ],
+  groups: [group(0, false), group(1, false), group(2, false), group(3, true)],
+};
+
+function alone({ url }: Asked): Answer {
+  if (url === "/v1/local") return { body: JSON.stringify(view) };
+  const problem = { code: "unavailable", detail: "placement has no leader", retryable: false };
+  return { status: 503, body: JSON.stringify(problem) };
+}
+
+describe("without a quorum", () => {
+  const told = [
+    "NODE  STATE    LAST HEARD                HTTP",
+    `n1    silent   ${heardAt}  127.0.0.1:1`,
+    "n2    silent   -                         127.0.0.1:1",
+    "n3    answers  now                       -",
+  ];
+  const shards = "2 of 3 shards that they hold are without a quorum: 1, 2";
+  const advice =
+    "to do: start n1, n2 again, with the data they had, or mend the network between them and the others";
+
+  it.each(["status", "nodes"])(
+    "%s tells who is gone since when, what is out and what to do",
+    async (name) => {
+      bench.answer = alone;
+      const { code, out, err } = await bench.kvorum([name]);
+      expect({ code, err }).toEqual({ code: 5, err: "kvorum: unavailable: placement has no leader\n" });
+      expect(out.split("\n").slice(0, 4)).toEqual(told);
+      expect(out).toContain("placement has no quorum");
+      expect(out).toContain(`${shards}\n${advice}\n`);
+    },
+  );
+
+  it("doctor does so too", async () => {
+    bench.answer = alone;
+    const { code, out } = await bench.kvorum(["doctor"]);
+    expect(code).toBe(1);
+    for (const line of [...told, shards, advice]) expect(out).toContain(`failed   cluster: ${line}\n`);
+  });
+
+  it("scripts get what each node said", async () => {
+    bench.answer = alone;
+    const { out } = await bench.kvorum(["status", "--json"]);
+    expect(JSON.parse(out)).toEqual(view);
+  });
+
+  it("says so where no member of placement answers", async () => {
+    const groups = view.groups.slice(1);
+    bench.answer = (asked) =>
+      asked.url === "/v1/local" ? { body: JSON.stringify({ ...view, groups }) } : alone(asked);
+    expect((await bench.kvorum(["status"])).out).toContain("no member of placement answers");
+  });
+
+  it("where nobody knows more, the error stands alone", async () => {
+    bench.answer = () => ({ status: 503, body: "{}" });
+    expect(await bench.kvorum(["status"])).toMatchObject({ code: 5, out: "" });
+  });
+});

@@ -1,0 +1,135 @@
+import { defaultUrls, openApi } from "../../api/api.ts";
+import { asDocument } from "../../api/documents.ts";
+import type { Answered } from "../../api/response-types.ts";
+import { json, url } from "../../args/flags.ts";
+import type { Context, Run } from "../../command.ts";
+import { CommandError, exitCodes } from "../../exit-codes.ts";
+import { table } from "../../output/table.ts";
+
+/**
+ * What the nodes say that still answer, where nobody can speak for the cluster as a whole.
+ * @module
+ */
+
+type LocalView = Answered<"LocalView">;
+
+const idsShown = 20;
+
+/** What is known of a node from all that answer. */
+interface Seen {
+  readonly name: string;
+  readonly state: "answers" | "up" | "silent";
+  readonly heardAt: string | undefined;
+  readonly http: string | undefined;
+}
+
+/** Runs `run`; where placement does not answer, tells what each node knows, and ends with the same exit code. */
+export function orWithoutQuorum(run: Run): Run {
+  return async (context) => {
+    try {
+      return await run(context);
+    } catch (error) {
+      if (!(error instanceof CommandError) || error.exitCode !== exitCodes.unavailable) throw error;
+      const views = await localViews(context);
+      if (views.length === 0) throw error;
+      const lines = context.values.get(json, false)
+        ? views.map((view) => JSON.stringify(view))
+        : report(views);
+      context.io.out(lines.map((line) => `${line}\n`).join(""));
+      throw error;
+    }
+  };
+}
+
+/** Of the nodes at `--url`, and of those that they know. */
+export async function localViews(context: Context): Promise<readonly LocalView[]> {
+  const given = context.values.get(url, defaultUrls);
+  const first = await Promise.all(given.map((base) => ask(context, base)));
+  const { protocol } = new URL(given[0] ?? "http://localhost");
+  const asked = new Set(given.map((base) => new URL(base).host));
+  const others = first
+    .flatMap((view) => view?.nodes ?? [])
+    .flatMap(({ http = "" }) => (http === "" || asked.has(http) ? [] : [`${protocol}//${http}`]))
+    // A URL cannot name the zone of a link-local IPv6 address.
+    .filter((address) => URL.canParse(address));
+  const more = await Promise.all([...new Set(others)].map((base) => ask(context, base)));
+  const views = [...first, ...more].filter((view) => view !== undefined);
+  return views.filter(({ node }, i) => views.findIndex((one) => one.node === node) === i);
+}
+
+/** Undefined where nobody answers, or a router, which knows nothing by itself. */
+async function ask(context: Context, base: string): Promise<LocalView | undefined> {
+  try {
+    return asDocument(await openApi(context, [base]).json({ method: "GET", path: "/v1/local" })) as LocalView;
+  } catch (error) {
+    if (error instanceof CommandError) return undefined;
+    throw error;
+  }
+}
+
+/** For people: who is gone and since when, what is out, what to do. */
+export function report(views: readonly LocalView[]): readonly string[] {
+  const nodes = nodesOf(views);
+  const silent = nodes.filter(({ state }) => state === "silent").map(({ name }) => name);
+  const out = groupsOut(views);
+  const shards = out.filter((id) => id !== 0);
+  const known = new Set(views.flatMap(({ groups = [] }) => groups.map(({ id }) => id)));
+  const columns = [
+    { title: "NODE", cell: ({ name }: Seen) => name },
+    { title: "STATE", cell: ({ state }: Seen) => state },
+    { title: "LAST HEARD", cell: ({ state, heardAt }: Seen) => (state === "silent" ? heardAt : "now") },
+    { title: "HTTP", cell: ({ http }: Seen) => http },
+  ];
+  return [
+    ...table(columns, nodes).trimEnd().split("\n"),
+    "",
+    placementText(out.includes(0), known.has(0)),
+    shards.length === 0
+      ? "no shard that they hold is without a quorum"
+      : `${shards.length} of ${known.size - (known.has(0) ? 1 : 0)} shards that they hold are without a quorum: ${idsText(shards)}`,
+    ...(out.length === 0 || silent.length === 0 ? [] : adviceFor(silent)),
+  ];
+}
+
+function placementText(isOut: boolean, isKnown: boolean): string {
+  if (isOut) return "placement has no quorum: nothing about the cluster can be changed";
+  return isKnown
+    ? "placement has a quorum, as far as these nodes know: ask again in a moment"
+    : "no member of placement answers: nothing about the cluster can be changed from here";
+}
+
+function adviceFor(silent: readonly string[]): readonly string[] {
+  return [
+    `to do: start ${silent.join(", ")} again, with the data they had, or mend the network between them and the others`,
+    "only if they are lost for good: kvorum recover --help",
+  ];
+}
+
+function nodesOf(views: readonly LocalView[]): readonly Seen[] {
+  const seen = new Map<string, Seen>();
+  for (const { name = "", http, up, heard_at } of views.flatMap(({ nodes = [] }) => nodes)) {
+    const before = seen.get(name);
+    const heardAt = [before?.heardAt, heard_at ?? undefined]
+      .filter((at) => at !== undefined)
+      .sort()
+      .at(-1);
+    const isUp = up === true || before?.state === "up";
+    seen.set(name, { name, http, state: isUp ? "up" : "silent", heardAt });
+  }
+  for (const { node: name = "" } of views)
+    seen.set(name, { name, http: seen.get(name)?.http, state: "answers", heardAt: undefined });
+  return [...seen.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+/** Without a quorum as far as anybody knows. */
+function groupsOut(views: readonly LocalView[]): readonly number[] {
+  const groups = views.flatMap((view) => view.groups ?? []);
+  const served = new Set(groups.filter((group) => group.has_quorum === true).map(({ id }) => id));
+  const ids = new Set(groups.flatMap(({ id }) => (id === undefined || served.has(id) ? [] : [id])));
+  return [...ids].sort((a, b) => a - b);
+}
+
+function idsText(ids: readonly number[]): string {
+  const more = ids.length - idsShown;
+  return `${ids.slice(0, idsShown).join(", ")}${more > 0 ? ` and ${more} more` : ""}`;
+}

@@ -1,0 +1,342 @@
+import { createHash } from "node:crypto";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { evenBoundaries, slotOf } from "#proto";
+import { type Answer, type Asked, CliBench, ndjson, problem } from "../../testing/fixture.ts";
+
+let bench: CliBench;
+let folder: string;
+
+beforeEach(async () => {
+  bench = await CliBench.open();
+  folder = mkdtempSync(join(tmpdir(), "kvorum-cli-"));
+});
+
+afterEach(() => {
+  bench.close();
+  rmSync(folder, { recursive: true });
+});
+
+const item = (key: string, revision: number, more: object = {}): object => ({
+  ...{ key, value: `of ${key}`, revision, content_type: "text/plain" },
+  ...more,
+});
+
+/** @param keyspace - its name, or the fields of the header that describe it */
+function partOf(
+  keyspace: string | object,
+  [start, end]: readonly [string, string],
+  ...items: readonly object[]
+): string {
+  const at = `2026-11-21T09:00:0${start.length}.000Z`;
+  const about = typeof keyspace === "string" ? { keyspace, partition: "range" } : keyspace;
+  const head = { backup: 1, ...about, start, end, revision: 9, at };
+  const lines = ndjson(head, ...items);
+  const sha256 = createHash("sha256").update(lines).digest("hex");
+  return lines + ndjson({ keys: items.length, sha256 });
+}
+
+const first = partOf("default", ["", "62"], item("a", 5), item("aa", 6));
+const second = partOf("default", ["62", ""], item("b", 7));
+const users = partOf("users", ["", ""]);
+
+/** A cluster of two keyspaces, the first with two shards. */
+function serving({ url }: Asked): Answer {
+  if (url === "/v1/admin/keyspaces") {
+    const items = [{ name: "default" }, { name: "users" }];
+    return { body: JSON.stringify({ items, cursor: null }) };
+  }
+  const found: Readonly<Record<string, string>> = {
+    "/v1/admin/config": '{"max_value_bytes":100}',
+    "/v1/backup": first,
+    "/v1/backup?part=62": second,
+    "/v1/ks/users/backup": users,
+  };
+  return { body: found[url] ?? "" };
+}
+
+const urls = (): readonly string[] => bench.requests.map(({ url }) => url);
+
+describe("kvorum backup", () => {
+  it("has all parts of all keyspaces in a directory, and says at the end that it is whole", async () => {
+    bench.answer = serving;
+    expect(await bench.kvorum(["backup", folder])).toEqual({
+      code: 0,
+      out:
+        "default: 3 keys in 2 parts, as of 2026-11-21T09:00:00.000Z to 2026-11-21T09:00:02.000Z\n" +
+        "users: 0 keys in 1 parts, as of 2026-11-21T09:00:00.000Z\n",
+      err: "",
+    });
+    expect(readdirSync(join(folder, "default"))).toEqual(["000001.ndjson", "000002.ndjson"]);
+    expect(readFileSync(join(folder, "default", "000001.ndjson"), "utf8")).toBe(first);
+    expect(JSON.parse(readFileSync(join(folder, "backup.json"), "utf8"))).toMatchObject({ parts: 3 });
+    const again = await bench.kvorum(["backup", folder]);
+    expect(again).toMatchObject({ code: 1, err: expect.stringContaining("name another directory") });
+  });
+
+  it("writes the same to stdout", async () => {
+    bench.answer = serving;
+    const { out } = await bench.kvorum(["backup", "-"]);
+    expect(out.startsWith(first + second + users)).toBe(true);
+    expect(JSON.parse(out.slice((first + second + users).length))).toMatchObject({
+      complete: true,
+      parts: 3,
+    });
+  });
+
+  it("goes on behind the parts that an attempt has left, and takes none that broke off", async () => {
+    const cut = second.slice(0, second.indexOf("\n") + 1);
+    bench.answer = (asked) => (asked.url.includes("part=") ? { body: cut } : serving(asked));
+    const broken = await bench.kvorum(["backup", folder, "--keyspace", "default"]);
+    expect(broken).toMatchObject({ code: 1, err: expect.stringContaining("it is cut short") });
+    bench.requests.length = 0;
+    bench.answer = serving;
+    expect(await bench.kvorum(["backup", folder, "--keyspace", "default"])).toMatchObject({ code: 0 });
+    expect(urls()).toEqual(["/v1/admin/keyspaces", "/v1/backup?part=62"]);
+  });
+
+  it.each([
+    { change: "another origin", before: { origin: 1 }, after: { origin: 2 }, code: 1 },
+    { change: "another partition", before: {}, after: { partition: "hash" }, code: 1 },
+    { change: "an upgrade", before: {}, after: { origin: 2 }, code: 0 },
+    { change: "an older node", before: { origin: 1 }, after: {}, code: 0 },
+  ])("joins parts of one history only (R43): $change", async ({ before, after, code }) => {
+    const about = { keyspace: "default", partition: "range" };
+    const parts: Readonly<Record<string, string>> = {
+      "/v1/backup": partOf({ ...about, ...before }, ["", "62"]),
+      "/v1/backup?part=62": partOf({ ...about, ...after }, ["62", ""]),
+    };
+    bench.answer = (asked) => (asked.url in parts ? { body: parts[asked.url] ?? "" } : serving(asked));
+    const err = code === 0 ? "" : expect.stringContaining("was recovered or re-created");
+    expect(await bench.kvorum(["backup", folder, "--keyspace", "default"])).toMatchObject({ code, err });
+    expect(readdirSync(folder).includes("backup.json")).toBe(code === 0);
+  });
+
+  it("does not make up a keyspace", async () => {
+    bench.answer = serving;
+    expect(await bench.kvorum(["backup", folder, "--keyspace", "none"])).toMatchObject({ code: 3 });
+  });
+});
+
+describe("kvorum restore", () => {
+  interface Put {
+    readonly put: { readonly key: string; readonly if_revision: number; readonly ttl?: string };
+  }
+  const putsOf = ({ body }: Asked): Put["put"][] => JSON.parse(body).ops.map(({ put }: Put) => put);
+  /** Keys that are there, by revision. */
+  const holding =
+    (present: Readonly<Record<string, number>>) =>
+    (asked: Asked): Answer => {
+      if (!asked.url.endsWith("/batch")) return serving(asked);
+      const results = putsOf(asked).map(({ key, if_revision }) => {
+        const revision = present[key] ?? 0;
+        if (revision === if_revision) return { revision: 99 };
+        return { error: { status: 412, code: "precondition_failed", revision, retryable: false } };
+      });
+      return { body: JSON.stringify({ results }) };
+    };
+  const whole = (...parts: readonly string[]): string =>
+    parts.join("") + ndjson({ complete: true, parts: parts.length });
+
+  it("puts what is missing or older here, and leaves what is newer", async () => {
+    bench.answer = holding({ aa: 4, b: 8 });
+    const restored = await bench.kvorum(["restore", "-"], { input: whole(first, second, users) });
+    expect(restored).toEqual({ code: 0, out: "restored 2 keys, left 1 that are newer here\n", err: "" });
+    const puts = bench.requests.filter(({ url }) => url.endsWith("/batch")).map(putsOf);
+    expect(puts.map((some) => some.map(({ key, if_revision }) => `${key}@${if_revision}`))).toEqual([
+      ["a@0", "aa@0"],
+      ["aa@4"],
+      ["b@0"],
+    ]);
+  });
+
+  it("gives keys the time they had left, and makes keyspaces that are missing", async () => {
+    const gone = item("gone", 5, { expires: "2020-01-01T00:00:00.000Z" });
+    const later = item("later", 5, { expires: new Date(Date.now() + 3_600_000).toISOString() });
+    bench.answer = holding({});
+    const input = whole(partOf("jobs", ["", ""], gone, later));
+    expect(await bench.kvorum(["restore", "-"], { input })).toMatchObject({ out: "restored 1 key\n" });
+    const made = bench.requests.find(({ method, url }) => method === "POST" && url === "/v1/admin/keyspaces");
+    expect(JSON.parse(made?.body ?? "")).toEqual({ name: "jobs", partition: "range", shards: 1 });
+    const [put] = bench.requests.filter(({ url }) => url === "/v1/ks/jobs/batch").flatMap(putsOf);
+    expect(Number.parseInt(put?.ttl ?? "", 10)).toBeGreaterThan(3_000_000);
+  });
+
+  it("restores nothing of a directory in which anything is damaged, or that is not whole", async () => {
+    bench.answer = serving;
+    await bench.kvorum(["backup", folder]);
+    const path = join(folder, "default", "000002.ndjson");
+    writeFileSync(path, second.replace("of b", "of c"));
+    bench.requests.length = 0;
+    expect(await bench.kvorum(["restore", folder])).toMatchObject({
+      code: 1,
+      err: `kvorum: ${path}, line 3: the backup is damaged in the part of default from 62: its checksum does not match\n  no key was restored\n`,
+    });
+    rmSync(path);
+    expect(await bench.kvorum(["restore", folder])).toMatchObject({
+      code: 1,
+      err: "kvorum: the backup is damaged: the part of default from 62 is missing\n  no key was restored\n",
+    });
+    rmSync(join(folder, "backup.json"));
+    expect(await bench.kvorum(["restore", folder])).toMatchObject({ code: 1 });
+    expect(bench.requests).toEqual([]);
+  });
+
+  it("misses a whole keyspace that is gone from the directory", async () => {
+    bench.answer = serving;
+    await bench.kvorum(["backup", folder]);
+    rmSync(join(folder, "users"), { recursive: true });
+    expect(await bench.kvorum(["restore", folder])).toMatchObject({
+      code: 1,
+      err: "kvorum: the backup is damaged: of its 3 parts 2 are here\n  no key was restored\n",
+    });
+  });
+
+  it.each([
+    { name: "is cut between parts", rest: "", why: "the backup is cut short" },
+    { name: "is cut within a part", rest: second.slice(0, 150), why: "cut short" },
+    { name: "is damaged", rest: second.replace("of b", "of c"), why: "checksum" },
+    { name: "lacks a part", rest: users, why: "the part of default from 62 is missing" },
+  ])("writes nothing of a stream that $name, and with --stream only its complete parts", async (at) => {
+    bench.answer = holding({});
+    const refused = await bench.kvorum(["restore", "-"], { input: first + at.rest });
+    expect(refused).toMatchObject({ code: 1, out: "", err: expect.stringContaining(at.why) });
+    expect(bench.requests).toEqual([]);
+    const cut = await bench.kvorum(["restore", "-", "--stream"], { input: first + at.rest });
+    expect(cut).toMatchObject({ code: 1, out: "", err: expect.stringContaining(at.why) });
+    expect(cut.err).toContain("\n  restored 2 keys; they stay");
+    const puts = bench.requests.filter(({ url }) => url.endsWith("/batch")).flatMap(putsOf);
+    expect(puts.map(({ key }) => key)).toEqual(["a", "aa"]);
+  });
+
+  it("counts what a batch had put before one of its shards was asked again", async () => {
+    const present: Record<string, number> = {};
+    let refusals = 1;
+    bench.answer = (asked) => {
+      if (!asked.url.endsWith("/batch") || refusals-- <= 0) return holding(present)(asked);
+      present["a"] = 99;
+      const error = { status: 503, code: "unavailable", retryable: true, outcome: "not_applied" };
+      return { body: JSON.stringify({ results: [{ revision: 99 }, { error }] }) };
+    };
+    const input = whole(partOf("default", ["", ""], item("a", 5), item("aa", 6)));
+    expect(await bench.kvorum(["restore", "-"], { input })).toMatchObject({ out: "restored 2 keys\n" });
+  });
+
+  const posts = (): readonly Asked[] => bench.requests.filter(({ method }) => method === "POST");
+  const created = (): readonly unknown[] =>
+    posts().flatMap(({ url, body }) => (url === "/v1/admin/keyspaces" ? [JSON.parse(body)] : []));
+
+  it("counts its own writes as restored after a lost response", async () => {
+    bench.answer = (asked) => {
+      if (asked.url.startsWith("/v1/kv?")) return { body: asked.url.endsWith("=%61") ? "of a" : "a user's" };
+      return asked.method === "POST" && posts().length === 1 ? "hang up" : holding({ a: 99, aa: 99 })(asked);
+    };
+    const input = whole(partOf("default", ["", ""], item("a", 5), item("aa", 6)));
+    expect((await bench.kvorum(["restore", "-"], { input })).out).toBe(
+      "restored 1 key, left 1 that are newer here\n",
+    );
+  });
+
+  it("counts the keys of a batch that failed in part", async () => {
+    const failed = (outcome: string): object => ({ error: { status: 507, code: "storage_full", outcome } });
+    const results = [{}, failed("not_applied"), {}, failed("unknown")];
+    bench.answer = (asked) =>
+      asked.method === "POST" ? { body: JSON.stringify({ results }) } : serving(asked);
+    const input = whole(partOf("default", ["", ""], ...["a", "b", "c", "d"].map((key) => item(key, 5))));
+    expect(await bench.kvorum(["restore", "-"], { input })).toMatchObject({
+      code: 5,
+      err: expect.stringContaining("restored 2 keys; 1 more may have been written"),
+    });
+  });
+
+  it("changes nothing if a value exceeds max_value_bytes, unless its keyspace is left out", async () => {
+    bench.answer = holding({});
+    const input = whole(first, second, partOf("jobs", ["", ""], item("big", 5, { value: "x".repeat(101) })));
+    expect(await bench.kvorum(["restore", "-"], { input })).toEqual({
+      code: 1,
+      out: "",
+      err:
+        "kvorum: the value of big in keyspace jobs has 101 bytes, but max_value_bytes of this cluster is 100: " +
+        'raise it with "kvorum config set max_value_bytes=101"\n  no key was restored\n',
+    });
+    expect(posts()).toEqual([]);
+    expect((await bench.kvorum(["restore", "-", "--keyspace", "default"], { input })).out).toBe(
+      "restored 3 keys\n",
+    );
+  });
+
+  it("fails for a keyspace that the backup lacks", async () => {
+    const missing = await bench.kvorum(["restore", "-", "--keyspace", "user"], { input: whole(users) });
+    expect(missing).toMatchObject({ code: 3, err: "kvorum: the backup has no keyspace user\n" });
+  });
+
+  it("reads a stream that PowerShell saved to a file", async () => {
+    bench.answer = holding({});
+    const path = join(folder, "all.ndjson");
+    writeFileSync(path, `\ufeff${whole(first, second).replaceAll("\n", "\r\n")}`, "utf16le");
+    expect(await bench.kvorum(["restore", path])).toEqual({ code: 0, out: "restored 3 keys\n", err: "" });
+  });
+
+  const jobs = { keyspace: "jobs", partition: "hash", slots: 8, shards: 2, replicas: 5 };
+  const withJobs = whole(first, second, partOf(jobs, ["", "0004"]), partOf(jobs, ["0004", ""]));
+
+  it.each([{ flags: [] }, { flags: ["--stream"] }])(
+    "creates a keyspace in its saved shape: $flags",
+    async ({ flags }) => {
+      bench.answer = holding({});
+      expect(await bench.kvorum(["restore", "-", ...flags], { input: withJobs })).toMatchObject({ code: 0 });
+      expect(created()).toEqual([{ name: "jobs", partition: "hash", slots: 8, shards: 2, replicas: 5 }]);
+    },
+  );
+
+  it("writes no key if a keyspace cannot be created", async () => {
+    bench.answer = (asked) => (asked.method === "POST" ? problem(409, "blocked") : serving(asked));
+    const { code, err } = await bench.kvorum(["restore", "-"], { input: withJobs });
+    expect(code).toBe(1);
+    expect(err).toContain("kvorum keyspaces create jobs --partition hash --slots 8 --shards 2 --replicas 5");
+    expect(posts().map(({ url }) => url)).toEqual(["/v1/admin/keyspaces"]);
+  });
+
+  it("warns if an existing keyspace has another shape", async () => {
+    const items = [{ name: "jobs", partition: "hash", slots: 256, shards: 2, replicas: 5 }];
+    bench.answer = (asked) =>
+      asked.url === "/v1/admin/keyspaces" ? { body: JSON.stringify({ items }) } : holding({})(asked);
+    expect(await bench.kvorum(["restore", "-"], { input: withJobs })).toMatchObject({
+      code: 0,
+      err: "kvorum: warning: keyspace jobs exists and keeps its slots 256 (backup: 8)\n",
+    });
+  });
+
+  it.each([
+    { slots: 1, shards: 1, keys: 20 },
+    { slots: 16, shards: 1, keys: 20 },
+    { slots: 256, shards: 1, keys: 0 },
+    { slots: 1_024, shards: 3, keys: 0 },
+    { slots: 65_536, shards: 2, keys: 20 },
+  ])(
+    "infers $slots slots and $shards shards from an old backup of $keys keys",
+    async ({ slots, shards, keys }) => {
+      const all = Array.from({ length: keys }, (_, i) => `k${i}`)
+        .sort()
+        .map((key) => ({ key, slot: slotOf(Buffer.from(key), slots) }))
+        .sort((a, b) => a.slot - b.slot);
+      const bounds = evenBoundaries(slots, shards).map((bound) => Buffer.from(bound).toString("hex"));
+      const parts = bounds.slice(1).map((end, i) => {
+        const start = bounds[i] ?? "";
+        const own = all.filter(
+          ({ slot }) => slot >= Number(`0x0${start}`) && (end === "" || slot < Number(`0x${end}`)),
+        );
+        return partOf(
+          { keyspace: "jobs", partition: "hash" },
+          [start, end],
+          ...own.map(({ key }) => item(key, 5)),
+        );
+      });
+      bench.answer = holding({});
+      await bench.kvorum(["restore", "-"], { input: whole(...parts) });
+      expect(created()).toEqual([{ name: "jobs", partition: "hash", slots, shards }]);
+    },
+  );
+});

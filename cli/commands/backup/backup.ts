@@ -1,0 +1,157 @@
+import { createReadStream, existsSync } from "node:fs";
+import { mkdir, mkdtemp, open, rename, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { type Api, openApi } from "../../api/api.ts";
+import { fetchAll } from "../../api/documents.ts";
+import { basePath } from "../../api/keys.ts";
+import { json, keyspace } from "../../args/flags.ts";
+import type { Context, Run } from "../../command.ts";
+import { CommandError, exitCodes } from "../../exit-codes.ts";
+import { checkPart, type PartHead, PartOrder, partPath, partsIn, writePart } from "./parts.ts";
+
+/** Says that a backup is whole. */
+export const completeName = "backup.json";
+/** Behind each of them a part that broke off is read anew, as the shard is then. */
+const pausesMs = [200, 1_000, 5_000];
+
+interface BackedUp {
+  readonly keyspace: string;
+  readonly parts: number;
+  readonly keys: number;
+  /** When the first of its parts was so, and the last. */
+  readonly from: string;
+  readonly to: string;
+}
+
+/** Takes a part that is whole, as a file. */
+type Take = (path: string) => Promise<void>;
+
+/** `kvorum backup DIR|-` */
+export const backup: Run = (context) => {
+  const [target = ""] = context.args;
+  return target === "-" ? toStdout(context) : toFolder(context, target);
+};
+
+async function toFolder(context: Context, folder: string): Promise<number> {
+  const complete = join(folder, completeName);
+  if (existsSync(complete)) {
+    throw new CommandError(
+      exitCodes.failed,
+      `${folder} holds a backup that is whole: name another directory`,
+    );
+  }
+  const done = await backUp(context, folder, async () => {});
+  const file = await open(`${complete}.unfinished`, "w");
+  await file.write(completeLine(done));
+  await file.sync();
+  await file.close();
+  await rename(`${complete}.unfinished`, complete);
+  const { io, values } = context;
+  const lines = done.map(({ keyspace: name, parts, keys, from, to }) => {
+    return `${name}: ${keys} keys in ${parts} parts, as of ${from}${from === to ? "" : ` to ${to}`}\n`;
+  });
+  io.out(values.get(json, false) ? completeLine(done) : lines.join(""));
+  return exitCodes.ok;
+}
+
+/** A part at a time, as one that breaks off could not be taken back. */
+async function toStdout(context: Context): Promise<number> {
+  const { io } = context;
+  const folder = await mkdtemp(join(tmpdir(), "kvorum-backup-"));
+  try {
+    const done = await backUp(context, folder, async (path) => {
+      for await (const chunk of createReadStream(path)) {
+        io.out(chunk as Uint8Array);
+        await io.flushed();
+      }
+      // Only its first lines are looked at again: to be gone would be to begin anew.
+      await rm(path);
+    });
+    io.out(completeLine(done));
+    return exitCodes.ok;
+  } finally {
+    await rm(folder, { recursive: true, force: true });
+  }
+}
+
+function completeLine(keyspaces: readonly BackedUp[]): string {
+  const parts = keyspaces.reduce((sum, one) => sum + one.parts, 0);
+  return `${JSON.stringify({ complete: true, parts, keyspaces })}\n`;
+}
+
+async function backUp(context: Context, folder: string, take: Take): Promise<readonly BackedUp[]> {
+  const api = openApi(context);
+  const wanted = context.values.get(keyspace);
+  const all = await fetchAll<"Keyspace">(api, "/v1/admin/keyspaces");
+  const names = all.flatMap(({ name }) => (name === undefined ? [] : [name]));
+  if (wanted !== undefined && !names.includes(wanted))
+    throw new CommandError(exitCodes.notFound, `there is no keyspace ${wanted}`);
+  const done: BackedUp[] = [];
+  for (const name of wanted === undefined ? names : [wanted])
+    done.push(await backUpKeyspace(context, api, { name, folder: join(folder, name), take }));
+  return done;
+}
+
+/** Goes on behind the parts that an earlier attempt has left. */
+async function backUpKeyspace(
+  { io }: Context,
+  api: Api,
+  { name, folder, take }: { readonly name: string; readonly folder: string; readonly take: Take },
+): Promise<BackedUp> {
+  // It will hold what the API gives for a token alone.
+  await mkdir(folder, { recursive: true, mode: 0o700 });
+  const left = await partsIn(folder);
+  const order = new PartOrder();
+  const sum = { keyspace: name, parts: 0, keys: 0, from: "", to: "" };
+  let previous: PartHead | undefined;
+  for (let part = ""; sum.parts === 0 || part !== ""; ) {
+    const path = left[sum.parts] ?? partPath(folder, sum.parts + 1);
+    if (sum.parts >= left.length) await fetchPart(io, api, { name, part, path });
+    const whole = await checkPart(path);
+    if (previous !== undefined) checkSameHistory(previous, whole);
+    previous = whole;
+    order.add(whole);
+    await take(path);
+    const { end, keys, at } = whole;
+    part = end;
+    sum.parts += 1;
+    sum.keys += keys;
+    sum.from = sum.from === "" || at < sum.from ? at : sum.from;
+    sum.to = at > sum.to ? at : sum.to;
+  }
+  return sum;
+}
+
+/**
+ * Parts of different histories describe no state that ever existed, and their boundaries may not even refer to the same keys.
+ * @throws CommandError
+ */
+function checkSameHistory(previous: PartHead, next: PartHead): void {
+  const { origin = next.origin, partition } = previous;
+  if (partition === next.partition && origin === (next.origin ?? origin)) return;
+  throw new CommandError(
+    exitCodes.failed,
+    `keyspace ${next.keyspace} was recovered or re-created after this backup started, or this is another cluster: start a new backup, in an empty directory`,
+  );
+}
+
+async function fetchPart(
+  io: Context["io"],
+  api: Api,
+  { name, part, path }: { readonly name: string; readonly part: string; readonly path: string },
+): Promise<void> {
+  const query = part === "" ? {} : { part };
+  for (const pauseMs of [...pausesMs, undefined]) {
+    try {
+      return await writePart(
+        path,
+        await api.lines({ method: "GET", path: `${basePath(name)}/backup`, query }),
+      );
+    } catch (error) {
+      if (pauseMs === undefined || !(error instanceof CommandError)) throw error;
+      io.err(`kvorum: ${name}: ${error.message}: once more\n`);
+      await io.sleep(pauseMs);
+    }
+  }
+}

@@ -1,0 +1,199 @@
+import { createHash } from "node:crypto";
+import { createReadStream } from "node:fs";
+import { open, readdir, rename } from "node:fs/promises";
+import { join } from "node:path";
+import { isName, type Partition } from "#proto";
+import { decodeLines, TextError, type TextLine } from "#runtime";
+import { asDocument, type Document } from "../../api/documents.ts";
+import { CommandError, exitCodes } from "../../exit-codes.ts";
+import { plainText } from "../../output/values.ts";
+import { parseRow, type Row } from "../data/rows.ts";
+
+/**
+ * A backup is a sequence of parts, each what one shard held at one revision, as `/v1/backup` gives it: a line that says
+ * what it is, a key a line, and a line with their number and the SHA-256 of all before. Behind the last part a line says
+ * that it is whole.
+ * @module
+ */
+
+/** The first line of a part. */
+export interface PartHead {
+  readonly keyspace: string;
+  readonly partition: Partition;
+  /** The keyspace's shape, which earlier releases did not record. `replicas` only if it overrides the cluster's setting. */
+  readonly slots?: number;
+  readonly shards?: number;
+  readonly replicas?: number;
+  readonly start: string;
+  /** Where the next part begins; empty: this one is the keyspace's last. */
+  readonly end: string;
+  /** Changes with a recovery, another cluster or a re-created keyspace. Earlier releases did not record it. */
+  readonly origin?: number;
+  readonly revision: number;
+  readonly at: string;
+}
+
+export type PartLine =
+  | { readonly kind: "head"; readonly head: PartHead }
+  | { readonly kind: "item"; readonly row: Row; readonly revision: number }
+  /** What came since the head is whole and undamaged. */
+  | { readonly kind: "end"; readonly keys: number }
+  /** Nothing is missing before it. */
+  | { readonly kind: "complete"; readonly parts: number };
+
+/** Reads the lines of parts, and checks each. */
+export class PartReader {
+  #hash = createHash("sha256");
+  #head: PartHead | undefined;
+  #keys = 0;
+  #number: number | undefined;
+  readonly #file: string;
+
+  /** @param file - the name for error messages */
+  constructor(file: string) {
+    this.#file = file;
+  }
+
+  /** @throws CommandError where it is damaged or cut short */
+  take({ number, text }: TextLine): PartLine {
+    this.#number = number;
+    const fields = documentIn(text);
+    if (fields === undefined) throw this.#damaged("the line is not JSON, or is cut short");
+    if (this.#head === undefined) {
+      if (typeof fields["complete"] === "boolean")
+        return { kind: "complete", parts: Number(fields["parts"]) };
+      if (fields["key"] !== undefined)
+        throw this.#damaged("a key precedes the header; for an export, use kvorum import");
+      if (fields["backup"] !== 1) throw this.#damaged("this is not a backup, or one of a newer version");
+      if (!isHead(fields)) throw this.#damaged("the header is invalid");
+      this.#head = fields;
+      this.#keys = 0;
+      this.#hash = createHash("sha256").update(`${text}\n`);
+      return { kind: "head", head: fields };
+    }
+    if (fields["key"] !== undefined) {
+      const row = parseRow(fields);
+      if (typeof row === "string") throw this.#damaged(row);
+      this.#hash.update(`${text}\n`);
+      this.#keys += 1;
+      return { kind: "item", row, revision: Number(fields["revision"]) };
+    }
+    const { sha256, keys, error } = fields;
+    if (error !== undefined) throw this.#damaged(plainText(asDocument(error)["detail"]));
+    if (keys !== this.#keys || sha256 !== this.#hash.digest("hex"))
+      throw this.#damaged("its checksum does not match");
+    this.#head = undefined;
+    return { kind: "end", keys: this.#keys };
+  }
+
+  /** Nothing more comes. @throws CommandError where something is missing */
+  end(): void {
+    if (this.#head !== undefined) throw this.#damaged("it is cut short");
+  }
+
+  #damaged(why: string): CommandError {
+    const { keyspace, start } = this.#head ?? {};
+    const which =
+      keyspace === undefined ? "" : ` in the part of ${keyspace} from ${start || "its beginning"}`;
+    const place = this.#number === undefined ? this.#file : `${this.#file}, line ${this.#number}`;
+    return new CommandError(exitCodes.failed, `${place}: the backup is damaged${which}: ${why}`);
+  }
+}
+
+function isHead(fields: Document): fields is Document & PartHead {
+  const { keyspace, partition, start, end, slots, shards, replicas } = fields;
+  return (
+    typeof keyspace === "string" &&
+    isName(keyspace) &&
+    (partition === "hash" || partition === "range") &&
+    [start, end].every((bound) => typeof bound === "string" && /^(?:[\da-f]{2})*$/.test(bound)) &&
+    [slots, shards, replicas].every((count) => count === undefined || Number.isSafeInteger(count))
+  );
+}
+
+function documentIn(line: string): Document | undefined {
+  try {
+    return asDocument(JSON.parse(line));
+  } catch {
+    return undefined;
+  }
+}
+
+/** Holds parts to follow each other without a gap, one keyspace after the other. */
+export class PartOrder {
+  #last: PartHead | undefined;
+  #parts = 0;
+
+  /** @throws CommandError where a part is missing before this one */
+  add(head: PartHead): void {
+    const { keyspace, end } = this.#last ?? { keyspace: head.keyspace, end: "" };
+    if (head.start !== end || (end !== "" && head.keyspace !== keyspace)) throw missing(keyspace, end);
+    this.#last = head;
+    this.#parts += 1;
+  }
+
+  /** @param parts - how many there must have been. @throws CommandError */
+  end(parts: number): void {
+    const { keyspace = "", end = "" } = this.#last ?? {};
+    if (end !== "") throw missing(keyspace, end);
+    if (parts !== this.#parts)
+      throw new CommandError(
+        exitCodes.failed,
+        `the backup is damaged: of its ${parts} parts ${this.#parts} are here`,
+      );
+  }
+}
+
+function missing(keyspace: string, start: string): CommandError {
+  const what = `the part of ${keyspace} from ${start || "its beginning"} is missing`;
+  return new CommandError(exitCodes.failed, `the backup is damaged: ${what}`);
+}
+
+/** What a file of one part holds, once all of it was read and is whole. @throws CommandError */
+export async function checkPart(path: string): Promise<PartHead & { readonly keys: number }> {
+  const reader = new PartReader(path);
+  let head: PartHead | undefined;
+  let keys: number | undefined;
+  try {
+    for await (const lines of decodeLines(path, createReadStream(path))) {
+      for (const line of lines) {
+        const read = reader.take(line);
+        if (read.kind === "head") head = read.head;
+        if (read.kind === "end") ({ keys } = read);
+      }
+    }
+  } catch (error) {
+    throw error instanceof TextError ? new CommandError(exitCodes.failed, error.message) : error;
+  }
+  reader.end();
+  if (head !== undefined && keys !== undefined) return { ...head, keys };
+  throw new CommandError(exitCodes.failed, `${path}: no part of a backup`);
+}
+
+/** Writes a part as it comes; the file has its name only once it is whole and on the disk. */
+export async function writePart(path: string, lines: AsyncIterable<readonly string[]>): Promise<void> {
+  const unfinished = `${path}.unfinished`;
+  const file = await open(unfinished, "w");
+  try {
+    for await (const some of lines) await file.write(some.map((line) => `${line}\n`).join(""));
+    await file.sync();
+  } finally {
+    await file.close();
+  }
+  await checkPart(unfinished);
+  await rename(unfinished, path);
+}
+
+/** Names sort as the parts do. */
+export function partPath(folder: string, number: number): string {
+  return join(folder, `${String(number).padStart(6, "0")}.ndjson`);
+}
+
+/** Files of whole parts, in their order. */
+export async function partsIn(folder: string): Promise<readonly string[]> {
+  const names = await readdir(folder);
+  return names
+    .filter((name) => /^\d+\.ndjson$/.test(name))
+    .sort()
+    .map((name) => join(folder, name));
+}

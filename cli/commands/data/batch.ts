@@ -1,0 +1,57 @@
+import { decodeText, parseSavedJson, TextError } from "#runtime";
+import { openApi } from "../../api/api.ts";
+import { asDocument, type Document, documentsOf, print } from "../../api/documents.ts";
+import { pathOf } from "../../api/keys.ts";
+import { RequestId } from "../../api/request-id.ts";
+import { file, idempotencyId, json } from "../../args/flags.ts";
+import { UsageError } from "../../args/setting.ts";
+import type { Context, Run } from "../../command.ts";
+import { exitCodeOf, exitCodes } from "../../exit-codes.ts";
+import { answerText } from "../../output/values.ts";
+import { openInput, readWhole } from "./input.ts";
+
+/** `kvorum batch`: what one operation failed with is told in its place, and the gravest is the exit code. */
+export const batch: Run = async (context) => {
+  const results = documentsOf((await send(context, "batch"))["results"]);
+  const asJson = context.values.get(json, false);
+  for (const result of results) context.io.out(`${asJson ? JSON.stringify(result) : answerText(result)}\n`);
+  return Math.max(exitCodes.ok, ...results.map(codeOf));
+};
+
+/** `kvorum txn` */
+export const txn: Run = async (context) => {
+  const answer = await send(context, "txn");
+  const succeeded = answer["succeeded"] === true;
+  print(context, answer, () =>
+    [succeeded ? "succeeded" : "did not succeed", ...documentsOf(answer["results"]).map(answerText)]
+      .map((line) => `${line}\n`)
+      .join(""),
+  );
+  return succeeded ? exitCodes.ok : exitCodes.condition;
+};
+
+async function send(context: Context, resource: string): Promise<Document> {
+  const body = await documentGiven(context);
+  const headers = { "content-type": "application/json" };
+  const id = new RequestId(context.values.get(idempotencyId));
+  return asDocument(
+    await openApi(context).json({ method: "POST", path: pathOf(context, resource), headers, id, body }),
+  );
+}
+
+/** Reads the JSON document as UTF-8. @throws UsageError for a syntax error, before anything is sent */
+async function documentGiven(context: Context): Promise<Uint8Array> {
+  const input = openInput(context, context.values.get(file));
+  try {
+    const text = decodeText(input.name, await readWhole(input));
+    parseSavedJson(input.name, text);
+    return Buffer.from(text);
+  } catch (error) {
+    throw error instanceof TextError ? new UsageError(error.message) : error;
+  }
+}
+
+/** The codes of outcome.ts grow with what they mean to whoever has to clean up. */
+function codeOf({ error }: Document): number {
+  return error === undefined ? exitCodes.ok : exitCodeOf(asDocument(error), false);
+}

@@ -1,0 +1,102 @@
+import { spawn } from "node:child_process";
+import { randomBytes } from "node:crypto";
+import { text } from "node:stream/consumers";
+import { defaultUrls, openApi, tlsReader } from "../../api/api.ts";
+import { asDocument, type Document, print } from "../../api/documents.ts";
+import * as set from "../../args/flags.ts";
+import type { Context, Run } from "../../command.ts";
+import { CommandError, exitCodes } from "../../exit-codes.ts";
+import { send } from "../admin/change.ts";
+import { benchProgram } from "../dev/bench-program.ts";
+import { batchesOf, putAll } from "./bulk-put.ts";
+import type { Row } from "./rows.ts";
+
+const keys = 10_000;
+
+/** `kvorum bench`, in a keyspace of its own, which goes when it is over. */
+export const bench: Run = async (context) => {
+  const { io } = context;
+  const keyspace = `bench-${randomBytes(4).toString("hex")}`;
+  const path = "/v1/admin/keyspaces";
+  const stopped = new AbortController();
+  io.onStop(() => stopped.abort());
+  await send(context, { method: "POST", path, body: { name: keyspace } });
+  try {
+    await fill(context, `/v1/ks/${keyspace}`);
+    const wish = await wishOf(context, keyspace);
+    io.err(`${wish.connections} clients ask for ${wish.seconds} s\n`);
+    const result = await measured(wish, stopped.signal);
+    return print(context, { workload: context.values.get(set.workload, "a"), ...result }, () =>
+      resultText(result),
+    );
+  } finally {
+    await send(context, { method: "DELETE", path: `${path}/${keyspace}` });
+  }
+};
+
+async function fill(context: Context, base: string): Promise<void> {
+  const api = openApi(context);
+  const rows = rowsOf(context.values.get(set.valueBytes, 128));
+  for await (const batch of batchesOf(rows)) {
+    const { error } = await putAll(context, api, base, batch);
+    if (error !== undefined) throw error;
+  }
+}
+
+/** With keys as `bench/load` names them. */
+function* rowsOf(valueBytes: number): Iterable<Row> {
+  for (let at = 0; at < keys; at++) {
+    const value = { base64: randomBytes(valueBytes).toString("base64") };
+    yield { key: `bench/${String(at).padStart(7, "0")}`, value };
+  }
+}
+
+/** As `bench/load/once.ts` takes it. */
+interface Wish {
+  readonly connections: number;
+  readonly seconds: number;
+  readonly [name: string]: unknown;
+}
+
+async function wishOf({ values, io }: Context, keyspace: string): Promise<Wish> {
+  const urls = values.get(set.url, defaultUrls).map((url) => new URL(url));
+  const workload = values.get(set.workload, "a");
+  const isSecure = urls.some(({ protocol }) => protocol === "https:");
+  const tls = Object.entries(isSecure ? await tlsReader(values, io)() : {});
+  return {
+    system: "kvorum",
+    workload: workload.length === 1 ? `ycsb-${workload}` : workload,
+    hosts: urls.map(({ protocol, hostname, port }) => ({
+      host: hostname.replace(/^\[(.*)\]$/, "$1"),
+      port: Number(port) || (protocol === "https:" ? 443 : 80),
+    })),
+    connections: values.get(set.clients, 64),
+    keys,
+    valueBytes: values.get(set.valueBytes, 128),
+    seed: keyspace,
+    access: { keyspace, token: values.get(set.token) },
+    ...(isSecure ? { tls: Object.fromEntries(tls.map(([name, pem]) => [name, String(pem)])) } : {}),
+    seconds: values.get(set.seconds, 10),
+  };
+}
+
+/** By a process of its own: what it measures waits for nothing else. */
+async function measured(wish: Wish, signal: AbortSignal): Promise<Document> {
+  const [program = "", ...args] = benchProgram("load/once");
+  const child = spawn(program, args, { stdio: ["pipe", "pipe", "inherit"], signal });
+  // One that cannot start, or is stopped, reads nothing; that it gave no result says so.
+  child.on("error", () => {}).stdin.on("error", () => {});
+  child.stdin.end(JSON.stringify(wish));
+  const result = await text(child.stdout);
+  if (result === "") throw new CommandError(exitCodes.failed, "the measurement did not come to its end");
+  return asDocument(JSON.parse(result));
+}
+
+function resultText(result: Document): string {
+  const ms = (name: string): string => Number(result[name]).toPrecision(3);
+  const failures =
+    result["failures"] === 0 ? "" : `, ${result["failures"]} failed: ${result["last_failure"]}`;
+  return `${result["operations_per_s"]} operations/s${failures}
+p50 ${ms("p50_ms")} ms  p90 ${ms("p90_ms")}  p99 ${ms("p99_ms")}  p99.9 ${ms("p999_ms")}  max ${ms("max_ms")}
+`;
+}

@@ -1,0 +1,57 @@
+import { type Api, openApi } from "../../api/api.ts";
+import { asDocument, print } from "../../api/documents.ts";
+import { pathOf } from "../../api/keys.ts";
+import { idempotencyId, ifRevision, keyspace, prefix, yes } from "../../args/flags.ts";
+import { UsageError } from "../../args/setting.ts";
+import type { Context, Run } from "../../command.ts";
+import { CommandError, exitCodes } from "../../exit-codes.ts";
+import { plainText } from "../../output/values.ts";
+import { deleteKey } from "./single-key.ts";
+
+/** `kvorum del KEY`, `kvorum del --prefix PREFIX` */
+export const del: Run = (context) => {
+  const { values, args } = context;
+  const begins = values.get(prefix);
+  if (begins === undefined) return deleteKey(context);
+  if (args.length > 0) throw new UsageError("del: give a key or --prefix, not both");
+  for (const setting of [ifRevision, idempotencyId]) {
+    if (values.source(setting) === "flag")
+      throw new UsageError(`del --prefix: has no use for --${setting.flag}`);
+  }
+  return deletePrefix(context, begins);
+};
+
+async function deletePrefix(context: Context, begins: string): Promise<number> {
+  const { values, io } = context;
+  const space = `keyspace ${values.get(keyspace, "default")}`;
+  const which =
+    begins === "" ? `all keys of ${space}` : `all keys of ${space} that begin with ${plainText(begins)}`;
+  if (!values.get(yes, false)) {
+    const answer = await io.ask(`Delete ${which}? [y/N] `);
+    if (answer === undefined) throw new UsageError(`del: ${which} would be gone for good: say --yes`);
+    if (!/^y(es)?$/i.test(answer.trim())) throw new CommandError(exitCodes.failed, "nothing was deleted");
+  }
+  const deleted = await deleteAll(openApi(context), pathOf(context, "scan"), begins);
+  return print(context, { deleted }, () => `deleted ${deleted} ${deleted === 1 ? "key" : "keys"}\n`);
+}
+
+/** One request deletes as much as its time allows, and says where to go on. */
+async function deleteAll(api: Api, path: string, begins: string): Promise<number> {
+  let deleted = 0;
+  let cursor: string | undefined;
+  do {
+    const query = { prefix: begins, all: begins === "" ? "true" : undefined, cursor };
+    try {
+      const page = asDocument(await api.json({ method: "DELETE", path, query }));
+      deleted += Number(page["deleted"]);
+      cursor = typeof page["cursor"] === "string" ? page["cursor"] : undefined;
+    } catch (error) {
+      if (deleted === 0 || !(error instanceof CommandError)) throw error;
+      throw new CommandError(
+        exitCodes.unknown,
+        `${error.message}\n  ${deleted} keys were deleted before that`,
+      );
+    }
+  } while (cursor !== undefined);
+  return deleted;
+}

@@ -1,0 +1,91 @@
+import { openApi, parseAnswer } from "../../api/api.ts";
+import type { Query } from "../../api/attempt.ts";
+import { asDocument } from "../../api/documents.ts";
+import { freshness, pathOf } from "../../api/keys.ts";
+import { end, json, keysOnly, limit, prefix, reverse, start } from "../../args/flags.ts";
+import { UsageError } from "../../args/setting.ts";
+import type { Context, Run } from "../../command.ts";
+import { CommandError, describeProblem, exitCodeOf, exitCodes } from "../../exit-codes.ts";
+import { bytesOf, plainText } from "../../output/values.ts";
+
+/** The cluster takes no higher limit; without one it sends all. */
+const clusterLimitMax = 10_000;
+
+/** `kvorum scan`: rows are printed as they come, so that no result is too large. */
+export const scan: Run = (context) => print(context, context.values.get(json, false));
+
+/** `kvorum export` */
+export const exportRows: Run = (context) => print(context, true);
+
+async function print(context: Context, asJson: boolean): Promise<number> {
+  for await (const rows of rowsOf(context)) {
+    context.io.out(rows.map((row) => `${asJson ? row : rowText(row)}\n`).join(""));
+    await context.io.flushed();
+  }
+  return exitCodes.ok;
+}
+
+function rowText(row: string): string {
+  const { key, value } = asDocument(JSON.parse(row));
+  return value === undefined ? plainText(key) : `${plainText(key)}\t${plainText(value)}`;
+}
+
+/** Where an answer breaks off behind some rows, the rest is asked for anew. */
+async function* rowsOf(context: Context): AsyncIterable<readonly string[]> {
+  const { values } = context;
+  const api = openApi(context);
+  let range = rangeOf(context);
+  let left = values.get(limit, Number.POSITIVE_INFINITY);
+  for (;;) {
+    let last: string | undefined;
+    try {
+      const query = { ...range, ...freshness(context), ...shapeOf(context, left) };
+      for await (const lines of await api.lines({ method: "GET", path: pathOf(context, "scan"), query })) {
+        const error = errorIn(lines.at(-1));
+        const rows = lines.slice(0, Math.min(left, lines.length - (error === undefined ? 0 : 1)));
+        left -= rows.length;
+        last = rows.at(-1) ?? last;
+        yield rows;
+        if (left === 0) return;
+        if (error !== undefined) throw error;
+      }
+      return;
+    } catch (error) {
+      const passes = error instanceof CommandError && error.exitCode === exitCodes.unavailable;
+      if (last === undefined || !passes) throw error;
+      range = await behind(range, asDocument(JSON.parse(last))["key"], values.get(reverse, false));
+    }
+  }
+}
+
+function rangeOf({ values }: Context): Query {
+  const range = { prefix: values.get(prefix), start: values.get(start), end: values.get(end) };
+  const bounded = range.start !== undefined || range.end !== undefined;
+  if (bounded && range.prefix !== undefined)
+    throw new UsageError("--prefix and --start or --end exclude each other");
+  return bounded ? range : { prefix: range.prefix ?? "" };
+}
+
+function shapeOf({ values }: Context, left: number): Query {
+  return {
+    limit: left > clusterLimitMax ? undefined : String(left),
+    reverse: values.get(reverse, false) ? "true" : undefined,
+    keys_only: values.get(keysOnly, false) ? "true" : undefined,
+  };
+}
+
+/** A stream that fails says so in its last line. */
+function errorIn(line = "{}"): CommandError | undefined {
+  const { error } = asDocument(parseAnswer(line));
+  if (error === undefined) return undefined;
+  const problem = asDocument(error);
+  return new CommandError(exitCodeOf(problem, false), describeProblem(problem));
+}
+
+/** What is left of a range behind the row of `key`. */
+async function behind(range: Query, key: unknown, backwards: boolean): Promise<Query> {
+  const { keyBehind, prefixEnd } = await import("#proto");
+  const { prefix: begins, ...bounds } = range;
+  const whole = begins === undefined ? bounds : { start: begins, end: prefixEnd(bytesOf(begins)) };
+  return backwards ? { ...whole, end: bytesOf(key) } : { ...whole, start: keyBehind(bytesOf(key)) };
+}

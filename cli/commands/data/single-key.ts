@@ -1,0 +1,102 @@
+import { openApi } from "../../api/api.ts";
+import type { Request } from "../../api/attempt.ts";
+import { asDocument, print } from "../../api/documents.ts";
+import type { HttpReply } from "../../api/http-request.ts";
+import { durationOf, freshness, resourceOf } from "../../api/keys.ts";
+import { RequestId } from "../../api/request-id.ts";
+import { contentType, idempotencyId, ifAbsent, ifRevision, json, ttl } from "../../args/flags.ts";
+import { UsageError } from "../../args/setting.ts";
+import type { Context, Run } from "../../command.ts";
+import { exitCodes } from "../../exit-codes.ts";
+import { answerText } from "../../output/values.ts";
+import { valueGiven } from "./input.ts";
+
+/** `kvorum get KEY` */
+export const get: Run = async (context) => {
+  const { values, args, io } = context;
+  const { path, query } = resourceOf(context, args[0]);
+  const reply = await openApi(context).call({
+    method: "GET",
+    path,
+    query: { ...query, ...freshness(context) },
+  });
+  if (values.get(json, false)) io.out(`${JSON.stringify(itemOf(args[0] ?? "", reply))}\n`);
+  else {
+    io.out(reply.body);
+    if (io.outIsTerminal) io.out("\n");
+  }
+  return exitCodes.ok;
+};
+
+/** `kvorum put KEY [VALUE]` */
+export const put: Run = async (context) => {
+  const type = context.values.get(contentType);
+  const body = await valueGiven(context, context.args[1]);
+  return write(context, {
+    method: "PUT",
+    body,
+    ...(type === undefined ? {} : { headers: { "content-type": type } }),
+  });
+};
+
+/** `kvorum del KEY`; a key that was absent is deleted all the same. */
+export const deleteKey: Run = (context) => write(context, { method: "DELETE" });
+
+/** `kvorum incr KEY [N]` */
+export const incr: Run = (context) => {
+  const by = context.args[1] ?? "1";
+  if (!/^[+-]?\d+$/.test(by) || !Number.isSafeInteger(Number(by)))
+    throw new UsageError(`incr: expected an integer, got ${JSON.stringify(by)}`);
+  return write(context, { method: "POST", query: { increment: String(Number(by)) } });
+};
+
+/** `kvorum touch KEY --ttl TIME` */
+export const touch: Run = (context) => {
+  if (context.values.get(ttl) === undefined) throw new UsageError("touch: say --ttl");
+  return write(context, { method: "POST", query: { touch: "true" } });
+};
+
+/** One write of one key, with all that the command's flags say of it. */
+async function write(context: Context, change: Omit<Request, "path">): Promise<number> {
+  const { path, query } = resourceOf(context, context.args[0]);
+  const answer = asDocument(
+    await openApi(context).json({
+      ...change,
+      id: new RequestId(context.values.get(idempotencyId)),
+      path,
+      query: { ...query, ...change.query, ttl: durationOf(context.values.get(ttl)) },
+      headers: { ...change.headers, ...conditionsOf(context) },
+    }),
+  );
+  return print(context, answer, () => `${answerText(answer)}\n`);
+}
+
+function conditionsOf({ values }: Context): Readonly<Record<string, string>> {
+  const revision = values.get(ifRevision);
+  const absent = values.get(ifAbsent, false) || revision === 0;
+  if (absent && revision !== undefined && revision !== 0) {
+    throw new UsageError("--if-absent and --if-revision contradict each other");
+  }
+  if (absent) return { "if-none-match": "*" };
+  return revision === undefined ? {} : { "if-match": `"${revision}"` };
+}
+
+/** One row as a scan would show it: text where it is UTF-8, else base64. */
+function itemOf(key: string, reply: HttpReply): object {
+  const expires = reply.headers["kvorum-expires"];
+  return {
+    key,
+    value: textOrBase64(reply.body),
+    revision: Number(/\d+/.exec(reply.headers.etag ?? "")?.[0] ?? Number.NaN),
+    content_type: reply.headers["content-type"],
+    ...(expires === undefined ? {} : { expires }),
+  };
+}
+
+function textOrBase64(bytes: Uint8Array): string | { readonly base64: string } {
+  try {
+    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
+  } catch {
+    return { base64: Buffer.from(bytes).toString("base64") };
+  }
+}

@@ -1,0 +1,68 @@
+import { type ChildProcess, spawn } from "node:child_process";
+import type { Document } from "../../api/documents.ts";
+import { json } from "../../args/flags.ts";
+import type { Context } from "../../command.ts";
+import { CommandError, exitCodes } from "../../exit-codes.ts";
+import { bytesOf, plainText } from "../../output/values.ts";
+
+/**
+ * Runs somebody's command for each change of a watch, one after the other, so that none is passed over and no
+ * two are under way at once. It gets the value on stdin (with `--json` the whole event), the rest in its environment.
+ */
+export class Handler {
+  readonly #context: Context;
+  #child: ChildProcess | undefined;
+  #isStopped = false;
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  /** Resolves when the command has ended; that it failed is told and ends nothing. */
+  async run(event: Document): Promise<void> {
+    if (this.#isStopped) return;
+    const { passed, io } = this.#context;
+    const [program = "", ...args] = passed;
+    const child = spawn(program, args, {
+      stdio: ["pipe", "inherit", "inherit"],
+      env: { ...this.#context.environment, ...variablesOf(event) },
+    });
+    this.#child = child;
+    // It need not read what it gets.
+    child.stdin.on("error", () => {});
+    child.stdin.end(this.#inputOf(event));
+    const end = await endOf(child);
+    this.#child = undefined;
+    if (end !== "code 0" && !this.#isStopped) io.err(`kvorum: ${program} ended with ${end}\n`);
+  }
+
+  /** Resolves when nothing runs any more. */
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    if (this.#child === undefined) return;
+    const ended = endOf(this.#child);
+    this.#child.kill("SIGTERM");
+    await ended;
+  }
+
+  #inputOf(event: Document): Uint8Array | string {
+    if (this.#context.values.get(json, false)) return `${JSON.stringify(event)}\n`;
+    return event["value"] === undefined ? "" : bytesOf(event["value"]);
+  }
+}
+
+function variablesOf({ type, key, revision }: Document): Readonly<Record<string, string>> {
+  return {
+    KVORUM_WATCH_TYPE: String(type),
+    KVORUM_WATCH_KEY: plainText(key),
+    KVORUM_WATCH_REVISION: String(revision),
+  };
+}
+
+/** @throws CommandError when it could not be started */
+function endOf(child: ChildProcess): Promise<string> {
+  return new Promise((resolve, reject) => {
+    child.once("error", (error) => reject(new CommandError(exitCodes.failed, error.message)));
+    child.once("close", (code, signal) => resolve(signal ?? `code ${code}`));
+  });
+}

@@ -1,0 +1,152 @@
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { type Answer, CliBench, ndjson, type Outcome, problem } from "../../testing/fixture.ts";
+
+let bench: CliBench;
+
+beforeEach(async () => {
+  bench = await CliBench.open();
+});
+
+afterEach(() => bench.close());
+
+const progress = (token: string): object => ({ type: "progress", token });
+const put = (key: string, revision: number): object => ({
+  type: "put",
+  key,
+  value: `${key}!`,
+  revision,
+  token: `t${revision}`,
+});
+const gone = (key: string, revision: number): object => ({
+  type: "delete",
+  key,
+  revision,
+  token: `t${revision}`,
+});
+
+/** Watches with one answer after the other, until what is printed holds `last`. */
+function watchUntil(last: string, argv: readonly string[], ...answers: readonly Answer[]): Promise<Outcome> {
+  bench.answer = () => answers[bench.requests.length - 1] ?? problem(500, "internal");
+  let out = "";
+  return bench.kvorum(["watch", ...argv], {
+    onOut: (text) => {
+      out += text;
+      if (out.includes(last)) bench.stop();
+    },
+  });
+}
+
+const urls = (): readonly string[] => bench.requests.map(({ url }) => url);
+
+it.each([
+  { name: "for people", argv: [], out: "put\ta\ta!\ndelete\ta\n" },
+  { name: "for scripts", argv: ["--json"], out: ndjson(put("a", 1), gone("a", 2)) },
+])("prints changes as they come $name; to be told to end is no failure", async ({ argv, out }) => {
+  const body = ndjson(progress("t0"), put("a", 1), gone("a", 2));
+  expect(await watchUntil("delete", ["--prefix", "a", ...argv], { body, behind: "go on" })).toEqual({
+    code: 0,
+    out,
+    err: "",
+  });
+  expect(urls()).toEqual(["/v1/watch?prefix=a"]);
+});
+
+describe("behind a connection that is lost", () => {
+  it("goes on from the last change, and says so once", async () => {
+    const first = { body: ndjson(progress("t0"), put("a", 1)), behind: "hang up" as const };
+    const last = { body: ndjson(put("a", 2)), behind: "go on" as const };
+    const { code, out, err } = await watchUntil(
+      "t2",
+      ["a", "--initial", "--json"],
+      first,
+      problem(503, "unavailable"),
+      last,
+    );
+    expect({ code, out }).toEqual({ code: 0, out: ndjson(put("a", 1), put("a", 2)) });
+    expect(err.split("\n").length).toBe(2);
+    expect(urls()).toEqual([
+      "/v1/watch?key=a&initial=true",
+      "/v1/watch?key=a&from=t1",
+      "/v1/watch?key=a&from=t1",
+    ]);
+  });
+
+  it("goes on where the server ends the stream", async () => {
+    const slow = { type: "problem", code: "too_slow", detail: "read faster", token: "t1" };
+    const first = { body: ndjson(put("a", 1), slow) };
+    await watchUntil("t2", ["--json"], first, { body: ndjson(put("a", 2)), behind: "go on" });
+    expect(urls()[1]).toBe("/v1/watch?prefix=&from=t1");
+  });
+
+  it.each([
+    { name: "when it comes back too late", second: problem(410, "compacted") },
+    {
+      name: "when it is told so",
+      second: { body: ndjson({ type: "problem", code: "compacted", detail: "because" }) },
+    },
+  ])("1 where changes are no longer kept: $name", async ({ second }) => {
+    expect(await watchUntil("never", [], { body: ndjson(put("a", 1)) }, second)).toMatchObject({
+      code: 1,
+      err: "kvorum: compacted: because\n",
+    });
+  });
+
+  it("5 when nobody was there from the start", async () => {
+    expect(await bench.kvorum(["watch", "--url", "http://127.0.0.1:1"])).toMatchObject({ code: 5 });
+  });
+});
+
+describe("watch -- CMD", () => {
+  let folder: string;
+
+  beforeEach(() => {
+    folder = mkdtempSync(join(tmpdir(), "kvorum-watch-"));
+  });
+
+  afterEach(() => rmSync(folder, { recursive: true }));
+
+  /** Runs a script for each change; the last one tells the watch to end. */
+  async function ran(script: string, argv: readonly string[] = []): Promise<{ told: string; err: string }> {
+    const body = ndjson(progress("t0"), put("a", 1), gone("b", 2), put("end", 3));
+    bench.answer = () => ({ body, behind: "go on" });
+    const file = join(folder, "told");
+    const watching = bench.kvorum(["watch", ...argv, "--", "sh", "-c", script, "sh", file]);
+    await vi.waitFor(() => expect(readFileSync(file, "utf8")).toContain("end"), { timeout: 20_000 });
+    bench.stop();
+    const { code, err } = await watching;
+    expect(code).toBe(0);
+    return { told: readFileSync(file, "utf8"), err };
+  }
+
+  it("runs it for each change, in order, with the value on stdin", async () => {
+    const { told } = await ran(
+      'echo "$KVORUM_WATCH_TYPE $KVORUM_WATCH_KEY $KVORUM_WATCH_REVISION <$(cat)>" >> "$1"',
+    );
+    expect(told).toBe("put a 1 <a!>\ndelete b 2 <>\nput end 3 <end!>\n");
+  });
+
+  it("with --json the whole change", async () => {
+    expect((await ran('cat >> "$1"', ["--json"])).told).toBe(
+      ndjson(put("a", 1), gone("b", 2), put("end", 3)),
+    );
+  });
+
+  it("one that fails is told, and the next runs", async () => {
+    const { err } = await ran('echo $KVORUM_WATCH_KEY >> "$1"; test $KVORUM_WATCH_KEY != a || exit 3');
+    expect(err).toBe("kvorum: sh ended with code 3\n");
+  });
+
+  it("ends with one that is under way", async () => {
+    await ran('echo $KVORUM_WATCH_KEY >> "$1"; test $KVORUM_WATCH_KEY != end || exec sleep 60');
+  });
+
+  it("1 when there is no such command", async () => {
+    bench.answer = () => ({ body: ndjson(put("a", 1)), behind: "go on" });
+    const { code, err } = await bench.kvorum(["watch", "--", join(folder, "none")]);
+    expect(code).toBe(1);
+    expect(err).toContain("ENOENT");
+  });
+});

@@ -1,0 +1,85 @@
+import { openApi, parseAnswer } from "../../api/api.ts";
+import type { Query } from "../../api/attempt.ts";
+import { asDocument, type Document } from "../../api/documents.ts";
+import { pathOf } from "../../api/keys.ts";
+import { initial, json, prefix } from "../../args/flags.ts";
+import { UsageError } from "../../args/setting.ts";
+import type { Context, Run } from "../../command.ts";
+import { CommandError, exitCodes } from "../../exit-codes.ts";
+import { plainText } from "../../output/values.ts";
+import { Handler } from "./watch-handler.ts";
+
+/** Between two looks for somebody who goes on with a watch. */
+const pauseMs = 500;
+
+/** `kvorum watch [KEY] [--prefix PREFIX] [-- CMD…]`, until it is told to end. */
+export const watch: Run = (context) => {
+  const { io, passed } = context;
+  const handler = passed.length === 0 ? undefined : new Handler(context);
+  const stopped = new Promise<number>((resolve) => {
+    io.onStop(() => {
+      const ended = handler?.stop() ?? Promise.resolve();
+      ended.then(() => resolve(exitCodes.ok));
+    });
+  });
+  return Promise.race([stopped, follow(context, handler)]);
+};
+
+async function follow(context: Context, handler: Handler | undefined): Promise<number> {
+  const { io } = context;
+  const asJson = context.values.get(json, false);
+  for await (const event of eventsOf(context)) {
+    if (handler !== undefined) await handler.run(event);
+    else {
+      io.out(`${asJson ? JSON.stringify(event) : eventText(event)}\n`);
+      await io.flushed();
+    }
+  }
+  return exitCodes.ok;
+}
+
+/** Changes without end. Where an answer breaks off the next address goes on behind the last change. */
+async function* eventsOf(context: Context): AsyncIterable<Document> {
+  const { io } = context;
+  const path = pathOf(context, "watch");
+  const range = rangeOf(context);
+  let query: Query = { ...range, initial: context.values.get(initial, false) ? "true" : undefined };
+  let isLost = false;
+  for (;;) {
+    try {
+      for await (const lines of await openApi(context).lines({ method: "GET", path, query }, true)) {
+        isLost = false;
+        for (const event of lines.map((line) => asDocument(parseAnswer(line)))) {
+          const { type, token } = event;
+          if (type === "problem") throw endOf(event);
+          if (type !== "progress") yield event;
+          if (typeof token === "string") query = { ...range, from: token };
+        }
+      }
+    } catch (error) {
+      const passes = error instanceof CommandError && error.exitCode === exitCodes.unavailable;
+      if (query["from"] === undefined || !passes) throw error;
+      if (!isLost) io.err(`kvorum: ${error.message}; watching on as soon as somebody answers\n`);
+      isLost = true;
+    }
+    await io.sleep(pauseMs);
+  }
+}
+
+function rangeOf({ values, args }: Context): Query {
+  const [key] = args;
+  const begins = values.get(prefix);
+  if (key !== undefined && begins !== undefined)
+    throw new UsageError("watch: give a key or --prefix, not both");
+  return key === undefined ? { prefix: begins ?? "" } : { key };
+}
+
+/** The server's last word on a stream. Nobody can go on behind changes that are no longer kept. */
+function endOf({ code, detail }: Document): CommandError {
+  const exitCode = code === "compacted" ? exitCodes.failed : exitCodes.unavailable;
+  return new CommandError(exitCode, `${code}: ${detail}`);
+}
+
+function eventText({ type, key, value }: Document): string {
+  return [type, key, ...(value === undefined ? [] : [value])].map(plainText).join("\t");
+}

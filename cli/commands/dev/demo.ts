@@ -1,0 +1,30 @@
+import type { Run } from "../../command.ts";
+import { benchProgram } from "./bench-program.ts";
+import { supervise } from "./dev.ts";
+import { freePorts } from "./ports.ts";
+
+const nodes = 3;
+const shards = 8;
+/** Behind those of a cluster that somebody may be working with. */
+const firstPort = 7501;
+
+/** `kvorum demo` */
+export const demo: Run = async ({ environment, io }) => {
+  const httpPort = await freePorts(nodes + 1, firstPort);
+  const options = {
+    wishes: {
+      nodes,
+      shards,
+      replicas: undefined,
+      partition: undefined,
+      httpPort,
+      natsPort: httpPort + nodes,
+    },
+    fresh: false,
+    restart: true,
+    command: benchProgram("demo/main"),
+    nodeFlags: [],
+    firstNodeFlags: [],
+  };
+  return await supervise(options, environment, io.err);
+};

@@ -1,0 +1,103 @@
+import { readFileSync } from "node:fs";
+import { addressText } from "#node/config";
+import { parseTokenLines, tokenComment } from "#proto";
+import { decodeText } from "#runtime";
+import { startNatsServer } from "#transport";
+import * as set from "../../args/flags.ts";
+import { isHostPort, type Setting, type Source, UsageError, type Values } from "../../args/setting.ts";
+import type { Context, Run } from "../../command.ts";
+import { CommandError, exitCodes } from "../../exit-codes.ts";
+import { DevFailure } from "./failure.ts";
+import { type DevOptions, runDev } from "./supervisor.ts";
+
+/** `kvorum dev` */
+export const dev: Run = ({ values, passed, environment, io }) =>
+  // What CMD prints must be all of stdout.
+  supervise(devOptions(values, passed), environment, passed.length > 0 ? io.err : io.out);
+
+/** Runs the cluster until it is told to end. @throws CommandError when it cannot */
+export async function supervise(
+  options: DevOptions,
+  environment: Context["environment"],
+  print: (text: string) => void,
+): Promise<number> {
+  try {
+    return await runDev(options, {
+      kvorum: [process.execPath, ...process.execArgv, process.argv[1] ?? ""],
+      environment,
+      signals: process,
+      startNats: startNatsServer,
+      say: (line) => print(`${line}\n`),
+      exitNow: (code) => process.exit(code),
+    });
+  } catch (error) {
+    if (error instanceof DevFailure) throw new CommandError(exitCodes.failed, error.message);
+    throw error;
+  }
+}
+
+/** @throws UsageError for flags that exclude each other */
+export function devOptions(values: Values, command: readonly string[]): DevOptions {
+  const dataDir = dataDirOf(values);
+  const tokenFile = values.get(set.tokenFile);
+  const token = tokenFile === undefined ? undefined : adminToken(tokenFile);
+  return {
+    wishes: {
+      nodes: values.get(set.nodes),
+      shards: values.get(set.shards),
+      replicas: values.get(set.devReplicas),
+      partition: values.get(set.partition),
+      httpPort: values.get(set.httpPort, 7401),
+      natsPort: values.get(set.natsPort, 7422),
+    },
+    ...(dataDir === undefined ? {} : { dataDir }),
+    fresh: values.get(set.fresh, false),
+    restart: values.get(set.restart, true),
+    command,
+    nodeFlags: flagsOf(values, set.serverSettings),
+    firstNodeFlags: flagsOf(values, set.listenerSettings),
+    ...(token === undefined ? {} : { token }),
+  };
+}
+
+const weight: Readonly<Record<Source, number>> = { flag: 3, environment: 2, file: 1, default: 0 };
+
+/** The stronger source decides between a directory that stays and one that does not. */
+function dataDirOf(values: Values): string | undefined {
+  const data = values.get(set.devData);
+  if (!values.get(set.ephemeral, false)) return data ?? "data";
+  const stays = weight[values.source(set.devData)];
+  const goes = weight[values.source(set.ephemeral)];
+  if (data !== undefined && stays === goes) throw new UsageError("--data and --ephemeral exclude each other");
+  return stays > goes ? data : undefined;
+}
+
+/** Settings as a node is to be given them. */
+function flagsOf(values: Values, settings: readonly Setting<unknown>[]): readonly string[] {
+  return settings.flatMap((setting) => {
+    const value: unknown = values.get(setting);
+    if (value === undefined || value === false) return [];
+    if (value === true) return [`--${setting.flag}`];
+    const texts: readonly unknown[] = Array.isArray(value) ? value : [value];
+    return texts.flatMap((text) => [
+      `--${setting.flag}`,
+      isHostPort(text) ? addressText(text) : String(text),
+    ]);
+  });
+}
+
+/** A token that may ask for the cluster's state. */
+function adminToken(path: string): string {
+  let text: string;
+  try {
+    text = decodeText(path, readFileSync(path), tokenComment);
+  } catch (error) {
+    throw new UsageError(`--token-file: ${error instanceof Error ? error.message : String(error)}`);
+  }
+  const lines = parseTokenLines(text);
+  if (typeof lines === "string") throw new UsageError(`--token-file ${path}: ${lines}`);
+  const admin = lines.find(({ level, keyspace }) => level === "admin" && keyspace === undefined)?.token;
+  if (admin === undefined)
+    throw new UsageError(`--token-file ${path}: dev needs one admin token without a prefix in it`);
+  return admin;
+}

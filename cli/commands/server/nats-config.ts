@@ -1,0 +1,100 @@
+import { randomBytes } from "node:crypto";
+import { isIP, isIPv4 } from "node:net";
+import { addressText } from "#node/config";
+import { cluster, natsClient } from "../../args/flags.ts";
+import { canonicalIpv6, UsageError } from "../../args/setting.ts";
+import type { Run } from "../../command.ts";
+import { exitCodes } from "../../exit-codes.ts";
+
+/** Whom a certificate of `host` lets in. */
+interface User {
+  /** A DNS name, or an IP address as it was typed, without brackets. */
+  readonly host: string;
+  /** What it speaks under: a node's id, or `x` and a router's name. */
+  readonly address: string;
+}
+
+/** `kvorum nats-config` */
+export const natsConfig: Run = ({ values, args, io }) => {
+  const name = values.get(cluster);
+  if (name === undefined) throw new UsageError(`--${cluster.flag} is needed: ${cluster.help}`);
+  const servers = args.map((text, at) => userOf(text, String(at + 1)));
+  const users = [...servers, ...values.get(natsClient, []).map((text) => userOf(text))];
+  for (const [at, { host, address }] of users.entries()) {
+    const other = users
+      .slice(0, at)
+      .find((user) => identityOf(user.host) === identityOf(host) || user.address === address);
+    if (other !== undefined) throw new UsageError(`${other.host} and ${host} would be the same`);
+  }
+  io.out(natsConfiguration(name, servers, users));
+  return Promise.resolve(exitCodes.ok);
+};
+
+function identityOf(host: string): string {
+  return canonicalIpv6(host) ?? host.toLowerCase();
+}
+
+/** @param nodeId - where the text has none @throws UsageError */
+function userOf(text: string, nodeId?: string): User {
+  const [typed = "", who = nodeId, ...rest] = text.split("=");
+  const host = typed.replace(/^\[(.*:.*)\]$/, "$1");
+  const isName = /^(?=.*[a-z])[a-z0-9]([a-z0-9.-]*[a-z0-9])?$/i.test(host);
+  if (!(isName || isIPv4(host) || canonicalIpv6(host) !== undefined) || rest.length > 0)
+    throw new UsageError(
+      `expected a host name or an IP address, without a port or zone, got ${JSON.stringify(text)}`,
+    );
+  if (who !== undefined && /^[1-9]\d{0,5}$/.test(who)) return { host, address: who };
+  if (who !== undefined && nodeId === undefined && /^[a-z][a-z0-9_-]{0,62}$/.test(who))
+    return { host, address: `x${who}` };
+  const wanted = nodeId === undefined ? "HOST=N for node N, or HOST=NAME for a router" : "HOST=N for node N";
+  throw new UsageError(`expected ${wanted}, got ${JSON.stringify(text)}`);
+}
+
+/** One text for all servers: each leaves out the route to itself, and a certificate says who a client is. */
+function natsConfiguration(name: string, servers: readonly User[], users: readonly User[]): string {
+  const hosts = servers.map(({ host }) => host);
+  // Whoever is taken for a server may speak for everybody: a node's certificate must not be enough for that.
+  const secret = randomBytes(32).toString("hex");
+  const tls = (verify: string): string => `tls {
+    cert_file: "/etc/kvorum/cert.pem"
+    key_file: "/etc/kvorum/key.pem"
+    ca_file: "/etc/kvorum/ca.pem"
+    ${verify}: true
+  }`;
+  return `# nats-server of the Kvorum cluster ${name}: the same file on ${hosts.join(", ")}, for nats-server's own user alone to read
+port: 4222
+max_pending: 256MB
+# A cut is noticed within five seconds, and who does not read holds up nobody else.
+ping_interval: "1s"
+ping_max: 2
+write_deadline: "1s"
+${tls("verify_and_map")}
+authorization {
+  # Nodes and routers, by the DNS name or the subject of their certificates. Each speaks and listens under its own address alone.
+  users: [
+${users.map((user) => userLines(name, user)).join("")}  ]
+}
+cluster {
+  name: "${name}"
+  port: 6222
+  authorization { user: server, password: "${secret}" }
+  ${tls("verify")}
+  routes: [
+${hosts.map((host) => `    "nats-route://server:${secret}@${addressText({ host, port: 6222 })}"\n`).join("")}  ]
+}
+`;
+}
+
+function userLines(cluster: string, { host, address }: User): string {
+  const publish = [`kvorum.${cluster}.*.${address}`, `kvorum-bulk.${cluster}.*.${address}`];
+  const subscribe = [`kvorum.${cluster}.${address}.*`, `kvorum-bulk.${cluster}.${address}.*`];
+  // Nodes answer those who want to join.
+  if (!address.startsWith("x")) subscribe.push(`kvorum.${cluster}.join.*`);
+  // nats-server maps a certificate to a user by its DNS names or its subject, but not by its IP addresses.
+  const user = isIP(host) === 0 ? host : `CN=${host}`;
+  return `    { user: "${user}", permissions: {
+      publish: ${JSON.stringify(publish)}
+      subscribe: ${JSON.stringify(subscribe)}
+    } }
+`;
+}

@@ -1,0 +1,214 @@
+import { stat } from "node:fs/promises";
+import { connect } from "node:net";
+import {
+  carryOut,
+  nameOf,
+  planRecovery,
+  type Recovery,
+  RecoveryError,
+  readIdentity,
+  type ShardPlan,
+  type Survey,
+  surveyOf,
+  timeOf,
+} from "#node/recovery";
+import { decode, encode, supportedClusterVersion, whyTooOld } from "#proto";
+import { decodeText, parseSavedJson, realClock, silentLogger, TextError } from "#runtime";
+import { type Engine, openDataDirectory, StorageError } from "#storage";
+import { asDocument, print } from "../../api/documents.ts";
+import { plan as planSetting, survey as surveySetting } from "../../args/flags.ts";
+import { parseAddress } from "../../args/setting.ts";
+import type { Context, Run } from "../../command.ts";
+import { CommandError, exitCodes } from "../../exit-codes.ts";
+import { table } from "../../output/table.ts";
+import { asOwnerOf } from "./as-owner.ts";
+
+/** A node that was given up for lost must not answer for so long, ms. */
+const lostTimeoutMs = 2_000;
+
+interface Source {
+  readonly path: string;
+  readonly isDirectory: boolean;
+  readonly survey: Survey;
+}
+
+/**
+ * `kvorum recover DIR|FILE…`: a cluster that has lost too many nodes goes on from the data directories of those that are
+ * left. Says what would become of each shard; with `--plan` it does exactly that, in the directories given.
+ */
+export const recover: Run = async (context) => {
+  const { args, values, io } = context;
+  const sources: Source[] = [];
+  for (const path of args) sources.push(await read(context, path));
+  if (values.get(surveySetting, false)) {
+    for (const { survey } of sources) io.out(`${surveyText(survey)}\n`);
+    return exitCodes.ok;
+  }
+  const recovery = planOf(sources);
+  const wanted = values.get(planSetting);
+  if (wanted === undefined) return print(context, documentOf(recovery), () => planText(recovery, args));
+  if (wanted !== recovery.id)
+    throw new CommandError(
+      exitCodes.failed,
+      `these directories have another plan by now, ${recovery.id}: look at it first`,
+    );
+  await demandSilence(recovery);
+  const here = sources.filter(({ isDirectory }) => isDirectory);
+  if (here.length === 0) throw new CommandError(exitCodes.usage, "name the data directory to be recovered");
+  for (const { path } of here)
+    await asOwnerOf(path, () => inDirectory(path, (engine) => writeAll(engine, recovery)));
+  return print(context, documentOf(recovery), () => doneText(recovery, here));
+};
+
+function planOf(sources: readonly Source[]): Recovery {
+  try {
+    return planRecovery(sources.map(({ survey }) => survey));
+  } catch (error) {
+    if (error instanceof RecoveryError) throw new CommandError(exitCodes.failed, error.message);
+    throw error;
+  }
+}
+
+/** A data directory, or what `--survey` said of one elsewhere. */
+async function read({ io }: Context, path: string): Promise<Source> {
+  const found = await stat(path).catch(() => undefined);
+  if (found === undefined) throw new CommandError(exitCodes.notFound, `${path} is not there`);
+  const isDirectory = found.isDirectory();
+  const survey = isDirectory
+    ? await asOwnerOf(path, () => inDirectory(path, (engine) => Promise.resolve(surveyOf(engine))))
+    : surveyIn(path, await io.readFile(path));
+  if (survey === undefined)
+    throw new CommandError(exitCodes.failed, `${path}: no node of a cluster lives there`);
+  return { path, isDirectory, survey };
+}
+
+async function inDirectory<T>(path: string, run: (engine: Engine) => Promise<T>): Promise<T> {
+  let engine: Engine;
+  try {
+    engine = await openDataDirectory(path, { logger: silentLogger, clock: realClock() });
+  } catch (error) {
+    if (!StorageError.is(error)) throw error;
+    const why = error.code === "locked" ? "its node runs: stop it first" : error.message;
+    throw new CommandError(exitCodes.failed, `${path}: ${why}`);
+  }
+  try {
+    const identity = readIdentity(engine);
+    const tooOld = identity?.kind === "member" && whyTooOld(supportedClusterVersion, identity.clusterVersion);
+    if (tooOld) throw new CommandError(exitCodes.failed, `${path}: ${tooOld}`);
+    return await run(engine);
+  } finally {
+    await engine.close();
+  }
+}
+
+function writeAll(engine: Engine, recovery: Recovery): Promise<void> {
+  return new Promise((resolve, reject) => {
+    carryOut(engine, recovery, realClock().wallMicros(), (error) =>
+      error === undefined ? resolve() : reject(error),
+    );
+  });
+}
+
+const surveyName = "kvorum survey";
+
+function surveyText(survey: Survey): string {
+  const { cluster, node } = survey;
+  return JSON.stringify({
+    [surveyName]: 1,
+    cluster,
+    node: node.name,
+    data: Buffer.from(encode(survey)).toString("base64"),
+  });
+}
+
+/** Only what this very command wrote elsewhere. */
+function surveyIn(path: string, bytes: Uint8Array): Survey | undefined {
+  try {
+    const fields = asDocument(parseSavedJson(path, decodeText(path, bytes)));
+    if (fields[surveyName] !== 1) return undefined;
+    return decode(Buffer.from(String(fields["data"]), "base64")) as Survey;
+  } catch (error) {
+    if (error instanceof TextError) throw new CommandError(exitCodes.failed, error.message);
+    return undefined;
+  }
+}
+
+/** Where somebody still listens, a node is not lost, and may have a quorum of the others. @throws CommandError */
+async function demandSilence({ lost }: Recovery): Promise<void> {
+  const listening = await Promise.all(
+    lost.map(async (node) => ((await isListening(node.http)) ? [node] : [])),
+  );
+  const names = listening.flat().map(({ name, http }) => `${name} (${http})`);
+  if (names.length === 0) return;
+  const what = `${names.join(", ")} answers, and is not lost: start the nodes here, or stop that one for good`;
+  throw new CommandError(exitCodes.failed, what);
+}
+
+function isListening(http: string): Promise<boolean> {
+  const address = parseAddress(http);
+  if (address === undefined) return Promise.resolve(false);
+  const socket = connect({ ...address, timeout: lostTimeoutMs });
+  return new Promise((resolve) => {
+    const end = (answers: boolean) => () => {
+      socket.destroy();
+      resolve(answers);
+    };
+    socket.once("connect", end(true)).once("timeout", end(false)).once("error", end(false));
+  });
+}
+
+function documentOf({ id, clusterId, left, lost, placement, shards }: Recovery): object {
+  return {
+    plan: id,
+    cluster_id: clusterId,
+    left: left.map(({ name }) => name),
+    lost: lost.map(({ name }) => name),
+    placement: { node: nameOf(left, placement.node), kept_revision: placement.keptMicros },
+    shards: shards.map((shard) => ({
+      id: shard.id,
+      keyspace: shard.keyspace,
+      fate: shard.fate,
+      node: nameOf(left, shard.node),
+      kept_revision: shard.keptMicros,
+      log_revision: shard.logMicros,
+    })),
+  };
+}
+
+function planText(recovery: Recovery, args: readonly string[]): string {
+  const { id, left, lost, shards, placement } = recovery;
+  const columns = [
+    { title: "SHARD", cell: (shard: ShardPlan) => shard.id, right: true },
+    { title: "KEYSPACE", cell: (shard: ShardPlan) => shard.keyspace },
+    { title: "FROM", cell: (shard: ShardPlan) => (shard.fate === "empty" ? "-" : nameOf(left, shard.node)) },
+    { title: "SURELY KEPT", cell: keptText },
+    { title: "REVISION", cell: (shard: ShardPlan) => shard.keptMicros || "-", right: true },
+  ];
+  return `left: ${namesOf(left)}; lost for good: ${namesOf(lost)}
+
+${table(columns, shards)}
+Writes with a later revision than a shard's may be missing. Restore a backup afterwards for what is.
+Placement goes on from ${nameOf(left, placement.node)}: nodes, keyspaces and settings as of ${timeOf(placement.keptMicros)}.
+Lost nodes that come back with the data they had stop for good, and keep it.
+nothing was changed; exactly this is done by:
+  kvorum recover ${args.join(" ")} --plan ${id}
+`;
+}
+
+function namesOf(nodes: readonly { readonly name: string }[]): string {
+  return nodes.length === 0 ? "none" : nodes.map(({ name }) => name).join(", ");
+}
+
+function keptText({ fate, keptMicros }: ShardPlan): string {
+  if (fate === "whole") return "all: a quorum is left";
+  if (fate === "empty") return "nothing: no replica is left";
+  return keptMicros === 0 ? "it has heard of no write" : `up to ${timeOf(keptMicros)}`;
+}
+
+function doneText({ left }: Recovery, here: readonly Source[]): string {
+  const done = here.map(({ survey }) => survey.node.name);
+  const others = left.map(({ name }) => name).filter((name) => !done.includes(name));
+  const next =
+    others.length === 0 ? "" : `carry the same plan out for ${others.join(", ")}, unless that is done; then `;
+  return `recovered ${done.join(", ")}: ${next}start ${others.length + done.length === 1 ? "the node" : "the nodes"} as before\n`;
+}

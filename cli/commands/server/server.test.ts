@@ -1,0 +1,108 @@
+import { describe, expect, it } from "vitest";
+import { type FlagTexts, resolve, type Values } from "../../args/setting.ts";
+import { commands } from "../catalog.ts";
+import { isLoopback, nodeOptions, routerOptions } from "./server.ts";
+
+const least = {
+  name: "n1",
+  cluster: "demo",
+  nats: "nats://127.0.0.1:4222",
+  data: "d",
+  http: "127.0.0.1:7401",
+};
+
+function valuesOf(command: string, flags: Readonly<Record<string, string>>): Values {
+  const settings = commands.find(({ name }) => name === command)?.settings ?? [];
+  const texts: FlagTexts = new Map(Object.entries(flags).map(([flag, text]) => [flag, [text]]));
+  return resolve(settings, { flags: texts, environment: {} }, []);
+}
+
+const node = (flags: Readonly<Record<string, string>>) =>
+  nodeOptions(valuesOf("node", { ...least, ...flags }));
+
+describe("a node's options", () => {
+  it("need no more than a name, a cluster, NATS, a directory and an address", () => {
+    expect(node({})).toMatchObject({
+      name: "n1",
+      cluster: "demo",
+      natsUrls: ["nats://127.0.0.1:4222"],
+      insecure: false,
+    });
+    expect(node({}).bootstrap).toBeUndefined();
+  });
+
+  it("a bootstrap has 16 shards of three replicas by default", () => {
+    expect(node({ bootstrap: "true" }).bootstrap).toEqual({ shards: 16, replicas: 3, partition: "hash" });
+  });
+
+  it.each(["shards", "replicas", "partition"])(
+    "--%s without --bootstrap would be ignored, so it is refused",
+    (flag) => {
+      const value = flag === "partition" ? "range" : "3";
+      expect(() => node({ [flag]: value })).toThrow(`--${flag} needs --bootstrap`);
+    },
+  );
+
+  it.each(Object.keys(least))("--%s is needed", (flag) => {
+    const { [flag as keyof typeof least]: _, ...others } = least;
+    expect(() => nodeOptions(valuesOf("node", others))).toThrow(`--${flag} is needed`);
+  });
+});
+
+describe("off loopback", () => {
+  const router = { cluster: "demo", nats: "nats://h", http: "0.0.0.0:7401" };
+
+  it("is refused without tokens", () => {
+    expect(() => node({ http: "192.168.1.1:7401" })).toThrow(/--token-file or --insecure/);
+    expect(() => routerOptions(valuesOf("router", router))).toThrow(/--token-file or --insecure/);
+  });
+
+  it.each([{ "token-file": "tokens" }, { insecure: "true" }])("will do with %j", (flags) => {
+    expect(node({ http: "192.168.1.1:7401", ...flags }).http.host).toBe("192.168.1.1");
+  });
+
+  it("knows the loopback's names", () => {
+    expect(["127.0.0.1", "127.9.9.9", "localhost", "::1", "::ffff:7f00:1"].every(isLoopback)).toBe(true);
+    expect(
+      ["0.0.0.0", "::", "::ffff:a00:1", "::ffff:7f:1", "127.0.0.1.evil.example", "10.0.0.1"].some(isLoopback),
+    ).toBe(false);
+  });
+});
+
+describe("who a node is to NATS", () => {
+  it.each([
+    { flags: {}, want: {} },
+    {
+      flags: { "nats-user": "n1", "nats-password-file": "/p" },
+      want: { login: { by: "password", user: "n1", file: "/p" } },
+    },
+    { flags: { "nats-token-file": "/t" }, want: { login: { by: "token", file: "/t" } } },
+    { flags: { "nats-nkey-file": "/k" }, want: { login: { by: "nkey", file: "/k" } } },
+    { flags: { "nats-credentials-file": "/c" }, want: { login: { by: "credentials", file: "/c" } } },
+    {
+      flags: { "nats-tls-ca": "/ca", "nats-tls-cert": "/cert", "nats-tls-key": "/key" },
+      want: { tls: { caFile: "/ca", certificate: { certFile: "/cert", keyFile: "/key" } } },
+    },
+  ])("$flags", ({ flags, want }) => {
+    expect(node(flags).natsAccess).toEqual(want);
+  });
+
+  it.each([
+    { flags: { "nats-user": "n1" }, want: "--nats-user needs --nats-password-file" },
+    { flags: { "nats-password-file": "/p" }, want: "--nats-password-file needs --nats-user" },
+    { flags: { "nats-tls-key": "/k" }, want: "--nats-tls-key needs --nats-tls-cert" },
+    {
+      flags: { "nats-token-file": "/t", "nats-nkey-file": "/k" },
+      want: "--nats-token-file and --nats-nkey-file exclude each other",
+    },
+  ])("is refused with $flags", ({ flags, want }) => {
+    expect(() => node(flags)).toThrow(want);
+  });
+
+  it.each(["nats://n1:sesame@h:4222", "nats://n1:sesame,x@h:4222", "n1:sesame@h", "nats:n1:sesame"])(
+    "does not stand in a URL, and is not told on: %s",
+    (url) => {
+      expect(() => node({ nats: url })).toThrow(/^--nats: (?!.*sesame)/);
+    },
+  );
+});

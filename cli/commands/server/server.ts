@@ -1,0 +1,160 @@
+/** `kvorum node` and `kvorum router`: from settings to a process that serves. @module */
+import { Socket } from "node:net";
+import { resolve as resolvePath } from "node:path";
+import type {
+  BootstrapOptions,
+  NodeOptions,
+  RouterOptions,
+  RunningServer,
+  ServerOptions,
+} from "#node/config";
+import { realClock } from "#runtime";
+import * as set from "../../args/flags.ts";
+import type { Setting } from "../../args/setting.ts";
+import { pair, UsageError, type Values } from "../../args/setting.ts";
+import type { Context, Run } from "../../command.ts";
+import { serveUntilStopped } from "./lifecycle.ts";
+import { stderrLogger } from "./logger.ts";
+import { natsAccess } from "./nats-access.ts";
+
+/** Number of the file that the dev cluster keeps open for its nodes; not for people. */
+const stopFdVariable = "KVORUM_STOP_FD";
+
+const natsMaxPendingBytes = 64 * 2 ** 20;
+
+/** `kvorum node` */
+export const node: Run = (context) => {
+  const options = nodeOptions(context.values);
+  return serve(context, options, async () => (await import("#node/server")).startNode(options));
+};
+
+/** `kvorum router` */
+export const router: Run = (context) => {
+  const options = routerOptions(context.values);
+  return serve(context, options, async () => (await import("#node/server")).startRouter(options));
+};
+
+/** @throws UsageError naming what is missing or does not go together */
+export function nodeOptions(values: Values): NodeOptions {
+  const made = bootstrapOptions(values);
+  const name = required(values, set.name);
+  const nodeId = values.get(set.nodeId);
+  if (made !== undefined && nodeId !== undefined && nodeId !== 1)
+    throw new UsageError("--bootstrap makes node 1: leave --node-id out");
+  return {
+    ...serverOptions(values, { node: name }),
+    name,
+    dataDir: resolvePath(required(values, set.nodeData)),
+    labels: values.get(set.labels, {}),
+    ...(nodeId === undefined ? {} : { nodeId }),
+    ...(made === undefined ? {} : { bootstrap: made }),
+  };
+}
+
+/** @throws UsageError naming what is missing or does not go together */
+export function routerOptions(values: Values): RouterOptions {
+  const name = values.get(set.routerName);
+  const options = serverOptions(values, { router: name ?? true });
+  return name === undefined ? options : { ...options, name };
+}
+
+function serverOptions(values: Values, logFields: object): ServerOptions {
+  const http = required(values, set.http);
+  const consulHttp = values.get(set.consulHttp);
+  const redis = values.get(set.redis);
+  const insecure = values.get(set.insecure, false);
+  const tokenFile = values.get(set.tokenFile);
+  const tls = tlsFiles(values);
+  const isLocked = tokenFile !== undefined || tls?.clientCaFile !== undefined || insecure;
+  for (const [flag, address] of Object.entries({ http, "consul-http": consulHttp, redis })) {
+    if (address === undefined || isLoopback(address.host) || isLocked) continue;
+    throw new UsageError(
+      `--${flag} ${address.host}: off loopback anybody could read and write: give --token-file or --insecure`,
+    );
+  }
+  return {
+    cluster: required(values, set.cluster),
+    natsUrls: required(values, set.nats),
+    natsAccess: natsAccess(values),
+    http,
+    ...(redis === undefined ? {} : { redis }),
+    corsOrigins: values.get(set.corsOrigin, []),
+    hosts: values.get(set.host, []),
+    ...(tokenFile === undefined ? {} : { tokenFile: resolvePath(tokenFile) }),
+    ...(tls === undefined ? {} : { tls }),
+    insecure,
+    hasStrictForms: values.get(set.compat) === "seeds-strict",
+    ...(consulHttp === undefined ? {} : { consulHttp }),
+    natsMaxPendingBytes: values.get(set.natsMaxPending, natsMaxPendingBytes),
+    logger: stderrLogger({
+      level: values.get(set.logLevel, "info"),
+      pretty: values.get(set.logPretty, false),
+      fields: logFields,
+    }),
+  };
+}
+
+function tlsFiles(values: Values): ServerOptions["tls"] {
+  const own = pair(values, set.tlsCert, set.tlsKey);
+  const clientCa = values.get(set.tlsClientCa);
+  if (own === undefined) {
+    if (clientCa !== undefined) throw new UsageError(`--${set.tlsClientCa.flag} needs --${set.tlsCert.flag}`);
+    return undefined;
+  }
+  const [certFile, keyFile] = own.map((file) => resolvePath(file)) as [string, string];
+  return { certFile, keyFile, ...(clientCa === undefined ? {} : { clientCaFile: resolvePath(clientCa) }) };
+}
+
+function bootstrapOptions(values: Values): BootstrapOptions | undefined {
+  if (values.get(set.bootstrap, false)) {
+    return {
+      shards: values.get(set.shards, 16),
+      replicas: values.get(set.replicas, 3),
+      partition: values.get(set.partition, "hash"),
+    };
+  }
+  for (const setting of [set.shards, set.replicas, set.partition]) {
+    // In a file or the environment it may be meant for another node; as a flag it would be ignored.
+    if (values.source(setting) === "flag") throw new UsageError(`--${setting.flag} needs --bootstrap`);
+  }
+  return undefined;
+}
+
+function required<T>(values: Values, setting: Setting<T>): T {
+  const value = values.get(setting);
+  if (value === undefined) throw new UsageError(`--${setting.flag} is needed: ${setting.help}`);
+  return value;
+}
+
+export function isLoopback(host: string): boolean {
+  // The last form is 127.0.0.0/8 mapped to IPv6, as `parseAddress` spells it.
+  return /^(?:localhost|::1|127(?:\.\d{1,3}){3}|::ffff:7f[\da-f]{2}:[\da-f]{1,4})$/.test(host);
+}
+
+function serve(
+  context: Context,
+  options: ServerOptions,
+  start: () => Promise<RunningServer>,
+): Promise<number> {
+  const { environment, io } = context;
+  const { logger } = options;
+  for (const event of ["uncaughtException", "unhandledRejection"]) {
+    process.on(event, (error: unknown) => {
+      // The state of the turn that threw is unknown: stop, and let recovery start from the disk (R8).
+      logger.error({ err: error }, event);
+      io.err(`kvorum: ${error instanceof Error ? error.message : String(error)}\n`);
+      process.exit(1);
+    });
+  }
+  const fd = Number(environment[stopFdVariable] ?? Number.NaN);
+  const pipe = Number.isInteger(fd) ? new Socket({ fd, readable: true, writable: false }) : undefined;
+  return serveUntilStopped({
+    start,
+    signals: process,
+    ...(pipe === undefined ? {} : { stopPipe: pipe }),
+    clock: realClock(),
+    logger,
+    exitNow: (code) => process.exit(code),
+    complain: (line) => io.err(`${line}\n`),
+  });
+}

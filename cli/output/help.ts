@@ -1,0 +1,58 @@
+import { restart, wait } from "../args/flags.ts";
+import { environmentName, type Setting } from "../args/setting.ts";
+import type { Command } from "../command.ts";
+
+const columnsMax = 100;
+/** Of these it is the `--no-` form that people need to know. */
+const onByDefault: readonly unknown[] = [restart, wait];
+
+export function overview(commands: readonly Command[]): string {
+  return `Usage: kvorum COMMAND [FLAGS]
+
+A sharded, replicated key-value store
+
+Commands:
+${pairs(commands.map(({ name, summary }) => [name, summary]))}
+kvorum COMMAND --help tells more of each; kvorum --version prints the version.
+`;
+}
+
+export function helpOf({ name, summary, args, passes, settings, examples }: Command): string {
+  const usage = ["kvorum", name, ...args, "[FLAGS]", ...(passes ? ["[-- CMD...]"] : [])].join(" ");
+  return `Usage: ${usage}
+
+${summary}
+
+Flags, and their environment variables:
+${pairs(settings.map((setting) => [flagText(setting), `${setting.help} [${environmentName(setting.flag)}]`]))}
+Examples:
+${examples.map((line) => `  ${line}\n`).join("")}`;
+}
+
+function flagText(setting: Setting<unknown>): string {
+  const { flag, value } = setting;
+  if (value !== undefined) return `--${flag} ${value}`;
+  return onByDefault.includes(setting) ? `--[no-]${flag}` : `--${flag}`;
+}
+
+/** Two columns, the second of which is wrapped. */
+function pairs(rows: readonly (readonly [string, string])[]): string {
+  const width = Math.max(...rows.map(([title]) => title.length));
+  const indent = " ".repeat(width + 4);
+  return rows
+    .map(
+      ([title, text]) =>
+        `  ${title.padEnd(width)}  ${wrapped(text, columnsMax - indent.length).join(`\n${indent}`)}\n`,
+    )
+    .join("");
+}
+
+function wrapped(text: string, width: number): readonly string[] {
+  const lines: string[] = [];
+  for (const word of text.split(" ")) {
+    const last = lines.at(-1);
+    if (last !== undefined && last.length + 1 + word.length <= width) lines.push(`${lines.pop()} ${word}`);
+    else lines.push(word);
+  }
+  return lines;
+}

@@ -1,0 +1,68 @@
+import { config } from "./args/flags.ts";
+import { parseArguments } from "./args/parse.ts";
+import { fileKey, resolve, type Sources, UsageError } from "./args/setting.ts";
+import type { Io } from "./command.ts";
+import { commands } from "./commands/catalog.ts";
+import { CommandError, exitCodes } from "./exit-codes.ts";
+
+/** What `run` needs of the process. */
+export interface Invocation {
+  /** Arguments without the program and the script. */
+  readonly argv: readonly string[];
+  readonly environment: Readonly<Record<string, string | undefined>>;
+  readonly io: Io;
+}
+
+/** Runs one command to its end; every expected failure becomes a line on stderr and an exit code. */
+export async function run(invocation: Invocation): Promise<number> {
+  const { io } = invocation;
+  try {
+    return await parseAndRun(invocation);
+  } catch (error) {
+    if (!(error instanceof UsageError || error instanceof CommandError)) throw error;
+    io.err(`kvorum: ${error.message}\n`);
+    return error instanceof CommandError ? error.exitCode : exitCodes.usage;
+  }
+}
+
+async function parseAndRun({ argv, environment, io }: Invocation): Promise<number> {
+  if (argv.length === 0) {
+    io.err((await import("./output/help.ts")).overview(commands));
+    return exitCodes.usage;
+  }
+  const wish = parseArguments(argv, commands);
+  if (wish.kind === "version") {
+    io.out(`${(await import("#node/config")).packageVersion()}\n`);
+    return exitCodes.ok;
+  }
+  if (wish.kind === "help") {
+    const { helpOf, overview } = await import("./output/help.ts");
+    io.out(wish.command === undefined ? overview(commands) : helpOf(wish.command));
+    return exitCodes.ok;
+  }
+  const { command, args, flags, passed } = wish;
+  const sources = await withFile({ flags, environment }, io);
+  const values = resolve(command.settings, sources, allFileKeys());
+  const execute = await command.load();
+  return execute({ values, args, passed, environment, io, commands });
+}
+
+/** Adds the config file that a flag or the environment names. */
+async function withFile(sources: Sources, io: Io): Promise<Sources> {
+  const path = resolve([config], sources, []).get(config);
+  if (path === undefined) return sources;
+  let bytes: Uint8Array;
+  try {
+    bytes = await io.readFile(path);
+  } catch (error) {
+    throw new UsageError(
+      `the config file cannot be read: ${error instanceof Error ? error.message : String(error)}`,
+    );
+  }
+  const { parseConfigFile } = await import("./args/config-file.ts");
+  return { ...sources, file: parseConfigFile(path, bytes) };
+}
+
+function allFileKeys(): readonly string[] {
+  return commands.flatMap((command) => command.settings.map(({ flag }) => fileKey(flag)));
+}

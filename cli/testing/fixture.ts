@@ -1,0 +1,147 @@
+import { createReadStream } from "node:fs";
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
+import type { AddressInfo } from "node:net";
+import { Readable } from "node:stream";
+import { run } from "../run.ts";
+
+export interface Answer {
+  readonly status?: number;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: string | Uint8Array;
+  /** What the server does behind the body, in place of ending the answer. */
+  readonly behind?: "hang up" | "go on";
+}
+
+export interface Asked {
+  readonly method: string;
+  /** Without `timeout`, which every request says. */
+  readonly url: string;
+  readonly timeoutMs: number;
+  readonly headers: IncomingMessage["headers"];
+  readonly body: string;
+}
+
+export interface Outcome {
+  readonly code: number;
+  readonly out: string;
+  readonly err: string;
+}
+
+export interface Given {
+  readonly environment?: Readonly<Record<string, string>>;
+  readonly input?: string | Uint8Array;
+  readonly files?: Readonly<Record<string, string | Uint8Array>>;
+  readonly terminal?: boolean;
+  /** What somebody at a terminal says when asked. */
+  readonly answer?: string;
+  /** Called with each piece of what is printed. */
+  readonly onOut?: (text: string) => void;
+}
+
+/** For the tests of this room: a server that answers as told, and the command run against it. */
+export class CliBench {
+  readonly requests: Asked[] = [];
+  answer: (asked: Asked) => Answer | "hang up" | "silence" = () => ({});
+  /** Ctrl-C, for the command that listens to it. */
+  stop: () => void = () => {};
+  readonly #server: Server;
+
+  private constructor() {
+    this.#server = createServer((request, response) => void this.#handle(request, response));
+  }
+
+  static async open(): Promise<CliBench> {
+    const bench = new CliBench();
+    await new Promise<void>((resolve) => bench.#server.listen(0, "127.0.0.1", resolve));
+    return bench;
+  }
+
+  get url(): string {
+    return `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}`;
+  }
+
+  close(): void {
+    this.#server.closeAllConnections();
+    this.#server.close();
+  }
+
+  async kvorum(argv: readonly string[], given: Given = {}): Promise<Outcome> {
+    const out: Buffer[] = [];
+    let err = "";
+    let sleptMs = 0;
+    const bytes = (text: string | Uint8Array | undefined): Uint8Array => {
+      if (text === undefined) throw new Error("no such file");
+      return Buffer.from(text);
+    };
+    const code = await run({
+      argv,
+      environment: { KVORUM_URL: this.url, ...given.environment },
+      io: {
+        out: (text) => {
+          out.push(Buffer.from(text as Uint8Array));
+          given.onOut?.(String(text));
+        },
+        err: (text) => {
+          err += text;
+        },
+        flushed: () => Promise.resolve(),
+        outIsTerminal: given.terminal ?? false,
+        errIsTerminal: given.terminal ?? false,
+        errColumns: 80,
+        nowMs: () => performance.now() + sleptMs,
+        sleep: (ms) => {
+          sleptMs += ms;
+          return Promise.resolve();
+        },
+        input: (path) => {
+          if (path === undefined) return Readable.from([bytes(given.input ?? "")]);
+          const content = given.files?.[path];
+          return content === undefined ? createReadStream(path) : Readable.from([bytes(content)]);
+        },
+        ask: () => Promise.resolve(given.answer),
+        readFile: (path) => Promise.resolve().then(() => bytes(given.files?.[path])),
+        onStop: (stop) => {
+          this.stop = stop;
+        },
+      },
+    });
+    return { code, out: Buffer.concat(out).toString(), err };
+  }
+
+  async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const chunks: Buffer[] = [];
+    for await (const chunk of request) chunks.push(Buffer.from(chunk));
+    const { method = "", url: whole = "", headers } = request;
+    const [, url = whole, timeout] = /^(.*)[?&]timeout=(\d+)ms$/.exec(whole) ?? [];
+    const asked = {
+      method,
+      url,
+      timeoutMs: Number(timeout),
+      headers,
+      body: Buffer.concat(chunks).toString(),
+    };
+    this.requests.push(asked);
+    const answer = this.answer(asked);
+    if (answer === "hang up") {
+      request.socket.destroy();
+      return;
+    }
+    if (answer === "silence") return;
+    response.writeHead(answer.status ?? 200, answer.headers);
+    if (answer.behind === undefined) response.end(answer.body);
+    else response.write(answer.body, () => answer.behind === "hang up" && request.socket.destroy());
+  }
+}
+
+export function problem(status: number, code: string, more: object = {}): Answer {
+  return {
+    status,
+    headers: { "content-type": "application/problem+json" },
+    body: JSON.stringify({ status, code, detail: "because", ...more }),
+  };
+}
+
+/** Rows as a stream has them, one a line. */
+export function ndjson(...rows: readonly object[]): string {
+  return rows.map((row) => `${JSON.stringify(row)}\n`).join("");
+}

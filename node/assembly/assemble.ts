@@ -1,0 +1,178 @@
+import { askToJoin, probeCluster } from "#placement";
+import { addressOf, isName, type NodeId, whyTooOld } from "#proto";
+import { defaultTiming } from "#raft/host";
+import type { Cancel } from "#runtime";
+import { JoinExchange } from "#transport";
+import { firstClusterId } from "../identity/cluster-ids.ts";
+import { type Member, readIdentity, type Wish, writeIdentity } from "../identity/identity.ts";
+import { leftBehindText } from "../identity/other-clusters.ts";
+import { DirectoryFence } from "../lineage/fence.ts";
+import { AssembledNode } from "./node.ts";
+import { type AssembleOptions, supportsOf } from "./options.ts";
+
+export type AssembleResult =
+  | { readonly ok: true; readonly node: AssembledNode }
+  /** One line for people: why this node may not come in. */
+  | { readonly ok: false; readonly refusal: string };
+
+/**
+ * Starts a node: as whom its data directory says, else as a new member (by the cluster's name alone), else, with
+ * `bootstrap`, as the first node of a new cluster. `done` runs once.
+ * @returns gives up while `done` has not run
+ */
+export function assembleNode(options: AssembleOptions, done: (result: AssembleResult) => void): () => void {
+  if (!isName(options.name)) return refuseNow(done, `bad node name: ${options.name}`);
+  if (!isName(options.cluster)) return refuseNow(done, `bad cluster name: ${options.cluster}`);
+  const identity = readIdentity(options.engine);
+  if (identity !== undefined && identity.cluster !== options.cluster) {
+    return refuseNow(done, `the data directory is of cluster ${identity.cluster}, not ${options.cluster}`);
+  }
+  if (identity !== undefined && identity.name !== options.name) {
+    return refuseNow(done, `the data directory is of node ${identity.name}, not ${options.name}`);
+  }
+  const { nodeId } = options;
+  if (nodeId !== undefined && identity?.kind === "member" && identity.nodeId !== nodeId)
+    return refuseNow(done, `the data directory is of node ${identity.nodeId}, not ${nodeId}`);
+  const tooOld = whyTooOld(supportsOf(options), identity?.kind === "member" ? identity.clusterVersion : 1);
+  if (tooOld !== undefined) return refuseNow(done, tooOld);
+  if (identity?.kind === "member" && identity.leftBehindBy !== undefined)
+    return refuseNow(done, leftBehindText(identity, identity.leftBehindBy));
+  // R30: --bootstrap on a directory that holds a node does nothing.
+  if (identity?.kind === "member") return startMember(options, identity, { members: [], isNew: false }, done);
+  return new Entry(options, identity?.nonce, done).begin();
+}
+
+/**
+ * Runs the node after its fence has found no sign that the data directory is a copy or out of date (R1).
+ * @param entry.isNew - this process created the identity, so no copy of the directory can exist yet
+ */
+function startMember(
+  options: AssembleOptions,
+  identity: Member,
+  entry: { readonly members: readonly NodeId[]; readonly isNew: boolean },
+  done: (result: AssembleResult) => void,
+): Cancel {
+  const fence = new DirectoryFence({ ...options, identity });
+  const roundMs = (options.timing?.heartbeatMs ?? defaultTiming.heartbeatMs) / 2;
+  let isStarted = false;
+  fence.start(entry.isNew ? undefined : roundMs, (refusal) => {
+    if (refusal !== undefined) return done({ ok: false, refusal });
+    isStarted = true;
+    done({ ok: true, node: new AssembledNode(options, identity, fence, entry.members) });
+  });
+  return () => {
+    if (!isStarted) fence.kill();
+  };
+}
+
+function refuseNow(done: (result: AssembleResult) => void, refusal: string): () => void {
+  done({ ok: false, refusal });
+  return () => {};
+}
+
+/** Of whoever makes a cluster. */
+const firstNodeId: NodeId = 1;
+/** A bootstrapping node listens this long for a cluster of its name before it makes one (R30), ms. */
+const probeMs = 1_000;
+/** A joiner says that it still waits this often, ms. */
+const askMs = 10_000;
+
+/** The way in for an empty directory. */
+class Entry {
+  readonly #options: AssembleOptions;
+  readonly #nonce: string;
+  readonly #isNew: boolean;
+  readonly #joins: JoinExchange;
+  #cancel: Cancel = () => {};
+  readonly #done: (result: AssembleResult) => void;
+
+  constructor(options: AssembleOptions, nonce: string | undefined, done: (result: AssembleResult) => void) {
+    const { logger, cluster, wire, random, bootstrap } = options;
+    const drawn = `x${random.hex(8)}`;
+    const nodeId = bootstrap === undefined ? options.nodeId : firstNodeId;
+    const self = nodeId === undefined ? drawn : addressOf(nodeId);
+    this.#options = options;
+    this.#nonce = nonce ?? random.hex(16);
+    this.#isNew = nonce === undefined;
+    this.#joins = new JoinExchange({ clusterName: cluster, self, wire, logger });
+    this.#done = done;
+  }
+
+  begin(): () => void {
+    if (this.#options.bootstrap === undefined) this.#join();
+    else this.#bootstrap(this.#options.bootstrap);
+    return () => this.#close();
+  }
+
+  #close(): void {
+    this.#cancel();
+    this.#joins.close();
+  }
+
+  #refuse(refusal: string): void {
+    this.#close();
+    this.#done({ ok: false, refusal });
+  }
+
+  #bootstrap(wish: Wish): void {
+    const { cluster, name, clock } = this.#options;
+    this.#cancel = probeCluster({ joins: this.#joins, clock }, probeMs, (clusterId) => {
+      if (clusterId !== undefined) {
+        return this.#refuse(
+          `cluster ${cluster} exists already (${clusterId}): start this node without --bootstrap to join it`,
+        );
+      }
+      const id = {
+        cluster,
+        name,
+        nonce: this.#nonce,
+        clusterId: firstClusterId(this.#nonce),
+        nodeId: firstNodeId,
+      };
+      this.#become({ kind: "member", ...id, clusterVersion: supportsOf(this.#options), wish }, []);
+    });
+  }
+
+  #join(): void {
+    const { engine, name, cluster } = this.#options;
+    if (!this.#isNew) return this.#ask();
+    // Durable before it is said: a node that crashes while joining must ask as the same one again.
+    writeIdentity(engine, { kind: "joining", cluster, name, nonce: this.#nonce }, (error) => {
+      if (error !== undefined) this.#refuse(`the data directory cannot be written: ${error.message}`);
+      else this.#ask();
+    });
+  }
+
+  #ask(): void {
+    const { name, cluster, http, labels, version, clock, logger } = this.#options;
+    const supports = supportsOf(this.#options);
+    const request = { nonce: this.#nonce, name, http, labels, version, supports };
+    this.#cancel = askToJoin({ joins: this.#joins, clock }, request, askMs, (outcome) => {
+      if (outcome.kind === "refused") return this.#refuse(outcome.detail);
+      if (outcome.kind === "joined") {
+        const { clusterId, nodeId, members } = outcome;
+        const member = { kind: "member", cluster, name, nonce: this.#nonce, clusterId, nodeId } as const;
+        // What it is, the first answer to a report says.
+        return this.#become({ ...member, clusterVersion: 1 }, members);
+      }
+      const why = outcome.heard ? whyHeard(this.#options) : "nobody of it answers";
+      logger.info({ cluster, why }, "still waiting to be let into the cluster");
+      this.#ask();
+    });
+  }
+
+  #become(identity: Member, members: readonly NodeId[]): void {
+    writeIdentity(this.#options.engine, identity, (error) => {
+      if (error !== undefined) return this.#refuse(`the data directory cannot be written: ${error.message}`);
+      this.#close();
+      this.#cancel = startMember(this.#options, identity, { members, isNew: this.#isNew }, this.#done);
+    });
+  }
+}
+
+function whyHeard({ nodeId }: AssembleOptions): string {
+  const noLeader = "its placement has no leader";
+  return nodeId === undefined
+    ? noLeader
+    : `${noLeader}, or nodes with ids below ${nodeId} have not joined yet`;
+}

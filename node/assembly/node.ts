@@ -1,0 +1,382 @@
+import { askAsRouter, bootstrapReplica, Placement, type PlacementParts } from "#placement";
+import {
+  type Address,
+  addressOf,
+  type BootId,
+  type ClusterId,
+  defaultSettings,
+  type NodeId,
+  type NodeInfo,
+  placementGroup,
+  relayMethod,
+  type Settings,
+} from "#proto";
+import type { GroupView } from "#raft/host";
+import { defaultLimits, defaultTiming, Host, type HostLimits, type HostTiming } from "#raft/host";
+import { RouteCache, Router } from "#router/routing";
+import type { Cancel } from "#runtime";
+import { initialRows, ShardService, type ShardSettings } from "#shard";
+import { JoinExchange, Mesh, Rpc, windowsFor } from "#transport";
+import { type Member, type Wish, writeIdentity } from "../identity/identity.ts";
+import { OtherClusters } from "../identity/other-clusters.ts";
+import type { DirectoryFence } from "../lineage/fence.ts";
+import { isExpected } from "./expected-replica.ts";
+import { MeteredEngine } from "./metered-engine.ts";
+import { type AssembleOptions, supportsOf } from "./options.ts";
+import { routesWaitFor } from "./readiness.ts";
+
+/** How long a stopping node waits for others to take its leaderships over, ms. */
+const handOverMs = 4_000;
+const handOverPollMs = 20;
+
+/** A node that knows nobody but itself asks again after this, ms. */
+const searchAgainMs = 1_000;
+
+/** One node, running. */
+export class AssembledNode {
+  readonly nodeId: NodeId;
+  readonly clusterId: ClusterId;
+  readonly boot: BootId;
+  readonly engine: MeteredEngine;
+  readonly mesh: Mesh;
+  readonly rpc: Rpc;
+  readonly host: Host;
+  readonly shards: ShardService;
+  readonly placement: Placement;
+  readonly routes: RouteCache;
+  readonly router: Router;
+  readonly #options: AssembleOptions;
+  readonly #identity: Member;
+  readonly #fence: DirectoryFence;
+  readonly #joins: JoinExchange;
+  readonly #others: OtherClusters;
+  #members: readonly NodeId[];
+  #cancelSearch: Cancel = () => {};
+  /** On its way out: nothing makes it lead again. */
+  #stopping = false;
+  #stopped = false;
+
+  constructor(options: AssembleOptions, identity: Member, fence: DirectoryFence, members: readonly NodeId[]) {
+    const { clock, random, logger, wire } = options;
+    this.#options = options;
+    this.#identity = identity;
+    this.#fence = fence;
+    this.#members = members;
+    this.nodeId = identity.nodeId;
+    this.clusterId = identity.clusterId;
+    this.boot = fence.boot;
+    this.engine = new MeteredEngine(fence.engine, clock);
+    const timing = { ...defaultTiming, ...options.timing };
+    this.mesh = this.#makeMesh(timing);
+    this.rpc = new Rpc({ transport: this.mesh, boot: this.boot, clock, logger });
+    const self = addressOf(this.nodeId);
+    this.#joins = new JoinExchange({ clusterName: options.cluster, self, wire, logger });
+    this.routes = new RouteCache({ clock, random, rpc: this.rpc, logger, self, seeds: () => this.#seeds() });
+    this.router = new Router({
+      clock,
+      random,
+      logger,
+      rpc: this.rpc,
+      cache: this.routes,
+      self: this.nodeId,
+      lastHeardMs: (node) => this.mesh.lastHeardMs(addressOf(node)),
+    });
+    this.rpc.receive(relayMethod, (...request) => this.router.relay(...request));
+    // What shards remember must not shrink to a default only because this node has heard of no settings yet.
+    const settings = { ...shardSettings(defaultSettings), requestLimits: undefined };
+    const { engine, rpc, clusterVersion } = this;
+    this.shards = new ShardService({ engine, rpc, clock, logger, settings, clusterVersion });
+    this.placement = new Placement(this.#placementParts());
+    this.host = this.#makeHost(timing);
+    this.#others = new OtherClusters({
+      ...{ identity, placement: this.placement, engine, mesh: this.mesh, joins: this.#joins, clock, logger },
+      halt: () => this.kill(),
+      onFatal: options.onFatal,
+    });
+    this.#start();
+  }
+
+  /** What may be proposed in this cluster: every node, this one too, supports it. It only grows (R11). */
+  readonly clusterVersion = (): number => this.placement.clusterVersion;
+
+  #makeMesh(timing: HostTiming): Mesh {
+    const { cluster, wire, bulkWire, clock, logger, transportLimits } = this.#options;
+    return new Mesh({
+      clusterName: cluster,
+      clusterId: this.clusterId,
+      self: addressOf(this.nodeId),
+      boot: this.boot,
+      wire,
+      ...(bulkWire === undefined ? {} : { bulkWire }),
+      clock,
+      logger,
+      fence: this.#fence,
+      heartbeatMs: timing.heartbeatMs,
+      absence: { leaseMs: timing.leaseMs, minConnectionAgeMs: timing.electionMinMs },
+      ...(transportLimits === undefined ? {} : { limits: transportLimits }),
+    });
+  }
+
+  #makeHost(timing: HostTiming): Host {
+    const { clock, random, logger, seams } = this.#options;
+    return new Host({
+      nodeId: this.nodeId,
+      boot: this.boot,
+      engine: this.engine,
+      transport: this.mesh,
+      clock,
+      random,
+      logger,
+      timing,
+      limits: this.#hostLimits(),
+      factory: {
+        make: (group, replica) => {
+          const machine = group === placementGroup ? this.placement.make() : this.shards.make(group, replica);
+          return machine === undefined ? undefined : (seams?.wrapMachine?.(machine, group) ?? machine);
+        },
+        expects: (group, replica) => isExpected(this.routes, group, replica),
+      },
+      onFatal: (error) => this.#fatal(error),
+      onLeadershipChange: (view) => this.#leadershipChanged(view),
+      ...(seams?.makeCore === undefined ? {} : { makeCore: seams.makeCore }),
+    });
+  }
+
+  /** The rate of snapshots is a live setting, read as they go. */
+  #hostLimits(): HostLimits {
+    const fixed = this.#options.limits?.snapshotBytesPerS;
+    const rate = (): number => fixed ?? this.placement.settings.move_bytes_per_s;
+    const limits = { ...defaultLimits, ...this.#options.limits };
+    return Object.defineProperty(limits, "snapshotBytesPerS", { get: rate, enumerable: true });
+  }
+
+  #leadershipChanged(view: GroupView): void {
+    this.placement.leadershipChanged(view);
+    // What this replica knows need not wait for placement to hear of it and to tell the routes.
+    const { group, leaderNode } = view;
+    if (group !== placementGroup && leaderNode !== undefined) this.routes.setLeader(group, leaderNode);
+  }
+
+  #placementParts(): PlacementParts {
+    const { clock, logger } = this.#options;
+    return {
+      clusterId: this.clusterId,
+      nodeId: this.nodeId,
+      boot: this.boot,
+      host: () => this.host,
+      engine: this.engine,
+      transport: this.mesh,
+      rpc: this.rpc,
+      joins: this.#joins,
+      clock,
+      logger,
+      info: this.#info(),
+      clusterVersion: this.#identity.clusterVersion,
+      capacity: () => this.#capacity(),
+      shards: {
+        descriptorOf: (group) => this.shards.machineOf(group)?.descriptor,
+        statsOf: (group) => this.shards.reportOf(group),
+        frozenOf: (group) => this.shards.machineOf(group)?.frozen,
+        suggestSplit: (group, wish) => this.shards.suggestSplit(group, wish),
+      },
+      orders: {
+        initialRows: (shard) => initialRows(shard),
+        split: (group, split, done) => this.shards.split(group, split, done),
+        merge: (group, step, done) => this.shards.merge(group, step, done),
+      },
+      routes: {
+        version: () => this.routes.version,
+        placementLeader: () => this.routes.placementLeader,
+        take: (table) => void this.routes.applyTable(table),
+        table: () => (this.routes.loaded ? this.routes.table() : undefined),
+      },
+      seeds: () => this.#seeds(),
+      events: {
+        onSettings: (settings) => this.#configure(settings),
+        onStanding: (standing) => {
+          this.shards.setClockBad(standing.clockBad);
+          this.#setDraining(standing.clockBad || standing.membership === "draining");
+        },
+        onClusterVersion: (clusterVersion) => {
+          writeIdentity(this.engine, { ...this.#identity, clusterVersion }, (error) => {
+            if (error !== undefined) this.#fatal(error);
+          });
+        },
+        onRemoved: (detail) => this.#fatal(new Error(detail)),
+      },
+    };
+  }
+
+  #info(): NodeInfo {
+    const { name, http, labels, pid, version, clock } = this.#options;
+    const startedAtMs = Math.floor(clock.wallMicros() / 1000);
+    return { name, http, labels, pid, version, startedAtMs, supports: supportsOf(this.#options) };
+  }
+
+  #capacity(): ReturnType<PlacementParts["capacity"]> {
+    const { freeBytes, totalBytes } = this.engine.diskSpace();
+    const { bytes } = this.engine.approximateSize({ family: "data", start: new Uint8Array(0) });
+    return {
+      diskFreeBytes: freeBytes,
+      diskTotalBytes: totalBytes,
+      bytes,
+      fsyncP99Ms: this.engine.syncP99Ms,
+      ailment: this.host.ailment,
+    };
+  }
+
+  /** Whom to ask while the routes know nobody. */
+  #seeds(): readonly Address[] {
+    const own = this.host.view(placementGroup) === undefined ? [] : [this.nodeId];
+    return [...this.#members, ...this.routes.nodes.map((node) => node.id), ...own].map(addressOf);
+  }
+
+  #configure(settings: Settings): void {
+    const { max_value_bytes: maxValueBytes, max_inflight_bytes: maxInflightBytes } = settings;
+    this.shards.configure(shardSettings(settings));
+    this.router.setLimits({ ...this.router.limits, bytes: maxInflightBytes });
+    this.mesh.setLimits({ ...windowsFor(maxValueBytes), ...this.#options.transportLimits });
+  }
+
+  #setDraining(asked: boolean): void {
+    const draining = asked || this.#stopping;
+    this.shards.setDraining(draining);
+    if (draining) this.host.drain();
+    else this.host.undrain();
+  }
+
+  #start(): void {
+    this.#fence.onFatal({ halt: () => this.#halt(), report: this.#options.onFatal });
+    this.routes.serve();
+    this.routes.start();
+    this.mesh.handle("event", (from, body) => this.routes.onEvent(from, body));
+    this.host.start();
+    this.shards.start(this.host);
+    this.placement.start();
+    this.#others.start();
+    this.#findMembers();
+    if (this.#identity.wish !== undefined) this.#createPlacement(this.#identity.wish);
+  }
+
+  /**
+   * A node that starts again without a replica of placement, or with one that was replaced meanwhile, knows
+   * nobody: it asks, as a newcomer does, until it has routes.
+   */
+  #findMembers(): void {
+    const { clock } = this.#options;
+    const self = addressOf(this.nodeId);
+    if (this.#stopped || this.routes.loaded || this.#seeds().some((seed) => seed !== self)) return;
+    const parts = { joins: this.#joins, clock };
+    this.#cancelSearch = askAsRouter(parts, Number.POSITIVE_INFINITY, (welcome) => {
+      if (welcome === undefined) return;
+      if (welcome.clusterId === this.clusterId) this.#members = welcome.members;
+      this.#cancelSearch = clock.after(searchAgainMs, () => this.#findMembers());
+    });
+  }
+
+  /** Says "exists" or "tombstone" on every later start, and changes nothing then (R30). */
+  #createPlacement(wish: Wish): void {
+    const { clusterId, cluster: clusterName, name, nonce } = this.#identity;
+    const { clock, http, labels, version } = this.#options;
+    const init = bootstrapReplica({
+      clusterId,
+      clusterName,
+      wish,
+      node: { name, http, labels, version, supports: supportsOf(this.#options), nonce },
+      wallMicros: clock.wallMicros(),
+    });
+    this.host.create(init, () => {});
+  }
+
+  /** Joined, routes loaded, and each group here has a leader. */
+  ready(): boolean {
+    return this.waitsFor().length === 0;
+  }
+
+  /** What readiness waits for, in words; empty when ready. */
+  waitsFor(): readonly string[] {
+    if (this.#stopped) return ["the node has stopped"];
+    const reasons = routesWaitFor(this.routes);
+    const leaderless = this.host
+      .groups()
+      .filter((group) => this.host.view(group)?.leaderReplica === undefined).length;
+    if (leaderless > 0) reasons.push(`${leaderless} groups here have no leader`);
+    return reasons;
+  }
+
+  get settings(): Settings {
+    return this.placement.settings;
+  }
+
+  /** Gives this node's leaderships to others; `done` runs when none is left to give, or after four seconds. */
+  handOver(done: () => void): void {
+    const { clock } = this.#options;
+    const untilMs = clock.nowMs() + handOverMs;
+    this.#stopping = true;
+    this.#setDraining(true);
+    const poll = (): void => {
+      if (this.#stopped || this.host.leadersToHandOver === 0 || clock.nowMs() >= untilMs) done();
+      else clock.after(handOverPollMs, poll);
+    };
+    poll();
+  }
+
+  /**
+   * Stops: with `handOver` leaderships go to others first. `done` runs when nothing runs any more; the engine
+   * and the wires stay the caller's to close.
+   */
+  stop(options: { readonly handOver: boolean }, done: () => void): void {
+    const end = (): void => {
+      this.#end(() => {
+        this.host.stop();
+        this.#fence.stop();
+      });
+      done();
+    };
+    if (options.handOver && !this.#stopped) this.handOver(end);
+    else end();
+  }
+
+  /** As if the process were gone: nothing is called, sent or answered afterwards. */
+  kill(): void {
+    this.#halt();
+    this.#fence.kill();
+  }
+
+  #halt(): void {
+    this.#end(() => this.host.kill());
+  }
+
+  #end(endHost: () => void): void {
+    if (this.#stopped) return;
+    this.#stopped = true;
+    this.#cancelSearch();
+    this.#others.stop();
+    this.placement.stop();
+    this.routes.close();
+    this.router.close();
+    endHost();
+    this.shards.close();
+    this.rpc.close();
+    this.#joins.close();
+    void this.mesh.close();
+  }
+
+  #fatal(error: Error): void {
+    if (this.#stopped) return;
+    this.kill();
+    this.#options.onFatal(error);
+  }
+}
+
+function shardSettings(settings: Settings): ShardSettings {
+  return {
+    maxValueBytes: settings.max_value_bytes,
+    maxInflightBytes: settings.max_inflight_bytes,
+    watch: { keepMs: settings.watch_keep_ms, keepBytes: settings.watch_keep_bytes },
+    requestLimits: {
+      keepMs: settings.idempotency_keep_ms,
+      keepPerShard: settings.idempotency_keep_per_shard,
+    },
+  };
+}

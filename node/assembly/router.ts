@@ -1,0 +1,137 @@
+import { askAsRouter } from "#placement";
+import { type Address, addressOf, type ClusterId, defaultSettings, type NodeId, type Settings } from "#proto";
+import { Registration, RouteCache, Router } from "#router/routing";
+import type { Clock, Logger, Random } from "#runtime";
+import { JoinExchange, Mesh, Rpc, type TransportLimits, type Wire, windowsFor } from "#transport";
+import { RouterGuard } from "../recovery/router-guard.ts";
+import { routesWaitFor } from "./readiness.ts";
+
+export interface AssembleRouterOptions {
+  readonly cluster: string;
+  /** Of no other router; absent: one is drawn. */
+  readonly name?: string;
+  readonly wire: Wire;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly transportLimits?: Partial<TransportLimits>;
+  /** Called once, after the router has stopped because its cluster was recovered (R43). */
+  readonly onFatal?: (error: Error) => void;
+}
+
+/** A stateless router: the same routing, no data. `done` runs once it has been let in. */
+export function assembleRouter(
+  options: AssembleRouterOptions,
+  done: (router: AssembledRouter) => void,
+): () => void {
+  const { cluster, name, wire, clock, random, logger } = options;
+  const self = `x${name ?? random.hex(8)}`;
+  const joins = new JoinExchange({ clusterName: cluster, self, wire, logger });
+  const cancel = askAsRouter({ joins, clock }, Number.POSITIVE_INFINITY, (welcome) => {
+    joins.close();
+    if (welcome !== undefined) {
+      done(new AssembledRouter(options, self, welcome.clusterId, welcome.members));
+    }
+  });
+  return () => {
+    cancel();
+    joins.close();
+  };
+}
+
+export class AssembledRouter {
+  readonly mesh: Mesh;
+  readonly rpc: Rpc;
+  readonly routes: RouteCache;
+  readonly router: Router;
+  readonly #registration: Registration;
+  readonly #guard: RouterGuard;
+  readonly #transportLimits: Partial<TransportLimits> | undefined;
+  #settings: Settings = defaultSettings;
+  #clusterVersion = 1;
+  #stopped = false;
+
+  constructor(
+    options: AssembleRouterOptions,
+    self: Address,
+    clusterId: ClusterId,
+    members: readonly NodeId[],
+  ) {
+    const { cluster, wire, clock, random, logger, transportLimits: limits } = options;
+    const boot = random.hex(6);
+    this.#transportLimits = limits;
+    this.mesh = new Mesh({
+      clusterName: cluster,
+      clusterId,
+      self,
+      boot,
+      wire,
+      clock,
+      logger,
+      ...(limits === undefined ? {} : { limits }),
+    });
+    this.rpc = new Rpc({ transport: this.mesh, boot, clock, logger });
+    const seeds = (): readonly Address[] =>
+      [...members, ...this.routes.nodes.map((node) => node.id)].map(addressOf);
+    this.routes = new RouteCache({ clock, random, rpc: this.rpc, logger, self, seeds });
+    const lastHeardMs = (node: NodeId): number | undefined => this.mesh.lastHeardMs(addressOf(node));
+    this.router = new Router({ clock, random, logger, rpc: this.rpc, cache: this.routes, lastHeardMs });
+    this.#registration = new Registration({
+      clock,
+      random,
+      logger,
+      rpc: this.rpc,
+      cache: this.routes,
+      onSettings: ({ values }) => this.#configure(values),
+      onClusterVersion: (version) => {
+        this.#clusterVersion = Math.max(this.#clusterVersion, version);
+      },
+    });
+    this.#guard = new RouterGuard({
+      ...{ cluster, clusterId, clock, logger },
+      openJoins: () => new JoinExchange({ clusterName: cluster, self, wire, logger }),
+      lastSeenMs: () => Math.max(...seeds().map((node) => this.mesh.lastHeardMs(node) ?? 0)),
+      onRecovered: (error) => {
+        this.kill();
+        options.onFatal?.(error);
+      },
+    });
+    this.mesh.handle("event", (from, body) => this.routes.onEvent(from, body));
+    this.routes.start();
+    this.#registration.start();
+  }
+
+  /** What may be proposed in this cluster: every node supports it. It only grows (R11). */
+  readonly clusterVersion = (): number => this.#clusterVersion;
+
+  #configure(settings: Settings): void {
+    this.#settings = settings;
+    const { max_inflight_bytes: bytes, max_value_bytes: maxValueBytes } = settings;
+    this.router.setLimits({ ...this.router.limits, bytes });
+    this.mesh.setLimits({ ...windowsFor(maxValueBytes), ...this.#transportLimits });
+  }
+
+  ready(): boolean {
+    return this.waitsFor().length === 0;
+  }
+
+  waitsFor(): readonly string[] {
+    if (this.#stopped) return ["the router has stopped"];
+    return [...routesWaitFor(this.routes), ...this.#guard.waitsFor()];
+  }
+
+  get settings(): Settings {
+    return this.#settings;
+  }
+
+  kill(): void {
+    if (this.#stopped) return;
+    this.#stopped = true;
+    this.#guard.close();
+    this.#registration.close();
+    this.routes.close();
+    this.router.close();
+    this.rpc.close();
+    void this.mesh.close();
+  }
+}

@@ -1,0 +1,14 @@
+/**
+ * The options of a server. Every `kvorum` command may load this module, so it imports nothing heavy.
+ * @module
+ */
+export { addressText, type HostPort } from "./address.ts";
+export type {
+  BootstrapOptions,
+  NodeOptions,
+  Partition,
+  RouterOptions,
+  RunningServer,
+  ServerOptions,
+} from "./options.ts";
+export { packageVersion } from "./version.ts";

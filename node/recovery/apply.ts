@@ -1,0 +1,84 @@
+import { recoverPlacement } from "#placement";
+import { encodeFloor, firstLogIndex, firstLogTerm, placementGroup, supportedClusterVersion } from "#proto";
+import { leaveAlone, loneVoter, writeFirstReplica } from "#raft/host";
+import { encodeEntry, initialRows, putDescriptor } from "#shard";
+import type { Batch, Engine } from "#storage";
+import { putIdentity, readIdentity } from "../identity/identity.ts";
+import { nameOf, type Recovery, type ShardPlan } from "./plan.ts";
+
+/**
+ * Does what the plan has for the node of this disk, in one synced batch: all of it, or nothing. Every other node that is
+ * left must do its part too. No replica's data is deleted; those that their shard goes on without are orphans, which
+ * placement knows.
+ */
+export function carryOut(
+  engine: Engine,
+  recovery: Recovery,
+  wallMicros: number,
+  done: (error?: Error) => void,
+): void {
+  const identity = readIdentity(engine);
+  if (identity?.kind !== "member") return done(new Error("no node of a cluster lives here"));
+  const { clusterId, placement, shards, left, lost } = recovery;
+  const recoveredMicros = Math.max(wallMicros, recovery.latestMicros) + recovery.skewMicros;
+  const batch = engine.batch();
+  const { leftBehindBy: _, ...member } = identity;
+  putIdentity(batch, { ...member, clusterId, clusterVersion: supportedClusterVersion });
+  for (const shard of shards)
+    if (shard.node === identity.nodeId) writeShard(engine, batch, shard, recoveredMicros);
+  if (placement.node === identity.nodeId) {
+    const state = {
+      ...placement,
+      clusterId,
+      recoveredMicros,
+      left,
+      lost: lost.map(({ id }) => id),
+      manifest: manifestOf(recovery),
+    };
+    const entries = recoverPlacement(engine, batch, state, wallMicros);
+    leaveAlone(engine, batch, { group: placementGroup, replica: placement.replica }, entries);
+  }
+  engine.write(batch, { sync: true }, done);
+}
+
+/**
+ * Raises the shard's clock to `recoveredMicros`, so that new revisions exceed those that lost replicas issued (R43). An entry
+ * at the end of the log does that: the entries before it must be applied with the revisions that were acknowledged.
+ */
+function writeShard(engine: Engine, batch: Batch, shard: ShardPlan, recoveredMicros: number): void {
+  const { id: group, replica, fate, descriptor } = shard;
+  if (fate === "alone") {
+    const entry = encodeEntry({ stampMicros: recoveredMicros, commands: [encodeFloor()] });
+    leaveAlone(engine, batch, { group, replica }, [entry]);
+    putDescriptor(batch, descriptor);
+  } else if (fate === "empty") {
+    const first = { index: firstLogIndex, term: firstLogTerm, conf: loneVoter(replica) };
+    const rows = initialRows(descriptor, recoveredMicros);
+    writeFirstReplica(engine, batch, { group, replica, ...first, rows });
+  }
+}
+
+/** What is remembered of it, in the events and with each shard. */
+function manifestOf({
+  shards,
+  left,
+  lost,
+  placement,
+}: Recovery): readonly { shard?: number; reason: string }[] {
+  const changed = shards.filter(({ fate }) => fate !== "whole");
+  const names = lost.map(({ name }) => name).join(", ") || "nobody";
+  const summary = `recovered without ${names}: placement from its replica on ${nameOf(left, placement.node)}, ${changed.length} of ${shards.length} shards without a quorum`;
+  const each = changed.map(({ id, fate, node, keptMicros }) => {
+    const upTo =
+      keptMicros === 0
+        ? "it had heard of no write"
+        : `all writes up to ${timeOf(keptMicros)} (revision ${keptMicros}) are kept`;
+    const kept = `went on from its replica on ${nameOf(left, node)}: ${upTo}, later ones may be missing`;
+    return { shard: id, reason: fate === "empty" ? "no replica was left: it began empty" : kept };
+  });
+  return [{ reason: summary }, ...each];
+}
+
+export function timeOf(micros: number): string {
+  return new Date(Math.floor(micros / 1_000)).toISOString();
+}

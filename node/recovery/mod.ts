@@ -1,0 +1,8 @@
+/**
+ * Offline recovery of a cluster that has lost its quorum (R43): survey the disks, plan, apply.
+ * @module
+ */
+export { readIdentity } from "../identity/identity.ts";
+export { carryOut, timeOf } from "./apply.ts";
+export { nameOf, planRecovery, type Recovery, RecoveryError, type ShardPlan } from "./plan.ts";
+export { type Survey, surveyOf } from "./survey.ts";

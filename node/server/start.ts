@@ -1,0 +1,258 @@
+/** One node or router on real parts: RocksDB, NATS, the real clock, fastify. @module */
+import { mkdir } from "node:fs/promises";
+import { createServer } from "node:net";
+import { type Clock, cryptoRandom, type Logger, realClock } from "#runtime";
+import {
+  BallastedEngine,
+  checkFormat,
+  createBallast,
+  type Engine,
+  openDataDirectory,
+  spendBallast,
+} from "#storage";
+import { connectNats, type Wire } from "#transport";
+import { addressText } from "../config/address.ts";
+import type {
+  NodeOptions,
+  RouterOptions,
+  RunningNode,
+  RunningServer,
+  ServerOptions,
+} from "../config/options.ts";
+import { packageVersion } from "../config/version.ts";
+import { type AssembledNode, type AssembledRouter, assembleNode, assembleRouter } from "../mod.ts";
+import { readAccess } from "./credentials.ts";
+import { type Front, serveHttp } from "./listeners.ts";
+
+/** The first connection to NATS is tried for so long before the start fails. */
+const connectTimeoutMs = 30_000;
+
+/**
+ * Starts a node.
+ * @throws Error whose message is one line for people: refused at joining, the directory is in use, NATS cannot
+ *   be reached, the HTTP port is taken…
+ */
+export async function startNode(options: NodeOptions): Promise<RunningNode> {
+  const { logger, dataDir } = options;
+  const clock = realClock();
+  const access = await readAccess(options);
+  const http = await reservePort(options);
+  await mkdir(dataDir, { recursive: true });
+  await checkFormat(dataDir);
+  await spendBallast(dataDir, { logger });
+  const engine = new BallastedEngine(await openDataDirectory(dataDir, { logger, clock }), dataDir, logger);
+  const closers: Closer[] = [() => engine.close()];
+  try {
+    await createBallast(dataDir, { logger });
+    const denied = new Latch();
+    const wires = await connectBoth(options, options.name, denied);
+    closers.unshift(...wires.map((wire) => () => wire.close()));
+    const fatal = new Latch();
+    const node = await letIn<AssembledNode>(denied, (resolve, reject) =>
+      assemble(options, { http, engine, wires, clock, fatal }, resolve, reject),
+    );
+    closers.unshift(() => new Promise((resolve) => node.stop({ handOver: false }, resolve)));
+    const front = await serveHttp({ ...options, http }, access, { kind: "node", name: options.name, node });
+    return running(front, node, engine, wires, fatal);
+  } catch (error) {
+    await closeAll(closers, logger);
+    throw error;
+  }
+}
+
+/** Starts a stateless router. @throws Error as `startNode` */
+export async function startRouter(options: RouterOptions): Promise<RunningServer> {
+  const { logger, cluster, name } = options;
+  const clock = realClock();
+  const access = await readAccess(options);
+  const http = await reservePort(options);
+  const denied = new Latch();
+  const wire = await connectTo(options, "router", denied);
+  const closers: Closer[] = [() => wire.close()];
+  const fatal = new Latch();
+  try {
+    const router = await letIn<AssembledRouter>(denied, (resolve) => {
+      const named = name === undefined ? {} : { name };
+      const seams = { wire, clock, random: cryptoRandom(), logger, onFatal: fatal.raise };
+      return assembleRouter({ cluster, ...named, ...seams, ...limitsOf(options) }, resolve);
+    });
+    closers.unshift(() => Promise.resolve(router.kill()));
+    const front = await serveHttp({ ...options, http }, access, {
+      kind: "router",
+      name: name ?? "router",
+      router,
+    });
+    return {
+      httpUrl: front.url,
+      ready: () => router.ready(),
+      reload: () => front.reload(),
+      stop: async () => {
+        await front.close();
+        await closeAll(closers, logger);
+      },
+      onFatal: (handler) => fatal.listen(handler),
+    };
+  } catch (error) {
+    await closeAll(closers, logger);
+    throw error;
+  }
+}
+
+type Closer = () => Promise<void>;
+
+async function closeAll(closers: readonly Closer[], logger: Logger): Promise<void> {
+  for (const close of closers) {
+    try {
+      await close();
+    } catch (err) {
+      logger.warn({ err }, "something did not close cleanly");
+    }
+  }
+}
+
+/** Told once, whether it is listened to yet or not. */
+class Latch {
+  #error: Error | undefined;
+  #handler: ((error: Error) => void) | undefined;
+
+  readonly raise = (error: Error): void => {
+    if (this.#error !== undefined) return;
+    this.#error = error;
+    this.#handler?.(error);
+  };
+
+  listen(handler: (error: Error) => void): void {
+    this.#handler = handler;
+    if (this.#error !== undefined) handler(this.#error);
+  }
+}
+
+/**
+ * The address to tell the others must be known, and free, before a node joins; it serves only after. Port 0
+ * becomes a free one.
+ */
+async function reservePort({ http }: ServerOptions): Promise<{ host: string; port: number }> {
+  const server = createServer();
+  return await new Promise((resolve, reject) => {
+    server.once("error", (error: NodeJS.ErrnoException) => {
+      const why = error.code === "EADDRINUSE" ? "is in use" : `cannot be used: ${error.message}`;
+      reject(new Error(`the HTTP address ${addressText(http)} ${why}`));
+    });
+    server.listen(http.port, http.host, () => {
+      const address = server.address();
+      const port = typeof address === "object" && address !== null ? address.port : http.port;
+      server.close(() => resolve({ host: http.host, port }));
+    });
+  });
+}
+
+/** Messages, and snapshots on a connection of their own. */
+async function connectBoth(
+  options: ServerOptions,
+  name: string,
+  denied: Latch,
+): Promise<readonly [Wire, Wire]> {
+  return [await connectTo(options, name, denied), await connectTo(options, `${name}-bulk`, denied)];
+}
+
+function connectTo(
+  { natsUrls, natsAccess, logger }: ServerOptions,
+  name: string,
+  denied: Latch,
+): Promise<Wire> {
+  const onDenied = (): void => denied.raise(new Error(deniedText));
+  return connectNats({
+    servers: natsUrls,
+    ...natsAccess,
+    name,
+    logger,
+    timeoutMs: connectTimeoutMs,
+    onDenied,
+  });
+}
+
+const deniedText =
+  "NATS lets this login speak under another id or name alone: give it as --node-id, or as a router's --name";
+
+/**
+ * Waits until the cluster has let it in. Who may not even ask would wait for ever.
+ * @param begin - returns what gives up
+ */
+function letIn<T>(
+  denied: Latch,
+  begin: (resolve: (entered: T) => void, reject: (error: Error) => void) => () => void,
+): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const giveUp = begin(resolve, reject);
+    denied.listen((error) => {
+      giveUp();
+      reject(error);
+    });
+  });
+}
+
+function limitsOf(options: ServerOptions): { transportLimits: { natsMaxPendingBytes: number } } {
+  return { transportLimits: { natsMaxPendingBytes: options.natsMaxPendingBytes } };
+}
+
+interface NodeParts {
+  readonly http: { readonly host: string; readonly port: number };
+  readonly engine: Engine;
+  readonly wires: readonly [Wire, Wire];
+  readonly clock: Clock;
+  readonly fatal: Latch;
+}
+
+function assemble(
+  options: NodeOptions,
+  { http, engine, wires: [wire, bulkWire], clock, fatal }: NodeParts,
+  resolve: (node: AssembledNode) => void,
+  reject: (error: Error) => void,
+): () => void {
+  const { name, cluster, labels, nodeId, bootstrap, logger } = options;
+  return assembleNode(
+    {
+      name,
+      cluster,
+      http: addressText(http),
+      labels,
+      ...(nodeId === undefined ? {} : { nodeId }),
+      ...(bootstrap === undefined ? {} : { bootstrap }),
+      engine,
+      wire,
+      bulkWire,
+      clock,
+      random: cryptoRandom(),
+      logger,
+      ...limitsOf(options),
+      pid: process.pid,
+      version: packageVersion(),
+      onFatal: fatal.raise,
+    },
+    (result) => (result.ok ? resolve(result.node) : reject(new Error(result.refusal))),
+  );
+}
+
+function running(
+  front: Front,
+  node: AssembledNode,
+  engine: Engine,
+  wires: readonly Wire[],
+  fatal: Latch,
+): RunningNode {
+  return {
+    nodeId: node.nodeId,
+    httpUrl: front.url,
+    ready: () => node.ready(),
+    reload: () => front.reload(),
+    stop: async ({ handOver }) => {
+      // Leaderships go first, while requests in flight still find their way; then the door is shut.
+      if (handOver) await new Promise<void>((resolve) => node.handOver(resolve));
+      await front.close();
+      await new Promise<void>((resolve) => node.stop({ handOver: false }, resolve));
+      for (const wire of wires) await wire.close();
+      await engine.close();
+    },
+    onFatal: (handler) => fatal.listen(handler),
+  };
+}

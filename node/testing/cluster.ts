@@ -1,0 +1,175 @@
+import type { ReadOutcome, WriteOutcome } from "#router/routing";
+import { seededRandom, silentLogger, VirtualClock } from "#runtime";
+import { MemoryDisk, openMemory } from "#storage/testing";
+import { SimNetwork } from "#transport/testing";
+import type { Wish } from "../identity/identity.ts";
+import { type AssembledNode, type AssembleOptions, assembleNode } from "../mod.ts";
+
+export interface Answer {
+  readonly kind: string;
+  readonly status?: number;
+  readonly code?: string;
+  readonly body?: unknown;
+}
+
+/** Nodes on their real parts, shards included, in one process under a virtual clock, for this room's tests. */
+export class TestCluster {
+  readonly clock: VirtualClock = new VirtualClock();
+  readonly network: SimNetwork;
+  readonly nodes: Map<string, AssembledNode> = new Map();
+  readonly disks: Map<string, MemoryDisk> = new Map();
+  /** Why nodes were not let in. */
+  readonly refusals: Map<string, string> = new Map();
+  /** Why nodes stopped by themselves. Whoever expects it takes it out. */
+  readonly fatal: Map<string, Error> = new Map();
+  /** Restarted nodes that are still announcing themselves (R1). */
+  readonly #restarting = new Set<string>();
+  readonly #random = seededRandom(11);
+  #boots = 0;
+
+  /** With `names` they are started, the first of which bootstraps, and waited for until every shard is whole. */
+  constructor(names: readonly string[] = [], bootstrap?: Wish, options: Partial<AssembleOptions> = {}) {
+    this.network = new SimNetwork({ clock: this.clock, random: this.#random.fork("net") });
+    if (bootstrap === undefined) return;
+    for (const [i, name] of names.entries()) this.start(name, i === 0 ? { ...options, bootstrap } : options);
+    this.until("ready", () => this.nodes.size === names.length && this.isWhole);
+  }
+
+  /** Starts a node, on the disk it had where there is one. */
+  start(name: string, options: Partial<AssembleOptions> = {}): void {
+    if (this.disks.has(name)) this.#restarting.add(name);
+    const disk = this.disks.get(name) ?? new MemoryDisk();
+    this.disks.set(name, disk);
+    this.#boots += 1;
+    assembleNode(
+      {
+        name,
+        cluster: "test",
+        http: `127.0.0.1:74${name.slice(1).padStart(2, "0")}`,
+        labels: {},
+        engine: openMemory(disk, { clock: this.clock }),
+        wire: this.network.wire(name),
+        clock: this.clock,
+        random: this.#random.fork(`${name}/${this.#boots}`),
+        logger: silentLogger,
+        pid: 1,
+        version: "0.0.0",
+        onFatal: (error) => {
+          this.nodes.delete(name);
+          this.fatal.set(name, error);
+        },
+        ...options,
+      },
+      (result) => {
+        this.#restarting.delete(name);
+        if (result.ok) this.nodes.set(name, result.node);
+        else this.refusals.set(name, result.refusal);
+      },
+    );
+  }
+
+  /** Ends a node in order. */
+  stop(name: string): void {
+    let isStopped = false;
+    this.node(name).stop({ handOver: true }, () => {
+      isStopped = true;
+    });
+    this.until(`${name} has stopped`, () => isStopped);
+    this.nodes.delete(name);
+    this.disks.get(name)?.crash(this.#random, { keep: "all" });
+  }
+
+  /** Power is cut. */
+  crash(name: string): void {
+    this.node(name).kill();
+    this.nodes.delete(name);
+    this.disks.get(name)?.crash(this.#random);
+  }
+
+  until(what: string, holds: () => boolean, limitMs = 60_000): void {
+    const endMs = this.clock.nowMs() + limitMs;
+    while (!holds()) {
+      for (const error of this.fatal.values()) throw error;
+      if (this.clock.nowMs() >= endMs) throw new Error(`not within ${limitMs} virtual ms: ${what}`);
+      this.clock.advance(20);
+    }
+  }
+
+  get any(): AssembledNode {
+    return [...this.nodes.values()][0] as AssembledNode;
+  }
+
+  /** Waits for a node that is restarting. */
+  node(name: string): AssembledNode {
+    this.until(`${name} has restarted`, () => !this.#restarting.has(name));
+    const node = this.nodes.get(name);
+    if (node === undefined) throw new Error(`${name} is not up`);
+    return node;
+  }
+
+  /** Of placement's leader. */
+  get model(): AssembledNode["placement"]["model"] {
+    return [...this.nodes.values()].find((node) => node.placement.leads)?.placement.model;
+  }
+
+  get isWhole(): boolean {
+    const { model } = this;
+    if (model === undefined || model.shards.size === 0 || this.#restarting.size > 0) return false;
+    return (
+      [...model.shards.values()].every((s) => s.health === "healthy") &&
+      [...this.nodes.values()].every((node) => node.ready())
+    );
+  }
+
+  /** Every replica has applied what its group's others have. */
+  get isLevel(): boolean {
+    const applied = new Map<number, Set<number>>();
+    for (const { host } of this.nodes.values()) {
+      for (const group of host.groups()) {
+        const indexes = applied.get(group) ?? new Set();
+        applied.set(group, indexes.add(host.view(group)?.applied ?? 0));
+      }
+    }
+    return [...applied.values()].every((indexes) => indexes.size === 1);
+  }
+
+  admin(
+    operation: string,
+    parameters: Readonly<Record<string, unknown>> = {},
+    through: AssembledNode = this.any,
+  ): Answer {
+    return this.#wait(operation, (done) => through.router.admin({ operation, parameters }, 5_000, done));
+  }
+
+  put(key: string, value: Uint8Array | string = key, through: AssembledNode = this.any): WriteOutcome {
+    return this.#wait(`put ${key}`, (done) => this.write(key, value, done, through));
+  }
+
+  /** Does not wait for the answer. */
+  write(
+    key: string,
+    value: Uint8Array | string,
+    done: (outcome: WriteOutcome) => void,
+    through: AssembledNode = this.any,
+  ): void {
+    const bytes = typeof value === "string" ? Buffer.from(value) : value;
+    const operation = { kind: "put", value: bytes, contentType: "text/plain" } as const;
+    through.router.write({ keyspace: "default", key: Buffer.from(key), operation, timeoutMs: 5_000 }, done);
+  }
+
+  get(key: string, through: AssembledNode = this.any): ReadOutcome {
+    return this.#wait(`get ${key}`, (done) =>
+      through.router.read(
+        { keyspace: "default", key: Buffer.from(key), consistency: "linearizable", timeoutMs: 5_000 },
+        done,
+      ),
+    );
+  }
+
+  #wait<T>(what: string, ask: (done: (answer: T) => void) => void): T {
+    const answers: T[] = [];
+    ask((answer) => answers.push(answer));
+    this.until(what, () => answers.length > 0);
+    return answers[0] as T;
+  }
+}

@@ -1,0 +1,44 @@
+import { seededRandom } from "#runtime";
+import type { Engine } from "#storage";
+import { MemoryDisk, openMemory } from "#storage/testing";
+import { carryOut } from "../recovery/apply.ts";
+import { planRecovery, type Recovery } from "../recovery/plan.ts";
+import { type Survey, surveyOf } from "../recovery/survey.ts";
+import { TestCluster } from "./cluster.ts";
+
+/** A test cluster whose stopped nodes can be surveyed and recovered. */
+export class Cluster extends TestCluster {
+  /** Offset of the clock of the host on which `recover` runs, µs. */
+  hostOffsetMicros = 0;
+
+  /** What stands on the disk of a node that does not run. */
+  on<T>(name: string, look: (engine: Engine) => T): T {
+    const disk = this.disks.get(name) ?? new MemoryDisk();
+    const found = look(openMemory(disk, { clock: this.clock }));
+    disk.crash(seededRandom(1), { keep: "all" });
+    return found;
+  }
+
+  survey(name: string): Survey {
+    const found = this.on(name, surveyOf);
+    if (found === undefined) throw new Error(`no node on the disk of ${name}`);
+    return found;
+  }
+
+  plan(...names: readonly string[]): Recovery {
+    return planRecovery(names.map((name) => this.survey(name)));
+  }
+
+  recover(recovery: Recovery, ...names: readonly string[]): void {
+    for (const name of names) {
+      this.on(name, (engine) => {
+        const ends: (Error | undefined)[] = [];
+        carryOut(engine, recovery, this.clock.wallMicros() + this.hostOffsetMicros, (error) =>
+          ends.push(error),
+        );
+        this.until(`${name} is written`, () => ends.length > 0);
+        if (ends[0] !== undefined) throw ends[0];
+      });
+    }
+  }
+}

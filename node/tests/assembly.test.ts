@@ -1,0 +1,61 @@
+import { describe, expect, it } from "vitest";
+import type { Wish } from "../identity/identity.ts";
+import { TestCluster } from "../testing/cluster.ts";
+
+const wish: Wish = { shards: 16, replicas: 3, partition: "hash" };
+
+describe("three nodes assembled from their rooms", () => {
+  it("bootstrap, join, sixteen shards on three nodes each, writes and reads through any node", () => {
+    const three = new TestCluster(["n1", "n2", "n3"], wish);
+    expect(three.put("a", "hi")).toMatchObject({ kind: "put" });
+    for (const node of three.nodes.values()) {
+      expect(node.host.groups()).toHaveLength(17);
+      expect(three.get("a", node)).toMatchObject({ kind: "found" });
+    }
+    three.until("leaders everywhere", () =>
+      [...three.nodes.values()].every((node) => node.shards.ledShards().length >= 4),
+    );
+    const voters = three.node("n1").host.view(0)?.conf.voters.length;
+    expect(voters).toBe(3);
+  });
+
+  it("a second bootstrap under the same cluster name is refused (R30)", () => {
+    const cluster = new TestCluster();
+    cluster.start("n1", { bootstrap: wish });
+    cluster.until("n1", () => cluster.nodes.has("n1"));
+    cluster.clock.advance(2_000);
+    cluster.start("n9", { bootstrap: wish });
+    cluster.until("refusal", () => cluster.refusals.has("n9"));
+    expect(cluster.refusals.get("n9")).toMatch(/exists already/);
+  });
+
+  it("a node with an emptied directory under its old name is refused (R1)", () => {
+    const three = new TestCluster(["n1", "n2", "n3"], wish);
+    three.crash("n2");
+    three.disks.delete("n2");
+    three.clock.advance(2_000);
+    three.start("n2");
+    three.until("refusal", () => three.refusals.has("n2"));
+    expect(three.refusals.get("n2")).toMatch(/n2/);
+  });
+
+  it("nodes that may speak under one id alone get it, in whatever order they come (R1)", () => {
+    const cluster = new TestCluster();
+    cluster.start("n1", { bootstrap: { ...wish, replicas: 1 }, nodeId: 1 });
+    cluster.start("n3", { nodeId: 3 });
+    cluster.until("n1", () => cluster.nodes.has("n1"));
+    cluster.clock.advance(3_000);
+    expect(cluster.nodes.has("n3")).toBe(false);
+    cluster.start("n2", { nodeId: 2 });
+    cluster.until("all", () => cluster.nodes.size === 3);
+    expect([...cluster.nodes.values()].map(({ nodeId }) => nodeId).sort()).toEqual([1, 2, 3]);
+    expect(cluster.node("n3").nodeId).toBe(3);
+
+    cluster.start("n4", { nodeId: 2 });
+    cluster.until("refusal", () => cluster.refusals.has("n4"));
+    expect(cluster.refusals.get("n4")).toMatch(/can be node 4/);
+    cluster.crash("n3");
+    cluster.start("n3", { nodeId: 5 });
+    expect(cluster.refusals.get("n3")).toMatch(/of node 3, not 5/);
+  });
+});

@@ -1,0 +1,123 @@
+import { expect, it } from "vitest";
+import type { Step } from "#proto";
+import type { ProgramOutcome } from "#router/routing";
+import type { Clock, VirtualClock } from "#runtime";
+import { TestCluster } from "../testing/cluster.ts";
+
+const keyOf = (n: number): string => `key-${String(n).padStart(5, "0")}`;
+/** Behind the end of a TTL; the clocks here agree. */
+const latestMs = 1_000;
+
+class Cluster extends TestCluster {
+  run(...steps: readonly Step[]): ProgramOutcome {
+    let outcome: ProgramOutcome | undefined;
+    const program = { guards: [], steps, otherwise: [] };
+    this.any.router.run({ keyspace: "default", program, timeoutMs: 5_000 }, (done) => {
+      outcome = done;
+    });
+    this.until("the program", () => outcome !== undefined);
+    return outcome as ProgramOutcome;
+  }
+
+  putFor(ttlMs: number, ...keys: readonly string[]): void {
+    const value = Buffer.from("v");
+    const steps = keys.map((key) => ({
+      kind: "put" as const,
+      key: Buffer.from(key),
+      value,
+      contentType: "",
+      ttlMs,
+    }));
+    expect(this.run(...steps)).toMatchObject({ kind: "ran", answer: { kind: "done" } });
+  }
+
+  /** How many of the keys there are. */
+  left(count: number): number {
+    let left = 0;
+    for (let n = 0; n < count; n++) if (this.get(keyOf(n)).kind === "found") left += 1;
+    return left;
+  }
+
+  leaderOf(shard: number): string {
+    const leads = ([, { shards }]: (typeof entries)[number]): boolean => shards.ledShards().includes(shard);
+    const entries = [...this.nodes];
+    this.until("a leader", () => [...this.nodes].some(leads));
+    return [...this.nodes].find(leads)?.[0] ?? "";
+  }
+
+  end(operation: string, parameters: Record<string, unknown>): void {
+    const { body } = this.admin(operation, parameters);
+    const { operation: id } = body as { operation: string };
+    const stateOf = (): string =>
+      (this.admin("operations.get", { id }).body as { state: string } | undefined)?.state ?? "running";
+    this.until(operation, () => stateOf() !== "running");
+    expect(stateOf()).toBe("done");
+  }
+}
+
+const names = ["n1", "n2", "n3"];
+const shape = { shards: 1, replicas: 3, partition: "range" } as const;
+
+it("R26: keys go in time though their leader dies while they are due, and the shard slept till then", () => {
+  const c = new Cluster(names, shape);
+  for (let n = 0; n < 20; n++) c.putFor(10_000, keyOf(n));
+  const startMs = c.clock.nowMs();
+  c.clock.advance(5_000);
+  expect(c.node(c.leaderOf(1)).host.view(1)?.quiesced).toBe(true);
+  expect(c.left(20)).toBe(20);
+  c.clock.advance(startMs + 9_900 - c.clock.nowMs());
+  c.crash(c.leaderOf(1));
+  c.leaderOf(1);
+  c.clock.advance(latestMs);
+  expect(c.left(20)).toBe(0);
+});
+
+it("R26: TTLs go with their keys through splits, moves and merges", () => {
+  const c = new Cluster([...names, "n4"], shape);
+  const startMs = c.clock.nowMs();
+  for (let n = 0; n < 40; n++) c.putFor(60_000 - (c.clock.nowMs() - startMs), keyOf(n));
+  c.end("shards.split", { id: 1, at: keyOf(20) });
+  c.until("whole", () => c.isWhole);
+  const [gone = ""] = names.filter((name) => name !== c.leaderOf(1));
+  c.end("nodes.decommission", { name: gone });
+  c.until("whole", () => c.isWhole);
+  const shards = [...(c.model?.shards.keys() ?? [])].sort((a, b) => a - b);
+  expect(shards).toHaveLength(2);
+  c.end("shards.merge", { id: shards[1], with: shards[0] });
+  expect(c.clock.nowMs() - startMs).toBeLessThan(59_000);
+  expect(c.left(40)).toBe(40);
+  c.clock.advance(startMs + 60_000 + latestMs - c.clock.nowMs());
+  expect(c.left(40)).toBe(0);
+});
+
+/** A wall clock of its own, which may jump. */
+class JumpingClock implements Clock {
+  readonly #true: VirtualClock;
+  jumpedMs = 0;
+
+  constructor(clock: VirtualClock) {
+    this.#true = clock;
+  }
+
+  readonly nowMs = (): number => this.#true.nowMs();
+  readonly wallMicros = (): number => this.#true.wallMicros() + this.jumpedMs * 1000;
+  readonly after: Clock["after"] = (delayMs, run) => this.#true.after(delayMs, run);
+  readonly soon: Clock["soon"] = (run) => this.#true.soon(run);
+  readonly idleMs = (): number => this.#true.idleMs();
+}
+
+it("R25: a leader whose clock jumps ahead ends no TTL early", () => {
+  const c = new Cluster();
+  const clocks = new Map(names.map((name) => [name, new JumpingClock(c.clock)]));
+  for (const [name, clock] of clocks)
+    c.start(name, { clock, ...(name === "n1" ? { bootstrap: shape } : {}) });
+  c.until("ready", () => c.nodes.size === 3 && c.isWhole);
+  c.putFor(60_000, keyOf(0));
+  const leader = c.leaderOf(1);
+  clocks.get(leader)!.jumpedMs = 3_600_000;
+  c.until("another leader", () => c.leaderOf(1) !== leader);
+  c.clock.advance(20_000);
+  expect(c.left(1)).toBe(1);
+  c.clock.advance(45_000);
+  expect(c.left(1)).toBe(0);
+});

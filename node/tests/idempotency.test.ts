@@ -1,0 +1,91 @@
+import { expect, it } from "vitest";
+import type { Program, ProgramResult } from "#proto";
+import type { ProgramOutcome } from "#router/routing";
+import { type Random, seededRandom } from "#runtime";
+import { TestCluster } from "../testing/cluster.ts";
+
+const names = ["n1", "n2", "n3", "n4"];
+const counters = Array.from({ length: 7 }, (_, i) => `counter-${i}`);
+const countsEach = 5;
+
+/** Counts under one id after the other, and asks again under each, through any node, until it has an answer and later. */
+class Client {
+  readonly #cluster: TestCluster;
+  readonly #random: Random;
+  readonly #program: Program;
+  readonly #answers = new Map<string, ProgramResult>();
+  replayed = 0;
+
+  constructor(cluster: TestCluster, random: Random, counter: string) {
+    this.#cluster = cluster;
+    this.#random = random;
+    const steps = [{ kind: "increment", key: Buffer.from(counter), by: 1 }] as const;
+    this.#program = { guards: [], steps, otherwise: [] };
+    this.#next();
+  }
+
+  get done(): number {
+    return this.#answers.size;
+  }
+
+  #next(): void {
+    if (this.done < countsEach) this.#ask(this.#random.hex(16));
+  }
+
+  #ask(id: string): void {
+    const { clock, nodes } = this.#cluster;
+    const through = [...nodes.values()][this.#random.below(nodes.size)];
+    const request = { keyspace: "default", program: this.#program, id, timeoutMs: 1_000 };
+    through?.router.run(request, (outcome) => this.#hear(id, outcome));
+    // Some do not wait for long; the node may be dead, too.
+    clock.after(20 + this.#random.below(1_500), () => {
+      if (!this.#answers.has(id)) this.#ask(id);
+    });
+  }
+
+  #hear(id: string, outcome: ProgramOutcome): void {
+    if (outcome.kind !== "ran") return;
+    if (outcome.replayed) this.replayed += 1;
+    const answer = structuredClone(outcome.answer);
+    expect(this.#answers.get(id) ?? answer).toEqual(answer);
+    const isNew = !this.#answers.has(id);
+    this.#answers.set(id, answer);
+    if (this.#random.chance(0.3)) this.#ask(id);
+    if (isNew) this.#cluster.clock.after(this.#random.below(200), () => this.#next());
+  }
+}
+
+/** Each shard's leader gives way to another replica. */
+function moveLeaders({ nodes }: TestCluster, random: Random): void {
+  for (const { host, shards } of nodes.values()) {
+    for (const shard of shards.ledShards()) {
+      const others = shards.machineOf(shard)?.descriptor?.replicas.map((r) => r.replicaId) ?? [];
+      const to = others[random.below(others.length)];
+      if (to !== undefined) host.transferLeader(shard, to);
+    }
+  }
+}
+
+it("R22: 200 clients count exactly, and each id has one answer, while leaders move and a node dies", () => {
+  const c = new TestCluster(names, { shards: 4, replicas: 3, partition: "hash" });
+  const random = seededRandom(3);
+  const clients = Array.from({ length: 200 }, (_, i) => {
+    return new Client(c, random.fork(`client ${i}`), counters[i % counters.length] ?? "");
+  });
+  for (let round = 0; round < 8; round++) {
+    c.clock.advance(250);
+    if (round === 2) c.crash("n2");
+    if (round === 6) c.start("n2");
+    moveLeaders(c, random);
+  }
+  c.until("all have counted", () => clients.every(({ done }) => done === countsEach));
+  const counted = counters.map((counter) => {
+    const outcome = c.get(counter);
+    return outcome.kind === "found" ? Number(Buffer.from(outcome.stored.value).toString()) : 0;
+  });
+  const asked = counters.map(
+    (_, i) => countsEach * clients.filter((__, n) => n % counters.length === i).length,
+  );
+  expect(counted).toEqual(asked);
+  expect(clients.reduce((sum, { replayed }) => sum + replayed, 0)).toBeGreaterThan(200);
+});

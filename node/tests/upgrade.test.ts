@@ -1,0 +1,151 @@
+import { describe, expect, it } from "vitest";
+import type { StateMachine } from "#raft/host";
+import type { AssembleOptions } from "../assembly/options.ts";
+import { TestCluster } from "../testing/cluster.ts";
+
+const names = ["n1", "n2", "n3"];
+const wish = { shards: 4, replicas: 3, partition: "hash" } as const;
+
+/** No MessagePack begins so: an older build cannot read it, and must not take it (R11, R40). */
+const newForm = 0xc1;
+const oldForm = (data: Uint8Array): Uint8Array => (data[0] === newForm ? data.subarray(1) : data);
+
+/** A cluster in which two builds run side by side: 1, which is ours, and 2, which has another form of log entries. */
+class Upgrading extends TestCluster {
+  /** Entries written in the new form. */
+  newEntries = 0;
+  /** Whether build 2 asks for the cluster's version before it uses the new form. */
+  asks = true;
+
+  build(name: string, supports: 1 | 2): Partial<AssembleOptions> {
+    if (supports === 1) return { supports };
+    const mayWrite = (): boolean => !this.asks || (this.nodes.get(name)?.clusterVersion() ?? 1) >= 2;
+    const wrapMachine = (machine: StateMachine): StateMachine => {
+      const own = {
+        encodeEntry: (commands: readonly Uint8Array[]): Uint8Array => {
+          const entry = machine.encodeEntry(commands);
+          if (!mayWrite()) return entry;
+          this.newEntries += 1;
+          return Buffer.concat([Uint8Array.of(newForm), entry]);
+        },
+        reads: (data: Uint8Array): boolean => machine.reads?.(oldForm(data)) ?? true,
+        apply: (...[entry, ...rest]: Parameters<StateMachine["apply"]>): readonly unknown[] =>
+          machine.apply({ ...entry, data: oldForm(entry.data) }, ...rest),
+      };
+      return new Proxy(machine, {
+        get: (_, key) => {
+          const value = Reflect.get(key in own ? own : machine, key);
+          return typeof value === "function" ? value.bind(machine) : value;
+        },
+      });
+    };
+    return { supports, seams: { wrapMachine } };
+  }
+
+  /** Stops a node in order, and starts it with another build. */
+  replace(name: string, supports: 1 | 2): void {
+    this.stop(name);
+    this.start(name, this.build(name, supports));
+  }
+
+  get versions(): readonly number[] {
+    return [...this.nodes.values()].map((node) => node.clusterVersion());
+  }
+}
+
+/** Between an answer and the next write of the same client. */
+const restMs = 15;
+
+/** Clients that write through whichever node runs, until told to end. @returns what was acknowledged */
+function load(c: Upgrading): { readonly written: Set<string>; end: () => void } {
+  const written = new Set<string>();
+  let isOver = false;
+  let sequence = 0;
+  const next = (): void => {
+    const running = [...c.nodes.values()];
+    const through = running[sequence % Math.max(1, running.length)];
+    if (isOver) return;
+    if (through === undefined) return void c.clock.after(10, next);
+    sequence += 1;
+    const key = `key-${sequence}`;
+    c.write(
+      key,
+      key,
+      ({ kind }) => {
+        if (kind === "put") written.add(key);
+        c.clock.after(restMs, next);
+      },
+      through,
+    );
+  };
+  for (let i = 0; i < 4; i++) next();
+  return {
+    written,
+    end: () => {
+      isOver = true;
+    },
+  };
+}
+
+describe("a rolling upgrade (R11)", () => {
+  it("two builds side by side under load: the new form is written once every node can read it", () => {
+    const c = new Upgrading(names, wish, { supports: 1 });
+    const { written, end } = load(c);
+    for (const name of ["n1", "n2"]) {
+      c.replace(name, 2);
+      c.until(`${name} is back`, () => c.nodes.size === 3 && c.isWhole);
+    }
+    expect(c.versions).toEqual([1, 1, 1]);
+    // One that is down comes back as it was.
+    c.crash("n3");
+    c.clock.advance(5_000);
+    expect(c.versions).toEqual([1, 1]);
+    expect(c.newEntries).toBe(0);
+    const before = written.size;
+    c.start("n3", c.build("n3", 2));
+    c.until("the last one is back", () => c.nodes.size === 3 && c.isWhole);
+    c.until("all know", () => c.versions.every((version) => version === 2));
+    expect(c.admin("cluster.get").body).toMatchObject({ version: 2 });
+    c.until("much is written", () => c.newEntries > 100 && written.size > before + 100);
+    end();
+    c.until("all is level", () => c.isLevel);
+    expect(c.fatal.size).toBe(0);
+    for (const node of c.nodes.values()) {
+      for (const key of [...written].slice(-300))
+        expect(c.get(key, node), key).toMatchObject({ kind: "found" });
+    }
+  });
+
+  it("this test would notice a build that does not ask: the others refuse what it writes, and go on without it", () => {
+    const c = new Upgrading(names, wish, { supports: 1 });
+    c.asks = false;
+    const { end } = load(c);
+    c.replace("n1", 2);
+    const older = [c.node("n2"), c.node("n3")];
+    c.until("older builds refuse", () => older.every(({ host }) => host.stats.messagesRefused > 0));
+    end();
+    c.crash("n1");
+    c.until("the others serve", () => c.put("after", "after", older[0]).kind === "put");
+    expect(c.fatal.size).toBe(0);
+  });
+
+  it("after it, an older build is refused: at joining, at its start, and by placement where it had not heard", () => {
+    const tooOld = /this build supports cluster version 1, the cluster is at 2: start a newer build/;
+    const c = new Upgrading(names, wish, { supports: 2 });
+    expect(c.versions).toEqual([2, 2, 2]);
+    c.start("n4", { supports: 1 });
+    c.until("n4 is refused", () => c.refusals.has("n4"));
+    expect(c.refusals.get("n4")).toMatch(tooOld);
+    c.crash("n2");
+    c.start("n2", { supports: 1 });
+    expect(c.refusals.get("n2")).toMatch(tooOld);
+
+    // Killed before the first word from placement.
+    c.start("n5", { supports: 2 });
+    while (!c.nodes.has("n5")) c.clock.step();
+    c.crash("n5");
+    c.start("n5", { supports: 1 });
+    expect(() => c.until("n5 stops", () => false)).toThrow(tooOld);
+    expect([...c.fatal.keys()]).toEqual(["n5"]);
+  });
+});

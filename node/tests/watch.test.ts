@@ -1,0 +1,161 @@
+import { expect, it } from "vitest";
+import { TestCluster } from "../testing/cluster.ts";
+
+const names = ["n1", "n2", "n3", "n4"];
+
+/** A client that watches all keys. When its watch ends it goes on at the next node, behind the last event it had. */
+class Watcher {
+  /** `key@revision`, as told. */
+  readonly told: string[] = [];
+  readonly #cluster: TestCluster;
+  #token: string | undefined;
+  #node = 0;
+  #watch: { close(): void } | undefined;
+  isOpen = false;
+  /** Why nobody can go on for it. */
+  end: string | undefined;
+
+  readonly #initial: boolean;
+
+  constructor(cluster: TestCluster, initial = false) {
+    this.#cluster = cluster;
+    this.#initial = initial;
+    this.connect();
+  }
+
+  /** Leaves what it has, and goes on elsewhere. */
+  connect(): void {
+    this.#watch?.close();
+    this.isOpen = false;
+    this.#node += 1;
+    const { nodes, clock } = this.#cluster;
+    const node = nodes.get(names[this.#node % names.length] ?? "");
+    // A client that finds nobody tries the next one.
+    if (node === undefined) return void clock.after(50, () => this.connect());
+    const number = this.#node;
+    const isOver = (): boolean => this.#node !== number;
+    const from = this.#token === undefined ? {} : { from: this.#token };
+    const ranges = [{ start: new Uint8Array(0), end: new Uint8Array(0) }];
+    node.router.watch(
+      { keyspace: "default", ranges, values: true, initial: this.#initial, timeoutMs: 5_000, ...from },
+      {
+        begun: (watch) => {
+          this.#watch = watch;
+        },
+        event: (event, token) => {
+          if (isOver()) return false;
+          this.isOpen = true;
+          this.#token = token;
+          if (event.kind === "change") this.told.push(`${Buffer.from(event.key)}@${event.change.revision}`);
+          return true;
+        },
+        ended: (code, detail) => {
+          if (isOver()) return;
+          if (code === "unavailable" || code === "timeout") clock.after(50, () => this.connect());
+          else this.end = `${code}: ${detail}`;
+        },
+      },
+    );
+  }
+}
+
+/** By key, as they came. */
+function revisionsOf({ told }: Watcher): Map<string, readonly number[]> {
+  const found = new Map<string, readonly number[]>();
+  for (const [key = "", revision] of told.map((change) => change.split("@")))
+    found.set(key, [...(found.get(key) ?? []), Number(revision)]);
+  return found;
+}
+
+it.each(["range", "hash"] as const)(
+  "%s: watchers hear of each change once, in order, over splits, moves, lost leaders and reconnects (R27)",
+  (partition) => {
+    const c = new TestCluster(names, { shards: 3, replicas: 3, partition });
+    const steady = new Watcher(c);
+    const restless = new Watcher(c);
+    c.until("both watch", () => steady.isOpen && restless.isOpen);
+    const acknowledged: string[] = [];
+    let written = 0;
+    let late: Watcher | undefined;
+    /** Writes while time passes. */
+    const writeUntil = (what: string, holds: () => boolean): void =>
+      c.until(what, () => {
+        for (let i = 0; i < 4; i++) {
+          const key = `key-${written++ % 50}`;
+          c.write(key, String(written), (outcome) => {
+            if (outcome.kind === "put") acknowledged.push(`${key}@${outcome.revision}`);
+          });
+        }
+        if (written % 80 === 0) restless.connect();
+        if (written % 60 === 0) late?.connect();
+        return holds();
+      });
+    const order = (operation: string, parameters: Record<string, unknown>): void => {
+      const { body } = c.admin(operation, parameters) as { body: { operation: string } };
+      writeUntil(operation, () => {
+        const { body: seen } = c.admin("operations.get", { id: body.operation });
+        return (seen as { state: string }).state !== "running";
+      });
+    };
+
+    order("shards.split", { id: 1, ways: 4 });
+    order("nodes.decommission", { name: "n2" });
+    order("nodes.recommission", { name: "n2" });
+    late = new Watcher(c, true);
+    for (const name of ["n3", "n1"]) {
+      c.crash(name);
+      const until = written + 200;
+      writeUntil("a while without it", () => written > until);
+      c.start(name);
+      writeUntil("all is whole", () => c.nodes.size === names.length && c.isWhole);
+    }
+    order("shards.split", { id: 2, ways: 2 });
+
+    const all = [steady, restless];
+    expect([...all, late].map(({ end }) => end)).toEqual([undefined, undefined, undefined]);
+    c.until("all is told", () =>
+      all.every(({ told }) => acknowledged.every((change) => told.includes(change))),
+    );
+    expect(acknowledged.length).toBeGreaterThan(500);
+    const revisions = revisionsOf(steady);
+    for (const [key, told] of revisions) {
+      expect(
+        [...new Set(told)].sort((a, b) => a - b),
+        key,
+      ).toEqual(told);
+    }
+    expect(revisionsOf(restless)).toEqual(revisions);
+    // Whoever came later has each key as it was then, and all that became of it.
+    const isLevel = (): boolean => {
+      const known = revisionsOf(late as Watcher);
+      return [...revisions].every(([key, told]) => known.get(key)?.at(-1) === told.at(-1));
+    };
+    c.until("the late one is level", isLevel);
+    for (const [key, told] of revisionsOf(late)) {
+      expect(told, key).toEqual(revisions.get(key)?.slice(-told.length));
+    }
+  },
+);
+
+it("over merges a watch hears of each change once, or that it cannot know them all", () => {
+  const c = new TestCluster(names, { shards: 4, replicas: 3, partition: "hash" });
+  const watcher = new Watcher(c);
+  c.until("it watches", () => watcher.isOpen);
+  const acknowledged: string[] = [];
+  const { body } = c.admin("shards.merge", { id: 1, with: 2 }) as { body: { operation: string } };
+  for (let written = 0; written < 200; written++) {
+    const key = `key-${written % 50}`;
+    c.write(key, "", (outcome) => {
+      if (outcome.kind === "put") acknowledged.push(`${key}@${outcome.revision}`);
+    });
+    c.clock.advance(10);
+  }
+  expect(c.admin("operations.get", { id: body.operation }).body).toMatchObject({ state: "done" });
+  const hasAll = (): boolean => acknowledged.every((change) => watcher.told.includes(change));
+  c.until(
+    "all is told, or the watch has ended",
+    () => watcher.end?.startsWith("compacted") === true || hasAll(),
+  );
+  expect(acknowledged).toHaveLength(200);
+  expect(new Set(watcher.told).size).toBe(watcher.told.length);
+});
