@@ -3,13 +3,13 @@ import { handleAppend, handleHeartbeat, handleSnapshot } from "./follower.ts";
 import type { Raft } from "./raft.ts";
 import type { Message } from "./types.ts";
 
-/** A candidate or pre-candidate takes a message of its own term (a pre-vote's answer: of the next one). */
+/** Handles a message of the current term on a candidate or pre-candidate. A pre-vote response has the next term. */
 export function stepCandidate(raft: Raft, message: Message): void {
   switch (message.kind) {
     case "append":
     case "heartbeat":
     case "snapshot":
-      // Section 5.2: another was elected in this term.
+      // Section 5.2: another replica won this term.
       raft.becomeFollower(message.term, message.from);
       raft.heardLeader(message.from);
       if (message.kind === "append") handleAppend(raft, message);

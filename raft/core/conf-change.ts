@@ -5,12 +5,14 @@ import type { ConfChange, ConfState } from "./types.ts";
  * @module
  */
 
-/** A change that cannot be made of this configuration. */
+/** Thrown for a change that is malformed or invalid for the current configuration. */
 export class ConfChangeError extends Error {
   override readonly name = "ConfChangeError";
 }
 
-/** A next configuration, and who in it begins anew (was removed and added again by the same change). */
+/**
+ * The configuration after a change. `renewed` lists removed members, whose progress resets if the change re-adds them.
+ */
 export interface NextConf {
   readonly conf: ConfState;
   readonly renewed: ReadonlySet<number>;
@@ -21,7 +23,7 @@ export function leavesJoint(change: ConfChange): boolean {
   return change.transition === "auto" && change.changes.length === 0;
 }
 
-/** Whether `change` goes through a joint configuration; more than one member at once must. */
+/** Whether `change` enters a joint configuration, as any change of more than one member must. */
 export function entersJoint(change: ConfChange): boolean {
   return change.transition !== "auto" || change.changes.length > 1;
 }
@@ -31,8 +33,8 @@ export function isJoint(conf: ConfState): boolean {
 }
 
 /**
- * What `conf` becomes by `change`.
- * @throws ConfChangeError when it cannot: no voter would be left, it is joint and must be left first, …
+ * Returns the configuration that results from applying `change` to `conf`.
+ * @throws ConfChangeError if the change is invalid, for example if no voter would remain or `conf` is already joint
  */
 export function changeConf(conf: ConfState, change: ConfChange): NextConf {
   if (leavesJoint(change)) return { conf: leaveJoint(conf), renewed: new Set() };
@@ -59,7 +61,7 @@ function leaveJoint(conf: ConfState): ConfState {
   };
 }
 
-/** A configuration while a change is made of it. */
+/** A mutable configuration to which a change is being applied. */
 class Draft {
   readonly #voters: Set<number>;
   #outgoing: ReadonlySet<number>;
@@ -97,7 +99,7 @@ class Draft {
   #makeLearner(id: number): void {
     if (this.#learners.has(id)) return;
     this.#voters.delete(id);
-    // Who still votes in the outgoing half becomes a learner only when that half is left.
+    // An outgoing voter becomes a learner only when the joint configuration is left.
     if (this.#outgoing.has(id)) this.#learnersNext.add(id);
     else this.#learners.add(id);
   }
@@ -127,8 +129,8 @@ function sorted(ids: ReadonlySet<number>): number[] {
 }
 
 /**
- * Says what is wrong with a configuration from outside (a disk, a snapshot); undefined when it is sound.
- * No voters at all is sound: a replica that only waits for a snapshot knows none.
+ * Validates a configuration from a disk or a snapshot. Having no voters is valid: the replica is awaiting a snapshot.
+ * @returns a description of the problem, or undefined if the configuration is valid
  */
 export function confProblem(conf: ConfState): string | undefined {
   for (const [name, ids] of Object.entries({

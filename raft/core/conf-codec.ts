@@ -7,9 +7,8 @@ const kinds = ["voter", "learner", "remove"] as const;
 const none = new Uint8Array(0);
 
 /**
- * The data of a `conf` entry: MessagePack of [transition, [kind, id, kind, id …], context]. The change that
- * leaves a joint configuration, without context, is empty data: it costs nothing and is never refused for
- * its size.
+ * Encodes the data of a `conf` entry, as MessagePack of [transition, [kind, id, kind, id …], context]. Leaving a joint
+ * configuration without a context encodes as empty data, so that no size limit can reject it.
  */
 export function encodeConfChange(change: ConfChange): Uint8Array {
   if (change.transition === "auto" && change.changes.length === 0 && change.context.length === 0) return none;
@@ -18,10 +17,7 @@ export function encodeConfChange(change: ConfChange): Uint8Array {
   return encode([transitions.indexOf(change.transition), members, change.context]);
 }
 
-/**
- * The change in a `conf` entry's data.
- * @throws ConfChangeError that says what is wrong with the data; nothing else
- */
+/** Decodes the data of a `conf` entry. @throws ConfChangeError if the data is malformed; never any other error */
 export function decodeConfChange(data: Uint8Array): ConfChange {
   if (data.length === 0) return { transition: "auto", changes: [], context: none };
   const fields = decodeFields(data);

@@ -42,27 +42,27 @@ interface Outstanding {
 }
 
 /**
- * One replica's Raft algorithm as a state machine: `step` takes an input to its end, `takeReady` hands out
- * the duties that have piled up. It does no I/O and knows no clock or chance but what the inputs and the
- * configuration bring, so the same inputs always give the same duties.
+ * The Raft algorithm for one replica, as a deterministic state machine. `step` processes an input, and `takeReady`
+ * returns the accumulated work for the host. The core performs no I/O, and gets time and randomness only from its
+ * inputs and configuration.
  *
- * Synchronous storage: `takeReady`, do the duties in the order `Ready` says, `advance`; one Ready at a time,
- * but inputs may be stepped meanwhile. With `asyncStorage` several Readys may be out; each write and each
- * apply is acknowledged by an input.
+ * With synchronous storage, call `takeReady`, do the work in the order that `Ready` specifies, then call `advance`.
+ * Only one Ready may be outstanding, but inputs may be stepped meanwhile. With `asyncStorage`, several Readys may be
+ * outstanding, and each write and each apply is acknowledged by an input.
  *
- * A group that the host lets sleep is simply not ticked; the core does not notice.
+ * To quiesce a group, stop ticking it.
  */
 export class Core {
   readonly #raft: Raft;
   readonly #async: boolean;
-  /** Last hard state handed out, and the last known to be durable. */
+  /** The last hard state returned in a Ready, and the last one known to be durable. */
   #handedOut: HardState;
   #durable: HardState;
   #outstanding: Outstanding | undefined;
-  /** Async storage: what is being applied, in order. */
+  /** With asynchronous storage, the runs of entries being applied, in order. */
   #applying: Applying[] = [];
 
-  /** @throws InvariantError when the configuration or the durable state cannot be right */
+  /** @throws InvariantError if the configuration or the stored state is invalid */
   constructor(config: CoreConfig) {
     checkConfig(config);
     this.#raft = new Raft(config);
@@ -71,7 +71,7 @@ export class Core {
     this.#durable = this.#handedOut;
   }
 
-  // ---- What is cheap to ask
+  // ---- Accessors
 
   get id(): number {
     return this.#raft.id;
@@ -85,7 +85,7 @@ export class Core {
     return this.#raft.term;
   }
 
-  /** 0 when unknown. */
+  /** The leader's id, or 0 if unknown. */
   get leader(): number {
     return this.#raft.lead;
   }
@@ -98,12 +98,12 @@ export class Core {
     return this.#raft.log.applied;
   }
 
-  /** Last entry of the log, durable or not; after an `ok` proposal on the leader, the proposal's last. */
+  /** Index of the last entry, durable or not. After a successful proposal on the leader, the proposal's last entry. */
   get lastIndex(): number {
     return this.#raft.log.last;
   }
 
-  /** Last entry that is known to be durable here. */
+  /** Index of the last entry known to be locally durable. */
   get stableIndex(): number {
     return this.#raft.log.stable;
   }
@@ -112,32 +112,32 @@ export class Core {
     return this.#raft.conf;
   }
 
-  /** Whom leadership is being handed to; 0 for nobody. */
+  /** The target of the leader transfer in progress, or 0. */
   get transferTarget(): number {
     return this.#raft.transferTarget;
   }
 
-  /** R17: no other leader can have been elected until now, by the clock of the inputs' `nowMs`. */
+  /** Whether this replica holds the leader lease at `nowMs`, so that no other leader can exist (R17). */
   leaseHeld(nowMs: number): boolean {
     return this.#raft.leaseHeld(nowMs);
   }
 
   /**
-   * R19: when, on the leader's clock, its latest messages of this term were sent that a quorum has answered;
-   * −Infinity when there are none, on other roles, and without `leaseMs`.
+   * The send time, on the leader's clock, of the latest message of this term that a quorum has acknowledged (R19). It
+   * is −Infinity if there is none, on other roles, and if `leaseMs` is 0.
    */
   get confirmedMs(): number {
     return this.#raft.config.leaseMs > 0 ? this.#raft.confirmedMs() : Number.NEGATIVE_INFINITY;
   }
 
-  /** Whether the leader has committed an entry of its term, without which it answers no read. */
+  /** Whether this replica leads and has committed an entry of its term. Until then it serves no reads. */
   get committedInTerm(): boolean {
     return this.#raft.role === "leader" && this.#raft.committedInTerm();
   }
 
   /**
-   * R20: a leader with nothing to do: every member has everything, all is committed and applied, nothing is
-   * being read, changed or handed over.
+   * Whether this replica is an idle leader that may quiesce (R20): every member is caught up, all entries are committed
+   * and applied, and no read, configuration change or leader transfer is in progress.
    */
   get isLevel(): boolean {
     const raft = this.#raft;
@@ -148,17 +148,19 @@ export class Core {
     return raft.peers.every((peer) => peer.match === last && peer.state === "Replicate");
   }
 
-  /** A snapshot was accepted that is not installed yet. */
+  /** Whether an accepted snapshot has yet to be installed. */
   get hasSnapshot(): boolean {
     return this.#raft.log.hasSnapshot();
   }
 
-  /** A snapshot was accepted that no Ready has handed out yet. */
+  /** Whether an accepted snapshot has yet to be returned in a Ready. */
   get hasPendingSnapshot(): boolean {
     return this.#raft.log.unwrittenSnapshot() !== undefined;
   }
 
-  /** Up to where no replica in step will be sent entries again, as far as this one has to send any. */
+  /**
+   * The lowest match index of the peers in the Replicate state, which need no entry up to it. Infinity on non-leaders.
+   */
   get acknowledgedByAll(): number {
     const { role, peers } = this.#raft;
     let lowest = Number.POSITIVE_INFINITY;
@@ -189,10 +191,10 @@ export class Core {
 
   // ---- Inputs
 
-  /** Takes one input to its end. A refusal has changed nothing. */
+  /** Processes one input. A rejected input changes nothing. */
   step(input: Input): StepResult {
     const raft = this.#raft;
-    // A clock that went back would lengthen leases.
+    // Never let the clock go back, which would extend leases.
     if ("nowMs" in input && input.nowMs > raft.nowMs) raft.nowMs = input.nowMs;
     switch (input.kind) {
       case "tick":
@@ -258,40 +260,42 @@ export class Core {
     return "ok";
   }
 
-  /** The leader is known to be gone: votes need not wait for the timeout. Leases are respected all the same. */
+  /** The leader is known to have failed, so votes need not wait for the election timeout. Leases still apply. */
   #forgetLeader(): StepResult {
     const raft = this.#raft;
-    // Without R17's leases, lease reads rest on followers not forgetting.
+    // Without the timed leases of R17, lease reads are safe only if followers never forget their leader.
     const leaseRests = raft.config.readOnly === "lease" && raft.config.leaseMs === 0;
     if (raft.role !== "follower" || raft.lead === 0 || leaseRests) return "ignored";
     raft.lead = 0;
     return "ok";
   }
 
-  /** With `lazyCommit`: followers are told the commit index now. Does nothing on other roles. */
+  /** With `lazyCommit`, sends the commit index to the followers now. Does nothing unless this replica leads. */
   shareCommit(): void {
     if (this.#raft.role === "leader") this.#raft.shareCommit();
   }
 
   // ---- Configuration
 
-  /** What the configuration would become; for the host's checks at apply (R6). Changes nothing. */
+  /**
+   * Returns the configuration that `change` would produce, without applying it. For the host's checks at apply (R6).
+   */
   previewConfChange(change: ConfChange): ConfState {
     return changeConf(this.#raft.conf, change).conf;
   }
 
   /**
-   * The host applies a committed `conf` entry: from now on the configuration it gives is in force here. To
-   * void the entry, do not call this. Call it when the entry is applied, before its `advance` or `applied`.
-   * Nothing happens if a snapshot has come meanwhile: its configuration is newer than the entry.
-   * @throws ConfChangeError when the change is impossible
+   * Puts the change of a committed `conf` entry into effect. Call this while applying the entry, before its `advance`
+   * or `applied`; to void the entry, do not call it. Does nothing if a snapshot, whose configuration is newer, has been
+   * accepted meanwhile.
+   * @throws ConfChangeError if the change is invalid
    */
   applyConfChange(change: ConfChange): ConfState {
     if (this.#raft.log.hasSnapshot()) return this.#raft.conf;
     return this.#raft.applyConfChange(change);
   }
 
-  // ---- Duties
+  // ---- Ready
 
   hasReady(): boolean {
     const raft = this.#raft;
@@ -309,7 +313,7 @@ export class Core {
     );
   }
 
-  /** Takes the duties that have piled up; they must be done. With synchronous storage, one at a time. */
+  /** Returns the accumulated work, which the host must complete. Synchronous storage allows one Ready at a time. */
   takeReady(): Ready {
     const raft = this.#raft;
     invariant(this.#outstanding === undefined, "the last Ready is advanced before the next is taken");
@@ -327,7 +331,7 @@ export class Core {
     raft.log.acceptWrite();
     const ack = this.#makeAck(snapshot, toSelf);
     const applying = this.#startApplying(committed);
-    // Filled in rather than spread together: this runs for every group in every turn.
+    // Assigned field by field instead of with a spread, because this runs for every group in every turn.
     const ready: { -readonly [Field in keyof Ready]: Ready[Field] } = {
       append,
       sendNow,
@@ -353,10 +357,7 @@ export class Core {
     return isSame ? undefined : raft.hardState;
   }
 
-  /**
-   * R2. Until the term and vote are durable nothing leaves that could not be said after a crash, not even
-   * what would else leave at once.
-   */
+  /** Until the term and vote are durable, all messages wait for the sync, even those that normally do not (R2). */
   #takeMessages(): {
     readonly sendNow: readonly Message[];
     readonly sendAfterSync: readonly Message[];
@@ -364,7 +365,7 @@ export class Core {
   } {
     const raft = this.#raft;
     const { messages, afterWrite, toSelf } = raft;
-    // What is handed out is the host's: nothing more may be pushed onto it.
+    // The host owns the returned arrays, so the core must not push to them again.
     if (messages.length > 0) raft.messages = [];
     if (afterWrite.length > 0) raft.afterWrite = [];
     if (toSelf.length > 0) raft.toSelf = [];
@@ -379,7 +380,7 @@ export class Core {
     const { log, term } = this.#raft;
     const unstable = log.hasUnstable();
     return {
-      // The last entry at all, not only of this write: an earlier acknowledgement may have been void.
+      // The last entry of the log, not just of this write, because an earlier acknowledgement may have been ignored.
       index: unstable ? log.last : 0,
       term: unstable ? log.lastTerm() : 0,
       snapshotIndex: snapshot?.index ?? 0,
@@ -398,7 +399,7 @@ export class Core {
     return { index: last.index, entryBytes: bytes, dataBytes: dataBytes(committed) };
   }
 
-  /** The duties of `ready` are done (synchronous storage). */
+  /** Reports that the work of `ready` is complete. Only for synchronous storage. */
   advance(ready: Ready): void {
     const outstanding = this.#outstanding;
     invariant(outstanding !== undefined && outstanding.ready === ready, "what is advanced is what was taken");
@@ -417,8 +418,8 @@ export class Core {
     const raft = this.#raft;
     this.#durable = ack.hardState;
     for (const message of ack.toSelf) stepMessage(raft, message);
-    // Under another term an entry may have been replaced and put back meanwhile, with the replacement still
-    // on its way to the disk (ABA): then only a later write's acknowledgement counts.
+    // ABA problem: after a term change, an entry may have been replaced and then restored while the write of the
+    // replacement is still in flight. Only the acknowledgement of a later write counts then.
     if (ack.index > 0 && ack.coreTerm === raft.term) raft.log.stableTo(ack.index, ack.term);
     if (ack.snapshotIndex > 0) {
       raft.log.snapshotInstalled(ack.snapshotIndex);

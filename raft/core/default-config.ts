@@ -1,18 +1,18 @@
 import type { CoreConfig, LogReader } from "./types.ts";
 
-/** What a configuration cannot do without. */
+/** The settings that have no default. */
 export interface RequiredConfig {
   readonly id: number;
   readonly storage: LogReader;
-  /** Chance: an integer in [0, bound). Elections that are drawn alike would collide for ever. */
+  /** Returns a random integer in [0, bound). Replicas that draw the same timeouts would split their votes forever. */
   readonly below: (bound: number) => number;
 }
 
 /**
- * A sound configuration to start from, for synchronous storage: pre-vote and check-quorum on, reads by
- * quorum, an election timeout of 10 to 19 ticks with a heartbeat at each. Leases (R17) are off; set `leaseMs`
- * and `noVoteBeforeMs` together, below the election timeout. Limits: 1 MiB a message, 256 messages on their
- * way, 64 MiB uncommitted.
+ * Returns a safe configuration for synchronous storage: pre-vote and check-quorum on, reads confirmed by a quorum, an
+ * election timeout of 10 to 19 ticks, and a heartbeat on every tick. The limits are 1 MiB per message, 256 messages in
+ * flight and 64 MiB uncommitted. Leases (R17) are off; to enable them, set `leaseMs` below the election timeout and set
+ * `noVoteBeforeMs`.
  */
 export function defaultConfig({ id, storage, below }: RequiredConfig): CoreConfig {
   const electionTicks = 10;

@@ -2,27 +2,24 @@ import type { Raft } from "./raft.ts";
 import type { Message } from "./types.ts";
 
 /**
- * Elections: who may campaign, who gets a vote (sections 5.2, 5.4.1; thesis 9.6 for the pre-vote, 4.2.3 and
- * 6.4 for not disturbing a leader, R17 for leases).
+ * Campaigning and voting. See the Raft paper, sections 5.2 and 5.4.1; the thesis, 9.6 for pre-vote and 4.2.3 and 6.4
+ * for disruptive servers; and R17 for leases.
  * @module
  */
 
 export type Campaign = "preVote" | "vote" | "transfer";
 
-/**
- * Starts an election unless this replica may not have one now.
- * @returns whether it started
- */
+/** Starts an election if this replica may campaign now. @returns whether it started */
 export function campaignIfAllowed(raft: Raft, kind: Campaign): boolean {
   if (raft.role === "leader" || !raft.promotable) return false;
-  // The configuration in force may be another than the one applied here.
+  // The committed configuration may differ from the applied one.
   if (hasUnappliedConfChange(raft)) return false;
   if (kind !== "transfer" && !raft.isLoneVoter && inLeaderLease(raft)) return false;
   campaign(raft, kind);
   return true;
 }
 
-/** Becomes (pre-)candidate and asks every voter. */
+/** Becomes a (pre-)candidate and requests a vote from every voter. */
 export function campaign(raft: Raft, kind: Campaign): void {
   if (kind === "preVote") raft.becomePreCandidate();
   else raft.becomeCandidate();
@@ -33,7 +30,7 @@ export function campaign(raft: Raft, kind: Campaign): void {
   const logTerm = raft.log.lastTerm();
   for (const peer of raft.peers) {
     if (!raft.isVoter(peer.id)) continue;
-    // Its own vote counts once it is durable, so it comes back the way of the others' (R2).
+    // The candidate's own vote counts only once it is durable, so it arrives as a message like the others (R2).
     if (peer.id === raft.id) raft.send({ kind: response, to: peer.id, term });
     else if (kind === "transfer")
       raft.send({ kind: request, to: peer.id, term, index, logTerm, transfer: true });
@@ -41,7 +38,7 @@ export function campaign(raft: Raft, kind: Campaign): void {
   }
 }
 
-/** Looks for a configuration change among what is committed and not applied, page by page. */
+/** Whether any committed but unapplied entry is a configuration change. Reads the log in pages. */
 function hasUnappliedConfChange(raft: Raft): boolean {
   let next = raft.log.applied + 1;
   while (next <= raft.log.committed) {
@@ -54,9 +51,8 @@ function hasUnappliedConfChange(raft: Raft): boolean {
 }
 
 /**
- * Whether a vote now, one's own included, could make a second leader while the first still holds a lease
- * (R17). Clocks of different nodes may run at different speeds, so voters wait a tenth longer than leases
- * last. A replica that has never had a leader has promised nothing to any.
+ * Whether a vote now, even for this replica, could elect a second leader during the first one's lease (R17). Voters
+ * wait 10% longer than the lease to allow for clock drift. A replica that has never had a leader is bound by no lease.
  */
 function inLeaderLease(raft: Raft): boolean {
   const { leaseMs, noVoteBeforeMs } = raft.config;
@@ -65,10 +61,7 @@ function inLeaderLease(raft: Raft): boolean {
   return raft.nowMs < noVoteBeforeMs && !raft.neverLed;
 }
 
-/**
- * Whether a (pre-)vote request is passed over in silence, term and all: its sender should not get a leader
- * deposed that others follow.
- */
+/** Whether to ignore a (pre-)vote request, including its term, so that it cannot depose a healthy leader. */
 export function ignoresVote(raft: Raft, message: Message): boolean {
   if (message.transfer === true || message.term < raft.term) return false;
   if (raft.config.leaseMs > 0) {
@@ -81,7 +74,7 @@ export function ignoresVote(raft: Raft, message: Message): boolean {
   return raft.electionElapsed < raft.config.electionTicks;
 }
 
-/** Answers a (pre-)vote request whose term is not below ours (a pre-vote's may be above). */
+/** Responds to a (pre-)vote request of the current term. A pre-vote may have a higher term. */
 export function answerVote(raft: Raft, message: Message): void {
   const isPreVote = message.kind === "preVote";
   const free =
@@ -89,9 +82,9 @@ export function answerVote(raft: Raft, message: Message): void {
     (raft.vote === 0 && raft.lead === 0) ||
     (isPreVote && message.term > raft.term);
   const kind = isPreVote ? "preVoteResponse" : "voteResponse";
-  // Learners vote, too: one may be a voter already and not know it.
+  // Learners vote too: a learner may have been promoted without knowing it yet.
   if (free && raft.log.isUpToDate(message.index ?? 0, message.logTerm ?? 0)) {
-    // The asked term, not ours: a pre-candidate is ahead of us and would drop an answer of the past.
+    // Respond with the requested term. A pre-candidate asks for a higher one, and would drop an older response.
     raft.send({ kind, to: message.from, term: message.term });
     if (isPreVote) return;
     raft.electionElapsed = 0;
@@ -101,7 +94,7 @@ export function answerVote(raft: Raft, message: Message): void {
   }
 }
 
-/** Rejects a (pre-)vote, and says what is committed, in case the asker has the entry and does not know. */
+/** Rejects a (pre-)vote. Includes the commit index, in case the candidate has that entry but not its commit. */
 export function rejectVote(raft: Raft, message: Message): void {
   const kind = message.kind === "preVote" ? "preVoteResponse" : "voteResponse";
   const answer = { kind, to: message.from, term: raft.term, reject: true } as const;
@@ -111,10 +104,9 @@ export function rejectVote(raft: Raft, message: Message): void {
 }
 
 /**
- * Takes the commit index of a rejection, whatever its term: that an entry is committed stays true. Without
- * this a group can be stuck for good: the leader applies the end of a joint configuration, leaves it and
- * stops leading, and those who have the entry but have not heard of its commitment cannot win a vote, for
- * which they still ask the outgoing half.
+ * Adopts the commit index from a rejected vote, whatever its term, because a commit is permanent. Without this a group
+ * can deadlock: the leader applies the exit from a joint configuration that removes it and steps down, while the
+ * remaining voters, unaware that the entry is committed, still need votes from the outgoing half.
  */
 export function learnCommit(raft: Raft, { commit, logTerm, reject }: Message): void {
   if (reject !== true || commit === undefined || logTerm === undefined || raft.role === "leader") return;

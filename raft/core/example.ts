@@ -1,6 +1,6 @@
 import { Core, defaultConfig, MemoryLog, type Message } from "./mod.ts";
 
-/** Three replicas agree on an order of `texts`. @returns what each has applied */
+/** Replicates `texts` in a group of three. @returns the texts that each replica applied, in order */
 export function agree(texts: readonly string[], below: (bound: number) => number): string[][] {
   const conf = { voters: [1, 2, 3], outgoing: [], learners: [], learnersNext: [], autoLeave: false };
   const replicas = conf.voters.map((id) => {
@@ -15,9 +15,9 @@ export function agree(texts: readonly string[], below: (bound: number) => number
       network = network.filter(({ to }) => to !== id);
       if (!core.hasReady()) continue;
       const ready = core.takeReady();
-      network.push(...ready.sendNow); // may leave before the write
-      log.save(ready); // a real log is synced here, when `ready.mustSync`
-      network.push(...ready.sendAfterSync); // promises: only what is durable is promised
+      network.push(...ready.sendNow); // may be sent before the write
+      log.save(ready); // a real log syncs here if `ready.mustSync`
+      network.push(...ready.sendAfterSync); // votes and acknowledgements require a durable write
       for (const { data } of ready.committed)
         if (data.length > 0) applied.push(new TextDecoder().decode(data));
       core.advance(ready);

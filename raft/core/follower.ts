@@ -3,7 +3,7 @@ import { campaignIfAllowed } from "./election.ts";
 import type { Draft, Raft } from "./raft.ts";
 import type { Message } from "./types.ts";
 
-/** A follower takes a message of its own term. */
+/** Handles a message of the current term on a follower. */
 export function stepFollower(raft: Raft, message: Message): void {
   switch (message.kind) {
     case "append":
@@ -22,7 +22,7 @@ export function stepFollower(raft: Raft, message: Message): void {
       if (raft.lead !== 0) raft.send({ kind: "transferLeader", to: raft.lead, index: message.index ?? 0 });
       return;
     case "timeoutNow":
-      // Thesis 3.10. No pre-vote: the leader itself says that it is time.
+      // Thesis 3.10. The leader requested this election, so there is no pre-vote.
       campaignIfAllowed(raft, "transfer");
       return;
     case "readIndexResponse":
@@ -34,7 +34,7 @@ export function stepFollower(raft: Raft, message: Message): void {
   }
 }
 
-/** Answers the leader, with the send time of its message, for its leases (R17). */
+/** Responds to the leader and echoes the send time of its message, which renews its lease (R17). */
 function answer(raft: Raft, { sentAtMs }: Message, draft: Draft): void {
   if (sentAtMs !== undefined) draft.sentAtMs = sentAtMs;
   raft.send(draft);
@@ -45,7 +45,7 @@ export function handleAppend(raft: Raft, message: Message): void {
   const previous = message.index ?? 0;
   const previousTerm = message.logTerm ?? 0;
   const entries = message.entries ?? [];
-  // Entries that do not follow one another are no log; nothing a right leader sends.
+  // A correct leader never sends non-consecutive entries.
   if (entries.some((entry, at) => entry.index !== previous + 1 + at)) return;
   const to = message.from;
   if (previous < raft.log.committed) {
@@ -57,8 +57,8 @@ export function handleAppend(raft: Raft, message: Message): void {
     answer(raft, message, { kind: "appendResponse", to, index: lastNew });
     return;
   }
-  // Section 5.3, fast backtracking: the leader's terms up to `previous` are at most `previousTerm`, so the
-  // logs cannot meet where ours is higher.
+  // Section 5.3, fast backtracking: the leader's terms up to `previous` are at most `previousTerm`, so the logs cannot
+  // match where the local term is higher.
   const hint = raft.log.findConflictByTerm(Math.min(previous, raft.log.last), previousTerm);
   const rejection = { index: previous, reject: true, rejectHint: hint.index, logTerm: hint.term };
   answer(raft, message, { kind: "appendResponse", to, ...rejection });

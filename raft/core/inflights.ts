@@ -1,8 +1,8 @@
 import { invariant, pushed } from "#runtime";
 
 /**
- * The appends on their way to one follower: a window limited by count and by bytes. Each is known by the
- * index of its last entry; an acknowledgement of an index frees all up to it.
+ * The sliding window of appends in flight to one follower, limited by count and by bytes. An append is identified by
+ * the index of its last entry. Acknowledgements are cumulative.
  */
 export class Inflights {
   readonly #limit: number;
@@ -10,7 +10,7 @@ export class Inflights {
   #items: { readonly index: number; readonly bytes: number }[] = [];
   #bytes = 0;
 
-  /** @param bytesLimit - 0: no limit */
+  /** @param bytesLimit - 0 for no limit */
   constructor(limit: number, bytesLimit: number) {
     this.#limit = limit;
     this.#bytesLimit = bytesLimit === 0 ? Number.POSITIVE_INFINITY : bytesLimit;
@@ -20,7 +20,7 @@ export class Inflights {
     return this.#items.length;
   }
 
-  /** Nothing more may be sent. One message may go over the bytes limit, else a large entry would never go. */
+  /** Whether the window is full. One message may exceed the byte limit, or a large entry could never be sent. */
   get full(): boolean {
     return this.#items.length >= this.#limit || this.#bytes >= this.#bytesLimit;
   }
@@ -31,7 +31,7 @@ export class Inflights {
     this.#bytes += bytes;
   }
 
-  /** Frees what ends at or below `index`. */
+  /** Frees the appends that end at or below `index`. */
   freeThrough(index: number): void {
     let freed = 0;
     for (const item of this.#items) {

@@ -3,7 +3,7 @@ import { isQuorum } from "./quorum.ts";
 import type { Raft } from "./raft.ts";
 import type { Message, StepResult } from "./types.ts";
 
-/** The leader takes a message of its own term. */
+/** Handles a message of the current term on the leader. */
 export function stepLeader(raft: Raft, message: Message): void {
   if (message.kind === "transferLeader") {
     transferTo(raft, message.index ?? 0);
@@ -27,7 +27,7 @@ export function stepLeader(raft: Raft, message: Message): void {
   }
 }
 
-/** R17: the answer shows that this voter followed when the message it answers was sent. */
+/** A response proves that the peer still followed this leader when the request was sent (R17). */
 function noteAnswer(raft: Raft, peer: Progress, { sentAtMs }: Message): void {
   if (sentAtMs === undefined || sentAtMs > raft.nowMs) return;
   if (sentAtMs > peer.answeredSentAtMs) peer.answeredSentAtMs = sentAtMs;
@@ -36,8 +36,8 @@ function noteAnswer(raft: Raft, peer: Progress, { sentAtMs }: Message): void {
 function onRejection(raft: Raft, peer: Progress, message: Message): void {
   const hint = message.rejectHint ?? 0;
   const hintTerm = message.logTerm ?? 0;
-  // Fast backtracking, the leader's half: where our term is above the follower's at its hint, the logs
-  // cannot meet, since terms only grow along a log.
+  // The leader's half of fast backtracking. Terms never decrease along a log, so the logs cannot match where the
+  // leader's term is above the follower's term at the hint.
   const meet = hintTerm > 0 ? raft.log.findConflictByTerm(hint, hintTerm).index : hint;
   if (!peer.rejectedAt(message.index ?? 0, meet)) return;
   if (peer.state === "Replicate") peer.becomeProbe();
@@ -45,14 +45,14 @@ function onRejection(raft: Raft, peer: Progress, message: Message): void {
 }
 
 function onAcknowledgement(raft: Raft, peer: Progress, index: number): void {
-  // What is not in our log cannot be acknowledged: not a message of this log.
+  // An index beyond the leader's log cannot be a valid acknowledgement.
   if (index > raft.log.last) return;
   const isNew = peer.acknowledge(index);
   if (!isNew && !(peer.match === index && peer.state === "Probe")) return;
   if (peer.state === "Probe") {
     peer.becomeReplicate();
   } else if (peer.state === "Snapshot") {
-    // Whatever snapshot it got, and from whom: the log now reaches it.
+    // The log can now catch the follower up, regardless of which snapshot it installed.
     if (peer.match + 1 >= raft.log.firstIndex()) {
       peer.becomeProbe();
       peer.becomeReplicate();
@@ -68,7 +68,7 @@ function onAcknowledgement(raft: Raft, peer: Progress, index: number): void {
     raft.sendAppend(peer);
   }
   if (!isOther) return;
-  // The window has room again: fill it.
+  // Refill the window.
   while (raft.maybeSendAppend(peer, false));
   if (peer.id === raft.transferTarget && peer.match === raft.log.last) sendTimeoutNow(raft, peer.id);
 }
@@ -88,7 +88,7 @@ function sendTimeoutNow(raft: Raft, to: number): void {
   raft.send({ kind: "timeoutNow", to });
 }
 
-/** Thesis 3.10: brings `target` level, then tells it to campaign; given up after an election timeout. */
+/** Thesis 3.10: catches `target` up, then tells it to campaign. The transfer is aborted after an election timeout. */
 export function transferTo(raft: Raft, target: number): StepResult {
   const peer = raft.peer(target);
   if (peer === undefined || peer.isLearner) return "not_voter";
@@ -104,11 +104,11 @@ export function transferTo(raft: Raft, target: number): StepResult {
   return "ok";
 }
 
-/** A follower forwards a read; term 0 when the sender's is not said. */
+/** Handles a ReadIndex request from a follower. Its term is 0 if the sender gave none. */
 export function onForwardedRead(raft: Raft, message: Message): StepResult {
   const { from, term, context } = message;
   if (context === undefined || from === raft.id) return "ignored";
-  // R18: at the asker's term the message itself shows that it followed us after the read had come.
+  // A request of the current term proves that its sender followed this leader after the read arrived (R18).
   const confirmed =
     term === raft.term &&
     raft.isVoter(from) &&
@@ -122,7 +122,7 @@ export function tickLeader(raft: Raft): void {
   if (raft.electionElapsed >= raft.config.electionTicks) {
     raft.electionElapsed = 0;
     if (raft.config.checkQuorum) checkQuorum(raft);
-    // A transfer that took this long has failed; the leader serves again.
+    // Abort a transfer that has taken this long, so that the leader accepts proposals again.
     raft.transferTarget = 0;
   }
   if (raft.role !== "leader" || raft.heartbeatElapsed < raft.config.heartbeatTicks) return;
@@ -142,7 +142,7 @@ function checkQuorum(raft: Raft): void {
 export function reportUnreachable(raft: Raft, id: number): StepResult {
   const peer = raft.peer(id);
   if (raft.role !== "leader" || peer?.state !== "Replicate") return "ignored";
-  // What was sent ahead is probably lost.
+  // The pipelined appends were probably lost.
   peer.becomeProbe();
   return "ok";
 }
@@ -158,10 +158,10 @@ export function hold(raft: Raft, id: number, held: boolean): StepResult {
 export function reportSnapshot(raft: Raft, id: number, ok: boolean): StepResult {
   const peer = raft.peer(id);
   if (raft.role !== "leader" || peer?.state !== "Snapshot") return "ignored";
-  // Failed: the probe must not begin behind a snapshot that is not there.
+  // After a failure, the probe must not start from a snapshot that the follower lacks.
   if (!ok) peer.pendingSnapshot = 0;
   peer.becomeProbe();
-  // Sent: wait for the follower's word that it is installed. Failed: wait a heartbeat before the next try.
+  // After a success, wait for the follower to acknowledge the install. After a failure, back off for one heartbeat.
   peer.flowPaused = true;
   return "ok";
 }

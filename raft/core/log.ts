@@ -1,18 +1,18 @@
 import { invariant, pushed } from "#runtime";
 import { type Entry, entryBytes, type LogReader, type SnapshotMeta } from "./types.ts";
 
-/** Stable entries kept in memory besides: those not applied yet, up to so many bytes. */
+/** Maximum size of the stable, unapplied entries that are kept in memory. */
 const TAIL_BYTES = 1 << 20;
 
 const noEntries: readonly Entry[] = [];
 
 /**
- * The log as the algorithm sees it: what the host has stored, continued by a tail in memory. The tail holds
- * what is not yet stable, and of the stable entries those not yet applied, so that the usual way of an entry
- * (propose, send, commit, apply) never reads the store.
- *
- *     stored …… | tail[0] = base …… | unstableFrom …… | inProgressTo …… last
- *                 stable, unapplied   being written     not handed out
+ * The core's view of the log: the host's stored entries followed by an in-memory tail. The tail holds the unstable
+ * entries and the stable ones that are not yet applied, so the normal path (propose, send, commit, apply) never reads
+ * storage. Its indexes are ordered `base <= unstableFrom <= inProgressTo <= last + 1`:
+ * - [base, unstableFrom): stable but unapplied
+ * - [unstableFrom, inProgressTo): being written
+ * - [inProgressTo, last]: not yet returned in a Ready
  */
 export class RaftLog {
   readonly #storage: LogReader;
@@ -58,7 +58,7 @@ export class RaftLog {
     return this.#applied;
   }
 
-  /** Last index that is durable here, as far as the core has been told. */
+  /** The last index that the host has reported as durable. */
   get stable(): number {
     return this.#unstableFrom - 1;
   }
@@ -84,15 +84,15 @@ export class RaftLog {
     return this.term(index) === term;
   }
 
-  /** Section 5.4.1: the log with the later last term, or at the same term the longer one. */
+  /** Section 5.4.1: whether the given log has a later last term, or the same term and at least the same length. */
   isUpToDate(lastIndex: number, lastTerm: number): boolean {
     const own = this.lastTerm();
     return lastTerm > own || (lastTerm === own && lastIndex >= this.#last);
   }
 
   /**
-   * Section 5.3, receiver: appends `entries` behind (`previous`, `previousTerm`) and commits up to `commit`.
-   * @returns the last index now known to agree with the sender; undefined when the logs do not meet there
+   * Section 5.3, receiver: appends `entries` after (`previous`, `previousTerm`) and commits up to `commit`.
+   * @returns the last index known to match the sender's log, or undefined if the logs do not match at `previous`
    */
   maybeAppend(
     previous: number,
@@ -108,7 +108,7 @@ export class RaftLog {
     return lastNew;
   }
 
-  /** Position of the first entry that is not in this log as it is; −1 when all are. */
+  /** Position of the first entry that is missing from this log or conflicts with it; −1 if there is none. */
   #firstNew(entries: readonly Entry[]): number {
     for (let at = 0; at < entries.length; at++) {
       const entry = entries[at] as Entry;
@@ -117,7 +117,7 @@ export class RaftLog {
     return -1;
   }
 
-  /** Replaces everything from the first of `entries` on. */
+  /** Replaces the log from the index of the first entry onward. */
   append(entries: readonly Entry[]): void {
     const first = entries[0];
     if (first === undefined) return;
@@ -150,8 +150,8 @@ export class RaftLog {
   }
 
   /**
-   * The best guess where this log and one with `term` at `index` still agree: the largest index at or below
-   * it whose term here is not above `term`. Skips a whole term per round instead of an entry.
+   * Returns the highest index at which this log could match one that has `term` at `index`: the largest index at or
+   * below `index` whose term is at most `term`. This skips a whole term per round trip instead of one entry.
    */
   findConflictByTerm(index: number, term: number): { readonly index: number; readonly term: number } {
     for (let at = index; at > 0; at--) {
@@ -168,20 +168,20 @@ export class RaftLog {
     this.#committed = index;
   }
 
-  /** Section 5.4.2: a leader commits by counting only entries of its own term. */
+  /** Section 5.4.2: a leader commits by counting replicas only for entries of its own term. */
   maybeCommit(index: number, term: number): boolean {
     if (index <= this.#committed || term === 0 || this.term(index) !== term) return false;
     this.commitTo(index);
     return true;
   }
 
-  /** Entries from `low` on that fit `maxBytes`, at least one; undefined when compacted away. */
+  /** Entries from `low` onward, up to `maxBytes` but at least one; undefined if compacted. */
   entriesFrom(low: number, maxBytes: number): readonly Entry[] | undefined {
     if (low > this.#last) return noEntries;
     return this.slice(low, this.#last + 1, maxBytes);
   }
 
-  /** Entries of [low, high) that fit `maxBytes`, at least one; undefined when compacted away. */
+  /** Entries in [low, high), up to `maxBytes` but at least one; undefined if compacted. */
   slice(low: number, high: number, maxBytes: number): readonly Entry[] | undefined {
     if (low >= this.#base) return this.#tailSlice(low, high, maxBytes);
     if (low < this.firstIndex()) return undefined;
@@ -214,7 +214,7 @@ export class RaftLog {
     return this.#inProgressTo <= this.#last;
   }
 
-  /** Entries not yet handed out for writing. */
+  /** Entries not yet returned in a Ready for writing. */
   unwritten(): readonly Entry[] {
     return this.hasUnwritten() ? this.#tail.slice(this.#inProgressTo - this.#base) : noEntries;
   }
@@ -224,25 +224,25 @@ export class RaftLog {
     return this.#unstableFrom <= this.#last;
   }
 
-  /** The snapshot to install that is not yet handed out. */
+  /** The accepted snapshot, if it has not yet been returned in a Ready. */
   unwrittenSnapshot(): SnapshotMeta | undefined {
     return this.#snapshotInProgress ? undefined : this.#snapshot;
   }
 
-  /** Whether a snapshot is not yet installed. */
+  /** Whether an accepted snapshot has yet to be installed. */
   hasSnapshot(): boolean {
     return this.#snapshot !== undefined;
   }
 
-  /** Everything unwritten is now being written. */
+  /** Marks all unwritten entries and the snapshot as being written. */
   acceptWrite(): void {
     this.#inProgressTo = this.#last + 1;
     if (this.#snapshot) this.#snapshotInProgress = true;
   }
 
   /**
-   * Entries up to `index` are durable, if `index` still is in `term` here. The caller attests that no write
-   * under way can overwrite them.
+   * Marks the entries up to `index` as durable, provided that the entry at `index` still has `term`. The caller
+   * guarantees that no in-flight write can overwrite them.
    */
   stableTo(index: number, term: number): void {
     if (index < this.#unstableFrom || this.term(index) !== term) return;
@@ -257,7 +257,7 @@ export class RaftLog {
     this.#snapshotInProgress = false;
   }
 
-  /** The log becomes empty behind `snapshot`. */
+  /** Resets the log to start after `snapshot`. */
   restore(snapshot: SnapshotMeta): void {
     this.#committed = snapshot.index;
     this.#snapshot = snapshot;
@@ -285,7 +285,7 @@ export class RaftLog {
     return this.#applying < this.#maxAppliable(withUnstable);
   }
 
-  /** Committed entries not yet handed out for applying, within the bytes that may be outstanding. */
+  /** Committed entries not yet returned for applying, within the limit on outstanding bytes. */
   nextCommitted(withUnstable: boolean): readonly Entry[] {
     if (!this.hasCommitted(withUnstable)) return noEntries;
     const room = this.#maxApplyingBytes - this.#applyingBytes;
@@ -294,16 +294,16 @@ export class RaftLog {
     return entries;
   }
 
-  /** Entries up to `index`, of `bytes` in all, are handed out for applying. */
+  /** Marks the entries up to `index`, which total `bytes`, as being applied. */
   acceptApplying(index: number, bytes: number, withUnstable: boolean): void {
     this.#applying = index;
     this.#applyingBytes += bytes;
-    // Cut short by the limit: the next entry would go over it, so wait for what is outstanding.
+    // If the limit cut the run short, the next entry would exceed it, so wait for the outstanding entries.
     this.#applyingPaused =
       this.#applyingBytes >= this.#maxApplyingBytes || index < this.#maxAppliable(withUnstable);
   }
 
-  /** Entries up to `index` are applied, `bytes` of them since the last call. */
+  /** Marks the entries up to `index` as applied. `bytes` is their size since the previous call. */
   appliedTo(index: number, bytes: number): void {
     invariant(index <= this.#committed && index >= this.#applied, "applied only grows, within the committed");
     this.#applied = index;
@@ -313,7 +313,7 @@ export class RaftLog {
     this.#trim();
   }
 
-  /** Forgets stable entries that are applied, or whose bytes are too many. */
+  /** Evicts stable entries from the tail if they are applied or exceed `TAIL_BYTES`. */
   #trim(): void {
     const stable = this.#unstableFrom - this.#base;
     const applied = this.#applied + 1 - this.#base;

@@ -9,20 +9,20 @@ import {
   type SnapshotMeta,
 } from "./types.ts";
 
-/** Where a `MemoryLog` begins. */
+/** The initial state of a `MemoryLog`. */
 export interface MemoryLogStart {
   readonly conf: ConfState;
-  /** Everything up to this index is behind a snapshot; 0 for an empty log. */
+  /** The index of the snapshot that precedes the log; 0 for an empty log. */
   readonly index?: number;
   readonly term?: number;
 }
 
-/** A durable log that is not: in memory, for tests and for trying the core. The host's own is on disk. */
+/** An in-memory log for tests and experiments. It is not durable. */
 export class MemoryLog implements LogReader {
   #hardState: HardState = { term: 0, vote: 0, commit: 0 };
   #conf: ConfState;
   #snapshot: SnapshotMeta | undefined;
-  /** Index and term of what is compacted. */
+  /** Index and term of the last compacted entry. */
   #compacted: number;
   #compactedTerm: number;
   #entries: Entry[] = [];
@@ -69,7 +69,7 @@ export class MemoryLog implements LogReader {
     return this.#snapshot;
   }
 
-  /** Stores what a Ready asks to be stored. */
+  /** Stores the hard state, snapshot and entries of a Ready. */
   save(ready: Pick<Ready, "hardState" | "snapshot" | "append">): void {
     if (ready.hardState) this.#hardState = ready.hardState;
     if (ready.snapshot) this.install(ready.snapshot);
@@ -80,12 +80,12 @@ export class MemoryLog implements LogReader {
     this.#hardState = hardState;
   }
 
-  /** The configuration a restarted core begins with; it belongs to the applied index. */
+  /** Sets the configuration that a restarted core starts with. It must correspond to the applied index. */
   setConf(conf: ConfState): void {
     this.#conf = conf;
   }
 
-  /** Replaces everything from the first of `entries` on. */
+  /** Replaces the log from the index of the first entry onward. */
   append(entries: readonly Entry[]): void {
     const first = entries[0];
     if (first === undefined) return;
@@ -94,7 +94,7 @@ export class MemoryLog implements LogReader {
     for (const entry of entries) this.#entries.push(entry);
   }
 
-  /** The log becomes empty behind `snapshot`, whose data has been installed. */
+  /** Resets the log to start after `snapshot`, whose data has been installed. */
   install(snapshot: SnapshotMeta): void {
     this.#snapshot = snapshot;
     this.#conf = snapshot.conf;
@@ -103,7 +103,7 @@ export class MemoryLog implements LogReader {
     this.#entries = [];
   }
 
-  /** Makes the snapshot that lagging followers get from now on. */
+  /** Sets the snapshot that lagging followers receive from now on. */
   makeSnapshot(index: number, conf: ConfState): SnapshotMeta {
     const term = this.term(index);
     invariant(term !== undefined, "a snapshot is made of what is in the log");

@@ -1,6 +1,6 @@
 /**
- * The Raft algorithm of Kvorum as a pure state machine. Start with `Core`; `MemoryLog` is a log to try it
- * with. Imports nothing but #runtime's invariant and a MessagePack codec for configuration changes.
+ * The Raft algorithm as a pure state machine. Start with `Core`, and use `MemoryLog` to experiment. Depends only on
+ * #runtime's assertions and a MessagePack codec for configuration changes.
  * @module
  */
 export {

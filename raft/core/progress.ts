@@ -2,32 +2,32 @@ import { Inflights } from "./inflights.ts";
 import type { ProgressStatus } from "./types.ts";
 
 /**
- * What the leader knows of one replica, itself included, and how it may send to it:
- * - Probe: one append at a time, since where the logs meet is not known
- * - Replicate: appends are sent ahead of their acknowledgements, within the window
- * - Snapshot: nothing, until the snapshot on its way has arrived or failed
+ * The leader's replication state for one replica, including itself. `state` determines what the leader may send:
+ * - Probe: one append at a time, until the leader finds where the logs match.
+ * - Replicate: pipelined appends, within the in-flight window.
+ * - Snapshot: nothing, until the snapshot in flight succeeds or fails.
  */
 export class Progress {
   readonly id: number;
-  /** Everything up to here is known to be durable there. */
+  /** The highest index known to be durable on the replica. */
   match = 0;
-  /** Next entry to send; entries in (match, next) are on their way. Always above `match`. */
+  /** The next index to send; entries in (match, next) are in flight. Always above `match`. */
   next: number;
   state: "Probe" | "Replicate" | "Snapshot" = "Probe";
-  /** Index of the snapshot on its way; 0 outside of Snapshot. */
+  /** Index of the snapshot in flight; 0 in other states. */
   pendingSnapshot = 0;
-  /** No more appends until an answer: a probe is out, or the window is full. */
+  /** Appends are paused until a response arrives, because a probe is in flight or the window is full. */
   flowPaused = false;
-  /** The host has it get no entries and no snapshot, for as long as others make a quorum. */
+  /** The host has paused entries and snapshots to this replica, while the others form a quorum. */
   held = false;
-  /** Heard of since the last check-quorum round. */
+  /** Whether the replica has responded since the last check-quorum round. */
   recentActive = false;
   isLearner: boolean;
-  /** Highest commit index sent that it can make use of. */
+  /** The highest commit index sent that the replica can use. */
   sentCommit = 0;
-  /** Latest send time, by the leader's clock, of a message of this term that it has answered (R17). */
+  /** The send time, on the leader's clock, of the latest message of this term that the replica responded to (R17). */
   answeredSentAtMs: number = Number.NEGATIVE_INFINITY;
-  /** Latest read batch it has confirmed in this term (R18). */
+  /** The latest read batch that the replica has confirmed in this term (R18). */
   confirmedRead = 0;
   readonly inflights: Inflights;
 
@@ -38,7 +38,7 @@ export class Progress {
     this.inflights = new Inflights(inflightLimit, inflightBytes);
   }
 
-  /** Forgets everything but the membership, and who is held: a new term begins. */
+  /** Resets all state for a new term, except `isLearner` and `held`. */
   restart(next: number, match: number): void {
     this.match = match;
     this.next = next;
@@ -50,7 +50,7 @@ export class Progress {
   }
 
   becomeProbe(): void {
-    // A snapshot that was sent is taken for installed: then the probe begins behind it.
+    // Assume that a sent snapshot was installed, and probe after it.
     const sent = this.state === "Snapshot" ? this.pendingSnapshot : 0;
     this.#enter("Probe");
     this.next = Math.max(this.match, sent) + 1;
@@ -76,7 +76,7 @@ export class Progress {
     this.inflights.reset();
   }
 
-  /** Notes an append of `entries` entries, `bytes` of data, from `next` on. */
+  /** Records an append of `entries` entries and `bytes` of data, starting at `next`. */
   sentEntries(entries: number, bytes: number): void {
     if (this.state === "Replicate") {
       if (entries > 0) {
@@ -94,7 +94,7 @@ export class Progress {
     return commit > this.sentCommit && this.sentCommit < this.next - 1;
   }
 
-  /** An acknowledgement of `index`. False when it says nothing new. */
+  /** Records an acknowledgement of `index`. Returns false if it is stale. */
   acknowledge(index: number): boolean {
     if (index <= this.match) return false;
     this.match = index;
@@ -104,8 +104,8 @@ export class Progress {
   }
 
   /**
-   * A rejection of the append behind `rejected`; the logs may meet at `hint`. False when it is stale: a
-   * reordered or doubled message.
+   * Records the rejection of the append after index `rejected`; the logs may match at `hint`. Returns false if the
+   * rejection is stale, that is, reordered or duplicated.
    */
   rejectedAt(rejected: number, hint: number): boolean {
     if (this.state === "Replicate") {

@@ -1,12 +1,12 @@
 /**
- * Majorities, and pairs of majorities (joint consensus, thesis 4.3). Pure functions over numbers.
- * An empty half agrees with everything, so that a configuration that is not joint has one half to satisfy.
+ * Majority and joint quorums (thesis 4.3), as pure functions. An empty set of voters accepts everything, so a non-joint
+ * configuration needs only one majority.
  * @module
  */
 
 export type VoteOutcome = "won" | "lost" | "pending";
 
-/** Members that make a majority of `size`. */
+/** The smallest majority of `size` members. */
 export function majority(size: number): number {
   return (size >> 1) + 1;
 }
@@ -18,7 +18,7 @@ export function majority(size: number): number {
 export function majorityValue(values: number[]): number {
   const size = values.length;
   if (size === 0) return Number.POSITIVE_INFINITY;
-  // Insertion sort: groups are 3 to 7 strong, and Array.prototype.sort would compare through a closure.
+  // Insertion sort: groups have 3 to 7 members, and Array.prototype.sort would call a comparator.
   for (let i = 1; i < size; i++) {
     const value = values[i] as number;
     let at = i - 1;
@@ -31,7 +31,7 @@ export function majorityValue(values: number[]): number {
   return values[size - majority(size)] as number;
 }
 
-/** What a vote among `voters` has come to; `voteOf` gives undefined while one has not answered. */
+/** Tallies a vote among `voters`. `voteOf` returns undefined for a voter that has not responded. */
 export function majorityVote(
   voters: readonly number[],
   voteOf: (id: number) => boolean | undefined,
@@ -49,7 +49,7 @@ export function majorityVote(
   return granted + missing >= needed ? "pending" : "lost";
 }
 
-/** A vote of both halves: won if both are, lost as soon as one is. */
+/** Tallies a joint vote. It is won if both halves are won, and lost as soon as either is lost. */
 export function jointVote(
   voters: readonly number[],
   outgoing: readonly number[],
@@ -61,7 +61,7 @@ export function jointVote(
   return leaving === "won" ? incoming : leaving;
 }
 
-/** Whether those for whom `has` holds are a quorum of both halves. */
+/** Whether the members for which `has` is true form a majority in both halves. */
 export function isQuorum(
   voters: readonly number[],
   outgoing: readonly number[],

@@ -17,18 +17,18 @@ import type {
   Role,
 } from "./types.ts";
 
-/** Reads one leader holds back or has under way at once; beyond it they are refused. */
+/** Maximum number of postponed and in-flight reads on a leader. Further reads are rejected. */
 const MAX_WAITING_READS = 16_384;
 
 type Mutable<T> = { -readonly [Field in keyof T]: T[Field] };
 
-/** A message that is being made; `send` fills in the sender, and the term where none is given. */
+/** A message under construction. `send` fills in the sender, and the term if it is missing. */
 export type Draft = Omit<Mutable<Message>, "from" | "term"> & { term?: number };
 
 /**
- * The state of one replica and what every role does with it: sending, counting, changing roles. What a role
- * does with a message stands in leader.ts, follower.ts and candidate.ts; what comes in and goes out, in
- * core.ts. Nothing here performs I/O: messages and writes pile up until the host takes them.
+ * The state of one replica and the operations that all roles share: sending, counting quorums and changing roles.
+ * Message handling is in leader.ts, follower.ts and candidate.ts, and the public interface is in core.ts. Messages and
+ * writes accumulate here until the host takes them.
  */
 export class Raft {
   readonly config: CoreConfig;
@@ -48,38 +48,40 @@ export class Raft {
   readonly #byId = new Map<number, Progress>();
   #voters: readonly Progress[] = [];
   #outgoing: readonly Progress[] = [];
-  /** Answers to the (pre-)vote under way. */
+  /** The responses in the current (pre-)election. */
   readonly votes: Map<number, boolean> = new Map();
 
-  /** Followers, candidates: ticks since the last sign of the leader. Leaders: since the last check-quorum. */
+  /** Ticks since the last contact with the leader or, on a leader, since the last check-quorum round. */
   electionElapsed = 0;
   heartbeatElapsed = 0;
   electionTimeout = 0;
 
-  /** Leaders: whom leadership is being handed to (thesis 3.10), 0 for nobody. */
+  /** Leader only: the target of the leader transfer in progress (thesis 3.10), or 0. */
   transferTarget = 0;
-  /** R17: after a TimeoutNow another may lead at any moment, so no lease is held for the rest of the term. */
+  /**
+   * After a TimeoutNow, the target may win at any moment, so the leader holds no lease for the rest of the term (R17).
+   */
   sentTimeoutNow = false;
-  /** Leaders: no configuration change is proposed before this index is applied. */
+  /** Leader only: no configuration change may be proposed until this index is applied. */
   pendingConfIndex = 0;
-  /** Leaders: data bytes of entries appended and not yet applied, an under-estimate after an election. */
+  /** Leader only: data bytes of appended but unapplied entries. An underestimate after an election. */
   uncommittedBytes = 0;
   readonly reads: ReadQueue = new ReadQueue();
-  /** Leaders: reads that came before anything was committed in this term, with the term they came from. */
+  /** Leader only: reads that arrived before the first commit of this term. */
   postponedReads: { readonly request: ReadRequest; readonly confirmed: boolean }[] = [];
 
   /** The host's monotonic clock at the last input that carried it. */
   nowMs: number = Number.NEGATIVE_INFINITY;
-  /** R17: last moment the leader was heard, at whatever term. Survives elections and forgetting. */
+  /** Time of the last contact with a leader of any term. Elections and `forgetLeader` do not reset it (R17). */
   contactMs: number = Number.NEGATIVE_INFINITY;
-  /** R17: this replica, its log and its earlier lives included, has never followed a leader. */
+  /** True if this replica has never had a leader, not even before a restart (R17). */
   neverLed: boolean;
 
-  /** May leave before anything is durable. */
+  /** Messages that may be sent before the write. */
   messages: Message[] = [];
-  /** Wait until all that is unwritten or being written now is durable. */
+  /** Messages that must wait until all pending and in-flight writes are durable. */
   afterWrite: Message[] = [];
-  /** Likewise, what this replica owes itself: its own vote, its own append (R2). */
+  /** Like `afterWrite`, for the replica's own vote and its acknowledgement of its own append (R2). */
   toSelf: Message[] = [];
   readStates: ReadState[] = [];
   #scratch: number[] = [];
@@ -96,7 +98,7 @@ export class Raft {
     this.#adoptConf(conf, new Set());
     invariant(hardState.commit <= this.log.last, "the durable commit is within the durable log");
     invariant(config.applied <= this.log.last, "what is applied is within the durable log");
-    // The commit index on disk may be behind both: it is written along with other things, unsynced.
+    // The stored commit index may lag the applied index, because it is not synced on its own.
     this.log.commitTo(Math.max(hardState.commit, config.applied));
     if (config.applied > this.log.applied) this.log.appliedTo(config.applied, 0);
     this.becomeFollower(this.term, 0);
@@ -118,12 +120,12 @@ export class Raft {
     return this.conf.voters.includes(id) || this.conf.outgoing.includes(id);
   }
 
-  /** Whether this replica is the only one that votes. */
+  /** Whether this replica is the only voter. */
   get isLoneVoter(): boolean {
     return this.conf.voters.length === 1 && this.conf.voters[0] === this.id && !isJoint(this.conf);
   }
 
-  /** May become leader: a voter that is not about to install a snapshot. */
+  /** Whether this replica may become leader: it is a voter with no snapshot pending. */
   get promotable(): boolean {
     const self = this.self;
     return self !== undefined && !self.isLearner && !this.log.hasSnapshot();
@@ -131,9 +133,9 @@ export class Raft {
 
   // ---- Sending
 
-  /** Queues a message; answers that promise something durable wait for the write (R2, section 3.8). */
+  /** Queues a message. Votes and append acknowledgements wait until the write is durable (R2, thesis 3.8). */
   send(draft: Draft): void {
-    // In place: messages are most of what a group allocates.
+    // Mutate the draft instead of copying it: messages are most of a group's allocations.
     const message = draft as Mutable<Message>;
     message.from = this.id;
     message.term = draft.term ?? this.term;
@@ -150,25 +152,25 @@ export class Raft {
     }
   }
 
-  /** Sends what the receiver answers with its send time, for leases and staleness (R17). */
+  /** Sends a message with its send time, which the receiver echoes for leases and staleness bounds (R17). */
   #sendStamped(draft: Draft): void {
     if (this.config.leaseMs > 0 && this.nowMs !== Number.NEGATIVE_INFINITY) draft.sentAtMs = this.nowMs;
     this.send(draft);
   }
 
-  /** Sends what `peer` lacks, at least the commit index. */
+  /** Sends `peer` its missing entries, or an empty append with the commit index. */
   sendAppend(peer: Progress): void {
     this.maybeSendAppend(peer, true);
   }
 
-  /** Sends an append if flow control allows, an empty one only `ifEmpty`. True when something was sent. */
+  /** Sends an append if flow control allows, and an empty one only if `ifEmpty`. Returns whether it sent a message. */
   maybeSendAppend(peer: Progress, ifEmpty: boolean): boolean {
     if (peer.paused) return false;
     const previous = peer.next - 1;
     const previousTerm = this.log.term(previous);
     if (previousTerm === undefined) return this.#sendSnapshot(peer);
     let entries: readonly Entry[] | undefined = [];
-    // Into a full window only empty appends go: if all that filled it was lost, they find out.
+    // With a full window, send only empty appends. They reveal whether the appends in flight were lost.
     if (peer.state !== "Replicate" || !peer.inflights.full) {
       entries = this.log.entriesFrom(peer.next, this.config.maxEntriesBytesPerMessage);
       if (entries === undefined) return this.#sendSnapshot(peer);
@@ -189,7 +191,7 @@ export class Raft {
   }
 
   #sendSnapshot(peer: Progress): boolean {
-    // To one that does not answer it would only be made in vain.
+    // Do not create a snapshot for an unresponsive follower.
     if (!peer.recentActive) return false;
     const snapshot = this.log.snapshot();
     if (snapshot === undefined) return false;
@@ -202,12 +204,14 @@ export class Raft {
     for (const peer of this.peers) if (peer.id !== this.id) this.maybeSendAppend(peer, true);
   }
 
-  /** See `lazyCommit`: a pending configuration change is waited for by those who would follow it. */
+  /**
+   * Whether commits are broadcast immediately. Despite `lazyCommit`, they are while a configuration change is pending.
+   */
   get commitsAtOnce(): boolean {
     return this.config.lazyCommit !== true || this.pendingConfIndex > this.log.applied;
   }
 
-  /** Tells the commit index to those who have the entries and do not know it yet. */
+  /** Sends the commit index to followers that have the entries but do not know that they are committed. */
   shareCommit(): void {
     for (const peer of this.peers) {
       if (peer.id !== this.id && peer.canBumpCommit(this.log.committed)) this.sendAppend(peer);
@@ -218,7 +222,7 @@ export class Raft {
     const read = this.reads.waitingNumber;
     for (const peer of this.peers) {
       if (peer.id === this.id) continue;
-      // Never above what is known to match there: the rest of its log may be another's.
+      // Never commit beyond the match index: the rest of the follower's log may come from another leader.
       const commit = Math.min(peer.match, this.log.committed);
       const heartbeat: Draft = { kind: "heartbeat", to: peer.id, commit };
       if (read > 0) heartbeat.context = String(read);
@@ -227,7 +231,7 @@ export class Raft {
     }
   }
 
-  // ---- Counting
+  // ---- Quorums
 
   #quorumValue(of: (peer: Progress) => number): number {
     const incoming = this.#majorityOf(this.#voters, of);
@@ -241,7 +245,7 @@ export class Raft {
     return majorityValue(values);
   }
 
-  /** Figure 2, leaders: commits what a quorum has, if it is of this term. */
+  /** Figure 2, leaders: commits the highest index that a quorum has, if its entry is of this term. */
   maybeCommit(): boolean {
     const index = this.#quorumValue(matchOf);
     return this.log.maybeCommit(Math.min(index, this.log.last), this.term);
@@ -253,7 +257,7 @@ export class Raft {
     return this.#quorumValue((peer) => (peer.id === this.id ? own : peer.confirmedRead));
   }
 
-  /** R17, R19: send time of the latest messages of this term that a quorum has answered. */
+  /** The send time of the latest message of this term that a quorum has acknowledged (R17, R19). */
   confirmedMs(): number {
     if (this.role !== "leader") return Number.NEGATIVE_INFINITY;
     return this.#quorumValue((peer) => (peer.id === this.id ? this.nowMs : peer.answeredSentAtMs));
@@ -274,12 +278,14 @@ export class Raft {
     return jointVote(this.conf.voters, this.conf.outgoing, (id) => this.votes.get(id));
   }
 
-  /** Thesis 6.4: only then does the leader know that its commit index is not behind its predecessors'. */
+  /** Thesis 6.4: only after such a commit does the leader know that its commit index is up to date. */
   committedInTerm(): boolean {
     return this.log.term(this.log.committed) === this.term;
   }
 
-  /** R17. False, too, before the first commit of the term: what is committed is not known until then. */
+  /**
+   * Whether the lease is held (R17). False until the term's first commit, because the commit index may lag until then.
+   */
   leaseHeld(nowMs: number): boolean {
     if (this.config.leaseMs === 0 || this.role !== "leader" || this.sentTimeoutNow) return false;
     if (!this.committedInTerm()) return false;
@@ -340,13 +346,13 @@ export class Raft {
     this.neverLed = false;
     self.becomeReplicate();
     self.recentActive = true;
-    // There may be a configuration change among the entries taken over; none is proposed before they are applied.
+    // The inherited entries may include a configuration change, so propose none until they are applied.
     this.pendingConfIndex = this.log.last;
-    // Section 8 / thesis 6.4: an entry of its own term, so that it learns what is committed.
+    // Section 8, thesis 6.4: append a no-op entry of this term to learn the commit index.
     this.appendOwn([{ kind: "normal", data: noData }]);
   }
 
-  /** The leader of this term was heard. */
+  /** Records contact with the leader of this term. */
   heardLeader(lead: number): void {
     this.electionElapsed = 0;
     this.lead = lead;
@@ -356,12 +362,12 @@ export class Raft {
 
   // ---- The leader's own log
 
-  /** Appends on the leader. False: over the limit of uncommitted bytes, nothing was appended. */
+  /** Appends entries on the leader. Returns false, and appends nothing, if they exceed the uncommitted-bytes limit. */
   appendOwn(drafts: readonly Pick<Entry, "kind" | "data">[]): boolean {
     let bytes = 0;
     for (const draft of drafts) bytes += draft.data.length;
     const limit = this.config.maxUncommittedBytes;
-    // One oversize proposal passes when nothing waits; empty entries always do (elections, leaving joint).
+    // An oversized proposal passes if nothing is uncommitted. Empty entries (no-ops, leaving joint) always pass.
     if (limit > 0 && bytes > 0 && this.uncommittedBytes > 0 && this.uncommittedBytes + bytes > limit) {
       return false;
     }
@@ -371,12 +377,12 @@ export class Raft {
     const entries: Entry[] = [];
     for (const { kind, data } of drafts) entries.push({ index: ++index, term, kind, data });
     this.log.append(entries);
-    // R2: the leader counts itself by this message, which comes back once the append is durable.
+    // The leader counts itself through this message, which is delivered once the append is durable (R2).
     this.send({ kind: "appendResponse", to: this.id, index });
     return true;
   }
 
-  /** Proposes on the leader: appends and sends, or refuses without a trace. */
+  /** Appends and broadcasts a proposal on the leader. A rejected proposal changes nothing. */
   propose(drafts: readonly Pick<Entry, "kind" | "data">[]): "ok" | Refusal {
     if (this.self === undefined) return "not_leader";
     if (this.transferTarget !== 0) return "transferring";
@@ -398,7 +404,7 @@ export class Raft {
     return "ok";
   }
 
-  /** Thesis 4.1, 4.3: one change at a time, and only such as the configuration can take. */
+  /** Thesis 4.1, 4.3: allows one change at a time, and only if it is valid for the current configuration. */
   #confRefusal(data: Uint8Array, pending: number): Refusal | undefined {
     if (pending > this.log.applied) return "conf_change_pending";
     try {
@@ -411,12 +417,12 @@ export class Raft {
 
   // ---- Applying
 
-  /** The host applied up to `index`. */
+  /** Called when the host has applied up to `index`. */
   appliedTo(index: number, bytes: number): void {
     const applied = Math.max(index, this.log.applied);
     this.log.appliedTo(applied, bytes);
     if (this.role !== "leader" || !this.conf.autoLeave || applied < this.pendingConfIndex) return;
-    // While leadership is being handed over this is refused; it is tried again at the next entry applied.
+    // Leave the joint configuration. During a leader transfer this is rejected, and retried after the next apply.
     this.propose([{ kind: "conf", data: noData }]);
   }
 
@@ -424,11 +430,11 @@ export class Raft {
     this.uncommittedBytes = Math.max(0, this.uncommittedBytes - bytes);
   }
 
-  /** Section 7, receiver: true when the log was replaced by the snapshot. */
+  /** Section 7, receiver. Returns whether the snapshot replaced the log. */
   restore(snapshot: { readonly index: number; readonly term: number; readonly conf: ConfState }): boolean {
     if (snapshot.index <= this.log.committed) return false;
     const { voters, learners, outgoing } = snapshot.conf;
-    // A snapshot without this replica in it was made for another.
+    // Ignore a snapshot whose configuration does not include this replica.
     if (![voters, learners, outgoing].some((ids) => ids.includes(this.id))) return false;
     if (this.log.matches(snapshot.index, snapshot.term)) {
       this.log.commitTo(snapshot.index);
@@ -449,7 +455,7 @@ export class Raft {
       if (this.config.stepDownOnRemoval) this.becomeFollower(this.term, 0);
       return conf;
     }
-    // A smaller quorum may have more committed; new members are probed at once.
+    // A smaller quorum may commit more entries. New members are probed immediately.
     if (this.maybeCommit()) this.broadcastAppend();
     else for (const peer of this.peers) if (peer.id !== this.id) this.maybeSendAppend(peer, false);
     if (this.transferTarget !== 0 && !this.isVoter(this.transferTarget)) this.transferTarget = 0;
@@ -480,14 +486,14 @@ export class Raft {
       maxInflightMessages,
       maxInflightBytes,
     );
-    // Else check-quorum might depose the leader before the newcomer could say a word.
+    // Otherwise check-quorum could depose the leader before the new member has had time to respond.
     peer.recentActive = true;
     return peer;
   }
 
   // ---- Reads
 
-  /** ReadIndex on the leader; `confirmed`: its arrival already shows that a quorum follows (R18). */
+  /** Handles a ReadIndex request on the leader. `confirmed` means that the request itself proves a quorum (R18). */
   read(request: ReadRequest, confirmed: boolean): "ok" | "ignored" | Refusal {
     if (
       this.reads.has(request) ||
@@ -514,7 +520,7 @@ export class Raft {
     return this.config.leaseMs === 0 || this.leaseHeld(this.nowMs);
   }
 
-  /** The term's first commit: now the reads that came before it can be answered. */
+  /** Serves the reads that were waiting for the first commit of this term. */
   releasePostponedReads(): void {
     if (this.postponedReads.length === 0 || !this.committedInTerm()) return;
     const postponed = this.postponedReads;
@@ -526,7 +532,7 @@ export class Raft {
     if (request.from === this.id)
       this.readStates = pushed(this.readStates, { context: request.context, index });
     else {
-      // It waits for this commit index: with `lazyCommit` it may not have heard of it.
+      // The follower waits for this commit index, which `lazyCommit` may not have sent yet.
       const asker = this.peer(request.from);
       if (asker !== undefined && !this.commitsAtOnce && asker.canBumpCommit(index)) this.sendAppend(asker);
       this.send({ kind: "readIndexResponse", to: request.from, index, context: request.context });

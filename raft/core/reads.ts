@@ -1,4 +1,4 @@
-/** A read that waits for its index: who asks (0: this replica) and the asker's id of it. */
+/** A pending ReadIndex request: the requesting replica and its id for the read. */
 export interface ReadRequest {
   readonly from: number;
   readonly context: string;
@@ -6,20 +6,20 @@ export interface ReadRequest {
 
 interface ReadBatch {
   readonly number: number;
-  /** The commit index when the last of `requests` came. */
+  /** The commit index when the last of `requests` arrived. */
   index: number;
   readonly requests: ReadRequest[];
 }
 
 /**
- * ReadIndex on the leader (thesis 6.4, step 2 and 3): reads wait in batches until a quorum has answered a
- * heartbeat sent after the read came. A batch takes further reads only until its heartbeats are handed out:
- * an answer to a heartbeat already sent says nothing about a read that came later (R18). Batch numbers are
- * never used twice by a leader, and answers count only within the leader's term.
+ * ReadIndex on the leader (thesis 6.4, steps 2 and 3). Reads wait in batches until a quorum has responded to a
+ * heartbeat sent after they arrived. A batch closes when its heartbeats are returned in a Ready, because a response to
+ * an earlier heartbeat proves nothing about a later read (R18). A leader never reuses a batch number, and responses
+ * count only within its term.
  */
 export class ReadQueue {
   #batches: ReadBatch[] = [];
-  /** Kept over terms: a number is not given again. */
+  /** Kept across terms, so that numbers are never reused. */
   #lastNumber = 0;
   #open = false;
 
@@ -33,7 +33,7 @@ export class ReadQueue {
     return this.#lastNumber;
   }
 
-  /** The number that heartbeats carry to confirm all that waits; 0 when nothing does. */
+  /** The batch number that heartbeats must carry to confirm all pending reads; 0 if there are none. */
   get waitingNumber(): number {
     return this.#batches.length === 0 ? 0 : this.#lastNumber;
   }
@@ -44,7 +44,7 @@ export class ReadQueue {
     );
   }
 
-  /** Adds a read at `commit`. True: it began a new batch, so heartbeats with its number must go out. */
+  /** Adds a read at `commit`. Returns true if it opened a new batch, for which heartbeats must be sent. */
   add(request: ReadRequest, commit: number): boolean {
     const last = this.#batches.at(-1);
     if (this.#open && last !== undefined) {
@@ -58,12 +58,12 @@ export class ReadQueue {
     return true;
   }
 
-  /** The heartbeats of the last batch are handed out: it takes no more reads. */
+  /** Closes the last batch to further reads, because its heartbeats are about to be sent. */
   close(): void {
     this.#open = false;
   }
 
-  /** Takes out every batch up to `number`, which a quorum has confirmed. */
+  /** Removes the batches up to `number`, which a quorum has confirmed, and responds to their reads. */
   confirmed(number: number, answer: (request: ReadRequest, index: number) => void): void {
     let count = 0;
     for (const batch of this.#batches) {
@@ -75,7 +75,7 @@ export class ReadQueue {
     if (this.#batches.length === 0) this.#open = false;
   }
 
-  /** Leadership ended: whoever waits will ask again, with a new id. */
+  /** Drops all reads when leadership ends. Callers retry with a new id. */
   clear(): void {
     this.#batches = [];
     this.#open = false;

@@ -6,7 +6,7 @@ import { onForwardedRead, stepLeader } from "./leader.ts";
 import type { Raft } from "./raft.ts";
 import type { Entry, Message, StepResult } from "./types.ts";
 
-/** Answers only make sense from members. */
+/** Responses are accepted only from members. */
 function isResponse(message: Message): boolean {
   switch (message.kind) {
     case "appendResponse":
@@ -20,13 +20,13 @@ function isResponse(message: Message): boolean {
   }
 }
 
-/** Takes a message from another replica. */
+/** Handles a message from another replica. */
 export function receive(raft: Raft, message: Message): StepResult {
   if (message.to !== raft.id || message.from === raft.id) return "ignored";
   if (isResponse(message) && raft.peer(message.from) === undefined) return "ignored";
   switch (message.kind) {
     case "propose":
-      // Proposals and reads are as good from an older or newer term: they do not speak for a leader.
+      // Proposals and reads are valid from any term, because they claim no leadership.
       return propose(raft, message.entries ?? []);
     case "readIndex":
       return raft.role === "leader" ? onForwardedRead(raft, message) : "not_leader";
@@ -41,7 +41,7 @@ export function receive(raft: Raft, message: Message): StepResult {
   }
 }
 
-/** Proposes here, forwards, or refuses. */
+/** Proposes locally, forwards to the leader, or rejects. */
 export function propose(raft: Raft, drafts: readonly Pick<Entry, "kind" | "data">[]): StepResult {
   if (drafts.length === 0) return "ignored";
   if (raft.role === "leader") return raft.propose(drafts);
@@ -52,7 +52,9 @@ export function propose(raft: Raft, drafts: readonly Pick<Entry, "kind" | "data"
   return "ok";
 }
 
-/** Figure 2, rules for all servers, then the role's; also what this replica owes itself comes this way. */
+/**
+ * Applies the rules for all servers (figure 2), then those of the role. Also handles the replica's messages to itself.
+ */
 export function stepMessage(raft: Raft, message: Message): StepResult {
   if (message.term > raft.term) {
     if (!meetNewerTerm(raft, message)) return "ignored";
@@ -81,7 +83,7 @@ export function stepMessage(raft: Raft, message: Message): StepResult {
   }
 }
 
-/** False: the message is passed over. */
+/** Returns false if the message must be ignored. */
 function meetNewerTerm(raft: Raft, message: Message): boolean {
   switch (message.kind) {
     case "vote":
@@ -92,7 +94,7 @@ function meetNewerTerm(raft: Raft, message: Message): boolean {
       if (message.kind === "vote") raft.becomeFollower(message.term, 0);
       return true;
     case "preVoteResponse":
-      // Granted: of the term we asked for. Rejected: of a term that has begun without us.
+      // A granted pre-vote carries the requested term. A rejection carries a newer term that really exists.
       if (message.reject === true) raft.becomeFollower(message.term, 0);
       return true;
     case "append":
@@ -106,7 +108,7 @@ function meetNewerTerm(raft: Raft, message: Message): boolean {
   }
 }
 
-/** R20: a leader that asks for votes in a later term leads no more, so it is nobody's leader here. */
+/** A leader that requests votes for a later term no longer leads, so its followers forget it (R20). */
 function forgetCampaigningLeader(raft: Raft, message: Message): void {
   if (raft.config.leaseMs > 0 && raft.role === "follower" && raft.lead === message.from) raft.lead = 0;
 }
@@ -115,13 +117,13 @@ function answerOlderTerm(raft: Raft, message: Message): StepResult {
   const { kind, from } = message;
   const { checkQuorum, preVote, leaseMs } = raft.config;
   if ((kind === "append" || kind === "heartbeat") && (checkQuorum || preVote || leaseMs > 0)) {
-    // Our term moved on in a partition, and nobody hears our votes, whose leader is well: this answer moves
-    // the leader's term on, so that we do not stay stuck.
+    // This replica's term advanced during a partition, and the others ignore its vote requests while their leader is
+    // healthy. This response makes the leader adopt the higher term, so that the replica can rejoin.
     raft.send({ kind: "appendResponse", to: from, index: 0 });
     return "ok";
   }
   if (kind === "preVote") {
-    // Else a candidate behind in its log but ahead of others in term could block both (etcd).
+    // As in etcd: otherwise a replica with a higher term but an older log could deadlock the election.
     rejectVote(raft, message);
     return "ok";
   }

@@ -1,7 +1,7 @@
 /**
- * The vocabulary of the Raft core: what goes in (`Input`), what comes out (`Ready`), and what crosses the
- * wire (`Message`). Indexes, terms and ids are safe integers; index 0 and term 0 mean "none", replica id 0
- * means "nobody". The model is etcd's raft; names follow the Raft paper.
+ * The types of the Raft core: its inputs (`Input`), outputs (`Ready`) and messages (`Message`). Indexes, terms and
+ * replica ids are safe integers, and 0 means "none". The design follows etcd's raft, and the names follow the Raft
+ * paper.
  * @module
  */
 
@@ -12,9 +12,10 @@ export interface MemberChange {
 }
 
 /**
- * A configuration change entry (etcd's ConfChangeV2). Empty `changes` leaves a joint configuration.
- * - `auto`: simple for one change, else joint with automatic leave
- * - `implicit`: joint with automatic leave · `explicit`: joint, left by a later empty change
+ * A configuration change (etcd's ConfChangeV2). `auto` with empty `changes` leaves a joint configuration.
+ * - `auto`: a simple change for one member; otherwise like `implicit`.
+ * - `implicit`: enters a joint configuration and leaves it automatically.
+ * - `explicit`: enters a joint configuration, which a later empty change leaves.
  */
 export interface ConfChange {
   readonly transition: "auto" | "implicit" | "explicit";
@@ -40,14 +41,14 @@ export interface Entry {
   readonly data: Uint8Array;
 }
 
-/** What must survive a crash besides the log. `commit` may be behind after a restart. */
+/** The state that must survive a crash besides the log. `commit` may lag after a restart. */
 export interface HardState {
   readonly term: number;
   readonly vote: number;
   readonly commit: number;
 }
 
-/** Where a snapshot stands; its data travels outside the core. */
+/** The log position and configuration of a snapshot. Its data is transferred outside the core. */
 export interface SnapshotMeta {
   readonly index: number;
   readonly term: number;
@@ -71,28 +72,30 @@ export type MessageKind =
   | "readIndexResponse"
   | "forgetLeader";
 
-/** What it costs to take an entry in, however small it is, in bytes of data. */
+/** The fixed cost of processing an entry, expressed in bytes of data. */
 const entryOverheadBytes = 128;
 
-/** Bytes an entry counts for in message and Ready limits. */
+/** The size of an entry for the purpose of message and Ready limits, in bytes. */
 export function entryBytes(entry: Entry): number {
   return entry.data.length + entryOverheadBytes;
 }
 
-/** One Raft message between two replicas of a group. Fields not named by a kind are absent. */
+/** A Raft message between two replicas of a group. Fields that its kind does not use are absent. */
 export interface Message {
   readonly kind: MessageKind;
   readonly from: number;
   readonly to: number;
   readonly term: number;
   /**
-   * append: the previous entry's; votes: the last entry's; appendResponse: hinted term on rejection;
-   * vote responses that reject: that of the entry at `commit`.
+   * - append: the term of the entry before `entries`.
+   * - vote, preVote: the term of the candidate's last entry.
+   * - rejecting responses: the term at `rejectHint` (append) or at `commit` (vote, preVote).
    */
   readonly logTerm?: number | undefined;
   /**
-   * append: the previous entry's; votes: the last entry's; appendResponse: acknowledged or rejected;
-   * readIndexResponse: to wait for; transferLeader: the id of the replica that shall lead.
+   * - append: the index of the entry before `entries`. appendResponse: the acknowledged or rejected index.
+   * - vote, preVote: the index of the candidate's last entry.
+   * - readIndexResponse: the read index. transferLeader: the id of the target replica.
    */
   readonly index?: number | undefined;
   readonly entries?: readonly Entry[] | undefined;
@@ -101,88 +104,86 @@ export interface Message {
   /** appendResponse with `reject`: where the follower's log could match (fast backtracking). */
   readonly rejectHint?: number | undefined;
   readonly snapshot?: SnapshotMeta | undefined;
-  /** heartbeat and its response: the leader's read batch; readIndex and its response: the asker's id (R18). */
+  /** heartbeat and its response: the leader's read batch. readIndex and its response: the read's id (R18). */
   readonly context?: string | undefined;
   /** vote, preVote: this campaign follows the leader's own TimeoutNow (exempt from leases, R17). */
   readonly transfer?: boolean | undefined;
-  /** append, heartbeat: leader's monotonic send time in ms, echoed in the response; carries leases (R17). */
+  /** append, heartbeat: the leader's monotonic send time in ms. The response echoes it to renew the lease (R17). */
   readonly sentAtMs?: number | undefined;
 }
 
-/** A read whose index is known: serve it once `index` is applied here. `context` is the asker's id. */
+/** A confirmed read, to be served once `index` is applied locally. `context` is the id given to `readIndex`. */
 export interface ReadState {
   readonly context: string;
   readonly index: number;
 }
 
-/** The host's durable log, as the core reads it: synchronous, stable entries only. */
+/** The core's synchronous, read-only interface to the host's durable log. It covers only stable entries. */
 export interface LogReader {
   initialState(): { readonly hardState: HardState; readonly conf: ConfState };
-  /** First entry still there; the snapshot's index + 1 right after a compaction or an install. */
+  /** Index of the first stored entry: the snapshot's index + 1 right after a compaction or an install. */
   firstIndex(): number;
   lastIndex(): number;
   /** Term of `index`, firstIndex − 1 included; undefined when compacted or beyond the end. */
   term(index: number): number | undefined;
-  /** Entries in [low, high), at least one, else as many as fit `maxBytes`; undefined when compacted. */
+  /** Entries in [low, high), up to `maxBytes` but at least one; undefined if compacted. */
   entries(low: number, high: number, maxBytes: number): readonly Entry[] | undefined;
-  /** The snapshot a lagging follower would get now; undefined when none can be made yet. */
+  /** The snapshot to send to a lagging follower; undefined if none is available yet. */
   snapshot(): SnapshotMeta | undefined;
 }
 
 export interface CoreConfig {
   readonly id: number;
   readonly storage: LogReader;
-  /** Last index the state machine has applied at start. */
+  /** The state machine's applied index at start-up. */
   readonly applied: number;
   readonly electionTicks: number;
   readonly heartbeatTicks: number;
-  /** Draws an election timeout, in ticks: [electionTicks, 2 × electionTicks − 1] in the paper's way. */
+  /** Returns a random election timeout in ticks, typically in [electionTicks, 2 × electionTicks − 1]. */
   readonly drawElectionTicks: () => number;
   readonly preVote: boolean;
   readonly checkQuorum: boolean;
   readonly readOnly: "safe" | "lease";
   readonly maxEntriesBytesPerMessage: number;
   readonly maxInflightMessages: number;
-  /** 0: no limit. */
+  /** 0 for no limit. */
   readonly maxInflightBytes: number;
-  /** Proposals are refused above this many bytes of uncommitted entries; 0: no limit. */
+  /** Proposals are rejected above this many bytes of uncommitted entries; 0 for no limit. */
   readonly maxUncommittedBytes: number;
-  /** Bytes of committed entries one Ready may carry. */
+  /** Maximum bytes of committed entries in one Ready. */
   readonly maxCommittedBytesPerReady: number;
   readonly forwardProposals: boolean;
   readonly stepDownOnRemoval: boolean;
   /**
-   * A rejected (pre-)vote brings the rejecter's commit index, which frees a candidate that cannot win under a
-   * configuration that the others have left already (raft-rs does so, etcd does not). Default true.
+   * Whether a rejected (pre-)vote carries the voter's commit index. This unblocks a candidate that cannot win under a
+   * configuration which the others have already left. raft-rs does this; etcd does not. Default true.
    */
   readonly commitInVotes?: boolean;
   /**
-   * A new commit index is not broadcast at once: it goes with the next append or heartbeat, or before the
-   * answer to a follower's read, or when the host says so (`shareCommit`). Spares two messages for each
-   * follower and commit (raft-rs has it as skip_bcast_commit). While a configuration change is pending it is
-   * broadcast all the same. Default false, as etcd.
+   * Whether to send a new commit index lazily: with the next append or heartbeat, before the response to a follower's
+   * read, or on `shareCommit`. Saves two messages per follower and commit (skip_bcast_commit in raft-rs). Commits are
+   * still broadcast at once while a configuration change is pending. Default false, as in etcd.
    */
   readonly lazyCommit?: boolean;
   readonly validateConfChanges: boolean;
   /**
-   * What `validateConfChanges` does with a change that is illegal or comes while another is pending:
-   * `refuse` (the default) answers the refusal and appends nothing; `blank` is etcd's way, an empty normal
-   * entry in its place.
+   * How `validateConfChanges` treats a change that is invalid or proposed while another is pending. `refuse`, the
+   * default, rejects it and appends nothing. `blank` appends an empty normal entry instead, as etcd does.
    */
   readonly invalidConfChange?: "refuse" | "blank";
-  /** Etcd's AsyncStorageWrites: append and apply are acknowledged by inputs instead of `advance`. */
+  /** Like etcd's AsyncStorageWrites: inputs acknowledge appends and applies, instead of `advance`. */
   readonly asyncStorage: boolean;
   /**
-   * R17. L in ms: leases last this long from send time, and no (pre-)vote is granted within L of the
-   * last contact with the leader, nor within an election timeout after the start. 0: off, etcd's in-lease
-   * check (election timeout, with checkQuorum) applies instead.
+   * The lease duration in ms, measured from send time (L in R17). A replica grants no (pre-)vote within this time of
+   * its last contact with the leader, nor before `noVoteBeforeMs`. 0 disables leases, and etcd's in-lease check (an
+   * election timeout, with `checkQuorum`) applies instead.
    */
   readonly leaseMs: number;
-  /** R17: no vote before this moment of the host's monotonic clock; used only with leaseMs > 0. */
+  /** No vote is granted before this time on the host's monotonic clock (R17). Used only if `leaseMs` > 0. */
   readonly noVoteBeforeMs: number;
 }
 
-/** Everything that can happen to a core. `nowMs` is the host's monotonic clock (R17). */
+/** An input to the core. `nowMs` is the host's monotonic clock (R17). */
 export type Input =
   | { readonly kind: "tick"; readonly nowMs: number }
   | { readonly kind: "message"; readonly message: Message; readonly nowMs: number }
@@ -193,47 +194,47 @@ export type Input =
   | { readonly kind: "readIndex"; readonly context: string; readonly nowMs: number }
   | { readonly kind: "reportUnreachable"; readonly id: number }
   /**
-   * While this replica leads, a member that has no room for more gets heartbeats alone, until that is taken back. To be
-   * told to followers too: one that comes to lead sends what that member lacks at once.
+   * Pauses or resumes replication to a member whose disk is full; a held member gets only heartbeats. Step this on
+   * followers too, because a newly elected leader would otherwise send the member its backlog at once.
    */
   | { readonly kind: "hold"; readonly id: number; readonly held: boolean }
   | { readonly kind: "reportSnapshot"; readonly id: number; readonly ok: boolean }
   | { readonly kind: "forgetLeader" }
   /**
-   * The host ticks this core again after a pause (R20): its timers begin anew. A leader beats at the next tick, unless it
-   * wakes `toPropose`: then its followers hear of it by the append.
+   * Resets the timers when the host resumes ticking a quiesced group (R20). A leader sends a heartbeat on the next
+   * tick, unless `toPropose` is set, in which case the append wakes the followers.
    */
   | { readonly kind: "wake"; readonly nowMs: number; readonly toPropose?: boolean }
   /**
-   * A follower's node heard from its leader's node over another way (node heartbeats): counts as contact
-   * for refusing votes only (R17, R20); it renews no lease and delays no election of one's own.
+   * Reports that a follower's node has received a node heartbeat from its leader's node. This counts as contact only
+   * for rejecting votes (R17, R20). It renews no lease and does not reset the election timer.
    */
   | { readonly kind: "contact"; readonly nowMs: number }
-  /** Async storage: the write of the Ready that carried `ack` is durable. In order of the Readys. */
+  /** Asynchronous storage: the write of the Ready that carried `ack` is durable. Step these in Ready order. */
   | { readonly kind: "appended"; readonly ack: AppendAck }
-  /** Async storage: everything up to `index` is applied; entries that a snapshot has jumped over, too. */
+  /** Asynchronous storage: all entries up to `index` are applied, or covered by a snapshot. */
   | { readonly kind: "applied"; readonly index: number };
 
 /**
- * What a Ready's write becomes durable for, made by `takeReady` (async storage) and handed back untouched in
- * an `appended` input once that write, and every earlier one, is durable. It is safe against ABA: the log
- * part counts only if neither the core's term nor the entry's term at `index` has changed meanwhile.
+ * Identifies a Ready's write under asynchronous storage. Return it unchanged in an `appended` input once that write and
+ * all earlier ones are durable. It is ABA-safe: the log position counts only if neither the core's term nor the term of
+ * the entry at `index` has changed meanwhile.
  */
 export interface AppendAck {
-  /** The last entry handed out for writing so far, 0 for none, and its term. */
+  /** Index and term of the last entry returned for writing so far; 0 if there is none. */
   readonly index: number;
   readonly term: number;
-  /** The snapshot installed by this write, 0 for none. */
+  /** Index of the snapshot that this write installs; 0 if there is none. */
   readonly snapshotIndex: number;
   /** The core's term when the Ready was taken. */
   readonly coreTerm: number;
   /** The hard state that is durable with this write. */
   readonly hardState: HardState;
-  /** What the core owes itself: its own vote, its own append (R2). */
+  /** The core's messages to itself: its own vote and its acknowledgement of its own append (R2). */
   readonly toSelf: readonly Message[];
 }
 
-/** Why an input was refused; nothing was changed by it. */
+/** The reason why an input was rejected. A rejected input changes nothing. */
 export type Refusal =
   | "no_leader"
   | "not_leader"
@@ -247,26 +248,28 @@ export type Refusal =
 export type StepResult = "ok" | "ignored" | Refusal;
 
 /**
- * The host's duties after some inputs (R2). In this order: `sendNow` may leave at once; `hardState`,
- * `append` (replaces stored entries from its first index on) and `snapshot` go to disk in one batch, synced
- * when `mustSync`; then `sendAfterSync` leaves, `committed` is applied, and `advance` is called.
+ * The work that the host must do, in this order (R2):
+ * 1. Send `sendNow`, which need not wait for the write.
+ * 2. Write `hardState`, `snapshot` and `append` in one batch, and sync it if `mustSync`. `append` replaces the stored
+ * entries from its first index onward.
+ * 3. Send `sendAfterSync`, apply `committed`, and call `advance`.
  *
- * Committed entries at or below `stableIndex` were durable here before this Ready: they may be applied and
- * answered before its write. Those above are part of its own `append` and wait for the write (R2).
+ * Committed entries at or below `stableIndex` are already durable, and may be applied and acknowledged to clients
+ * before the write. Later ones are part of `append` and must wait for it.
  */
 export interface Ready {
   readonly hardState?: HardState;
   readonly append: readonly Entry[];
-  /** To install before `append`: the host has its data already. */
+  /** A snapshot to install before `append`. The host already has its data. */
   readonly snapshot?: SnapshotMeta;
   readonly sendNow: readonly Message[];
   readonly sendAfterSync: readonly Message[];
   readonly committed: readonly Entry[];
-  /** Last index that was durable here before this Ready, and that this Ready does not replace. */
+  /** The last index that was durable before this Ready and that this Ready does not replace. */
   readonly stableIndex: number;
   readonly readStates: readonly ReadState[];
   readonly mustSync: boolean;
-  /** With `asyncStorage`, whenever there is something to write or to send after it. */
+  /** Present with `asyncStorage` if there is anything to write, or to send after the write. */
   readonly appendAck?: AppendAck;
 }
 
@@ -278,7 +281,7 @@ export interface ProgressStatus {
   readonly state: "Probe" | "Replicate" | "Snapshot";
   readonly paused: boolean;
   readonly isLearner: boolean;
-  /** Heard of since the last check-quorum round. */
+  /** Whether the replica has responded since the last check-quorum round. */
   readonly recentActive: boolean;
   readonly pendingSnapshot: number;
 }
@@ -288,7 +291,7 @@ export interface CoreStatus {
   readonly role: Role;
   readonly term: number;
   readonly vote: number;
-  /** 0 when unknown. */
+  /** The leader's id, or 0 if unknown. */
   readonly leader: number;
   readonly commit: number;
   readonly applied: number;
@@ -296,6 +299,6 @@ export interface CoreStatus {
   readonly lastIndex: number;
   readonly conf: ConfState;
   readonly transferTarget: number;
-  /** The leader's view of its peers, itself included; empty on others. */
+  /** The leader's view of all members, including itself; empty on other roles. */
   readonly progress: ReadonlyMap<number, ProgressStatus>;
 }

@@ -1,19 +1,19 @@
-/** Times of the host, in ms. All scale together (R17: leaseMs stays below electionMinMs). */
+/** Host timing, in ms. Scale all values together: `leaseMs` must stay below `electionMinMs` (R17). */
 export interface HostTiming {
   readonly tickMs: number;
   readonly heartbeatMs: number;
   /** Election timeouts are drawn from [electionMinMs, electionMaxMs) for each election. */
   readonly electionMinMs: number;
   readonly electionMaxMs: number;
-  /** L of R17. */
+  /** Duration of the leader's lease (L in R17). */
   readonly leaseMs: number;
-  /** A leader with nothing to do for this long quiesces its group (R20). */
+  /** A leader that is idle for this long quiesces its group (R20). */
   readonly quiesceAfterMs: number;
-  /** A read index request unanswered for this long is asked again under a new id (R18). */
+  /** A ReadIndex request with no response after this long is retried under a new id (R18). */
   readonly readRetryMs: number;
-  /** A write outstanding for longer silences the node's heartbeat and gives up leases (R8). */
+  /** A write in flight for longer than this suspends the node's heartbeats and gives up its leases (R8). */
   readonly slowWriteMs: number;
-  /** A node whose syncs take this long, and others' a quarter of it, gives its leaderships away (R39). */
+  /** A node transfers its leaderships if its syncs take this long and four times as long as its peers' (R39). */
   readonly slowSyncMs: number;
 }
 
@@ -30,8 +30,8 @@ export const defaultTiming: HostTiming = {
 };
 
 /**
- * Sizes of the host. One command, entry or row always passes, however large: sizes only say when another piece is
- * begun, so that none has to follow the largest value (R29).
+ * Size limits of the host. The limits are soft: a single command, entry or row always passes, so no limit depends on
+ * the maximum value size (R29).
  */
 export interface HostLimits {
   readonly maxEntriesBytesPerMessage: number;
@@ -39,19 +39,19 @@ export interface HostLimits {
   readonly maxInflightBytes: number;
   readonly maxUncommittedBytes: number;
   readonly maxCommittedBytesPerReady: number;
-  /** Commands of one turn beyond this start another entry. */
+  /** The commands of one turn are split into entries of at most this size. */
   readonly maxEntryBytes: number;
-  /** Log bytes of a group above which it is compacted. */
+  /** A group's log is compacted when it exceeds this size. */
   readonly compactLogBytes: number;
-  /** A live but slow follower holds compaction back up to this many log bytes (R9). */
+  /** A live but slow follower delays compaction until the log reaches this size (R9). */
   readonly compactCapBytes: number;
   readonly snapshotChunkBytes: number;
-  /** Chunks under way at once. */
+  /** Maximum number of unacknowledged chunks per snapshot stream. */
   readonly snapshotWindowChunks: number;
   readonly snapshotBytesPerS: number;
   /** Rows deleted or installed in one slice (R13). */
   readonly sliceRows: number;
-  /** Groups that may begin a campaign in one tick because a node is suspected (R20). */
+  /** Maximum number of campaigns started per tick after a node becomes suspected (R20). */
   readonly campaignsPerTick: number;
 }
 

@@ -4,10 +4,10 @@ import type { Random } from "#runtime";
 import type { HostLimits, HostTiming } from "./config.ts";
 import type { LogStore } from "./log/log-store.ts";
 
-/** Lets tests put another core, or a wrapped one, in a group's place. */
+/** Lets tests replace or wrap a group's core. */
 export type MakeCore = (config: CoreConfig, group: GroupId) => Core;
 
-/** The core's settings as this host uses it: everything on, votes guarded by leases (R17). */
+/** The core configuration that the host uses: pre-vote, check-quorum, asynchronous storage and leases (R17). */
 export function coreConfig(
   options: {
     readonly timing: HostTiming;

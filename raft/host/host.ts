@@ -8,7 +8,7 @@ import type { HostOptions, HostStats } from "./options.ts";
 import { type HostParts, makeParts } from "./parts.ts";
 import type { GroupHost, GroupView, ReplicaInit, RoomToGrow } from "./types.ts";
 
-/** All Raft groups of a node, as others see them. What it is asked waits with its group for the next turn. */
+/** Runs all Raft groups of a node. Requests are queued on their group and processed by the next turn. */
 export class Host implements GroupHost {
   readonly nodeId: NodeId;
   readonly #options: HostOptions;
@@ -24,14 +24,14 @@ export class Host implements GroupHost {
     return this.#parts.stats;
   }
 
-  /** Groups this node has, and how many of them are awake. */
+  /** The number of groups on this node, and how many of them are not quiesced. */
   get size(): { readonly groups: number; readonly awake: number } {
     return { groups: this.#parts.registry.size, awake: this.#parts.agenda.awake.size };
   }
 
-  // ---- Life
+  // ---- Lifecycle
 
-  /** Opens the groups this node has on disk and begins to turn. */
+  /** Opens the groups stored on disk and starts the turn loop. */
   start(): void {
     const { opener, installs, replicas, failStop, inbox, ticks, agenda } = this.#parts;
     opener.start();
@@ -44,7 +44,7 @@ export class Host implements GroupHost {
     agenda.schedule();
   }
 
-  /** Stops for good: no message, write or answer leaves after this. Everything that waits is told so. */
+  /** Stops permanently and fails all pending requests. Nothing is sent or written afterwards. */
   stop(): void {
     const { failStop, sender, creations, compactions, registry, answers } = this.#parts;
     if (failStop.stopped) return;
@@ -62,7 +62,7 @@ export class Host implements GroupHost {
     answers.flush();
   }
 
-  /** As if the process were gone: nothing runs any more and nobody is told. */
+  /** Stops as if the process had crashed: no callback runs. */
   kill(): void {
     this.#parts.failStop.end("silent");
     for (const group of this.#parts.registry.all()) group.close();
@@ -76,11 +76,11 @@ export class Host implements GroupHost {
     inbox.clear();
   }
 
-  /** Gives leaderships away from now on, and campaigns only where no other live voter can (R35). */
+  /** Transfers leaderships away from now on, and campaigns only if no other live voter can (R35). */
   drain(): void {
     const { failover, heartbeats, handOver } = this.#parts;
     failover.drain(true);
-    // Told at once, or placement's next orders would give it leaderships back.
+    // Notify peers at once; otherwise placement could transfer leaderships back to this node.
     heartbeats.refresh();
     handOver.all();
   }
@@ -89,12 +89,12 @@ export class Host implements GroupHost {
     this.#parts.failover.drain(false);
   }
 
-  /** Groups this node leads although another live voter could. */
+  /** The number of groups that this node leads and that another live voter should lead instead. */
   get leadersToHandOver(): number {
     return this.#parts.handOver.left;
   }
 
-  // ---- What others ask of a group
+  // ---- Group operations
 
   propose(id: GroupId, command: Uint8Array, done: ProposeDone): void {
     const group = this.#take(id, done);
@@ -114,7 +114,7 @@ export class Host implements GroupHost {
   read(id: GroupId, options: { readonly lease: boolean; readonly timeoutMs: number }, done: ReadDone): void {
     const group = this.#take(id, done);
     if (group === undefined) return;
-    // It may have stopped following the log: whoever asks would wait in vain (ADR 12).
+    // A follower with a full disk may no longer receive entries, so the read would only time out (ADR 12).
     if (this.ailment === "no_space" && group.role !== "leader") {
       const { leaderNode } = group;
       return done({
@@ -145,7 +145,7 @@ export class Host implements GroupHost {
     const confirmedMs = group?.reads.confirmedMs;
     if (group === undefined || confirmedMs === undefined || group.installing) return undefined;
     const stalenessMs = clock.nowMs() - confirmedMs;
-    // Stale reads keep their bound fresh by asking now and then; nothing else renews it (R19).
+    // Only a ReadIndex renews the staleness bound, so stale reads issue one periodically (R19).
     if (stalenessMs > timing.readRetryMs && !group.reads.isAsking) {
       this.read(id, { lease: false, timeoutMs: timing.electionMaxMs }, () => {});
     }
@@ -175,7 +175,7 @@ export class Host implements GroupHost {
     else this.#parts.compactions.ask(group, done);
   }
 
-  // ---- What others ask of the node
+  // ---- Node operations
 
   view(id: GroupId): GroupView | undefined {
     return this.#parts.registry.get(id);
@@ -189,12 +189,14 @@ export class Host implements GroupHost {
     return this.#parts.liveness.isSuspected(node);
   }
 
-  /** What is wrong with this node's disk, so that others lead where they can (R39). */
+  /** This node's disk condition, if it is unhealthy. An unhealthy node avoids leadership (R39). */
   get ailment(): Ailment | undefined {
     return this.#parts.health.ailment;
   }
 
-  /** The last heartbeat of a peer: its wall clock then, and our monotonic clock when it came (R25). */
+  /**
+   * A peer's latest heartbeat: the peer's wall clock when it was sent, and the local monotonic time of arrival (R25).
+   */
   beat(node: NodeId): { readonly wallMicros: number; readonly atMs: number } | undefined {
     return this.#parts.liveness.beat(node);
   }

@@ -17,14 +17,14 @@ export interface HostOptions {
   readonly timing: HostTiming;
   readonly limits: HostLimits;
   readonly factory: StateMachineFactory;
-  /** Called once, when this node must not go on (R8, R11). Nothing is sent or answered afterwards. */
+  /** Called once on a fatal error (R8, R11). No message is sent and no callback runs afterwards. */
   readonly onFatal: (error: Error) => void;
-  /** After a turn in which a group's role, term or leader changed. */
+  /** Called after a turn in which a group's role, term or leader changed. */
   readonly onLeadershipChange?: (view: GroupView) => void;
   readonly makeCore?: MakeCore;
 }
 
-/** Counters since the start; all only grow. */
+/** Monotonic counters since the host started. */
 export interface HostStats {
   turns: number;
   syncedTurns: number;
@@ -33,10 +33,10 @@ export interface HostStats {
   commandsProposed: number;
   electionsWon: number;
   snapshotsInstalled: number;
-  /** Of streamed snapshots, on the wire. */
+  /** Bytes of snapshot streams. */
   snapshotBytesSent: number;
   snapshotBytesReceived: number;
   messagesToUnknown: number;
-  /** What no honest peer could have sent (R40). */
+  /** Messages that failed validation (R40). */
   messagesRefused: number;
 }

@@ -34,7 +34,7 @@ import { Inbox } from "./turn/inbox.ts";
 import { TurnLoop } from "./turn/loop.ts";
 import { Ticks } from "./turn/ticks.ts";
 
-/** The parts that the host itself speaks to. */
+/** The components that `Host` calls directly. */
 export interface HostParts {
   readonly stats: HostStats;
   readonly failStop: FailStop;
@@ -58,8 +58,8 @@ export interface HostParts {
 }
 
 /**
- * Makes the parts of a host and gives each those it names in its constructor. A few call one that is made after
- * them: they get a function that finds it when it is called, which is never before all are made.
+ * Creates and connects the components of a host. A component that depends on one created later receives a closure,
+ * which is never called before all components exist.
  */
 export function makeParts(options: HostOptions): HostParts {
   const { transport, clock, logger, timing } = options;

@@ -3,9 +3,9 @@ import type { ConfChange, ConfState, Entry, ProgressStatus, Refusal, Role } from
 import type { OverlayBatch, Range } from "#storage";
 
 /**
- * Brings another group's replica here up to the entry at `index`, which is committed and in its log here, and
- * ends it: whose rows it had is decided by the entry being applied. `leftover`: rows that become nobody's.
- * @throws InvariantError where there is no such replica or entry: this node must not go on (R11)
+ * Merges away another group's local replica: applies its log up to `at`, which must be committed and present, and
+ * removes it. The entry being applied decides which group owns its rows; `leftover` lists the rows to delete.
+ * @throws InvariantError if the replica or the entry is missing, which stops the node (R11)
  */
 export type TakeOver = (
   group: GroupId,
@@ -14,59 +14,56 @@ export type TakeOver = (
 ) => void;
 
 /**
- * What a group's log is applied to: a shard or placement. Everything is synchronous and deterministic: the
- * same entries give the same rows on every replica (R38). No input of a user may make `apply` throw (R12);
- * it throws only for what must stop the replica (R11).
+ * The state machine of a group: a shard or placement. All methods are synchronous and deterministic, so the same
+ * entries produce the same rows on every replica (R38). User input must never make `apply` throw (R12); an exception
+ * stops the replica (R11).
  */
 export interface StateMachine {
-  /** Joins the commands that waited for this group in one turn into one entry's data; called on leaders. */
+  /** Encodes the commands of one turn as the data of one entry. Called on the leader. */
   encodeEntry(commands: readonly Uint8Array[]): Uint8Array;
   /**
-   * Applies a normal entry with data (the empty entries of elections do not come here). Reads through `tx`
-   * see all that was applied before. `takeOver` is for the duration of the call. @returns one result per command
-   * of the entry, in order
+   * Applies a non-empty normal entry. Reads through `tx` see all earlier entries. `takeOver` is valid only during the
+   * call.
+   * @returns one result per command of the entry, in order
    */
   apply(entry: Entry, tx: OverlayBatch, takeOver: TakeOver): readonly unknown[];
-  /** Whether `apply` could read an entry's data: asked before what another node sent is kept (R40). */
+  /** Whether `apply` can decode `data`. Checked before an entry from another node is appended (R40). */
   reads?(data: Uint8Array): boolean;
   /**
-   * Writes the rows of what is kept in memory alone since the last call. Called at the end of each batch of
-   * applied entries, in the batch that carries their applied index: whenever the state is read anew or a
-   * snapshot of it begins, rows and memory say the same. It must cost next to nothing where little has changed.
+   * Writes the in-memory state that changed since the last call. Called after each run of applied entries, in the batch
+   * that holds their applied index, so that rows and memory agree whenever the state is reloaded or a snapshot starts.
+   * Must be very cheap when little has changed.
    */
   checkpoint?(tx: OverlayBatch): void;
   /**
-   * The groups that the entry just applied has made out of this one, each given once: the host writes their
-   * first states into the same batch and opens them (R5).
+   * Returns, once each, the groups that the last applied entry split off. The host writes their initial states to the
+   * same batch and opens them (R5).
    */
   takeChildren?(): readonly ChildInit[];
   /**
-   * A committed configuration change. False voids it: another epoch was expected (R6), the configuration
-   * stays. `conf` is what it would become; descriptors are written in `tx`.
+   * Applies a committed configuration change that results in `conf`, and writes the descriptors to `tx`.
+   * @returns false to void the change, because it expected another epoch (R6)
    */
   applyConfChange(entry: Entry, change: ConfChange, conf: ConfState, tx: OverlayBatch): boolean;
-  /**
-   * Groups that have ended in this one: where its state comes by a snapshot, what is left of them goes with the
-   * state it replaces.
-   */
+  /** The groups that were merged into this one. Installing its snapshot removes their remaining replicas. */
   takenOver?(): readonly GroupId[];
-  /** All rows that make up the state, for snapshots; the host's own applied row is not among them. */
+  /** The ranges that make up the state, for snapshots. They exclude the host's applied-state row. */
   snapshotRanges(): readonly Range[];
-  /** Reads what is kept in memory from the engine: at opening, and after a snapshot was installed. */
+  /** Loads the in-memory state from the engine. Called on opening and after a snapshot is installed. */
   load(): void;
-  /** The node of a replica of this group, learners included; undefined when not (or no longer) known. */
+  /** The node of a replica of this group, including learners; undefined if unknown. */
   nodeOf(replica: ReplicaId): NodeId | undefined;
-  /** After a turn in which role, term or known leader changed. */
+  /** Called after a turn in which the role, term or leader changed. */
   leadershipChanged(view: GroupView): void;
-  /** The replica leaves this node: drop timers and answer whatever waits. */
+  /** Called when the replica closes. Must cancel timers and fail pending requests. */
   closed(): void;
 }
 
-/** Makes the state machine of a group that is opened, created, or met in a message. */
+/** Creates the state machine of a replica that is opened, created, or first addressed by a message. */
 export interface StateMachineFactory {
-  /** Undefined: this node will not have such a group. */
+  /** Returns undefined if this node must not host the group. */
   make(group: GroupId, replica: ReplicaId): StateMachine | undefined;
-  /** Whether a leader's message may bring this node such a replica; where this is not there, any (R40). */
+  /** Whether a leader's message may create this replica. If the method is absent, any replica is allowed (R40). */
   expects?(group: GroupId, replica: ReplicaId): boolean;
 }
 
@@ -83,23 +80,25 @@ export interface GroupView {
   readonly lastIndex: number;
   readonly conf: ConfState;
   readonly quiesced: boolean;
-  /** A snapshot is being put in place: its rows are not whole till that ends (R4). */
+  /** A snapshot is being installed, and the rows are incomplete until it finishes (R4). */
   readonly installing: boolean;
   /**
-   * A leader's: its configuration stands for good, whatever crashes. Before that, replicas that have left it may
-   * still be needed, and must not be destroyed (R10). True on others.
+   * On a leader, whether the configuration would survive any crash. Until then, removed replicas may still be needed
+   * and must not be destroyed (R10). Always true on other roles.
    */
   readonly settled: boolean;
-  /** Since when no leader is known, monotonic ms; undefined while one is. */
+  /** Monotonic time in ms since which no leader is known; undefined while there is one. */
   readonly leaderlessSinceMs: number | undefined;
-  /** The leader's view of its peers; empty on others. */
+  /** The leader's view of its peers; empty on other roles. */
   readonly progress: ReadonlyMap<ReplicaId, ProgressStatus>;
 }
 
 /**
- * What became of a proposal. `applied`: `result` is what `apply` returned for it. `refused`: never appended.
- * `dropped`: appended, then overwritten by another leader's entry, so never applied. `unknown`: this replica
- * can no longer tell (a snapshot jumped over it, the replica closed).
+ * The outcome of a proposal.
+ * - `applied`: `result` is the value that `apply` returned for the command.
+ * - `refused`: never appended.
+ * - `dropped`: appended but overwritten by another leader's entry, so never applied.
+ * - `unknown`: this replica cannot tell, because a snapshot covered the entry or the replica closed.
  */
 export type ProposeOutcome =
   | { readonly kind: "applied"; readonly result: unknown; readonly index: number }
@@ -111,7 +110,7 @@ export type ProposeOutcome =
   | { readonly kind: "dropped" }
   | { readonly kind: "unknown" };
 
-/** `ready`: everything acknowledged before the read was asked is applied here now (R18). */
+/** `ready` means that every write acknowledged before the read was requested is now applied locally (R18). */
 export type ReadOutcome =
   | { readonly kind: "ready" }
   | {
@@ -120,64 +119,64 @@ export type ReadOutcome =
       readonly leaderNode?: NodeId;
     };
 
-/** First replica of a group, from placement's logged order (R5): nothing of it is decided here. */
+/** An initial replica of a group, exactly as recorded in placement's log (R5). */
 export interface ReplicaInit {
   readonly group: GroupId;
   readonly replica: ReplicaId;
   readonly conf: ConfState;
-  /** Fixed first state: the log begins behind this index and term. */
+  /** The log starts after this fixed index and term. */
   readonly index: number;
   readonly term: number;
-  /** Rows of the state machine at that index (its descriptor). */
+  /** Writes the state machine's rows at that index (its descriptor). */
   readonly rows: (tx: OverlayBatch) => void;
 }
 
-/** A group made by a split: what the parent's entry says of it, and where its rows lie. */
+/** A group created by a split, as described by the parent's entry. */
 export interface ChildInit extends Omit<ReplicaInit, "replica"> {
-  /** This node's replica; undefined: the node is to have none. */
+  /** This node's replica, or undefined if it has none. */
   readonly replica: ReplicaId | undefined;
-  /** Rows that were the parent's and are the child's: cleared where this node is not to have it (any more). */
+  /** The rows that pass from parent to child. They are deleted if this node has no replica of the child. */
   readonly ranges: readonly Range[];
 }
 
 /**
- * Whether a group may take what makes its data grow (R36): `elsewhere` says that this leader's disk has no room, and
- * another replica is about to lead.
+ * Whether a group has the disk space to accept writes that grow its data (R36). `elsewhere` means that the leader's
+ * disk is full and another replica is about to take over.
  */
 export type RoomToGrow = "enough" | "elsewhere" | "none";
 
-/** The host as the state machines and services of a node use it. */
+/** The host's interface to the state machines and services of a node. */
 export interface GroupHost {
   readonly nodeId: NodeId;
-  /** Asks this replica, as leader, to commit `command`; it shares an entry with others of the same turn. */
+  /** Proposes `command` on this replica, which must be the leader. Commands of the same turn share an entry. */
   propose(group: GroupId, command: Uint8Array, done: (outcome: ProposeOutcome) => void): void;
   proposeConfChange(group: GroupId, change: ConfChange, done: (outcome: ProposeOutcome) => void): void;
   /**
-   * A linearizable read point, taken on leader or follower (ReadIndex, batched per turn). With `lease` a
-   * leader holding its lease answers without a quorum round (R17). Runs `done` in a turn, once.
+   * Waits until a local read is linearizable, on the leader or a follower (ReadIndex, batched per turn). With `lease`,
+   * a leader that holds its lease skips the quorum round (R17). Calls `done` once.
    */
   read(
     group: GroupId,
     options: { readonly lease: boolean; readonly timeoutMs: number },
     done: (outcome: ReadOutcome) => void,
   ): void;
-  /** R19, in ms; undefined when unknown: then read by ReadIndex instead. */
+  /** An upper bound on the replica's staleness in ms (R19). If it is undefined, use `read` instead. */
   stalenessMs(group: GroupId): number | undefined;
   transferLeader(group: GroupId, to: ReplicaId): void;
-  /** Of a group that is led here. */
+  /** Valid for a group that this node leads. */
   roomToGrow(group: GroupId): RoomToGrow;
   campaign(group: GroupId): void;
   view(group: GroupId): GroupView | undefined;
   groups(): readonly GroupId[];
-  /** Creates and syncs a first replica; `done` after the sync. `exists` and `tombstone` change nothing. */
+  /** Creates an initial replica and calls `done` after it is synced. `exists` and `tombstone` mean nothing changed. */
   create(init: ReplicaInit, done: (result: "created" | "exists" | "tombstone") => void): void;
-  /** Removes a replica for good: a synced tombstone first, then its rows in slices (R34, R13). */
+  /** Removes a replica permanently: syncs a tombstone, then deletes its rows in slices (R34, R13). */
   destroy(group: GroupId, done: () => void): void;
   /**
-   * Forgets the log up to what is applied now, as far as R9 allows; who needs it then gets a snapshot of the
-   * present state. `done(false)`: there is no replica here that could, now.
+   * Compacts the log up to the current applied index, as far as R9 allows. A follower that needs those entries gets a
+   * snapshot instead. `compacted` is false if no local replica is able to compact now.
    */
   compact(group: GroupId, done: (compacted: boolean) => void): void;
-  /** Nodes this host considers gone, by its own link (R21). */
+  /** Whether this host's failure detector suspects `node` (R21). */
   suspected(node: NodeId): boolean;
 }

@@ -2,13 +2,13 @@ import type { HostLimits } from "../config.ts";
 import type { Group } from "../group/group.ts";
 import type { Liveness } from "../liveness/liveness.ts";
 
-/** Entries are old when their node has written so many times `compactLogBytes` since: a quarter of its journal. */
+/** An entry is old once the node has written this multiple of `compactLogBytes` after it: a quarter of the journal. */
 const ageInLogs = 8;
 
 /**
- * Up to where a group's log may be forgotten, when it has grown beyond its size (R9): never past an
- * outstanding snapshot; held back by the slowest live follower up to a cap of bytes. A follower keeps half of
- * what it applied, so that it can feed others should it lead.
+ * Returns the index to compact to once the log exceeds `compactLogBytes` (R9). The target never passes an outgoing
+ * snapshot, and the slowest live follower holds it back until the log reaches `compactCapBytes`. Every replica keeps
+ * half of its applied entries, so that it can catch up other replicas if it becomes leader.
  */
 export function compactionTarget(
   group: Group,
@@ -24,10 +24,10 @@ export function compactionTarget(
 }
 
 /**
- * Up to where a log may be forgotten for its age, however small it is. The logs of many groups together outgrow the
- * journal, and each entry would be read back, written to RocksDB and deleted there (ADR 15). Only what all members
- * have: one that is away or behind would need a snapshot of every group.
- * @param writtenBytes - by this node since its start
+ * Returns the index to compact to by age, regardless of the log's size. Many small logs together outgrow the journal,
+ * and each entry would then be read back, written to RocksDB and deleted there (ADR 15). Only entries that all members
+ * have are compacted; otherwise an absent or lagging node would need a snapshot of every group.
+ * @param writtenBytes - bytes written by this node since it started
  */
 export function agedTarget(
   group: Group,
@@ -40,7 +40,7 @@ export function agedTarget(
   return heldBack(group, Math.min(old, group.applied), limits, liveness);
 }
 
-/** `target`, or what R9 allows of it. */
+/** Lowers `target` to keep the entries that live followers and outgoing snapshots still need (R9). */
 export function heldBack(
   group: Group,
   target: number,

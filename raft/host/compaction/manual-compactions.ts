@@ -9,15 +9,15 @@ import { heldBack } from "./compaction.ts";
 export type CompactDone = (compacted: boolean) => void;
 
 interface Asked {
-  /** Applied when it was asked for last: at the turn that carries it out the core has advanced past it. */
+  /** The applied index at the latest request. The core has advanced past it by the turn that compacts. */
   to: number;
   readonly done: CompactDone[];
 }
 
 /**
- * Compactions that somebody asked for, whatever the logs' sizes: each log goes up to what was applied when it
- * was asked, as far as R9 allows, a slice a turn (R13). Only turns write to logs, or an older row of where a
- * log begins could be written behind a newer one.
+ * Compactions requested through `Host.compact`, regardless of log size. Each log is compacted to the index that was
+ * applied at the time of the request, as far as R9 allows, one slice per turn (R13). Only turns write to logs;
+ * otherwise an older truncated-state row could overwrite a newer one.
  */
 export class AskedCompactions {
   readonly #limits: HostLimits;
@@ -50,7 +50,7 @@ export class AskedCompactions {
     this.#agenda.schedule();
   }
 
-  /** Puts a slice of each into the turn's batch; answers leave at the turn's end, once the engine has taken that. */
+  /** Adds one slice of each compaction to the turn's batch. Callbacks run after the engine has accepted the batch. */
   collect(batch: Batch): void {
     for (const [group, { to, done }] of this.#asked) {
       if (group.closed || group.installing) {
@@ -65,7 +65,7 @@ export class AskedCompactions {
     }
   }
 
-  /** The host stops: nobody is left waiting. */
+  /** Fails all pending requests when the host stops. */
   abandon(): void {
     for (const { done } of this.#asked.values()) this.#answer(done, false);
     this.#asked.clear();

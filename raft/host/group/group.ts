@@ -12,12 +12,11 @@ import { Quiescence } from "./quiescence.ts";
 import { type ReadIds, Reads } from "./reads.ts";
 import { Settling } from "./removal-barrier.ts";
 
-/** The empty map every non-leader shows. */
 const noProgress: ReadonlyMap<ReplicaId, ProgressStatus> = new Map();
 
 /**
- * One replica of one group on this node: its core, its log, its state machine, and a part for each thing that
- * the host keeps track of. Each part alone changes what it holds.
+ * The local replica of one group: its core, log and state machine, plus the per-group state that the host tracks. Each
+ * component is the only writer of its own state.
  */
 export class Group implements GroupView {
   readonly group: GroupId;
@@ -65,7 +64,7 @@ export class Group implements GroupView {
     this.leadership = new Leadership(nowMs);
   }
 
-  // ---- What others see of it
+  // ---- GroupView
 
   get role(): Role {
     return this.core.role;
@@ -115,33 +114,32 @@ export class Group implements GroupView {
     return this.core.role === "leader" ? this.core.status().progress : noProgress;
   }
 
-  /** R5: without a configuration it has never had a first state, and must not vote. */
+  /** False until the replica has a configuration. An uninitialised replica must not vote (R5). */
   get initialised(): boolean {
     return this.core.conf.voters.length > 0;
   }
 
-  /** Does anybody wait for this group? */
+  /** Whether any proposal or read is pending. */
   get hasWork(): boolean {
     return this.proposals.any || this.reads.any;
   }
 
-  // ---- Its turns
+  // ---- Scheduling
 
-  /** @returns whether that is news: the agenda keeps a list of those that are due */
+  /** @returns false if the group was already due, and so is already in the scheduler's queue */
   beDue(): boolean {
     const isNew = !this.#due;
     this.#due = true;
     return isNew;
   }
 
-  /** The turn looks at it now. */
   beTaken(): void {
     this.#due = false;
   }
 
-  // ---- Its life
+  // ---- Lifecycle
 
-  /** A snapshot is being installed: nothing is stepped or read meanwhile (R4). */
+  /** True while a snapshot is being installed. The group steps no messages and serves no reads meanwhile (R4). */
   get installing(): boolean {
     return this.#installing;
   }
@@ -150,13 +148,13 @@ export class Group implements GroupView {
     this.#installing = true;
   }
 
-  /** The snapshot's rows are all there. */
+  /** Called once all rows of the snapshot are written. */
   endInstall(): void {
     this.#installing = false;
     this.machine.load();
   }
 
-  /** It is not this node's any more, or the host has ended. */
+  /** True once the replica has been removed or the host has stopped. */
   get closed(): boolean {
     return this.#closed;
   }
@@ -165,7 +163,7 @@ export class Group implements GroupView {
     this.#closed = true;
   }
 
-  /** Tells all who wait for it that it cannot serve them. */
+  /** Fails all pending proposals and reads. */
   abandon(reason: "no_replica" | "stopped"): void {
     this.settling.end();
     this.proposals.abandon(reason);

@@ -1,7 +1,7 @@
 import type { BootId, ReplicaId } from "#proto";
 import type { Core, Role } from "#raft/core";
 
-/** Who led a group when a turn last looked, and from where this replica hears its leader. */
+/** The role, term and leader of a group as last observed by a turn. Used to detect leadership changes. */
 export class Leadership {
   #role: Role = "follower";
   #term = 0;
@@ -13,12 +13,12 @@ export class Leadership {
     this.#leaderlessSinceMs = nowMs;
   }
 
-  /** Since when no leader is known, monotonic ms; undefined while one is. */
+  /** Monotonic time in ms since which no leader is known; undefined while there is one. */
   get leaderlessSinceMs(): number | undefined {
     return this.#leaderlessSinceMs;
   }
 
-  /** The boot of the process the present leader was last heard from. */
+  /** The boot id of the process that sent the current leader's latest message. */
   get leaderBoot(): BootId | undefined {
     return this.#leaderBoot;
   }
@@ -31,7 +31,7 @@ export class Leadership {
     return role !== this.#role || term !== this.#term || leader !== this.#leader;
   }
 
-  /** @returns whether this replica has won an election since */
+  /** @returns whether this replica has won an election since the previous call */
   note({ role, term, leader }: Pick<Core, "role" | "term" | "leader">, nowMs: number): boolean {
     const won = role === "leader" && this.#role !== "leader";
     this.#role = role;

@@ -2,14 +2,14 @@ import type { NodeId, ReplicaId } from "#proto";
 import type { Core } from "#raft/core";
 import type { StateMachine } from "../types.ts";
 
-/** Members of a group are few; more senders than this are not remembered. */
+/** Bounds the sender locations remembered per group. A real group has far fewer members. */
 const learnedNodesMax = 16;
 
-/** The members of a group, and on which nodes they are. */
+/** The members of a group and the node of each. */
 export class Members {
   readonly #core: Core;
   readonly #machine: StateMachine;
-  /** Where senders said they are, for replicas the state machine does not know yet. */
+  /** Locations learned from messages, for replicas that the state machine does not know yet. */
   readonly #learnedNodes: Map<ReplicaId, NodeId> = new Map();
 
   constructor(core: Core, machine: StateMachine) {
@@ -17,7 +17,7 @@ export class Members {
     this.#machine = machine;
   }
 
-  /** All of the active configuration, learners included. */
+  /** All members of the current configuration, including learners. */
   all(): Set<ReplicaId> {
     const { voters, outgoing, learners, learnersNext } = this.#core.conf;
     return new Set([...voters, ...outgoing, ...learners, ...learnersNext]);
@@ -32,8 +32,8 @@ export class Members {
   }
 
   /**
-   * Whether a message of this replica may come from `node`: a replica never moves, and what the state machine
-   * says counts more than what a packet says (R1).
+   * Whether a message from `replica` may come from `node`. A replica never changes nodes, and the state machine's
+   * record takes precedence over a packet's claim (R1).
    */
   acceptsFrom(replica: ReplicaId, node: NodeId): boolean {
     const known = this.#machine.nodeOf(replica);

@@ -1,6 +1,6 @@
 import type { ReplicaId } from "#proto";
 
-/** Snapshots of one group that are under way to followers. */
+/** The snapshots of one group that are being sent to followers. */
 export class OutgoingSnapshots {
   readonly #indexes: Map<ReplicaId, number> = new Map();
 
@@ -8,7 +8,7 @@ export class OutgoingSnapshots {
     return this.#indexes.size > 0;
   }
 
-  /** The lowest index one was taken at: compaction stays below (R9). Infinity when none is under way. */
+  /** The lowest index of any snapshot in flight, or Infinity. Compaction must not pass it (R9). */
   get lowestIndex(): number {
     let lowest = Number.POSITIVE_INFINITY;
     for (const index of this.#indexes.values()) lowest = Math.min(lowest, index);

@@ -19,7 +19,7 @@ interface QueuedConfChange {
 
 const none: readonly QueuedConfChange[] = [];
 
-/** What this replica was asked to commit to its group's log: what waits to be proposed, and who waits for which entry. */
+/** The pending proposals of one replica: those queued for the next turn, and those appended but not yet applied. */
 export class Proposals {
   readonly #core: Core;
   readonly #machine: StateMachine;
@@ -35,7 +35,7 @@ export class Proposals {
     readonly machine: StateMachine;
     readonly members: Members;
     readonly answers: Answers;
-    /** Commands of one turn beyond this start another entry. */
+    /** The commands of one turn are split into entries of at most this size. */
     readonly entryBytesMax: number;
   }) {
     this.#core = parts.core;
@@ -45,7 +45,6 @@ export class Proposals {
     this.#entryBytesMax = parts.entryBytesMax;
   }
 
-  /** Does anybody wait? */
   get any(): boolean {
     return this.#commands.length > 0 || this.#confChanges.length > 0 || this.#waiters.size > 0;
   }
@@ -58,7 +57,7 @@ export class Proposals {
     this.#confChanges.push({ change, done });
   }
 
-  /** Once a turn: the commands that waited share entries up to their size limit. */
+  /** Batches the queued commands into entries, up to the entry size limit, and proposes them. Runs once per turn. */
   proposeCommands(): void {
     if (this.#commands.length === 0) return;
     const commands = this.#commands;
@@ -80,7 +79,7 @@ export class Proposals {
     }
   }
 
-  /** For who judges them (R10) before they are proposed. */
+  /** Removes the queued configuration changes, so that the caller can validate them before proposing (R10). */
   takeConfChanges(): readonly QueuedConfChange[] {
     if (this.#confChanges.length === 0) return none;
     const changes = this.#confChanges;
@@ -106,9 +105,9 @@ export class Proposals {
   }
 
   /**
-   * An entry was applied here: that decides what became of who waits at its index, or for an older term.
-   * @param results - one a command of the entry
-   * @param answers - who keeps the answers until they may be given
+   * Resolves the proposals that an applied entry decides: those at its index, and those of an older term.
+   * @param results - one result per command of the entry
+   * @param callbacks - queues the callbacks until they may run
    */
   applied(entry: Entry, results: readonly unknown[], answers: Pick<Answers, "add">): void {
     if (this.#waiters.size === 0) return;
@@ -123,14 +122,14 @@ export class Proposals {
     }
   }
 
-  /** A snapshot stands for all entries up to `index`. */
+  /** Resolves the proposals that an installed snapshot at `index` covers or rules out. */
   jumped(index: number, term: number): void {
     const { unknown, dropped } = this.#waiters.jump(index, term);
     this.#tellAll(unknown, { kind: "unknown" });
     this.#tellAll(dropped, { kind: "dropped" });
   }
 
-  /** The replica closes: what was not appended is refused, of what was it can no longer tell. */
+  /** Called when the replica closes. Queued proposals are rejected; the outcome of appended ones is unknown. */
   abandon(reason: "no_replica" | "stopped"): void {
     const refused = { kind: "refused", reason } as const;
     for (const { done } of [...this.#commands, ...this.#confChanges]) this.#answers.add(() => done(refused));
@@ -144,7 +143,7 @@ export class Proposals {
   }
 }
 
-/** Commands from position `from` on that fit one entry, at least one. */
+/** Returns the commands starting at position `from` that fit in one entry, and always at least one. */
 function takeUpTo<T extends { readonly command: Uint8Array }>(
   queue: readonly T[],
   from: number,

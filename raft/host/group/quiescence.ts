@@ -2,7 +2,7 @@ import type { NodeId } from "#proto";
 
 const nobody: ReadonlySet<NodeId> = new Set();
 
-/** Whether a group sleeps (R20), and since when it has had nothing to do. */
+/** Whether a group is quiesced (R20), and how long it has been idle. */
 export class Quiescence {
   #active = false;
   #without: ReadonlySet<NodeId> = nobody;
@@ -28,17 +28,17 @@ export class Quiescence {
     this.#without = nobody;
   }
 
-  /** Whether a sleeping leader wakes when this node is back: its replica was not known to be level, or cannot campaign. */
+  /** Whether a quiesced leader must wake when `node` returns: its replica may be lagging, or cannot campaign. */
   isWithout(node: NodeId): boolean {
     return this.#without.has(node);
   }
 
-  /** There was an input that is neither a heartbeat nor part of a write. */
+  /** Records an input that is neither a heartbeat nor part of a write. */
   busy(nowMs: number): void {
     this.#busyAtMs = nowMs;
   }
 
-  /** Commands came, or entries were sent or acknowledged. */
+  /** Records write activity: commands arrived, or entries were sent or acknowledged. */
   wrote(nowMs: number): void {
     this.#wroteAtMs = nowMs;
   }
@@ -47,17 +47,17 @@ export class Quiescence {
     return nowMs - Math.max(this.#busyAtMs, this.#wroteAtMs);
   }
 
-  /** For how long there has been nothing but writes. */
+  /** Time since the last activity other than writes. */
   onlyWritesMs(nowMs: number): number {
     return nowMs - this.#busyAtMs;
   }
 
-  /** Asked to sleep and not where the leader believes: its next heartbeat response says so. */
+  /** Records that this follower declined a quiesce request. Its next heartbeat response tells the leader. */
   differ(): void {
     this.#differs = true;
   }
 
-  /** @returns whether the leader is still to be told that this follower differs; from then on it has been */
+  /** Returns and clears the flag that `decline` sets. */
   takeDiffers(): boolean {
     const differs = this.#differs;
     this.#differs = false;

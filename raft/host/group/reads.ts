@@ -14,14 +14,14 @@ interface ReadWaiter {
   readonly deadlineMs: number;
 }
 
-/** Reads that share one ReadIndex round; none joins it once it was asked (R18). */
+/** Reads that share one ReadIndex round. No read may join after the request has been sent (R18). */
 interface SentRead {
   waiters: readonly ReadWaiter[];
-  /** When it was first asked. */
+  /** Time of the first attempt. */
   readonly sentAtMs: number;
-  /** When it was last asked. */
+  /** Time of the latest attempt. */
   askedAtMs: number;
-  /** One for each time it was asked: the answer to any of them will do. */
+  /** One id per attempt. A response to any of them confirms the reads. */
   readonly contexts: string[];
 }
 
@@ -29,7 +29,7 @@ interface ConfirmedRead extends Pick<SentRead, "waiters" | "sentAtMs"> {
   readonly index: number;
 }
 
-/** ReadIndex ids: boot id and counter, so that none is ever used twice (R18). */
+/** Generates ReadIndex ids from the boot id and a counter, so that no id is ever reused (R18). */
 export class ReadIds {
   readonly #boot: string;
   #counter = 0;
@@ -44,7 +44,9 @@ export class ReadIds {
   }
 }
 
-/** Linearizable reads of one group: queued, then asked, then confirmed at an index, then served once that is applied. */
+/**
+ * The linearizable reads of one group. A read is queued, sent, confirmed at an index, and served once that is applied.
+ */
 export class Reads {
   readonly #core: Core;
   readonly #log: LogStore;
@@ -53,7 +55,7 @@ export class Reads {
   readonly #ids: ReadIds;
   readonly #retryMs: number;
   #queued: ReadWaiter[] = [];
-  /** By each of its contexts. */
+  /** Keyed by the id of each attempt. */
   readonly #sent: Map<string, SentRead> = new Map();
   #confirmed: ConfirmedRead[] = [];
   #confirmedMs: number | undefined;
@@ -74,7 +76,6 @@ export class Reads {
     this.#retryMs = parts.retryMs;
   }
 
-  /** Does anybody wait? */
   get any(): boolean {
     return this.isAsking || this.#confirmed.length > 0;
   }
@@ -83,7 +84,9 @@ export class Reads {
     return this.#queued.length > 0 || this.#sent.size > 0;
   }
 
-  /** R19: our own clock when the last answered ReadIndex was asked. */
+  /**
+   * Local time at which the most recently served ReadIndex was first requested. Staleness is measured from it (R19).
+   */
   get confirmedMs(): number | undefined {
     return this.#confirmedMs;
   }
@@ -92,7 +95,7 @@ export class Reads {
     this.#queued = pushed(this.#queued, waiter);
   }
 
-  /** Asks one read index for all reads queued in this turn, leased ones first served. */
+  /** Sends one ReadIndex request for all queued reads. Lease reads skip the request while the lease is held. */
   ask(nowMs: number): void {
     if (this.#queued.length === 0) return;
     let waiters = this.#queued;
@@ -133,7 +136,7 @@ export class Reads {
     for (const { done } of waiters) this.#answers.add(() => done(outcome));
   }
 
-  /** The core learned a read's index: it waits here until that index is applied. */
+  /** Records the read index for `context`. The reads then wait until that index is applied. */
   confirm(context: string, index: number): void {
     const sent = this.#sent.get(context);
     if (sent === undefined) return;
@@ -141,7 +144,7 @@ export class Reads {
     this.#confirmed = pushed(this.#confirmed, { waiters: sent.waiters, sentAtMs: sent.sentAtMs, index });
   }
 
-  /** Serves the reads whose index is applied. Their moment is when they were asked (R19). */
+  /** Serves the reads whose index is applied. The state is known to be current as of their request time (R19). */
   serve(): void {
     if (this.#confirmed.length === 0) return;
     const applied = this.#log.applied.index;
@@ -155,8 +158,8 @@ export class Reads {
   }
 
   /**
-   * Asks again, under a new id, what got no answer in time; ends what is past its deadline. The earlier ids stay:
-   * where an answer takes longer than the wait for it, none would ever come in time (R39).
+   * Retries overdue requests under a new id, and fails reads that are past their deadline. Earlier ids stay valid;
+   * otherwise no read could succeed while responses take longer than the retry interval (R39).
    */
   retry(nowMs: number): void {
     if (this.#sent.size === 0 && this.#confirmed.length === 0) return;
@@ -178,7 +181,7 @@ export class Reads {
     return waiters.filter((waiter) => waiter.deadlineMs > nowMs);
   }
 
-  /** The replica closes. */
+  /** Rejects all pending reads when the replica closes. */
   abandon(reason: "no_replica" | "stopped"): void {
     const waiters = [
       ...this.#queued,

@@ -1,7 +1,7 @@
 import type { GroupId } from "#proto";
 import type { Group } from "./group.ts";
 
-/** The replicas that are open on this node, one a group at most. */
+/** The open replicas of this node, at most one per group. */
 export class Registry {
   readonly #groups: Map<GroupId, Group> = new Map();
   #membersChanged = true;
@@ -40,7 +40,7 @@ export class Registry {
     this.#groups.clear();
   }
 
-  /** Members of a group came or went: whom this node beats with is to be looked up again. */
+  /** Records a membership change, after which the node's heartbeat peers must be recomputed. */
   noteMembersChanged(): void {
     this.#membersChanged = true;
   }
@@ -49,7 +49,7 @@ export class Registry {
     return this.#membersChanged;
   }
 
-  /** They are being looked up now. */
+  /** Clears `membersChanged`. */
   noteMembersRead(): void {
     this.#membersChanged = false;
   }

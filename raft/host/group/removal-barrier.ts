@@ -2,19 +2,20 @@ import type { ConfState, Core } from "#raft/core";
 import type { Answers } from "../io/callbacks.ts";
 
 /**
- * R10: when members leave, they are needed until those who stay know so for good. What a group has committed is
- * known to each replica by a row that is written unsynced (R38): if all lose power, they are back in the joint
- * configuration, and need a majority of its outgoing half too. An entry that is appended after the change was
- * applied brings the knowledge along, since the log store writes down a commit index that passes a membership
- * change: once that entry is committed, a majority of the new configuration has both on disk, and whoever left
- * may be removed from its node.
+ * Delays the completion of a configuration change that removes voters until the change survives a power failure (R10).
+ *
+ * The commit index is written without a sync (R38). If all replicas lose power, they may restart in the joint
+ * configuration and need a majority of the outgoing voters again. The barrier is the first entry appended after the
+ * change was applied. The log store persists a commit index that passes a configuration change, so once the barrier
+ * entry commits, a majority of the new configuration has the change durably committed. The removed replicas may then be
+ * destroyed.
  */
 export class Settling {
   readonly #core: Core;
   readonly #answers: Answers;
-  /** The first entry that is appended after the change was applied; undefined where nothing has to settle. */
+  /** Index of the barrier entry; undefined if no barrier is pending. */
   #index: number | undefined;
-  /** To those who asked for the change. */
+  /** Callbacks of the callers that proposed the change. */
   #kept: (() => void)[] = [];
 
   constructor(core: Core, answers: Answers) {
@@ -26,7 +27,7 @@ export class Settling {
     return this.#index !== undefined;
   }
 
-  /** A change was applied: `before` is the configuration it ended. @returns whether it has to settle */
+  /** Called after a change from configuration `before` is applied. @returns whether it needs a barrier */
   begin(before: ConfState): boolean {
     const { conf, role, lastIndex } = this.#core;
     if (role !== "leader") return false;
@@ -36,23 +37,23 @@ export class Settling {
     return true;
   }
 
-  /** Keeps an answer until what is pending has settled. */
+  /** Defers a callback until the barrier entry commits. */
   add(answer: () => void): void {
     this.#kept.push(answer);
   }
 
-  /** Once a turn, behind all else that is proposed: an entry of users does as well as an empty one. */
+  /** Runs once per turn, after all other proposals: an empty entry is needed only if no other entry was appended. */
   step(): void {
     if (this.#index === undefined) return;
     const core = this.#core;
     if (core.role !== "leader" || core.commit >= this.#index) this.end();
     else if (core.lastIndex < this.#index) {
-      // Refused while leadership is being transferred, say: asked again in the next turn.
+      // The core may reject this, for example during a leader transfer. The next turn retries.
       core.step({ kind: "propose", data: [new Uint8Array(0)] });
     }
   }
 
-  /** It has settled, or is another's to settle: those who wait are answered. */
+  /** Releases the deferred callbacks: the barrier has committed, or is now another leader's responsibility. */
   end(): void {
     this.#index = undefined;
     const kept = this.#kept;

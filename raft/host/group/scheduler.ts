@@ -2,14 +2,14 @@ import type { NodeId } from "#proto";
 import type { Clock } from "#runtime";
 import type { Group } from "./group.ts";
 
-/** Which groups the next turn has to look at, and which ones are awake: they get ticks, the others none (R20). */
+/** Tracks the groups that the next turn must process, and the active groups. Only active groups are ticked (R20). */
 export class Agenda {
   readonly #clock: Clock;
   readonly #awake: Set<Group> = new Set();
   #due: Group[] = [];
-  /** Makes a turn come. */
+  /** Schedules a turn. */
   readonly schedule: () => void;
-  /** Likewise, for who has only writes to carry on: they may wait a little for others. */
+  /** Schedules a turn that only has writes to process. It may be delayed briefly to batch more writes. */
   readonly scheduleWrites: () => void;
 
   constructor(clock: Clock, schedule: () => void, scheduleWrites: () => void) {
@@ -22,17 +22,16 @@ export class Agenda {
     return this.#awake;
   }
 
-  /** A replica was opened: it begins awake. */
+  /** Registers a newly opened replica, which starts active. */
   open(group: Group): void {
     this.#awake.add(group);
   }
 
-  /** A replica was closed. */
   close(group: Group): void {
     this.#awake.delete(group);
   }
 
-  /** The next turn proposes what waits for the group, and takes its Ready. */
+  /** Queues the group for the next turn, which proposes its pending commands and takes its Ready. */
   mark(group: Group): void {
     if (group.beDue()) this.#due.push(group);
   }
@@ -41,14 +40,14 @@ export class Agenda {
     return this.#due.length > 0;
   }
 
-  /** Takes the list; each group on it is to be told with `beTaken`. */
+  /** Empties the queue. The caller must call `clearDue` on each returned group. */
   takeDue(): readonly Group[] {
     const due = this.#due;
     this.#due = [];
     return due;
   }
 
-  /** Something is to be done for a group, now: a turn comes, and it does not quiesce soon. */
+  /** Wakes and queues the group, resets its idle timer and schedules a turn. */
   work(group: Group): void {
     group.quiescence.busy(this.#clock.nowMs());
     this.wake(group);
@@ -56,7 +55,7 @@ export class Agenda {
     this.schedule();
   }
 
-  /** Commands wait for the group. */
+  /** Like `enqueueWork`, for a group that has new commands. */
   write(group: Group): void {
     const nowMs = this.#clock.nowMs();
     group.quiescence.wrote(nowMs);
@@ -65,7 +64,7 @@ export class Agenda {
     this.scheduleWrites();
   }
 
-  /** Ticks the group again; its core's timers begin anew (R20). */
+  /** Unquiesces the group and resets its core's timers (R20). */
   wake(group: Group): void {
     if (!group.quiesced) return;
     const nowMs = this.#clock.nowMs();
@@ -80,15 +79,14 @@ export class Agenda {
     group.core.step({ kind: "wake", nowMs, toPropose });
   }
 
-  /** @param without - on a leader: nodes whose return wakes the group */
+  /** @param wakeOn - on a leader, the nodes whose return wakes the group */
   quiesce(group: Group, without?: ReadonlySet<NodeId>): void {
     group.quiescence.begin(without);
-    // A follower has yet to apply what it learned with the request to sleep.
+    // Keep unapplied entries cached: a follower may have learned of their commit from the quiesce request.
     group.log.release(group.applied);
     this.#awake.delete(group);
   }
 
-  /** The host ends. */
   clear(): void {
     this.#awake.clear();
   }

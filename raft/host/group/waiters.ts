@@ -3,32 +3,32 @@ import type { ProposeOutcome } from "../types.ts";
 
 export type ProposeDone = (outcome: ProposeOutcome) => void;
 
-/** Who waits for one entry: a callback per command, or one for a configuration change. */
+/** The callbacks waiting for one entry: one per command, or one for a configuration change. */
 export interface EntryWaiter {
   readonly index: number;
   readonly term: number;
   readonly done: readonly ProposeDone[];
 }
 
-/** What has become of waiters by an entry's being applied. */
+/** The waiters that an applied entry resolves. */
 export interface Settled {
-  /** The entry applied is theirs. */
+  /** The waiter whose entry was applied. */
   readonly applied: EntryWaiter | undefined;
-  /** Theirs can never be committed now. */
+  /** Waiters whose entries can no longer commit. */
   readonly dropped: readonly EntryWaiter[];
 }
 
 const none: readonly EntryWaiter[] = [];
 
 /**
- * Entries this replica appended as leader whose fate is open. A later leadership of the same replica may
- * append at the same index again while the older entry still lives on another node and may yet win, so an
- * index can have several waiters, and only an applied entry decides.
+ * Entries that this replica appended as leader and whose outcome is undecided. In a later term, the same replica may
+ * append at the same index while the older entry survives on another node and can still commit. An index can therefore
+ * have several waiters, and only an applied entry decides between them.
  */
 export class Waiters {
-  /** By ascending index. No Map: one that is emptied with every entry makes its table anew each time. */
+  /** Sorted by index. Not a Map, which would reallocate its table each time it is emptied, after nearly every entry. */
   #waiting: EntryWaiter[] = [];
-  /** At most the lowest term among those that wait. */
+  /** A lower bound on the terms of all waiters. */
   #oldestTerm = Number.POSITIVE_INFINITY;
 
   get size(): number {
@@ -43,9 +43,8 @@ export class Waiters {
   }
 
   /**
-   * The entry of `term` at `index` is applied here; called for every entry. Terms never fall along a log, so
-   * behind a committed entry of `term` none of an older term can come: those who wait for one, at this index
-   * or a later, need not wait until the log has grown that far again.
+   * Called for every applied entry. Terms never decrease along a log, so no entry of an older term can commit after
+   * this one. Waiters of older terms are dropped at once, instead of when the log reaches their index again.
    */
   settle(index: number, term: number): Settled {
     let dropped = this.#oldestTerm < term ? this.#takeOlderThan(term) : none;
@@ -58,7 +57,7 @@ export class Waiters {
     return { applied, dropped };
   }
 
-  /** A snapshot stands for all up to `index`: what was applied on the way cannot be told here any more. */
+  /** Called after a snapshot at `index` is installed. The outcome of the entries that it covers is unknown. */
   jump(index: number, term: number): { readonly unknown: EntryWaiter[]; readonly dropped: EntryWaiter[] } {
     return { unknown: this.#take((waiter) => waiter.index <= index), dropped: this.#takeOlderThan(term) };
   }

@@ -1,8 +1,8 @@
 import type { FailStop } from "./fail-stop.ts";
 
 /**
- * Answers that are due and have not been given. Who is answered may ask again, remove the replica or stop the
- * host, so nobody is called while a group is being worked on.
+ * Defers callbacks to the end of the turn. A callback may make another request, remove the replica or stop the host, so
+ * none may run while a group is being processed.
  */
 export class Answers {
   readonly #failStop: FailStop;
@@ -12,12 +12,11 @@ export class Answers {
     this.#failStop = failStop;
   }
 
-  /** Keeps an answer for the next `flush`. */
   add(answer: () => void): void {
     this.#due.push(answer);
   }
 
-  /** Gives the answers kept, and those that come up meanwhile. */
+  /** Runs the queued callbacks, including those that are queued meanwhile. */
   flush(): void {
     while (this.#due.length > 0 && !this.#failStop.silent) {
       const due = this.#due;

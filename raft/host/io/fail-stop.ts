@@ -1,8 +1,8 @@
 import type { Logger } from "#runtime";
 
 /**
- * Whether this host still works, and how it ends: by order, or because it must not go on. A node that cannot
- * be sure of its disk or its log stops rather than say something wrong (R8, R11).
+ * Tracks whether the host has stopped, on request or after a fatal error. A node that cannot trust its disk or its log
+ * stops instead of sending a wrong message or result (R8, R11).
  */
 export class FailStop {
   readonly #logger: Logger;
@@ -12,8 +12,8 @@ export class FailStop {
   #silent = false;
 
   /**
-   * @param onFatal - told once why this node cannot go on
-   * @param atEnd - runs at every end, before anything else does
+   * @param onFatal - called once with the fatal error
+   * @param onStop - called first whenever the host stops, for any reason
    */
   constructor(logger: Logger, onFatal: (error: Error) => void, atEnd: () => void) {
     this.#logger = logger;
@@ -25,12 +25,12 @@ export class FailStop {
     return this.#stopped;
   }
 
-  /** No answer leaves any more either: after a fatal error what was on its way to disk is unknown (R8). */
+  /** Whether callbacks are suppressed too. After a fatal error, the outcome of in-flight writes is unknown (R8). */
   get silent(): boolean {
     return this.#silent;
   }
 
-  /** Runs a part of the host's work; whatever it throws stops the node. */
+  /** Runs `run` unless the host has stopped. Any exception stops the node. */
   guarded(run: () => void): void {
     if (this.#stopped) return;
     try {
@@ -40,7 +40,7 @@ export class FailStop {
     }
   }
 
-  /** This node must not go on with what might not be on disk, or with a log it cannot read. */
+  /** Stops the host after a fatal error, such as a failed write or an unreadable log. */
   fail(error: Error): void {
     if (this.#stopped) return;
     this.end("silent");

@@ -3,27 +3,26 @@ import type { Message } from "#raft/core";
 import type { Priority, Transport } from "#transport";
 import { messagesMax, type SleepMark, writeMessage } from "./wire.ts";
 
-/** The body that is being written for one node. */
+/** The message body being built for one node and priority. */
 interface Lane {
   readonly to: Address;
   readonly priority: Priority;
   readonly body: ByteWriter;
   messages: number;
-  /** What carries entries: its groups are told when it could not be sent. */
+  /** The messages that carry entries. Their groups are notified if the body cannot be sent. */
   appends: { readonly group: GroupId; readonly message: Message }[];
 }
 
-/** A body never grows beyond this before another is begun. */
 const bodyBytesMax = 4 * 1024 * 1024;
 
 /**
- * Gathers the Raft messages of a turn by destination node: one body each for what may wait behind the byte
- * window and for what must not (R28).
+ * Batches the Raft messages of a turn by destination node. Each node gets one body that is subject to flow control and
+ * one urgent body that bypasses it (R28).
  */
 export class Outbox {
   readonly #transport: Transport;
   readonly #lanes: Map<NodeId, Record<Priority, Lane>> = new Map();
-  /** A message that carries entries or a snapshot and was dropped here: its progress must probe. */
+  /** Called for each append that could not be sent, so that the leader probes the follower. */
   readonly #onDropped: (group: GroupId, message: Message) => void;
 
   constructor(transport: Transport, onDropped: (group: GroupId, message: Message) => void) {
@@ -34,7 +33,7 @@ export class Outbox {
   add(node: NodeId, group: GroupId, message: Message, sleep: SleepMark = "none"): void {
     const isAppend = message.entries !== undefined && message.entries.length > 0;
     const lane = this.#lanesTo(node)[isAppend ? "normal" : "urgent"];
-    // Before, not after: one large message more could make a body that the transport does not take.
+    // Check before adding: one more large message could make the body too large for the transport.
     const isFull = isAppend && lane.messages > 0 && lane.body.length + bytesOf(message) > bodyBytesMax;
     if (isFull || lane.messages === messagesMax) this.#send(lane);
     writeMessage(lane.body, group, message, sleep);
@@ -57,7 +56,7 @@ export class Outbox {
     return lanes;
   }
 
-  /** Hands everything to the transport; it leaves with the transport's next flush. */
+  /** Passes all bodies to the transport, which sends them on its next flush. */
   flush(): void {
     for (const { urgent, normal } of this.#lanes.values()) {
       // Urgent first: a vote or an acknowledgement must not wait behind megabytes of entries.

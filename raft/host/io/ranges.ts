@@ -2,8 +2,7 @@ import { compareBytes, groupRow, keyBehind, metaTags, noBytes } from "#proto";
 import type { Range } from "#storage";
 
 /**
- * Arithmetic of half-open row ranges: what a clean-up may take without touching rows of another replica, and
- * whether a snapshot would (R5, R34).
+ * Set operations on half-open row ranges. They keep clean-up and snapshots away from other replicas' rows (R5, R34).
  * @module
  */
 
@@ -19,7 +18,7 @@ export function anyOverlap(some: readonly Range[], others: readonly Range[]): bo
   return some.some((a) => others.some((b) => overlap(a, b)));
 }
 
-/** What is left of `range` outside of `others`, in order. */
+/** Returns the parts of `range` that are outside `others`, in order. */
 export function subtract(range: Range, others: readonly Range[]): Range[] {
   let left: Range[] = [range];
   for (const other of others) {
@@ -29,12 +28,12 @@ export function subtract(range: Range, others: readonly Range[]): Range[] {
   return left;
 }
 
-/** The same rows, each in one range only. */
+/** Returns non-overlapping ranges that cover the same rows. */
 export function disjoint(ranges: readonly Range[]): Range[] {
   return ranges.flatMap((range, at) => subtract(range, ranges.slice(0, at)));
 }
 
-/** The parts of `range` before and behind `hole`, which overlaps it. */
+/** Returns the parts of `range` before and after `hole`, which must overlap it. */
 function around({ family, start, end }: Range, hole: Range): Range[] {
   const parts: Range[] = [];
   if (compareBytes(start, hole.start) < 0) parts.push({ family, start, end: hole.start });
@@ -44,23 +43,22 @@ function around({ family, start, end }: Range, hole: Range): Range[] {
   return parts;
 }
 
-/** Whether a row lies in one of `ranges`. */
 export function holdsRow(ranges: readonly Range[], family: Range["family"], row: Uint8Array): boolean {
   return ranges.some((r) => r.family === family && compareBytes(r.start, row) <= 0 && isBefore(row, r.end));
 }
 
-/** The range that holds one row alone. */
+/** The range that contains only `row`. */
 export function rowRange(family: Range["family"], row: Uint8Array): Range {
   return { family, start: row, end: keyBehind(row) };
 }
 
-/** Rows of the node and its host, which are no state machine's: no snapshot takes or brings any (R40). */
+/** Rows that belong to the node and its host, not to a state machine. No snapshot may delete or write them (R40). */
 export const ownRows: readonly Range[] = [
   { family: "raft", start: noBytes },
   { family: "meta", start: noBytes, end: Uint8Array.of(metaTags.shardState) },
 ];
 
-/** The rows of all groups that begin with a tag of `meta`. */
+/** The `meta` rows with the given tag, across all groups. */
 export function tagRange(tag: number): Range {
   return { family: "meta", start: groupRow(tag, 0), end: groupRow(tag + 1, 0) };
 }

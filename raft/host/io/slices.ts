@@ -3,16 +3,16 @@ import type { Clock } from "#runtime";
 import type { Batch, Engine, Range } from "#storage";
 import type { FailStop } from "./fail-stop.ts";
 
-/** Of a thread that works at nothing else, such slices take a quarter. */
+/** Pause after a slice, as a multiple of its duration. Background work thus uses at most a quarter of the thread. */
 const restsPerWork = 3;
 const leastRestMs = 1;
-/** Read in one slice of deleting, at most. */
+/** Maximum bytes read by one deletion slice. */
 const sliceBytes = 1024 * 1024;
 
 /**
- * Does work that can wait, a slice now and each other one once the thread has had a multiple of the last one's
- * time for what cannot (R13).
- * @param slice - does one; says whether more is left
+ * Runs background work in slices: the first immediately, and each later one after a pause in proportion to the duration
+ * of the previous slice (R13).
+ * @param slice - runs one slice and returns whether work remains
  */
 export function inSlices(clock: Clock, failStop: Pick<FailStop, "guarded">, slice: () => boolean): void {
   const startMs = clock.nowMs();
@@ -23,9 +23,9 @@ export function inSlices(clock: Clock, failStop: Pick<FailStop, "guarded">, slic
 }
 
 /**
- * Deletes the first rows of a range, a slice's worth.
- * @returns what is left of the range, if anything. Go on with that: a scan from the old start steps over every row
- *   that was deleted so far, so that each slice would hold the thread longer than the one before.
+ * Deletes one slice of rows from the start of a range.
+ * @returns the rest of the range, if any. Continue from there: a scan from the original start has to skip every deleted
+ * row, so each slice would block the thread for longer than the previous one.
  */
 export function deleteSlice(
   engine: Engine,

@@ -3,8 +3,8 @@ import type { Entry, Message, MessageKind } from "#raft/core";
 import { termMax } from "../log/rows.ts";
 
 /**
- * R20, beside the core's own messages. On a heartbeat `ask`: fall asleep at this commit index. On its response
- * `differs`: the follower is not where the leader believes and stays awake.
+ * The quiesce protocol, carried on the core's messages (R20). `ask`, on a heartbeat, requests that the follower quiesce
+ * at this commit index. `differs`, on the response, means that the follower's state differs and it stays active.
  */
 export type SleepMark = "none" | "ask" | "differs";
 
@@ -15,12 +15,12 @@ export interface GroupMessage {
   readonly sleep: SleepMark;
 }
 
-/** Entries on their way, or their acknowledgement. */
+/** Whether the message is an append or its response. */
 export function isOfWrite({ kind }: Message): boolean {
   return kind === "append" || kind === "appendResponse";
 }
 
-/** Numbers are for ever. */
+/** The position in this list is the wire code, so the order must never change. */
 const kinds: readonly MessageKind[] = [
   "append",
   "appendResponse",
@@ -41,14 +41,14 @@ const kinds: readonly MessageKind[] = [
 const codeOfKind: ReadonlyMap<MessageKind, number> = new Map(kinds.map((kind, i) => [kind, i]));
 
 /**
- * What hosts send each other here. A snapshot comes only with its data, as a stream (R4); a proposal is never
+ * Whether each kind is valid on this channel. Snapshots are streamed with their data (R4), and proposals are never
  * forwarded (R24).
  */
 const isSent: readonly boolean[] = kinds.map(
   (kind) => kind !== "snapshot" && kind !== "propose" && kind !== "forgetLeader",
 );
 
-/** Flags: which optional fields follow, in this order, and what is said by the flag alone. */
+/** Flag bits. Those up to `entries` mark the optional fields that follow, in this order; the rest are booleans. */
 const has = {
   logTerm: 1,
   index: 2,
@@ -65,20 +65,20 @@ const has = {
 
 const contextBytesMax = 255;
 
-/** Messages of one body, and entries of one message: each costs its receiver something, however small it is (R40). */
+/** Limits on messages per body and entries per message. Each costs the receiver time, however small it is (R40). */
 export const messagesMax = 4096;
 const entriesMax = 2 ** 14;
 
 /**
- * Groups and replicas are counted from one. One that is met in a message may stay on disk, and no replica with a lower
- * id can come after it (R34): what no count ever reaches is not believed (R40).
+ * Group and replica ids are sequential, so a larger id is invalid (R40). An id from a message may be persisted, and
+ * would then block every replica with a lower id (R34).
  */
 const idMax = 2 ** 32 - 1;
 
 /**
- * Writes one message. All messages of a turn for one node follow one another in one body:
+ * Appends one message to a body, which holds all messages of a turn for one node. Times are in µs. The layout is
  * `u8 kind | u16 flags | u64 group, from, to, term | optional numbers, u64 each | u8 length, context | entries`,
- * and the entries as `u32 count | u64 first index | each u8 kind, u64 term, u32 length, data`. A time is in µs.
+ * with the entries as `u32 count | u64 first index | each u8 kind, u64 term, u32 length, data`.
  */
 export function writeMessage(target: ByteWriter, group: GroupId, m: Message, sleep: SleepMark): void {
   target.u8(codeOfKind.get(m.kind) ?? kinds.length);
@@ -128,8 +128,8 @@ function writeEntries(target: ByteWriter, entries: readonly Entry[]): void {
 }
 
 /**
- * All messages of a body. Entries' data are views into one copy of it: a view into `body` itself would pin a whole
- * socket chunk for as long as the log keeps the entry.
+ * Decodes all messages of a body. Entry data points into a copy of the body, because a view into `body` itself would
+ * pin a whole socket chunk for as long as the log caches the entry.
  * @throws ProtocolError
  */
 export function readMessages(body: Uint8Array): GroupMessage[] {
@@ -151,7 +151,7 @@ function readMessage(reader: ByteReader): GroupMessage {
   const from = reader.u64(1, idMax);
   const to = reader.u64(1, idMax);
   const term = reader.u64(0, termMax);
-  // All of one shape, whatever their kind: else each look at a field of one is a search.
+  // Give every kind the same object shape, so that property accesses stay monomorphic.
   const message: Message = {
     kind,
     from,

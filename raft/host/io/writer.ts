@@ -4,17 +4,17 @@ import type { HostTiming } from "../config.ts";
 import type { HostStats } from "../options.ts";
 import type { FailStop } from "./fail-stop.ts";
 
-/** Gives this host's batches to the engine. A write that fails stops the node (R8). */
+/** Submits the host's batches to the engine and measures sync latency. A failed write stops the node (R8). */
 export class Writer {
   readonly #engine: Engine;
   readonly #clock: Clock;
   readonly #timing: HostTiming;
   readonly #failStop: FailStop;
   readonly #stats: Pick<HostStats, "syncedTurns">;
-  /** When the turns' writes under way began, the oldest first, monotonic ms. */
+  /** Start times of the turns' in-flight writes, oldest first, in monotonic ms. */
   readonly #underWay: number[] = [];
   #lastSyncMs: number;
-  /** Of the syncs since somebody last asked. */
+  /** Total duration and count of the syncs since the last `takeSyncMs`. */
   #syncsMs = 0;
   #syncs = 0;
   #writtenBytes = 0;
@@ -34,12 +34,12 @@ export class Writer {
     this.#lastSyncMs = parts.clock.nowMs();
   }
 
-  /** Of all turns' batches since the start. */
+  /** Total size of all turns' batches since the host started. */
   get writtenBytes(): number {
     return this.#writtenBytes;
   }
 
-  /** For what a crash may take back; it survives as soon as any later synced write does. */
+  /** Writes a batch that a crash may lose. It becomes durable with the next synced write. */
   writeUnsynced(batch: Batch): void {
     this.#engine.write(batch, { sync: false }, (error) => {
       if (error !== undefined) this.#failStop.fail(error);
@@ -47,8 +47,8 @@ export class Writer {
   }
 
   /**
-   * The turn's batch. `then` runs once it and all before it are written, and durable where they were to be
-   * synced; at once where there is nothing to write and nothing to wait for.
+   * Writes a turn's batch. `then` runs once this batch and all earlier ones are written, and synced if requested. It
+   * runs immediately if the batch is empty and no write is in flight.
    */
   writeTurn(batch: Batch, sync: boolean, then: () => void): void {
     if (batch.size === 0 && this.#underWay.length === 0) return then();
@@ -72,7 +72,7 @@ export class Writer {
     this.#syncs += 1;
   }
 
-  /** Syncs nothing, to see how long that takes. */
+  /** Syncs an empty batch to measure sync latency. */
   trySync(): void {
     const beganMs = this.#clock.nowMs();
     this.#engine.write(this.#engine.batch(), { sync: true }, (error) => {
@@ -82,7 +82,9 @@ export class Writer {
     });
   }
 
-  /** What a sync took on average since the last call, ms, one that is still under way included; undefined: none. */
+  /**
+   * Mean sync latency in ms since the last call, or the age of the oldest in-flight write if larger; else undefined.
+   */
   takeSyncMs(): number | undefined {
     const meanMs = this.#syncs === 0 ? 0 : this.#syncsMs / this.#syncs;
     const oldestMs = this.#clock.nowMs() - (this.#underWay[0] ?? this.#clock.nowMs());
@@ -92,7 +94,7 @@ export class Writer {
     return isKnown ? Math.max(meanMs, oldestMs) : undefined;
   }
 
-  /** A disk that does not answer: this node keeps silent, so that others take over (R8). */
+  /** Whether a write has stalled. The node then stops sending heartbeats, so that other nodes take over (R8). */
   get isSlow(): boolean {
     const sinceMs = this.#underWay[0];
     return sinceMs !== undefined && this.#clock.nowMs() - sinceMs > this.#timing.slowWriteMs;

@@ -3,9 +3,9 @@ import type { Group } from "../group/group.ts";
 import type { Liveness } from "./liveness.ts";
 
 /**
- * This replica's place in the order in which the group's live voters campaign after their leader is lost:
- * each group has its own order, so that the leaders of a lost node spread over the others (R20).
- * @returns 0 for who goes first; undefined when this replica does not vote
+ * Returns this replica's position in the order in which the live voters campaign after losing their leader. The order
+ * differs between groups, so that a failed node's leaderships spread over the other nodes (R20).
+ * @returns 0 for the first to campaign; undefined if this replica is not a voter
  */
 export function campaignRank(
   group: Group,
@@ -21,7 +21,7 @@ export function campaignRank(
   return rank < 0 ? undefined : rank;
 }
 
-/** Any fixed mixing of the two numbers does: all that matters is that groups differ. */
+/** Any deterministic hash will do, provided that it orders replicas differently in different groups. */
 function draw(group: number, replica: number): number {
   let hash = Math.imul(group, 0x9e3779b1) ^ Math.imul(replica, 0x85ebca6b);
   hash = Math.imul(hash ^ (hash >>> 15), 0xc2b2ae35);

@@ -11,21 +11,21 @@ import { type Liveness, reluctanceOf } from "./liveness.ts";
 
 interface Campaign {
   readonly group: Group;
-  /** Void once the group has gone on to another term. */
+  /** The campaign is cancelled if the group moves to another term. */
   readonly term: number;
   ticksLeft: number;
   triesLeft: number;
 }
 
-/** A campaign begun within the lease of the lost leader is refused: it is tried again for so many ticks. */
+/** The core ignores a campaign during the lost leader's lease, so it is retried on this many ticks. */
 const campaignTries = 10;
 
-/** Ticks between one voter's turn to campaign and the next one's: enough for an election to be won. */
+/** Ticks between the campaigns of consecutive voters: enough time to win an election. */
 const ticksPerRank = 3;
 
 /**
- * What follows from a node's being lost, heard again or started anew: only the groups led by it wake, and
- * their voters campaign one after the other, so that thousands of groups do not split their votes (R20, R21).
+ * Reacts when a peer node fails, returns or restarts. Only the groups that it led wake up, and their voters campaign
+ * one at a time, so that thousands of simultaneous elections do not end in split votes (R20, R21).
  */
 export class Failover {
   readonly #registry: Registry;
@@ -60,7 +60,7 @@ export class Failover {
     return this.#draining;
   }
 
-  /** This node's own: it campaigns only where no live voter wants to lead more (R35, R39). */
+  /** This node's leader penalty. It campaigns only if no live voter has a lower one (R35, R39). */
   get reluctance(): number {
     return reluctanceOf({ draining: this.#draining, ailment: this.#health.ailment });
   }
@@ -69,14 +69,14 @@ export class Failover {
     this.#draining = on;
   }
 
-  /** Judged after the poll (R15). */
+  /** Checks peer liveness. Must run after the sockets have been polled (R15). */
   judge(): void {
     const { lost, back } = this.#liveness.judge();
     for (const node of lost) this.#nodeLost(node, "silent");
     for (const node of back) this.#nodeBack(node);
   }
 
-  /** Nobody listens at this address. */
+  /** Called when NATS reports no responders for `address`. */
   addressAbsent(address: string): void {
     const lost = this.#liveness.absent(address);
     if (lost !== undefined) this.#nodeLost(lost, "absent");
@@ -85,7 +85,7 @@ export class Failover {
   #nodeLost(node: NodeId, why: "absent" | "silent"): void {
     this.#logger.info({ node, why }, "a node is suspected");
     for (const group of this.#followersOf(node)) {
-      // Merely silent and awake: the group's own election timers judge that.
+      // If the node is only silent, an active group relies on its own election timeout.
       if (why === "absent" || group.quiesced) this.#forgetAndCampaign(group);
     }
     this.#giveUpTransfersTo(node);
@@ -93,7 +93,9 @@ export class Failover {
     this.#agenda.schedule();
   }
 
-  /** Until a transfer is over its leader takes no proposals: one to a dead node need not wait for the timeout. */
+  /**
+   * A leader rejects proposals during a transfer, so abort transfers to a failed node instead of awaiting the timeout.
+   */
   #giveUpTransfersTo(node: NodeId): void {
     for (const group of this.#agenda.awake) {
       const target = group.core.transferTarget;
@@ -102,7 +104,7 @@ export class Failover {
     }
   }
 
-  /** Leaders that sleep without a live quorum are deposed already, or should be: awake, they notice. */
+  /** Wakes quiesced leaders that have no live quorum, so that check-quorum makes them step down. */
   #wakeCutOff(): void {
     for (const group of this.#registry.all()) {
       if (!group.quiesced || group.core.role !== "leader") continue;
@@ -112,7 +114,7 @@ export class Failover {
     }
   }
 
-  /** A new process at a leader's node remembers no leadership: whoever slept on its word wakes (R20). */
+  /** A restarted node leads no group, so the followers that quiesced under its previous process must wake (R20). */
   nodeRestarted(node: NodeId, boot: BootId): void {
     for (const group of this.#followersOf(node)) {
       const { leaderBoot } = group.leadership;
@@ -143,13 +145,13 @@ export class Failover {
     const rank = campaignRank(group, group.core.leader, this.#liveness);
     group.core.step({ kind: "forgetLeader" });
     this.#agenda.mark(group);
-    // It wakes when its turn has come, or by the votes of those before it: thousands of groups woken at once
-    // would all campaign by their own timers, in no order and within one timeout (R20).
+    // The group wakes when its campaign is due, or on an earlier voter's request. Thousands of groups woken at once
+    // would all campaign on their own timers, unordered and within one election timeout (R20).
     if (rank !== undefined && !this.yields(group)) this.campaignLater(group, rank * ticksPerRank);
     else this.#agenda.wake(group);
   }
 
-  /** R35, R39: where another live voter should rather lead. */
+  /** Whether another live voter has a lower leader penalty than this node (R35, R39). */
   yields(group: Group): boolean {
     const { reluctance } = this;
     if (reluctance === 0 || group.core.role === "leader") return false;
@@ -169,12 +171,11 @@ export class Failover {
     return this.#campaigns.some((campaign) => campaign.ticksLeft <= 0);
   }
 
-  /** Lets a tick pass for those who wait for their place. */
   tickCampaigns(): void {
     for (const campaign of this.#campaigns) campaign.ticksLeft -= 1;
   }
 
-  /** Begins what is due, so many a turn. */
+  /** Starts the campaigns that are due, up to `campaignsPerTick`. */
   runCampaigns(): void {
     const waiting = this.#campaigns;
     this.#campaigns = [];

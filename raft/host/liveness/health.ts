@@ -6,12 +6,12 @@ import type { Writer } from "../io/writer.ts";
 import type { Liveness } from "./liveness.ts";
 import { SlowSyncs } from "./slow-syncs.ts";
 
-/** Between two looks at free space: a disk may fill at a gigabyte a second. */
+/** Ticks between checks of free space. A disk can fill at a gigabyte per second. */
 const ticksPerSpace = 4;
-/** Between two looks at what syncs take. */
+/** Heartbeat intervals between checks of sync latency. */
 const heartbeatsPerSyncs = 10;
 
-/** What is wrong with this node's disk, so that others should lead in its stead (R39). */
+/** Monitors this node's disk for low space and slow syncs. An unhealthy node gives up its leaderships (R39). */
 export class Health {
   readonly #engine: Engine;
   readonly #clock: Clock;
@@ -52,12 +52,12 @@ export class Health {
     return this.#syncs.slow ? "slow_disk" : undefined;
   }
 
-  /** What a sync took here lately, ms; undefined before the first. */
+  /** Recent sync latency in ms; undefined before the first sync. */
   get syncMs(): number | undefined {
     return this.#syncMs;
   }
 
-  /** Once a tick. @returns whether there is another ailment now, or none any more */
+  /** Runs on every tick. @returns whether `ailment` changed */
   look(): boolean {
     const before = this.ailment;
     const nowMs = this.#clock.nowMs();
@@ -84,7 +84,7 @@ export class Health {
       this.#syncMs = syncMs;
       this.#syncs.look(syncMs, this.#liveness.syncsMs());
     }
-    // Where nobody writes, only a try can show at the next look that it is well again.
+    // An idle node does not sync, so it needs a probe to detect that the disk has recovered.
     if (this.#syncs.slow) this.#writer.trySync();
   }
 }

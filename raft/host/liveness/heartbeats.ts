@@ -7,7 +7,7 @@ import type { Failover } from "./failover.ts";
 import type { Health } from "./health.ts";
 import { encodeBeat, type Liveness } from "./liveness.ts";
 
-/** This node's heartbeats: to every node that has a member of one of its groups. */
+/** Sends this node's heartbeats to every node that shares a group with it. */
 export class Heartbeats {
   readonly #nodeId: NodeId;
   readonly #clock: Clock;
@@ -38,12 +38,12 @@ export class Heartbeats {
     this.#failStop = parts.failStop;
   }
 
-  /** Once a tick. */
+  /** Runs on every tick. */
   refreshIfChanged(): void {
     if (this.#registry.membersChanged) this.refresh();
   }
 
-  /** Beats at once, and from now on with the nodes that share a group with this one now. */
+  /** Recomputes the set of peers and sends them a heartbeat immediately. */
   refresh(): void {
     this.#registry.noteMembersRead();
     const peers = new Set<NodeId>();
@@ -52,13 +52,14 @@ export class Heartbeats {
         const node = group.members.nodeOf(replica);
         if (node !== undefined && node !== this.#nodeId) peers.add(node);
       }
-      // A new replica knows no members yet. Its leader sends it a state only if it hears that there is room (ADR 12).
+      // A new replica knows no members yet. Its leader sends a snapshot only once it knows that this node has free
+      // space (ADR 12).
       if (!group.initialised && group.leaderNode !== undefined) peers.add(group.leaderNode);
     }
     this.#liveness.setPeers(peers, () => this.#beat());
   }
 
-  /** R8: a node whose disk does not answer keeps silent, so that others take over. */
+  /** A node with a stalled disk sends no heartbeat, so that other nodes take over (R8). */
   #beat(): Uint8Array | undefined {
     if (this.#failStop.stopped || this.#writer.isSlow) return undefined;
     const { sinceSyncMs } = this.#writer;

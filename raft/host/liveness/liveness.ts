@@ -3,24 +3,24 @@ import type { Clock } from "#runtime";
 import type { Transport } from "#transport";
 import type { HostTiming } from "../config.ts";
 
-/** What a node says of itself in every heartbeat. */
+/** The payload of a node heartbeat. */
 export interface Beat {
   readonly wallMicros: number;
   /** Time since its last completed sync, ms (R8). */
   readonly sinceSyncMs: number;
-  /** It is giving its leaderships away, perhaps to stop at once: nobody should give it one (R35). */
+  /** The node is giving up its leaderships and may stop at any moment, so it must not receive new ones (R35). */
   readonly draining: boolean;
   readonly ailment?: Ailment | undefined;
-  /** What a sync took it lately, ms. */
+  /** Its recent sync latency, ms. */
   readonly syncMs?: number | undefined;
 }
 
-/** Of a node that drains (R35): more than any ailment. */
+/** The penalty of a draining node (R35), which is higher than that of any disk condition. */
 export const mostReluctant: number = ailments.length + 1;
 
 /**
- * How little a node wants to lead: 0 gladly, more with a slow disk and yet more with a full one (R39), most while it
- * drains. Leaderships go from where that is more to where it is less.
+ * How unsuitable a node is as a leader: 0 if healthy, higher with a slow disk, higher still with a full one (R39), and
+ * highest while draining. Leaderships move to nodes with a lower penalty.
  */
 export function reluctanceOf({ draining, ailment }: Pick<Beat, "draining" | "ailment">): number {
   if (draining) return mostReluctant;
@@ -45,15 +45,15 @@ export function decodeBeat(body: Uint8Array): Beat {
 }
 
 /**
- * Which peers this node believes to be gone: silent for an election timeout, or absent in NATS's own words
- * under the conditions of R21. Liveness is between nodes; groups only ask here.
+ * The failure detector. A peer is suspected after an election timeout without a heartbeat, or when NATS reports no
+ * responders under the conditions of R21. Liveness is tracked per node, not per group.
  */
 export class Liveness {
   readonly #clock: Clock;
   readonly #transport: Transport;
   readonly #timing: HostTiming;
   readonly #peers: Set<NodeId> = new Set();
-  /** Suspected since, monotonic ms. */
+  /** The monotonic time in ms since which each peer has been suspected. */
   readonly #suspected: Map<NodeId, number> = new Map();
   readonly #knownSinceMs: Map<NodeId, number> = new Map();
   readonly #beats: Map<NodeId, Beat & { readonly atMs: number }> = new Map();
@@ -83,12 +83,12 @@ export class Liveness {
     this.#transport.heartbeat([...peers].map(addressOf), body);
   }
 
-  /** The last beat of a peer, with our own clock when it came. */
+  /** A peer's latest heartbeat, with the local time of arrival. */
   beat(node: NodeId): (Beat & { readonly atMs: number }) | undefined {
     return this.#beats.get(node);
   }
 
-  /** One that is no peer is not listened to: what it said would stand long after it has changed. */
+  /** Ignores nodes that are not peers: their heartbeats would not be refreshed and would go stale. */
   onBeat(node: NodeId, beat: Beat): void {
     if (!this.#peers.has(node)) return;
     this.#beats.set(node, { ...beat, atMs: this.#clock.nowMs() });
@@ -96,7 +96,7 @@ export class Liveness {
     else this.#withoutSpace.delete(node);
   }
 
-  /** As it last said; gladly where it has said nothing yet. */
+  /** The penalty from the node's latest heartbeat, or 0 if none has arrived. */
   reluctance(node: NodeId): number {
     const beat = this.#beats.get(node);
     return beat === undefined ? 0 : reluctanceOf(beat);
@@ -107,7 +107,7 @@ export class Liveness {
     return this.#withoutSpace.size > 0;
   }
 
-  /** What a sync takes the peers that are live and have said so, ms. */
+  /** The sync latencies that live peers have reported, in ms. */
   syncsMs(): readonly number[] {
     const known: number[] = [];
     for (const [node, { syncMs }] of this.#beats) {
@@ -124,17 +124,17 @@ export class Liveness {
     return this.#suspected.has(node);
   }
 
-  /** Is the node known, and not believed gone? This one always is live. */
+  /** Whether the node is known and not suspected. The local node is always live. */
   isLive(node: NodeId | undefined): boolean {
     return node !== undefined && !this.#suspected.has(node);
   }
 
-  /** By its heartbeats, not by any packet: a node whose disk hangs keeps those back (R8). */
+  /** Counts only heartbeats, not other packets, because a node with a stalled disk withholds only heartbeats (R8). */
   lastHeardMs(node: NodeId): number | undefined {
     return this.#beats.get(node)?.atMs;
   }
 
-  /** Nobody listens at this address. @returns the node when that is news */
+  /** Called when NATS reports no responders for `address`. @returns the node, if it is newly suspected */
   absent(address: string): NodeId | undefined {
     const node = nodeOf(address);
     if (node === undefined || !this.#peers.has(node) || this.#suspected.has(node)) return undefined;
@@ -142,7 +142,7 @@ export class Liveness {
     return node;
   }
 
-  /** Judged after the poll (R15). @returns who became suspected, and who was heard again */
+  /** Must run after the sockets have been polled (R15). @returns the newly suspected and the recovered peers */
   judge(): { readonly lost: readonly NodeId[]; readonly back: readonly NodeId[] } {
     const nowMs = this.#clock.nowMs();
     const lost: NodeId[] = [];

@@ -10,14 +10,14 @@ import type { Liveness } from "./liveness.ts";
 
 interface Plan {
   readonly tell: readonly ReplicaId[];
-  /** Nodes that the group wakes for when they are back, or begun anew: their replicas could not wake it. */
+  /** Nodes whose return or restart must wake the group, because their replicas cannot wake it themselves. */
   readonly without: ReadonlySet<NodeId>;
 }
 
 /**
- * Puts idle groups to sleep (R20). A leader with nothing to do asks its followers to sleep at its commit index
- * and sleeps at once; a follower that is not exactly there says so and stays awake. A sleeping group gets no
- * ticks, sends nothing, and wakes by a proposal, a read, a message, or by its leader's node being lost.
+ * Quiesces idle groups (R20). An idle leader asks its followers to quiesce at its commit index, and quiesces without
+ * waiting for them. A follower whose state differs declines and stays active. A quiesced group gets no ticks and sends
+ * nothing. It wakes on a proposal, a read, a message or the failure of its leader's node.
  */
 export class Quiescing {
   readonly #agenda: Agenda;
@@ -40,19 +40,19 @@ export class Quiescing {
     this.#timing = parts.timing;
   }
 
-  /** Puts a leader's group to sleep where nothing is pending and all live followers are level. @returns whether it did */
+  /** Quiesces a leader if nothing is pending and all live followers are caught up. @returns whether it quiesced */
   quiesceIfIdle(group: Group, nowMs: number): boolean {
     const { core } = group;
-    // What is still to be sent would wake the followers again.
+    // Unsent messages would wake the followers again.
     if (core.role !== "leader" || !this.#isIdle(group, nowMs) || core.hasReady()) return false;
-    // Heard by a quorum just now: one that is cut off must find out awake, by check-quorum.
+    // Require recent contact with a quorum: a partitioned leader must stay active for check-quorum to depose it.
     if (nowMs - core.confirmedMs > this.#timing.leaseMs) return false;
     const plan = this.#plan(group);
     if (plan === undefined) return false;
     for (const to of plan.tell) {
       const node = group.members.nodeOf(to);
       if (node === undefined) continue;
-      // It binds to leader, term and, by its sender, boot.
+      // The request is bound to this leader and term, and through the packet's sender to this boot id.
       const ask: Message = {
         kind: "heartbeat",
         from: group.replica,
@@ -66,20 +66,21 @@ export class Quiescing {
     return true;
   }
 
-  /** Sleep is the one moment at which a follower knows of the others: those on live nodes are level. */
+  /** Quiescing is the only time that a follower learns about the other replicas: all on live nodes are caught up. */
   #sleep(group: Group, without?: ReadonlySet<NodeId>): void {
     if (!this.#liveness.anySuspected) group.logAge.level(group.lastIndex);
     this.#agenda.quiesce(group, without);
   }
 
   /**
-   * Writes need no lease and wake the followers themselves: once all have them, nothing is gained by staying awake. Of many
-   * groups each gets a write now and then, and would pay for it with several rounds of heartbeats (ADR 15).
+   * Writes need no lease and wake the followers themselves, so a write-only group quiesces as soon as all replicas are
+   * caught up. With many groups, each is written rarely and would otherwise pay several heartbeat rounds per write (ADR
+   * 15).
    */
   #isIdle({ quiescence, core }: Group, nowMs: number): boolean {
     const { quiesceAfterMs } = this.#timing;
     if (quiescence.onlyWritesMs(nowMs) < quiesceAfterMs) return false;
-    // A learner that missed the request to sleep would never ask for the commit index.
+    // A learner that missed the quiesce request would never ask for the commit index.
     return (core.isLevel && core.conf.learners.length === 0) || quiescence.idleMs(nowMs) >= quiesceAfterMs;
   }
 
@@ -95,20 +96,22 @@ export class Quiescing {
       const node = group.members.nodeOf(replica);
       if (node === undefined) return undefined;
       const isLevel = progress.match === last;
-      // A learner that has heard nothing yet has no reason to beat with us: no word of its node would wake us.
+      // A learner that has received nothing does not send heartbeats to this node, so its return would go unnoticed.
       if (progress.isLearner && progress.match === 0) return undefined;
       const isLive = this.#liveness.isLive(node);
       if (isLive && (!isLevel || progress.state !== "Replicate")) return undefined;
       if (isLive) tell.push(replica);
-      // A learner does not campaign: begun anew, it has no leader, and no other way to wake us.
+      // A learner does not campaign, so after a restart it has no leader and no other way to wake the group.
       if (!isLevel || progress.isLearner) without.add(node);
     }
-    // Cut off from a quorum it would go on believing that it leads: awake, check-quorum tells it.
+    // A leader without a quorum must stay active, so that check-quorum makes it step down.
     const isWithUs = (replica: ReplicaId): boolean => replica === group.replica || tell.includes(replica);
     return isQuorum(core.conf.voters, core.conf.outgoing, isWithUs) ? { tell, without } : undefined;
   }
 
-  /** Messages may have been lost: followers that missed a request to sleep would soon campaign against a sound leader. */
+  /**
+   * Called after possible message loss: a follower that missed a quiesce request would campaign against a live leader.
+   */
   wakeLatestSleepers(nowMs: number): void {
     const { quiesceAfterMs, electionMaxMs } = this.#timing;
     for (const group of this.#registry.all()) {
@@ -117,7 +120,7 @@ export class Quiescing {
     }
   }
 
-  /** After the heartbeat that asked was stepped: sleeps where this follower is exactly where the leader says. */
+  /** Called after a quiesce request is stepped. Quiesces this follower if its state matches the leader's exactly. */
   quiesceIfAgreed(group: Group, message: Message): void {
     const { core } = group;
     const level =
@@ -126,28 +129,28 @@ export class Quiescing {
       core.leader === message.from &&
       core.lastIndex === message.commit &&
       core.commit === message.commit;
-    // A node is lost only once: who went to sleep under one that is suspected already would never be woken.
+    // A node's failure is signalled only once, so a follower that quiesced under a suspected leader would never wake.
     if (level && !group.hasWork && this.#liveness.isLive(group.leaderNode)) return this.#sleep(group);
     group.quiescence.differ();
     this.#agenda.wake(group);
   }
 
-  /** Before a message is stepped: most wake the group. */
+  /** Called before a message is stepped. Most messages wake the group. */
   wakeForMessage(group: Group, message: Message, sleep: SleepMark, nowMs: number): void {
     const isHeartbeat = message.kind === "heartbeat" || message.kind === "heartbeatResponse";
     if (isOfWrite(message)) group.quiescence.wrote(nowMs);
     else if (!isHeartbeat) group.quiescence.busy(nowMs);
     if (!group.quiesced) return;
     if (message.kind === "vote" || message.kind === "preVote") this.#judgeVote(group, message);
-    // A sleeping leader still gets answers to what it sent before: only one that differs wakes it, or that ends its term.
+    // A quiesced leader still receives late heartbeat responses. Only a declined request or a newer term wakes it.
     const isSameTerm = message.term <= group.core.term;
     const lateAnswer = message.kind === "heartbeatResponse" && sleep !== "differs" && isSameTerm;
     if (sleep !== "ask" && !lateAnswer) this.#agenda.wake(group);
   }
 
   /**
-   * A sleeping follower was last in touch with its leader when their nodes last were (R17, for refusing only);
-   * a campaign of the followed leader itself means that it has forgotten (R20).
+   * Prepares a quiesced follower for a vote request. The latest node heartbeat counts as contact with the leader, but
+   * only for rejecting votes (R17). A request from the leader itself means that it no longer leads (R20).
    */
   #judgeVote(group: Group, message: Message): void {
     const { core } = group;

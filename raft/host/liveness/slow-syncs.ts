@@ -1,20 +1,20 @@
-/** Looks in a row that make a disk slow, and that make it a good one again: leaders must not go to and fro. */
+/** Consecutive samples needed to declare the disk slow, and healthy again. The hysteresis stops leaders flapping. */
 const looksToFall = 3;
 const looksToRecover = 30;
-/** A slow disk's syncs take this many times as long as others'. */
+/** A disk is slow if its syncs take this many times the median of its peers. */
 const slowFactor = 4;
 
 /**
- * Whether this node's syncs are slow beside those of others (R39). Where all are slow nobody is: leaders would
- * find no better place.
+ * Detects whether this node's syncs are slow relative to its peers' (R39). If all nodes are slow, none counts as slow,
+ * because moving leaders would not help.
  */
 export class SlowSyncs {
   readonly #slowMs: number;
   #slow = false;
-  /** Looks in a row that speak against what is believed now. */
+  /** Consecutive samples that contradict the current state. */
   #against = 0;
 
-  /** @param slowMs - faster ones are never slow, whatever others do */
+  /** @param slowMs - syncs faster than this never count as slow */
   constructor(slowMs: number) {
     this.#slowMs = slowMs;
   }
@@ -24,13 +24,13 @@ export class SlowSyncs {
   }
 
   /**
-   * One look.
-   * @param ownMs - what a sync took here since the last one
-   * @param othersMs - what it takes on the nodes that share groups with this one
+   * Records one sample.
+   * @param ownMs - this node's sync latency since the previous sample
+   * @param othersMs - the sync latencies of the nodes that share a group with this one
    */
   look(ownMs: number, othersMs: readonly number[]): void {
     const middle = [...othersMs].sort((a, b) => a - b)[(othersMs.length - 1) >> 1];
-    // It is well again only when it is clearly so.
+    // To recover, latency must fall below half the threshold.
     const ease = this.#slow ? 2 : 1;
     const isSlow =
       middle !== undefined && ownMs * ease >= this.#slowMs && ownMs * ease >= slowFactor * middle;

@@ -1,19 +1,19 @@
-/** Which entries of a log are old: all members had them many bytes of this node's writing ago. */
+/** Tracks the age of a log's fully replicated entries, measured in bytes that this node has written since. */
 export class LogAge {
   #levelIndex = 0;
   #oldIndex = 0;
-  /** `#levelIndex` when the node had written `#markedAtBytes`. */
+  /** The value of `#replicatedIndex` when the node had written `#markedAtBytes`. */
   #markedIndex = 0;
   #markedAtBytes = Number.NEGATIVE_INFINITY;
 
-  /** All members have the log up to `index`. */
+  /** Records that all members have the log up to `index`. */
   level(index: number): void {
     this.#levelIndex = index;
   }
 
   /**
-   * @param writtenBytes - by the node since its start, for all groups
-   * @returns an index that all members had `ageBytes` ago or more; 0 where none is known
+   * @param writtenBytes - bytes written by this node since it started, for all groups
+   * @returns an index that all members had at least `ageBytes` ago, or 0 if none is known
    */
   oldIndex(writtenBytes: number, ageBytes: number): number {
     if (writtenBytes - this.#markedAtBytes >= ageBytes) {

@@ -30,12 +30,12 @@ import {
 const noConf: ConfState = { voters: [], outgoing: [], learners: [], learnersNext: [], autoLeave: false };
 const nothing: Truncated = { index: 0, term: 0 };
 
-/** Entries kept in memory for followers that are behind; those further back are fed by reads. */
+/** Size of the entry cache that serves lagging followers. Older entries are read from the engine. */
 const cacheBytesMax = 512 * 1024;
 
 /**
- * One group's log and hard state in the `raft` family. Changes go into the caller's batch; reads see them
- * only after `stable`, because a batch is not in the engine before it is written.
+ * One group's log and hard state, stored in the `raft` family. Changes go into the caller's batch, so the engine holds
+ * them only after that batch is written.
  */
 export class LogStore implements LogReader {
   readonly #engine: Engine;
@@ -44,17 +44,17 @@ export class LogStore implements LogReader {
   #last: number;
   #lastTerm: number;
   #hardState: HardState;
-  /** The lowest entry that may change the membership and is not known on disk to be committed; 0: none. */
+  /** The lowest possible configuration change that the stored commit index does not cover; 0 if there is none. */
   #openConf = 0;
   #lastConf = 0;
   #applied: Applied;
   readonly #appliedRow: Uint8Array;
-  /** A dense run of entries that ends at #last, or nothing. */
+  /** Consecutive entries that end at #last; may be empty. */
   #cache: Entry[] = [];
   #cacheBytes = 0;
-  /** Bytes of log rows, roughly: estimated when first asked for, then counted. */
+  /** Approximate size of the log rows: estimated on first use, then updated incrementally. */
   #bytes: number | undefined;
-  /** Rows at or below #truncated that a snapshot jumped over and that may still be there: [from, to]. */
+  /** The inclusive range of rows at or below #truncated that a snapshot made obsolete and that may still exist. */
   #left: { from: number; readonly to: number } | undefined;
 
   constructor(engine: Engine, group: GroupId) {
@@ -67,13 +67,13 @@ export class LogStore implements LogReader {
     this.#applied = applied === undefined ? { ...nothing, conf: noConf } : readApplied(applied);
     this.#truncated = truncated === undefined ? nothing : readTruncated(truncated);
     const stored = hardState === undefined ? { term: 0, vote: 0, commit: 0 } : readHardState(hardState);
-    // The applied row is written unsynced behind entries that were durable on a quorum: what it covers is
-    // committed, though the commit index in the hard state may be older.
+    // Only committed entries are applied, so the applied index is a lower bound on the commit index. The stored hard
+    // state may be older.
     this.#hardState = { ...stored, commit: Math.max(stored.commit, this.#applied.index) };
     const last = this.#findLast();
     this.#last = last?.index ?? this.#truncated.index;
     this.#lastTerm = last?.term ?? this.#truncated.term;
-    // Not read to see whether there is one: a row more, once, costs less.
+    // Assume that the uncommitted tail holds a configuration change: one extra write is cheaper than reading it.
     if (this.#last > this.#hardState.commit) this.#openConf = this.#hardState.commit + 1;
     this.#lastConf = this.#openConf === 0 ? 0 : this.#last;
     this.#left = this.#findLeft();
@@ -108,7 +108,7 @@ export class LogStore implements LogReader {
     return this.#applied;
   }
 
-  /** The state machine has come so far; its rows are in the batch that gets `putApplied`. */
+  /** Updates the applied state in memory. Call `putApplied` on the batch that holds the state machine's rows. */
   setApplied(applied: Applied): void {
     this.#applied = applied;
   }
@@ -117,9 +117,9 @@ export class LogStore implements LogReader {
     batch.put("meta", this.#appliedRow, appliedValue(this.#applied));
   }
 
-  /** Bytes of log rows, roughly. */
+  /** Approximate size of the log rows, in bytes. */
   get bytes(): number {
-    // Not at the opening: a node opens thousands of groups, most of which sleep.
+    // Estimated lazily, because a node opens thousands of groups and most stay quiesced.
     this.#bytes ??= this.#engine.approximateSize(this.#rows(0, Number.MAX_SAFE_INTEGER)).bytes;
     return this.#bytes;
   }
@@ -136,7 +136,7 @@ export class LogStore implements LogReader {
     if (index === this.#last) return this.#lastTerm;
     if (index === this.#truncated.index) return this.#truncated.term;
     if (index < this.#truncated.index || index > this.#last) return undefined;
-    // Terms only grow along a log.
+    // Terms never decrease along a log.
     if (this.#truncated.term === this.#lastTerm) return this.#lastTerm;
     if (index === this.#applied.index) return this.#applied.term;
     const cached = this.#cache[index - this.#cacheFirst()];
@@ -165,7 +165,7 @@ export class LogStore implements LogReader {
     return entries;
   }
 
-  /** The state as applied now: the host opens its cursors in the same turn (R4). */
+  /** Describes the currently applied state. The host opens the snapshot's cursor in the same turn (R4). */
   snapshot(): SnapshotMeta | undefined {
     const { index, term, conf } = this.#applied;
     return index === 0 ? undefined : { index, term, conf };
@@ -178,15 +178,16 @@ export class LogStore implements LogReader {
   setHardState(batch: Batch, state: HardState): void {
     const { term, vote } = this.#hardState;
     this.#hardState = state;
-    // A commit index alone is not worth a row: it may go back over a restart, and never goes below the
-    // applied index, which is kept with the state (R38). One that passes a membership change is (R10).
+    // Skip the write if only the commit index changed. It may regress after a restart, but never below the applied
+    // index, which is stored with the state (R38). A commit index that passes a configuration change must be written
+    // (R10).
     const passesConf = this.#openConf !== 0 && state.commit >= this.#openConf;
     if (state.term === term && state.vote === vote && !passesConf) return;
     if (passesConf) this.#openConf = state.commit < this.#lastConf ? state.commit + 1 : 0;
     batch.put("raft", hardStateRow(this.#group), hardStateValue(state));
   }
 
-  /** Replaces everything from the first entry's index on; what it cuts off goes in the same batch (R3). */
+  /** Replaces the log from the first entry's index onward. The truncated suffix is deleted in the same batch (R3). */
   append(batch: Batch, entries: readonly Entry[]): void {
     const first = entries[0];
     const last = entries[entries.length - 1];
@@ -221,7 +222,7 @@ export class LogStore implements LogReader {
     if (this.#cacheBytes > cacheBytesMax) this.#trimCache();
   }
 
-  /** Drops the older half: amortised, so that no append pays for shifting one by one. */
+  /** Drops the older half at once, which amortises the cost of shifting the array. */
   #trimCache(): void {
     this.#keepCacheFrom(this.#cacheFirst() + (this.#cache.length >> 1));
   }
@@ -234,22 +235,20 @@ export class LogStore implements LogReader {
   }
 
   /**
-   * Nobody will ask for entries up to `index` soon: they go from memory while they are young, before the collector has
-   * copied them twice.
+   * Evicts cached entries up to `index`, which are no longer needed, before the GC promotes them to the old generation.
    */
   release(index: number): void {
     const drop = index + 1 - this.#cacheFirst();
-    // By halves, as in #trimCache.
+    // Evict at least half at a time, as in #trimCache.
     if (2 * drop >= this.#cache.length) this.#keepCacheFrom(index + 1);
   }
 
-  /** An idle group keeps nothing in memory but where its log begins and ends. */
   dropCache(): void {
     this.#cache = [];
     this.#cacheBytes = 0;
   }
 
-  /** Forgets up to `index`, at most `rowsMax` rows at a time (R13). @returns the new first index − 1 */
+  /** Compacts up to `index`, deleting at most `rowsMax` rows (R13). @returns the new truncated index */
   compact(batch: Batch, index: number, rowsMax: number): number {
     const to = Math.min(index, this.#truncated.index + rowsMax);
     invariant(to <= this.#applied.index, `group ${this.#group}: compaction beyond applied`);
@@ -265,12 +264,12 @@ export class LogStore implements LogReader {
     return to;
   }
 
-  /** Whether rows are left that `sweep` has to take away. */
+  /** Whether obsolete rows remain for `sweep` to delete. */
   get needsSweep(): boolean {
     return this.#left !== undefined;
   }
 
-  /** Takes away up to `rowsMax` rows that a snapshot jumped over; nobody reads them. */
+  /** Deletes up to `rowsMax` rows that a snapshot made obsolete. */
   sweep(batch: Batch, rowsMax: number): void {
     const left = this.#left;
     if (left === undefined) return;
@@ -280,9 +279,9 @@ export class LogStore implements LogReader {
   }
 
   /**
-   * The whole log gives way to a snapshot; its state machine rows follow behind a durable mark (R4). Rows
-   * behind the snapshot's index go with it, or they would pass for its continuation (R3); those before it are
-   * out of sight and go later, in slices (R13).
+   * Replaces the whole log with a snapshot, whose rows are installed after the install marker is durable (R4). Entries
+   * after the snapshot's index are deleted in this batch, or they would appear to continue it (R3). Earlier entries are
+   * unreachable, and are deleted later in slices (R13).
    */
   reset(batch: Batch, meta: SnapshotMeta): void {
     for (let at = meta.index + 1; at <= this.#last; at++) batch.delete("raft", entryRow(this.#group, at));
@@ -308,12 +307,12 @@ function withinBytes(entries: readonly Entry[], maxBytes: number): readonly Entr
   return entries;
 }
 
-/** What an entry costs in memory, roughly. */
+/** Approximate memory use of a cached entry. */
 function cachedBytes(entry: Entry | undefined): number {
   return entry === undefined ? 0 : entry.data.length + 64;
 }
 
-/** Writes the fixed first state of a replica made by order or by split (R5). */
+/** Writes the fixed initial state of a replica created by placement or by a split (R5). */
 export function writeFirstState(
   batch: Batch,
   group: GroupId,
@@ -323,7 +322,7 @@ export function writeFirstState(
   writeTruncated(batch, group, first);
 }
 
-/** The log of a replica that is there already begins behind `first` from now on: it had none (R5). */
+/** Makes the empty log of a replica start after `first` (R5). */
 export function writeTruncated(batch: Pick<Batch, "put">, group: GroupId, first: Truncated): void {
   batch.put("raft", truncatedRow(group), truncatedValue(first));
 }

@@ -15,8 +15,8 @@ import type { ConfState, Entry, HardState, SnapshotMeta } from "#raft/core";
 import { families, type Range } from "#storage";
 
 /**
- * The host's rows. In the `raft` family: `[group, 8 bytes][tag][index, 8 bytes]`; log rows sort by index. In
- * `meta`: what this node knows of a replica, what its state machine has applied, and snapshots under way.
+ * The host's row formats. Keys in the `raft` family are `[group, 8 bytes][tag][index, 8 bytes]`, so log rows sort by
+ * index. The `meta` family holds replica records, applied states and incoming snapshots.
  * @module
  */
 const tags = { truncated: 0, hardState: 1, entry: 2 } as const;
@@ -44,10 +44,10 @@ export function indexOfEntryRow(row: Uint8Array): number {
 
 const headBytes = 7;
 
-/** The largest term that a log row can hold; the wire takes none above. */
+/** The largest term that a log row can hold. Messages with a larger term are rejected. */
 export const termMax: number = 2 ** 48 - 1;
 
-/** One byte of kind, six of term, then the data as it is: the hot path's only disk format. */
+/** `u8 kind | u48 term | data`. This is the only disk format on the hot path. */
 export function entryValue(entry: Entry): Uint8Array {
   const value = Buffer.allocUnsafe(headBytes + entry.data.length);
   value[0] = entry.kind === "conf" ? 1 : 0;
@@ -67,8 +67,9 @@ export function readEntry(index: number, value: Uint8Array): Entry {
 }
 
 /**
- * Hard and applied states are written with nearly every entry: in a fixed layout behind a byte that no MessagePack
- * array begins with, which is how older versions wrote them. A quiet group's are kept in memory for long.
+ * Hard state and applied state are written with nearly every entry, so they use a fixed layout. Older versions wrote
+ * MessagePack arrays, which never start with this format byte. The encoded values own their memory, because those of an
+ * idle group stay in memory for a long time.
  */
 const fixedFormat = 1;
 const writer = new ByteWriter();
@@ -89,7 +90,7 @@ export function readHardState(value: Uint8Array): HardState {
   return { term: f.integer(), vote: f.integer(), commit: f.integer() };
 }
 
-/** Stands behind the format; undefined for the older form. */
+/** Returns a reader positioned after the format byte, or undefined for the older MessagePack format. */
 function fixedReader(value: Uint8Array, what: string): ByteReader | undefined {
   if (value[0] !== fixedFormat) return undefined;
   const r = new ByteReader(value, what);
@@ -97,7 +98,7 @@ function fixedReader(value: Uint8Array, what: string): ByteReader | undefined {
   return r;
 }
 
-/** Everything up to `index` (of `term`) is compacted away or came with a snapshot. */
+/** The last entry that was compacted away or covered by a snapshot. */
 export interface Truncated {
   readonly index: number;
   readonly term: number;
@@ -112,7 +113,7 @@ export function readTruncated(value: Uint8Array): Truncated {
   return { index: f.integer(), term: f.integer() };
 }
 
-/** What the state machine's rows reflect; written with them in one batch. */
+/** The log position that the state machine's rows reflect. It is written in the same batch as those rows. */
 export interface Applied {
   readonly index: number;
   readonly term: number;
@@ -172,13 +173,13 @@ export function readSnapshot(value: unknown): SnapshotMeta {
 }
 
 /**
- * What this node knows of its replica of a group. A tombstone says that replicas up to `replica` are gone for
- * good and is never removed while the node lives (R34).
+ * This node's record of its replica of a group. A tombstone means that all replicas up to `replica` are permanently
+ * removed. Tombstones are never deleted (R34).
  */
 export interface ReplicaRecord {
   readonly replica: ReplicaId;
   readonly state: "live" | "tombstone";
-  /** On a tombstone whose rows may not all be gone: where they are. */
+  /** On a tombstone, the ranges that may still contain rows to delete. */
   readonly ranges?: readonly Range[];
 }
 
@@ -196,7 +197,7 @@ export function readReplica(value: Uint8Array): ReplicaRecord {
   return { replica, state, ...(ranges === undefined ? {} : { ranges }) };
 }
 
-/** Ranges to be cleared that a split left behind here. */
+/** The row that lists the ranges which a split orphaned on this node. */
 export const leftoverRow = (group: GroupId): Uint8Array => groupRow(metaTags.hostLeftover, group);
 
 export function leftoverValue(ranges: readonly Range[]): Uint8Array {

@@ -10,12 +10,12 @@ import { judgeConfChange } from "./conf-guard.ts";
 import type { HandOver } from "./leader-transfer.ts";
 import type { RemovedMembers } from "./removed-members.ts";
 
-/** How long a joint configuration may stand that whoever ordered it does not leave (R10). */
+/** The leader leaves a joint configuration itself if the proposer has not done so after this long (R10). */
 const jointRestMs = 5_000;
 
 const leave: ConfChange = { transition: "auto", changes: [], context: new Uint8Array(0) };
 
-/** Changes of groups' configurations: judged and proposed on leaders, applied on every replica. */
+/** Configuration changes: the leader validates and proposes them, and every replica applies them. */
 export class ConfChanges {
   readonly #registry: Registry;
   readonly #agenda: Agenda;
@@ -23,7 +23,7 @@ export class ConfChanges {
   readonly #logger: Logger;
   readonly #handOver: HandOver;
   readonly #removed: RemovedMembers;
-  /** Since when a joint configuration is in force, monotonic ms. */
+  /** The monotonic time in ms at which each group was first seen in a joint configuration. */
   readonly #jointSinceMs: WeakMap<Group, number> = new WeakMap();
 
   constructor(parts: {
@@ -42,7 +42,7 @@ export class ConfChanges {
     this.#removed = parts.removed;
   }
 
-  /** Once a turn: proposes what was asked for, as far as R10 allows. */
+  /** Proposes the queued changes that R10 allows, and rejects the others. Runs once per turn. */
   propose(group: Group): void {
     for (const queued of group.proposals.takeConfChanges()) {
       const problem = this.#refusal(group, queued.change);
@@ -51,7 +51,9 @@ export class ConfChanges {
     }
   }
 
-  /** R10: a change that would end this leader's membership starts a hand-over instead; ask the next leader. */
+  /**
+   * A change that would remove this leader starts a leader transfer instead; the caller retries on the new one (R10).
+   */
   #refusal(group: Group, change: ConfChange): RefusalReason | undefined {
     if (group.core.role !== "leader") return undefined;
     const next = preview(group, change);
@@ -65,8 +67,8 @@ export class ConfChanges {
   }
 
   /**
-   * A change is committed; descriptors are written in `tx`.
-   * @returns whether it is in force; a void one changes nothing, on every replica alike
+   * Applies a committed change. The state machine writes its descriptors to `tx`.
+   * @returns whether the change took effect. A void change is void on every replica.
    */
   apply(group: Group, entry: Entry, tx: OverlayBatch): boolean {
     const change = decodeConfChange(entry.data);
@@ -84,8 +86,9 @@ export class ConfChanges {
   }
 
   /**
-   * Once a second: a joint configuration is no place to rest. One that outlasts its order is left under the same
-   * rule as any change; a leader that is not of its incoming half hands over at once (R10).
+   * Keeps a group from staying in a joint configuration (R10). Runs once per second. After `jointTimeoutMs` the leader
+   * proposes to leave it, subject to the usual checks. A leader that is not an incoming voter transfers leadership at
+   * once.
    */
   tendJoint(group: Group, nowMs: number): void {
     const { core } = group;
@@ -99,14 +102,14 @@ export class ConfChanges {
     if (!core.conf.voters.includes(group.replica)) return this.#handOver.toVoterOf(group, core.conf);
     if (core.conf.autoLeave || nowMs - sinceMs < jointRestMs) return;
     const verdict = judgeConfChange(group, core.previewConfChange(leave), this.#liveness);
-    // Refused while another change is not applied yet: asked again in a second.
+    // The core rejects this while another change is unapplied. The next call retries.
     if (verdict.kind === "fine") core.step({ kind: "proposeConfChange", change: leave });
     else this.#logger.info({ group: group.group, verdict }, "a joint configuration cannot be left yet");
     this.#agenda.mark(group);
   }
 }
 
-/** What `change` makes of the group's configuration; undefined when that cannot take it, an earlier one being void. */
+/** Returns the configuration after `change`, or undefined if the change is invalid, as after an earlier void change. */
 function preview(group: Group, change: ConfChange): ConfState | undefined {
   try {
     return group.core.previewConfChange(change);

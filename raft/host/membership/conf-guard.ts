@@ -3,21 +3,22 @@ import type { ConfState } from "#raft/core";
 import type { Group } from "../group/group.ts";
 import type { Liveness } from "../liveness/liveness.ts";
 
-/** A voter this far behind the leader's log still counts as caught up: what comes in while it is asked. */
+/** A voter that lags by at most this many entries counts as caught up, which allows for entries in flight. */
 const lagEntriesMax = 256;
 
-/** `transfer`: the change would end this leader's own membership, so another must lead first. */
+/** `transfer` means that the change would remove this leader, so leadership must move first. */
 type ConfVerdict =
   | { readonly kind: "fine" }
   | { readonly kind: "refused"; readonly problem: string }
   | { readonly kind: "transfer"; readonly problem: string };
 
 /**
- * R10: what a leader refuses to propose. A group never rests at an even size; the configuration that a change
- * leads to needs a quorum of live, caught-up voters in each half, else the group could neither go on nor go
- * back; and a leader never removes itself. Where it is the whole outgoing half nobody else could lead yet, so
- * there it may enter the joint state, and hands over inside.
- * @param next - the configuration right after the change (joint or not)
+ * Checks a configuration change before the leader proposes it (R10).
+ * - The resulting number of voters must be odd.
+ * - Each half of the result needs a quorum of live, caught-up voters, or the group could neither proceed nor revert.
+ * - A leader never removes itself. If it is the only outgoing voter, no other replica can lead yet, so it may enter the
+ *   joint configuration and transfer leadership there.
+ * @param next - the configuration immediately after the change, joint or not
  */
 export function judgeConfChange(
   group: Group,

@@ -6,12 +6,12 @@ import type { Liveness } from "../liveness/liveness.ts";
 import type { RoomToGrow } from "../types.ts";
 import type { HandOver } from "./leader-transfer.ts";
 
-/** Whether there is room for what a group writes, on the disks of its replicas (R36, R39; ADR 12). */
+/** Tracks whether the disks of a group's replicas have space for more writes (R36, R39; ADR 12). */
 export class GroupRoom {
   readonly #liveness: Liveness;
   readonly #health: Health;
   readonly #handOver: HandOver;
-  /** Groups that keep entries back from somebody. */
+  /** Groups in which replication to some follower is paused. */
   readonly #keeping: WeakSet<Group> = new WeakSet();
 
   constructor(parts: {
@@ -24,7 +24,7 @@ export class GroupRoom {
     this.#handOver = parts.handOver;
   }
 
-  /** Of a group that is led here. Costs nothing while all disks have room. */
+  /** The space status of a group that this node leads. Takes constant time while no disk is full. */
   of(group: Group): RoomToGrow {
     const { ailment } = this.#health;
     if (ailment === "low_space" || ailment === "no_space")
@@ -33,8 +33,8 @@ export class GroupRoom {
   }
 
   /**
-   * Once a tick: followers without room get no entries as long as the group commits without them. Whoever leads next knows it
-   * beforehand, or its first message would bring them all that they lack.
+   * Pauses replication to followers whose disks are full, provided that the other voters form a quorum. Runs on every
+   * tick, on followers too: a newly elected leader would otherwise send the full follower its backlog at once.
    */
   tend(group: Group): void {
     const isKeeping = this.#keeping.has(group);
@@ -51,7 +51,7 @@ export class GroupRoom {
     else this.#keeping.delete(group);
   }
 
-  /** Whether those that are live and have room are a quorum, this replica counted in any case. */
+  /** Whether this replica and the live replicas with free space form a quorum. */
   #commitsWithout(group: Group): boolean {
     const { voters, outgoing } = group.conf;
     return isQuorum(voters, outgoing, (id) => {

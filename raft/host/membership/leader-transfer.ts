@@ -7,7 +7,7 @@ import type { Agenda } from "../group/scheduler.ts";
 import type { Failover } from "../liveness/failover.ts";
 import { type Liveness, mostReluctant } from "../liveness/liveness.ts";
 
-/** Gives leaderships to other replicas (thesis 3.10). */
+/** Transfers leadership to other replicas (Raft thesis, section 3.10). */
 export class HandOver {
   readonly #registry: Registry;
   readonly #agenda: Agenda;
@@ -30,9 +30,9 @@ export class HandOver {
   }
 
   /**
-   * Asks the group's leader, this one or another, to let `to` lead. Not on a node that is draining (R35), has a sick
-   * disk (R39) or seems gone, unless this one is worse off: the leader takes no proposals until the target leads or an
-   * election timeout is over.
+   * Asks the group's leader, local or remote, to transfer leadership to `to`. Does nothing if the target is suspected,
+   * or if it is draining (R35) or unhealthy (R39) and this node is not worse off. A failed transfer is costly: the
+   * leader rejects proposals for up to an election timeout.
    */
   transfer(group: Group, to: ReplicaId): void {
     const node = group.members.nodeOf(to);
@@ -50,13 +50,15 @@ export class HandOver {
     this.#agenda.mark(group);
   }
 
-  /** Gives leadership to one who stays a voter in `next`: this replica leaves, so a sick disk there is no reason not to. */
+  /**
+   * Transfers leadership to a voter of `next`. This replica is leaving, so a target with an unhealthy disk is allowed.
+   */
   toVoterOf(group: Group, next: ConfState): void {
     const to = this.#successor(group, mostReluctant, next.voters);
     if (to !== undefined) this.#ask(group, to);
   }
 
-  /** R35, R39: gives away every leadership that another live voter should rather have. */
+  /** Transfers every leadership for which a live voter has a lower leader penalty (R35, R39). */
   all(): void {
     for (const group of this.#registry.all()) {
       const to = this.#successor(group, this.#failover.reluctance);
@@ -66,12 +68,12 @@ export class HandOver {
     }
   }
 
-  /** Whether another live voter should rather lead. */
+  /** Whether this replica leads and a live voter has a lower leader penalty. */
   givesAway(group: Group): boolean {
     return this.#successor(group, this.#failover.reluctance) !== undefined;
   }
 
-  /** Groups this node leads although another live voter should. */
+  /** The number of groups whose leadership has yet to be transferred. */
   get left(): number {
     let count = 0;
     for (const group of this.#registry.all()) if (this.givesAway(group)) count += 1;
@@ -79,10 +81,9 @@ export class HandOver {
   }
 
   /**
-   * The live voter that wants to lead most, and of equals has the longest log; undefined when none could lead in this
-   * leader's stead.
-   * @param limit - only one whose reluctance is below
-   * @param among - only one of these
+   * Picks the live voter with the lowest leader penalty, breaking ties by the longest log.
+   * @param limit - the voter's penalty must be below this
+   * @param among - if given, the voter must be one of these
    */
   #successor(group: Group, limit: number, among?: readonly ReplicaId[]): ReplicaId | undefined {
     if (limit === 0 || group.core.role !== "leader") return undefined;

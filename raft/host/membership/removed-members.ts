@@ -14,17 +14,17 @@ interface Member {
 
 interface Removed {
   readonly node: NodeId;
-  /** The entry that removed it. */
+  /** Index of the entry that removed the member. */
   readonly index: number;
   readonly sinceMs: number;
-  /** What it is known to have. */
+  /** The highest index that the member is known to have. */
   match: number;
 }
 
 /**
- * Catch-up of removed members (R10): such a one is no follower any more, so nothing would bring it the entry that
- * removed it; it would campaign in vain until it asks placement (R34). For a minute the leader that removed it
- * sends it the log up to that entry, in plain appends beside the core, which knows it no longer.
+ * Replicates the removal entry to removed members (R10). The core no longer tracks them, so they would not learn of
+ * their removal, and would campaign in vain until they ask placement (R34). For one minute, the leader that removed a
+ * member sends it the log up to that entry, bypassing the core.
  */
 export class RemovedMembers {
   readonly #outbox: Outbox;
@@ -36,7 +36,7 @@ export class RemovedMembers {
     this.#clock = clock;
   }
 
-  /** The members as a leader knows them right before a change; undefined on others, who tell nobody. */
+  /** Captures the leader's view of the members before a change is applied. Returns undefined on other roles. */
   before(group: Group): ReadonlyMap<ReplicaId, Member> | undefined {
     if (group.core.role !== "leader") return undefined;
     const members = new Map<ReplicaId, Member>();
@@ -47,7 +47,7 @@ export class RemovedMembers {
     return members;
   }
 
-  /** The entry at `index` is in force now: whoever of `before` is no member any more is to be told. */
+  /** Starts catching up the members of `before` that the entry at `index` removed. */
   remember(group: Group, before: ReadonlyMap<ReplicaId, Member>, index: number): void {
     const members = group.members.all();
     const removed = this.#removed.get(group) ?? new Map<ReplicaId, Removed>();
@@ -58,7 +58,7 @@ export class RemovedMembers {
     if (removed.size > 0) this.#removed.set(group, removed);
   }
 
-  /** Once a second. */
+  /** Runs once per second. */
   tick(nowMs: number): void {
     for (const [group, removed] of this.#removed) {
       if (group.closed || group.core.role !== "leader") removed.clear();
@@ -76,7 +76,7 @@ export class RemovedMembers {
     const { node, index, match } = member;
     const logTerm = group.log.term(match);
     const entries = group.log.entries(match + 1, index + 1, bytesMax);
-    // Compacted meanwhile: it has to ask placement.
+    // The entries were compacted, so the member has to ask placement.
     if (logTerm === undefined || entries === undefined) {
       removed.delete(to);
       return;
@@ -95,7 +95,7 @@ export class RemovedMembers {
     this.#outbox.add(node, group.group, message);
   }
 
-  /** The core ignores answers of those who are no members; this takes them. */
+  /** Handles append responses from removed members, which the core ignores. */
   onMessage(group: Group, message: Message): void {
     if (this.#removed.size === 0) return;
     const removed = this.#removed.get(group);

@@ -14,7 +14,7 @@ export interface Creation {
   readonly done: (result: "created" | "exists" | "tombstone") => void;
 }
 
-/** First replicas of new groups, made by placement's order: synced before they are acknowledged (R5). */
+/** Creates the initial replicas of new groups at placement's request. Each is synced before it is acknowledged (R5). */
 export class Creations {
   readonly #engine: Engine;
   readonly #registry: Registry;
@@ -23,7 +23,7 @@ export class Creations {
   readonly #agenda: Agenda;
   readonly #answers: Answers;
   #unwritten: Creation[] = [];
-  /** Ordered and not yet open, with what is to happen then. */
+  /** Groups that were requested but are not open yet, with the callbacks to run afterwards. */
   readonly #underWay: Map<GroupId, (() => void)[]> = new Map();
 
   constructor(parts: {
@@ -50,7 +50,7 @@ export class Creations {
     return this.#underWay.has(group);
   }
 
-  /** Runs `then` once the replica that is being made is there. */
+  /** Runs `then` after the pending creation of `group` completes. */
   whenDone(group: GroupId, then: () => void): void {
     this.#underWay.get(group)?.push(then);
   }
@@ -58,19 +58,19 @@ export class Creations {
   begin(creation: Creation): void {
     const { group } = creation.init;
     if (this.#underWay.has(group)) {
-      // The earlier order decides: by then this one finds a replica there.
+      // The earlier request wins; this one will then find an existing replica.
       this.whenDone(group, () => this.begin(creation));
       return;
     }
     this.#underWay.set(group, []);
-    // Over rows of a removed replica a new one would wake up with its log and its votes.
+    // Wait until a removed replica's rows are deleted, or the new replica would inherit its log and vote.
     this.#removals.whenCleared(group, () => {
       this.#unwritten.push(creation);
       this.#agenda.schedule();
     });
   }
 
-  /** Puts first states in the turn's batch, which must then be synced if there are any. */
+  /** Adds the initial states to the turn's batch, which must be synced if any are returned. */
   collect(batch: Batch): readonly Creation[] {
     const creations = this.#unwritten;
     this.#unwritten = [];
@@ -89,7 +89,7 @@ export class Creations {
     return true;
   }
 
-  /** The first states are durable. */
+  /** Opens the replicas once their initial states are durable. */
   written(creations: readonly Creation[]): void {
     for (const { init, done } of creations) {
       const group = this.#opener.open(init.group, init.replica);
@@ -105,7 +105,7 @@ export class Creations {
     for (const then of waiting) this.#answers.add(then);
   }
 
-  /** The host stops: what was ordered and not written will be ordered again. */
+  /** Called when the host stops. Placement requests the unwritten replicas again. */
   abandon(): void {
     for (const { done } of this.#unwritten) this.#answers.add(() => done("exists"));
     this.#unwritten = [];

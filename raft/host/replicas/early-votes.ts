@@ -1,9 +1,9 @@
 import type { GroupId, ReplicaId } from "#proto";
 import type { Message } from "#raft/core";
 
-/** Kept at most; beyond, the oldest go. They are retried by design. */
+/** Beyond this many requests, the oldest are dropped. Candidates retry anyway. */
 const keptMax = 256;
-/** ms; an election has gone on by then. */
+/** After this long, the election has moved on. */
 const keptMs = 1_000;
 
 interface Vote {
@@ -12,9 +12,9 @@ interface Vote {
 }
 
 /**
- * Vote requests for a split's child that this node has not applied yet: the parent's leader asks for them in
- * the same turn in which it says that the split is committed. Without them the child would wait for an
- * election timeout (TiKV keeps them likewise).
+ * Buffers vote requests for the child of a split that this node has not applied yet. The parent's leader sends them in
+ * the same turn as the split's commit. Dropping them would leave the child leaderless for an election timeout. TiKV
+ * buffers them too.
  */
 export class EarlyVotes<T extends Vote> {
   #kept: { readonly vote: T; readonly atMs: number }[] = [];
@@ -26,7 +26,7 @@ export class EarlyVotes<T extends Vote> {
     this.#kept.push({ vote, atMs: nowMs });
   }
 
-  /** Those for a replica that is there now. */
+  /** Removes and returns the requests for a replica that now exists. */
   take(group: GroupId, replica: ReplicaId, nowMs: number): T[] {
     if (this.#kept.length === 0) return [];
     const fresh = this.#kept.filter(({ atMs }) => nowMs - atMs < keptMs);

@@ -11,8 +11,8 @@ import type { Opener } from "./opener.ts";
 import type { Removals } from "./removal.ts";
 
 /**
- * Ends replicas of groups that others take over: by an entry of the other's log, in the batch that applies it,
- * or under a snapshot of the other.
+ * Removes the replica of a group that is merged into another. This happens in the batch that applies the target group's
+ * merge entry, or in the batch that starts installing a snapshot of the target group.
  */
 export class MergeTakeover {
   readonly #registry: Registry;
@@ -30,7 +30,7 @@ export class MergeTakeover {
     readonly installs: Installs;
     readonly answers: Answers;
     readonly apply: (group: Group, entries: readonly Entry[], tx: OverlayBatch) => void;
-    /** Tells who waits for a closed replica, and stops its snapshots. */
+    /** Fails the pending requests of a closed replica and aborts its snapshots. */
     readonly release: (group: Group) => void;
   }) {
     this.#registry = parts.registry;
@@ -42,7 +42,7 @@ export class MergeTakeover {
     this.#release = parts.release;
   }
 
-  /** For the entries applied into `tx`. */
+  /** Returns the `TakeOver` for entries that are applied to `tx`. */
   into(tx: OverlayBatch): TakeOver {
     return (id, at, leftover) => {
       const group = this.#registry.get(id);
@@ -55,7 +55,9 @@ export class MergeTakeover {
     };
   }
 
-  /** Every replica holds the log up to there, and it is committed, whatever this one has heard of that. */
+  /**
+   * Applies the log up to `index`. Every replica has these entries, and they are committed even if it does not know.
+   */
   #catchUp(group: Group, { index, term }: { index: number; term: number }, tx: OverlayBatch): void {
     const { log, group: id } = group;
     const from = log.applied.index + 1;
@@ -70,13 +72,13 @@ export class MergeTakeover {
   }
 
   /**
-   * A snapshot of `group` is about to be installed: what ended in it ends here too, in the same batch, and
-   * leaves to the install what that will clear.
+   * Called before a snapshot of `group` is installed. Removes, in the same batch, the replicas of groups that were
+   * merged into it. Rows within `ranges` are left for the install to delete.
    */
   under(group: Group, takenOver: readonly GroupId[], ranges: readonly Range[]): void {
     for (const id of takenOver) {
       const ended = this.#registry.get(id);
-      // One that is being installed itself, and so lies elsewhere, goes when placement says so.
+      // A replica that is installing its own snapshot covers other ranges. Placement removes it later.
       if (ended === undefined || ended === group || ended.installing) continue;
       this.#opener.close(ended);
       this.#removals.begin(ended, () => {}, ranges);

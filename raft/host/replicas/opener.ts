@@ -10,7 +10,6 @@ import type { Failover } from "../liveness/failover.ts";
 import { LogStore } from "../log/log-store.ts";
 import type { HostOptions } from "../options.ts";
 
-/** What a replica is made of, and who is told of it. */
 interface OpenerParts
   extends Pick<
     HostOptions,
@@ -22,7 +21,7 @@ interface OpenerParts
   readonly failover: Failover;
 }
 
-/** Opens replicas whose rows are on disk, and closes them. */
+/** Opens and closes replicas whose state is on disk. */
 export class Opener {
   readonly #parts: OpenerParts;
   readonly #readIds: ReadIds;
@@ -33,12 +32,12 @@ export class Opener {
     this.#readIds = new ReadIds(parts.boot);
   }
 
-  /** The host starts: no replica votes for an election timeout from now on (R17). */
+  /** Records the host's start time. No replica votes for an election timeout after it (R17). */
   start(): void {
     this.#startedMs = this.#parts.clock.nowMs();
   }
 
-  /** @returns undefined where this node is to have no such group */
+  /** @returns undefined if the state machine factory declines the group */
   open(id: GroupId, replica: ReplicaId): Group | undefined {
     const { engine, factory, makeCore, clock, limits, timing } = this.#parts;
     const { registry, agenda, answers, failover } = this.#parts;
@@ -63,14 +62,14 @@ export class Opener {
     registry.add(group);
     agenda.open(group);
     const { voters, outgoing } = group.conf;
-    // A lone voter has nobody to wait for.
+    // A sole voter need not wait for an election timeout.
     if (voters.length === 1 && voters[0] === replica && outgoing.length === 0) {
       failover.campaignLater(group, 0);
     }
     return group;
   }
 
-  /** From now on there is no such replica; who waits for it is still to be told. */
+  /** Unregisters the replica. The caller must still fail its pending requests. */
   close(group: Group): void {
     group.close();
     this.#parts.registry.remove(group);

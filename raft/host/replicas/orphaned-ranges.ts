@@ -7,9 +7,9 @@ import type { Clearing } from "./range-cleaner.ts";
 const leftoverRows = tagRange(metaTags.hostLeftover);
 
 /**
- * Rows of split children that this node is not to have: the parent gave them up, no replica here took them.
- * They are named in a row of their own, in the batch of the split, and go in slices (R13), over a crash too.
- * Until then no snapshot may come to lie among them (R5).
+ * Deletes the rows of split children that have no replica on this node. The split's batch records their ranges, so the
+ * deletion resumes after a crash. It runs in slices (R13), and overlapping snapshots are rejected until it completes
+ * (R5).
  */
 export class Leftovers {
   readonly #engine: Engine;
@@ -21,7 +21,7 @@ export class Leftovers {
     this.#clearing = clearing;
   }
 
-  /** Takes up what a crash has left undone. */
+  /** Resumes the deletions that a crash interrupted. */
   resume(): void {
     const { rows } = this.#engine.scan(leftoverRows, { limit: Number.MAX_SAFE_INTEGER });
     for (let i = 0; i + 1 < rows.length; i += 2) {
@@ -30,7 +30,7 @@ export class Leftovers {
     }
   }
 
-  /** `tx` is about to be written; the clearing begins after that. */
+  /** Records the ranges in `tx`. Deletion starts after `tx` is written. */
   add(tx: Pick<Batch, "put">, group: GroupId, ranges: readonly Range[]): void {
     tx.put("meta", leftoverRow(group), leftoverValue(ranges));
     this.#begin(group, [...ranges]);

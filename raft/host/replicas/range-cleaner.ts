@@ -8,7 +8,7 @@ import { deleteSlice, inSlices } from "../io/slices.ts";
 import type { Writer } from "../io/writer.ts";
 import { installedRanges } from "../snapshots/rows.ts";
 
-/** Deletes rows that are nobody's any more, in slices (R13), clipped to what no live replica here holds (R34). */
+/** Deletes unowned rows in slices (R13), skipping any range that a live local replica owns (R34). */
 export class Clearing {
   readonly #engine: Engine;
   readonly #clock: Clock;
@@ -34,9 +34,9 @@ export class Clearing {
   }
 
   /**
-   * Begins now.
-   * @param ranges - what is left; the list shrinks as rows go
-   * @param finish - adds to the last batch what says that all is gone
+   * Starts deleting immediately.
+   * @param ranges - the ranges to delete; the array shrinks as rows are deleted
+   * @param finish - records the completion in the last batch
    */
   run(ranges: Range[], finish: (batch: Batch) => void): void {
     inSlices(this.#clock, this.#failStop, () => {
@@ -49,12 +49,12 @@ export class Clearing {
     });
   }
 
-  /** Begins once the batch that is being put together, and names the rows, is written. */
+  /** Like `run`, but starts after the current batch, which records the ranges, has been written. */
   runSoon(ranges: Range[], finish: (batch: Batch) => void): void {
     this.#clock.soon(() => this.#failStop.guarded(() => this.run(ranges, finish)));
   }
 
-  /** One slice of the first range, which goes off the list once it is empty. */
+  /** Deletes one slice of the first range, and removes the range from the list once it is empty. */
   #clearSlice(ranges: Range[], batch: Batch): void {
     const range = ranges.shift();
     if (range === undefined) return;
@@ -64,13 +64,13 @@ export class Clearing {
     ranges.unshift(...(left === undefined ? rest : [{ ...range, start: left.start }]));
   }
 
-  /** Rows of one family that replicas here hold. */
+  /** The ranges of one family that local replicas own. */
   #liveRanges(family: Family): Range[] {
-    // The family of logs is divided by group, not by key.
+    // The `raft` family is partitioned by group, not by key.
     if (family === "raft") return [];
     const ranges: Range[] = [];
     for (const group of this.#registry.all()) {
-      // What an install is putting there the state machine has yet to hear of.
+      // The state machine does not know the ranges of a snapshot that is still being installed.
       const coming = group.installing ? installedRanges(this.#engine, group.group) : [];
       for (const range of [...group.machine.snapshotRanges(), ...coming])
         if (range.family === family) ranges.push(range);

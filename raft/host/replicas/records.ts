@@ -6,7 +6,7 @@ import { type ReplicaRecord, readReplica, replicaRow } from "../log/rows.ts";
 /** All replica records of a node. */
 export const replicaRecords: Range = tagRange(metaTags.hostReplica);
 
-/** The record that keeps a replica of this id from being made: of one with its id or a higher one (R5). */
+/** Returns the record that prevents creating `replica`: one with the same or a higher replica id (R5). */
 export function recordAgainst(engine: Engine, group: GroupId, replica: ReplicaId): ReplicaRecord | undefined {
   const stored = engine.get("meta", replicaRow(group));
   const record = stored === undefined ? undefined : readReplica(stored);

@@ -8,7 +8,7 @@ import { appliedRow, type ReplicaRecord, raftBounds, replicaRow, replicaValue } 
 import { installedRanges, markRow, stagingRange } from "../snapshots/rows.ts";
 import type { Clearing } from "./range-cleaner.ts";
 
-/** What a replica has apart from its state machine's rows. */
+/** The host's own rows for a replica, excluding those of its state machine. */
 function ownRanges(group: GroupId): Range[] {
   const log: Range = { family: "raft", ...raftBounds(group) };
   return [log, rowRange("meta", markRow(group)), stagingRange(group), rowRange("meta", appliedRow(group))];
@@ -17,16 +17,16 @@ function ownRanges(group: GroupId): Range[] {
 export interface Removal {
   readonly group: GroupId;
   readonly replica: ReplicaId;
-  /** What is left to clear; also in the tombstone, so that a crash in between leaves no rows behind. */
+  /** The ranges still to delete. The tombstone lists them too, so that deletion resumes after a crash. */
   readonly ranges: Range[];
   readonly spared: readonly Range[];
   readonly waiting: (() => void)[];
 }
 
 /**
- * Replicas that leave for good. The tombstone goes in a turn's synced batch, behind every write under way for
- * the replica; only then its rows go, slice by slice (R34, R13), clipped to what no live replica holds. Until
- * they are gone no other replica of the group is made here: it would find the log and votes of the removed one.
+ * Removes replicas permanently. The tombstone is written in a turn's synced batch, after all in-flight writes of the
+ * replica. Only then are its rows deleted, in slices and skipping those of live replicas (R34, R13). Until the deletion
+ * completes, no other replica of the group is created here, because it would inherit the log and vote.
  */
 export class Removals {
   readonly #engine: Engine;
@@ -56,7 +56,7 @@ export class Removals {
     return this.#unwritten.length > 0;
   }
 
-  /** Runs `then` when the rows are gone; at once when they are. */
+  /** Runs `then` after the replica's rows are deleted, or immediately if no removal is pending. */
   whenCleared(group: GroupId, then: () => void): void {
     const removal = this.#underWay.get(group);
     if (removal === undefined) then();
@@ -64,8 +64,8 @@ export class Removals {
   }
 
   /**
-   * Removes a replica that was closed: its tombstone goes in the next batch of a turn.
-   * @param spared - what an install that goes into the same batch clears itself, and then fills
+   * Starts removing a closed replica. Its tombstone goes into the next turn's batch.
+   * @param spared - ranges that a snapshot install in the same batch deletes and refills itself
    */
   begin({ group, replica, machine }: Group, done: () => void, spared: readonly Range[] = []): void {
     const ranges = [...machine.snapshotRanges()];
@@ -76,9 +76,9 @@ export class Removals {
   }
 
   /**
-   * Likewise, with the tombstone in `tx`, which is about to be written, synced or not: whatever survives of the
-   * clearing that follows, the tombstone and what came with it survive too.
-   * @param leftover - of the state machine's rows, those that nobody takes over
+   * Like `begin`, but writes the tombstone to `tx`, which need not be synced. Writes are ordered, so if any of the
+   * later deletions survives a crash, `tx` does too.
+   * @param leftover - the state machine's rows that no other group takes over
    */
   beginIn(tx: Pick<Batch, "put">, { group, replica }: Group, leftover: readonly Range[]): void {
     const ranges = [...leftover, ...ownRanges(group)];
@@ -86,12 +86,12 @@ export class Removals {
     this.resume(group, { replica, state: "tombstone", ranges });
   }
 
-  /** Puts the tombstones in the turn's batch, which must then be synced. */
+  /** Adds the tombstones to the turn's batch, which must be synced if any are returned. */
   collect(batch: Batch): readonly Removal[] {
     const removals = this.#unwritten;
     this.#unwritten = [];
     for (const { group, replica, ranges, spared } of removals) {
-      // Read only now that every write of the replica is in the engine: an install may have been under way.
+      // Read the install marker only now that all the replica's writes are in the engine.
       const left = [...ranges, ...installedRanges(this.#engine, group), ...ownRanges(group)];
       ranges.splice(0, ranges.length, ...left.flatMap((range) => subtract(range, spared)));
       batch.put("meta", replicaRow(group), replicaValue({ replica, state: "tombstone", ranges }));
@@ -99,14 +99,14 @@ export class Removals {
     return removals;
   }
 
-  /** The tombstones are durable. */
+  /** Starts deleting rows once the tombstones are durable. */
   written(removals: readonly Removal[]): void {
     for (const removal of removals) {
       this.#clearing.run(removal.ranges, (batch) => this.#cleared(removal, batch));
     }
   }
 
-  /** A tombstone whose rows may not all be gone: found at the start, or about to be written. */
+  /** Starts deleting the rows of a tombstone that was found at start-up or is about to be written. */
   resume(group: GroupId, { replica, ranges }: ReplicaRecord): void {
     if (ranges === undefined) return;
     const removal: Removal = { group, replica, ranges: [...ranges], spared: [], waiting: [] };
@@ -114,12 +114,12 @@ export class Removals {
     this.#clearing.runSoon(removal.ranges, (batch) => this.#cleared(removal, batch));
   }
 
-  /** Rows of removed replicas that are still to be cleared. */
+  /** The ranges of removed replicas that are not yet deleted. */
   rangesLeft(): Range[] {
     return [...this.#underWay.values()].flatMap((removal) => removal.ranges);
   }
 
-  /** The tombstone itself stays for good. */
+  /** Clears the tombstone's ranges. The tombstone itself is permanent. */
   #cleared({ group, replica, waiting }: Removal, batch: Batch): void {
     batch.put("meta", replicaRow(group), replicaValue({ replica, state: "tombstone" }));
     this.#underWay.delete(group);

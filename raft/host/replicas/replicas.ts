@@ -14,7 +14,7 @@ import type { Leftovers } from "./orphaned-ranges.ts";
 import { recordAgainst, replicaRecords } from "./records.ts";
 import type { Removals } from "./removal.ts";
 
-/** Which replicas this node has: those on its disk, those a leader's message brings, less those that are removed. */
+/** Manages the set of local replicas: opens stored ones, creates them for leaders' messages, and removes them. */
 export class Replicas {
   readonly #engine: Engine;
   readonly #factory: StateMachineFactory;
@@ -37,7 +37,7 @@ export class Replicas {
     readonly creations: Creations;
     readonly removals: Removals;
     readonly leftovers: Leftovers;
-    /** Tells who waits for a closed replica, and stops its snapshots. */
+    /** Fails the pending requests of a closed replica and aborts its snapshots. */
     readonly release: (group: Group) => void;
   }) {
     this.#engine = parts.engine;
@@ -52,7 +52,7 @@ export class Replicas {
     this.#release = parts.release;
   }
 
-  /** At the start: opens what is there, and goes on clearing what is not any more. */
+  /** Opens the stored replicas at start-up, and resumes interrupted deletions. */
   openStored(): void {
     const { rows } = this.#engine.scan(replicaRecords, { limit: Number.MAX_SAFE_INTEGER });
     for (let i = 0; i + 1 < rows.length; i += 2) {
@@ -65,8 +65,8 @@ export class Replicas {
   }
 
   /**
-   * The group a message is for. A replica is made from a message only by a leader's word, as a learner that
-   * votes nowhere before it has a configuration, and never where one of that or a higher id was (R5).
+   * Returns the replica that a message addresses, creating it if necessary. Only a leader's message creates a replica,
+   * and never if one with the same or a higher id existed here. It cannot vote until it has a configuration (R5).
    */
   forMessage(
     id: GroupId,
@@ -98,20 +98,20 @@ export class Replicas {
   }
 
   /**
-   * Whether rows of another replica, or of a removed one that are not cleared yet, lie in `ranges` (R5).
-   * @param takenOver - groups that have ended in this one: theirs are its own by now
+   * Whether `ranges` overlap another replica, or the undeleted rows of a removed one (R5).
+   * @param takenOver - groups that were merged into this one, whose rows it may replace
    */
   isTaken(id: GroupId, ranges: readonly Range[], takenOver: readonly GroupId[]): boolean {
     if (anyOverlap(ranges, [...this.#removals.rangesLeft(), ...this.#leftovers.rangesLeft()])) return true;
     for (const group of this.#registry.all()) {
       if (group.group === id || !anyOverlap(ranges, group.machine.snapshotRanges())) continue;
-      // What an install is putting there is not to be cleared by another's.
+      // One install must not delete the rows that another is writing.
       if (group.installing || !takenOver.includes(group.group)) return true;
     }
     return false;
   }
 
-  /** Removes a replica for good; one that is being made, once it is there. `done` once its rows are gone. */
+  /** Removes a replica permanently, after any pending creation. Calls `done` once its rows are deleted. */
   remove(id: GroupId, done: () => void): void {
     if (this.#creations.isUnderWay(id)) {
       this.#creations.whenDone(id, () => this.remove(id, done));

@@ -23,17 +23,19 @@ import type { Leftovers } from "./orphaned-ranges.ts";
 interface Unopened {
   readonly group: GroupId;
   readonly replica: ReplicaId;
-  /** This node leads the parent: its replica begins at once, so that the keys hardly lack a leader. */
+  /**
+   * True if this node leads the parent. The child then campaigns at once, which minimises its time without a leader.
+   */
   readonly campaign: boolean;
 }
 
-/** Ticks after which a child that still has no leader asks again: its other voters apply the split later. */
+/** Ticks at which a leaderless child campaigns. It retries because the other voters apply the split later. */
 const campaignTicks = [0, 1, 2, 4, 8] as const;
 
 /**
- * The children of splits (R5). Their first states go into the batch that also holds the parent's change, so
- * that a crash leaves both or neither; then they open, in the same turn. Where this node is not to have a
- * child (any more), the rows that the parent gives up are nobody's and go.
+ * Creates the children of splits (R5). Their initial states share a batch with the parent's change, so a crash keeps
+ * both or neither, and they open in the same turn. If this node must not have a replica of the child, the rows that the
+ * parent gave up are deleted.
  */
 export class SplitChildren {
   readonly #logger: Logger;
@@ -52,7 +54,7 @@ export class SplitChildren {
     readonly leftovers: Leftovers;
     readonly agenda: Agenda;
     readonly failover: Failover;
-    /** A child is there. */
+    /** Called after a child is opened. */
     readonly opened: (group: Group) => void;
   }) {
     this.#logger = parts.logger;
@@ -64,7 +66,7 @@ export class SplitChildren {
     this.#opened = parts.opened;
   }
 
-  /** The parent's entry was applied into `tx`. */
+  /** Writes the children of the parent's entry that was just applied to `tx`. */
   write(parent: Group, tx: OverlayBatch): void {
     for (const child of parent.machine.takeChildren?.() ?? []) this.#write(parent, child, tx);
   }
@@ -74,7 +76,7 @@ export class SplitChildren {
     const stored = tx.get("meta", replicaRow(group));
     const record = stored === undefined ? undefined : readReplica(stored);
     if (this.#hasState(group, tx)) {
-      // It came by a snapshot: its rows are its own, and its log goes on from there.
+      // The child already received a snapshot. It owns its rows, and its log continues from the snapshot.
       this.#logger.warn({ group, replica, record }, "a split met a replica that has its state already");
       return;
     }
@@ -86,17 +88,17 @@ export class SplitChildren {
     }
     tx.put("meta", replicaRow(group), replicaValue({ replica, state: "live" }));
     writeTruncated(tx, group, { index, term });
-    // A leader's message may have come before: then its term is there, and must not be forgotten (R5).
+    // Keep an existing hard state: a leader's message may already have raised the term (R5).
     if (tx.get("raft", hardStateRow(group)) === undefined)
       tx.put("raft", hardStateRow(group), hardStateValue({ term, vote: 0, commit: index }));
     tx.put("meta", appliedRow(group), appliedValue({ index, term, conf }));
     rows(tx);
     this.#unopened.push({ group, replica, campaign: parent.core.role === "leader" });
-    // The child elects nobody before the followers have applied the split too.
+    // The child cannot elect a leader until the followers have applied the split too.
     parent.core.shareCommit();
   }
 
-  /** Whether a replica here has been given its state, or is about to be. */
+  /** Whether the local replica of `group` is initialised, or is about to be initialised by a snapshot. */
   #hasState(group: GroupId, tx: OverlayBatch): boolean {
     const open = this.#registry.get(group);
     if (open !== undefined && (open.initialised || open.installing || open.core.hasSnapshot)) return true;
@@ -107,7 +109,7 @@ export class SplitChildren {
     );
   }
 
-  /** Opens what has been written. */
+  /** Opens the children that have been written. */
   open(): void {
     if (this.#unopened.length === 0) return;
     const unopened = this.#unopened;
@@ -116,7 +118,7 @@ export class SplitChildren {
   }
 
   #open({ group: id, replica, campaign }: Unopened): void {
-    // One that a leader's message has met gives way: it had no state, and its term is on disk.
+    // Replace an uninitialised replica that a leader's message created. Its only state is its term, which is on disk.
     const met = this.#registry.get(id);
     if (met !== undefined) this.#opener.close(met);
     const group = this.#opener.open(id, replica);

@@ -8,24 +8,25 @@ import type { ReplicaInit } from "../types.ts";
 import { replicaRecords } from "./records.ts";
 
 /**
- * Replicas on the disk of a node that does not run: what is there, and how one goes on without a quorum of the others.
- * For the recovery of clusters that have lost too many nodes, and for nothing else.
+ * Offline access to the replicas of a stopped node. Used only to recover a cluster that has lost its quorum.
  * @module
  */
 
 export interface StoredReplica {
   readonly group: GroupId;
   readonly replica: ReplicaId;
-  /** As of what is applied; without voters the replica has no state yet. */
+  /** The applied configuration. It has no voters if the replica is uninitialised. */
   readonly conf: ConfState;
   readonly applied: number;
-  /** The end of the log: whose is the newest by this has all that any other is known to have committed. */
+  /**
+   * The last log entry. The replica with the most up-to-date log has every entry that any other knows to be committed.
+   */
   readonly last: { readonly index: number; readonly term: number };
-  /** A snapshot is being put in its place: its rows are not whole before the node has run again (R4). */
+  /** A snapshot install was interrupted. The rows are incomplete until the node runs again (R4). */
   readonly installing: boolean;
 }
 
-/** All replicas here that were not removed, by group. */
+/** Lists the replicas that have not been removed, ordered by group. */
 export function storedReplicas(engine: Engine): readonly StoredReplica[] {
   const { rows } = engine.scan(replicaRecords, { limit: Number.MAX_SAFE_INTEGER });
   const found: StoredReplica[] = [];
@@ -47,7 +48,7 @@ export function storedReplicas(engine: Engine): readonly StoredReplica[] {
   return found;
 }
 
-/** Data of the last entry that is not applied yet and has any; undefined where there is none. */
+/** Returns the data of the last unapplied, non-empty normal entry, if there is one. */
 export function lastUnapplied(
   engine: Engine,
   { group, applied, last }: StoredReplica,
@@ -61,9 +62,8 @@ export function lastUnapplied(
 }
 
 /**
- * The replica becomes the only voter of its group. It elects itself when the node starts, and has then committed its
- * whole log.
- * @param more - data of normal entries behind the last one of the log
+ * Makes the replica the only voter of its group. When the node starts, it elects itself and commits its whole log.
+ * @param more - data of normal entries to append to the log
  */
 export function leaveAlone(
   engine: Engine,
@@ -86,7 +86,7 @@ export function loneVoter(replica: ReplicaId): ConfState {
   return { voters: [replica], outgoing: [], learners: [], learnersNext: [], autoLeave: false };
 }
 
-/** Writes the first rows of a new group's replica (R5). */
+/** Writes the initial rows of a new group's replica (R5). */
 export function writeFirstReplica(
   engine: Engine,
   batch: Batch,

@@ -11,7 +11,7 @@ import { appliedRow, appliedValue } from "../log/rows.ts";
 import { markRow, stagingRow } from "./rows.ts";
 import { decodeBlock, decodeEnd } from "./wire.ts";
 
-/** Puts received snapshots in the place of what replicas had, behind a synced mark (R4). */
+/** Replaces a replica's state with a received snapshot, after the install marker has been synced (R4). */
 export class Installs {
   readonly #engine: Engine;
   readonly #clock: Clock;
@@ -33,7 +33,7 @@ export class Installs {
     this.#failStop = parts.failStop;
   }
 
-  /** The mark is durable: slice after slice, other groups turning in between (R13). `then` runs at the end. */
+  /** Installs in slices, so that other groups keep running (R13), then calls `then`. The marker must be durable. */
   run(group: Group, then: () => void): void {
     const next = this.#begin(group.group);
     inSlices(this.#clock, this.#failStop, () => {
@@ -47,7 +47,7 @@ export class Installs {
     });
   }
 
-  /** Likewise, at once: what is left to do depends on nothing else. */
+  /** Completes an install synchronously. The remaining work needs only the marker and the staged chunks. */
   finish(group: Group): void {
     const next = this.#begin(group.group);
     while (next()) if (this.#failStop.stopped) return;
@@ -55,9 +55,9 @@ export class Installs {
   }
 
   /**
-   * At the start: goes on with the installs that a crash broke off, then drops what streams had staged, which
-   * nobody will continue. Nothing turns yet, so no slices. After a write that failed nothing is written any more
-   * (R8), so that no loop here would end.
+   * At start-up, completes interrupted installs and deletes the chunks of interrupted streams. No group is running yet,
+   * so there is no need to yield. The loops check for a stop because the engine ignores writes after a failed one (R8),
+   * and they would otherwise never end.
    */
   recover(): void {
     for (;;) {
@@ -83,9 +83,9 @@ export class Installs {
 }
 
 /**
- * The work behind a durable mark, in slices (R13): each call does one and says whether more is left. The old
- * rows go, the staged ones come, then the applied row, and the mark is taken away. A crash begins it anew from
- * the mark and the staged rows, which stay to the end.
+ * Returns a function that runs one slice of an install and returns whether work remains (R13). The install deletes the
+ * old rows, writes the staged rows, and finally writes the applied state and deletes the marker. The marker and the
+ * staged chunks are kept until the end, so that the install can restart after a crash.
  */
 function installer(
   engine: Engine,
@@ -96,7 +96,7 @@ function installer(
   const mark = engine.get("meta", markRow(group));
   invariant(mark !== undefined, `group ${group}: an install without its mark`);
   const end = decodeEnd(mark);
-  // The old ranges and the new are mostly the same: a second scan would step over all deleted rows at once.
+  // The old and new ranges mostly coincide, and a second scan would have to skip all deleted rows in one slice.
   const toClear = disjoint(end.ranges);
   let chunk = 0;
   return () => {

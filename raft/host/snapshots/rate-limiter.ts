@@ -1,20 +1,19 @@
 import type { Cancel, Clock } from "#runtime";
 
-/** What was not used of the rate may be made up for over so long: timers come late, a rest earns no flood. */
+/** Bucket capacity, in ms at the current rate. It makes up for late timers, but allows no large burst after a pause. */
 const burstMs = 20;
-/** A piece that took so much longer than the fastest one has stood in queues that users' requests stand in, too. */
+/** A chunk that takes this much longer than the fastest one was queued, and so were users' requests. */
 const queueMs = 5;
-/** The rate never falls below this part of the limit: what only waited would never be done. */
+/** The minimum rate, as a fraction of the limit. It guarantees that a snapshot completes under load. */
 export const leastShare: number = 1 / 8;
 const firstShare = 1 / 4;
 const slower = 0.9;
 const fasterShare = 1 / 64;
 
 /**
- * Spreads what can wait over time, so that what cannot wait meets only little of it at once (R13): a token
- * bucket that may be overdrawn by one piece. Its rate gives way: below the limit it rises while pieces arrive
- * promptly, and falls while they queue, wherever that is: the sender's loop, the wire, the receiver's loop or
- * disk. The idea is that of LEDBAT (RFC 6817).
+ * Token bucket that keeps snapshot traffic from delaying foreground requests (R13). One chunk may overdraw it. The rate
+ * adapts by delay-based AIMD, as in LEDBAT (RFC 6817). It rises toward the limit while chunks are acknowledged
+ * promptly, and falls while they queue anywhere: in either event loop, on the network or at the receiver's disk.
  */
 export class Pace {
   readonly #clock: Clock;
@@ -26,8 +25,8 @@ export class Pace {
   #cancel: Cancel | undefined;
 
   /**
-   * @param limitPerS - of what is spent; may change at any time
-   * @param resume - called when a piece may go after `mayGo` has said no
+   * @param limitPerS - returns the maximum rate per second, which may change at any time
+   * @param resume - called when sending is allowed again after `maySend` returned false
    */
   constructor(clock: Clock, limitPerS: () => number, resume: () => void) {
     this.#clock = clock;
@@ -37,7 +36,7 @@ export class Pace {
     this.#budget = this.#burst;
   }
 
-  /** Per second, now. */
+  /** The current rate per second. */
   get rate(): number {
     return this.#limitPerS() * this.#share;
   }
@@ -52,7 +51,7 @@ export class Pace {
     this.#budget = Math.min(this.#burst, this.#budget + (rate * (nowMs - this.#refilledMs)) / 1000);
     this.#refilledMs = nowMs;
     if (this.#budget >= 0) return true;
-    // Whole and never nothing: what rounding leaves open must not be waited for again and again at one instant.
+    // Wait a whole number of ms, at least one, so that a rounding error cannot cause repeated zero-length waits.
     const waitMs = Math.max(1, Math.ceil((-this.#budget / rate) * 1000));
     this.#cancel ??= this.#clock.after(waitMs, () => {
       this.#cancel = undefined;
@@ -61,12 +60,11 @@ export class Pace {
     return false;
   }
 
-  /** A piece of so much has gone. */
   spend(amount: number): void {
     this.#budget -= amount;
   }
 
-  /** A piece was acknowledged, so much later than the fastest of its stream. */
+  /** Adjusts the rate for an acknowledgement that took `delayMs` longer than the fastest one of its stream. */
   arrived(laterMs: number): void {
     this.#share =
       laterMs > queueMs ? Math.max(leastShare, this.#share * slower) : Math.min(1, this.#share + fasterShare);

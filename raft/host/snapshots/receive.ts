@@ -20,34 +20,34 @@ import {
 type Chunk = Extract<BulkMessage, { kind: "chunk" }>;
 
 /**
- * Whether rows of another replica lie in these ranges, a removed one's not yet cleared among them (R5).
- * @param takenOver - groups that have ended in this one: theirs are its own by now
+ * Whether `ranges` overlap another replica, or the undeleted rows of a removed one (R5).
+ * @param takenOver - groups that were merged into this one, whose rows it may replace
  */
 type IsTaken = (group: GroupId, ranges: readonly Range[], takenOver: readonly GroupId[]) => boolean;
 
 interface Staging {
   readonly id: string;
   readonly node: NodeId;
-  /** What it said it would take: it brings no other rows. */
+  /** The ranges that the stream declared. Rows outside them are rejected. */
   readonly ranges: readonly Range[];
-  /** Chunks staged so far, which is the sequence awaited. */
+  /** The number of staged chunks, which is also the next expected sequence number. */
   next: number;
   checksum: number;
-  /** All is there; the core is about to be asked, or has taken it. */
+  /** Set once the stream is complete and the snapshot is offered to the core. */
   end?: SnapshotEnd;
   /** Monotonic ms of the last chunk. */
   aliveMs: number;
 }
 
-/** Rows of a stream that has gone silent are given up after this long. */
+/** The staged chunks of a stream are discarded after it has been silent for this long. */
 const silentMs = 60_000;
 
 const overlapsOther = "it overlaps another replica here, or rows that are no replica's";
 
 /**
- * Takes streamed snapshots. Chunks wait in rows of their own beside the state; only when all are there and
- * their checksum holds is the snapshot stepped into the core, and only behind a synced mark does the old
- * state give way. A crash in between finds the mark and goes on from the staged rows (R4).
+ * Receives snapshot streams (R4). Chunks are staged in rows of their own, next to the current state. The snapshot is
+ * stepped into the core only when all chunks have arrived and the checksum matches. The old state is deleted only after
+ * the install marker is synced; after a crash, the install resumes from the marker and the staged chunks.
  */
 export class SnapshotReceiver {
   readonly #engine: Engine;
@@ -74,16 +74,16 @@ export class SnapshotReceiver {
     this.#isTaken = parts.isTaken;
   }
 
-  /** @returns the message to step into the core once the stream is whole */
+  /** @returns the message to step into the core, once the stream is complete */
   onChunk(group: Group, node: NodeId, chunk: Chunk, nowMs: number): Message | undefined {
     const id = group.group;
     let staging = this.#staging.get(id);
-    // What is whole is the core's to take or leave: a newer stream has to wait, or its first chunk would
-    // sweep away what an accepted snapshot is about to be installed from.
+    // A newer stream must wait until the core has accepted or rejected a complete one. Its first chunk would otherwise
+    // discard chunks that are about to be installed.
     const isBusy = group.installing || staging?.end !== undefined;
     if (chunk.sequence === 0 && staging?.id !== chunk.id && !isBusy) {
       this.discard(id);
-      // It is looked at again once all is there: a replica may come to lie there meanwhile.
+      // Checked again when the stream completes, because an overlapping replica may appear meanwhile.
       const { ranges = [], takenOver = [] } = chunk;
       if (this.#overlaps(id, ranges, takenOver)) {
         this.#refuse(node, chunk.id, overlapsOther);
@@ -98,7 +98,7 @@ export class SnapshotReceiver {
     }
     staging.aliveMs = nowMs;
     if (chunk.sequence < staging.next || staging.end !== undefined) {
-      // Doubled on the way.
+      // A duplicate chunk.
       if (chunk.body !== undefined) this.#ack(node, chunk);
       return undefined;
     }
@@ -109,7 +109,7 @@ export class SnapshotReceiver {
 
   #stage(group: GroupId, staging: Staging, chunk: Chunk, body: Uint8Array): undefined {
     try {
-      // Behind the mark there is no way back: what cannot be read must not get there.
+      // Validate now: an install cannot be undone once its marker is written.
       const { family, rows } = decodeBlock(body);
       for (let i = 0; i < rows.length; i += 2) {
         if (!holdsRow(staging.ranges, family, rows[i] ?? noBytes))
@@ -152,7 +152,7 @@ export class SnapshotReceiver {
     return this.#isTaken(group, ranges, takenOver) || this.#isPromised(group, ranges);
   }
 
-  /** Whether a whole snapshot of another group, not installed yet, is to lie there. */
+  /** Whether `ranges` overlap another group's snapshot that is complete but not yet installed. */
   #isPromised(group: GroupId, ranges: readonly Range[]): boolean {
     for (const [other, { end }] of this.#staging) {
       if (other !== group && end !== undefined && anyOverlap(end.ranges, ranges)) return true;
@@ -160,14 +160,16 @@ export class SnapshotReceiver {
     return false;
   }
 
-  /** The core did not want it (it is not ahead of the log): the sender may go on with the log. */
+  /** Called when the core ignored the snapshot because its log is up to date. The sender continues with appends. */
   unwanted(group: GroupId): void {
     const staging = this.#staging.get(group);
     this.discard(group);
     if (staging !== undefined) this.#answer(staging.node, { kind: "done", id: staging.id });
   }
 
-  /** Gives up what is staged. Never once the mark is written: the install would miss its chunks. */
+  /**
+   * Deletes the staged chunks. Must not be called once the install marker is written, because the install needs them.
+   */
   discard(group: GroupId): void {
     const staging = this.#staging.get(group);
     if (staging === undefined) return;
@@ -178,12 +180,12 @@ export class SnapshotReceiver {
     this.#writer.writeUnsynced(batch);
   }
 
-  /** The replica is removed: its rows go with the others. */
+  /** Called when the replica is removed. The removal deletes the staged chunks. */
   forget(group: GroupId): void {
     this.#staging.delete(group);
   }
 
-  /** Gives up streams that have gone silent. */
+  /** Discards streams that have timed out. */
   sweep(nowMs: number): void {
     for (const [group, { end, aliveMs }] of this.#staging) {
       if (end === undefined && nowMs - aliveMs > silentMs) this.discard(group);
@@ -191,9 +193,9 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Puts the applying mark in the batch that also holds the raft state; `batch` is to be synced.
-   * @param oldRanges - what the state machine holds: after a crash nobody else would remember to clear it
-   * @returns what the install takes, and whom it takes it from
+   * Adds the install marker to the batch that holds the Raft state. The batch must be synced.
+   * @param oldRanges - the state machine's current ranges, recorded so that they are still deleted after a crash
+   * @returns the ranges and the merged groups that the install replaces
    */
   mark(group: GroupId, batch: Batch, oldRanges: readonly Range[]): SnapshotEnd {
     const end = this.#staging.get(group)?.end;
@@ -203,7 +205,7 @@ export class SnapshotReceiver {
     return marked;
   }
 
-  /** After the install: the sender hears that it is done. */
+  /** Notifies the sender that the install is complete. */
   installed(group: GroupId): void {
     const staging = this.#staging.get(group);
     this.#staging.delete(group);

@@ -3,8 +3,8 @@ import type { Engine, Range } from "#storage";
 import { decodeEnd } from "./wire.ts";
 
 /**
- * Rows of a snapshot that comes in, in the family `meta`: its chunks, staged one a row, and the applying mark
- * behind which they take the place of the old state (R4).
+ * The `meta` rows of an incoming snapshot: one row per staged chunk, and the install marker, which commits the replica
+ * to replacing its state with those chunks (R4).
  * @module
  */
 
@@ -21,7 +21,7 @@ export function stagingRange(group: GroupId): Range {
   return { family: "meta", start: stagingRow(group, 0), end: stagingRow(group, 0xffffffff) };
 }
 
-/** What an install under way clears; nothing when none is. */
+/** The ranges that a running install replaces; empty if none is running. */
 export function installedRanges(engine: Engine, group: GroupId): readonly Range[] {
   const mark = engine.get("meta", markRow(group));
   return mark === undefined ? [] : decodeEnd(mark).ranges;

@@ -9,7 +9,7 @@ import type { HostStats } from "../options.ts";
 import { Pace } from "./rate-limiter.ts";
 import { addChecksum, type BulkMessage, encodeBlock, encodeBulk, type SnapshotEnd } from "./wire.ts";
 
-/** A message that is read and encoded, and has not left yet. */
+/** An encoded message that has not been sent yet. */
 interface Unsent {
   readonly bytes: Uint8Array;
   readonly isEnd: boolean;
@@ -30,21 +30,21 @@ interface Sending {
   checksum: number;
   ended: boolean;
   unsent: Unsent | undefined;
-  /** When each message left, by its sequence, monotonic ms. */
+  /** Send time of each message, by sequence number, in monotonic ms. */
   readonly sentAtMs: number[];
-  /** From leaving to acknowledgement, at best. */
+  /** The shortest round-trip time so far. */
   fastestMs: number;
   /** Monotonic ms of the last sign of progress. */
   aliveMs: number;
 }
 
-/** No sign of the receiver for this long: the core may try again. */
+/** A stream fails after this long without a response, and the core may then retry. */
 const stalledMs = 10_000;
-/** Read and encoded in one go. Two, so that the window fills up from what an acknowledgement brings. */
+/** Chunks sent per call. Two per acknowledgement let the window fill up. */
 const chunksAtOnce = 2;
 /**
- * Streams state to followers that fell behind the log: chunks under an acknowledged window and a rate. The
- * cursor and the index it is sent under are taken in one go, so that they are the same state (R4).
+ * Streams snapshots to followers whose missing entries were compacted, under a sliding window and a rate limit. The
+ * cursor and the snapshot's index are captured together, so that they describe the same state (R4).
  */
 export class SnapshotSender {
   readonly #engine: Engine;
@@ -68,7 +68,7 @@ export class SnapshotSender {
     readonly boot: string;
     readonly stats: Pick<HostStats, "snapshotBytesSent">;
     readonly finished: (group: Group, to: ReplicaId, ok: boolean) => void;
-    /** The rate allows for more: `goOn` is to be called. */
+    /** Called when the rate limiter allows more chunks. It must call `resume`. */
     readonly resumed: () => void;
   }) {
     this.#engine = parts.engine;
@@ -87,12 +87,12 @@ export class SnapshotSender {
     return this.#sending.size;
   }
 
-  /** Begins a stream for a core's snapshot message; one per replica at a time. */
+  /** Starts a stream for the core's snapshot message, replacing any stream to the same replica. */
   begin(group: Group, node: NodeId, message: Message): void {
     const { core } = group;
     if (core.role !== "leader" || core.term !== message.term) return;
-    // The core may have written its message before the last entries were applied: what the cursor sees is
-    // the state now, and under an older index the receiver would apply those entries twice.
+    // Use the current applied index, not the message's. The cursor sees entries that were applied since the core
+    // created the message, and under the older index the receiver would apply them twice.
     const meta = group.log.snapshot();
     if (meta === undefined) return;
     this.abort(group, message.to);
@@ -124,7 +124,7 @@ export class SnapshotSender {
     this.#pump(sending);
   }
 
-  /** Ends the streams of a group (to one replica, or to all) without a word to the core. */
+  /** Aborts a group's streams, to one replica or to all, without notifying the core. */
   abort(group: Group, to?: ReplicaId): void {
     for (const sending of [...this.#sending.values()]) {
       if (sending.group === group && (to === undefined || sending.to === to)) this.#drop(sending);
@@ -156,11 +156,11 @@ export class SnapshotSender {
     this.#pace.arrived(tookMs - sending.fastestMs);
   }
 
-  /** Goes on with what waited for the rate, and gives up on what stalled. */
+  /** Fails stalled streams and resumes the others. */
   tick(): void {
     const nowMs = this.#clock.nowMs();
     for (const sending of [...this.#sending.values()]) {
-      // With nothing under way it is our own rate that it waits for.
+      // With no chunk in flight, the stream is waiting for the rate limiter and has not stalled.
       const isFree = sending.acked === sending.sequence - 1 && sending.unsent === undefined;
       if (isFree && !sending.ended) sending.aliveMs = nowMs;
       if (nowMs - sending.aliveMs > stalledMs || sending.group.closed) {
@@ -176,7 +176,7 @@ export class SnapshotSender {
       const before = sending.sequence;
       this.#pump(sending);
       if (sending.sequence === before || !this.#sending.delete(sending.id)) continue;
-      // To the end of the line: the first must not use up the rate for ever.
+      // Round-robin: move the stream to the back, so that it cannot starve the others.
       this.#sending.set(sending.id, sending);
     }
   }
@@ -192,16 +192,18 @@ export class SnapshotSender {
     sending.group.outgoing.end(sending.to);
   }
 
-  /** A chunk or two: each acknowledgement brings the next, so that a turn is not long for a fast stream (R13). */
+  /**
+   * Sends at most `chunksAtOnce` chunks, which keeps turns short (R13). Each acknowledgement triggers the next call.
+   */
   #pump(sending: Sending): void {
-    // The first chunk asks whether the snapshot may lie there at all: refused, it has cost no more.
+    // Send the first chunk alone, so that a snapshot rejected for overlap costs only one chunk.
     const window = sending.acked < 0 ? 1 : this.#limits.snapshotWindowChunks;
     for (let chunks = 0; chunks < chunksAtOnce; chunks++) {
       if (sending.ended || sending.sequence - sending.acked > window || !this.#pace.mayGo()) return;
       sending.unsent ??= this.#next(sending);
       const { bytes, isEnd } = sending.unsent;
       const result = this.#transport.send(addressOf(sending.node), "bulk", bytes);
-      // Others fill the window too, and a new peer's is small at first: what was read waits for room (R28).
+      // The transport window is shared, and starts small for a new peer. Keep the chunk until there is space (R28).
       if (result === "window_full") return;
       if (result !== "queued") {
         this.#drop(sending);
@@ -217,7 +219,7 @@ export class SnapshotSender {
     }
   }
 
-  /** Reads on, and encodes it. */
+  /** Reads and encodes the next message. */
   #next(sending: Sending): Unsent {
     const block = sending.cursor.next(this.#limits.sliceRows, this.#limits.snapshotChunkBytes);
     const body = block === undefined ? undefined : encodeBlock(block);

@@ -6,14 +6,14 @@ import type { Agenda } from "../group/scheduler.ts";
 import type { FailStop } from "../io/fail-stop.ts";
 import type { Outbox } from "../io/outbox.ts";
 
-/** A replica of a split's child has so long to come by the split, from when a snapshot is first wanted. */
+/** How long a follower has to apply the split, measured from the core's first attempt to send it a snapshot. */
 const patienceMs = 1_000;
 const probeEveryMs = 50;
 
 /**
- * Holds back the snapshots that a split's new leader would send to followers which have not applied the split
- * yet: it will give them everything, and until then a snapshot would be refused at its end (R5). Meanwhile
- * they are probed at the log's beginning, since the core asks no follower that is due a snapshot.
+ * Delays snapshots from the leader of a split's child to followers that have not applied the split yet. Applying it
+ * gives them the same state, and until then they would reject the snapshot (R5). Meanwhile this class probes them at
+ * the start of the log, because the core sends no appends to a follower that is waiting for a snapshot.
  */
 export class SplitPatience {
   readonly #outbox: Outbox;
@@ -21,7 +21,7 @@ export class SplitPatience {
   readonly #clock: Clock;
   readonly #failStop: FailStop;
   readonly #finished: (group: Group, to: ReplicaId) => void;
-  /** First other members of children opened here, by child; those waited for with the time it began. */
+  /** For each local child, its other initial members and the time at which the grace period of each started. */
   readonly #awaited: WeakMap<Group, Map<ReplicaId, number | undefined>> = new WeakMap();
 
   constructor(parts: {
@@ -29,7 +29,7 @@ export class SplitPatience {
     readonly agenda: Agenda;
     readonly clock: Clock;
     readonly failStop: FailStop;
-    /** The core may ask for the snapshot anew. */
+    /** Called when the grace period expires, so that the core requests the snapshot again. */
     readonly finished: (group: Group, to: ReplicaId) => void;
   }) {
     this.#outbox = parts.outbox;
@@ -39,13 +39,13 @@ export class SplitPatience {
     this.#finished = parts.finished;
   }
 
-  /** A split has made `group` here; its other members will come likewise. */
+  /** Registers a child that a split created here. Its other members are expected to apply the same split. */
   expect(group: Group): void {
     const others = [...group.members.all()].filter((member) => member !== group.replica);
     this.#awaited.set(group, new Map(others.map((member) => [member, undefined])));
   }
 
-  /** Whether the snapshot that the core wants sent should wait. */
+  /** Whether the core's snapshot message must be delayed. */
   holds(group: Group, node: NodeId, { to, term }: Message): boolean {
     const awaited = this.#awaited.get(group);
     if (awaited?.has(to) !== true || group.core.term !== term) return false;

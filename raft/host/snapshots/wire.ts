@@ -4,26 +4,26 @@ import { confProblem, type SnapshotMeta } from "#raft/core";
 import { type Family, families, type Range } from "#storage";
 import { rangeFields, readRange, readSnapshot, snapshotFields, termMax } from "../log/rows.ts";
 
-/** Rows of one family, flat: key, value, key, value… */
+/** Rows of one family, as alternating keys and values. */
 export interface RowBlock {
   readonly family: Family;
   readonly rows: readonly Uint8Array[];
 }
 
-/** The end of a stream: what a receiver needs to check it and to step it into the core. */
+/** The trailer of a stream, with which the receiver verifies the snapshot and steps it into the core. */
 export interface SnapshotEnd {
   readonly chunks: number;
-  /** CRC-32 over the chunks' bodies in order, seed of each the one before. */
+  /** Running CRC-32 over the chunk bodies, in order. */
   readonly checksum: number;
   readonly term: number;
   readonly meta: SnapshotMeta;
-  /** What the snapshot holds whole: what the receiver has there gives way. */
+  /** The ranges that the snapshot covers. It replaces all of the receiver's rows in them. */
   readonly ranges: readonly Range[];
-  /** Groups that have ended in this one: what the receiver has of them gives way too. */
+  /** Groups that were merged into this one. The receiver removes its replicas of them. */
   readonly takenOver?: readonly GroupId[];
 }
 
-/** Messages of the `bulk` channel. `id` is the sender's, unique with its boot. */
+/** Messages of the `bulk` channel. The sender chooses `id`, which includes its boot id and so is unique. */
 export type BulkMessage =
   | {
       readonly kind: "chunk";
@@ -32,9 +32,9 @@ export type BulkMessage =
       readonly from: ReplicaId;
       readonly to: ReplicaId;
       readonly sequence: number;
-      /** In the first: what the snapshot will take, so that it can be refused before it is sent (R5). */
+      /** First chunk only: the snapshot's ranges, so that the receiver can reject it early (R5). */
       readonly ranges?: readonly Range[];
-      /** Likewise: whose rows it may take. */
+      /** First chunk only: the merged groups whose rows the snapshot may replace. */
       readonly takenOver?: readonly GroupId[];
       /** Encoded RowBlock, or undefined in the last message. */
       readonly body?: Uint8Array;
@@ -95,7 +95,7 @@ function readGroups(f: FieldReader): GroupId[] {
   return f.list((id) => new FieldReader([id], "group").integer(1));
 }
 
-/** The end as it is kept beside the applying mark. */
+/** Encodes the trailer as the value of the install marker. */
 export function encodeEnd(end: SnapshotEnd): Uint8Array {
   return encode(endFields(end));
 }

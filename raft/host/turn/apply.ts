@@ -10,7 +10,7 @@ import type { HostStats } from "../options.ts";
 import type { MergeTakeover } from "../replicas/merge-takeover.ts";
 import type { SplitChildren } from "../replicas/split-children.ts";
 
-/** Gives committed entries to the state machines, and their results to who waits for them. */
+/** Applies committed entries to the state machines and passes the results to the proposers. */
 export class Applier {
   readonly #engine: Engine;
   readonly #writer: Writer;
@@ -42,8 +42,8 @@ export class Applier {
   }
 
   /**
-   * Applies what is committed, for all groups into the turn's batch, and makes the answers ready. The core hands
-   * out only entries that are durable here (R2), so that an answer need not wait for this turn's write.
+   * Applies the committed entries of all groups to the turn's batch and queues the callbacks. The core returns only
+   * entries that are locally durable (R2), so the callbacks need not wait for this turn's write.
    */
   applyCommitted(duties: readonly { readonly group: Group; readonly ready: Ready }[], batch: Batch): void {
     let tx: OverlayBatch | undefined;
@@ -60,7 +60,7 @@ export class Applier {
     }
   }
 
-  /** Into `tx`, which also gets the row that says how far the group is applied. */
+  /** Applies `entries` to `tx`, along with the group's new applied index. */
   applyEntries(group: Group, entries: readonly Entry[], tx: OverlayBatch): void {
     const takeOver = this.#takeover.into(tx);
     let { conf } = group.log.applied;
@@ -75,7 +75,7 @@ export class Applier {
         this.#children.write(group, tx);
       }
       group.log.setApplied({ index: entry.index, term: entry.term, conf });
-      // Who asked that a member leave hears of it when it is not needed any more (R10).
+      // The proposer of a removal is notified only once the removed member is no longer needed (R10).
       const settles = entry.kind === "conf" && group.settling.pending;
       group.proposals.applied(entry, results, settles ? group.settling : this.#answers);
     }

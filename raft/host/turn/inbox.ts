@@ -26,7 +26,6 @@ interface Incoming {
   readonly sleep: SleepMark;
 }
 
-/** Where what arrives comes from, and whom it is for. */
 interface InboxParts {
   readonly transport: Transport;
   readonly clock: Clock;
@@ -43,15 +42,15 @@ interface InboxParts {
   readonly receiver: SnapshotReceiver;
 }
 
-/** Stepped in one turn: others wait for this thread (R13). */
+/** Bounds the messages stepped in one turn, so that other work is not starved (R13). */
 const messagesATurn = 4096;
-/** Between two lines in the log about refused messages, ms. */
+/** Minimum interval between log lines about rejected messages. */
 const logEveryMs = 1_000;
 
 /**
- * What arrives from other nodes. Bytes that cannot be read throw back to the transport, which counts them and
- * names their sender, and what no honest peer can have sent is refused here (R40). Anything else that goes wrong is
- * this node's own and stops it (R11). Raft messages wait for the next turn to be stepped.
+ * Receives messages from other nodes, and queues Raft messages for the next turn. A decoding error propagates to the
+ * transport, which counts it and logs the sender. A message that fails validation is rejected here (R40). Any other
+ * error is a local fault and stops the node (R11).
  */
 export class Inbox {
   readonly #parts: InboxParts;
@@ -67,7 +66,7 @@ export class Inbox {
     return this.#waiting.length === 0;
   }
 
-  /** Registers with the transport. */
+  /** Registers the handlers with the transport. */
   open(): void {
     const { transport, failStop, agenda, liveness } = this.#parts;
     transport.handle("raft", (sender, body) => {
@@ -98,12 +97,12 @@ export class Inbox {
     this.#waiting = [];
   }
 
-  /** A split's child is open here: the votes that came before it count (R5). */
+  /** Queues the vote requests that arrived before a split's child was opened (R5). */
   onSplitChild({ group, replica }: Group): void {
     this.#waiting.push(...this.#earlyVotes.take(group, replica, this.#parts.clock.nowMs()));
   }
 
-  /** In a turn: steps what waits, or the first of it. */
+  /** Steps the queued messages, up to the limit per turn. */
   stepWaiting(): void {
     const waiting = this.#waiting;
     this.#waiting = waiting.length > messagesATurn ? waiting.splice(messagesATurn) : [];
@@ -115,7 +114,7 @@ export class Inbox {
     const { replicas, receiver, removed, quiescing, clock, agenda } = this.#parts;
     const group = replicas.forMessage(id, message.from, message.to, node, message.kind);
     if (group === undefined || group.installing) {
-      // Nobody will take what is staged.
+      // No replica will install the staged chunks.
       if (message.kind === "snapshot" && group === undefined) receiver.discard(id);
       if (group === undefined) this.#earlyVotes.keep(incoming, clock.nowMs());
       return;
@@ -128,7 +127,7 @@ export class Inbox {
     group.core.step({ kind: "message", message, nowMs });
     const { leader, term } = group.core;
     if (leader === message.from && term === message.term) group.leadership.heardLeader(sender.boot);
-    // Refused by the core: its log is ahead of the snapshot already.
+    // The core ignored the snapshot because its log is already up to date.
     if (message.kind === "snapshot" && !group.core.hasPendingSnapshot) receiver.unwanted(id);
     if (sleep === "ask") quiescing.quiesceIfAgreed(group, message);
     agenda.mark(group);
@@ -169,7 +168,7 @@ export class Inbox {
     if (node !== undefined) failover.nodeRestarted(node, event.peer.boot);
   }
 
-  /** Every reconnect, our own or a peer's, counts as loss: what was under way is probed for again. */
+  /** Messages may be lost on any reconnect, local or remote, so leaders probe the affected followers. */
   #probe(isHit: (node: NodeId | undefined) => boolean): void {
     for (const group of this.#parts.agenda.awake) {
       if (group.core.role !== "leader") continue;

@@ -30,7 +30,6 @@ import type { Inbox } from "./inbox.ts";
 import type { Ticks } from "./ticks.ts";
 import { WritePace } from "./write-delay.ts";
 
-/** What a turn takes from and gives to. */
 export interface TurnParts {
   readonly clock: Clock;
   readonly engine: Engine;
@@ -61,13 +60,13 @@ export interface TurnParts {
   readonly onLeadershipChange?: (view: GroupView) => void;
 }
 
-/** What a group asked for in a turn. */
+/** A group and its Ready for this turn. */
 interface Duties {
   readonly group: Group;
   readonly ready: Ready;
 }
 
-/** What a turn's batch holds, and what is to be done about it once it is durable. */
+/** The work to complete once a turn's batch is durable. */
 interface Written {
   readonly duties: readonly Duties[];
   readonly creations: readonly Creation[];
@@ -75,21 +74,25 @@ interface Written {
 }
 
 /**
- * The turn loop. One turn: step what arrived; take the Readys of all groups with something to do; hand their
- * appends to the transport; apply what is committed and durable here; give the engine one batch for all groups;
- * answer. Nothing waits for the disk: the next turn comes while the batch is being written. When it is durable,
- * votes and acknowledgements leave without waiting for a turn, and the cores hear of it (R2), in the order of the
- * turns.
+ * The Raft loop of a node. One iteration is called a turn, and does the following for all groups together:
+ * 1. Steps the received messages, and takes the Ready of each group that has work.
+ * 2. Passes appends and heartbeats to the outbox.
+ * 3. Applies the entries that are committed and locally durable.
+ * 4. Submits one batch to the engine (group commit).
+ * 5. Runs the callbacks and sends the messages.
+ *
+ * A turn never waits for the disk. When a batch becomes durable, in turn order, its votes and acknowledgements are sent
+ * and the cores are notified, without waiting for another turn (R2).
  */
 export class TurnLoop {
   readonly #parts: TurnParts;
   #scheduled = false;
   #working = false;
-  /** Written while their turn was still at work. */
+  /** Batches that completed while a turn was running. */
   #written: Written[] = [];
 
   readonly #pace: WritePace;
-  /** A turn for writes alone comes after a rest. */
+  /** The timer of a delayed, write-only turn. */
   #resting: Cancel | undefined;
 
   constructor(parts: TurnParts) {
@@ -98,8 +101,8 @@ export class TurnLoop {
   }
 
   /**
-   * A turn comes after the next poll, at the end of a burst too: what other sockets hold by then shares it.
-   * Its price (a write, a packet to each peer) is paid by the turn, not by the message.
+   * Schedules a turn after the next socket poll, so that input from all sockets shares it. The fixed costs, one write
+   * and one packet per peer, are paid per turn rather than per message.
    */
   schedule(): void {
     const { clock, failStop, transport } = this.#parts;
@@ -112,7 +115,7 @@ export class TurnLoop {
     });
   }
 
-  /** As `schedule`; but where the thread is at its limit, writes wait for others to go with. */
+  /** Like `schedule`, but delays the turn to batch more writes if the thread is saturated. */
   scheduleWrites(): void {
     const { clock, failStop } = this.#parts;
     if (this.#scheduled || this.#resting !== undefined || failStop.stopped) return;
@@ -147,7 +150,7 @@ export class TurnLoop {
     this.#working = false;
     for (const written of this.#takeWritten()) this.#onWritten(written);
     answers.flush();
-    // Who was answered may have stopped the host: then nothing more is sent.
+    // A callback may have stopped the host, after which nothing may be sent.
     if (failStop.stopped) return;
     outbox.flush();
     transport.flush();
@@ -163,12 +166,12 @@ export class TurnLoop {
   #takeInputs(): void {
     const { inbox, ticks, failover } = this.#parts;
     inbox.stepWaiting();
-    // R15: judged only when what waited in the sockets has been stepped.
+    // Evaluate timeouts only after all received messages have been stepped (R15).
     if (ticks.isDue && inbox.isEmpty) ticks.run();
     if (failover.campaignsDue) failover.runCampaigns();
   }
 
-  /** Proposes what waits, asks for reads, and takes the Readys. */
+  /** Proposes the queued commands, requests read indexes and takes the Readys. */
   #gather(): Duties[] {
     const { agenda, clock, confChanges } = this.#parts;
     const nowMs = clock.nowMs();
@@ -186,7 +189,7 @@ export class TurnLoop {
     return duties;
   }
 
-  /** What may have changed by all that was stepped and applied. */
+  /** Serves the reads and reports the leadership changes that result from this turn. */
   #look(group: Group): void {
     if (group.closed || group.installing) return;
     group.reads.serve();
@@ -209,7 +212,7 @@ export class TurnLoop {
     }
   }
 
-  /** Gives the turn's batch to the engine, with the logs, hard states and orders of all groups. */
+  /** Adds the log entries, hard states, creations and removals of all groups to the batch, and submits it. */
   #write(duties: readonly Duties[], batch: Batch): void {
     const { compactions, removals, creations, writer } = this.#parts;
     const mustSync = this.#collect(duties, batch);
@@ -254,7 +257,7 @@ export class TurnLoop {
   #compact(group: Group, batch: Batch): void {
     const { limits, liveness, writer } = this.#parts;
     if (group.log.needsSweep) return group.log.sweep(batch, limits.sliceRows);
-    // R13: logs grow old together, and those that find the batch full wait for their next turn.
+    // Many logs age at the same time. Once the batch is large, the rest wait for their next turn (R13).
     const aged =
       batch.size < 4 * limits.sliceRows
         ? agedTarget(group, writer.writtenBytes, limits, liveness)
@@ -266,11 +269,11 @@ export class TurnLoop {
   #writtenBetweenTurns(written: Written): void {
     this.#onWritten(written);
     const { failStop, outbox } = this.#parts;
-    // With a turn about to come, they share its packets.
+    // If a turn is already scheduled, the messages share its packets.
     if (!this.#scheduled && !failStop.stopped) outbox.flush();
   }
 
-  /** A turn's batch is written, durable where it had to be, and so are all before it. */
+  /** Called once a turn's batch and all earlier ones are written, and synced where required. */
   #onWritten({ duties, creations, removals }: Written): void {
     for (const { group, ready } of duties) {
       if (group.closed) continue;
@@ -281,7 +284,7 @@ export class TurnLoop {
     this.#parts.removals.written(removals);
   }
 
-  /** Only now may others and the core itself count on what was written (R2). */
+  /** Sends the messages that required durability, and notifies the core of its own write (R2). */
   #acknowledge(group: Group, { sendAfterSync, appendAck }: Ready): void {
     const { agenda } = this.#parts;
     for (const message of sendAfterSync) this.#post(group, message);
@@ -290,7 +293,7 @@ export class TurnLoop {
     if (agenda.anyDue) this.scheduleWrites();
   }
 
-  /** The group goes on from its snapshot. */
+  /** Resumes the group after its snapshot is installed. */
   #installed(group: Group, ready: Ready): void {
     const { stats, registry, receiver, agenda } = this.#parts;
     stats.snapshotsInstalled += 1;
@@ -305,7 +308,7 @@ export class TurnLoop {
 
   #noteLeadership(group: Group): void {
     if (!group.leadership.differs(group.core)) return;
-    // It beats with its leader alone.
+    // An uninitialised replica's only heartbeat peer is its leader.
     if (!group.initialised) this.#parts.registry.noteMembersChanged();
     if (group.leadership.note(group.core, this.#parts.clock.nowMs())) this.#parts.stats.electionsWon += 1;
     group.machine.leadershipChanged(group);
@@ -313,12 +316,12 @@ export class TurnLoop {
   }
 }
 
-/** A commit index alone is on no disk that anybody waits for. */
+/** Whether anything depends on the Ready's write. Nothing waits for a change of the commit index alone. */
 function waitsForWrite({ ready }: Duties): boolean {
   return ready.mustSync || ready.sendAfterSync.length > 0 || (ready.appendAck?.toSelf.length ?? 0) > 0;
 }
 
-/** To a request to sleep: it confirms no lease and no read, and a leader that sleeps takes silence for yes. */
+/** A response to a quiesce request confirms no lease or read, and the leader treats silence as consent. */
 function isBareAnswer({ kind, sentAtMs, context }: Message): boolean {
   return kind === "heartbeatResponse" && sentAtMs === undefined && context === undefined;
 }

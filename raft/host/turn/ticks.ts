@@ -14,7 +14,6 @@ import type { SnapshotSender } from "../snapshots/send.ts";
 
 const housekeepingEveryMs = 1000;
 
-/** Who is told that time has passed. */
 interface TickParts {
   readonly clock: Clock;
   readonly timing: HostTiming;
@@ -31,7 +30,7 @@ interface TickParts {
   readonly removed: RemovedMembers;
 }
 
-/** What time brings. The timer only marks; what the sockets hold is read before anything is judged (R15). */
+/** Periodic work. The timer only sets a flag; the turn evaluates timeouts after it has read the sockets (R15). */
 export class Ticks {
   readonly #parts: TickParts;
   #due = false;
@@ -60,14 +59,14 @@ export class Ticks {
     return this.#due;
   }
 
-  /** In a turn, behind what has arrived. */
+  /** Runs in a turn, after the received messages have been stepped. */
   run(): void {
     this.#due = false;
     const { clock, agenda, sender, failover, quiescing, heartbeats, health, handOver, room } = this.#parts;
     const nowMs = clock.nowMs();
     sender.tick();
     if (health.look()) {
-      // Told at once, or leaderships would come back.
+      // Notify peers at once; otherwise they could transfer leaderships back.
       heartbeats.refresh();
       handOver.all();
     }
@@ -77,9 +76,9 @@ export class Ticks {
     for (const group of agenda.awake) {
       if (group.installing) continue;
       room.tend(group);
-      // Before its tick, which may bring a heartbeat.
+      // Quiesce before the tick, which may send a heartbeat.
       if (quiescing.quiesceIfIdle(group, nowMs)) continue;
-      // R35, R39: the election timeout of a follower that should not lead is three times as long.
+      // A follower that should not lead gets every third tick, which triples its election timeout (R35, R39).
       if (this.#count % 3 === 0 || !failover.yields(group)) group.core.step({ kind: "tick", nowMs });
       group.reads.retry(nowMs);
       agenda.mark(group);

@@ -3,28 +3,30 @@ import { ConfChangeError, decodeConfChange, type Entry, type Message } from "#ra
 import type { Group } from "../group/group.ts";
 
 /**
- * How far a term may be ahead of a replica's own in one message. An election takes a term and a good part of a second:
- * nobody misses so many. What remains of the numbers that a log row can hold is never used up.
+ * The maximum term increase in one message. Each election takes a good part of a second, so no replica misses this
+ * many. The bound keeps a bad message from exhausting the terms that a log row can hold.
  */
 const termLeapMax = 2 ** 24;
-/** A replica that has no state yet knows of no term at all. */
+/** The maximum term for an uninitialised replica, which has no term to compare with. */
 const firstTermMax = 2 ** 40;
 
 /**
- * Why no replica that works as it should can have sent `message` to this one (R40): what the core takes for granted,
- * and what would stay on disk. Undefined where one can; then the message may be a lie still, but none that ends a node.
+ * Validates an incoming Raft message before it is stepped. Rejects a message that would violate a precondition of the
+ * core or persist invalid state (R40). This is not authentication: a valid message may be forged, but cannot crash the
+ * node.
+ * @returns the reason for rejection, or undefined if the message is valid
  */
 export function whyIncredible(group: Group, message: Message): string | undefined {
   const { core } = group;
   const { kind, term } = message;
   if (term > (group.initialised ? core.term + termLeapMax : firstTermMax)) return "its term is too far ahead";
-  // An answer to an older term is a core's own affair.
+  // The core handles messages from older terms safely.
   if (term < core.term) return undefined;
   switch (kind) {
     case "append":
       return whyNotLeader(group, message) ?? whyNoAppend(group, message);
     case "heartbeat":
-      // What a leader commits by a heartbeat is durable here, or was.
+      // A leader's heartbeat commits only entries that this replica has acknowledged.
       if ((message.commit ?? 0) > core.lastIndex) return "it commits what is not in the log";
       return whyNotLeader(group, message);
     case "snapshot":
@@ -38,7 +40,7 @@ export function whyIncredible(group: Group, message: Message): string | undefine
   }
 }
 
-/** Nobody leads a term but who was elected in it. */
+/** A term has at most one leader. */
 function whyNotLeader({ core }: Group, { from, term }: Message): string | undefined {
   const isOther = term === core.term && core.leader !== 0 && core.leader !== from;
   return isOther ? "another replica leads this term" : undefined;
@@ -54,7 +56,7 @@ function whyNoAppend({ machine }: Group, message: Message): string | undefined {
     if (entry.term < before || entry.term > term) return "its entries' terms are out of order";
     before = entry.term;
     const isRead = entry.kind === "conf" ? isConfChange(entry.data) : (machine.reads?.(entry.data) ?? true);
-    // Committed, it would stop this replica, now and at each start (R11).
+    // Once committed, an undecodable entry would stop this replica, now and on every restart (R11).
     if (entry.data.length > 0 && !isRead) return "an entry cannot be read";
   }
   return undefined;

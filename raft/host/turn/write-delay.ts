@@ -1,17 +1,16 @@
 import type { Clock } from "#runtime";
 
-/** The longest time between two turns that have only writes to carry on, ms. */
+/** The maximum interval between write-only turns. */
 const restMsMax = 3;
 const lookEveryMs = 50;
-/** Of its time the thread had nothing to do: below the one turns rest longer, above the other less. */
+/** The delay grows while the thread's idle fraction is below the minimum, and shrinks while it is above the maximum. */
 const idleShareMin = 0.4;
 const idleShareMax = 0.55;
 
 /**
- * A turn costs the same, a packet to each peer and a disk's sync included, whether it carries one write or twenty. Where
- * the thread, or the processor it shares, is at its limit, writes wait a few milliseconds for others to go with: they
- * would wait as long in queues. As network cards do with interrupts. Where there is time, no write waits, and no read
- * ever does.
+ * Adaptive batching of writes, like interrupt coalescing in a network card. A turn costs one sync and one packet per
+ * peer, whether it carries one write or twenty. When the thread or its CPU is saturated, write-only turns are delayed
+ * by a few milliseconds, which the writes would otherwise spend in queues. Reads are never delayed.
  */
 export class WritePace {
   readonly #clock: Clock;
@@ -27,12 +26,12 @@ export class WritePace {
     this.#idleMs = clock.idleMs();
   }
 
-  /** How long a turn for writes alone should still wait. */
+  /** The remaining delay before the next write-only turn. */
   get waitMs(): number {
     return this.#restMs === 0 ? 0 : this.#turnedMs + this.#restMs - this.#clock.nowMs();
   }
 
-  /** A turn begins. */
+  /** Called at the start of each turn. */
   turned(): void {
     const nowMs = this.#clock.nowMs();
     this.#turnedMs = nowMs;
