@@ -390,7 +390,9 @@ it("a target that is not on all its nodes for good must not take over: one would
   cluster.node(3).host.destroy(source, () => {});
   cluster.run(50);
   cluster.network.heal();
-  expect(() => cluster.until("never", () => false, 3_000)).toThrow(/is to be taken over and is not here/);
+  expect(() => cluster.until("never", () => false, 3_000)).toThrow(
+    /is being merged but has no local replica/,
+  );
 });
 
 /** Crashes of each node at each moment of a merge, with what was not synced lost, kept, or some of it. */

@@ -82,12 +82,12 @@ class Draft {
 
   apply(change: ConfChange): void {
     for (const { kind, id } of change.changes) {
-      if (!Number.isSafeInteger(id) || id <= 0) throw new ConfChangeError(`no replica id: ${id}`);
+      if (!Number.isSafeInteger(id) || id <= 0) throw new ConfChangeError(`invalid replica id: ${id}`);
       if (kind === "voter") this.#makeVoter(id);
       else if (kind === "learner") this.#makeLearner(id);
       else this.#remove(id);
     }
-    if (this.#voters.size === 0) throw new ConfChangeError("no voter would be left");
+    if (this.#voters.size === 0) throw new ConfChangeError("no voter would remain");
   }
 
   #makeVoter(id: number): void {
@@ -140,17 +140,17 @@ export function confProblem(conf: ConfState): string | undefined {
     learnersNext: conf.learnersNext,
   })) {
     for (const [at, id] of ids.entries()) {
-      if (!Number.isSafeInteger(id) || id <= 0) return `${name}: no replica id: ${id}`;
+      if (!Number.isSafeInteger(id) || id <= 0) return `${name}: invalid replica id: ${id}`;
       if (at > 0 && (ids[at - 1] as number) >= id) return `${name}: not sorted ascending`;
     }
   }
   if (conf.learners.some((id) => conf.voters.includes(id) || conf.outgoing.includes(id))) {
-    return "a voter is a learner too";
+    return "a voter is also a learner";
   }
   if (conf.learnersNext.some((id) => !conf.outgoing.includes(id) || conf.voters.includes(id))) {
-    return "a next learner is not of the outgoing half alone";
+    return "a member of learnersNext must be an outgoing voter only";
   }
-  if (!isJoint(conf) && conf.autoLeave) return "autoLeave without being joint";
+  if (!isJoint(conf) && conf.autoLeave) return "autoLeave requires a joint configuration";
   if (isJoint(conf) && conf.voters.length === 0) return "joint without incoming voters";
   return undefined;
 }

@@ -46,7 +46,7 @@ function member(code: unknown, id: unknown): MemberChange {
   const kind = typeof code === "number" ? kinds[code] : undefined;
   if (kind === undefined) throw new ConfChangeError(`unknown member change ${String(code)}`);
   if (typeof id !== "number" || !Number.isSafeInteger(id) || id <= 0) {
-    throw new ConfChangeError(`no replica id: ${String(id)}`);
+    throw new ConfChangeError(`invalid replica id: ${String(id)}`);
   }
   return { kind, id };
 }

@@ -316,7 +316,7 @@ export class Core {
   /** Returns the accumulated work, which the host must complete. Synchronous storage allows one Ready at a time. */
   takeReady(): Ready {
     const raft = this.#raft;
-    invariant(this.#outstanding === undefined, "the last Ready is advanced before the next is taken");
+    invariant(this.#outstanding === undefined, "the previous Ready must be advanced first");
     const hardState = this.#changedHardState();
     const append = raft.log.unwritten();
     const snapshot = raft.log.unwrittenSnapshot();
@@ -402,7 +402,10 @@ export class Core {
   /** Reports that the work of `ready` is complete. Only for synchronous storage. */
   advance(ready: Ready): void {
     const outstanding = this.#outstanding;
-    invariant(outstanding !== undefined && outstanding.ready === ready, "what is advanced is what was taken");
+    invariant(
+      outstanding !== undefined && outstanding.ready === ready,
+      "only the outstanding Ready can be advanced",
+    );
     this.#outstanding = undefined;
     this.#acknowledge(outstanding.ack);
     if (outstanding.applying !== undefined) this.#finishApplying(outstanding.applying);
@@ -450,16 +453,16 @@ function sameTermAndVote(a: Pick<HardState, "term" | "vote">, b: Pick<HardState,
 }
 
 function checkConfig(config: CoreConfig): void {
-  invariant(Number.isSafeInteger(config.id) && config.id > 0, "a replica id is a positive safe integer");
-  invariant(config.heartbeatTicks > 0, "heartbeatTicks is positive");
-  invariant(config.electionTicks > config.heartbeatTicks, "electionTicks is above heartbeatTicks");
-  invariant(config.maxInflightMessages > 0, "maxInflightMessages is positive");
-  invariant(config.maxCommittedBytesPerReady > 0, "maxCommittedBytesPerReady is positive");
+  invariant(Number.isSafeInteger(config.id) && config.id > 0, "id must be a positive safe integer");
+  invariant(config.heartbeatTicks > 0, "heartbeatTicks must be positive");
+  invariant(config.electionTicks > config.heartbeatTicks, "electionTicks must exceed heartbeatTicks");
+  invariant(config.maxInflightMessages > 0, "maxInflightMessages must be positive");
+  invariant(config.maxCommittedBytesPerReady > 0, "maxCommittedBytesPerReady must be positive");
   invariant(
     config.maxInflightBytes === 0 || config.maxInflightBytes >= config.maxEntriesBytesPerMessage,
-    "maxInflightBytes holds at least one message",
+    "maxInflightBytes must fit at least one message",
   );
   invariant(config.readOnly !== "lease" || config.checkQuorum, "lease reads need checkQuorum");
   const problem = confProblem(config.storage.initialState().conf);
-  invariant(problem === undefined, `the stored configuration is sound: ${problem}`);
+  invariant(problem === undefined, `invalid stored configuration: ${problem}`);
 }

@@ -33,7 +33,7 @@ describe("the window of appends on their way", () => {
   it("an acknowledgement frees all up to its index; a full window takes no more", () => {
     const window = new Inflights(3, 0);
     for (const index of [2, 5, 9]) window.add(index, 1);
-    expect(() => window.add(10, 1)).toThrow("full window");
+    expect(() => window.add(10, 1)).toThrow("full in-flight window");
     window.freeThrough(1);
     expect(window.count).toBe(3);
     window.freeThrough(5);

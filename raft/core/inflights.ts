@@ -26,7 +26,7 @@ export class Inflights {
   }
 
   add(index: number, bytes: number): void {
-    invariant(!this.full, "nothing is sent into a full window");
+    invariant(!this.full, "cannot add to a full in-flight window");
     this.#items = pushed(this.#items, { index, bytes });
     this.#bytes += bytes;
   }

@@ -54,8 +54,8 @@ describe("the log", () => {
   it("never replaces what is committed", () => {
     const { log } = logOf([1, 1]);
     log.commitTo(2);
-    expect(() => log.append([entry(2, 2)])).toThrow("never replaced");
-    expect(() => log.commitTo(3)).toThrow("not in the log");
+    expect(() => log.append([entry(2, 2)])).toThrow("cannot replace a committed entry");
+    expect(() => log.commitTo(3)).toThrow("past the end of the log");
   });
 
   it("hands out entries for writing once, and again when they were replaced", () => {

@@ -122,8 +122,8 @@ export class RaftLog {
     const first = entries[0];
     if (first === undefined) return;
     const from = first.index;
-    invariant(from > this.#committed, "a committed entry is never replaced");
-    invariant(from <= this.#last + 1, "the log has no gap");
+    invariant(from > this.#committed, "cannot replace a committed entry");
+    invariant(from <= this.#last + 1, "append would leave a gap in the log");
     if (from <= this.#last) this.#truncate(from);
     for (const entry of entries) {
       this.#tail = pushed(this.#tail, entry);
@@ -164,7 +164,7 @@ export class RaftLog {
 
   commitTo(index: number): void {
     if (index <= this.#committed) return;
-    invariant(index <= this.#last, "nothing is committed that is not in the log: was it lost or damaged?");
+    invariant(index <= this.#last, "commit index is past the end of the log; was the log lost or damaged?");
     this.#committed = index;
   }
 
@@ -290,7 +290,7 @@ export class RaftLog {
     if (!this.hasCommitted(withUnstable)) return noEntries;
     const room = this.#maxApplyingBytes - this.#applyingBytes;
     const entries = this.slice(this.#applying + 1, this.#maxAppliable(withUnstable) + 1, room);
-    invariant(entries !== undefined, "a committed entry is not compacted before it is applied");
+    invariant(entries !== undefined, "a committed entry was compacted before it was applied");
     return entries;
   }
 
@@ -305,7 +305,7 @@ export class RaftLog {
 
   /** Marks the entries up to `index` as applied. `bytes` is their size since the previous call. */
   appliedTo(index: number, bytes: number): void {
-    invariant(index <= this.#committed && index >= this.#applied, "applied only grows, within the committed");
+    invariant(index <= this.#committed && index >= this.#applied, "applied index regressed or passed commit");
     this.#applied = index;
     this.#applying = Math.max(this.#applying, index);
     this.#applyingBytes = Math.max(0, this.#applyingBytes - bytes);

@@ -89,7 +89,10 @@ export class MemoryLog implements LogReader {
   append(entries: readonly Entry[]): void {
     const first = entries[0];
     if (first === undefined) return;
-    invariant(first.index > this.#compacted && first.index <= this.lastIndex() + 1, "the log has no gap");
+    invariant(
+      first.index > this.#compacted && first.index <= this.lastIndex() + 1,
+      "append would leave a gap in the log",
+    );
     this.#entries.length = first.index - this.#compacted - 1;
     for (const entry of entries) this.#entries.push(entry);
   }
@@ -106,7 +109,7 @@ export class MemoryLog implements LogReader {
   /** Sets the snapshot that lagging followers receive from now on. */
   makeSnapshot(index: number, conf: ConfState): SnapshotMeta {
     const term = this.term(index);
-    invariant(term !== undefined, "a snapshot is made of what is in the log");
+    invariant(term !== undefined, "snapshot index is not in the log");
     this.#snapshot = { index, term, conf };
     return this.#snapshot;
   }
@@ -115,7 +118,7 @@ export class MemoryLog implements LogReader {
   compact(index: number): void {
     const term = this.term(index);
     if (index <= this.#compacted) return;
-    invariant(term !== undefined, "only what is in the log is compacted");
+    invariant(term !== undefined, "compaction index is not in the log");
     this.#entries.splice(0, index - this.#compacted);
     this.#compacted = index;
     this.#compactedTerm = term;

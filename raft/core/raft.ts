@@ -96,8 +96,8 @@ export class Raft {
     this.neverLed = hardState.term === 0;
     this.conf = conf;
     this.#adoptConf(conf, new Set());
-    invariant(hardState.commit <= this.log.last, "the durable commit is within the durable log");
-    invariant(config.applied <= this.log.last, "what is applied is within the durable log");
+    invariant(hardState.commit <= this.log.last, "stored commit index is past the end of the log");
+    invariant(config.applied <= this.log.last, "applied index is past the end of the log");
     // The stored commit index may lag the applied index, because it is not synced on its own.
     this.log.commitTo(Math.max(hardState.commit, config.applied));
     if (config.applied > this.log.applied) this.log.appliedTo(config.applied, 0);
@@ -147,7 +147,7 @@ export class Raft {
         else this.afterWrite = pushed(this.afterWrite, message);
         return;
       default:
-        invariant(message.to !== this.id, "nobody writes to himself but through his own disk");
+        invariant(message.to !== this.id, "only votes and acks may be self-addressed");
         this.messages = pushed(this.messages, message);
     }
   }
@@ -322,7 +322,7 @@ export class Raft {
   }
 
   becomePreCandidate(): void {
-    invariant(this.role !== "leader", "a leader steps down before it campaigns");
+    invariant(this.role !== "leader", "a leader cannot campaign");
     // Neither term nor vote changes (thesis 9.6).
     this.votes.clear();
     this.lead = 0;
@@ -330,16 +330,16 @@ export class Raft {
   }
 
   becomeCandidate(): void {
-    invariant(this.role !== "leader", "a leader steps down before it campaigns");
+    invariant(this.role !== "leader", "a leader cannot campaign");
     this.#reset(this.term + 1);
     this.vote = this.id;
     this.role = "candidate";
   }
 
   becomeLeader(): void {
-    invariant(this.role === "candidate", "only a candidate is elected");
+    invariant(this.role === "candidate", "only a candidate can become leader");
     const self = this.self;
-    invariant(self !== undefined, "a leader is a member");
+    invariant(self !== undefined, "a leader must be a member");
     this.#reset(this.term);
     this.role = "leader";
     this.lead = this.id;

@@ -147,10 +147,10 @@ describe("synchronous storage", () => {
     const { core } = coreOf([1, 2, 3]);
     core.step({ kind: "campaign", nowMs: 0 });
     const ready = core.takeReady();
-    expect(() => core.takeReady()).toThrow("advanced before");
-    expect(() => core.advance({ ...ready })).toThrow("what was taken");
+    expect(() => core.takeReady()).toThrow("must be advanced first");
+    expect(() => core.advance({ ...ready })).toThrow("only the outstanding Ready");
     core.advance(ready);
-    expect(() => core.advance(ready)).toThrow("what was taken");
+    expect(() => core.advance(ready)).toThrow("only the outstanding Ready");
   });
 
   it("inputs stepped between do not touch what was handed out", () => {
@@ -388,7 +388,9 @@ describe("a restart", () => {
     const log = new MemoryLog({ conf: confOf([1]) });
     log.append([entry(1, 1)]);
     log.setHardState(hardState);
-    expect(() => new Core({ ...plainConfig, id: 1, storage: log, applied })).toThrow("durable log");
+    expect(() => new Core({ ...plainConfig, id: 1, storage: log, applied })).toThrow(
+      "past the end of the log",
+    );
   });
 
   it.each([

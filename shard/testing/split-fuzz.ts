@@ -154,11 +154,11 @@ export class SplitFuzz {
       this.report.mismatches += writer.mismatches;
       this.report.deadlines += writer.deadlines;
     }
-    this.report.unwanted = cluster.logged.get("a split's child is not for this node") ?? 0;
+    this.report.unwanted = cluster.logged.get("split child has no replica on this node") ?? 0;
     this.report.merged = this.#merges.merged;
     this.report.rolledBack = this.#merges.rolledBack;
     this.report.kept = this.#merges.kept;
-    this.report.refused = cluster.logged.get("snapshot not taken") ?? 0;
+    this.report.refused = cluster.logged.get("rejected an incoming snapshot") ?? 0;
     return this.report;
   }
 

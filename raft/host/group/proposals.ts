@@ -116,7 +116,7 @@ export class Proposals {
     this.#tellAll(dropped, { kind: "dropped" });
     if (applied === undefined) return;
     const { done } = applied;
-    invariant(done.length === results.length, `entry ${index}: its results are not one a command`);
+    invariant(done.length === results.length, `entry ${index}: expected one result per command`);
     for (const [i, tell] of done.entries()) {
       answers.add(() => tell({ kind: "applied", result: results[i], index }));
     }

@@ -44,7 +44,7 @@ export class FailStop {
   fail(error: Error): void {
     if (this.#stopped) return;
     this.end("silent");
-    this.#logger.error({ err: error }, "the node cannot go on");
+    this.#logger.error({ err: error }, "fatal error; stopping the node");
     this.#onFatal(error);
   }
 

@@ -182,7 +182,7 @@ function readEntries(reader: ByteReader): Entry[] {
   const entries: Entry[] = [];
   for (let i = 0; i < count; i++) {
     const kind = reader.u8();
-    if (kind > 1) throw new ProtocolError("raft message: unknown kind of entry");
+    if (kind > 1) throw new ProtocolError("raft message: unknown entry kind");
     const term = reader.u64(1, termMax);
     const data = reader.bytes(reader.u32());
     entries.push({ index: first + i, term, kind: kind === 1 ? "conf" : "normal", data });

@@ -83,7 +83,7 @@ export class Failover {
   }
 
   #nodeLost(node: NodeId, why: "absent" | "silent"): void {
-    this.#logger.info({ node, why }, "a node is suspected");
+    this.#logger.info({ node, why }, "peer node is suspected to be down");
     for (const group of this.#followersOf(node)) {
       // If the node is only silent, an active group relies on its own election timeout.
       if (why === "absent" || group.quiesced) this.#forgetAndCampaign(group);
@@ -124,7 +124,7 @@ export class Failover {
   }
 
   #nodeBack(node: NodeId): void {
-    this.#logger.info({ node }, "a suspected node is heard again");
+    this.#logger.info({ node }, "suspected node is reachable again");
     this.#wakeForReturn(node);
   }
 

@@ -73,8 +73,8 @@ export class Health {
     if (ailment === before) return false;
     const { freeBytes } = this.#engine.diskSpace();
     const found = { ailment, syncMs: this.#syncMs, freeBytes };
-    if (ailment === undefined) this.#logger.info(found, "this node's disk is well again");
-    else this.#logger.warn(found, "something is wrong with this node's disk: others shall lead");
+    if (ailment === undefined) this.#logger.info(found, "disk has recovered");
+    else this.#logger.warn(found, "disk is unhealthy; transferring leaderships");
     return true;
   }
 

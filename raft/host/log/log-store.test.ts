@@ -138,7 +138,7 @@ function cases(name: string, open: () => Promise<{ engine: Engine; close: () => 
       apply(engine, log, 25);
       write(engine, (batch) => expect(log.compact(batch, 20, 4)).toBe(14));
       expect(log.firstIndex()).toBe(15);
-      expect(() => log.compact(engine.batch(), 26, 1000)).toThrow(/beyond applied/);
+      expect(() => log.compact(engine.batch(), 26, 1000)).toThrow(/past the applied index/);
     });
 
     it("a snapshot's jump leaves old rows out of sight and sweeps them in slices (R13)", () => {

@@ -77,8 +77,11 @@ export class LogStore implements LogReader {
     if (this.#last > this.#hardState.commit) this.#openConf = this.#hardState.commit + 1;
     this.#lastConf = this.#openConf === 0 ? 0 : this.#last;
     this.#left = this.#findLeft();
-    invariant(this.#applied.index <= this.#last, `group ${group}: applied beyond the log`);
-    invariant(this.#applied.index >= this.#truncated.index, `group ${group}: compacted beyond applied`);
+    invariant(this.#applied.index <= this.#last, `group ${group}: applied index is past the end of the log`);
+    invariant(
+      this.#applied.index >= this.#truncated.index,
+      `group ${group}: log is compacted past the applied index`,
+    );
   }
 
   #rows(low: number, high: number): Range {
@@ -251,10 +254,10 @@ export class LogStore implements LogReader {
   /** Compacts up to `index`, deleting at most `rowsMax` rows (R13). @returns the new truncated index */
   compact(batch: Batch, index: number, rowsMax: number): number {
     const to = Math.min(index, this.#truncated.index + rowsMax);
-    invariant(to <= this.#applied.index, `group ${this.#group}: compaction beyond applied`);
+    invariant(to <= this.#applied.index, `group ${this.#group}: cannot compact past the applied index`);
     if (to <= this.#truncated.index) return this.#truncated.index;
     const term = this.term(to);
-    invariant(term !== undefined, `group ${this.#group}: compaction beyond the log`);
+    invariant(term !== undefined, `group ${this.#group}: cannot compact past the end of the log`);
     const from = this.#truncated.index;
     for (let at = from + 1; at <= to; at++) batch.delete("raft", entryRow(this.#group, at));
     this.#bytes = this.bytes - (this.bytes * (to - from)) / (this.#last - from);

@@ -60,7 +60,7 @@ export class ConfChanges {
     if (next === undefined) return "conf_change_invalid";
     const verdict = judgeConfChange(group, next, this.#liveness);
     if (verdict.kind === "fine") return undefined;
-    this.#logger.info({ group: group.group, ...verdict }, "membership change refused");
+    this.#logger.info({ group: group.group, ...verdict }, "membership change rejected");
     if (verdict.kind === "refused") return "conf_change_invalid";
     if (group.core.transferTarget === 0) this.#handOver.toVoterOf(group, next);
     return "transferring";
@@ -104,7 +104,7 @@ export class ConfChanges {
     const verdict = judgeConfChange(group, core.previewConfChange(leave), this.#liveness);
     // The core rejects this while another change is unapplied. The next call retries.
     if (verdict.kind === "fine") core.step({ kind: "proposeConfChange", change: leave });
-    else this.#logger.info({ group: group.group, verdict }, "a joint configuration cannot be left yet");
+    else this.#logger.info({ group: group.group, verdict }, "cannot leave the joint configuration yet");
     this.#agenda.mark(group);
   }
 }

@@ -30,18 +30,18 @@ export function judgeConfChange(
   const votersChange = joint !== conf.outgoing.length > 0 || !sameIds(next.voters, conf.voters);
   if (!votersChange) return { kind: "fine" };
   if (next.voters.length % 2 === 0) {
-    return { kind: "refused", problem: "a group must not rest at an even number of voters" };
+    return { kind: "refused", problem: "the number of voters must not be even" };
   }
   const isFit = fitness(group, liveness);
   if (!hasFitMajority(next.voters, isFit)) {
     return { kind: "refused", problem: "too few of the new voters are live and caught up" };
   }
   if (joint && !hasFitMajority(next.outgoing, isFit)) {
-    return { kind: "refused", problem: "too few of the present voters are live and caught up" };
+    return { kind: "refused", problem: "too few of the current voters are live and caught up" };
   }
   if (next.voters.includes(group.replica)) return { kind: "fine" };
   const alone = joint && next.outgoing.length === 1 && !next.autoLeave;
-  return alone ? { kind: "fine" } : { kind: "transfer", problem: "a leader does not remove itself" };
+  return alone ? { kind: "fine" } : { kind: "transfer", problem: "a leader cannot remove itself" };
 }
 
 function fitness(group: Group, liveness: Pick<Liveness, "isLive">): (replica: ReplicaId) => boolean {

@@ -46,7 +46,7 @@ export class MergeTakeover {
   into(tx: OverlayBatch): TakeOver {
     return (id, at, leftover) => {
       const group = this.#registry.get(id);
-      invariant(group !== undefined, `group ${id} is to be taken over and is not here`);
+      invariant(group !== undefined, `group ${id} is being merged but has no local replica`);
       if (group.installing) this.#installs.finish(group);
       this.#catchUp(group, at, tx);
       this.#opener.close(group);
@@ -62,12 +62,9 @@ export class MergeTakeover {
     const { log, group: id } = group;
     const from = log.applied.index + 1;
     if (from > index) return;
-    invariant(
-      log.lastIndex() >= index && log.term(index) === term,
-      `group ${id}: entry ${index} is not here`,
-    );
+    invariant(log.lastIndex() >= index && log.term(index) === term, `group ${id}: entry ${index} is missing`);
     const entries = log.entries(from, index + 1, Number.MAX_SAFE_INTEGER);
-    invariant(entries !== undefined, `group ${id}: entries from ${from} are not here`);
+    invariant(entries !== undefined, `group ${id}: entries from ${from} are missing`);
     this.#apply(group, entries, tx);
   }
 

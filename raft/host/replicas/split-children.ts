@@ -77,12 +77,12 @@ export class SplitChildren {
     const record = stored === undefined ? undefined : readReplica(stored);
     if (this.#hasState(group, tx)) {
       // The child already received a snapshot. It owns its rows, and its log continues from the snapshot.
-      this.#logger.warn({ group, replica, record }, "a split met a replica that has its state already");
+      this.#logger.warn({ group, replica, record }, "split child is already initialised");
       return;
     }
     const higher = record !== undefined && (replica === undefined || record.replica > replica);
     if (replica === undefined || higher || record?.state === "tombstone") {
-      this.#logger.info({ group, replica, record }, "a split's child is not for this node");
+      this.#logger.info({ group, replica, record }, "split child has no replica on this node");
       this.#leftovers.add(tx, group, ranges);
       return;
     }

@@ -94,7 +94,7 @@ function installer(
   write: (batch: Batch) => void,
 ): () => boolean {
   const mark = engine.get("meta", markRow(group));
-  invariant(mark !== undefined, `group ${group}: an install without its mark`);
+  invariant(mark !== undefined, `group ${group}: install marker is missing`);
   const end = decodeEnd(mark);
   // The old and new ranges mostly coincide, and a second scan would have to skip all deleted rows in one slice.
   const toClear = disjoint(end.ranges);

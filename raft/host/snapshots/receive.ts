@@ -199,7 +199,7 @@ export class SnapshotReceiver {
    */
   mark(group: GroupId, batch: Batch, oldRanges: readonly Range[]): SnapshotEnd {
     const end = this.#staging.get(group)?.end;
-    invariant(end !== undefined, `group ${group}: a snapshot was accepted that is not staged`);
+    invariant(end !== undefined, `group ${group}: accepted snapshot is not staged`);
     const marked = { ...end, ranges: [...oldRanges, ...end.ranges] };
     batch.put("meta", markRow(group), encodeEnd(marked));
     return marked;
@@ -217,7 +217,7 @@ export class SnapshotReceiver {
   }
 
   #refuse(node: NodeId, id: string, reason: string): void {
-    this.#logger.info({ reason }, "snapshot not taken");
+    this.#logger.info({ reason }, "rejected an incoming snapshot");
     this.#answer(node, { kind: "refused", id, reason });
   }
 

@@ -120,7 +120,7 @@ export class SnapshotSender {
     };
     group.outgoing.begin(message.to, meta.index);
     this.#sending.set(id, sending);
-    this.#logger.info({ group: group.group, to: message.to, index: meta.index }, "snapshot begins");
+    this.#logger.info({ group: group.group, to: message.to, index: meta.index }, "sending snapshot");
     this.#pump(sending);
   }
 
@@ -142,7 +142,10 @@ export class SnapshotSender {
       return;
     }
     if (message.kind === "refused") {
-      this.#logger.info({ group: sending.group.group, reason: message.reason }, "snapshot refused");
+      this.#logger.info(
+        { group: sending.group.group, reason: message.reason },
+        "follower rejected the snapshot",
+      );
     }
     this.#drop(sending);
     this.#finished(sending.group, sending.to, message.kind === "done");

@@ -143,7 +143,7 @@ export class Inbox {
     const { kind, from, term } = message;
     logger.warn(
       { sender: sender.address, group, kind, from, term, why, total: stats.messagesRefused },
-      "refused a message that no honest replica sends",
+      "rejected an invalid Raft message",
     );
   }
 

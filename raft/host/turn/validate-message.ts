@@ -19,7 +19,7 @@ const firstTermMax = 2 ** 40;
 export function whyIncredible(group: Group, message: Message): string | undefined {
   const { core } = group;
   const { kind, term } = message;
-  if (term > (group.initialised ? core.term + termLeapMax : firstTermMax)) return "its term is too far ahead";
+  if (term > (group.initialised ? core.term + termLeapMax : firstTermMax)) return "term is too far ahead";
   // The core handles messages from older terms safely.
   if (term < core.term) return undefined;
   switch (kind) {
@@ -27,14 +27,14 @@ export function whyIncredible(group: Group, message: Message): string | undefine
       return whyNotLeader(group, message) ?? whyNoAppend(group, message);
     case "heartbeat":
       // A leader's heartbeat commits only entries that this replica has acknowledged.
-      if ((message.commit ?? 0) > core.lastIndex) return "it commits what is not in the log";
+      if ((message.commit ?? 0) > core.lastIndex) return "commit index is past the end of the log";
       return whyNotLeader(group, message);
     case "snapshot":
     case "timeoutNow":
       return whyNotLeader(group, message);
     case "vote":
     case "preVote":
-      return (message.logTerm ?? 0) > term ? "its log is ahead of its term" : undefined;
+      return (message.logTerm ?? 0) > term ? "log term exceeds the message's term" : undefined;
     default:
       return undefined;
   }
@@ -52,12 +52,12 @@ function whyNoAppend({ machine }: Group, message: Message): string | undefined {
   let before = logTerm;
   for (let at = 0; at < entries.length; at++) {
     const entry = entries[at] as Entry;
-    if (entry.index !== index + 1 + at) return "its entries do not follow one another";
-    if (entry.term < before || entry.term > term) return "its entries' terms are out of order";
+    if (entry.index !== index + 1 + at) return "entries are not consecutive";
+    if (entry.term < before || entry.term > term) return "entry terms are out of order";
     before = entry.term;
     const isRead = entry.kind === "conf" ? isConfChange(entry.data) : (machine.reads?.(entry.data) ?? true);
     // Once committed, an undecodable entry would stop this replica, now and on every restart (R11).
-    if (entry.data.length > 0 && !isRead) return "an entry cannot be read";
+    if (entry.data.length > 0 && !isRead) return "entry cannot be decoded";
   }
   return undefined;
 }
