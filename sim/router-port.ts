@@ -1,5 +1,11 @@
 import type { Program, Step, StepRefusal, StepResult, StoredValue } from "#proto";
-import type { ProgramOutcome, ReadOutcome, Router, WriteOutcome } from "#router/routing";
+import {
+  executeSteps,
+  type ProgramOutcome,
+  type ReadOutcome,
+  type Router,
+  type StepOutcome,
+} from "#router/routing";
 import { Violation } from "./checks/violation.ts";
 import type { Answer, Call, KeyAnswer, KeyCall, Transaction, WriteCall } from "./history.ts";
 import { bytesOfValue, typeOfValue, valueIn } from "./values.ts";
@@ -14,7 +20,8 @@ export function submitTo(
 ): void {
   const target = { keyspace: "default", key: keyOf(key), timeoutMs };
   const answerRead = (outcome: ReadOutcome): void => done(answerOfRead(outcome));
-  const answerWrite = (outcome: WriteOutcome): void => done(answerOfWrite(outcome));
+  const write = (step: Step): void =>
+    executeSteps(router, { ...target, steps: [step] }, (outcome) => done(answerOfWrite(outcome)));
   switch (call.kind) {
     case "get":
       return router.read({ ...target, consistency: "linearizable" }, answerRead);
@@ -25,12 +32,11 @@ export function submitTo(
       return router.read({ ...target, consistency: "stale", ...bounds }, answerRead);
     }
     case "delete":
-      return router.write({ ...target, operation: call }, answerWrite);
+      return write({ ...call, key: target.key });
     case "put": {
       const { value, ttlMs, ...rest } = call;
       if (ttlMs !== undefined) break;
-      const operation = { ...rest, value: bytesOfValue(value), contentType: typeOfValue(value) };
-      return router.write({ ...target, operation }, answerWrite);
+      return write({ ...rest, key: target.key, value: bytesOfValue(value), contentType: typeOfValue(value) });
     }
     default:
   }
@@ -49,7 +55,7 @@ export function runProgram(
   const isAlone = call.kind !== "transaction";
   const program = programOf(isAlone ? { kind: "transaction", parts: [{ key, call }] } : call);
   const intent = { keyspace: "default", program, timeoutMs, ...(id === undefined ? {} : { id }) };
-  router.run(intent, (outcome) => {
+  router.execute(intent, (outcome) => {
     const answer = answerOfProgram(outcome);
     if (isAlone && answer.kind === "ran") done(answer.answers[0] ?? { kind: "unknown" });
     else done(isAlone && answer.kind === "stopped" ? answer.answer : answer);
@@ -84,7 +90,7 @@ export function keyOf(key: string): Uint8Array {
   return new Uint8Array(Buffer.from(key, "latin1"));
 }
 
-function answerOfWrite(outcome: WriteOutcome): Answer {
+function answerOfWrite(outcome: StepOutcome): Answer {
   switch (outcome.kind) {
     case "put":
       return { kind: "put", revision: outcome.revision };
@@ -93,7 +99,9 @@ function answerOfWrite(outcome: WriteOutcome): Answer {
     case "precondition_failed":
       return { kind: "conditionFailed", revision: outcome.revision };
     default:
-      return { kind: outcome.outcome === "not_applied" ? "notApplied" : "unknown" };
+      return {
+        kind: outcome.kind === "failed" && outcome.outcome === "not_applied" ? "notApplied" : "unknown",
+      };
   }
 }
 

@@ -19,7 +19,7 @@ export function seriesThrough(
 ): Asking<ProgramOutcome> {
   const steps = calls.map((call) => stepOf(keyOf(key), call));
   const program = { guards: [], steps, otherwise: [], isSeries: true } as const;
-  return (router, done) => router.run({ keyspace: "default", program, timeoutMs }, done);
+  return (router, done) => router.execute({ keyspace: "default", program, timeoutMs }, done);
 }
 
 /**

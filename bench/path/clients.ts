@@ -1,3 +1,4 @@
+import { executeSteps } from "#router/routing";
 import { invariant, type Random } from "#runtime";
 import type { Member, PathCluster } from "./cluster.ts";
 
@@ -72,7 +73,8 @@ export class Clients {
     const target = { keyspace: "default", key: this.#keys[at] as Uint8Array, timeoutMs: this.#timeoutMs };
     if (operation === "put") {
       const value = this.#values[at % this.#values.length] as Uint8Array;
-      router.write({ ...target, operation: { kind: "put", value, contentType: "" } }, ({ kind }) => {
+      const steps = [{ kind: "put", key: target.key, value, contentType: "" }] as const;
+      executeSteps(router, { ...target, steps }, ({ kind }) => {
         invariant(kind === "put", `a put is answered as one, not ${kind}`);
         done();
       });

@@ -1,5 +1,5 @@
 import { ProtocolError } from "#proto";
-import type { WriteOutcome } from "#router/routing";
+import type { StepOutcome } from "#router/routing";
 import { type Logger, type Random, seededRandom, silentLogger } from "#runtime";
 import type { AssembledNode } from "../mod.ts";
 import { TestCluster } from "../testing/cluster.ts";
@@ -98,7 +98,7 @@ class Writes {
 
   begin(key: string, through: AssembledNode): void {
     this.open += 1;
-    const done = ({ kind }: WriteOutcome): void => {
+    const done = ({ kind }: StepOutcome): void => {
       this.open -= 1;
       if (kind === "put") this.acknowledged.push(key);
     };

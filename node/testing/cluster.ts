@@ -1,4 +1,4 @@
-import type { ReadOutcome, WriteOutcome } from "#router/routing";
+import { executeSteps, type ReadOutcome, type StepOutcome } from "#router/routing";
 import { seededRandom, silentLogger, VirtualClock } from "#runtime";
 import { MemoryDisk, openMemory } from "#storage/testing";
 import { SimNetwork } from "#transport/testing";
@@ -141,7 +141,7 @@ export class TestCluster {
     return this.#wait(operation, (done) => through.router.admin({ operation, parameters }, 5_000, done));
   }
 
-  put(key: string, value: Uint8Array | string = key, through: AssembledNode = this.any): WriteOutcome {
+  put(key: string, value: Uint8Array | string = key, through: AssembledNode = this.any): StepOutcome {
     return this.#wait(`put ${key}`, (done) => this.write(key, value, done, through));
   }
 
@@ -149,12 +149,12 @@ export class TestCluster {
   write(
     key: string,
     value: Uint8Array | string,
-    done: (outcome: WriteOutcome) => void,
+    done: (outcome: StepOutcome) => void,
     through: AssembledNode = this.any,
   ): void {
     const bytes = typeof value === "string" ? Buffer.from(value) : value;
-    const operation = { kind: "put", value: bytes, contentType: "text/plain" } as const;
-    through.router.write({ keyspace: "default", key: Buffer.from(key), operation, timeoutMs: 5_000 }, done);
+    const put = { kind: "put", key: Buffer.from(key), value: bytes, contentType: "text/plain" } as const;
+    executeSteps(through.router, { keyspace: "default", steps: [put], timeoutMs: 5_000 }, done);
   }
 
   get(key: string, through: AssembledNode = this.any): ReadOutcome {

@@ -12,7 +12,7 @@ class Cluster extends TestCluster {
   run(...steps: readonly Step[]): ProgramOutcome {
     let outcome: ProgramOutcome | undefined;
     const program = { guards: [], steps, otherwise: [] };
-    this.any.router.run({ keyspace: "default", program, timeoutMs: 5_000 }, (done) => {
+    this.any.router.execute({ keyspace: "default", program, timeoutMs: 5_000 }, (done) => {
       outcome = done;
     });
     this.until("the program", () => outcome !== undefined);

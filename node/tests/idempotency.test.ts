@@ -36,7 +36,7 @@ class Client {
     const { clock, nodes } = this.#cluster;
     const through = [...nodes.values()][this.#random.below(nodes.size)];
     const request = { keyspace: "default", program: this.#program, id, timeoutMs: 1_000 };
-    through?.router.run(request, (outcome) => this.#hear(id, outcome));
+    through?.router.execute(request, (outcome) => this.#hear(id, outcome));
     // Some do not wait for long; the node may be dead, too.
     clock.after(20 + this.#random.below(1_500), () => {
       if (!this.#answers.has(id)) this.#ask(id);

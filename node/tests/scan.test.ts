@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { RangeDeleteOutcome, ScanIntent, ScanOutcome } from "#router/routing";
+import { executeSteps, type RangeDeleteOutcome, type ScanIntent, type ScanOutcome } from "#router/routing";
 import { TestCluster } from "../testing/cluster.ts";
 
 const none: Uint8Array = new Uint8Array(0);
@@ -34,7 +34,8 @@ class Cluster extends TestCluster {
     for (const key of keys) {
       const operation =
         kind === "put" ? { kind, value: Buffer.from(`of ${key}`), contentType: "text/plain" } : { kind };
-      this.any.router.write({ keyspace, key: Buffer.from(key), operation, timeoutMs: 10_000 }, (outcome) => {
+      const steps = [{ ...operation, key: Buffer.from(key) }];
+      executeSteps(this.any.router, { keyspace, steps, timeoutMs: 10_000 }, (outcome) => {
         if (outcome.kind === "failed") throw new Error(outcome.detail);
         open -= 1;
       });

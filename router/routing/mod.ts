@@ -13,12 +13,12 @@ export type {
   RangeDeleteOutcome,
   ReadOutcome,
   RouterStats,
+  ScannedItem,
   ScanOutcome,
   Served,
   WriteOutcome,
 } from "./outcome.ts";
 export {
-  type ProgramIntent,
   type ReadIntent,
   Router,
   type RouterOptions,
@@ -33,13 +33,20 @@ export {
   type RouteCacheOptions,
   type RouteStats,
 } from "./routes/route-cache.ts";
+export type { KeyRange } from "./routes/route-map.ts";
 export { encodedIn, type KeyspaceRoutes, type RouteEntry } from "./routes/route-map.ts";
 export { Contributions } from "./scan/contributions.ts";
 export type { RangeDeleteIntent } from "./scan/range-delete.ts";
-export type { ScannedItem } from "./scan/scan-merge.ts";
 export type { ShardView, ViewPage } from "./scan/shard-snapshot.ts";
 export type { ViewOutcome } from "./scan/snapshot-call.ts";
-export type { KeyRange } from "./watch/selection.ts";
+export {
+  executeSteps,
+  outcomeOfStep,
+  type StepOutcome,
+  type StepsRequest,
+  stepFailureTexts,
+} from "./steps.ts";
+export { type ProgramIntent, plainWriteOf } from "./txn.ts";
 export { decodeToken, encodeToken } from "./watch/token.ts";
 export type { WatchEvent, WatchListener } from "./watch/watch.ts";
 export type { WatchIntent } from "./watch/watches.ts";

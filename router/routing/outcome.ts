@@ -3,22 +3,22 @@ import type {
   GroupId,
   NodeId,
   Outcome,
-  ProgramAnswer,
   ProgramResult,
   ScanPage,
   ScanResponse,
   StoredValue,
 } from "#proto";
-import type { ScannedItem } from "./scan/scan-merge.ts";
 
 /** Who answered, and how hard it was. */
 export interface Served {
   /** Absent when no shard could be told. */
-  readonly shard?: GroupId;
+  readonly shard?: GroupId | undefined;
   /** The node whose answer this is; absent when none was reached. */
-  readonly servedBy?: NodeId;
+  readonly servedBy?: NodeId | undefined;
   /** Requests sent for it. */
   readonly attempts: number;
+  /** The outcome is the recorded one of an earlier request with the same idempotency key. */
+  readonly replayed?: boolean;
 }
 
 export interface Failure extends Served {
@@ -28,8 +28,6 @@ export interface Failure extends Served {
   /** On writes (R24). */
   readonly outcome?: Outcome;
   readonly retryAfterMs?: number;
-  /** An earlier request under the same id met it; this one was answered from the record. */
-  readonly replayed?: boolean;
 }
 
 export type WriteOutcome =
@@ -42,15 +40,10 @@ export type WriteOutcome =
     })
   | Failure;
 
-/** What a shard made of a program; values are views into the message that brought it. */
-export interface Ran<Answer = ProgramAnswer> extends Served {
-  readonly kind: "ran";
-  readonly answer: Answer;
-  /** An earlier request under the same id did it; this one got its answer, and did nothing. */
-  readonly replayed: boolean;
-}
-
-export type ProgramOutcome = Ran<ProgramResult> | Failure;
+/** The outcome of `Router.execute`, whichever log encoding was used. Values are views into the response message. */
+export type ProgramOutcome =
+  | (Served & { readonly kind: "ran"; readonly answer: ProgramResult; readonly replayed: boolean })
+  | Failure;
 
 export type ReadOutcome =
   /** `stalenessMs` when a stale read was asked for: an upper bound, 0 when it was served as linearizable. */
@@ -65,6 +58,12 @@ export type PageOutcome = (Served & ScanPage & Pick<ScanResponse, "clockMicros">
 export interface Contributors {
   readonly shards: readonly GroupId[];
   readonly nodes: readonly NodeId[];
+}
+
+export interface ScannedItem {
+  /** As the user has it. */
+  readonly key: Uint8Array;
+  readonly stored: StoredValue;
 }
 
 /** A page over all shards. */

@@ -1,12 +1,4 @@
-import {
-  type AdminRequest,
-  type Code,
-  encodeProgram,
-  type NodeId,
-  type PlainOperation,
-  type Program,
-  programKeys,
-} from "#proto";
+import { type AdminRequest, type Code, type NodeId, type PlainOperation, programKeys } from "#proto";
 import { type Clock, invariant, type Logger, type Random } from "#runtime";
 import type { RequestHandler, Rpc } from "#transport";
 import { AdminCall, type AdminOutcome } from "./calls/admin-call.ts";
@@ -25,7 +17,6 @@ import {
   type Failure,
   failureOf,
   type ProgramOutcome,
-  type Ran,
   type RangeDeleteOutcome,
   type ReadOutcome,
   type RouterStats,
@@ -33,11 +24,12 @@ import {
   type WriteOutcome,
 } from "./outcome.ts";
 import type { RouteCache } from "./routes/route-cache.ts";
-import { encodedIn, type KeyspaceRoutes } from "./routes/route-map.ts";
+import type { KeyspaceRoutes } from "./routes/route-map.ts";
 import { type KeyspaceAccess, RangeDelete, type RangeDeleteIntent } from "./scan/range-delete.ts";
 import { Scan, type ScanWish } from "./scan/scan.ts";
 import { ViewCall, type ViewOutcome } from "./scan/snapshot-call.ts";
-import { partedKeysIn, programOutcome } from "./txn-outcome.ts";
+import { executeSteps, type StepOutcome } from "./steps.ts";
+import { type ProgramIntent, plainWriteOf, txnBytes, txnOperation } from "./txn.ts";
 import type { WatchListener } from "./watch/watch.ts";
 import { Watches, type WatchIntent } from "./watch/watches.ts";
 
@@ -66,18 +58,6 @@ export interface WriteIntent {
   /** As the user has it, not encoded. */
   readonly key: Uint8Array;
   readonly operation: PlainOperation;
-  readonly timeoutMs: number;
-}
-
-/** Keys are as the user has them. */
-export interface ProgramIntent {
-  readonly keyspace: string;
-  readonly program: Program;
-  /**
-   * Done once under it, whichever routers are asked how often (`isRequestId`, or `idInBatch` of such a one). It belongs to
-   * the first key that the program names.
-   */
-  readonly id?: string;
   readonly timeoutMs: number;
 }
 
@@ -160,47 +140,39 @@ export class Router {
     this.#context.load.limits = limits;
   }
 
-  write(intent: WriteIntent, done: (outcome: WriteOutcome) => void): void {
-    this.stats.writes++;
-    const { operation, key } = intent;
-    const bytes = overheadBytes + key.length + bytesOf(operation);
-    this.#admit(
-      intent,
-      bytes,
-      (failure) => done({ ...failure, outcome: "not_applied" }),
-      (keyspace, timeoutMs) => {
-        // Only a program is answered as one.
-        const finish = done as (outcome: WriteOutcome | Ran) => void;
-        new WriteCall(this.#context, keyspace, key, operation, timeoutMs, bytes, finish).look();
-      },
+  write({ keyspace, key, operation, timeoutMs }: WriteIntent, done: (outcome: WriteOutcome) => void): void {
+    executeSteps(
+      this,
+      { keyspace, steps: [{ ...operation, key }], timeoutMs },
+      done as (outcome: StepOutcome) => void,
     );
   }
 
-  /**
-   * Has the shard of the program's first key do it, all or nothing. Keys elsewhere are for that shard to notice: it may
-   * have done the program already, before a split.
-   */
   run(intent: ProgramIntent, done: (outcome: ProgramOutcome) => void): void {
+    this.execute(intent, done);
+  }
+
+  /**
+   * Executes a transaction on the shard of its first key. Every write takes this path: a plain put or delete is proposed in
+   * the compact log encoding, and anything else in the general one.
+   *
+   * Only the shard can reject keys that belong to another shard, because it may already have applied the transaction before
+   * a split.
+   */
+  execute(intent: ProgramIntent, done: (outcome: ProgramOutcome) => void): void {
     this.stats.writes++;
-    const { program, id } = intent;
-    const keys = programKeys(program);
-    const [first] = keys;
-    invariant(first !== undefined, "a program names a key");
-    const bytes = overheadBytes + programBytes(program);
+    const { program } = intent;
+    const plain = plainWriteOf(intent);
+    const key = plain?.key ?? programKeys(program)[0];
+    invariant(key !== undefined, "a transaction has at least one key");
+    const bytes = overheadBytes + (plain === undefined ? txnBytes(program) : key.length + bytesOf(plain));
     this.#admit(
       intent,
       bytes,
       (failure) => done({ ...failure, outcome: "not_applied" }),
       (keyspace, timeoutMs) => {
-        const keyOf = (key: Uint8Array): Uint8Array => encodedIn(keyspace, key);
-        const encoded = encodeProgram(program, keyOf);
-        const operation = { kind: "program", program: encoded, ...(id === undefined ? {} : { id }) } as const;
-        const finish = (outcome: WriteOutcome | Ran): void => {
-          invariant(outcome.kind === "ran" || outcome.kind === "failed", "a program is answered as one");
-          const partedKeys = (): string => partedKeysIn(this.#context.cache, keyspace, keys.map(keyOf));
-          done(outcome.kind === "ran" ? programOutcome(outcome, this.stats, partedKeys) : outcome);
-        };
-        new WriteCall(this.#context, keyspace, first, operation, timeoutMs, bytes, finish).look();
+        const operation = plain ?? txnOperation(intent, keyspace);
+        new WriteCall(this.#context, keyspace, key, program, operation, timeoutMs, bytes, done).look();
       },
     );
   }
@@ -238,7 +210,7 @@ export class Router {
     const { keyspace } = intent;
     const access: KeyspaceAccess = {
       scan: (wish, timeoutMs, found) => this.scan({ ...wish, keyspace, timeoutMs }, found),
-      run: (program, timeoutMs, ran) => this.run({ keyspace, program, timeoutMs }, ran),
+      execute: (program, timeoutMs, ran) => this.execute({ keyspace, program, timeoutMs }, ran),
     };
     new RangeDelete(access, this.#context, intent, done).go();
   }
@@ -330,11 +302,4 @@ export class Router {
       });
     }
   }
-}
-
-function programBytes({ guards, steps, otherwise }: Program): number {
-  let bytes = 0;
-  for (const part of [...guards, ...steps, ...otherwise])
-    bytes += part.key.length + 16 + ("value" in part ? part.value.length : 0);
-  return bytes;
 }

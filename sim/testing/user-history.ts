@@ -84,7 +84,7 @@ export class UserHistory {
   program(intent: {
     readonly keyspace: string;
     readonly program: Program;
-    readonly id?: string;
+    readonly id?: string | undefined;
   }): (outcome: ProgramOutcome | WriteOutcome) => void {
     const write = this.#writeOf(intent);
     write.inDoubt += 1;
@@ -156,7 +156,15 @@ export class UserHistory {
     return keyspace !== undefined && this.#removed.has(keyspace);
   }
 
-  #writeOf({ keyspace, program, id }: { keyspace: string; program: Program; id?: string }): Write {
+  #writeOf({
+    keyspace,
+    program,
+    id,
+  }: {
+    keyspace: string;
+    program: Program;
+    id?: string | undefined;
+  }): Write {
     const keyOf = (key: Uint8Array): string => this.#name(keyspace, key);
     const [first] = programKeys(program);
     const name = id === undefined || first === undefined ? undefined : `${id} ${keyOf(first)}`;

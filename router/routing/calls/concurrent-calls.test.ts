@@ -1,43 +1,32 @@
 import { describe, expect, it } from "vitest";
-import type { ReadOutcome, WriteOutcome } from "../outcome.ts";
-import type { ReadIntent, WriteIntent } from "../router.ts";
+import type { Step } from "#proto";
+import { executeSteps, type StepOutcome } from "../steps.ts";
 import { answerRead, answerWrite, Bench, shard, shardOf } from "../testing/fixture.ts";
 
-type Operation =
-  | ({ readonly kind: "write" } & Omit<WriteIntent, "timeoutMs">)
-  | ({ readonly kind: "read" } & Omit<ReadIntent, "timeoutMs">);
-
-const common = { keyspace: "default" };
-const write = (key: string): Operation => ({
-  ...common,
-  kind: "write",
+const write = (key: string): Step => ({
+  kind: "put",
   key: Buffer.from(key),
-  operation: { kind: "put", value: Buffer.from("v"), contentType: "" },
+  value: Buffer.from("v"),
+  contentType: "",
 });
-const read = (key: string): Operation => ({
-  ...common,
-  kind: "read",
-  key: Buffer.from(key),
-  consistency: "linearizable",
-});
+const read = (key: string): Step => ({ kind: "get", key: Buffer.from(key) });
 
 describe("many calls at once", () => {
   const halves = () => [
     { shard: shard(7, 0, 128), leader: 2 },
     { shard: shard(8, 128, 256), leader: 3 },
   ];
-  const ask = (bench: Bench, operations: Operation[], timeoutMs = 1_000) => {
-    const told: (readonly (WriteOutcome | ReadOutcome)[])[] = [];
-    const outcomes: (WriteOutcome | ReadOutcome)[] = [];
+  const ask = (bench: Bench, operations: Step[], timeoutMs = 1_000) => {
+    const told: (readonly StepOutcome[])[] = [];
+    const outcomes: StepOutcome[] = [];
     let open = operations.length;
     for (const [i, operation] of operations.entries()) {
-      const finish = (outcome: WriteOutcome | ReadOutcome): void => {
+      const finish = (outcome: StepOutcome): void => {
         outcomes[i] = outcome;
         open -= 1;
         if (open === 0) told.push(outcomes);
       };
-      if (operation.kind === "write") bench.router.write({ ...operation, timeoutMs }, finish);
-      else bench.router.read({ ...operation, timeoutMs }, finish);
+      executeSteps(bench.router, { keyspace: "default", steps: [operation], timeoutMs }, finish);
     }
     return told;
   };

@@ -5,22 +5,20 @@ import {
   ByteWriter,
   kvMethods,
   type NodeId,
-  type PlainOperation,
   readRelayHead,
   relayed,
   relayMethod,
+  type Step,
 } from "#proto";
 import type { Asker } from "#transport";
-import type { WriteOutcome } from "../outcome.ts";
+import { executeSteps, type StepOutcome } from "../steps.ts";
 import { answerWrite, Bench, type SentCall } from "../testing/fixture.ts";
 
-const operation: PlainOperation = { kind: "put", value: Buffer.from("v"), contentType: "text/plain" };
+const step: Step = { kind: "put", key: Buffer.from("k"), value: Buffer.from("v"), contentType: "text/plain" };
 
-function write(bench: Bench, timeoutMs = 10_000): WriteOutcome[] {
-  const outcomes: WriteOutcome[] = [];
-  bench.router.write({ keyspace: "default", key: Buffer.from("k"), operation, timeoutMs }, (o) =>
-    outcomes.push(o),
-  );
+function write(bench: Bench, timeoutMs = 10_000): StepOutcome[] {
+  const outcomes: StepOutcome[] = [];
+  executeSteps(bench.router, { keyspace: "default", steps: [step], timeoutMs }, (o) => outcomes.push(o));
   return outcomes;
 }
 

@@ -3,6 +3,7 @@ import type { RpcFailure } from "#transport";
 import { type Failure, failureOf } from "../outcome.ts";
 import type { KeyspaceRoutes, RouteEntry } from "../routes/route-map.ts";
 import { Attempt, Call, type Context } from "./call.ts";
+import { chooseReplica } from "./replica-choice.ts";
 
 /** Refusals for load before the caller is told. */
 const busyMax = 3;
@@ -81,7 +82,9 @@ export abstract class ReadingCall extends Call {
         return;
       }
     }
-    const node = this.#choose(route);
+    const isExcluded = (node: NodeId): boolean =>
+      this.#refused.includes(node) || this.latestTo(node, route) !== undefined;
+    const node = chooseReplica(this.context, route, this.#consistency, isExcluded);
     if (node === undefined) {
       this.#refused = nobody;
       this.backOff();
@@ -92,31 +95,6 @@ export abstract class ReadingCall extends Call {
     if (latest !== undefined) stats.hedges++;
     this.wakeAt(nowMs + patienceMs);
     this.send(new Attempt(this, node, route, nowMs, 0), 0);
-  }
-
-  /** The best replica that has not refused and is not being asked. */
-  #choose(route: RouteEntry): NodeId | undefined {
-    const { peers } = this.context;
-    let best: NodeId | undefined;
-    let bestRank = Number.POSITIVE_INFINITY;
-    for (const { nodeId, role } of route.shard.replicas) {
-      if (role === "learner" && this.#consistency !== "stale") continue;
-      if (this.#refused.includes(nodeId) || this.latestTo(nodeId, route) !== undefined) continue;
-      const rank = this.#rank(nodeId, route.leader) + (peers.isSuspect(nodeId) ? 1e9 : 0);
-      if (rank >= bestRank) continue;
-      best = nodeId;
-      bestRank = rank;
-    }
-    return best;
-  }
-
-  /** Lower is better. */
-  #rank(node: NodeId, leader: NodeId | undefined): number {
-    const { peers, self } = this.context;
-    if (this.#consistency === "leader") return node === leader ? 0 : 1;
-    if (node === self) return -1;
-    if (this.#consistency === "linearizable" && node === leader) return 0;
-    return 1 + peers.roundTripMs(node);
   }
 
   protected override malformed(attempt: Attempt): void {

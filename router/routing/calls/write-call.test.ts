@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { Outcome, PlainOperation, WriteResult } from "#proto";
 import { seededRandom } from "#runtime";
-import type { WriteOutcome } from "../outcome.ts";
+import { executeSteps, type StepOutcome } from "../steps.ts";
 import {
   answerWrite,
   Bench,
@@ -17,13 +17,15 @@ import {
 const put: PlainOperation = { kind: "put", value: Buffer.from("v"), contentType: "text/plain" };
 const key = Buffer.from("k");
 
-function write(bench: Bench, timeoutMs = 5_000, operation: PlainOperation = put): WriteOutcome[] {
-  const outcomes: WriteOutcome[] = [];
-  bench.router.write({ keyspace: "default", key, operation, timeoutMs }, (o) => outcomes.push(o));
+function write(bench: Bench, timeoutMs = 5_000, operation: PlainOperation = put): StepOutcome[] {
+  const outcomes: StepOutcome[] = [];
+  executeSteps(bench.router, { keyspace: "default", steps: [{ ...operation, key }], timeoutMs }, (o) =>
+    outcomes.push(o),
+  );
   return outcomes;
 }
 
-function failure(outcomes: WriteOutcome[]): { code: string; outcome: Outcome | undefined } | undefined {
+function failure(outcomes: StepOutcome[]): { code: string; outcome: Outcome | undefined } | undefined {
   expect(outcomes.length).toBeLessThan(2);
   const outcome = outcomes[0];
   return outcome?.kind === "failed" ? { code: outcome.code, outcome: outcome.outcome } : undefined;
@@ -44,7 +46,9 @@ describe("the plain way", () => {
     expect(attempt.deadlineMicros).toBe(bench.clock.wallMicros() + 5_000_000);
     expect({ version, id }).toEqual({ version: 1, id: 1 });
     answerWrite(bench.writes[0], { kind: "put", revision: 42 });
-    expect(outcomes).toEqual([{ kind: "put", revision: 42, shard: 7, servedBy: 2, attempts: 1 }]);
+    expect(outcomes).toEqual([
+      { kind: "put", revision: 42, shard: 7, servedBy: 2, attempts: 1, replayed: false },
+    ]);
     bench.clock.advance(10_000);
     expect(bench.writes).toHaveLength(1);
     expect(bench.router.inFlight).toBe(0);
@@ -73,7 +77,11 @@ describe("the plain way", () => {
     const bench = new Bench(halves.map((half) => ({ shard: half, leader: 2 })));
     const keys = Array.from({ length: 40 }, (_, i) => Buffer.from(`k${i}`));
     for (const each of keys)
-      bench.router.write({ keyspace: "default", key: each, operation: put, timeoutMs: 5_000 }, () => {});
+      executeSteps(
+        bench.router,
+        { keyspace: "default", steps: [{ ...put, key: each }], timeoutMs: 5_000 },
+        () => {},
+      );
     const attempts = () => bench.writes.map((call) => ({ shard: shardOf(call), ...commandOf(call).attempt }));
     const [first, ...others] = [7, 8].map((id) => attempts().filter((attempt) => attempt.shard === id));
     expect(new Set(first?.map(({ session }) => session)).size).toBe(1);
@@ -555,9 +563,11 @@ describe("keyspaces", () => {
   it("one made a moment ago through another node is found; one that is not there is none", () => {
     const bench = new Bench();
     bench.clock.advance(5_000);
-    const outcomes: WriteOutcome[] = [];
+    const outcomes: StepOutcome[] = [];
     const ask = (name: string) =>
-      bench.router.write({ keyspace: name, key, operation: put, timeoutMs: 5_000 }, (o) => outcomes.push(o));
+      executeSteps(bench.router, { keyspace: name, steps: [{ ...put, key }], timeoutMs: 5_000 }, (o) =>
+        outcomes.push(o),
+      );
     ask("new");
     const made = { ...keyspace, id: 2, name: "new" };
     const routes = [{ shard: shard(20, 0, 256, { keyspace: 2 }), leader: 1 }];

@@ -7,12 +7,15 @@ import {
   kvMethods,
   type NodeId,
   type Outcome,
+  type Program,
+  type ProgramAnswer,
   readWriteResponse,
   type WriteResponse,
 } from "#proto";
 import type { RpcFailure } from "#transport";
-import { failureOf, type Ran, type WriteOutcome } from "../outcome.ts";
+import { failureOf, type ProgramOutcome } from "../outcome.ts";
 import { encodedIn, type KeyspaceRoutes, type RouteEntry } from "../routes/route-map.ts";
+import { txnRejection } from "../txn.ts";
 import { Attempt, Call, type Context } from "./call.ts";
 import type { Session } from "./session.ts";
 
@@ -38,8 +41,10 @@ const recordKeptMicros = 600_000_000;
  */
 export class WriteCall extends Call {
   readonly method: number = kvMethods.write;
+  readonly #program: Program;
+  /** The transaction in its log encoding. */
   readonly #operation: KvOperation;
-  readonly #done: (outcome: WriteOutcome | Ran) => void;
+  readonly #done: (outcome: ProgramOutcome) => void;
   /** Undefined until something is sent. */
   #session: Session | undefined;
   #sequence = 0;
@@ -50,12 +55,14 @@ export class WriteCall extends Call {
     context: Context,
     keyspace: KeyspaceRoutes,
     key: Uint8Array,
+    program: Program,
     operation: KvOperation,
     timeoutMs: number,
     bytes: number,
-    done: (outcome: WriteOutcome | Ran) => void,
+    done: (outcome: ProgramOutcome) => void,
   ) {
     super(context, keyspace, encodedIn(keyspace, key), timeoutMs, bytes);
+    this.#program = program;
     this.#operation = operation;
     this.#done = done;
   }
@@ -200,31 +207,20 @@ export class WriteCall extends Call {
   #onResponse(attempt: Attempt, { clockMicros, result }: WriteResponse): void {
     this.#lastCode = "unavailable";
     const { cache } = this.context;
-    const { shard, target: node } = attempt;
     switch (result.kind) {
-      case "put": {
-        const { revision } = result;
-        this.#finish({ kind: "put", revision, shard, servedBy: node, attempts: this.attempts });
+      case "put":
+      case "deleted":
+        this.#applied(attempt, { kind: "series", results: [result] }, false);
         this.#succeeded(attempt);
         return;
-      }
-      case "deleted": {
-        const { deleted, revision } = result;
-        this.#finish({ kind: "deleted", deleted, revision, shard, servedBy: node, attempts: this.attempts });
-        this.#succeeded(attempt);
+      case "precondition_failed": {
+        // The shard records this result under the sequence number, so every other attempt gets it too.
+        const failure = { kind: "refused", reason: result.kind, revision: result.revision } as const;
+        this.#applied(attempt, { kind: "series", results: [failure] }, false);
         return;
       }
-      case "precondition_failed":
-        // Recorded by the shard under our sequence number: the other attempts get the same answer.
-        this.#finish({ ...result, ...this.served(attempt) });
-        return;
       case "ran":
-        this.#finish({
-          kind: "ran",
-          answer: decodeProgramAnswer(result.answer),
-          replayed: result.replayed,
-          ...this.served(attempt),
-        });
+        this.#applied(attempt, decodeProgramAnswer(result.answer), result.replayed);
         this.#succeeded(attempt);
         return;
       case "storage_full":
@@ -270,6 +266,19 @@ export class WriteCall extends Call {
         this.backOff();
     }
     this.look();
+  }
+
+  /** Finishes with the result that the shard computed when it applied the command. */
+  #applied({ shard, target: servedBy }: Attempt, answer: ProgramAnswer, replayed: boolean): void {
+    const { attempts } = this;
+    if (answer.kind !== "id_refused" && answer.kind !== "cross_shard") {
+      this.#finish({ kind: "ran", answer, replayed, shard, servedBy, attempts });
+      return;
+    }
+    const { cache, stats } = this.context;
+    const { code, detail, outcome } = txnRejection(answer, this.#program, this.keyspace, cache);
+    if (outcome === "unknown") stats.unknownOutcomes++;
+    this.#finish({ ...failureOf(stats, code, detail, { shard, servedBy, attempts, replayed }), outcome });
   }
 
   #succeeded({ route, shard, target: node }: Attempt): void {
@@ -345,7 +354,7 @@ export class WriteCall extends Call {
     this.#finish({ ...failureOf(stats, code, detail, this.served(attempt)), outcome });
   }
 
-  #finish(outcome: WriteOutcome | Ran): void {
+  #finish(outcome: ProgramOutcome): void {
     this.end();
     this.#session?.close(this.#sequence);
     this.#done(outcome);

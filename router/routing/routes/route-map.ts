@@ -11,6 +11,12 @@ import {
   type ShardDescriptor,
 } from "#proto";
 
+/** Keys from `start` up to, but without, `end`; an empty `end` is open. */
+export interface KeyRange {
+  readonly start: Uint8Array;
+  readonly end: Uint8Array;
+}
+
 /** What is known of one shard. The same object stays for as long as the shard does. */
 export interface RouteEntry {
   shard: ShardDescriptor;

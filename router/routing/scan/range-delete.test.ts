@@ -38,7 +38,7 @@ class Keys implements KeyspaceAccess {
     done({ kind: "scanned", items, clockMicros: 99, ...rest, shards: [7], nodes: [2] });
   }
 
-  run(program: Program, _timeoutMs: number, done: (outcome: ProgramOutcome) => void): void {
+  execute(program: Program, _timeoutMs: number, done: (outcome: ProgramOutcome) => void): void {
     const keys = program.steps.map(({ key }) => Buffer.from(key).toString());
     this.programs.push(keys);
     const hindrance = this.hinder(keys, this.programs.length);

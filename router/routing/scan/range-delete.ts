@@ -1,8 +1,8 @@
 import type { GroupId, Program, Step } from "#proto";
 import type { Context } from "../calls/call.ts";
 import type { Failure, ProgramOutcome, RangeDeleteOutcome, ScanOutcome } from "../outcome.ts";
+import type { KeyRange } from "../routes/route-map.ts";
 import { encodedIn } from "../routes/route-map.ts";
-import type { KeyRange } from "../watch/selection.ts";
 import { Contributions } from "./contributions.ts";
 import type { ScanWish } from "./scan.ts";
 
@@ -30,7 +30,7 @@ export interface RangeDeleteIntent {
 /** A router's ways to the keyspace. */
 export interface KeyspaceAccess {
   scan(wish: ScanWish, timeoutMs: number, done: (outcome: ScanOutcome) => void): void;
-  run(program: Program, timeoutMs: number, done: (outcome: ProgramOutcome) => void): void;
+  execute(program: Program, timeoutMs: number, done: (outcome: ProgramOutcome) => void): void;
 }
 
 /** Looks for keys of the range, has their shards delete them, and so on, until there are none or the time is over. */
@@ -110,7 +110,7 @@ export class RangeDelete {
   #delete(keys: readonly Uint8Array[], settled: () => void): void {
     const steps: readonly Step[] = keys.map((key) => ({ kind: "delete", key }));
     const program = { guards: [], steps, otherwise: [] };
-    this.#access.run(program, this.#leftMs, (outcome) => {
+    this.#access.execute(program, this.#leftMs, (outcome) => {
       if (outcome.kind === "failed" && outcome.code === "cross_shard" && keys.length > 1) {
         // A split came between them.
         this.#programs += 1;

@@ -11,8 +11,9 @@ import {
   type ScanPage,
   slotBoundary,
 } from "#proto";
-import type { KeyRange } from "../watch/selection.ts";
-import { type PageSize, type PageWish, ScanMerge, type ScannedItem } from "./scan-merge.ts";
+import type { ScannedItem } from "../outcome.ts";
+import type { KeyRange } from "../routes/route-map.ts";
+import { type PageSize, type PageWish, ScanMerge } from "./scan-merge.ts";
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString("hex");
 

@@ -5,17 +5,11 @@ import {
   keyBehind,
   type ScanPage,
   type ScanRequest,
-  type StoredValue,
   sharedSlot,
   slotBoundary,
 } from "#proto";
-import type { KeyRange } from "../watch/selection.ts";
-
-export interface ScannedItem {
-  /** As the user has it. */
-  readonly key: Uint8Array;
-  readonly stored: StoredValue;
-}
+import type { ScannedItem } from "../outcome.ts";
+import type { KeyRange } from "../routes/route-map.ts";
 
 /** Keys that are still to be read: at first a shard's share, then what its pages leave. */
 export interface Part {

@@ -1,8 +1,7 @@
 import { equalBytes, type ScanPage } from "#proto";
 import type { Context } from "../calls/call.ts";
 import { type Failure, failureOf, type PageOutcome, type ScanOutcome } from "../outcome.ts";
-import type { KeyspaceRoutes } from "../routes/route-map.ts";
-import type { KeyRange } from "../watch/selection.ts";
+import type { KeyRange, KeyspaceRoutes } from "../routes/route-map.ts";
 import { Contributions } from "./contributions.ts";
 import { PageCall, type ScanSpec } from "./page-call.ts";
 import { type PageSize, type Part, ScanMerge } from "./scan-merge.ts";

@@ -8,8 +8,8 @@ import {
 import type { Attempt, Context } from "../calls/call.ts";
 import { ReadingCall } from "../calls/replica-read-call.ts";
 import type { Failure, Served } from "../outcome.ts";
+import { originOf } from "../routes/origin.ts";
 import type { KeyspaceRoutes } from "../routes/route-map.ts";
-import { originOf } from "../watch/origin.ts";
 import { ShardView } from "./shard-snapshot.ts";
 
 export type ViewOutcome =

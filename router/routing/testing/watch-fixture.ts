@@ -26,7 +26,8 @@ import {
 import { type Random, silentLogger } from "#runtime";
 import { Router } from "../router.ts";
 import { RouteCache } from "../routes/route-cache.ts";
-import { isInside, type KeyRange } from "../watch/selection.ts";
+import type { KeyRange } from "../routes/route-map.ts";
+import { isInside } from "../watch/selection.ts";
 import type { WatchEvent } from "../watch/watch.ts";
 import { Bench, type SentCall, table } from "./fixture.ts";
 

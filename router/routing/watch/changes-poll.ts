@@ -13,9 +13,9 @@ import {
 } from "#proto";
 import { Request, type RpcFailure } from "#transport";
 import type { Context } from "../calls/call.ts";
+import { chooseReplica } from "../calls/replica-choice.ts";
 import { WheelTimer } from "../calls/timer-wheel.ts";
-import type { RouteEntry } from "../routes/route-map.ts";
-import type { KeyRange } from "./selection.ts";
+import type { KeyRange } from "../routes/route-map.ts";
 
 /** An answer may be so much later than the question lets it wait, ms. */
 const graceMs = 1_000;
@@ -86,7 +86,10 @@ export class Question extends WheelTimer {
     const { cache, clock, rpc, stats, wheel } = this.#context;
     const nowMs = clock.nowMs();
     const route = cache.shard(this.#shard);
-    const node = route && this.#choose(route);
+    // Any voter has the history, but only the leader can append a no-op entry.
+    const consistency = this.#wish.floor ? "leader" : "linearizable";
+    const node =
+      route && chooseReplica(this.#context, route, consistency, (node) => this.#refused.includes(node));
     if (route === undefined || node === undefined) {
       this.#pause(nowMs);
       return;
@@ -100,21 +103,6 @@ export class Question extends WheelTimer {
     stats.attempts++;
     wheel.set(this, nowMs + this.#wish.waitMs + graceMs);
     rpc.send(addressOf(node), changesMethod, attempt, body.length);
-  }
-
-  /** The best replica that has not refused: only a leader can move revisions on. */
-  #choose({ shard, leader }: RouteEntry): NodeId | undefined {
-    const { peers, self } = this.#context;
-    const rank = (node: NodeId): number => {
-      const nearness = node === self && !this.#wish.floor ? 0 : node === leader ? 1 : 2;
-      return nearness + (peers.isSuspect(node) ? 3 : 0);
-    };
-    let best: NodeId | undefined;
-    for (const { nodeId, role } of shard.replicas) {
-      if (role === "learner" || this.#refused.includes(nodeId)) continue;
-      if (best === undefined || rank(nodeId) < rank(best)) best = nodeId;
-    }
-    return best;
   }
 
   #pause(nowMs: number): void {

@@ -1,8 +1,9 @@
 import type { Change, GroupId } from "#proto";
 import type { Context } from "../calls/call.ts";
 import { WheelTimer } from "../calls/timer-wheel.ts";
+import type { KeyRange } from "../routes/route-map.ts";
 import { Question, type Told } from "./changes-poll.ts";
-import { hullOf, isInside, type KeyRange } from "./selection.ts";
+import { hullOf, isInside } from "./selection.ts";
 
 /** A replica may wait so long for a change, ms: short enough to notice soon when it hears of none any more. */
 const waitMs = 3_000;
@@ -139,5 +140,37 @@ export class Feed extends WheelTimer {
     this.#question = undefined;
     this.#context.wheel.clear(this);
     this.#ended();
+  }
+}
+
+/** Nobody who has heard all from some replica is so far behind a feed, µs. */
+const aheadMax = 10_000_000;
+
+/** The feeds of this process: one for each shard that somebody watches. */
+export class Feeds {
+  readonly #context: Context;
+  readonly #feeds = new Map<GroupId, Feed>();
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  /**
+   * Has `follower` hear of all changes behind `upTo`.
+   * @returns undefined when the shard's feed is further on already
+   */
+  join(keyspace: number, shard: GroupId, upTo: number, follower: Follower): Feed | undefined {
+    let feed = this.#feeds.get(shard);
+    // A token may name any revision. Who has come from one that no shard has reached must not hold up the others.
+    if (feed === undefined || feed.upTo > upTo + aheadMax) {
+      const made = new Feed(this.#context, keyspace, shard, upTo, () => {
+        if (this.#feeds.get(shard) === made) this.#feeds.delete(shard);
+      });
+      this.#feeds.set(shard, made);
+      feed = made;
+    }
+    if (feed.upTo > upTo) return undefined;
+    feed.join(follower);
+    return feed;
   }
 }

@@ -10,9 +10,10 @@ import {
   prefixEnd,
   slotBoundary,
 } from "#proto";
+import type { KeyRange } from "../routes/route-map.ts";
 import type { PageWish } from "../scan/scan-merge.ts";
 import { Walk } from "./key-iterator.ts";
-import { type KeyRange, Selection } from "./selection.ts";
+import { Selection } from "./selection.ts";
 
 const letter = fc.constantFrom("a", "b", "{", "}", "\0", "\xff");
 const text = fc

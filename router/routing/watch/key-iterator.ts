@@ -7,8 +7,9 @@ import {
   slotAt,
   slotBoundary,
 } from "#proto";
+import type { KeyRange } from "../routes/route-map.ts";
 import type { PageWish } from "../scan/scan-merge.ts";
-import { boundaryBehind, inSlot, type KeyRange, type Selection } from "./selection.ts";
+import { boundaryBehind, inSlot, type Selection } from "./selection.ts";
 
 const pageRows = 1_000;
 const pageBytes = 256 * 1024;

@@ -15,12 +15,7 @@ import {
   slotAt,
   slotBoundary,
 } from "#proto";
-
-/** Keys from `start` up to, but without, `end`; an empty `end` is open. */
-export interface KeyRange {
-  readonly start: Uint8Array;
-  readonly end: Uint8Array;
-}
+import type { KeyRange } from "../routes/route-map.ts";
 
 /** Bytes of a selection's mark. */
 export const markBytes = 8;

@@ -1,10 +1,9 @@
 import { type Change, type Code, type GroupId, inRange, type Position } from "#proto";
 import type { Context } from "../calls/call.ts";
+import type { KeyRange } from "../routes/route-map.ts";
 import { Question, type Told } from "./changes-poll.ts";
-import type { Feed, Follower } from "./feed.ts";
-import type { Feeds } from "./feeds.ts";
+import type { Feed, Feeds, Follower } from "./feed.ts";
 import type { Place } from "./position.ts";
-import type { KeyRange } from "./selection.ts";
 
 /** Of an answer to a part that reads by itself. */
 const answerBytesMax = 64 * 1024;

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { originMin } from "./origin.ts";
+import { originMin } from "../routes/origin.ts";
 import { marksMax } from "./position.ts";
 import { markBytes } from "./selection.ts";
 import { decodeToken, encodeToken, tokenCharsMax } from "./token.ts";

@@ -1,6 +1,6 @@
 import { ByteReader, ByteWriter, type GroupId, ProtocolError } from "#proto";
+import { originMin } from "../routes/origin.ts";
 import type { WalkPosition } from "./key-iterator.ts";
-import { originMin } from "./origin.ts";
 import type { Standing } from "./position.ts";
 import { markBytes } from "./selection.ts";
 

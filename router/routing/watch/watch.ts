@@ -3,7 +3,7 @@ import type { Context } from "../calls/call.ts";
 import { WheelTimer } from "../calls/timer-wheel.ts";
 import { isWhole } from "../routes/route-cache.ts";
 import type { KeyspaceRoutes } from "../routes/route-map.ts";
-import type { Feeds } from "./feeds.ts";
+import type { Feeds } from "./feed.ts";
 import { InitialState } from "./initial-state.ts";
 import { Walk } from "./key-iterator.ts";
 import { type Marks, marksMax, mayTell, standingOf } from "./position.ts";

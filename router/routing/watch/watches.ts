@@ -1,9 +1,9 @@
 import { type Code, equalBytes, type KeyspaceDescriptor } from "#proto";
 import type { Context } from "../calls/call.ts";
-import type { KeyspaceRoutes } from "../routes/route-map.ts";
-import { Feeds } from "./feeds.ts";
-import { originOf } from "./origin.ts";
-import { type KeyRange, Selection } from "./selection.ts";
+import { originOf } from "../routes/origin.ts";
+import type { KeyRange, KeyspaceRoutes } from "../routes/route-map.ts";
+import { Feeds } from "./feed.ts";
+import { Selection } from "./selection.ts";
 import { decodeToken, type TokenContent } from "./token.ts";
 import { Watch, type WatchListener } from "./watch.ts";
 

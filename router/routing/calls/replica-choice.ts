@@ -1,0 +1,34 @@
+import type { Consistency, NodeId } from "#proto";
+import type { RouteEntry } from "../routes/route-map.ts";
+import type { Context } from "./call.ts";
+
+/** Added to the rank of a suspect node, so that it is chosen only as a last resort. */
+const suspectPenalty = 1e9;
+
+/**
+ * Chooses the replica that should serve a read. The order of preference depends on the consistency level:
+ * - `leader`: the leader, then any voter.
+ * - `linearizable`: the local replica, the leader, then the nearest voter.
+ * - `stale`: the local replica, then the nearest replica, learners included.
+ * @returns undefined if every eligible replica is excluded
+ */
+export function chooseReplica(
+  { peers, self }: Pick<Context, "peers" | "self">,
+  { shard, leader }: RouteEntry,
+  consistency: Consistency,
+  isExcluded: (node: NodeId) => boolean,
+): NodeId | undefined {
+  let best: NodeId | undefined;
+  let bestRank = Number.POSITIVE_INFINITY;
+  for (const { nodeId, role } of shard.replicas) {
+    if ((role === "learner" && consistency !== "stale") || isExcluded(nodeId)) continue;
+    let rank = peers.isSuspect(nodeId) ? suspectPenalty : 0;
+    if (consistency === "leader") rank += nodeId === leader ? 0 : 1;
+    else if (nodeId === self) rank -= 1;
+    else if (consistency === "stale" || nodeId !== leader) rank += 1 + peers.roundTripMs(nodeId);
+    if (rank >= bestRank) continue;
+    best = nodeId;
+    bestRank = rank;
+  }
+  return best;
+}

@@ -1,0 +1,88 @@
+import { expect, it } from "vitest";
+import { encodeProgramAnswer, type Program, type ProgramAnswer, type Step } from "#proto";
+import type { ProgramOutcome } from "./outcome.ts";
+import { answerWrite, Bench, commandOf } from "./testing/fixture.ts";
+
+const program: Program = {
+  guards: [],
+  steps: [
+    { kind: "get", key: Buffer.from("a") },
+    { kind: "get", key: Buffer.from("b") },
+  ],
+  otherwise: [],
+};
+
+/** What a caller is told when the shard answers so. */
+function told(answer: ProgramAnswer, replayed: boolean): ProgramOutcome | undefined {
+  const bench = new Bench();
+  let outcome: ProgramOutcome | undefined;
+  bench.router.execute({ keyspace: "default", program, id: "x", timeoutMs: 1_000 }, (o) => {
+    outcome = o;
+  });
+  expect(commandOf(bench.writes[0]!).operation).toMatchObject({ kind: "program", id: "x" });
+  answerWrite(bench.writes[0], { kind: "ran", revision: 1, answer: encodeProgramAnswer(answer), replayed });
+  return outcome;
+}
+
+const failed = { kind: "failed", succeeded: true, step: 0, reason: "not_found", revision: 0 } as const;
+
+it.each<[ProgramAnswer, Partial<ProgramOutcome>]>([
+  [failed, { kind: "ran", answer: failed, replayed: true, shard: 7, servedBy: 2 }],
+  [{ kind: "cross_shard" }, { code: "cross_shard", outcome: "not_applied", replayed: true }],
+])("a program answered from the record says so: $0.kind", (answer, expected) => {
+  expect(told(answer, true)).toMatchObject(expected);
+});
+
+it.each([
+  ["conflict", { code: "idempotency_conflict", outcome: "not_applied" }],
+  ["expired", { code: "idempotency_expired", outcome: "unknown" }],
+  ["ahead", { code: "bad_parameter", outcome: "not_applied" }],
+] as const)("an id that the shard refuses is a failure: %s", (reason, expected) => {
+  expect(told({ kind: "id_refused", reason }, false)).toMatchObject({ kind: "failed", ...expected });
+});
+
+const key = Buffer.from("k");
+const put = { kind: "put", key, value: Buffer.from("v"), contentType: "" } as const;
+const independent = (...steps: Step[]): Program => ({ guards: [], steps, otherwise: [], isSeries: true });
+
+it.each<[name: string, encoding: string, program: Program, id?: string]>([
+  ["a put", "put", independent(put)],
+  ["a conditional delete", "delete", independent({ kind: "delete", key, condition: { match: [4] } })],
+  ["a put with a TTL", "program", independent({ ...put, ttlMs: 1_000 })],
+  ["a put with an idempotency key", "program", independent(put), "x"],
+  ["two puts", "program", independent(put, put)],
+  ["an increment", "program", independent({ kind: "increment", key, by: 1 })],
+  ["an atomic transaction of one put", "program", { guards: [], steps: [put], otherwise: [] }],
+])("%s is proposed in the encoding %s", (_name, encoding, program, id) => {
+  const bench = new Bench();
+  bench.router.execute({ keyspace: "default", program, id, timeoutMs: 1_000 }, () => {});
+  expect(bench.writes.map((call) => commandOf(call).operation.kind)).toEqual([encoding]);
+});
+
+it.each([
+  [
+    { kind: "put", revision: 42 },
+    { kind: "put", revision: 42 },
+  ],
+  [
+    { kind: "precondition_failed", revision: 9 },
+    { kind: "refused", reason: "precondition_failed", revision: 9 },
+  ],
+] as const)("both encodings give the same outcome: $0.kind", (plain, result) => {
+  const bench = new Bench();
+  const outcomes: ProgramOutcome[] = [];
+  for (const id of [undefined, "x"]) {
+    const intent = { keyspace: "default", program: independent(put), id, timeoutMs: 1_000 };
+    bench.router.execute(intent, (outcome) => outcomes.push(outcome));
+  }
+  const answer: ProgramAnswer = { kind: "series", results: [result] };
+  answerWrite(bench.writes[0], plain);
+  answerWrite(bench.writes[1], {
+    kind: "ran",
+    revision: 42,
+    answer: encodeProgramAnswer(answer),
+    replayed: false,
+  });
+  const expected = { kind: "ran", answer, replayed: false, shard: 7, servedBy: 2, attempts: 1 };
+  expect(outcomes).toEqual([expected, expected]);
+});

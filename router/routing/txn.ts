@@ -1,0 +1,94 @@
+import {
+  encodeProgram,
+  type IdRefusal,
+  type KvOperation,
+  type PlainOperation,
+  type Program,
+  type ProgramAnswer,
+  type ProgramResult,
+  programKeys,
+} from "#proto";
+import type { Failure } from "./outcome.ts";
+import type { RouteCache } from "./routes/route-cache.ts";
+import { encodedIn, type KeyspaceRoutes } from "./routes/route-map.ts";
+
+/** The argument of `Router.execute`. Keys are user keys, not encoded ones. */
+export interface ProgramIntent {
+  readonly keyspace: string;
+  readonly program: Program;
+  /**
+   * Idempotency key: the transaction is applied at most once, however often and through whichever routers it is sent. The
+   * record is stored with the transaction's first key.
+   */
+  readonly id?: string | undefined;
+  readonly timeoutMs: number;
+}
+
+export type PlainWrite = PlainOperation & { readonly key: Uint8Array };
+
+/**
+ * Returns the transaction's only operation if the compact log encoding can express it: an independent put without a TTL,
+ * or a delete, with no idempotency key.
+ */
+export function plainWriteOf({ program, id }: ProgramIntent): PlainWrite | undefined {
+  const { steps, isSeries } = program;
+  const step = steps[0];
+  if (step === undefined || steps.length > 1 || isSeries !== true || id !== undefined) return undefined;
+  return step.kind === "delete" || (step.kind === "put" && step.ttlMs === undefined) ? step : undefined;
+}
+
+/** Encodes a transaction in the general log encoding. */
+export function txnOperation({ program, id }: ProgramIntent, keyspace: KeyspaceRoutes): KvOperation {
+  const encoded = encodeProgram(program, (key) => encodedIn(keyspace, key));
+  return { kind: "program", program: encoded, ...(id === undefined ? {} : { id }) };
+}
+
+/** Estimates the encoded size of a transaction. */
+export function txnBytes({ guards, steps, otherwise }: Program): number {
+  let bytes = 0;
+  for (const part of [...guards, ...steps, ...otherwise])
+    bytes += part.key.length + 16 + ("value" in part ? part.value.length : 0);
+  return bytes;
+}
+
+type TxnRejection = Required<Pick<Failure, "code" | "detail" | "outcome">>;
+
+const idRejections: Readonly<Record<IdRefusal, TxnRejection>> = {
+  conflict: {
+    code: "idempotency_conflict",
+    detail: "this Idempotency-Key belongs to another request for the key",
+    outcome: "not_applied",
+  },
+  expired: {
+    code: "idempotency_expired",
+    detail:
+      "what this Idempotency-Key has done is no longer on record, and nothing more will be done under it",
+    outcome: "unknown",
+  },
+  ahead: {
+    code: "bad_parameter",
+    detail: "Idempotency-Key: the time in this UUIDv7 is more than 60 s ahead",
+    outcome: "not_applied",
+  },
+};
+
+/** Explains why a shard rejected a transaction without evaluating it. */
+export function txnRejection(
+  rejection: Exclude<ProgramAnswer, ProgramResult>,
+  program: Program,
+  keyspace: KeyspaceRoutes,
+  cache: RouteCache,
+): TxnRejection {
+  if (rejection.kind === "id_refused") return idRejections[rejection.reason];
+  const ids = programKeys(program).flatMap(
+    (key) => cache.lookup(keyspace, encodedIn(keyspace, key))?.shard.id ?? [],
+  );
+  const shards = [...new Set(ids)].sort((a, b) => a - b).join(", ");
+  const advice =
+    keyspace.descriptor.partition === "hash" ? "; keys with the same {tag} always share one" : "";
+  return {
+    code: "cross_shard",
+    detail: `the keys are in the shards ${shards}${advice}`,
+    outcome: "not_applied",
+  };
+}
