@@ -76,6 +76,6 @@ describe("a shard read whole", () => {
     const { view } = c.open(Uint8Array.of(0), c.node("n1"));
     expect(c.page(view)).toMatchObject({ kind: "page", isLast: false });
     c.clock.advance(31_000);
-    expect(c.page(view)).toMatchObject({ kind: "gone", detail: "the replica has given the state up" });
+    expect(c.page(view)).toMatchObject({ kind: "gone", detail: "the replica released the snapshot" });
   });
 });

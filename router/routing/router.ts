@@ -258,7 +258,9 @@ export class Router {
   ): void {
     const { cache, load } = this.#context;
     if (!load.enter(bytes)) {
-      refuse(failureOf(this.stats, "too_busy", "too much is in flight in this router", nobody));
+      refuse(
+        failureOf(this.stats, "too_busy", "this router has too many requests or bytes in flight", nobody),
+      );
       return;
     }
     const keyspace = this.#closed ? undefined : cache.keyspace(intent.keyspace);
@@ -283,21 +285,22 @@ export class Router {
       refuse("unavailable", "this node is shutting down");
     } else if (!cache.loaded) {
       cache.refresh();
-      refuse("unavailable", "this node does not know yet where the shards are");
+      refuse("unavailable", "this node has not loaded the route table yet");
     } else if (name === "default") {
       // It may have been made since, with the word of it lost on the way here.
       if (cache.ageMs >= knownAbsentMs) cache.refresh();
-      refuse("unavailable", "the default keyspace does not exist yet: it waits for its replicas' nodes");
+      refuse("unavailable", "the default keyspace does not exist yet: waiting for enough nodes to join");
     } else if (cache.ageMs < knownAbsentMs) {
-      refuse("no_such_keyspace", `there is no keyspace ${name}`);
+      refuse("no_such_keyspace", `keyspace ${name} does not exist`);
     } else {
       // It may have been made a moment ago, through another node.
       const startMs = clock.nowMs();
       cache.afterRefresh(() => {
         const made = cache.keyspace(name);
         const leftMs = timeoutMs - (clock.nowMs() - startMs);
-        if (made === undefined) refuse("no_such_keyspace", `there is no keyspace ${name}`);
-        else if (this.#closed || leftMs <= 0) refuse("unavailable", "no time was left");
+        if (made === undefined) refuse("no_such_keyspace", `keyspace ${name} does not exist`);
+        else if (this.#closed || leftMs <= 0)
+          refuse("unavailable", "the deadline passed while the keyspace was being looked up");
         else go(made, leftMs);
       });
     }

@@ -72,10 +72,10 @@ export function outcomeOfStep(outcome: ProgramOutcome, index: number): StepOutco
 
 /** The error message for each reason why an operation can fail. */
 export const stepFailureTexts: Readonly<Record<StepFailure, string>> = {
-  precondition_failed: "the condition does not hold",
+  precondition_failed: "the condition is not met",
   not_found: "the key does not exist",
-  not_a_number: "the value is not a whole number in decimal text",
-  out_of_range: "the result would be beyond ±(2^53 − 1)",
-  request_too_large: "the values read have more than 4 MiB together",
-  value_too_large: "the value would be too long",
+  not_a_number: "the value is not a decimal integer",
+  out_of_range: "the result would exceed ±(2^53 − 1)",
+  request_too_large: "the values read exceed 4 MiB in total",
+  value_too_large: "the value would exceed the size limit",
 };

@@ -56,18 +56,17 @@ type TxnRejection = Required<Pick<Failure, "code" | "detail" | "outcome">>;
 const idRejections: Readonly<Record<IdRefusal, TxnRejection>> = {
   conflict: {
     code: "idempotency_conflict",
-    detail: "this Idempotency-Key belongs to another request for the key",
+    detail: "this Idempotency-Key was already used for a different request on this key",
     outcome: "not_applied",
   },
   expired: {
     code: "idempotency_expired",
-    detail:
-      "what this Idempotency-Key has done is no longer on record, and nothing more will be done under it",
+    detail: "the record of this Idempotency-Key has expired, and the key cannot be used again",
     outcome: "unknown",
   },
   ahead: {
     code: "bad_parameter",
-    detail: "Idempotency-Key: the time in this UUIDv7 is more than 60 s ahead",
+    detail: "Idempotency-Key: the timestamp of this UUIDv7 is more than 60 s in the future",
     outcome: "not_applied",
   },
 };
@@ -85,10 +84,10 @@ export function txnRejection(
   );
   const shards = [...new Set(ids)].sort((a, b) => a - b).join(", ");
   const advice =
-    keyspace.descriptor.partition === "hash" ? "; keys with the same {tag} always share one" : "";
+    keyspace.descriptor.partition === "hash" ? "; keys with the same {tag} are always in the same shard" : "";
   return {
     code: "cross_shard",
-    detail: `the keys are in the shards ${shards}${advice}`,
+    detail: `the keys span shards ${shards}${advice}`,
     outcome: "not_applied",
   };
 }

@@ -71,7 +71,7 @@ export class AdminCall {
     const leftMs = this.#deadlineMs - clock.nowMs();
     const to = this.#target();
     if (leftMs <= 0 || this.#attempts >= attemptsMax) {
-      this.expire("placement's leader did not answer");
+      this.expire("the placement leader did not respond");
       return;
     }
     if (to === undefined) {
@@ -127,7 +127,7 @@ export class AdminCall {
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
       stats.malformed++;
-      logger.warn({ node, err: error }, "malformed answer of placement");
+      logger.warn({ node, err: error }, "malformed response from placement");
       this.#passOver(node);
       return;
     }

@@ -163,7 +163,7 @@ export abstract class Call extends SiblingCall {
     if (nowMs >= this.deadlineMs) {
       for (let open = this.latest; open !== undefined; open = open.older)
         this.context.peers.silent(open.node, open.sentAtMs);
-      this.expire("no answer before the deadline");
+      this.expire("no response before the deadline");
       return;
     }
     const route = cache.lookup(this.keyspace, this.key);
@@ -192,7 +192,7 @@ export abstract class Call extends SiblingCall {
       if (!(error instanceof ProtocolError)) throw error;
       const { logger, stats } = this.context;
       stats.malformed++;
-      logger.warn({ node: attempt.node, err: error }, "malformed answer of a shard");
+      logger.warn({ node: attempt.node, err: error }, "malformed response from a shard");
       this.malformed(attempt);
     }
   }

@@ -58,10 +58,7 @@ export class Relay {
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
       this.#parts.stats.malformed++;
-      this.#parts.logger.warn(
-        { from: address, why: error.message },
-        "refused to pass on what cannot be read",
-      );
+      this.#parts.logger.warn({ from: address, why: error.message }, "rejected a malformed relay request");
       return undefined;
     }
   }

@@ -98,14 +98,14 @@ export abstract class ReadingCall extends Call {
   }
 
   protected override malformed(attempt: Attempt): void {
-    this.#refuse(attempt, "a replica's answer was malformed");
+    this.#refuse(attempt, "a replica sent a malformed response");
   }
 
   protected override silent(attempt: Attempt, reason: RpcFailure, sent: boolean): void {
     if (sent) this.silences += 1;
-    if (reason === "too_busy") this.#tooBusy(attempt, "the way to the replica is full");
-    else if (reason === "disconnected") this.#refuse(attempt, "this node's link to the others is down");
-    else this.#refuse(attempt, "the shard's replicas do not answer");
+    if (reason === "too_busy") this.#tooBusy(attempt, "the send queue to the replica is full");
+    else if (reason === "disconnected") this.#refuse(attempt, "this node is disconnected from NATS");
+    else this.#refuse(attempt, "the shard's replicas are not responding");
   }
 
   protected override heard(attempt: Attempt, clockMicros: number): void {
@@ -123,7 +123,7 @@ export abstract class ReadingCall extends Call {
         this.#refused = nobody;
         break;
       case "epoch_mismatch":
-        this.hindrance = "the shard is changing its range";
+        this.hindrance = "the shard is being split or merged";
         if (!this.healed(attempt, result.current)) {
           this.#refuse(attempt, this.hindrance);
           return;
@@ -143,7 +143,7 @@ export abstract class ReadingCall extends Call {
         return;
       default:
         this.silences += 1;
-        this.#refuse(attempt, "the shard's leader does not answer");
+        this.#refuse(attempt, "the shard's leader is not responding");
         return;
     }
     this.look();

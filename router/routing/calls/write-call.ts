@@ -136,7 +136,7 @@ export class WriteCall extends Call {
   #scout(route: RouteEntry, nowMs: number): void {
     const calls = this.siblings;
     if (calls === undefined) return;
-    this.hindrance ||= "the shard's leader is not known or does not answer";
+    this.hindrance ||= "the shard's leader is unknown or not responding";
     const node = nowMs >= calls.nextScoutMs ? this.#scoutTarget(route, calls.rotation, nowMs) : undefined;
     if (node !== undefined) calls.scouted(nowMs);
     this.wakeAt(Math.max(calls.nextScoutMs, nowMs + 10));
@@ -175,25 +175,25 @@ export class WriteCall extends Call {
 
   protected override malformed(attempt: Attempt): void {
     this.#silent(attempt);
-    this.#lost("a replica's answer was malformed");
+    this.#lost("a replica sent a malformed response");
   }
 
   protected override silent(attempt: Attempt, reason: RpcFailure, sent: boolean): void {
     if (sent) this.#silent(attempt);
     switch (reason) {
       case "too_large":
-        this.#fail("value_too_large", "the command is larger than what nodes can send each other");
+        this.#fail("value_too_large", "the command exceeds the maximum message size between nodes");
         return;
       case "too_busy":
-        if (sent) this.#tooBusy("the shard's leader has too much to do");
+        if (sent) this.#tooBusy("the shard's leader is overloaded");
         else this.#wayFull();
         return;
       case "disconnected":
-        this.hindrance = "this node's link to the others is down";
+        this.hindrance = "this node is disconnected from NATS";
         this.backOff();
         break;
       default:
-        this.hindrance = "the shard's leader does not answer";
+        this.hindrance = "the shard's leader is not responding";
     }
     this.look();
   }
@@ -241,7 +241,7 @@ export class WriteCall extends Call {
         this.#onDeadline(attempt, clockMicros);
         return;
       case "epoch_mismatch":
-        this.hindrance = "the shard is changing its range";
+        this.hindrance = "the shard is being split or merged";
         if (!this.healed(attempt, result.current)) this.backOff();
         break;
       case "not_leader":
@@ -299,7 +299,11 @@ export class WriteCall extends Call {
     // A late refusal of a deadline that is no longer in use says nothing about the present one.
     if (attempt.deadlineMicros === this.#deadlineMicros && pastMicros > 0) {
       if (pastMicros >= recordKeptMicros && this.#outcome === "unknown") {
-        this.#fail("timeout", "the shard's clock leapt past the record of what was sent before", attempt);
+        this.#fail(
+          "timeout",
+          "the shard's clock jumped forward, so the record of an earlier attempt may have expired",
+          attempt,
+        );
         return;
       }
       stats.deadlinesRenewed++;
@@ -325,7 +329,7 @@ export class WriteCall extends Call {
 
   /** To wait here costs the others nothing. */
   #wayFull(): void {
-    this.hindrance = "the way to the shard's leader is full";
+    this.hindrance = "the send queue to the shard's leader is full";
     this.#lastCode = "too_busy";
     this.attempts -= 1;
     const leftMs = this.deadlineMs - this.context.clock.nowMs();

@@ -101,7 +101,7 @@ export class Registration {
       return true;
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
-      logger.warn({ err: error }, "malformed answer to a registration");
+      logger.warn({ err: error }, "malformed registration response");
       return false;
     }
   }

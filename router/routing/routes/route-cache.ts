@@ -358,7 +358,7 @@ export class RouteCache {
   #isOurs(table: RouteTable): boolean {
     if (table.clusterId === "") return false;
     if (this.#clusterId === "" || table.clusterId === this.#clusterId) return true;
-    this.#options.logger.warn({ clusterId: table.clusterId }, "dropped routes of another cluster");
+    this.#options.logger.warn({ clusterId: table.clusterId }, "dropped routes from another cluster");
     return false;
   }
 

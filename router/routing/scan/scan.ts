@@ -81,7 +81,7 @@ export class Scan {
     let bytes = 0;
     for (const { key, stored } of rows) bytes += key.length + stored.value.length;
     if (!load.grow(bytes, this.#bytes)) {
-      const detail = "too many bytes are in flight in this router";
+      const detail = "this router has too many bytes in flight";
       return this.#fail(failureOf(stats, "too_busy", detail, { attempts: this.#attempts }));
     }
     this.#bytes += bytes;

@@ -47,5 +47,5 @@ it("asks for a page again whose answer was lost, and never skips one", () => {
 
 it("gives up where the node is gone, instead of reading on elsewhere", () => {
   const { next } = opened(() => ({ ok: false, reason: "unreachable", sent: true }));
-  expect(next()).toEqual({ kind: "gone", detail: "the replica does not answer any more" });
+  expect(next()).toEqual({ kind: "gone", detail: "the replica stopped responding" });
 });

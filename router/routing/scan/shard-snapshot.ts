@@ -42,7 +42,7 @@ export class ShardView {
     const ask = (): void =>
       rpc.call(addressOf(this.#node), viewMethods.next, body, attemptMs, (answer) => {
         if (!answer.ok) {
-          if (clock.nowMs() >= endMs) done({ kind: "gone", detail: "the replica does not answer any more" });
+          if (clock.nowMs() >= endMs) done({ kind: "gone", detail: "the replica stopped responding" });
           else clock.after(pauseMs, ask);
           return;
         }
@@ -61,14 +61,14 @@ export class ShardView {
     const { logger, stats } = this.#context;
     try {
       const { result } = readScanResponse(body, 0, body.length);
-      if (result.kind !== "page") return { kind: "gone", detail: "the replica has given the state up" };
+      if (result.kind !== "page") return { kind: "gone", detail: "the replica released the snapshot" };
       this.#page += 1;
       return { kind: "page", rows: result.rows, isLast: result.rest === undefined };
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
       stats.malformed++;
-      logger.warn({ node: this.#node, err: error }, "malformed page of a shard");
-      return { kind: "gone", detail: "a replica's answer was malformed" };
+      logger.warn({ node: this.#node, err: error }, "malformed snapshot page from a shard");
+      return { kind: "gone", detail: "a replica sent a malformed response" };
     }
   }
 }

@@ -79,7 +79,7 @@ export class Question extends WheelTimer {
     }
     this.#context.rpc.forget(silent);
     this.#context.peers.silent(silent.node, silent.sentAtMs);
-    this.#refuse(silent.node, "the shard's replicas do not answer");
+    this.#refuse(silent.node, "the shard's replicas are not responding");
   }
 
   #ask(): void {
@@ -128,7 +128,7 @@ export class Question extends WheelTimer {
   /** @internal */
   onFailure(attempt: Attempt, reason: RpcFailure): void {
     if (reason === "unreachable") this.#context.peers.gone(attempt.node);
-    this.#refuse(attempt.node, `a replica's node cannot be asked: ${reason}`);
+    this.#refuse(attempt.node, `the request to a replica failed: ${reason}`);
   }
 
   /** @internal */
@@ -141,8 +141,8 @@ export class Question extends WheelTimer {
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
       stats.malformed++;
-      logger.warn({ node: attempt.node, err: error }, "malformed answer of a shard");
-      this.#refuse(attempt.node, "a replica's answer was malformed");
+      logger.warn({ node: attempt.node, err: error }, "malformed response from a shard");
+      this.#refuse(attempt.node, "a replica sent a malformed response");
       return;
     }
     this.#take(attempt, result);
@@ -178,7 +178,7 @@ export class Question extends WheelTimer {
     cache.heal(current);
     if (this.#attempt !== attempt) return;
     if (cache.shard(this.#shard)?.shard.epoch.version !== version) this.#finish({ kind: "moved" });
-    else this.#refuse(node, "the shard is changing its range");
+    else this.#refuse(node, "the shard is being split or merged");
   }
 
   #finish(told: Told): void {

@@ -252,7 +252,7 @@ export class Part implements Place, Follower {
         this.#goBack(told);
         return;
       case "compacted":
-        this.#owner.fail("compacted", `shard ${this.shard} keeps no changes from so far back`);
+        this.#owner.fail("compacted", `shard ${this.shard} no longer retains the requested changes`);
         return;
       case "unavailable":
         this.#owner.fail("unavailable", `shard ${this.shard}: ${told.detail}`);

@@ -60,7 +60,7 @@ export interface DecodedToken extends TokenContent {
 export function decodeToken(token: string): DecodedToken | undefined {
   if (token.length > tokenCharsMax || !/^[\w-]+$/.test(token)) return undefined;
   try {
-    return read(new ByteReader(Buffer.from(token, "base64url"), "a token"));
+    return read(new ByteReader(Buffer.from(token, "base64url"), "watch token"));
   } catch (error) {
     if (error instanceof ProtocolError) return undefined;
     throw error;
@@ -101,5 +101,5 @@ function readNumber(bytes: ByteReader): number {
     value += (byte % 0x80) * unit;
     if (byte < 0x80) return value;
   }
-  throw new ProtocolError("a token: a number without end");
+  throw new ProtocolError("watch token: unterminated varint");
 }

@@ -126,7 +126,7 @@ export class Watch extends WheelTimer implements PartOwner {
     if (this.#isClosed) return;
     const { cache } = this.context;
     if (cache.keyspace(this.routes.descriptor.name) !== this.routes) {
-      this.fail("unavailable", "the keyspace was removed");
+      this.fail("unavailable", "the keyspace was deleted");
       return;
     }
     if (!isWhole(this.routes)) {
@@ -296,7 +296,7 @@ export class Watch extends WheelTimer implements PartOwner {
 
   override run(): void {
     if (!this.#isOpen) {
-      this.fail("timeout", "not all of the shards have answered before the deadline");
+      this.fail("timeout", "some shards did not respond before the deadline");
       return;
     }
     this.#isProgressDue = true;

@@ -28,7 +28,10 @@ interface Rejection {
   readonly detail: string;
 }
 
-const badToken: Rejection = { code: "bad_parameter", detail: "the token is none of a watch on these keys" };
+const badToken: Rejection = {
+  code: "bad_parameter",
+  detail: "the token is not valid for a watch on these keys",
+};
 const otherHistory: Rejection = {
   code: "compacted",
   detail: "the token was issued before a recovery, by another cluster, or for a keyspace that was deleted",
