@@ -1,4 +1,4 @@
-import { KvorumError } from "./errors.ts";
+import { badParameter } from "./errors.ts";
 import type { Key } from "./types.ts";
 
 const encoder = new TextEncoder();
@@ -51,9 +51,7 @@ export function toBytes(key: Key): Uint8Array {
     ),
   );
   if (textOf(bytes) === key) return bytes;
-  throw new KvorumError("bad_parameter", `the key ${JSON.stringify(key)} has an unpaired surrogate`, {
-    outcome: "not_applied",
-  });
+  throw badParameter(`the key ${JSON.stringify(key)} has an unpaired surrogate`);
 }
 
 /** Percent-encodes a key. Joined escapes are the escape of the joined keys. @throws KvorumError `bad_parameter` */

@@ -33,20 +33,20 @@ const brand = Symbol.for("kvorum.KvorumError");
 /** Why a call failed. Recognise it by `code`, never by its text. */
 export class KvorumError<C extends Code = Code> extends Error {
   override readonly name = "KvorumError";
-  readonly code: C;
+  declare readonly code: C;
   /** Of HTTP; 0: no server was asked. */
-  readonly status: number;
+  declare readonly status: number;
   /** Whether the same call may succeed later. */
-  readonly retryable: boolean;
+  declare readonly retryable: boolean;
   /** Of a write: `not_applied` only if it was not and never will be. */
-  readonly outcome: Outcome | undefined;
+  declare readonly outcome: Outcome | undefined;
   /** Under which the server's log has it. */
-  readonly requestId: string | undefined;
-  readonly attempts: readonly Attempt[];
+  declare readonly requestId: string | undefined;
+  declare readonly attempts: readonly Attempt[];
   /** `invalid_value`: what the schema says. */
-  readonly issues: readonly Issue[];
+  declare readonly issues: readonly Issue[];
   /** `invalid_value` of a read: the key of the value, as its entry would have it. */
-  readonly key: string | undefined;
+  declare readonly key: string | undefined;
 
   static {
     Object.defineProperty(KvorumError.prototype, brand, { value: true });
@@ -82,3 +82,8 @@ export class KvorumError<C extends Code = Code> extends Error {
 
 /** What came of one operation of several. */
 export type Result<R> = R | KvorumError;
+
+/** An argument was rejected before anything was sent. */
+export function badParameter(message: string): KvorumError {
+  return new KvorumError("bad_parameter", message, { outcome: "not_applied" });
+}

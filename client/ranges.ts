@@ -1,5 +1,5 @@
 import { escapeKey, fromJson, isWellFormed, type JsonBytes, toBytes } from "./bytes.ts";
-import { KvorumError } from "./errors.ts";
+import { badParameter } from "./errors.ts";
 import type { Key, Range } from "./types.ts";
 
 /** Keys of a keyspace that begin with a text, and are told without it. */
@@ -10,9 +10,7 @@ export class KeyPrefix {
   /** @throws KvorumError `bad_parameter` unless the prefix has a UTF-8 form, on which `ownKey` and `#end` rely */
   constructor(text: string) {
     if (!isWellFormed(text)) {
-      throw new KvorumError("bad_parameter", "the prefix has an unpaired surrogate", {
-        outcome: "not_applied",
-      });
+      throw badParameter("the prefix has an unpaired surrogate");
     }
     this.text = text;
     this.#escaped = escapeKey(text);

@@ -4,6 +4,7 @@
  * @module
  */
 
+export { parseDurationMs } from "#client/duration";
 export {
   type AdminRequest,
   type AdminResponse,
@@ -65,7 +66,6 @@ export {
   type PlainOperation,
 } from "./command.ts";
 export { type Condition, conditionRevisionsMax } from "./condition.ts";
-export { parseDurationMs } from "./duration.ts";
 export {
   type Code,
   type CodePolicy,

@@ -218,6 +218,8 @@ function complain(file: string, name: string): string[] {
     return roomOf(target) === from ? [] : [`${file}: ${name} leaves the room: say #${roomOf(target)}`];
   }
   const inTests = testing.test(file) || from === "test";
+  // A leaf that the client must ship and the server shares.
+  if (name === "#client/duration" && from !== "client") return [];
   if (name.startsWith("#")) {
     // What a room's own tests stand on may be of use to those of others.
     const entry = inTests ? name.slice(1).replace(/\/fixture$/, "") : name.slice(1);

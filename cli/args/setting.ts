@@ -3,6 +3,7 @@
  * them. Precedence: flag > environment > file > default. Pure: the sources are handed in.
  * @module
  */
+import { parseDurationMs } from "#client/duration";
 import type { HostPort } from "#node/config";
 
 /** Where a setting's value came from. */
@@ -303,25 +304,21 @@ export function addressSetting(named: Valued): Setting<HostPort> {
   });
 }
 
-const durationUnits: Readonly<Record<string, number>> = {
-  ms: 1,
-  s: 1000,
-  m: 60_000,
-  h: 3_600_000,
-  d: 86_400_000,
-};
-
 /** Milliseconds of `30s`, `500ms`, `2h`; a unit is needed, zero is none. */
 export function durationSetting(named: Valued): Setting<number> {
   return single(named, (text) => {
-    const match = /^(\d{1,12})(ms|s|m|h|d)$/.exec(text);
-    const ms = Number(match?.[1]) * (durationUnits[match?.[2] ?? ""] ?? Number.NaN);
-    if (Number.isSafeInteger(ms) && ms > 0) return ms;
+    const ms = parseDurationMs(text) ?? 0;
+    if (ms > 0) return ms;
     throw new BadValue(`expected a duration as 500ms, 30s, 5m, 2h or 1d, got ${quote(text)}`);
   });
 }
 
-const byteUnits: Readonly<Record<string, number>> = { "": 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30 };
+export const byteUnits: Readonly<Record<string, number>> = {
+  "": 1,
+  KiB: 2 ** 10,
+  MiB: 2 ** 20,
+  GiB: 2 ** 30,
+};
 
 /** Bytes of `64MiB` or `67108864`. */
 export function bytesSetting(named: Valued, lowest: number): Setting<number> {

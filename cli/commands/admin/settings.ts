@@ -1,6 +1,7 @@
+import { parseDuration } from "#client/duration";
 import { fetchOne, print, showOne } from "../../api/documents.ts";
 import { type Action, withActions } from "../../args/actions.ts";
-import { UsageError } from "../../args/setting.ts";
+import { byteUnits, UsageError } from "../../args/setting.ts";
 import type { Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { facts } from "../../output/table.ts";
@@ -36,11 +37,6 @@ const set: Action = {
   },
 };
 
-const units: Readonly<Record<string, Readonly<Record<string, number>>>> = {
-  bytes: { KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30 },
-  ms: { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 },
-};
-
 /** `split_bytes=64MiB`, `down_after_ms=30s`, `merge_enabled=true`. @throws UsageError */
 function readChange(text: string): readonly [string, number | boolean] {
   const [, name, value] = /^([a-z0-9_]+)=(.+)$/.exec(text) ?? [];
@@ -48,15 +44,17 @@ function readChange(text: string): readonly [string, number | boolean] {
     throw new UsageError(`config set: expected K=V, got ${JSON.stringify(text)}`);
   if (value === "true" || value === "false") return [name, value === "true"];
   const [, digits, unit = ""] = /^(\d{1,16})([A-Za-z]*)$/.exec(value) ?? [];
-  const kind = name.endsWith("_ms") ? "ms" : name.includes("bytes") ? "bytes" : "";
-  const factor = unit === "" ? 1 : units[kind]?.[unit];
-  if (digits === undefined || factor === undefined) {
-    const known = Object.keys(units[kind] ?? {}).join(", ");
-    const what =
-      known === "" ? "a whole number, true or false" : `a whole number, with ${known} behind it or not`;
-    throw new UsageError(`config set ${name}: expected ${what}, got ${JSON.stringify(value)}`);
-  }
-  return [name, Number(digits) * factor];
+  if (digits !== undefined && unit === "") return [name, Number(digits)];
+  const [number, expected] = name.endsWith("_ms")
+    ? [parseDuration(`${digits}${unit}`), "a whole number with an optional unit (ms, s, m, h, d)"]
+    : name.includes("bytes")
+      ? [
+          Number(digits) * (byteUnits[unit] ?? Number.NaN),
+          "a whole number with an optional unit (KiB, MiB, GiB)",
+        ]
+      : [Number.NaN, "a whole number, true or false"];
+  if (!Number.isNaN(number)) return [name, number];
+  throw new UsageError(`config set ${name}: expected ${expected}, got ${JSON.stringify(value)}`);
 }
 
 /** `kvorum config [get K | set K=V…]` */
