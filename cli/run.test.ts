@@ -4,6 +4,7 @@ import {
   type Answer,
   type Asked,
   CliBench,
+  closedUrl,
   type Given,
   type Outcome,
   problem as problemOf,
@@ -142,7 +143,7 @@ describe("exit codes", () => {
   });
 
   it("5: nobody there", async () => {
-    expect(await kvorum(["put", "k", "v", "--url", "http://127.0.0.1:1"])).toMatchObject({ code: 5 });
+    expect(await kvorum(["put", "k", "v", "--url", await closedUrl()])).toMatchObject({ code: 5 });
   });
 
   it.each([
@@ -189,7 +190,7 @@ describe("exit codes", () => {
 describe("several URLs", () => {
   it("are tried in turn where nothing was done", async () => {
     answer = { body: '{"revision":1}' };
-    expect(await kvorum(["put", "k", "v", "--url", `http://127.0.0.1:1,${bench.url}`])).toMatchObject({
+    expect(await kvorum(["put", "k", "v", "--url", `${await closedUrl()},${bench.url}`])).toMatchObject({
       code: 0,
     });
   });

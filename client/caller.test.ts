@@ -162,6 +162,18 @@ describe("ids of writes", () => {
     },
   );
 
+  it.each([
+    { fails: "ECONNREFUSED", ids: 2 },
+    { fails: "ECONNRESET", ids: 1 },
+  ])("are replaced after a failover only if no attempt can have applied: $fails", async ({ fails, ids }) => {
+    const bench = new ClientBench();
+    bench.serverOffMs = -3_600_000;
+    const answers: Behaviour[] = [{ fails }, problem(400, "bad_parameter"), { body: { revision: 7 } }];
+    bench.answer = () => answers.shift() ?? "silence";
+    await bench.settle(bench.kv.put("a", "x"));
+    expect(new Set(bench.asked.map(({ headers }) => headers.get("idempotency-key"))).size).toBe(ids);
+  });
+
   it("of the caller's own are used as they are", async () => {
     const bench = new ClientBench();
     await bench.settle(bench.kv.increment("a", 1, { idempotencyKey: "visit-17" }));

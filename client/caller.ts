@@ -6,6 +6,8 @@ import type { Seams } from "./seams.ts";
 import type { Call, Write } from "./types.ts";
 import { pause, within } from "./within.ts";
 
+export type { Failure };
+
 /** Before all addresses are asked again, ms: doubled each time. */
 const pauseMsMin = 50;
 const pauseMsMax = 1_000;
@@ -31,16 +33,40 @@ export interface Request {
 
 export interface Reply {
   readonly status: number;
-  readonly headers: Headers;
+  readonly headers: Pick<Headers, "get">;
   readonly body: Uint8Array;
 }
 
-export interface CallerOptions {
+/** The part of `Response` that a caller uses. */
+export interface HttpResponse extends Pick<Response, "ok" | "status" | "text" | "arrayBuffer"> {
+  readonly headers: Pick<Headers, "get">;
+}
+
+/** A `Headers` object, or a `Map`. */
+export interface HeaderList extends Iterable<[string, string]> {
+  set(name: string, value: string): void;
+}
+
+export interface HttpInit {
+  readonly method: string;
+  readonly headers: HeaderList;
+  readonly body: string | Uint8Array | null;
+  readonly signal: AbortSignal;
+}
+
+export interface CallerOptions<R> {
   readonly urls: readonly string[];
   readonly token: (() => string | undefined | Promise<string | undefined>) | undefined;
   readonly timeoutMs: number;
   readonly retry: boolean;
-  readonly seams: Seams;
+  readonly seams: Omit<Seams, "fetch">;
+  readonly fetch: (url: string, init: HttpInit) => Promise<R>;
+  /** Injected with `fetch`: the global `Headers` makes Node load all of its `fetch`, which slows a short-lived process. */
+  readonly newHeaders: (init: Request["headers"]) => HeaderList;
+  /** The index of the address to try first. Default: a random one, so that clients spread over the nodes. */
+  readonly first?: number;
+  /** Decides whether to go on after a failed attempt. Default: if the failure is retryable. */
+  readonly goesOn?: (failure: Failure, url: string) => boolean;
 }
 
 /** What is given to a call, besides the request. */
@@ -52,32 +78,27 @@ export interface CallOptions extends Call {
  * Asks the cluster: one address after the other, and all of them again, until somebody answers or the time is over. Calls
  * begin with the address that answered last.
  */
-export class Caller {
-  readonly seams: Seams;
-  readonly #options: CallerOptions;
+export class Caller<R extends HttpResponse = Response> {
+  declare readonly seams: Omit<Seams, "fetch">;
+  readonly #options: CallerOptions<R>;
   readonly #ids: WriteIds;
   #first: number;
 
-  constructor(options: CallerOptions) {
+  constructor(options: CallerOptions<R>) {
     this.#options = options;
     this.seams = options.seams;
     this.#ids = new WriteIds(options.seams);
-    // Clients are to spread over the nodes.
-    this.#first = Number.parseInt(options.seams.hex(3), 16) % options.urls.length;
+    this.#first = options.first ?? Number.parseInt(options.seams.hex(3), 16) % options.urls.length;
   }
 
   /** @returns the whole answer @throws KvorumError, or the reason of the signal */
   call(request: Request, options: CallOptions = {}): Promise<Reply> {
-    return this.open(request, options, async (response) => ({
-      status: response.status,
-      headers: response.headers,
-      body: new Uint8Array(await response.arrayBuffer()),
-    }));
+    return this.open(request, options, replyOf);
   }
 
   /** @param read - what it takes of the answer is part of the call, and repeated with it */
-  async open<T>(request: Request, options: CallOptions, read: (answer: Response) => Promise<T>): Promise<T> {
-    const { urls, retry, seams } = this.#options;
+  async open<T>(request: Request, options: CallOptions, read: (answer: R) => Promise<T>): Promise<T> {
+    const { urls, retry, seams, goesOn } = this.#options;
     const { nowMs } = seams;
     const endMs = nowMs() + this.timeoutMs(options);
     const trial = new Trial(request, options.idempotencyKey ?? (request.once ? this.#ids.next() : undefined));
@@ -94,11 +115,11 @@ export class Caller {
         this.#first = at;
         return tried.answer;
       }
-      trial.note(tried, { url, code: tried.label, ms: Math.round(nowMs() - startMs) });
       const isIdOff =
         options.idempotencyKey === undefined && trial.refusesId(tried) && this.#ids.isOff(trial.id);
+      trial.note(tried, { url, code: tried.label, ms: Math.round(nowMs() - startMs) });
       if (isIdOff) trial.id = this.#ids.next();
-      else if (!retry || !tried.retryable) throw trial.failure(tried);
+      else if (!(goesOn?.(tried, url) ?? (retry && tried.retryable))) throw trial.failure(tried);
       restsUntilMs[at] = nowMs() + tried.retryAfterMs;
       const isRound = (turn + 1) % urls.length === 0;
       const restMs = (restsUntilMs[(at + 1) % urls.length] ?? 0) - nowMs();
@@ -130,10 +151,10 @@ export class Caller {
     ms: number,
     { request, id }: Trial,
     { signal, trace }: CallOptions,
-    read: (answer: Response) => Promise<T>,
+    read: (answer: R) => Promise<T>,
   ): Promise<{ readonly answer: T } | Failure> {
     const { method, path, query, body = null, accepts } = request;
-    const headers = new Headers(request.headers);
+    const headers = this.#options.newHeaders(request.headers);
     if (id !== "") headers.set("idempotency-key", id);
     if (trace !== undefined) headers.set("kvorum-trace", "1");
     const timeout = `${Math.max(1, Math.floor(Math.min(serverMsMax, ms - Math.min(answerMsMax, ms / 10))))}ms`;
@@ -142,12 +163,7 @@ export class Caller {
       return await within(this.seams, ms, signal, async (ended) => {
         const token = await this.#options.token?.();
         if (token !== undefined) headers.set("authorization", `Bearer ${token}`);
-        const answer = await this.seams.fetch(target, {
-          method,
-          headers,
-          body: body as NonNullable<RequestInit["body"]>,
-          signal: ended,
-        });
+        const answer = await this.#options.fetch(target, { method, headers, body, signal: ended });
         this.#ids.follow(answer.headers.get("date"));
         trace?.(answer.headers.get("server-timing") ?? "");
         const code = answer.headers.get("kvorum-code") as Code;
@@ -163,41 +179,41 @@ export class Caller {
 
 /** One request and what has come of it so far. */
 class Trial {
-  readonly request: Request;
+  declare readonly request: Request;
   /** Empty: it needs none. */
-  id: string;
+  declare id: string;
   readonly #attempts: Attempt[] = [];
   /** It may have been applied, as far as earlier attempts tell. */
   #inDoubt = false;
+  /** No attempt so far has had any effect, so the ID may still be replaced. */
+  #isIdUnused = true;
 
   constructor(request: Request, id = "") {
     this.request = request;
     this.id = id;
   }
 
-  note({ outcome }: Failure, attempt: Attempt): void {
+  note(failure: Failure, attempt: Attempt): void {
     this.#attempts.push(attempt);
-    if (outcome === "unknown") this.#inDoubt = true;
+    if (failure.outcome === "unknown") this.#inDoubt = true;
+    // An ID is replaced at most once.
+    if (this.#inDoubt || failure.isPartial || this.refusesId(failure)) this.#isIdUnused = false;
   }
 
   /** A server refuses the id itself, and no other has taken it. */
   refusesId({ code }: Failure): boolean {
-    return (
-      this.id !== "" &&
-      this.#attempts.length === 1 &&
-      (code === "bad_parameter" || code === "idempotency_expired")
-    );
+    return this.id !== "" && this.#isIdUnused && (code === "bad_parameter" || code === "idempotency_expired");
   }
 
   failure(last: Failure): KvorumError {
     const { method, path, once } = this.request;
-    const { status, retryable, requestId, cause } = last;
     // Under its id a write has one answer, whichever attempt hears it. Other refusals tell of their attempt alone.
-    const isSettled = status === 409 || status === 412;
+    const isSettled = last.status === 409 || last.status === 412;
     const outcome = this.#inDoubt && !isSettled ? "unknown" : last.outcome;
     const isWrite = once === true || (method !== "GET" && method !== "POST");
     return new KvorumError(last.code, `${method} ${path}: ${last.detail}${this.#tale()}`, {
-      ...{ status, retryable, requestId, cause, attempts: this.#attempts },
+      ...last,
+      attempts: this.#attempts,
       outcome: isWrite ? outcome : undefined,
     });
   }
@@ -211,6 +227,15 @@ class Trial {
     }
     return ` (${[...counts].map(([what, count]) => (count === 1 ? what : `${what} × ${count}`)).join(", ")})`;
   }
+}
+
+/** Reads the complete response. */
+export async function replyOf(response: HttpResponse): Promise<Reply> {
+  return {
+    status: response.status,
+    headers: response.headers,
+    body: new Uint8Array(await response.arrayBuffer()),
+  };
 }
 
 function queryText(query: Query): string {

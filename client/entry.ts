@@ -13,10 +13,10 @@ export interface Item {
 }
 
 class KeyEntry<T> implements Entry<T> {
-  readonly key: string;
-  readonly value: T;
-  readonly revision: number;
-  readonly contentType: string;
+  declare readonly key: string;
+  declare readonly value: T;
+  declare readonly revision: number;
+  declare readonly contentType: string;
   declare readonly expires?: Date;
   readonly #key: Key;
 

@@ -16,13 +16,17 @@ export interface Failure {
   readonly retryAfterMs: number;
   readonly requestId?: string | undefined;
   readonly cause?: unknown;
+  /** The server's problem document; absent if there was no response. */
+  readonly problem?: Problem;
+  /** Some operations of the request were applied. */
+  readonly isPartial?: boolean;
 }
 
 export type Problem = Partial<ApiType<"Problem">>;
 
 /** An answer has come, but parts of what was asked for failed, and are worth another attempt. */
 export class Unfinished extends Error {
-  readonly problem: Problem;
+  declare readonly problem: Problem;
 
   constructor(problem: Problem) {
     super(problem.detail);
@@ -50,16 +54,24 @@ function failureOfProblem(status: number, problem: Problem): Failure {
     outcome: problem.outcome ?? (isServers ? "unknown" : "not_applied"),
     retryAfterMs: problem.retry_after_ms ?? 0,
     requestId: problem.request_id,
+    problem,
   };
 }
 
 /** @param error - what `fetch` threw, or the time was over */
 export function failureOfError(error: unknown): Failure {
-  if (error instanceof Unfinished) return failureOfProblem(error.problem.status ?? 503, error.problem);
+  if (error instanceof Unfinished)
+    return { ...failureOfProblem(error.problem.status ?? 503, error.problem), isPartial: true };
   const common = { retryable: true, retryAfterMs: 0, cause: error };
   if (error === timedOut) {
-    const label = "timeout";
-    return { ...common, code: label, label, detail: "no answer in time", status: 504, outcome: "unknown" };
+    return {
+      ...common,
+      code: "timeout",
+      label: "timeout",
+      detail: "no answer in time",
+      status: 504,
+      outcome: "unknown",
+    };
   }
   const { message, cause } = error as { message?: string; cause?: { code?: string; message?: string } };
   const label = cause?.code ?? "unreachable";
@@ -77,14 +89,13 @@ export function failureOfError(error: unknown): Failure {
 
 /** Of one operation of many. */
 export function errorOfProblem(problem: Problem): KvorumError {
-  const { code, detail, label: _, ...facts } = failureOfProblem(problem.status ?? 500, problem);
-  return new KvorumError(code, detail, { ...facts, outcome: problem.outcome });
+  const failure = failureOfProblem(problem.status ?? 500, problem);
+  return new KvorumError(failure.code, failure.detail, { ...failure, outcome: problem.outcome });
 }
 
 function problemIn(body: string): Problem {
   try {
-    const parsed: unknown = JSON.parse(body);
-    return typeof parsed === "object" && parsed !== null ? parsed : {};
+    return { ...JSON.parse(body) };
   } catch {
     return {};
   }

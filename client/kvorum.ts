@@ -1,6 +1,6 @@
 import { type Admin, adminOf } from "./admin.ts";
 import { type BatchResults, runBatch } from "./batch.ts";
-import { Caller } from "./caller.ts";
+import { Caller, type CallerOptions } from "./caller.ts";
 import { anyValue, type Codec } from "./codec.ts";
 import { defaultSeams, defaultToken, defaultUrls } from "./defaults.ts";
 import { msOf } from "./duration.ts";
@@ -138,7 +138,9 @@ function callerFor({
     token: typeof token === "function" ? token : () => token,
     timeoutMs: options.timeout === undefined ? timeoutMsDefault : msOf(options.timeout),
     retry: options.retry ?? true,
-    seams: options.fetch === undefined ? seams : { ...seams, fetch: options.fetch },
+    seams,
+    fetch: (options.fetch ?? seams.fetch) as CallerOptions<Response>["fetch"],
+    newHeaders: (init) => new Headers(init),
   });
 }
 

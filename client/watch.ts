@@ -92,7 +92,7 @@ export class KeyWatch<T> implements Watch<T> {
 /** Ends where the connection does. @throws the signal's reason */
 async function* linesOf(
   { body }: Response,
-  seams: Seams,
+  seams: Pick<Seams, "after">,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<Line> {
   const reader = (body as ReadableStream<Uint8Array>).getReader();

@@ -56,6 +56,10 @@ export function rest(
 }
 
 /** While a call waits for nothing else. @throws the signal's reason */
-export function pause({ after }: Seams, ms: number, signal: AbortSignal | undefined): Promise<void> {
+export function pause(
+  { after }: Pick<Seams, "after">,
+  ms: number,
+  signal: AbortSignal | undefined,
+): Promise<void> {
   return rest({ after: (delayMs, run) => after(delayMs, run, true) }, ms, signal);
 }

@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { createServer } from "node:https";
 import type { AddressInfo } from "node:net";
 import { fileURLToPath } from "node:url";
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
 import { type Answer, CliBench, type Outcome, problem } from "../testing/fixture.ts";
 
 let first: CliBench;
@@ -14,6 +14,7 @@ beforeEach(async () => {
 });
 
 afterEach(() => {
+  vi.useRealTimers();
   first.close();
   second.close();
 });
@@ -94,8 +95,23 @@ describe("another try", () => {
   });
 
   it("is not made when nobody is there", async () => {
-    const nobody = "http://127.0.0.1:1";
-    expect(await first.kvorum(["put", "k", "v", "--url", `${nobody},${nobody}`])).toMatchObject({ code: 5 });
+    first.close();
+    second.close();
+    expect(await kvorum("put", "k", "v", "--timeout", "1000d")).toMatchObject({ code: 5 });
+  });
+
+  it("is not made for a header value that cannot be sent", async () => {
+    const { code, err } = await kvorum("put", "k", "v", "--content-type", "a\nb");
+    expect([code, first.requests, second.requests]).toEqual([1, [], []]);
+    expect(err).toContain("content-type");
+  });
+
+  it("uses the server's clock also when the first address is down", async () => {
+    first.close();
+    const headers = { date: "Tue, 06 May 2031 07:08:09 GMT" };
+    second.answer = () =>
+      second.requests.length === 1 ? { ...problem(400, "bad_parameter"), headers } : done;
+    expect(await kvorum("incr", "k")).toMatchObject({ code: 0 });
   });
 
   it.each([
@@ -114,6 +130,8 @@ describe("another try", () => {
   it.each(["bad_parameter", "idempotency_expired"])(
     "is made by the server's clock where ours is wrong: %s",
     async (code) => {
+      // Between the response and the retry no time passes.
+      vi.setSystemTime(Date.now());
       const serverMs = Date.parse("2031-05-06T07:08:09Z");
       const headers = { date: new Date(serverMs).toUTCString() };
       first.answer = () => ({ ...problem(400, code), headers });

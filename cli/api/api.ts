@@ -1,104 +1,112 @@
+import { Caller, type Reply, replyOf } from "#client/caller";
+import { defaultSeams } from "#client/defaults";
 import { timeout, tlsCa, tlsCert, tlsKey, token, url } from "../args/flags.ts";
 import { pair, UsageError } from "../args/setting.ts";
 import type { Context } from "../command.ts";
 import { CommandError, exitCodes } from "../exit-codes.ts";
-import { attempt, attemptMsMax, Failure, type Request } from "./attempt.ts";
-import { type ClientTls, type HttpAnswer, HttpFailure, type HttpReply, wholeReply } from "./http-request.ts";
 import { linesOf } from "./lines.ts";
+import { type ClientTls, type NodeResponse, nodeFetch } from "./node-fetch.ts";
+import { errorCode, type Request, RetryPolicy, targetOf } from "./request.ts";
 
 export const defaultUrls: readonly string[] = ["http://127.0.0.1:7401"];
 const defaultTimeoutMs = 5000;
-const firstPauseMs = 100;
-/** A stream that has nothing to tell says so every 5 s. */
+/** The longest deadline that a server accepts, plus time for its response. A server that is silent for longer is stuck. */
+const attemptMsMax = 60_500;
+/** An idle stream sends a heartbeat every 5 s. */
 const silenceMsMax = 15_000;
 
 /**
- * The cluster behind `--url`: each address is tried in turn, as long as that cannot do anything twice, and all
- * of them again while that may help. A write whose outcome nobody knows is sent again under its id only.
- * `--timeout` bounds all that is asked of one `Api` together; without it each request has 5 s.
+ * The cluster at `--url`, through the client's retry loop. `--timeout` bounds all requests of one `Api` together; without
+ * it, each request has 5 s. Every method throws a CommandError with the exit code of the failure.
  */
 export interface Api {
-  /** @throws CommandError with the exit code that the failure stands for */
-  call(request: Request): Promise<HttpReply>;
-  /** The same, with the body as JSON. */
+  call(request: Request): Promise<Reply>;
+  /** Parses the response as JSON. */
   json(request: Request): Promise<unknown>;
   /**
-   * A JSON text a line, as they come: what arrives together comes together.
-   * @param endless - `--timeout` bounds the wait for the answer to begin, not the answer
-   * @throws CommandError at once or on the way
+   * Streams an NDJSON response. Lines that arrive together are yielded together.
+   * @param endless - `--timeout` bounds only the wait for the response's headers
    */
   lines(request: Request, endless?: boolean): Promise<AsyncIterable<readonly string[]>>;
 }
 
-/** @param urls - in place of `--url` */
+/** @param urls - overrides `--url` */
 export function openApi(
   { values, io }: Pick<Context, "values" | "io">,
   urls: readonly string[] = values.get(url, defaultUrls),
 ): Api {
-  const bearer = values.get(token);
+  const bases = urls.map((base) => base.replace(/\/+$/, ""));
   const readTls = tlsReader(values, io);
   const endMs = io.nowMs() + values.get(timeout, Number.POSITIVE_INFINITY);
+  // The client's timers are either the time limit of an attempt or, if awaited, the back-off before the next.
+  const after: typeof defaultSeams.after = (delayMs, run, isAwaited) => {
+    if (isAwaited !== true) return defaultSeams.after(Math.min(delayMs, attemptMsMax), run);
+    void io.sleep(delayMs).then(run);
+    return () => {};
+  };
 
-  async function ask<T>(request: Request, read: (answer: HttpAnswer) => Promise<T>): Promise<T> {
-    const repeatable = request.method === "GET" || request.id !== undefined || request.harmless === true;
-    const untilMs = Number.isFinite(endMs) ? endMs : io.nowMs() + defaultTimeoutMs;
+  async function send<T>(request: Request, read: (response: NodeResponse) => Promise<T>): Promise<T> {
     const tls = await readTls();
-    let last = new Failure(exitCodes.unavailable, "no time was left to ask");
-    let doubt: Failure | undefined;
-    for (let pauseMs = firstPauseMs; ; pauseMs *= 2) {
-      let waitMs = 0;
-      for (const [at, base] of urls.entries()) {
-        // Those behind it get their turn, too.
-        const timeoutMs = Math.min(attemptMsMax, (untilMs - io.nowMs()) / (urls.length - at));
-        if (timeoutMs < 1) throw doubt ?? last;
-        const tried = await attempt(base, { request, bearer, tls, timeoutMs, read });
-        if (!(tried instanceof Failure)) return tried;
-        if (tried.exitCode === exitCodes.unknown) request.onUnknown?.();
-        if (doubt === undefined && tried.refusesId && request.id?.follow(tried.serverMs) === true) {
-          waitMs = Math.max(waitMs, pauseMs);
-          continue;
-        }
-        const again = repeatable && tried.problem.retryable !== false;
-        if (tried.exitCode === exitCodes.unknown && again) doubt ??= tried;
-        else if (tried.exitCode !== exitCodes.unavailable) throw tried.settles ? tried : (doubt ?? tried);
-        if (tried.problem.retryable === true) {
-          waitMs = Math.max(waitMs, pauseMs, tried.problem.retry_after_ms ?? 0);
-        }
-        last = tried;
-      }
-      if (doubt !== undefined) waitMs = Math.max(waitMs, pauseMs);
-      if (waitMs === 0 || io.nowMs() + waitMs >= untilMs) throw doubt ?? last;
-      await io.sleep(waitMs);
-    }
+    const policy = new RetryPolicy(request, bases);
+    const timeoutMs = Number.isFinite(endMs) ? endMs - io.nowMs() : defaultTimeoutMs;
+    if (timeoutMs < 1) throw policy.error;
+    const caller = new Caller({
+      urls: bases,
+      first: 0,
+      token: () => values.get(token),
+      timeoutMs,
+      retry: true,
+      goesOn: (failure, base) => policy.goesOn(failure, base),
+      seams: { ...defaultSeams, nowMs: io.nowMs, after },
+      newHeaders: (init = {}) => new Map(Object.entries(init)),
+      fetch: (target, init) => nodeFetch(target, init, tls, policy.startAttempt()),
+    });
+    const { idempotencyKey, query: _, ...rest } = request;
+    return caller
+      .open({ ...rest, path: targetOf(request) }, { idempotencyKey }, read)
+      .catch((error: Error) => {
+        throw error.name === "KvorumError" ? policy.error : error;
+      });
   }
 
-  async function* linesBefore(untilMs: number, answer: HttpAnswer): AsyncIterable<readonly string[]> {
+  async function* linesBefore(untilMs: number, { stream }: NodeResponse): AsyncIterable<readonly string[]> {
     try {
-      const silenceMs = Math.min(silenceMsMax, untilMs - io.nowMs());
-      for await (const lines of linesOf(answer.chunks(silenceMs))) {
+      for await (const lines of linesOf(chunksOf(stream, Math.min(silenceMsMax, untilMs - io.nowMs())))) {
         yield lines;
-        if (io.nowMs() >= untilMs) throw new HttpFailure("--timeout is over", true);
+        if (io.nowMs() >= untilMs) throw new Error("--timeout expired");
       }
     } catch (error) {
-      if (!(error instanceof HttpFailure)) throw error;
-      throw new CommandError(exitCodes.unavailable, `the answer broke off: ${error.message}`);
+      throw new CommandError(exitCodes.unavailable, `the response was cut short: ${errorCode(error)}`);
     }
   }
 
-  const call = (request: Request): Promise<HttpReply> => ask(request, wholeReply);
+  const call = (request: Request): Promise<Reply> => send(request, replyOf);
   return {
     call,
+    json: async (request) => parseAnswer(new TextDecoder().decode((await call(request)).body)),
     lines: (request, endless = false) => {
       const headers = { ...request.headers, accept: "application/x-ndjson" };
-      return ask({ ...request, headers }, (answer) =>
-        Promise.resolve(linesBefore(endless ? Number.POSITIVE_INFINITY : endMs, answer)),
+      return send({ ...request, headers }, (response) =>
+        Promise.resolve(linesBefore(endless ? Number.POSITIVE_INFINITY : endMs, response)),
       );
     },
-    async json(request) {
-      const { body } = await call(request);
-      return parseAnswer(new TextDecoder().decode(body));
-    },
   };
+}
+
+/** @throws Error if the server sends nothing for `silenceMs`; the time that the consumer takes does not count */
+async function* chunksOf(stream: NodeResponse["stream"], silenceMs: number): AsyncIterable<Uint8Array> {
+  const arm = (): NodeJS.Timeout =>
+    setTimeout(() => stream.destroy(new Error(`no data for ${Math.round(silenceMs)} ms`)), silenceMs);
+  let timer = arm();
+  try {
+    for await (const chunk of stream) {
+      clearTimeout(timer);
+      yield chunk;
+      timer = arm();
+    }
+  } finally {
+    clearTimeout(timer);
+  }
 }
 
 /** Reads what is needed for TLS, once. @returns throws UsageError for a file that cannot be read */

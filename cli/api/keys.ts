@@ -1,7 +1,7 @@
 import { consistency, keyspace, maxStaleness, minRevision } from "../args/flags.ts";
 import { UsageError } from "../args/setting.ts";
 import type { Context } from "../command.ts";
-import type { Query, Request } from "./attempt.ts";
+import type { Query, Request } from "./request.ts";
 
 const maxKeyBytes = 4096;
 

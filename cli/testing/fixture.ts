@@ -44,6 +44,7 @@ export class CliBench {
   answer: (asked: Asked) => Answer | "hang up" | "silence" = () => ({});
   /** Ctrl-C, for the command that listens to it. */
   stop: () => void = () => {};
+  url = "";
   readonly #server: Server;
 
   private constructor() {
@@ -53,11 +54,8 @@ export class CliBench {
   static async open(): Promise<CliBench> {
     const bench = new CliBench();
     await new Promise<void>((resolve) => bench.#server.listen(0, "127.0.0.1", resolve));
+    bench.url = `http://127.0.0.1:${(bench.#server.address() as AddressInfo).port}`;
     return bench;
-  }
-
-  get url(): string {
-    return `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}`;
   }
 
   close(): void {
@@ -131,6 +129,13 @@ export class CliBench {
     if (answer.behind === undefined) response.end(answer.body);
     else response.write(answer.body, () => answer.behind === "hang up" && request.socket.destroy());
   }
+}
+
+/** The URL of a server that has just closed, so that connections to it are refused. */
+export async function closedUrl(): Promise<string> {
+  const server = await CliBench.open();
+  server.close();
+  return server.url;
 }
 
 export function problem(status: number, code: string, more: object = {}): Answer {

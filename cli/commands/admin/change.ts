@@ -1,6 +1,5 @@
 import { openApi } from "../../api/api.ts";
 import { asDocument, type Document, print } from "../../api/documents.ts";
-import { RequestId } from "../../api/request-id.ts";
 import { dryRun, json, wait } from "../../args/flags.ts";
 import type { Context } from "../../command.ts";
 import { exitCodes } from "../../exit-codes.ts";
@@ -21,7 +20,7 @@ export async function send(context: Context, { method, path, query, body }: Chan
   const reply = await openApi(context).call({
     method,
     path,
-    id: new RequestId(),
+    once: true,
     ...(query === undefined ? {} : { query }),
     ...(given.length === 0
       ? {}

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { type Answer, type Asked, CliBench } from "../../testing/fixture.ts";
+import { type Answer, type Asked, CliBench, closedUrl } from "../../testing/fixture.ts";
 
 let bench: CliBench;
 
@@ -14,13 +14,14 @@ const group = (id: number, hasQuorum: boolean): object => ({
   replicas: ["n1", "n2", "n3"],
 });
 
+const closed = new URL(await closedUrl()).host;
 const heardAt = "2026-11-21T09:46:24.821Z";
 /** n3 of a cluster whose other two nodes are gone; n4 was never met. */
 const view = {
   ...{ node: "n3", at: "2026-11-21T09:50:00.000Z", cluster_id: "c" },
   nodes: [
-    { name: "n1", http: "127.0.0.1:1", up: false, heard_at: heardAt },
-    { name: "n2", http: "127.0.0.1:1", up: false, heard_at: null },
+    { name: "n1", http: closed, up: false, heard_at: heardAt },
+    { name: "n2", http: closed, up: false, heard_at: null },
   ],
   groups: [group(0, false), group(1, false), group(2, false), group(3, true)],
 };
@@ -34,8 +35,8 @@ function alone({ url }: Asked): Answer {
 describe("without a quorum", () => {
   const told = [
     "NODE  STATE    LAST HEARD                HTTP",
-    `n1    silent   ${heardAt}  127.0.0.1:1`,
-    "n2    silent   -                         127.0.0.1:1",
+    `n1    silent   ${heardAt}  ${closed}`,
+    `n2    silent   -                         ${closed}`,
     "n3    answers  now                       -",
   ];
   const shards = "2 of 3 shards that they hold are without a quorum: 1, 2";

@@ -2,7 +2,6 @@ import { decodeText, parseSavedJson, TextError } from "#runtime";
 import { openApi } from "../../api/api.ts";
 import { asDocument, type Document, documentsOf, print } from "../../api/documents.ts";
 import { pathOf } from "../../api/keys.ts";
-import { RequestId } from "../../api/request-id.ts";
 import { file, idempotencyId, json } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
@@ -33,9 +32,10 @@ export const txn: Run = async (context) => {
 async function send(context: Context, resource: string): Promise<Document> {
   const body = await documentGiven(context);
   const headers = { "content-type": "application/json" };
-  const id = new RequestId(context.values.get(idempotencyId));
+  const idempotencyKey = context.values.get(idempotencyId);
+  const path = pathOf(context, resource);
   return asDocument(
-    await openApi(context).json({ method: "POST", path: pathOf(context, resource), headers, id, body }),
+    await openApi(context).json({ method: "POST", path, headers, body, once: true, idempotencyKey }),
   );
 }
 

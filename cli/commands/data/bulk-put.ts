@@ -2,9 +2,9 @@
 import { ttlMsMax, valueBytesMax } from "#proto";
 import { TextError } from "#runtime";
 import { type Api, openApi } from "../../api/api.ts";
-import { Failure, type Request } from "../../api/attempt.ts";
 import { asDocument, documentsOf } from "../../api/documents.ts";
 import { durationOf } from "../../api/keys.ts";
+import { type Request, RequestError } from "../../api/request.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context } from "../../command.ts";
 import { CommandError, describeProblem, exitCodeOf, exitCodes, type Problem } from "../../exit-codes.ts";
@@ -127,7 +127,7 @@ async function send(
       await api.call({ ...singlePut(base, first), harmless: true, onUnknown });
       return [undefined];
     } catch (error) {
-      if (error instanceof Failure && error.problem.code !== undefined) return [error.problem];
+      if (error instanceof RequestError && error.problem.code !== undefined) return [error.problem];
       throw error;
     }
   }

@@ -1,7 +1,7 @@
 import { openApi, parseAnswer } from "../../api/api.ts";
-import type { Query } from "../../api/attempt.ts";
 import { asDocument } from "../../api/documents.ts";
 import { freshness, pathOf } from "../../api/keys.ts";
+import type { Query } from "../../api/request.ts";
 import { end, json, keysOnly, limit, prefix, reverse, start } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";

@@ -1,9 +1,8 @@
+import type { Reply } from "#client/caller";
 import { openApi } from "../../api/api.ts";
-import type { Request } from "../../api/attempt.ts";
 import { asDocument, print } from "../../api/documents.ts";
-import type { HttpReply } from "../../api/http-request.ts";
 import { durationOf, freshness, resourceOf } from "../../api/keys.ts";
-import { RequestId } from "../../api/request-id.ts";
+import type { Request } from "../../api/request.ts";
 import { contentType, idempotencyId, ifAbsent, ifRevision, json, ttl } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
@@ -62,7 +61,8 @@ async function write(context: Context, change: Omit<Request, "path">): Promise<n
   const answer = asDocument(
     await openApi(context).json({
       ...change,
-      id: new RequestId(context.values.get(idempotencyId)),
+      once: true,
+      idempotencyKey: context.values.get(idempotencyId),
       path,
       query: { ...query, ...change.query, ttl: durationOf(context.values.get(ttl)) },
       headers: { ...change.headers, ...conditionsOf(context) },
@@ -82,14 +82,14 @@ function conditionsOf({ values }: Context): Readonly<Record<string, string>> {
 }
 
 /** One row as a scan would show it: text where it is UTF-8, else base64. */
-function itemOf(key: string, reply: HttpReply): object {
-  const expires = reply.headers["kvorum-expires"];
+function itemOf(key: string, reply: Reply): object {
+  const expires = reply.headers.get("kvorum-expires");
   return {
     key,
     value: textOrBase64(reply.body),
-    revision: Number(/\d+/.exec(reply.headers.etag ?? "")?.[0] ?? Number.NaN),
-    content_type: reply.headers["content-type"],
-    ...(expires === undefined ? {} : { expires }),
+    revision: Number(/\d+/.exec(reply.headers.get("etag") ?? "")?.[0] ?? Number.NaN),
+    content_type: reply.headers.get("content-type") ?? undefined,
+    ...(expires === null ? {} : { expires }),
   };
 }
 

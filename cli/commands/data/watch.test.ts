@@ -2,7 +2,7 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { type Answer, CliBench, ndjson, type Outcome, problem } from "../../testing/fixture.ts";
+import { type Answer, CliBench, closedUrl, ndjson, type Outcome, problem } from "../../testing/fixture.ts";
 
 let bench: CliBench;
 
@@ -95,7 +95,7 @@ describe("behind a connection that is lost", () => {
   });
 
   it("5 when nobody was there from the start", async () => {
-    expect(await bench.kvorum(["watch", "--url", "http://127.0.0.1:1"])).toMatchObject({ code: 5 });
+    expect(await bench.kvorum(["watch", "--url", await closedUrl()])).toMatchObject({ code: 5 });
   });
 });
 

@@ -1,7 +1,7 @@
 import { openApi, parseAnswer } from "../../api/api.ts";
-import type { Query } from "../../api/attempt.ts";
 import { asDocument, type Document } from "../../api/documents.ts";
 import { pathOf } from "../../api/keys.ts";
+import type { Query } from "../../api/request.ts";
 import { initial, json, prefix } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";

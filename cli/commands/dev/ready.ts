@@ -1,5 +1,5 @@
 /** Whether a cluster is whole, asked over HTTP as anybody could. @module */
-import { httpRequest } from "../../api/http-request.ts";
+import { nodeFetch } from "../../api/node-fetch.ts";
 
 export interface Readiness {
   readonly ready: boolean;
@@ -63,12 +63,17 @@ function isWhole(shard: unknown): boolean {
 
 /** Over the network, with a bearer token where the cluster asks for one. */
 export function httpFetch(token: string | undefined): Fetch {
-  const headers: Record<string, string> = token === undefined ? {} : { authorization: `Bearer ${token}` };
+  const headers = new Map(token === undefined ? [] : [["authorization", `Bearer ${token}`]]);
   return async (url) => {
     try {
-      const { status, body } = await httpRequest(new URL(url), { method: "GET", headers, timeoutMs: 2000 });
-      const text = new TextDecoder().decode(body);
-      return { ok: status === 200, body: text.startsWith("{") ? JSON.parse(text) : undefined };
+      const response = await nodeFetch(url, {
+        method: "GET",
+        headers,
+        body: null,
+        signal: AbortSignal.timeout(2000),
+      });
+      const text = await response.text();
+      return { ok: response.status === 200, body: text.startsWith("{") ? JSON.parse(text) : undefined };
     } catch {
       // Not listening yet, or busy starting.
       return undefined;

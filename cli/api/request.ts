@@ -1,0 +1,125 @@
+import type { Request as ClientRequest, Failure } from "#client/caller";
+import {
+  CommandError,
+  describeProblem,
+  type ExitCode,
+  exitCodeOf,
+  exitCodes,
+  type Problem,
+} from "../exit-codes.ts";
+
+/** Query parameters. Undefined ones are omitted. */
+export type Query = Readonly<Record<string, string | Uint8Array | undefined>>;
+
+/** A write whose outcome is unknown is retried only if it is sent `once`, under an idempotency key, or is `harmless`. */
+export interface Request extends Omit<ClientRequest, "query" | "accepts"> {
+  readonly query?: Query;
+  /** The user's key for `once`. Default: a generated one. */
+  readonly idempotencyKey?: string | undefined;
+  /** Applying the write twice does no harm. */
+  readonly harmless?: boolean;
+  /** Called for each attempt that may have been applied without a response, even if a later one succeeds. */
+  readonly onUnknown?: () => void;
+}
+
+/** The path with its query. Keys are bytes, so a parameter may be bytes too. */
+export function targetOf({ path, query = {} }: Request): string {
+  const escaped = (value: string | Uint8Array): string =>
+    typeof value === "string"
+      ? encodeURIComponent(value)
+      : Buffer.from(value).toString("hex").replace(/../g, "%$&");
+  const pairs = Object.entries(query).flatMap(([name, value]) =>
+    value === undefined ? [] : [`${name}=${escaped(value)}`],
+  );
+  return pairs.length === 0 ? path : `${path}?${pairs.join("&")}`;
+}
+
+export class RequestError extends CommandError {
+  /** Empty if there was no response. */
+  readonly problem: Problem;
+
+  constructor(exitCode: ExitCode, message: string, problem: Problem = {}) {
+    super(exitCode, message);
+    this.problem = problem;
+  }
+}
+
+/**
+ * Maps the failed attempts of one request to exit codes, and tells the client whether to go on. Unlike an application, a
+ * command fails at once when no address accepts a connection: it goes on only while an address is untried or its
+ * failure retryable, or to learn the outcome of a write.
+ */
+export class RetryPolicy {
+  readonly #request: Request;
+  #error = new RequestError(exitCodes.unavailable, "timed out before the request was sent");
+  #isConnected = false;
+  readonly #worthRetrying: string[];
+
+  constructor(request: Request, urls: readonly string[]) {
+    this.#request = request;
+    this.#worthRetrying = [...urls];
+  }
+
+  /** The error to report if the request is given up now. */
+  get error(): RequestError {
+    return this.#error;
+  }
+
+  /** @returns the function to call once the attempt has a connection */
+  startAttempt(): () => void {
+    this.#isConnected = false;
+    return () => {
+      this.#isConnected = true;
+    };
+  }
+
+  goesOn(failure: Failure, url: string): boolean {
+    const { method, once, harmless, onUnknown } = this.#request;
+    const error = this.#errorOf(failure, url, method !== "GET");
+    const { status, retryable } = error.problem;
+    // An idempotent write has one result, whichever attempt receives it. Any other failure says nothing about earlier attempts.
+    const wasInDoubt = this.#error.exitCode === exitCodes.unknown;
+    if (!wasInDoubt || status === 409 || status === 412) this.#error = error;
+    if (error.exitCode === exitCodes.unavailable) {
+      const at = this.#worthRetrying.indexOf(url);
+      if (at >= 0) this.#worthRetrying.splice(at, 1);
+      if (retryable === true) this.#worthRetrying.push(url);
+      return wasInDoubt || this.#worthRetrying.length > 0;
+    }
+    if (error.exitCode !== exitCodes.unknown) return false;
+    onUnknown?.();
+    return (method === "GET" || once === true || harmless === true) && retryable !== false;
+  }
+
+  #errorOf({ problem: received, status, code, cause }: Failure, url: string, isWrite: boolean): RequestError {
+    if (received !== undefined) {
+      const problem = { ...received, status };
+      return new RequestError(exitCodeOf(problem, isWrite), describeProblem(problem), problem);
+    }
+    const reason = code === "timeout" ? "timed out" : errorCode(cause);
+    if (reason === "ERR_INVALID_CHAR") return new RequestError(exitCodes.failed, (cause as Error).message);
+    const what = `${new URL(url).origin}: ${reason}`;
+    // A server rejects a client certificate only after the handshake, but without reading the request.
+    if (!this.#isConnected || /^ERR_SSL_.*ALERT/.test(reason))
+      return new RequestError(exitCodes.unavailable, `${what}: ${hintOf(reason)}`);
+    return new RequestError(
+      isWrite ? exitCodes.unknown : exitCodes.unavailable,
+      `${what}: no complete response`,
+    );
+  }
+}
+
+/** The code of an error from Node or OpenSSL, or else its message. */
+export function errorCode(error: unknown): string {
+  if (!(error instanceof Error)) return String(error);
+  return (error as NodeJS.ErrnoException).code ?? errorCode(error.cause ?? error.message);
+}
+
+function hintOf(code: string): string {
+  if (/ALERT/.test(code))
+    return "the server requires a trusted client certificate: pass --tls-cert and --tls-key";
+  if (/ALTNAME/.test(code)) return "the server's certificate is for another name";
+  if (/CERT|^UNABLE_TO/.test(code))
+    return "the server's certificate is not trusted: pass its CA with --tls-ca";
+  return "is a cluster running there?";
+}
