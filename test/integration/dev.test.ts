@@ -104,8 +104,8 @@ it("who reaches dev's NATS without its token reads nothing and disturbs nobody; 
   const wrong = join(folder, "wrong");
   writeFileSync(wrong, "not-the-token");
   for (const { flags, why } of [
-    { flags: [], why: "it asks for a login" },
-    { flags: ["--nats-token-file", wrong], why: "it refuses this token" },
+    { flags: [], why: "the server requires authentication" },
+    { flags: ["--nats-token-file", wrong], why: "the server rejected the token" },
   ]) {
     const ran = await kvorum([...router, ...flags], folder);
     expect(ran.code).toBe(1);

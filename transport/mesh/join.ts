@@ -67,7 +67,7 @@ export class JoinExchange {
 
   /** Answers questions as a member. `reply` may be called later, or not at all. */
   serve(handler: (from: Address, body: Uint8Array, reply: (body: Uint8Array) => void) => void): void {
-    invariant(!this.#serving, "one handler answers joiners");
+    invariant(!this.#serving, "a join handler is already registered");
     this.#serving = true;
     const { clusterName, self, wire } = this.#options;
     const onQuestion = (subject: string, data: Uint8Array): void => {

@@ -88,8 +88,8 @@ export class Mesh implements Transport {
   #closed = false;
 
   constructor(options: MeshOptions) {
-    invariant(isAddress(options.self), "an address is one token of a subject");
-    invariant(options.boot.length > 0, "a process has a boot id");
+    invariant(isAddress(options.self), "an address must be a single subject token");
+    invariant(options.boot.length > 0, "the boot id must not be empty");
     this.self = options.self;
     this.#options = options;
     this.#sender = { address: options.self, boot: options.boot };
@@ -212,7 +212,7 @@ export class Mesh implements Transport {
   }
 
   handle(channel: Channel, handler: MessageHandler): void {
-    invariant(!this.#handlers.has(channel), `one handler a channel: ${channel}`);
+    invariant(!this.#handlers.has(channel), `channel ${channel} already has a handler`);
     this.#handlers.set(channel, handler);
   }
 

@@ -21,8 +21,8 @@ export function packetSubject(
   destination: Address,
   source: Address,
 ): string {
-  invariant(isName(cluster), "a cluster name is one token of a subject");
-  invariant(isAddress(destination) && isAddress(source), "an address is one token of a subject");
+  invariant(isName(cluster), "a cluster name must be a single subject token");
+  invariant(isAddress(destination) && isAddress(source), "an address must be a single subject token");
   return `${prefixes[lane]}.${cluster}.${destination}.${source}`;
 }
 

@@ -98,13 +98,13 @@ describe("a server that asks for a login", () => {
 
   it.each(rows)("refuses a wrong $by at once, and nobody tells what it was", async (row) => {
     const why = await refusal(row.configuration, { login: row.wrong });
-    expect(why).toBe(`no connection to NATS at ${server.url}: it refuses this ${row.by}`);
+    expect(why).toBe(`no connection to NATS at ${server.url}: the server rejected the ${row.by}`);
     expect(logged).toBe("");
   });
 
   it("refuses who has none", async () => {
     const why = await refusal(rows[1].configuration, {});
-    expect(why).toBe(`no connection to NATS at ${server.url}: it asks for a login`);
+    expect(why).toBe(`no connection to NATS at ${server.url}: the server requires authentication`);
   });
 });
 
@@ -180,11 +180,15 @@ describe("a file", () => {
       want: /\.txt, line 1: not UTF-8/,
     },
     { name: "that is empty", login: { by: "token", file: fileOf("\n") }, want: /is empty/ },
-    { name: "without a seed", login: { by: "nkey", file: fileOf("secret-3") }, want: /no seed of an nkey$/ },
+    {
+      name: "without a seed",
+      login: { by: "nkey", file: fileOf("secret-3") },
+      want: /does not contain an nkey seed$/,
+    },
     {
       name: "without credentials",
       login: { by: "credentials", file: fileOf("secret-4") },
-      want: /holds no NATS credentials$/,
+      want: /does not contain NATS credentials$/,
     },
   ] as const)("$name is told by its name", async ({ login, want }) => {
     const why = await refusal("", { login });

@@ -64,7 +64,7 @@ function authenticatorOf(login: NatsLogin): Authenticator {
 
 function readAuthenticator(login: NatsLogin): Authenticator {
   const secret = readSecret(login.file);
-  if (secret === "") throw new Error(`${login.file} is empty: it should hold the ${login.by} for NATS`);
+  if (secret === "") throw new Error(`${login.file} is empty: it should contain the ${login.by} for NATS`);
   if (login.by === "password") return usernamePasswordAuthenticator(login.user, secret);
   if (login.by === "token") return tokenAuthenticator(secret);
   const isNkey = login.by === "nkey";
@@ -75,7 +75,7 @@ function readAuthenticator(login: NatsLogin): Authenticator {
   try {
     authenticator("tried");
   } catch {
-    throw new Error(`${login.file} holds no ${isNkey ? "seed of an nkey" : "NATS credentials"}`);
+    throw new Error(`${login.file} does not contain ${isNkey ? "an nkey seed" : "NATS credentials"}`);
   }
   return authenticator;
 }
@@ -125,7 +125,7 @@ function readBytes(file: string): Uint8Array {
     return readFileSync(file);
   } catch (error) {
     throw new Error(
-      `${file}, a file for NATS, cannot be read: ${error instanceof Error ? error.message : error}`,
+      `the NATS access file ${file} cannot be read: ${error instanceof Error ? error.message : error}`,
     );
   }
 }

@@ -53,7 +53,7 @@ export async function connectNats(options: NatsOptions): Promise<Wire> {
         const why = refusal ?? (error instanceof Error ? error.message : String(error));
         throw new Error(`no connection to NATS at ${servers.join(", ")}: ${why}`, { cause: error });
       }
-      if (tries === 1) logger.warn({ err: error, servers }, "NATS does not answer yet");
+      if (tries === 1) logger.warn({ err: error, servers }, "NATS is not reachable yet; retrying");
     }
     await delay(retryEveryMs, undefined, signal === undefined ? {} : { signal }).catch(() => undefined);
   }
@@ -64,7 +64,9 @@ function refusalOf(error: unknown, { login }: NatsAccess): string | undefined {
   if (!(error instanceof Error)) return undefined;
   // A timeout is one of these errors, too: a busy machine's, which may pass.
   if (error instanceof errors.AuthorizationError && /violation/i.test(error.message)) {
-    return login === undefined ? "it asks for a login" : `it refuses this ${login.by}${secretHint(login)}`;
+    return login === undefined
+      ? "the server requires authentication"
+      : `the server rejected the ${login.by}${secretHint(login)}`;
   }
   const { message, cause = error } = error;
   const code = typeof cause === "object" && cause !== null && "code" in cause ? cause.code : "";
@@ -78,7 +80,9 @@ async function wireOf(connection: NatsConnection, options: NatsOptions): Promise
   const maxPayloadBytes = connection.info?.max_payload ?? 0;
   if (maxPayloadBytes >= maxPayloadBytesMin) return new NatsWire(connection, options, maxPayloadBytes);
   await connection.close();
-  throw new Error(`the NATS server's max_payload is ${maxPayloadBytes}, below ${maxPayloadBytesMin}`);
+  throw new Error(
+    `the NATS server's max_payload is ${maxPayloadBytes}; at least ${maxPayloadBytesMin} is required`,
+  );
 }
 
 /**
@@ -118,7 +122,7 @@ function leastRecentlyTried(servers: readonly Server[]): Server | null {
  */
 function cut(connection: NatsConnection): void {
   if (!(connection instanceof NatsConnectionImpl)) return;
-  void connection.protocol.transport.close(new Error("the NATS server does not answer"));
+  void connection.protocol.transport.close(new Error("the NATS server does not respond to pings"));
 }
 
 /** One NATS connection as a `Wire`. */
@@ -140,7 +144,7 @@ class NatsWire implements Wire {
     void this.#followStatus();
     void connection.closed().then((error) => {
       this.#setConnected(false);
-      if (error instanceof Error) logger.error({ err: error }, "the NATS connection ended for good");
+      if (error instanceof Error) logger.error({ err: error }, "the NATS connection closed permanently");
     });
   }
 
@@ -163,7 +167,7 @@ class NatsWire implements Wire {
       else this.#connection.publish(subject, data, { reply });
       return true;
     } catch (error) {
-      this.#logger.error({ err: error, subject, bytes: data.length }, "NATS refused a publish");
+      this.#logger.error({ err: error, subject, bytes: data.length }, "NATS rejected a publish");
       return false;
     }
   }

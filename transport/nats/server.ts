@@ -114,7 +114,7 @@ class OwnNatsServer implements NatsServer {
 
   async restart(): Promise<void> {
     if (this.#child !== undefined) return;
-    if (await listens(this.port)) throw new Error(`port ${this.port} is taken already`);
+    if (await listens(this.port)) throw new Error(`port ${this.port} is already in use`);
     // It shares the machine with the nodes: more than one thread at work wakes the others for nothing (Go's scheduler).
     const env = { GOMAXPROCS: "1", ...process.env };
     const child = spawn(this.#program, ["-c", this.#configPath], { detached: true, stdio: "ignore", env });
@@ -126,7 +126,7 @@ class OwnNatsServer implements NatsServer {
       failure = error.message;
     });
     child.once("exit", (code, signal) => {
-      failure ??= `it ended (${signal ?? code})`;
+      failure ??= `it exited (${signal ?? code})`;
       if (this.#child !== child) return;
       this.#child = undefined;
       this.#watchdog?.kill("SIGKILL");
@@ -136,7 +136,7 @@ class OwnNatsServer implements NatsServer {
       await delay(10);
     }
     child.kill("SIGKILL");
-    throw new Error(`nats-server does not listen on port ${this.port}: ${failure ?? "no answer in 5 s"}`);
+    throw new Error(`nats-server failed to listen on port ${this.port}: ${failure ?? "timed out after 5 s"}`);
   }
 
   kill(): Promise<void> {

@@ -105,7 +105,7 @@ export class RpcClient {
       if (code === status.part) request.part(message, start, end);
       else request.answered(message, start, end);
     } catch (error) {
-      this.#options.logger.error({ err: error }, "who asked threw at the answer");
+      this.#options.logger.error({ err: error }, "response callback threw");
     }
   }
 
@@ -116,7 +116,7 @@ export class RpcClient {
     try {
       request.failed(reason, sent);
     } catch (error) {
-      this.#options.logger.error({ err: error, reason }, "who asked threw at the failure");
+      this.#options.logger.error({ err: error, reason }, "failure callback threw");
     }
   }
 

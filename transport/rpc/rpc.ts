@@ -174,10 +174,7 @@ export class Rpc {
     const nowMs = this.#clock.nowMs();
     if (nowMs < this.#nextLogMs) return;
     this.#nextLogMs = nowMs + malformedLogEveryMs;
-    this.#logger.warn(
-      { from: from.address, total: this.stats.malformed },
-      "dropped malformed requests or answers",
-    );
+    this.#logger.warn({ from: from.address, total: this.stats.malformed }, "dropped a malformed RPC message");
   }
 }
 

@@ -97,7 +97,7 @@ export class RpcServer {
   }
 
   serve(method: number, handler: RequestHandler): void {
-    invariant(!this.#handlers.has(method), `one handler a method: ${method}`);
+    invariant(!this.#handlers.has(method), `method ${method} already has a handler`);
     this.#handlers.set(method, handler);
   }
 
@@ -145,7 +145,7 @@ export class RpcServer {
       handler(asker, number, message, at + rowHeadBytes, end);
     } catch (error) {
       if (error instanceof ProtocolError) return false;
-      logger.error({ err: error, from: asker.address }, "a request's handler threw");
+      logger.error({ err: error, from: asker.address }, "request handler threw");
     }
     return true;
   }
