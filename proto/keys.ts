@@ -1,3 +1,4 @@
+import { fnv1a } from "#runtime";
 import { compareBytes } from "./bytes.ts";
 
 /** How a keyspace spreads keys over shards; `slots` only for `hash`: a power of two ≤ 65,536. */
@@ -57,12 +58,6 @@ export function sharedSlot(start: Uint8Array, end: Uint8Array, slots: number): n
   const isNext = shared === end.length - 1 && end[shared] === (start[shared] ?? -1) + 1;
   const prefix = start.subarray(0, isNext ? shared + 1 : shared);
   return tagOf(prefix).length < prefix.length ? slotOf(prefix, slots) : undefined;
-}
-
-function fnv1a(bytes: Uint8Array): number {
-  let hash = 0x811c9dc5;
-  for (let i = 0; i < bytes.length; i++) hash = Math.imul(hash ^ (bytes[i] ?? 0), 0x01000193);
-  return hash >>> 0;
 }
 
 /** MurmurHash3's finaliser: FNV's low bits alone spread short keys badly. */

@@ -5,6 +5,7 @@
  * @module
  */
 export { type Cancel, type Clock, realClock } from "./clock.ts";
+export { fnv1a, fnv1aText } from "./fnv.ts";
 export { InvariantError, invariant, unreachable } from "./invariant.ts";
 export { type Logger, silentLogger } from "./logger.ts";
 export { pushed } from "./pushed.ts";

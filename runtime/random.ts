@@ -1,4 +1,5 @@
 import { randomBytes } from "node:crypto";
+import { fnv1aText } from "./fnv.ts";
 
 /** All the chance there is. */
 export interface Random {
@@ -53,10 +54,10 @@ class SeededRandom extends BaseRandom {
   constructor(seed: string) {
     super();
     this.#seed = seed;
-    const hash = fnv1a(seed);
+    const hash = fnv1aText(seed);
     this.#a = hash;
-    this.#b = fnv1a(`${seed}/b`);
-    this.#c = fnv1a(`${seed}/c`);
+    this.#b = fnv1aText(`${seed}/b`);
+    this.#c = fnv1aText(`${seed}/c`);
     for (let i = 0; i < 12; i++) this.#next();
   }
 
@@ -83,13 +84,4 @@ class SeededRandom extends BaseRandom {
 /** The same seed gives the same draws on every machine and Node version. */
 export function seededRandom(seed: number | string): Random {
   return new SeededRandom(String(seed));
-}
-
-function fnv1a(text: string): number {
-  let hash = 0x811c9dc5;
-  for (let i = 0; i < text.length; i++) {
-    hash ^= text.charCodeAt(i);
-    hash = Math.imul(hash, 0x01000193);
-  }
-  return hash >>> 0;
 }

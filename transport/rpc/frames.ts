@@ -1,4 +1,5 @@
 import { ByteWriter, readU16, readU32 } from "#proto";
+import { fnv1aText } from "#runtime";
 
 /**
  * The messages of `Rpc`, by hand since every user's request is a row of one. Little-endian:
@@ -79,7 +80,5 @@ export class RowWriter {
 
 /** FNV-1a: 32 bits that differ between two processes of a node, but for one case in four billion. */
 export function tagOf(boot: string): number {
-  let hash = 0x811c9dc5;
-  for (let i = 0; i < boot.length; i++) hash = Math.imul(hash ^ boot.charCodeAt(i), 0x01000193);
-  return hash >>> 0;
+  return fnv1aText(boot);
 }
