@@ -97,13 +97,14 @@ export class RpcClient {
       this.fail(request, code === status.busy ? "too_busy" : "unreachable", true);
       return;
     }
-    if (code === status.served) {
-      this.forget(request);
-      this.#options.stats.answered++;
+    if (code !== status.served) {
+      this.#options.stats.unknownResponses++;
+      return;
     }
+    this.forget(request);
+    this.#options.stats.answered++;
     try {
-      if (code === status.part) request.part(message, start, end);
-      else request.answered(message, start, end);
+      request.answered(message, start, end);
     } catch (error) {
       this.#options.logger.error({ err: error }, "response callback threw");
     }

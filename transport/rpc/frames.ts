@@ -23,8 +23,6 @@ export const status = {
   unserved: 1,
   /** Served, and the answer found no room on the way back. */
   busy: 2,
-  /** A part of a stream: more answers to the same request follow. */
-  part: 3,
 } as const;
 
 export const rowNumber = (message: Uint8Array, at: number): number => readU32(message, at);

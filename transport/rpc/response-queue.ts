@@ -19,13 +19,6 @@ export class Answers {
     transport.onBurstEnd(() => this.#drain());
   }
 
-  /** Answers that wait. */
-  get held(): number {
-    let count = 0;
-    for (const waiting of this.#held.values()) count += waiting.length;
-    return count;
-  }
-
   /** @returns `window_full` only when too much is held already: nothing was kept */
   send(to: Address, answer: Uint8Array): SendResult {
     const waiting = this.#held.get(to);

@@ -41,8 +41,6 @@ export interface Asker extends Sender {
    * @param bytes - of the answer, roughly, where it may be large
    */
   answer<T>(number: number, value: T, append: (to: ByteWriter, value: T) => void, bytes?: number): void;
-  /** Likewise, with one part of an answer that goes on. */
-  part<T>(number: number, value: T, append: (to: ByteWriter, value: T) => void, bytes?: number): void;
 }
 
 /** One process that asks, and the answers that wait for the next flush to it. */
@@ -67,11 +65,6 @@ class Answered implements Asker {
   answer<T>(number: number, value: T, append: (to: ByteWriter, value: T) => void, bytes = 0): void {
     this.#open(this, bytes);
     append(this.rows.begin(number, status.served), value);
-  }
-
-  part<T>(number: number, value: T, append: (to: ByteWriter, value: T) => void, bytes = 0): void {
-    this.#open(this, bytes);
-    append(this.rows.begin(number, status.part), value);
   }
 }
 
