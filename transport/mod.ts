@@ -1,6 +1,6 @@
 /**
- * Messages between nodes: the `Transport` port, its packet layer `Mesh` over a `Wire`, and the two wires:
- * NATS and the simulated network. Imports `#proto` and `#runtime` alone.
+ * Messaging between nodes: the `Transport` interface, its implementation `Mesh`, RPC on top of it, and the NATS `Wire`
+ * below it. The simulated network is in `#transport/testing`.
  * @module
  */
 export type { Fence, SyncPoint } from "./mesh/fence.ts";

@@ -1,77 +1,76 @@
 import type { Address } from "#proto";
 
-/** What a message is for; the receiving side registers one handler a channel. */
+/** The purpose of a message. The receiver registers one handler per channel. */
 export type Channel = "raft" | "request" | "response" | "bulk" | "event";
 
-/**
- * `urgent`: votes, acknowledgements, heartbeats: bypass the byte window (R28).
- * `normal`: subject to the window.
- */
+/** `urgent` messages (votes, acknowledgements, heartbeats) bypass the flow-control window (R28); `normal` ones do not. */
 export type Priority = "urgent" | "normal";
 
-/** `queued`: leaves with the next flush. Others: dropped here, nothing was sent. */
+/** `queued` means that the next flush sends the message. With any other result, the message was dropped unsent. */
 export type SendResult = "queued" | "window_full" | "disconnected" | "too_large";
 
-/** Who sent a packet: the address and the boot id of that process (R1). */
+/** The process that sent a packet (R1). */
 export interface Sender {
   readonly address: Address;
   readonly boot: string;
 }
 
 export type TransportEvent =
-  /** The link to the network came up (again); what was under way before may be lost. */
+  /** The connection to the network was established or re-established. Messages that were in flight may be lost. */
   | { readonly kind: "connected"; readonly epoch: number }
   | { readonly kind: "disconnected" }
-  /** Heard from a peer: first packet, or the first of a new process there. */
+  /** The first packet from a peer, from a new process at its address, or since `peer_absent`. */
   | { readonly kind: "peer_up"; readonly peer: Sender }
-  /** This peer's link to the network broke and is up again; what was under way to it may be lost. */
+  /** The peer lost its connection to the network and has reconnected. Messages in flight to it may be lost. */
   | { readonly kind: "peer_reconnected"; readonly address: Address }
-  /** Nobody listens at this address (no responders, by the conditions of R21). */
+  /** No process subscribes at this address, according to repeated NATS "no responders" replies (R21). */
   | { readonly kind: "peer_absent"; readonly address: Address };
 
 /**
- * Messages between nodes: one packet per destination and flush, identity on each packet, byte windows,
- * fragmentation above the network's packet limit. Losing, never reordering within a sender's connection,
- * never duplicating on the real network; the simulated one may do all of it.
+ * At-most-once messaging between nodes. Each flush sends one packet per destination, and each packet identifies both
+ * ends. The transport applies flow control, and fragments messages that exceed the network's packet limit.
+ *
+ * NATS may lose messages, but never duplicates them or reorders them within a connection. The simulated network may do
+ * all three.
  */
 export interface Transport {
   readonly self: Address;
-  /** Largest message `send` takes, in bytes. */
+  /** Size of the largest message that `send` accepts. */
   readonly maxMessageBytes: number;
   readonly connected: boolean;
   /**
-   * Queues `body` for `to`; it leaves with the next `flush`, which comes by itself after the next poll
-   * (`Clock.soon`) when nobody calls it. A message to `self` is delivered after the next poll, off the
-   * network, and an answer to it right behind. `body` must not be changed afterwards.
+   * Queues `body` for the next `flush`, which runs automatically after the next socket poll (`Clock.soon`) unless it is
+   * called earlier. A message to `self` bypasses the network: it is delivered after the next poll, and a response to it
+   * follows without another poll. The caller must not modify `body` afterwards.
    */
   send(to: Address, channel: Channel, body: Uint8Array, priority?: Priority): SendResult;
-  /** One packet to each destination with something queued. They are in the socket after `Clock.soon`. */
+  /** Sends one packet to each destination that has queued messages. The packets reach the socket by `Clock.soon`. */
   flush(): void;
   /**
-   * Says that a `flush` comes after the next poll: what would leave by itself by then leaves with it, so that
-   * there is one packet in the place of two. Where none comes, it leaves a poll later.
+   * Announces that the caller will `flush` after the next poll. The automatic flush waits for that call, so that one
+   * packet is sent instead of two. If the call does not come, the automatic flush runs one poll later.
    */
   expectFlush(): void;
   /**
-   * For who gathers small things into one message: `handOver` is called as each flush begins, to send it.
-   * @returns asks for a flush to come by itself, as `send` does
+   * Registers a callback that runs at the start of each flush, so that a batching layer can send its batch.
+   * @returns a function that schedules an automatic flush, as `send` does
    */
-  onFlush(handOver: () => void): () => void;
+  onFlush(beforeFlush: () => void): () => void;
   /**
-   * Registers the handler of a channel. `body` is a view that may pin a larger buffer: copy what is kept.
-   * A handler that throws is logged and counted with the sender's name; it never stops the reader.
+   * Registers the handler of a channel. `body` is a view that may pin a larger buffer, so copy what you retain. An
+   * exception from the handler is counted and logged with the sender's address; it never stops the reader.
    */
   handle(channel: Channel, handler: (from: Sender, body: Uint8Array) => void): void;
   onEvent(handler: (event: TransportEvent) => void): void;
-  /** Called once after each burst of received packets has been handed to the handlers. */
+  /** Registers a callback that runs once after each burst of received packets has been dispatched. */
   onBurstEnd(handler: () => void): void;
   /**
-   * Exchanges heartbeats with exactly these peers from now on. `body` is asked for each beat; undefined
-   * keeps this node silent (R8).
+   * Replaces the set of peers that receive heartbeats. `body` is called for each heartbeat; returning undefined
+   * suppresses the heartbeat (R8).
    */
   heartbeat(peers: readonly Address[], body: () => Uint8Array | undefined): void;
   onHeartbeat(handler: (from: Sender, body: Uint8Array) => void): void;
-  /** When a packet of this peer last came in, monotonic ms; undefined before the first. */
+  /** Monotonic time of the last packet from this peer; undefined if there has been none. */
   lastHeardMs(peer: Address): number | undefined;
   close(): Promise<void>;
 }

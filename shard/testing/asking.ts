@@ -65,7 +65,7 @@ export class Doors implements Pick<Rpc, "receive"> {
       append(bytes, value);
       done(new Uint8Array(bytes.take()));
     };
-    const asker: Asker = { address: "9", boot: "b", answer, part: answer };
+    const asker: Asker = { address: "9", boot: "b", answer };
     const come = (): void => this.#doors.get(method)?.(asker, 1, new Uint8Array(body), 0, body.length);
     come();
     return come;

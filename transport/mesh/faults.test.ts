@@ -49,7 +49,7 @@ const range = (count: number): number[] => Array.from({ length: count }, (_, i) 
 const kinds = (node: SimNode): string[] => node.events.map(({ kind }) => kind);
 
 describe("the simulated network", () => {
-  it("gives the same run for the same seed, another for another", () => {
+  it("produces the same run for the same seed and a different run for another seed", () => {
     const run = (seed: number): string[] => {
       const { clock, node } = sim(seed, { loss: 0.2, duplicate: 0.2, reorder: 0.3, delayMsMax: 30 });
       const [a, b] = [node("1"), node("2")];
@@ -64,7 +64,7 @@ describe("the simulated network", () => {
     expect(run(1)).not.toEqual(run(2));
   });
 
-  it("loses, duplicates and reorders as told, and keeps order when not told to reorder", () => {
+  it("loses, duplicates and reorders as configured, and otherwise keeps order", () => {
     const run = (link: Partial<SimLink>): string[] => {
       const { clock, node } = sim(7, { delayMsMin: 1, delayMsMax: 40, ...link });
       const [a, b] = [node("1"), node("2")];
@@ -98,7 +98,7 @@ describe("the simulated network", () => {
     expect(b.got).toEqual(["1:again"]);
   });
 
-  it("holds what a paused host does not read, and cuts its connection beyond the server's bound", () => {
+  it("buffers messages for a paused host, and disconnects it beyond the server's limit", () => {
     const { clock, network, node } = sim(1, {}, { maxPendingBytes: 10_000 });
     const [a, b] = [node("1"), node("2")];
     network.pause("2");
@@ -119,7 +119,7 @@ describe("the simulated network", () => {
     expect(b.mesh.connected).toBe(true);
   });
 
-  it("delays what goes over a slow link by its size", () => {
+  it("delays a message on a slow link in proportion to its size", () => {
     const { clock, network, node } = sim(1);
     const [a, b] = [node("1"), node("2")];
     network.setLink("1", "2", { bytesPerMs: 100 });
@@ -130,7 +130,7 @@ describe("the simulated network", () => {
     expect(b.got).toHaveLength(1);
   });
 
-  it("R21: says nobody listens for a process that is gone, not for one cut off or isolated", () => {
+  it("R21: reports no responders for a dead process, but not for a partitioned or isolated one", () => {
     const { clock, network, node } = sim(1);
     const nodes = ["1", "2", "3", "4"].map((self) => node(self));
     for (const { mesh } of nodes) mesh.heartbeat(["1", "2", "3", "4"], () => body("x"));
@@ -140,14 +140,14 @@ describe("the simulated network", () => {
     network.partition(["4"], ["1"]);
     const before = clock.nowMs();
     while (!kinds(nodes[0]!).includes("peer_absent")) clock.advance(10);
-    // A beat until the first, two more over L, and the way there and back.
+    // One heartbeat interval until the first reply, two more to span the lease, and the round trip.
     expect(clock.nowMs() - before).toBeLessThanOrEqual(310);
     clock.advance(5_000);
     const absent = nodes[0]!.events.filter(({ kind }) => kind === "peer_absent");
     expect(absent).toEqual([{ kind: "peer_absent", address: "2" }]);
   });
 
-  it("R21: a restart of the server makes nobody absent, in whatever order connections come back", () => {
+  it("R21: a server restart marks no peer absent, in whatever order the connections return", () => {
     fc.assert(
       fc.property(fc.nat(), (seed) => {
         const { clock, network, node } = sim(seed, {}, { reconnectMsMin: 10, reconnectMsMax: 900 });
@@ -166,7 +166,7 @@ describe("the simulated network", () => {
   });
 });
 
-describe("the packet layer over a bad network", () => {
+describe("the packet layer over a faulty network", () => {
   it("a lost fragment drops its packet, and nothing else", () => {
     const { clock, network, node } = sim(3, {}, { maxPayloadBytes: 2_000 });
     const [a, b] = [node("1"), node("2")];
@@ -186,13 +186,13 @@ describe("the packet layer over a bad network", () => {
     expect(b.got.length).toBeLessThan(51);
     expect(b.got.every((got) => got === `1:${Buffer.from(large(Number(got[2])))}`)).toBe(true);
     expect(b.got.at(-1)).toBe(`1:${Buffer.from(large(0))}`);
-    // What waits for a lost piece is given up after a while.
+    // A packet that lost a fragment is discarded after a timeout.
     clock.advance(10_000);
     expect(stats.dropped.reassembly).toBeGreaterThan(0);
     expect(stats.dropped.malformed).toBe(0);
   });
 
-  it("R28: whatever is lost, the window opens again once the network heals", () => {
+  it("R28: the window reopens once the network heals, whatever was lost", () => {
     const link = fc.record({ loss: fc.constantFrom(0.05, 0.5, 1), reorder: fc.constantFrom(0, 0.3) });
     fc.assert(
       fc.property(fc.nat(), link, fc.boolean(), (seed, faults, watched) => {
@@ -220,12 +220,12 @@ describe("the packet layer over a bad network", () => {
           clock.advance(300);
         }
       }),
-      // A lost tail of less than half the window, and a message that needs more than the rest.
+      // The example has a lost tail of less than half the window, and a message that needs more than the remainder.
       { numRuns: 60, examples: [[728687507, { loss: 0.5, reorder: 0 }, false]] },
     );
   });
 
-  it("R28: the window opens again when only one side reconnected, or was replaced", () => {
+  it("R28: the window reopens when only one side reconnected or was replaced", () => {
     const { clock, network, node } = sim(5);
     const limits = { windowBytes: 10_000, minWindowBytes: 10_000 };
     const [a, b] = [node("1", { limits }), node("2", { limits })];
@@ -251,7 +251,7 @@ describe("the packet layer over a bad network", () => {
     expect(a.mesh.send("2", "raft", new Uint8Array(900))).toBe("queued");
   });
 
-  it("R28: what is granted to all sources together stays below half of what the server keeps", () => {
+  it("R28: the sum of all granted windows stays below half of the server's buffer", () => {
     const { clock, node } = sim(1);
     const limits = { windowBytes: 100_000, minWindowBytes: 1_000, natsMaxPendingBytes: 100_000 };
     const target = node("1", { limits });
@@ -266,7 +266,7 @@ describe("the packet layer over a bad network", () => {
     expect(taken).toBeGreaterThan(40_000);
   });
 
-  it("forgets sources that are long silent, and works with them again", () => {
+  it("removes idle sources, and accepts them again later", () => {
     const { clock, node } = sim(1);
     const [a, b] = [node("1"), node("x2")];
     a.mesh.send("x2", "raft", body("one"));
@@ -282,7 +282,7 @@ describe("the packet layer over a bad network", () => {
     expect(a.got).toEqual(["x2:two", "x2:0", "x2:1", "x2:2"]);
   });
 
-  it("random bytes on its subjects are counted, and harm nobody", () => {
+  it("counts random bytes on its subjects and keeps working", () => {
     const { clock, network, node } = sim(1);
     const b = node("2");
     const noise = network.wire("noise");

@@ -6,35 +6,34 @@ import { inboxSubject, joinAddress, packetSubject, sourceOf } from "./subjects.t
 
 export type JoinAnswer =
   | { readonly kind: "answer"; readonly from: Address; readonly body: Uint8Array }
-  /** Nobody of a cluster of this name listens, says the network. */
+  /** The server reported "no responders": no member of a cluster with this name is subscribed. */
   | { readonly kind: "nobody" };
 
-/** `u8 version | u8 flags | u8 1 ask, 2 answer | u32 number of the question | body` */
+/** `u8 version | u8 flags | u8 kind (1 request, 2 response) | u32 request id | body` */
 const headerBytes = 7;
-/** Apart from the mesh's: whatever else changes, a joiner must hear that a cluster is there (R30). */
+/** Independent of the mesh's packet version: a joining node of any build must be able to detect the cluster (R30). */
 const joinVersion = 1;
-const ask = 1;
-const answer = 2;
+const kindRequest = 1;
+const kindResponse = 2;
 
 export interface JoinOptions {
   readonly clusterName: string;
-  /** The member's address, or the random `x…` one of a joiner or a stateless router. */
+  /** The address of a member, or the random `x…` address of a joining node or a stateless router. */
   readonly self: Address;
   readonly wire: Wire;
   readonly logger: Logger;
 }
 
 /**
- * The questions of those who do not know the cluster id yet, and members' answers (R30): the one kind of
- * packet without a cluster id. Goes over the wire that a `Mesh` is built on later, or beside it; `close`
- * leaves the wire open.
+ * Requests from processes that do not know the cluster id yet, and the members' responses (R30). These packets carry no
+ * cluster id. The wire can be shared with a `Mesh`, at the same time or later; `close` leaves it open.
  */
 export class JoinExchange {
-  /** Packets that could not be read. */
+  /** Count of malformed packets. */
   malformed = 0;
   readonly #options: JoinOptions;
-  readonly #asked = new Map<number, (answer: JoinAnswer) => void>();
-  #questions = 0;
+  readonly #pending = new Map<number, (response: JoinAnswer) => void>();
+  #lastId = 0;
   #serving = false;
   readonly #stop: (() => void)[] = [];
 
@@ -49,43 +48,43 @@ export class JoinExchange {
   }
 
   /**
-   * Asks all members at once; each may answer. Sent once: who hears nothing asks again.
-   * @returns ends the wait for answers; undefined when disconnected, nothing was sent
+   * Sends a request to all members, each of which may respond. The caller is responsible for retries.
+   * @returns a function that stops waiting for responses; undefined if the wire is disconnected and nothing was sent
    */
-  ask(body: Uint8Array, onAnswer: (answer: JoinAnswer) => void): (() => void) | undefined {
+  ask(body: Uint8Array, onResponse: (response: JoinAnswer) => void): (() => void) | undefined {
     const { clusterName, self, wire } = this.#options;
-    this.#questions = (this.#questions + 1) >>> 0;
-    const number = this.#questions;
+    this.#lastId = (this.#lastId + 1) >>> 0;
+    const id = this.#lastId;
     const subject = packetSubject("main", clusterName, joinAddress, self);
     const reply = packetSubject("main", clusterName, self, joinAddress);
-    if (!wire.publish(subject, encode(ask, number, body), reply)) return undefined;
-    this.#asked.set(number, onAnswer);
+    if (!wire.publish(subject, encode(kindRequest, id, body), reply)) return undefined;
+    this.#pending.set(id, onResponse);
     return () => {
-      this.#asked.delete(number);
+      this.#pending.delete(id);
     };
   }
 
-  /** Answers questions as a member. `reply` may be called later, or not at all. */
+  /** Registers a member's request handler. The handler may call `reply` later, or never. */
   serve(handler: (from: Address, body: Uint8Array, reply: (body: Uint8Array) => void) => void): void {
     invariant(!this.#serving, "a join handler is already registered");
     this.#serving = true;
     const { clusterName, self, wire } = this.#options;
-    const onQuestion = (subject: string, data: Uint8Array): void => {
+    const onRequest = (subject: string, data: Uint8Array): void => {
       if (isNotice(data)) return;
       const packet = decode(data);
-      if (packet?.kind !== ask) {
+      if (packet?.kind !== kindRequest) {
         this.malformed++;
         return;
       }
       const from = sourceOf(subject);
       const reply = (body: Uint8Array): void => {
-        wire.publish(packetSubject("main", clusterName, from, self), encode(answer, packet.number, body));
+        wire.publish(packetSubject("main", clusterName, from, self), encode(kindResponse, packet.id, body));
       };
       handler(from, packet.body, reply);
     };
     this.#stop.push(
       wire.subscribe(inboxSubject("main", clusterName, joinAddress), (subject, data) => {
-        this.#guard(sourceOf(subject), () => onQuestion(subject, data));
+        this.#guard(sourceOf(subject), () => onRequest(subject, data));
       }),
     );
   }
@@ -93,30 +92,31 @@ export class JoinExchange {
   close(): void {
     for (const stop of this.#stop) stop();
     this.#stop.length = 0;
-    this.#asked.clear();
+    this.#pending.clear();
   }
 
   #onInbox(subject: string, data: Uint8Array, noResponders: boolean): void {
     const from = sourceOf(subject);
     if (noResponders) {
-      // It does not say which question it is about; nobody being there is true for all.
-      if (from === joinAddress) this.#tellAll({ kind: "nobody" });
+      // The reply does not identify a request, but it holds for all of them.
+      if (from === joinAddress) this.#notifyAll({ kind: "nobody" });
       return;
     }
     // The mesh and the notices of this address use the same subject.
     if (((data[1] ?? 0) & flagJoin) === 0 || isNotice(data)) return;
     const packet = decode(data);
-    if (packet?.kind !== answer) {
+    if (packet?.kind !== kindResponse) {
       this.malformed++;
       return;
     }
-    const onAnswer = this.#asked.get(packet.number);
-    if (onAnswer === undefined) return;
-    this.#guard(from, () => onAnswer({ kind: "answer", from, body: packet.body }));
+    const onResponse = this.#pending.get(packet.id);
+    if (onResponse === undefined) return;
+    this.#guard(from, () => onResponse({ kind: "answer", from, body: packet.body }));
   }
 
-  #tellAll(told: JoinAnswer): void {
-    for (const onAnswer of [...this.#asked.values()]) this.#guard(joinAddress, () => onAnswer(told));
+  #notifyAll(response: JoinAnswer): void {
+    for (const onResponse of [...this.#pending.values()])
+      this.#guard(joinAddress, () => onResponse(response));
   }
 
   #guard(from: Address, run: () => void): void {
@@ -128,22 +128,22 @@ export class JoinExchange {
   }
 }
 
-function encode(kind: number, number: number, body: Uint8Array): Buffer {
+function encode(kind: number, id: number, body: Uint8Array): Buffer {
   const packet = Buffer.allocUnsafe(headerBytes + body.length);
   packet[0] = joinVersion;
   packet[1] = flagJoin;
   packet[2] = kind;
-  packet.writeUInt32LE(number, 3);
+  packet.writeUInt32LE(id, 3);
   packet.set(body, headerBytes);
   return packet;
 }
 
-function decode(data: Uint8Array): { kind: number; number: number; body: Uint8Array } | undefined {
+function decode(data: Uint8Array): { kind: number; id: number; body: Uint8Array } | undefined {
   const packet = asBuffer(data);
   if (packet.length < headerBytes || packet[0] !== joinVersion || packet[1] !== flagJoin) return undefined;
   return {
     kind: packet[2] ?? 0,
-    number: packet.readUInt32LE(3),
+    id: packet.readUInt32LE(3),
     body: plainView(packet, headerBytes, packet.length - headerBytes),
   };
 }

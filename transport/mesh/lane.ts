@@ -7,7 +7,7 @@ import { Link, type LinkContext } from "./link.ts";
 import type { TransportStats } from "./stats.ts";
 import { inboxSubject, type LaneName, packetSubject } from "./subjects.ts";
 
-/** After so long without a packet from it a source's share of the window goes to the others, ms. */
+/** A source that has sent nothing for this long loses its share of the receive window. */
 const idleAfterMs = 60_000;
 const fragmentsAgeMsMax = 5_000;
 
@@ -24,11 +24,11 @@ export interface LaneOptions {
   readonly limits: TransportLimits;
 }
 
-/** One connection of a mesh and the links over it. */
+/** One connection of a mesh (`main` or `bulk`), with a `Link` for each peer that uses it. */
 export class Lane {
   readonly name: LaneName;
   readonly wire: Wire;
-  /** Monotonic ms; meaningless while disconnected. */
+  /** Monotonic time; meaningless while disconnected. */
   connectedAtMs = 0;
   readonly #options: LaneOptions;
   readonly #context: LinkContext;
@@ -96,7 +96,7 @@ export class Lane {
     }
   }
 
-  /** Every reconnect counts as loss: queues are dropped, windows whole again. */
+  /** A reconnect counts as message loss: queues are dropped here, and windows are reset in `onConnected`. */
   onDisconnected(): void {
     for (const link of this.#links.values()) {
       this.#options.stats.lostOnDisconnect += link.dropQueue();
@@ -114,29 +114,29 @@ export class Lane {
   }
 
   /**
-   * Forgets what is long silent, and shares the window anew among the others.
-   * @param keep - addresses that stay whatever happens
-   * @returns the addresses forgotten
+   * Removes idle links and divides the receive window among the remaining ones.
+   * @param keep - addresses that are never removed
+   * @returns the removed addresses
    */
   sweep(nowMs: number, keep: ReadonlySet<Address>): Address[] {
-    const forgotten: Address[] = [];
+    const removed: Address[] = [];
     let sources = 0;
     for (const link of this.#links.values()) {
       link.expireFragments(nowMs - fragmentsAgeMsMax, () => this.#options.stats.dropped.reassembly++);
-      // A link never heard starts its time of grace now.
+      // A link that has never received a packet starts its idle period now.
       link.lastReceivedMs ??= nowMs;
       if (nowMs - link.lastReceivedMs < idleAfterMs || keep.has(link.address) || link.queuedMessages > 0) {
         sources++;
         continue;
       }
       this.#links.delete(link.address);
-      forgotten.push(link.address);
+      removed.push(link.address);
     }
     this.#shareWindow(sources);
-    return forgotten;
+    return removed;
   }
 
-  /** The sum of what is granted stays below half of what the server keeps for us (R28). */
+  /** Keeps the sum of all granted windows below half of the server's buffer for this connection (R28). */
   #shareWindow(sources: number): void {
     const { windowBytes, minWindowBytes, natsMaxPendingBytes } = this.#context.limits;
     const share = Math.floor(natsMaxPendingBytes / 2 / Math.max(1, sources));

@@ -1,30 +1,33 @@
 import { valueBytesMax } from "#proto";
 
-/** Sizes, all in bytes. */
+/** Size limits of the transport. */
 export interface TransportLimits {
-  /** Largest message. Unfinished fragments of one source may take twice this. */
+  /** Largest message. The incomplete fragmented messages of one source may use twice this much memory. */
   readonly maxMessageBytes: number;
-  /** Most bytes under way to one destination. */
+  /** Maximum bytes in flight to one destination. */
   readonly windowBytes: number;
-  /** Least window granted to a source, however many there are: a largest value must fit. */
+  /** Minimum window granted to a source, regardless of the number of sources. The largest value must fit into it. */
   readonly minWindowBytes: number;
-  /** What the server keeps for a slow connection before it cuts it; its default, 64 MiB, is ours. */
+  /**
+   * The server's `max_pending`: it disconnects a slow consumer beyond this backlog. Defaults to the server's default,
+   * 64 MiB.
+   */
   readonly natsMaxPendingBytes: number;
 }
 
 const mebibyte = 1024 * 1024;
 
-/** Windows for values of up to `maxValueBytes`, which changes while nodes run (R29). */
+/** Window sizes for values of up to `maxValueBytes`, a setting that can change at run time (R29). */
 export function windowsFor(maxValueBytes: number): Pick<TransportLimits, "windowBytes" | "minWindowBytes"> {
-  // With what goes around it, and little things on their way.
-  const oneBytes = maxValueBytes + mebibyte;
-  // Two each, granted to all nodes of a large cluster, would be more than the server keeps: there it is one.
-  return { windowBytes: Math.max(8 * mebibyte, 2 * oneBytes), minWindowBytes: oneBytes };
+  // One value, plus its framing and some small messages in flight.
+  const oneValueBytes = maxValueBytes + mebibyte;
+  // The minimum fits only one value: two for every node of a large cluster would exceed the server's buffer.
+  return { windowBytes: Math.max(8 * mebibyte, 2 * oneValueBytes), minWindowBytes: oneValueBytes };
 }
 
 /**
- * What is sent and put together again is bounded by the largest value that can ever be set, from the start: a
- * node may not have heard yet that larger ones are allowed, and holds in its log what was written when they were.
+ * The message limit follows the upper bound of `max_value_bytes`, not its current value. A node may not know yet that
+ * the setting was raised, and its log may hold values that an earlier setting allowed.
  */
 export const defaultLimits: TransportLimits = {
   maxMessageBytes: 2 * valueBytesMax,

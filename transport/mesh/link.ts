@@ -2,9 +2,9 @@ import type { Address, BootId, ClusterId } from "#proto";
 import type { Clock } from "#runtime";
 import type { Channel } from "../transport.ts";
 import type { Wire } from "../wire.ts";
+import { CongestionWindow } from "./congestion-window.ts";
 import type { Fence } from "./fence.ts";
 import type { TransportLimits } from "./limits.ts";
-import { PacedWindow } from "./paced-window.ts";
 import {
   type Fragment,
   flagFenced,
@@ -21,14 +21,14 @@ import {
 import { Reassembly } from "./reassembly.ts";
 import type { TransportStats } from "./stats.ts";
 
-/** So many heartbeats without an acknowledgement, and even a few bytes under way are taken for lost. */
-const patientUpkeeps = 4;
+/** After this many heartbeat intervals without an acknowledgement, even a few bytes in flight are presumed lost. */
+const stalledTicksMax = 4;
 
 const largeBytesMin = 64 * 1024;
-/** Of a window: with more of it taken no large request enters. */
+/** A large request is rejected while more than this fraction of the window is in use. */
 const largeRequestShare = 1 / 4;
 
-/** What all links of one connection share. */
+/** State shared by all links of one connection. */
 export interface LinkContext {
   readonly cluster: ClusterId;
   readonly boot: BootId;
@@ -37,24 +37,24 @@ export interface LinkContext {
   readonly clock: Clock;
   readonly fence: Fence | undefined;
   limits: TransportLimits;
-  /** The window this node grants each source now. */
+  /** The window that this node currently grants to each source. */
   grantBytes: number;
-  /** Bytes sent over all links: where a new link's positions begin, so that they never go back. */
+  /** Bytes sent over all links. A new link starts at this position, so that positions never decrease. */
   totalSent: number;
 }
 
 /**
- * What is under way between this process and one address over one connection: the queue of the next
- * packet, the byte windows of both directions, and unfinished fragments.
+ * The state between this process and one address over one connection: the send queue, the flow-control windows of both
+ * directions, and incomplete fragmented messages.
  *
- * Windows (R28): `position` counts the bytes sent to the destination since the process's start and never
- * goes back; each packet carries it, and the receiver answers with the last it has seen, which is a
- * cumulative acknowledgement that a lost packet cannot hold up: the next packet or heartbeat covers it, and a wrong
- * one, too (R40). A new connection epoch of either side counts all that was under way as gone.
+ * Flow control (R28): each packet carries `position`, a count of the bytes sent to the destination that never decreases
+ * within a process. The receiver echoes the last position that it saw as a cumulative acknowledgement. A lost packet or
+ * a wrong position (R40) therefore cannot stall the window: the next packet or heartbeat supersedes it. A new
+ * connection epoch on either side resets the window.
  */
 export class Link {
   readonly address: Address;
-  /** Woken when the queue or a duty to acknowledge waits for the next flush. */
+  /** True while queued messages or a due acknowledgement wait for the next flush. */
   dirty = false;
   ackDue = false;
   lastReceivedMs: number | undefined;
@@ -69,11 +69,11 @@ export class Link {
   #bytesSinceLargeRequest = 0;
   #sent: number;
   #acked: number;
-  #ackedAtUpkeep: number;
-  /** Upkeeps in a row that found bytes under way and no new acknowledgement. */
-  #stuckUpkeeps = 0;
+  #ackedAtTick: number;
+  /** Consecutive calls of `tick` that found bytes in flight and no new acknowledgement. */
+  #stalledTicks = 0;
   #windowBytes: number;
-  readonly #paced: PacedWindow;
+  readonly #congestion: CongestionWindow;
   #received = 0;
   #ackSent = 0;
   #fragmentedPackets = 0;
@@ -83,11 +83,11 @@ export class Link {
     this.#context = context;
     this.address = address;
     this.#subject = subject;
-    this.#paced = new PacedWindow(context.clock);
+    this.#congestion = new CongestionWindow(context.clock);
     this.#prefix = headerPrefix(context.cluster, address, context.boot, "");
     this.#sent = context.totalSent;
     this.#acked = this.#sent;
-    this.#ackedAtUpkeep = this.#sent;
+    this.#ackedAtTick = this.#sent;
     this.#windowBytes = Math.min(context.limits.windowBytes, context.limits.minWindowBytes);
   }
 
@@ -99,24 +99,26 @@ export class Link {
     return Math.min(packetBytesMax, this.#context.wire.maxPayloadBytes);
   }
 
-  get underWayBytes(): number {
+  get inFlightBytes(): number {
     return this.#sent - this.#acked;
   }
 
   /**
-   * Whether a normal message may be queued. With nothing under way one always may (R28). Large requests only while most of
-   * the window is free: they begin new work, and must not keep out what completes the old, the appends of writes (R42).
-   * But one is due after half a window of other bytes: the appends of a busy leader never leave so much free.
+   * Whether a message of normal priority may be queued. With nothing in flight, any message may (R28).
+   *
+   * A large request needs most of the window to be free: it starts new work, and must not crowd out the Raft appends
+   * that complete earlier writes (R42). A busy leader's appends never leave that much free, so to prevent starvation
+   * one large request is exempt after each half window of other traffic.
    */
   admits(channel: Channel, bodyBytes: number): boolean {
-    const taken = this.#sent - this.#acked + this.#queuedBytes;
-    const pacedBytes = Math.max(this.#paced.bytes, this.#context.limits.minWindowBytes);
-    const windowBytes = Math.min(this.#windowBytes, pacedBytes);
+    const usedBytes = this.#sent - this.#acked + this.#queuedBytes;
+    const congestionBytes = Math.max(this.#congestion.bytes, this.#context.limits.minWindowBytes);
+    const windowBytes = Math.min(this.#windowBytes, congestionBytes);
     if (isLargeRequest(channel, bodyBytes)) {
       const isDue = this.#bytesSinceLargeRequest >= windowBytes / 2;
-      if (!isDue && taken > windowBytes * largeRequestShare) return false;
+      if (!isDue && usedBytes > windowBytes * largeRequestShare) return false;
     }
-    return taken === 0 || taken + messageHeaderBytes + bodyBytes <= windowBytes;
+    return usedBytes === 0 || usedBytes + messageHeaderBytes + bodyBytes <= windowBytes;
   }
 
   enqueue(channel: Channel, body: Uint8Array): void {
@@ -127,7 +129,7 @@ export class Link {
     else this.#bytesSinceLargeRequest += body.length;
   }
 
-  /** Forgets the queue; returns how many messages it held. */
+  /** Discards the queue and returns the number of messages lost. */
   dropQueue(): number {
     const lost = this.#bodies.length;
     this.#channels = [];
@@ -136,14 +138,14 @@ export class Link {
     return lost;
   }
 
-  /** What was under way over an earlier connection is gone: the window is whole again. */
+  /** Reopens the window: whatever was in flight over an earlier connection is lost. */
   resetWindow(): void {
     this.#acked = this.#sent;
-    this.#paced.reset();
+    this.#congestion.reset();
     this.#reassembly.clear();
   }
 
-  /** Sends the queue: one packet where it fits, else the fewest; an oversize message in fragments. */
+  /** Sends the queue in as few packets as possible. A message that exceeds one packet is fragmented. */
   flush(): void {
     const channels = this.#channels;
     const bodies = this.#bodies;
@@ -154,19 +156,19 @@ export class Link {
     this.#channels = [];
     this.#bodies = [];
     this.#queuedBytes = 0;
-    const room = this.#packetBytesMax - headerBytes(this.#prefix, false);
+    const capacityBytes = this.#packetBytesMax - headerBytes(this.#prefix, false);
     let first = 0;
     let bytes = 0;
     for (let next = 0; next < bodies.length; next++) {
       const messageBytes = messageHeaderBytes + (bodies[next]?.length ?? 0);
-      if (next > first && (bytes + messageBytes > room || next - first === messagesMax)) {
-        this.#sendMessages(channels, bodies, first, next, bytes, room);
+      if (next > first && (bytes + messageBytes > capacityBytes || next - first === messagesMax)) {
+        this.#sendMessages(channels, bodies, first, next, bytes, capacityBytes);
         first = next;
         bytes = 0;
       }
       bytes += messageBytes;
     }
-    this.#sendMessages(channels, bodies, first, bodies.length, bytes, room);
+    this.#sendMessages(channels, bodies, first, bodies.length, bytes, capacityBytes);
   }
 
   #sendMessages(
@@ -175,18 +177,18 @@ export class Link {
     first: number,
     end: number,
     bytes: number,
-    room: number,
+    capacityBytes: number,
   ): void {
-    const whole = bytes <= room;
-    const packet = Buffer.allocUnsafe(bytes + (whole ? headerBytes(this.#prefix, false) : 0));
-    let at = whole ? this.#writeHeader(packet, 0) : 0;
+    const fitsOnePacket = bytes <= capacityBytes;
+    const packet = Buffer.allocUnsafe(bytes + (fitsOnePacket ? headerBytes(this.#prefix, false) : 0));
+    let at = fitsOnePacket ? this.#writeHeader(packet, 0) : 0;
     for (let i = first; i < end; i++) {
       const body = bodies[i];
       const channel = channels[i];
       if (body !== undefined && channel !== undefined) at = writeMessage(packet, at, channel, body);
     }
     this.#context.stats.messagesSent += end - first;
-    if (whole) this.#publish(packet, true);
+    if (fitsOnePacket) this.#publish(packet, true);
     else this.#sendFragments(packet);
   }
 
@@ -205,14 +207,14 @@ export class Link {
     }
   }
 
-  /** A packet of its own without messages: acknowledgement, probe. Not counted in the window. */
+  /** Sends a header-only packet: an acknowledgement or a probe. It does not count against the window. */
   sendControl(flags: number): void {
     const packet = Buffer.allocUnsafe(headerBytes(this.#prefix, false));
     this.#writeHeader(packet, flags, undefined, 0);
     if (this.#publish(packet, false)) this.#context.stats.acksSent++;
   }
 
-  /** @param reply - where the network is to say that nobody listens */
+  /** @param reply - the subject on which the server reports "no responders" */
   sendHeartbeat(flags: number, body: Uint8Array, reply: string): void {
     const packet = Buffer.allocUnsafe(headerBytes(this.#prefix, false) + body.length);
     packet.set(body, this.#writeHeader(packet, flags, undefined, 0));
@@ -243,14 +245,15 @@ export class Link {
     if (counted) {
       this.#sent += packet.length;
       this.#context.totalSent += packet.length;
-      this.#paced.sent(packet.length, this.#sent);
+      this.#congestion.sent(packet.length, this.#sent);
     }
     return true;
   }
 
   /**
-   * Takes in what a packet's header says about both directions. Wants no process older than the known.
-   * @returns whether the process known already speaks over a new connection
+   * Updates both directions from a received header. The caller must already have dropped packets of superseded
+   * processes.
+   * @returns true if the already known process has reconnected
    */
   onHeader(header: Header, nowMs: number): boolean {
     this.lastReceivedMs = nowMs;
@@ -270,10 +273,10 @@ export class Link {
     }
     this.#windowBytes = Math.min(this.#context.limits.windowBytes, header.grantBytes);
     if (header.knownBoot === this.#context.boot && header.acked > this.#acked) {
-      // Beyond what was sent lies only what a process before a clean start of this link acknowledged.
+      // A position beyond `#sent` can only acknowledge data from before this link was created.
       if (header.acked <= this.#sent) {
         this.#acked = header.acked;
-        this.#paced.acknowledged(header.acked, this.#windowBytes);
+        this.#congestion.acknowledged(header.acked, this.#windowBytes);
       }
     }
     this.#received = header.position;
@@ -289,19 +292,19 @@ export class Link {
   }
 
   /**
-   * Once a heartbeat: no acknowledgement waits longer than that, and a window that stays half full without
-   * one is probed, lest a lost tail closes it for ever (R28). A smaller tail may be on its way still; after a
-   * few heartbeats it is lost, too, and would keep a message out that needs nearly all of the window.
-   * @param beating - the heartbeat carries both already
+   * Runs once per heartbeat interval. Sends a pending acknowledgement, and probes a stalled window so that tail loss
+   * cannot close it permanently (R28). A window that is at least half full is probed at once. A smaller tail may still
+   * be in flight, so it is probed after a few intervals; it would block a message that needs nearly the whole window.
+   * @param sendsHeartbeats - true if this peer gets heartbeats, which already serve as acknowledgement and probe
    */
-  upkeep(beating: boolean): void {
-    const underWayBytes = this.#sent - this.#acked;
-    const stuck = underWayBytes > 0 && this.#acked === this.#ackedAtUpkeep;
-    this.#stuckUpkeeps = stuck ? this.#stuckUpkeeps + 1 : 0;
-    this.#ackedAtUpkeep = this.#acked;
-    if (beating) return;
-    const lost = underWayBytes >= this.#windowBytes / 2 || this.#stuckUpkeeps >= patientUpkeeps;
-    if (stuck && lost) this.sendControl(flagProbe);
+  tick(sendsHeartbeats: boolean): void {
+    const inFlightBytes = this.#sent - this.#acked;
+    const stalled = inFlightBytes > 0 && this.#acked === this.#ackedAtTick;
+    this.#stalledTicks = stalled ? this.#stalledTicks + 1 : 0;
+    this.#ackedAtTick = this.#acked;
+    if (sendsHeartbeats) return;
+    const lost = inFlightBytes >= this.#windowBytes / 2 || this.#stalledTicks >= stalledTicksMax;
+    if (stalled && lost) this.sendControl(flagProbe);
     else if (this.ackDue || this.#received !== this.#ackSent) this.sendControl(0);
   }
 

@@ -21,37 +21,40 @@ import { type DropReason, emptyStats, type TransportStats } from "./stats.ts";
 import { isAddress, type LaneName, packetSubject, sourceOf } from "./subjects.ts";
 
 export interface MeshOptions {
-  /** The cluster's name: a token of every subject. */
+  /** Part of every subject. */
   readonly clusterName: string;
   readonly clusterId: ClusterId;
   readonly self: Address;
-  /** Of this process. At most one mesh per boot id and address: positions never start anew within one. */
+  /**
+   * The boot id of this process. Create at most one mesh per boot id and address, because window positions never
+   * restart.
+   */
   readonly boot: BootId;
   readonly wire: Wire;
-  /** A connection of its own for the channel `bulk`; without it `bulk` shares `wire`. */
+  /** A dedicated connection for the `bulk` channel. By default that channel shares `wire`. */
   readonly bulkWire?: Wire;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** A node has one; a stateless router does not. */
+  /** Set on nodes; absent on stateless routers. */
   readonly fence?: Fence;
   /** Default 100. */
   readonly heartbeatMs?: number;
-  /** When "no responders" makes a peer absent (R21); default L 200 ms, connection age 600 ms. */
+  /** When "no responders" marks a peer as absent (R21). Defaults: a lease of 200 ms and a connection age of 600 ms. */
   readonly absence?: Partial<AbsenceRule>;
   readonly limits?: Partial<TransportLimits>;
 }
 
 type MessageHandler = (from: Sender, body: Uint8Array) => void;
 
-/** A question and its answer, and one more of each; what goes on for longer waits for the next poll. */
+/** Rounds of local delivery per poll: enough for two request-response pairs. Further messages wait for the next poll. */
 const localRoundsMax = 4;
-/** Beats between two looks for what is long silent. */
-const sweepEveryBeats = 10;
+/** Heartbeats between two sweeps for idle links. */
+const sweepEveryHeartbeats = 10;
 const dropLogEveryMs = 1_000;
 
 /**
- * The packet layer: `Transport` over a `Wire`, the same over NATS and over the simulated network. Keeps to
- * its clock; never awaits. Takes over its wires: `close` closes them.
+ * The packet layer: implements `Transport` over any `Wire`. It uses only the injected clock and never awaits. It owns
+ * its wires, so `close` closes them.
  */
 export class Mesh implements Transport {
   readonly self: Address;
@@ -73,16 +76,16 @@ export class Mesh implements Transport {
   readonly #heartbeatHandlers: MessageHandler[] = [];
   readonly #foreignHandlers: ((from: Address, cluster: ClusterId) => void)[] = [];
   readonly #nextDropLogMs = new Map<DropReason, number>();
-  #watched: ReadonlySet<Address> = new Set();
+  #heartbeatPeers: ReadonlySet<Address> = new Set();
   #heartbeatBody: () => Uint8Array | undefined = () => undefined;
-  #beats = 0;
-  #beatSentMs = 0;
-  #cancelBeat: Cancel;
-  readonly #gatherers: (() => void)[] = [];
+  #heartbeatCount = 0;
+  #heartbeatSentMs = 0;
+  #cancelHeartbeat: Cancel;
+  readonly #flushHooks: (() => void)[] = [];
   #local: { readonly channel: Channel; readonly body: Uint8Array }[] = [];
-  /** A flush comes by itself, and with it the delivery of messages to this very node. */
+  /** An automatic flush is scheduled. It also delivers the messages that this node sent to itself. */
   #flushScheduled = false;
-  /** Somebody flushes after the poll that is next. */
+  /** `expectFlush` has announced a flush after the next poll. */
   #flushExpected = false;
   #burstOpen = false;
   #closed = false;
@@ -103,7 +106,7 @@ export class Mesh implements Transport {
     this.#bulk = options.bulkWire === undefined ? this.#main : this.#lane("bulk", options.bulkWire);
     this.#lanes = this.#bulk === this.#main ? [this.#main] : [this.#main, this.#bulk];
     for (const lane of this.#lanes) this.#start(lane);
-    this.#cancelBeat = this.#clock.after(this.#heartbeatMs, () => this.#beat());
+    this.#cancelHeartbeat = this.#clock.after(this.#heartbeatMs, () => this.#onHeartbeatTimer());
   }
 
   get maxMessageBytes(): number {
@@ -136,7 +139,7 @@ export class Mesh implements Transport {
       (connected) => this.#onStatus(lane, connected),
     );
     if (!lane.wire.connected) return;
-    // Told later, so that handlers registered right after construction hear of it too.
+    // The event is deferred so that handlers registered right after construction receive it.
     const { epoch } = lane.wire;
     lane.connectedAtMs = this.#clock.nowMs();
     this.#clock.soon(() => {
@@ -144,7 +147,7 @@ export class Mesh implements Transport {
     });
   }
 
-  /** New sizes from here on, such as after a change of `max_value_bytes` (R29). */
+  /** Changes the limits, for example after a change of `max_value_bytes` (R29). */
   setLimits(limits: Partial<TransportLimits>): void {
     this.#limits = { ...this.#limits, ...limits };
     for (const lane of this.#lanes) lane.setLimits(this.#limits);
@@ -174,18 +177,18 @@ export class Mesh implements Transport {
   #scheduleFlush(): void {
     if (this.#flushScheduled) return;
     this.#flushScheduled = true;
-    this.#clock.soon(() => this.#exchange());
+    this.#clock.soon(() => this.#deliverAndFlush());
   }
 
-  /** What this node asks itself is answered without a poll in between. */
-  #exchange(): void {
+  /** Delivers local messages and flushes, repeatedly, so that a local request gets its response without another poll. */
+  #deliverAndFlush(): void {
     for (let round = 0; round < localRoundsMax; round++) {
       this.#deliverLocal();
       if (this.#flushExpected) {
-        // Who flushes by then has answers for this node, too.
+        // The announced flush may carry responses for this node too, so run again after it.
         this.#clock.soon(() => {
           this.flush();
-          this.#exchange();
+          this.#deliverAndFlush();
         });
         return;
       }
@@ -198,7 +201,7 @@ export class Mesh implements Transport {
 
   flush(): void {
     this.#flushExpected = false;
-    for (const handOver of this.#gatherers) handOver();
+    for (const hook of this.#flushHooks) hook();
     for (const lane of this.#lanes) lane.flush();
   }
 
@@ -206,8 +209,8 @@ export class Mesh implements Transport {
     this.#flushExpected = true;
   }
 
-  onFlush(handOver: () => void): () => void {
-    this.#gatherers.push(handOver);
+  onFlush(hook: () => void): () => void {
+    this.#flushHooks.push(hook);
     return () => this.#scheduleFlush();
   }
 
@@ -228,26 +231,26 @@ export class Mesh implements Transport {
     this.#heartbeatHandlers.push(handler);
   }
 
-  /** Told of each packet of another cluster under this cluster's name; it was dropped already (R1, R30). */
+  /** Reports each dropped packet that came from a different cluster with the same name (R1, R30). */
   onForeignCluster(handler: (from: Address, cluster: ClusterId) => void): void {
     this.#foreignHandlers.push(handler);
   }
 
   heartbeat(peers: readonly Address[], body: () => Uint8Array | undefined): void {
-    this.#watched = new Set(peers.filter((peer) => peer !== this.self));
+    this.#heartbeatPeers = new Set(peers.filter((peer) => peer !== this.self));
     this.#heartbeatBody = body;
     this.#sendHeartbeats();
   }
 
   lastHeardMs(peer: Address): number | undefined {
-    return peer === this.self ? this.#clock.nowMs() : this.#peers.lastHeardMs(peer);
+    return peer === this.self ? this.#clock.nowMs() : this.#peers.lastSeenMs(peer);
   }
 
   async close(): Promise<void> {
     if (this.#closed) return;
     this.flush();
     this.#closed = true;
-    this.#cancelBeat();
+    this.#cancelHeartbeat();
     for (const lane of this.#lanes) lane.stop();
     await Promise.all(this.#lanes.map((lane) => lane.wire.close()));
   }
@@ -272,7 +275,7 @@ export class Mesh implements Transport {
     }
   }
 
-  /** Nothing a handler throws may reach the wire's reader, which would stop. */
+  /** Runs a handler and catches its exceptions, which would otherwise stop the wire's reader. */
   #guard(what: string, from: Address, run: () => void): void {
     try {
       run();
@@ -282,7 +285,7 @@ export class Mesh implements Transport {
     }
   }
 
-  // ---- receiving
+  // ---- Receiving
 
   #onWire(lane: Lane, subject: string, data: Uint8Array, noResponders: boolean): void {
     if (this.#closed) return;
@@ -317,9 +320,9 @@ export class Mesh implements Transport {
     }
     const nowMs = this.#clock.nowMs();
     const epoch = lane === this.#main ? lane.wire.epoch : undefined;
-    const heard = this.#peers.heard(from, header.boot, nowMs, epoch);
+    const peerStatus = this.#peers.onPacket(from, header.boot, nowMs, epoch);
     const sender = this.#peers.sender(from);
-    if (heard === "stale" || sender === undefined) {
+    if (peerStatus === "stale" || sender === undefined) {
       this.#drop("stale_boot", from);
       return;
     }
@@ -335,7 +338,7 @@ export class Mesh implements Transport {
       this.#scheduleFlush();
     }
     this.#openBurst();
-    if (heard === "up") this.#emit({ kind: "peer_up", peer: sender });
+    if (peerStatus === "up") this.#emit({ kind: "peer_up", peer: sender });
     if (reconnected && lane === this.#main) this.#emit({ kind: "peer_reconnected", address: from });
     if ((header.flags & flagHeartbeat) !== 0) {
       this.stats.heartbeatsReceived++;
@@ -348,7 +351,7 @@ export class Mesh implements Transport {
       this.#drop("other_process", from);
       return;
     }
-    // Correlation ids of an earlier process of this node may mean something else now.
+    // A response to an earlier process of this node may carry a request id that has since been reused.
     const acceptResponses = header.knownBoot === this.#sender.boot;
     if (header.fragment === undefined) {
       this.#deliver(sender, packet, header.bodyStart, acceptResponses);
@@ -356,26 +359,26 @@ export class Mesh implements Transport {
     }
     this.stats.fragmentsReceived++;
     const piece = packet.subarray(header.bodyStart);
-    const whole = link.reassemble(header.fragment, piece, nowMs, () => this.#drop("reassembly", from));
-    if (whole === undefined) return;
+    const reassembled = link.reassemble(header.fragment, piece, nowMs, () => this.#drop("reassembly", from));
+    if (reassembled === undefined) return;
     this.stats.packetsReassembled++;
-    this.#deliver(sender, whole, 0, acceptResponses, 1);
+    this.#deliver(sender, reassembled, 0, acceptResponses, 1);
   }
 
-  #deliver(sender: Sender, bytes: Buffer, start: number, acceptResponses: boolean, most?: number): void {
+  #deliver(sender: Sender, bytes: Buffer, start: number, acceptResponses: boolean, countMax?: number): void {
     const visit = (channel: Channel | undefined, body: Uint8Array): void => {
       if (channel === undefined) this.#drop("unknown_channel", sender.address);
       else if (channel === "response" && !acceptResponses) this.#drop("stale_response", sender.address);
       else {
         this.stats.messagesReceived++;
-        this.#hand(channel, sender, body);
+        this.#dispatch(channel, sender, body);
       }
     };
-    const complete = readMessages(bytes, start, visit, most);
+    const complete = readMessages(bytes, start, visit, countMax);
     if (!complete) this.#drop("malformed", sender.address);
   }
 
-  #hand(channel: Channel, sender: Sender, body: Uint8Array): void {
+  #dispatch(channel: Channel, sender: Sender, body: Uint8Array): void {
     const handler = this.#handlers.get(channel);
     if (handler === undefined) {
       this.#drop("unhandled", sender.address);
@@ -396,14 +399,14 @@ export class Mesh implements Transport {
     if (this.#closed) return;
     for (const { channel, body } of messages) {
       this.stats.messagesLocal++;
-      this.#hand(channel, this.#sender, plainView(asBuffer(body), 0, body.length));
+      this.#dispatch(channel, this.#sender, plainView(asBuffer(body), 0, body.length));
     }
     if (!this.#burstOpen) this.#endBurst();
   }
 
   /**
-   * A burst ends after the next poll: by then every packet that waited in the socket has been handed on,
-   * over several reads too, and nothing was waited for, since a turn would not start before that poll.
+   * A burst ends after the next poll. By then every packet that was waiting in the socket has been dispatched, even if
+   * that took several reads. This adds no latency, because a Raft turn would not start before that poll.
    */
   #openBurst(): void {
     if (this.#burstOpen) return;
@@ -423,7 +426,7 @@ export class Mesh implements Transport {
     this.stats.noRespondersReceived++;
     const nowMs = this.#clock.nowMs();
     const { wire, connectedAtMs } = this.#main;
-    if (!this.#peers.noResponders(address, this.#beatSentMs, wire.epoch, nowMs - connectedAtMs)) return;
+    if (!this.#peers.noResponders(address, this.#heartbeatSentMs, wire.epoch, nowMs - connectedAtMs)) return;
     this.#emit({ kind: "peer_absent", address });
   }
 
@@ -435,34 +438,35 @@ export class Mesh implements Transport {
     this.#logger.warn({ from, reason, total: this.stats.dropped[reason] }, "dropped a packet");
   }
 
-  // ---- once a heartbeat
+  // ---- Heartbeats
 
-  #beat(): void {
+  #onHeartbeatTimer(): void {
     if (this.#closed) return;
-    // Set anew only now: after a stall one late beat, not one for each that was missed (R15).
-    this.#cancelBeat = this.#clock.after(this.#heartbeatMs, () => this.#beat());
-    const silent = !this.#sendHeartbeats() && this.#watched.size > 0;
+    // Scheduled from now, so that a stall causes one late heartbeat rather than one for each that was missed (R15).
+    this.#cancelHeartbeat = this.#clock.after(this.#heartbeatMs, () => this.#onHeartbeatTimer());
+    const suppressed = !this.#sendHeartbeats() && this.#heartbeatPeers.size > 0;
     for (const lane of this.#lanes) {
-      if (!lane.wire.connected || silent) continue;
-      for (const link of lane.links()) link.upkeep(lane === this.#main && this.#watched.has(link.address));
+      if (!lane.wire.connected || suppressed) continue;
+      for (const link of lane.links())
+        link.tick(lane === this.#main && this.#heartbeatPeers.has(link.address));
     }
-    this.#beats++;
-    if (this.#beats % sweepEveryBeats === 0) this.#sweep();
+    this.#heartbeatCount++;
+    if (this.#heartbeatCount % sweepEveryHeartbeats === 0) this.#sweep();
   }
 
-  /** @returns false when nothing was sent: disconnected, or kept silent (R8) */
+  /** @returns false if nothing was sent, for example because the wire is disconnected or heartbeats are suppressed (R8) */
   #sendHeartbeats(): boolean {
     const { wire } = this.#main;
-    if (this.#closed || !wire.connected || this.#watched.size === 0) return false;
+    if (this.#closed || !wire.connected || this.#heartbeatPeers.size === 0) return false;
     let body: Uint8Array | undefined;
     this.#guard("heartbeat body", this.self, () => {
       body = this.#heartbeatBody();
     });
     if (body === undefined) return false;
     const { clusterName } = this.#options;
-    this.#beatSentMs = this.#clock.nowMs();
-    for (const peer of this.#watched) {
-      // "No responders" comes to our own inbox, as if from the peer: the subject says who is missing.
+    this.#heartbeatSentMs = this.#clock.nowMs();
+    for (const peer of this.#heartbeatPeers) {
+      // The reply subject makes "no responders" arrive in our inbox as if from the peer, which identifies that peer.
       const reply = packetSubject("main", clusterName, this.self, peer);
       this.#main.link(peer).sendHeartbeat(flagHeartbeat, body, reply);
     }
@@ -471,8 +475,8 @@ export class Mesh implements Transport {
 
   #sweep(): void {
     const nowMs = this.#clock.nowMs();
-    const forgotten = this.#main.sweep(nowMs, this.#watched);
-    if (this.#bulk !== this.#main) this.#bulk.sweep(nowMs, this.#watched);
+    const forgotten = this.#main.sweep(nowMs, this.#heartbeatPeers);
+    if (this.#bulk !== this.#main) this.#bulk.sweep(nowMs, this.#heartbeatPeers);
     for (const address of forgotten) this.#peers.forget(address);
   }
 }

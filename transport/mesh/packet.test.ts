@@ -41,7 +41,7 @@ function packetOf(of: Numbers, messages: readonly [Channel, Uint8Array][], known
 }
 
 describe("a packet", () => {
-  it("is read as it was written", () => {
+  it("round-trips", () => {
     fc.assert(
       fc.property(numbers, fc.array(message), fc.constantFrom("", "b12"), (of, messages, knownBoot) => {
         const packet = packetOf(of, messages, knownBoot);
@@ -57,13 +57,13 @@ describe("a packet", () => {
     );
   });
 
-  it("holds no more messages than an honest one, however small they are (R40)", () => {
+  it("is limited in its number of messages, however small they are (R40)", () => {
     let seen = 0;
     expect(readMessages(Buffer.alloc(2 ** 20), 0, () => seen++)).toBe(false);
     expect(seen).toBe(messagesMax);
   });
 
-  it("of random bytes never throws, and is never taken for one of ours", () => {
+  it("of random bytes never throws and is never accepted", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         expect(reader.read(asBuffer(bytes))).toHaveProperty("fault");
@@ -72,7 +72,7 @@ describe("a packet", () => {
     );
   });
 
-  it("with any byte changed, or cut anywhere, never throws", () => {
+  it("never throws with any byte changed or when truncated anywhere", () => {
     fc.assert(
       fc.property(
         numbers,
@@ -102,7 +102,7 @@ describe("a packet", () => {
       want: "destination",
     },
     { name: "nobody's boot", prefix: headerPrefix(cluster, "12", "", ""), want: "malformed" },
-  ])("R1: for $name is refused as $want", ({ prefix, want }) => {
+  ])("R1: for $name is rejected as $want", ({ prefix, want }) => {
     const packet = Buffer.alloc(headerBytes(prefix, false));
     writeHeader(packet, prefix, { flags: 0, epoch: 1, position: 0, grantBytes: 0, acked: 0 });
     expect(reader.read(packet)).toMatchObject({ fault: want });
@@ -126,7 +126,7 @@ describe("fragments", () => {
     ]);
   };
 
-  it("join in any order, some twice", () => {
+  it("are reassembled in any order, with duplicates", () => {
     const whole = fc.uint8Array({ minLength: 1, maxLength: 300 });
     fc.assert(
       fc.property(
@@ -152,7 +152,7 @@ describe("fragments", () => {
     );
   });
 
-  it("R28: are bounded: a new packet pushes the oldest unfinished out", () => {
+  it("R28: use bounded memory: a new packet evicts the oldest incomplete one", () => {
     const reassembly = new Reassembly();
     let dropped = 0;
     const add = ([fragment, piece]: [Fragment, Buffer]): Buffer | undefined =>
@@ -169,7 +169,7 @@ describe("fragments", () => {
     expect(dropped).toBe(2);
   });
 
-  it("that do not fit their packet end it", () => {
+  it("that are inconsistent with their packet discard it", () => {
     const reassembly = new Reassembly();
     let dropped = 0;
     const [first] = pieces(Buffer.alloc(100), 60);
@@ -179,7 +179,7 @@ describe("fragments", () => {
     expect(dropped).toBe(1);
   });
 
-  it("that wait too long are given up", () => {
+  it("expire after a timeout", () => {
     const reassembly = new Reassembly();
     let dropped = 0;
     const [first, second] = pieces(Buffer.alloc(100), 60);

@@ -3,18 +3,20 @@ import type { Channel } from "../transport.ts";
 import type { SyncPoint } from "./fence.ts";
 
 /**
- * The layout of a packet, by hand since every turn of every node pays for it. Numbers are little-endian.
+ * The packet layout, encoded by hand because it is on the hot path of every node. Numbers are little-endian.
  *
- *     u8 version | u8 flags
- *     u8 length, cluster id | u8 length, destination | u8 length, source's boot id
- *     u8 length, destination's boot id as the source knows it (length 0: not at all)
- *     in version 3: f64 sequence | u32 check, the source's sync point
- *     u32 source's connection epoch | f64 position | u32 granted window | f64 acknowledged position
- *     with flag `fragment`: u32 packet number | u16 index | u16 count | u32 bytes a fragment | u32 total
- *     then: heartbeat: its body. Else: messages, each u8 channel | u32 length | body
+ * ```
+ * u8 version | u8 flags
+ * u8 length, cluster id | u8 length, destination | u8 length, source's boot id
+ * u8 length, destination's boot id as known to the source (length 0 if unknown)
+ * in version 3: f64 sequence | u32 check, the source's sync point
+ * u32 source's connection epoch | f64 position | u32 granted window | f64 acknowledged position
+ * with `flagFragment`: u32 packet number | u16 index | u16 count | u32 bytes per fragment | u32 total
+ * then the heartbeat's body, or messages, each: u8 channel | u32 length | body
+ * ```
  *
- * The source's address is the last token of the subject, where a NATS server can enforce it. The version stands
- * for the layout of what the messages hold, too: nodes that differ in it do not hear each other.
+ * The source's address is the last token of the subject, where a NATS server can enforce it. The version also covers
+ * the layout of message bodies: a node drops packets of a version that it does not know.
  */
 const packetVersion = 2;
 /** Version 2 with a sync point. Sent only to a process whose own packets have `flagFenced`. */
@@ -22,9 +24,9 @@ export const syncPointVersion = 3;
 
 export const flagHeartbeat = 1;
 export const flagFragment = 2;
-/** Asks for an acknowledgement now. */
+/** Requests an immediate acknowledgement. */
 export const flagProbe = 4;
-/** Join traffic: another layout follows; not for the mesh. */
+/** Join traffic, which has a different layout. The mesh ignores it. */
 export const flagJoin = 8;
 /** With `flagJoin`: a notice, not a request to join. */
 export const flagNotice = 16;
@@ -34,15 +36,15 @@ export const flagFenced = 32;
 export const syncPointBytes = 12;
 export const numbersBytes = 24;
 export const fragmentBytes = 16;
-/** In front of each message: channel and length. */
+/** Channel and length, which precede each message. */
 export const messageHeaderBytes = 5;
 
-/** Messages of one packet: each costs its receiver something, however small it is (R40). */
+/** Limit of messages per packet. Each message costs the receiver some work, however small it is (R40). */
 export const messagesMax = 256;
 
 /**
- * Largest packet, whatever the server lets through: what one holds is worked through in one go (R40). Only a message that
- * is larger by itself goes in fragments, and alone.
+ * Limit of a packet, even if the server allows more, because a packet is processed without yielding (R40). A larger
+ * message is fragmented, and shares its fragments with no other message.
  */
 export const packetBytesMax: number = 1024 * 1024;
 
@@ -56,40 +58,40 @@ const channelCodes: Readonly<Record<Channel, number>> = {
 };
 
 export interface Fragment {
-  /** Counts the fragmented packets of a source and lane. */
+  /** Sequence number among the fragmented packets of one source and lane. */
   readonly packet: number;
   readonly index: number;
   readonly count: number;
-  /** Bytes of every fragment but the last. */
+  /** Size of every fragment but the last. */
   readonly step: number;
-  /** Bytes of all fragments together. */
+  /** Total size of all fragments. */
   readonly total: number;
 }
 
 export interface Header {
   readonly flags: number;
   readonly boot: BootId;
-  /** The boot id to which the acknowledgement belongs; "" when the source does not know the destination. */
+  /** The boot id that the acknowledgement is meant for; "" if the source does not know the destination's. */
   readonly knownBoot: BootId;
   /** The source's connection epoch. */
   readonly epoch: number;
-  /** Bytes the source has sent to this destination, this packet included. */
+  /** Bytes that the source has sent to this destination, including this packet. */
   readonly position: number;
-  /** Bytes the source allows to be under way to it. */
+  /** The window that the source grants to the destination. */
   readonly grantBytes: number;
-  /** Highest position the source has received from the destination. */
+  /** The last position that the source has received from the destination. */
   readonly acked: number;
   readonly syncPoint: SyncPoint | undefined;
   readonly fragment: Fragment | undefined;
   readonly bodyStart: number;
 }
 
-/** Why a packet was refused by its header. */
+/** Why a packet's header was rejected. */
 export type HeaderFault =
   | { readonly fault: "version" | "destination" | "malformed" }
   | { readonly fault: "cluster"; readonly cluster: ClusterId };
 
-/** The part of the header that stays the same between two boots of the destination, with space for a sync point. */
+/** Encodes the part of the header that is constant until the destination restarts, with space for a sync point. */
 export function headerPrefix(
   cluster: ClusterId,
   destination: Address,
@@ -121,7 +123,7 @@ export function headerBytes(prefix: Buffer, fragmented: boolean): number {
   return prefix.length + numbersBytes + (fragmented ? fragmentBytes : 0);
 }
 
-/** Writes a header at the start of `target`; returns where the body begins. */
+/** Writes a header at the start of `target` and returns the offset of the body. */
 export function writeHeader(
   target: Buffer,
   prefix: Buffer,
@@ -141,7 +143,7 @@ export function writeHeader(
   return fragment === undefined ? at : writeFragment(target, at, fragment);
 }
 
-/** Writes what a fragment's header has besides; returns where the piece begins. */
+/** Writes the additional header fields of a fragment and returns the offset of its data. */
 export function writeFragment(target: Buffer, start: number, fragment: Fragment): number {
   let at = target.writeUInt32LE(fragment.packet, start);
   at = target.writeUInt16LE(fragment.index, at);
@@ -150,7 +152,7 @@ export function writeFragment(target: Buffer, start: number, fragment: Fragment)
   return target.writeUInt32LE(fragment.total, at);
 }
 
-/** Writes one message; returns where the next begins. */
+/** Writes one message and returns the offset of the next. */
 export function writeMessage(target: Buffer, at: number, channel: Channel, body: Uint8Array): number {
   target[at] = channelCodes[channel];
   target.writeUInt32LE(body.length, at + 1);
@@ -158,9 +160,9 @@ export function writeMessage(target: Buffer, at: number, channel: Channel, body:
   return at + messageHeaderBytes + body.length;
 }
 
-/** Reads headers meant for one node of one cluster. */
+/** Parses and validates the headers of packets addressed to one node of one cluster. */
 export class HeaderReader {
-  /** Cluster id and destination as they must stand in each packet: compared in one go. */
+  /** The encoded cluster id and destination that each packet must have, so that one comparison checks both. */
   readonly #expected: Buffer;
   readonly #clusterBytes: number;
 
@@ -170,7 +172,7 @@ export class HeaderReader {
     this.#clusterBytes = cluster.length;
   }
 
-  /** @param packet - the bytes as they came; never throws, whatever they are */
+  /** Never throws, whatever the bytes of `packet` are. */
   read(packet: Buffer): Header | HeaderFault {
     if (packet.length < 2) return { fault: "malformed" };
     if (packet[0] !== packetVersion && packet[0] !== syncPointVersion) return { fault: "version" };
@@ -220,7 +222,7 @@ function readNumbers(packet: Buffer, at: number, boot: BootId, knownBoot: BootId
   return { flags, boot, knownBoot, epoch, position, grantBytes, acked, syncPoint, fragment, bodyStart };
 }
 
-/** Takes only what fits together: with it, pieces cannot overlap or leave gaps. */
+/** Accepts only a consistent fragment header, which guarantees that fragments neither overlap nor leave gaps. */
 function readFragment(packet: Buffer, at: number): Fragment | undefined {
   const bodyBytes = packet.length - at - fragmentBytes;
   if (bodyBytes < 1) return undefined;
@@ -238,19 +240,19 @@ function readFragment(packet: Buffer, at: number): Fragment | undefined {
 }
 
 /**
- * Hands out each message of `bytes` as a view.
- * @returns false when the bytes end in the middle of one, or hold more than `most`; those before were handed out.
- *   `visit` gets undefined for a channel that this version does not know
+ * Calls `visit` with a view of each message in `bytes`. The channel is undefined if this build does not know it.
+ * @returns false if the bytes end inside a message or hold more than `countMax` messages; the earlier messages have
+ *   been visited
  */
 export function readMessages(
   bytes: Buffer,
   start: number,
   visit: (channel: Channel | undefined, body: Uint8Array) => void,
-  most: number = messagesMax,
+  countMax: number = messagesMax,
 ): boolean {
   let at = start;
   for (let count = 0; at < bytes.length; count++) {
-    if (count === most || bytes.length - at < messageHeaderBytes) return false;
+    if (count === countMax || bytes.length - at < messageHeaderBytes) return false;
     const length = bytes.readUInt32LE(at + 1);
     const bodyStart = at + messageHeaderBytes;
     if (bytes.length - bodyStart < length) return false;
@@ -260,7 +262,7 @@ export function readMessages(
   return true;
 }
 
-/** A plain `Uint8Array`: a `Buffer`'s `slice` would be a view where readers expect a copy. */
+/** Returns a plain `Uint8Array`, because `Buffer.slice` would return a view where callers expect a copy. */
 export function plainView(bytes: Buffer, start: number, length: number): Uint8Array {
   return new Uint8Array(bytes.buffer, bytes.byteOffset + start, length);
 }

@@ -3,42 +3,42 @@ import type { Sender } from "../transport.ts";
 
 interface Peer {
   sender: Sender | undefined;
-  /** Processes that came before `sender.boot`; the newest last. */
+  /** Boot ids of the processes that preceded `sender.boot`, oldest first. */
   readonly retired: BootId[];
-  lastHeardMs: number | undefined;
-  /** The epoch of our own connection over which it was last heard. */
-  heardEpoch: number;
+  lastSeenMs: number | undefined;
+  /** The epoch of our own connection when this peer was last seen. */
+  seenEpoch: number;
   absent: boolean;
   noResponders: number;
   firstNoRespondersMs: number;
 }
 
 /**
- * A process that was given up for another one is back in its place when it still speaks and the other has been silent
- * for so long, ms: else one packet under a wrong boot id would shut it out for good (R40). What a dead process sent
- * comes sooner, if at all.
+ * A superseded process is reinstated if it still sends and its successor has been silent for this long. Otherwise a
+ * single packet with a wrong boot id would lock it out permanently (R40). Packets of a dead process arrive sooner, if
+ * at all.
  */
-const silentMs = 500;
+const reinstateAfterMs = 500;
 
-/** Boot ids remembered of the processes that came before: more never lie in one network's buffers. */
+/** Superseded boot ids kept per address. The network never buffers packets from more processes than this. */
 const retiredMax = 8;
 
 export interface AbsenceRule {
-  /** "No responders" must last at least this long: L, so that no lease of the absent one still holds. */
+  /** "No responders" must persist for the lease duration, so that every lease of the absent node has expired. */
   readonly leaseMs: number;
-  /** Our connection must be this old: after a restart of the server everybody seems absent for a moment. */
+  /** Minimum age of our own connection. After a server restart, all peers briefly appear absent. */
   readonly minConnectionAgeMs: number;
 }
 
-export type Heard =
-  /** The process known already. */
+export type PeerStatus =
+  /** The packet is from the known process. */
   | "same"
-  /** The first packet ever, of a new process, or after the peer was declared absent. */
+  /** The first packet from this address, from a new process, or since the peer was declared absent. */
   | "up"
-  /** A process that another one has followed: its packet must be dropped. */
+  /** The packet is from a superseded process and must be dropped. */
   | "stale";
 
-/** Who is there: which process holds each address, when it was heard, and whether nobody listens (R21). */
+/** Tracks the current process at each address, when it was last seen, and whether it is absent (R21). */
 export class PeerTable {
   readonly #peers = new Map<Address, Peer>();
   readonly #rule: AbsenceRule;
@@ -47,14 +47,17 @@ export class PeerTable {
     this.#rule = rule;
   }
 
-  /** @param epoch - of our connection the packet came over; undefined for one that R21 does not count */
-  heard(address: Address, boot: BootId, nowMs: number, epoch: number | undefined): Heard {
+  /**
+   * Records a received packet.
+   * @param epoch - the epoch of the connection that received it; undefined for the bulk connection, which R21 ignores
+   */
+  onPacket(address: Address, boot: BootId, nowMs: number, epoch: number | undefined): PeerStatus {
     const peer = this.#peers.get(address) ?? this.#add(address);
     const before = peer.sender?.boot;
     if (before !== boot) {
       const retired = peer.retired.indexOf(boot);
       if (retired >= 0) {
-        if (nowMs - (peer.lastHeardMs ?? nowMs) < silentMs) return "stale";
+        if (nowMs - (peer.lastSeenMs ?? nowMs) < reinstateAfterMs) return "stale";
         peer.retired.splice(retired, 1);
       }
       if (before !== undefined) peer.retired.push(before);
@@ -62,23 +65,23 @@ export class PeerTable {
       peer.sender = { address, boot };
     }
     const up = before !== boot || peer.absent;
-    peer.lastHeardMs = nowMs;
-    if (epoch !== undefined) peer.heardEpoch = epoch;
+    peer.lastSeenMs = nowMs;
+    if (epoch !== undefined) peer.seenEpoch = epoch;
     peer.absent = false;
     peer.noResponders = 0;
     return up ? "up" : "same";
   }
 
   /**
-   * Takes in a "no responders" for `address`.
-   * @param sentMs - when the last heartbeat left: the way of the answers does not count as time of absence
+   * Records a "no responders" reply for `address`.
+   * @param sentMs - when the last heartbeat was sent; the reply's latency does not count as time of absence
    * @param connectedForMs - age of our connection
-   * @returns true when it makes the peer absent: once, until it is heard again
+   * @returns true if the peer has just become absent, which happens once until it is seen again
    */
   noResponders(address: Address, sentMs: number, epoch: number, connectedForMs: number): boolean {
     const peer = this.#peers.get(address);
     if (peer === undefined || peer.absent) return false;
-    if (peer.heardEpoch !== epoch || connectedForMs < this.#rule.minConnectionAgeMs) return false;
+    if (peer.seenEpoch !== epoch || connectedForMs < this.#rule.minConnectionAgeMs) return false;
     if (peer.noResponders === 0) peer.firstNoRespondersMs = sentMs;
     peer.noResponders++;
     if (peer.noResponders < 3 || sentMs - peer.firstNoRespondersMs < this.#rule.leaseMs) return false;
@@ -86,7 +89,7 @@ export class PeerTable {
     return true;
   }
 
-  /** Nothing that was counted over an earlier connection means anything on a new one. */
+  /** Resets the "no responders" counts, which are meaningless on a new connection. */
   resetAbsence(): void {
     for (const peer of this.#peers.values()) peer.noResponders = 0;
   }
@@ -95,8 +98,8 @@ export class PeerTable {
     return this.#peers.get(address)?.sender;
   }
 
-  lastHeardMs(address: Address): number | undefined {
-    return this.#peers.get(address)?.lastHeardMs;
+  lastSeenMs(address: Address): number | undefined {
+    return this.#peers.get(address)?.lastSeenMs;
   }
 
   forget(address: Address): void {
@@ -107,8 +110,8 @@ export class PeerTable {
     const peer: Peer = {
       sender: undefined,
       retired: [],
-      lastHeardMs: undefined,
-      heardEpoch: -1,
+      lastSeenMs: undefined,
+      seenEpoch: -1,
       absent: false,
       noResponders: 0,
       firstNoRespondersMs: 0,

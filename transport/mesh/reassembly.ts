@@ -1,6 +1,6 @@
 import type { Fragment } from "./packet.ts";
 
-interface Partial {
+interface PartialPacket {
   readonly count: number;
   readonly step: number;
   readonly startedMs: number;
@@ -9,17 +9,17 @@ interface Partial {
 }
 
 /**
- * Joins the fragments of one source. Bounded (R28): what would go beyond the bound pushes the oldest
- * unfinished packets out, since over an ordered network these have lost a piece.
+ * Reassembles the fragmented packets of one source in bounded memory (R28). At the limit, the oldest incomplete packets
+ * are evicted: on an ordered network they must have lost a fragment.
  */
 export class Reassembly {
-  readonly #partials = new Map<number, Partial>();
+  readonly #partials = new Map<number, PartialPacket>();
   #bytes = 0;
 
   /**
-   * @param limitBytes - most bytes of unfinished packets kept
-   * @param onDropped - called for each packet given up
-   * @returns the packet's body once its last piece is here
+   * @param limitBytes - limit of the total size of incomplete packets
+   * @param onDropped - called for each packet that is discarded
+   * @returns the packet's body once all its fragments have arrived
    */
   add(
     fragment: Fragment,
@@ -29,7 +29,7 @@ export class Reassembly {
     onDropped: () => void,
   ): Buffer | undefined {
     const partial =
-      this.#partials.get(fragment.packet) ?? this.#begin(fragment, nowMs, limitBytes, onDropped);
+      this.#partials.get(fragment.packet) ?? this.#allocate(fragment, nowMs, limitBytes, onDropped);
     if (partial === undefined) return undefined;
     const { bytes, count, step } = partial;
     if (fragment.count !== count || fragment.step !== step || fragment.total !== bytes.length) {
@@ -45,7 +45,12 @@ export class Reassembly {
     return bytes;
   }
 
-  #begin(fragment: Fragment, nowMs: number, limitBytes: number, onDropped: () => void): Partial | undefined {
+  #allocate(
+    fragment: Fragment,
+    nowMs: number,
+    limitBytes: number,
+    onDropped: () => void,
+  ): PartialPacket | undefined {
     const { total, count, step } = fragment;
     if (total > limitBytes) {
       onDropped();
@@ -57,13 +62,13 @@ export class Reassembly {
       onDropped();
     }
     const bytes = Buffer.allocUnsafe(total);
-    const partial: Partial = { count, step, startedMs: nowMs, bytes, seen: new Set() };
+    const partial: PartialPacket = { count, step, startedMs: nowMs, bytes, seen: new Set() };
     this.#partials.set(fragment.packet, partial);
     this.#bytes += total;
     return partial;
   }
 
-  /** Gives up what began before `beforeMs`. */
+  /** Discards the packets whose first fragment arrived before `beforeMs`. */
   expire(beforeMs: number, onDropped: () => void): void {
     for (const [packet, partial] of this.#partials) {
       if (partial.startedMs >= beforeMs) return;

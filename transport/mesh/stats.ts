@@ -1,29 +1,29 @@
-/** Why a received packet, or a part of it, was thrown away. */
+/** Why a received packet or message was dropped. */
 export type DropReason =
-  /** Another format version. */
+  /** Unknown format version. */
   | "version"
-  /** Of another cluster (R1). */
+  /** From another cluster (R1). */
   | "cluster"
-  /** Meant for another node (R1). */
+  /** Addressed to another node (R1). */
   | "destination"
   | "malformed"
-  /** From a process that another one at the same address has followed. */
+  /** From a process that a newer one at the same address has superseded. */
   | "stale_boot"
   /** From a process that has not yet shown that its data directory is current (R1). */
   | "unverified_boot"
   /** Meant for another process of this node: an earlier one, or one on a copy of the data directory (R1). */
   | "other_process"
-  /** An answer to an earlier process of this node. */
+  /** A response to an earlier process of this node. */
   | "stale_response"
   | "unknown_channel"
   /** No handler is registered for the channel. */
   | "unhandled"
-  /** Fragments that waited too long for the others, or exceeded the bound of their source. */
+  /** Fragments that timed out or exceeded the memory limit of their source. */
   | "reassembly"
   /** The handler threw. */
   | "handler_threw";
 
-/** Counters since the start of a mesh, for metrics. Bytes are whole packets'. */
+/** Counters since the creation of a mesh, exported as metrics. Byte counts include packet headers. */
 export interface TransportStats {
   packetsSent: number;
   packetsReceived: number;
@@ -31,18 +31,18 @@ export interface TransportStats {
   bytesReceived: number;
   messagesSent: number;
   messagesReceived: number;
-  /** Messages to this very node: never on the network. */
+  /** Messages that this node sent to itself, bypassing the network. */
   messagesLocal: number;
   heartbeatsSent: number;
   heartbeatsReceived: number;
-  /** Packets with nothing but an acknowledgement or a probe for one. */
+  /** Packets that carry only an acknowledgement or a probe. */
   acksSent: number;
   fragmentsSent: number;
   fragmentsReceived: number;
   packetsReassembled: number;
-  /** Messages refused since their destination's window was full (R28). */
+  /** Messages rejected because the window to their destination was full (R28). */
   windowStalls: number;
-  /** Messages that were queued when the connection broke. */
+  /** Messages that were still queued when the connection was lost. */
   lostOnDisconnect: number;
   noRespondersReceived: number;
   readonly dropped: Record<DropReason, number>;

@@ -1,19 +1,19 @@
 import { type Address, isName } from "#proto";
 import { invariant } from "#runtime";
 
-/** `bulk` has subjects of its own, so that its traffic can use a connection of its own. */
+/** The `bulk` lane has separate subjects so that it can use a separate connection. */
 export type LaneName = "main" | "bulk";
 
 const prefixes: Readonly<Record<LaneName, string>> = { main: "kvorum", bulk: "kvorum-bulk" };
 
-/** One token of a subject: no dots, wildcards or white space, and short enough for a one-byte length. */
+/** An address is one subject token: no dots, wildcards or white space, and short enough for a one-byte length. */
 export function isAddress(text: string): boolean {
   return /^[A-Za-z0-9_-]{1,64}$/.test(text);
 }
 
 /**
- * `kvorum.<cluster>.<destination>.<source>`: the source comes last, so that a NATS server can hold each
- * user to publishing `kvorum.<cluster>.*.<self>` and subscribing `kvorum.<cluster>.<self>.*` (R1).
+ * Returns `kvorum.<cluster>.<destination>.<source>`. The source comes last so that NATS permissions can restrict each
+ * user to publishing on `kvorum.<cluster>.*.<self>` and subscribing to `kvorum.<cluster>.<self>.*` (R1).
  */
 export function packetSubject(
   lane: LaneName,
@@ -26,12 +26,15 @@ export function packetSubject(
   return `${prefixes[lane]}.${cluster}.${destination}.${source}`;
 }
 
-/** What a node listens to on a lane. */
+/** The subject to which a node subscribes on a lane. */
 export function inboxSubject(lane: LaneName, cluster: string, self: Address): string {
   return `${packetSubject(lane, cluster, self, "all").slice(0, -"all".length)}*`;
 }
 
-/** The destination that stands for "any member" in join traffic. No node has it: ids are digits or `x…`. */
+/**
+ * The destination that means "every member" in join traffic. No node has this address: ids are digits or start with
+ * `x`.
+ */
 export const joinAddress: Address = "join";
 
 /** The source of a packet: the last token of the subject it came on. */

@@ -26,8 +26,8 @@ let server: NatsServer;
 let logged: string;
 afterEach(() => server.stop());
 
-/** Connects to a server of this configuration; @returns why not, or undefined when it was let in */
-async function refusal(
+/** Connects to a server with this configuration. Returns the error message, or undefined on success. */
+async function connectError(
   configuration: string,
   access: NatsAccess,
   url = (port: number) => `nats://127.0.0.1:${port}`,
@@ -51,7 +51,7 @@ const publicKey = "UAQGLXABLBXPEWG75RA7E3FG32EXQTZEG75HY4DVLYVB5OC2ELYHHLVK";
 const seed = "SUAJN34NWVT3Z7KCEBCXFXNG2OAANNNVQRG7VJ5VQ4LYGFHPASQNPVZ2XA";
 const otherSeed = "SUACOGOUBPCNK7VZORNQXMXD7DWF4RIJNUFL6Q7GHOP2IEBNGR4YT4EFNY";
 
-describe("a server that asks for a login", () => {
+describe("a server that requires authentication", () => {
   const rows = [
     {
       by: "password",
@@ -74,41 +74,41 @@ describe("a server that asks for a login", () => {
   ] as const;
 
   it.each(rows)("lets the right $by in", async ({ configuration, right }) => {
-    expect(await refusal(configuration, { login: right })).toBeUndefined();
+    expect(await connectError(configuration, { login: right })).toBeUndefined();
   });
 
   it.each(rows)("reads a $by that was saved on Windows", async ({ configuration, right }) => {
     const file = windowsFileOf(`\n${readFileSync(right.file, "utf8")}`);
-    expect(await refusal(configuration, { login: { ...right, file } })).toBeUndefined();
+    expect(await connectError(configuration, { login: { ...right, file } })).toBeUndefined();
   });
 
   it("reads credentials that were saved on Windows", async () => {
     const block = (name: string, text: string): string =>
       `-----BEGIN ${name}-----\n${text}\n------END ${name}------\n\n`;
     const file = windowsFileOf(block("NATS USER JWT", "a.b.c") + block("USER NKEY SEED", seed));
-    expect(await refusal(rows[2].configuration, { login: { by: "credentials", file } })).toBeUndefined();
+    expect(await connectError(rows[2].configuration, { login: { by: "credentials", file } })).toBeUndefined();
   });
 
   it("names the file if a rejected token has several lines", async () => {
     const file = fileOf("# staging\nsesame\n");
-    const why = await refusal(rows[1].configuration, { login: { by: "token", file } });
-    expect(why).toContain(`${file} has 2 lines`);
-    expect(why).not.toContain("sesame");
+    const message = await connectError(rows[1].configuration, { login: { by: "token", file } });
+    expect(message).toContain(`${file} has 2 lines`);
+    expect(message).not.toContain("sesame");
   });
 
   it.each(rows)("refuses a wrong $by at once, and nobody tells what it was", async (row) => {
-    const why = await refusal(row.configuration, { login: row.wrong });
-    expect(why).toBe(`no connection to NATS at ${server.url}: the server rejected the ${row.by}`);
+    const message = await connectError(row.configuration, { login: row.wrong });
+    expect(message).toBe(`no connection to NATS at ${server.url}: the server rejected the ${row.by}`);
     expect(logged).toBe("");
   });
 
-  it("refuses who has none", async () => {
-    const why = await refusal(rows[1].configuration, {});
-    expect(why).toBe(`no connection to NATS at ${server.url}: the server requires authentication`);
+  it("rejects a client without credentials", async () => {
+    const message = await connectError(rows[1].configuration, {});
+    expect(message).toBe(`no connection to NATS at ${server.url}: the server requires authentication`);
   });
 });
 
-it("a token that changes is read anew at the next connect", async () => {
+it("reads a changed token at the next connect", async () => {
   const storeDir = mkdtempSync(join(folder, "nats-"));
   const file = fileOf("first");
   server = await startNatsServer({ storeDir, configuration: "authorization { token: first }" });
@@ -131,18 +131,18 @@ describe("TLS", () => {
   const mutual = `tls { ${files}, verify: true }`;
 
   it("with a server whose certificate names its address", async () => {
-    expect(await refusal(encrypted, { tls: { caFile } })).toBeUndefined();
+    expect(await connectError(encrypted, { tls: { caFile } })).toBeUndefined();
   });
 
-  it("with a certificate of our own, where the server asks for one", async () => {
+  it("with a client certificate, if the server requires one", async () => {
     const certificate = { certFile, keyFile };
-    expect(await refusal(mutual, { tls: { caFile, certificate } })).toBeUndefined();
+    expect(await connectError(mutual, { tls: { caFile, certificate } })).toBeUndefined();
   });
 
   it("with PEM files that were saved on Windows", async () => {
     const saved = (file: string): string => windowsFileOf(readFileSync(file, "utf8"));
     const certificate = { certFile: saved(certFile), keyFile: saved(keyFile) };
-    expect(await refusal(mutual, { tls: { caFile: saved(caFile), certificate } })).toBeUndefined();
+    expect(await connectError(mutual, { tls: { caFile: saved(caFile), certificate } })).toBeUndefined();
   });
 
   it("reads a renewed file at the next connect", async () => {
@@ -154,23 +154,23 @@ describe("TLS", () => {
   });
 
   it.each([
-    { name: "signed by a stranger", access: {}, host: "127.0.0.1", want: /TLS: unable to verify/ },
+    { name: "signed by an unknown CA", access: {}, host: "127.0.0.1", want: /TLS: unable to verify/ },
     { name: "of another host", access: { tls: { caFile } }, host: "localhost", want: /TLS: Hostname/ },
-  ])("not with a certificate $name", async ({ access, host, want }) => {
-    expect(await refusal(encrypted, access, (port) => `tls://${host}:${port}`)).toMatch(want);
+  ])("fails with a certificate $name", async ({ access, host, want }) => {
+    expect(await connectError(encrypted, access, (port) => `tls://${host}:${port}`)).toMatch(want);
   });
 
-  it("tells a server in clear nothing, where tls:// was asked for", async () => {
+  it("sends nothing to a plain-text server when the URL is tls://", async () => {
     const login = { by: "token", file: fileOf("sesame") } as const;
-    const why = await refusal("", { login }, (port) => `tls://127.0.0.1:${port}`);
-    expect(why).toMatch(/TLS: server does not support/);
+    const message = await connectError("", { login }, (port) => `tls://127.0.0.1:${port}`);
+    expect(message).toMatch(/TLS: server does not support/);
   });
 });
 
 describe("a file", () => {
   it.each([
     {
-      name: "that is not there",
+      name: "that is missing",
       login: { by: "token", file: "/none" },
       want: /cannot be read: ENOENT.*none/,
     },
@@ -190,9 +190,9 @@ describe("a file", () => {
       login: { by: "credentials", file: fileOf("secret-4") },
       want: /does not contain NATS credentials$/,
     },
-  ] as const)("$name is told by its name", async ({ login, want }) => {
-    const why = await refusal("", { login });
-    expect(why).toMatch(want);
-    expect(why).not.toContain("secret");
+  ] as const)("$name is named in the error", async ({ login, want }) => {
+    const message = await connectError("", { login });
+    expect(message).toMatch(want);
+    expect(message).not.toContain("secret");
   });
 });

@@ -1,4 +1,7 @@
-/** Who a client is to NATS servers, and whom it takes for one. @module */
+/**
+ * Authentication and TLS options of a NATS connection.
+ * @module
+ */
 import { readFileSync } from "node:fs";
 import { checkServerIdentity, type PeerCertificate } from "node:tls";
 import {
@@ -12,36 +15,36 @@ import {
 } from "@nats-io/transport-node";
 import { decodePem, decodeText } from "#runtime";
 
-/** Secrets stand in files: whoever is on the machine can read arguments, and logs tell them on. */
+/** Secrets are passed in files, because command-line arguments are visible to all local users and end up in logs. */
 export type NatsLogin =
   | { readonly by: "password"; readonly user: string; readonly file: string }
-  /** The seed of an nkey, or the credentials file that `nsc` writes. */
+  /** For `nkey` the file holds the seed; for `credentials` it is the file that `nsc` writes. */
   | { readonly by: "token" | "nkey" | "credentials"; readonly file: string };
 
-/** Files in PEM, read at each connect. */
+/** PEM files, which are read again on each connect. */
 export interface NatsTls {
-  /** Who signed the servers' certificates; default: whom Node trusts. */
+  /** The CA of the server certificates. Defaults to Node's trust store. */
   readonly caFile?: string;
-  /** For servers that ask for one. */
+  /** The client certificate, for servers that require one. */
   readonly certificate?: { readonly certFile: string; readonly keyFile: string };
 }
 
 export interface NatsAccess {
-  /** Absent: the servers let anybody in. */
+  /** Omit if the servers require no authentication. */
   readonly login?: NatsLogin;
-  /** Absent: encrypted where a server's URL is `tls://…`, or the server demands it. */
+  /** If omitted, TLS is still used when a server URL starts with `tls://` or the server requires it. */
   readonly tls?: NatsTls;
 }
 
 /**
- * What the NATS client is to be told.
- * @throws Error naming a file that cannot be read or holds something else, and never what is in it
+ * Builds the authentication and TLS options of the NATS client.
+ * @throws Error if a file is unreadable or invalid; the message names the file but never quotes its content
  */
 export function accessOptions(
   { login, tls }: NatsAccess,
   servers: readonly string[],
 ): Pick<ConnectionOptions, "authenticator" | "tls"> {
-  // The client takes `tls://` for a wish: without options of its own it would tell a server in clear who it is.
+  // The client does not enforce `tls://`. Without explicit TLS options it would send credentials in plain text.
   const encrypted = tls !== undefined || servers.some((server) => server.startsWith("tls:"));
   return {
     ...(login === undefined ? {} : { authenticator: authenticatorOf(login) }),
@@ -49,14 +52,14 @@ export function accessOptions(
   };
 }
 
-/** Reads the secret at each connect, so that it can be changed while we run. */
+/** Reads the secret on each connect, so that it can be rotated without a restart. */
 function authenticatorOf(login: NatsLogin): Authenticator {
   let last = readAuthenticator(login);
   return (nonce) => {
     try {
       last = readAuthenticator(login);
     } catch {
-      // Thrown while connecting it would end the client for good: the file may be whole the next time.
+      // Keep the last secret: throwing here would close the client permanently, and the file may be valid next time.
     }
     return last(nonce);
   };
@@ -83,10 +86,10 @@ function readAuthenticator(login: NatsLogin): Authenticator {
 function tlsOptions({ caFile, certificate }: NatsTls, servers: readonly string[]): TlsOptions {
   const hosts = servers.map((server) => new URL(server).hostname.replaceAll(/[[\]]/g, ""));
   const options: TlsOptions & { checkServerIdentity: typeof checkServerIdentity } = {
-    // The client compares the certificate of a server without a name, only an address, with `localhost`.
+    // For a server given by IP address, the client would check the certificate against `localhost`.
     checkServerIdentity(_host: string, certificate: PeerCertificate): Error | undefined {
-      const problems = hosts.map((host) => checkServerIdentity(host, certificate));
-      return problems.includes(undefined) ? undefined : problems[0];
+      const mismatches = hosts.map((host) => checkServerIdentity(host, certificate));
+      return mismatches.includes(undefined) ? undefined : mismatches[0];
     },
   };
   const files = { ca: caFile, cert: certificate?.certFile, key: certificate?.keyFile };

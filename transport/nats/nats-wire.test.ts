@@ -61,7 +61,7 @@ describe("NATS", () => {
     await wire.close();
   });
 
-  it("the first connect is given up after its time, or when told", async () => {
+  it("the first connect stops at its timeout or when aborted", async () => {
     const servers = [`nats://127.0.0.1:${await freePort()}`];
     const options = { servers, name: "alone", logger: silentLogger };
     await expect(connectNats({ ...options, timeoutMs: 150 })).rejects.toThrow("no connection");
@@ -71,7 +71,7 @@ describe("NATS", () => {
     await expect(connecting).rejects.toThrow("no connection");
   });
 
-  it("R28: a subscriber that stops reading its socket holds up nobody else", async () => {
+  it("R28: a subscriber that stops reading its socket does not stall others", async () => {
     const server = await start();
     const clock = realClock();
     const mesh = async (self: string): Promise<Mesh> => {
@@ -103,7 +103,7 @@ describe("NATS", () => {
   it.each([
     { meanwhile: "hardly anything is sent", packetBytes: 0 },
     { meanwhile: "more is sent than fits on the way to it", packetBytes: 512 * 1024 },
-  ])("a server that hangs is left for another one while $meanwhile", async ({ packetBytes }) => {
+  ])("fails over from a hung server while $meanwhile", async ({ packetBytes }) => {
     const hung = await start();
     const port = await freePort();
     const servers = [hung.url, `nats://127.0.0.1:${port}`];
@@ -130,7 +130,7 @@ describe("NATS", () => {
     await until(() => seen === 2, "both");
   });
 
-  it("refuses what is too large, and everything once closed", async () => {
+  it("rejects an oversized publish, and every publish after close", async () => {
     const server = await start();
     const wire = await connectNats({ servers: [server.url], name: "1", logger: silentLogger });
     expect(wire.publish("a.b", new Uint8Array(wire.maxPayloadBytes + 1))).toBe(false);
@@ -141,7 +141,7 @@ describe("NATS", () => {
   });
 });
 
-/** A client that subscribes and then never reads again, so that all buffers on the way to it fill up. */
+/** A client that subscribes and then stops reading, so that all buffers toward it fill up. */
 function stalledSubscriber(port: number, subject: string): Promise<Socket> {
   return new Promise((resolve, reject) => {
     const socket = connect(port, "127.0.0.1");

@@ -12,46 +12,46 @@ import type { Wire, WireHandler } from "../wire.ts";
 import { accessOptions, type NatsAccess, secretHint } from "./access.ts";
 
 export interface NatsOptions extends NatsAccess {
-  /** `nats://host:port` or `tls://…`; several are servers of one NATS cluster, no others of which are used. */
+  /** `nats://host:port` or `tls://…` URLs of one NATS cluster. Servers that the cluster advertises are not used. */
   readonly servers: readonly string[];
   /** Shown in the server's monitoring. */
   readonly name: string;
   readonly logger: Logger;
-  /** How long the first connect is tried; default: until `signal` ends it. */
+  /** How long to retry the first connect. By default it is retried until `signal` aborts. */
   readonly timeoutMs?: number;
-  /** Gives up the first connect. */
+  /** Aborts the first connect. */
   readonly signal?: AbortSignal;
-  /** Called for each message and subscription that the servers do not allow this login. */
+  /** Called for each publish or subscription that the server's permissions deny. */
   readonly onDenied?: () => void;
 }
 
 const dialTimeoutMs = 2_000;
 const retryEveryMs = 100;
 const closeFlushMs = 500;
-/** Between two lines in the log about errors: each publish that is not allowed is one, ms. */
+/** Minimum interval between error log lines. Every denied publish raises an error. */
 const errorLogEveryMs = 1_000;
-/** Less would cut every packet into crumbs. */
+/** A smaller `max_payload` would fragment packets excessively. */
 const maxPayloadBytesMin = 16 * 1024;
 
 /**
- * Connects to NATS, once per call; every wire is a connection of its own. The first connect is retried until it
- * succeeds, is given up, or fails for a reason that stays; after that the client reconnects by itself for ever.
- * @throws Error that says why, in one line
+ * Opens a new NATS connection. The first connect is retried until it succeeds, is aborted, times out or fails
+ * permanently. After that, the client reconnects automatically without limit.
+ * @throws Error with a one-line reason
  */
 export async function connectNats(options: NatsOptions): Promise<Wire> {
   const { servers, logger, signal } = options;
   const client = connectionOptions(options);
-  const giveUpMs = performance.now() + (options.timeoutMs ?? Number.POSITIVE_INFINITY);
+  const deadlineMs = performance.now() + (options.timeoutMs ?? Number.POSITIVE_INFINITY);
   for (let tries = 1; ; tries++) {
     try {
       signal?.throwIfAborted();
       return wireOf(await connect(client), options);
     } catch (error) {
-      const refusal = refusalOf(error, options);
-      const over = signal?.aborted === true || performance.now() + retryEveryMs >= giveUpMs;
-      if (refusal !== undefined || over) {
-        const why = refusal ?? (error instanceof Error ? error.message : String(error));
-        throw new Error(`no connection to NATS at ${servers.join(", ")}: ${why}`, { cause: error });
+      const permanent = permanentFailureOf(error, options);
+      const isExpired = signal?.aborted === true || performance.now() + retryEveryMs >= deadlineMs;
+      if (permanent !== undefined || isExpired) {
+        const reason = permanent ?? (error instanceof Error ? error.message : String(error));
+        throw new Error(`no connection to NATS at ${servers.join(", ")}: ${reason}`, { cause: error });
       }
       if (tries === 1) logger.warn({ err: error, servers }, "NATS is not reachable yet; retrying");
     }
@@ -59,10 +59,10 @@ export async function connectNats(options: NatsOptions): Promise<Wire> {
   }
 }
 
-/** Why trying again would not help; undefined: it may. */
-function refusalOf(error: unknown, { login }: NatsAccess): string | undefined {
+/** Describes an error that a retry cannot fix. Returns undefined for a transient error. */
+function permanentFailureOf(error: unknown, { login }: NatsAccess): string | undefined {
   if (!(error instanceof Error)) return undefined;
-  // A timeout is one of these errors, too: a busy machine's, which may pass.
+  // An authentication timeout is also an `AuthorizationError`, but on a busy machine it is transient.
   if (error instanceof errors.AuthorizationError && /violation/i.test(error.message)) {
     return login === undefined
       ? "the server requires authentication"
@@ -70,12 +70,12 @@ function refusalOf(error: unknown, { login }: NatsAccess): string | undefined {
   }
   const { message, cause = error } = error;
   const code = typeof cause === "object" && cause !== null && "code" in cause ? cause.code : "";
-  const stays = /CERT|^UNABLE_TO|^ERR_(?:TLS|SSL|OSSL)|support 'tls'/.test(`${code} ${message}`);
-  return stays ? `TLS: ${message}` : undefined;
+  const isPermanent = /CERT|^UNABLE_TO|^ERR_(?:TLS|SSL|OSSL)|support 'tls'/.test(`${code} ${message}`);
+  return isPermanent ? `TLS: ${message}` : undefined;
 }
 
 async function wireOf(connection: NatsConnection, options: NatsOptions): Promise<Wire> {
-  // The client has forgotten those that did not answer its first connect.
+  // Restore the servers that the client removed because they did not respond to the first connect.
   connection.setServers([...options.servers]);
   const maxPayloadBytes = connection.info?.max_payload ?? 0;
   if (maxPayloadBytes >= maxPayloadBytesMin) return new NatsWire(connection, options, maxPayloadBytes);
@@ -86,8 +86,9 @@ async function wireOf(connection: NatsConnection, options: NatsOptions): Promise
 }
 
 /**
- * Quick to notice and to come back: the client's defaults take seconds to minutes. Authorization errors do
- * not end the reconnecting, or a server that starts with an old configuration would silence a node for good.
+ * Options for fast failure detection and reconnects; the client's defaults take seconds to minutes. Authorization
+ * errors do not stop the reconnects, because a server that starts with an outdated configuration would otherwise cut a
+ * node off permanently.
  */
 function connectionOptions(options: NatsOptions): ConnectionOptions {
   return {
@@ -99,9 +100,9 @@ function connectionOptions(options: NatsOptions): ConnectionOptions {
     reconnectJitterTLS: 50,
     maxReconnectAttempts: -1,
     ignoreAuthErrorAbort: true,
-    // Servers that name each other would be tried in turn for ever, and a first connect never told as failed.
+    // With servers that advertise each other, the client would cycle forever and never report a failed first connect.
     ignoreClusterUpdates: true,
-    // By itself the client would first go back to the server that it has just lost.
+    // By default the client would first retry the server that it has just lost.
     reconnectToServer: leastRecentlyTried,
     pingInterval: 1_000,
     maxPingOut: 2,
@@ -117,10 +118,10 @@ function leastRecentlyTried(servers: readonly Server[]): Server | null {
 }
 
 /**
- * Cuts the connection to a server that answers no more pings. The client by itself waits until the server has taken all
- * that was sent, which one that hangs never does.
+ * Force-closes the connection to a server that no longer responds to pings. The client would wait for its send buffer
+ * to drain, which never happens with a hung server.
  */
-function cut(connection: NatsConnection): void {
+function forceClose(connection: NatsConnection): void {
   if (!(connection instanceof NatsConnectionImpl)) return;
   void connection.protocol.transport.close(new Error("the NATS server does not respond to pings"));
 }
@@ -175,7 +176,7 @@ class NatsWire implements Wire {
   subscribe(subject: string, handler: WireHandler): () => void {
     const subscription = this.#connection.subscribe(subject, {
       callback: (error, message) => {
-        // An exception that left here would stop the client's reader, in silence, until its ping timer.
+        // An escaping exception would silently stop the client's reader until its ping timer fires.
         try {
           if (error !== null) this.#logger.warn({ err: error, subject }, "a NATS subscription failed");
           else handler(message.subject, message.data, message.headers?.code === 503);
@@ -200,7 +201,7 @@ class NatsWire implements Wire {
     if (this.#connected) {
       const stop = new AbortController();
       const flushed = connection.flush().catch(() => undefined);
-      // A server that does not answer must not hold up a stop.
+      // An unresponsive server must not delay shutdown.
       const late = delay(closeFlushMs, undefined, { signal: stop.signal }).catch(() => undefined);
       await Promise.race([flushed, late]);
       stop.abort();
@@ -214,7 +215,7 @@ class NatsWire implements Wire {
     for await (const status of this.#connection.status()) {
       if (status.type === "disconnect") this.#setConnected(false);
       else if (status.type === "reconnect") this.#setConnected(true);
-      else if (status.type === "staleConnection") cut(this.#connection);
+      else if (status.type === "staleConnection") forceClose(this.#connection);
       else if (status.type === "error") this.#onError(status.error);
     }
   }

@@ -31,7 +31,7 @@ function listens(port: number): Promise<boolean> {
   });
 }
 
-it("starts, is killed, comes back on its port, and stops", async () => {
+it("starts, is killed, restarts on the same port, and stops", async () => {
   const storeDir = mkdtempSync(join(tmpdir(), "kvorum-nats-test-"));
   const server = await startNatsServer({ storeDir });
   const first = server.pid ?? 0;
@@ -48,13 +48,13 @@ it("starts, is killed, comes back on its port, and stops", async () => {
   rmSync(storeDir, { recursive: true });
 });
 
-it("refuses a port that is taken", async () => {
+it("rejects a port that is in use", async () => {
   const server = await startNatsServer();
   await expect(startNatsServer({ port: server.port })).rejects.toThrow("already");
   await server.stop();
 });
 
-/** The module as a process of its own can load it, without anybody to take its types away. */
+/** Compiles the module to JavaScript, so that a child process can load it. */
 function compiled(): string {
   const directory = mkdtempSync(join(tmpdir(), "kvorum-nats-test-"));
   writeFileSync(join(directory, "package.json"), '{ "type": "module" }');
@@ -74,7 +74,7 @@ function compiled(): string {
   return directory;
 }
 
-it("R35: ends when the process that started it is gone, even by kill -9", async () => {
+it("R35: exits when its parent process dies, even by kill -9", async () => {
   const script = `
     import("./server.js").then(async ({ startNatsServer }) => {
       const server = await startNatsServer({ storeDir: process.cwd() });

@@ -6,35 +6,35 @@ import { delimiter, join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 
 export interface NatsServerOptions {
-  /** TCP port on the loopback; default: a free one. */
+  /** TCP port on the loopback interface. Defaults to a free port. */
   readonly port?: number;
-  /** Where its configuration and log lie; default: a temporary directory, removed at `stop`. */
+  /** Directory for the configuration and the log. Defaults to a temporary directory that `stop` removes. */
   readonly storeDir?: string;
-  /** What the server keeps for a slow connection before it cuts it; default 256 MiB. */
+  /** The server's `max_pending`: it disconnects a slow consumer beyond this backlog. Defaults to 256 MiB. */
   readonly maxPendingBytes?: number;
   /** Largest message; the server's default is 1 MiB. */
   readonly maxPayloadBytes?: number;
-  /** More of its configuration: TLS, and who may come in; by default everybody on this machine may. */
+  /** Additional configuration, such as TLS and authorization. By default every local process may connect. */
   readonly configuration?: string;
 }
 
-/** A nats-server of our own, on the loopback only. */
+/** A nats-server child process that listens on the loopback interface only. */
 export interface NatsServer {
   readonly port: number;
   readonly url: string;
-  /** Of the running process; undefined while it is killed. */
+  /** Undefined while the server is not running. */
   readonly pid: number | undefined;
-  /** `kill -9`. Resolves once the process is gone. */
+  /** Sends SIGKILL and resolves once the process has exited. */
   kill(): Promise<void>;
-  /** SIGSTOP: it hangs, and its connections with it, until SIGCONT. */
+  /** SIGSTOP freezes the server and its connections until SIGCONT. */
   signal(signal: "SIGSTOP" | "SIGCONT"): void;
-  /** Starts it again, on the same port, after `kill`. Resolves once it listens. */
+  /** Restarts the server on the same port after `kill`. Resolves once it listens. */
   restart(): Promise<void>;
-  /** Stops it and removes its temporary files. */
+  /** Stops the server and removes its temporary files. */
   stop(): Promise<void>;
 }
 
-/** @returns the path of the nats-server program; undefined when there is none */
+/** Returns the path of the nats-server executable, or undefined if it is not installed. */
 export function findNatsServer(): string | undefined {
   const folders = (process.env["PATH"] ?? "").split(delimiter);
   for (const folder of [...folders, "/usr/sbin", "/usr/local/bin", "/usr/local/sbin"]) {
@@ -44,31 +44,30 @@ export function findNatsServer(): string | undefined {
       accessSync(path, constants.X_OK);
       return path;
     } catch {
-      // Not here.
+      // Try the next folder.
     }
   }
   return undefined;
 }
 
 /**
- * Starts a nats-server for development and tests. It has a process group of its own, so that a Ctrl-C in
- * the terminal does not reach it before the nodes (R35), and does not outlive this process, however that
- * ends.
- * @throws Error when there is no nats-server program, or it does not come up
+ * Starts a nats-server for development and tests. The server runs in its own process group, so that Ctrl-C in the
+ * terminal does not stop it before the nodes (R35). It never outlives this process, however this process exits.
+ * @throws Error if nats-server is not installed or fails to start
  */
 export async function startNatsServer(options: NatsServerOptions = {}): Promise<NatsServer> {
-  const program = findNatsServer();
-  if (program === undefined) {
+  const executable = findNatsServer();
+  if (executable === undefined) {
     throw new Error("nats-server was not found: install it (Debian: apt-get install nats-server)");
   }
   const port = options.port ?? (await freePort());
   const directory = options.storeDir ?? mkdtempSync(join(tmpdir(), "kvorum-nats-"));
   const configPath = join(directory, "nats-server.conf");
-  // An older one may be there for others to read, and would stay so.
+  // An existing file may be readable by other users, and overwriting it would keep its mode.
   rmSync(configPath, { force: true });
   writeFileSync(configPath, configuration(port, directory, options), { mode: 0o600 });
   const temporary = options.storeDir === undefined ? directory : undefined;
-  const server = new OwnNatsServer(program, configPath, port, temporary);
+  const server = new NatsServerProcess(executable, configPath, port, temporary);
   try {
     await server.restart();
   } catch (error) {
@@ -91,17 +90,17 @@ function configuration(port: number, directory: string, options: NatsServerOptio
   return `${lines.join("\n")}\n`;
 }
 
-class OwnNatsServer implements NatsServer {
+class NatsServerProcess implements NatsServer {
   readonly port: number;
   readonly url: string;
-  readonly #program: string;
+  readonly #executable: string;
   readonly #configPath: string;
   readonly #temporary: string | undefined;
   #child: ChildProcess | undefined;
   #watchdog: ChildProcess | undefined;
 
-  constructor(program: string, configPath: string, port: number, temporary: string | undefined) {
-    this.#program = program;
+  constructor(executable: string, configPath: string, port: number, temporary: string | undefined) {
+    this.#executable = executable;
     this.#configPath = configPath;
     this.port = port;
     this.url = `nats://127.0.0.1:${port}`;
@@ -115,12 +114,12 @@ class OwnNatsServer implements NatsServer {
   async restart(): Promise<void> {
     if (this.#child !== undefined) return;
     if (await listens(this.port)) throw new Error(`port ${this.port} is already in use`);
-    // It shares the machine with the nodes: more than one thread at work wakes the others for nothing (Go's scheduler).
+    // The server shares the machine with the nodes. With more threads, Go's scheduler wastes CPU on wake-ups.
     const env = { GOMAXPROCS: "1", ...process.env };
-    const child = spawn(this.#program, ["-c", this.#configPath], { detached: true, stdio: "ignore", env });
+    const child = spawn(this.#executable, ["-c", this.#configPath], { detached: true, stdio: "ignore", env });
     this.#child = child;
     child.unref();
-    this.#watchdog = child.pid === undefined ? undefined : watch(child.pid);
+    this.#watchdog = child.pid === undefined ? undefined : startWatchdog(child.pid);
     let failure: string | undefined;
     child.once("error", (error) => {
       failure = error.message;
@@ -140,7 +139,7 @@ class OwnNatsServer implements NatsServer {
   }
 
   kill(): Promise<void> {
-    return this.#end("SIGKILL");
+    return this.#terminate("SIGKILL");
   }
 
   signal(signal: "SIGSTOP" | "SIGCONT"): void {
@@ -148,28 +147,28 @@ class OwnNatsServer implements NatsServer {
   }
 
   async stop(): Promise<void> {
-    await this.#end("SIGTERM");
+    await this.#terminate("SIGTERM");
     if (this.#temporary !== undefined) rmSync(this.#temporary, { recursive: true, force: true });
   }
 
-  async #end(signal: NodeJS.Signals): Promise<void> {
+  async #terminate(signal: NodeJS.Signals): Promise<void> {
     const child = this.#child;
     if (child === undefined || child.exitCode !== null || child.signalCode !== null) return;
-    const gone = new Promise((resolve) => child.once("exit", resolve));
+    const exited = new Promise((resolve) => child.once("exit", resolve));
     child.kill(signal);
     const stop = new AbortController();
     const late = delay(3_000, "late", { signal: stop.signal }).catch(() => undefined);
-    if ((await Promise.race([gone, late])) === "late") child.kill("SIGKILL");
+    if ((await Promise.race([exited, late])) === "late") child.kill("SIGKILL");
     stop.abort();
-    await gone;
+    await exited;
   }
 }
 
 /**
- * A process that waits for the end of its input, which comes when this process is gone, even by `kill -9`,
- * and then kills the server: nobody else would.
+ * Starts a watchdog process that kills the server when its stdin closes. That happens when this process exits, even by
+ * `kill -9`.
  */
-function watch(pid: number): ChildProcess {
+function startWatchdog(pid: number): ChildProcess {
   const watchdog = spawn("/bin/sh", ["-c", `cat >/dev/null; kill -9 ${pid}`], {
     detached: true,
     stdio: ["pipe", "ignore", "ignore"],
@@ -192,7 +191,7 @@ function listens(port: number): Promise<boolean> {
   });
 }
 
-/** A port nobody has now; somebody else may still take it before it is used. */
+/** Returns a port that is free now. Another process may still bind it before the caller does. */
 export function freePort(): Promise<number> {
   return new Promise((resolve, reject) => {
     const probe = createServer();

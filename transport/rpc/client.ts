@@ -2,13 +2,13 @@ import type { Address } from "#proto";
 import type { Clock, Logger } from "#runtime";
 import type { Transport } from "../transport.ts";
 import {
+  FrameWriter,
+  frameCode,
+  frameEnd,
+  frameHeaderBytes,
+  frameId,
+  framesMax,
   messageBytesMax,
-  RowWriter,
-  rowCode,
-  rowEnd,
-  rowHeadBytes,
-  rowNumber,
-  rowsMax,
   status,
   tagBytes,
 } from "./frames.ts";
@@ -16,10 +16,10 @@ import type { Request } from "./request.ts";
 import { RequestTable } from "./request-table.ts";
 import type { RpcFailure, RpcStats } from "./stats.ts";
 
-/** What waits for the next flush to one address. */
-interface Lane {
+/** The requests to one address that wait for the next flush. */
+interface Batch {
   readonly to: Address;
-  readonly rows: RowWriter;
+  readonly frames: FrameWriter;
 }
 
 export interface RpcClientOptions {
@@ -31,68 +31,69 @@ export interface RpcClientOptions {
 }
 
 /**
- * The asking side of `Rpc`: all that goes to one address between two flushes is one message. Nothing is sent
- * again, and nothing times out here: a request's deadline is its maker's.
+ * The client side of `Rpc`. Batches all requests to one address between two flushes into one message. It neither
+ * retries nor times out: the caller enforces its own deadline.
  */
 export class RpcClient {
   readonly #options: RpcClientOptions;
-  readonly #wantFlush: () => void;
+  readonly #scheduleFlush: () => void;
   readonly #requests = new RequestTable();
-  readonly #lanes = new Map<Address, Lane>();
-  #open: Lane[] = [];
+  readonly #batches = new Map<Address, Batch>();
+  #unflushed: Batch[] = [];
 
   constructor(options: RpcClientOptions) {
     this.#options = options;
-    this.#wantFlush = options.transport.onFlush(() => this.#flush());
+    this.#scheduleFlush = options.transport.onFlush(() => this.#flush());
   }
 
   get pending(): number {
     return this.#requests.size;
   }
 
-  /** @param bytes - of the body, roughly, where it may be large */
+  /** @param bytes - the approximate size of the body, if it may be large */
   send(to: Address, method: number, request: Request, bytes = 0): void {
     this.#options.stats.calls++;
-    let lane = this.#lanes.get(to);
-    if (lane === undefined) {
-      lane = { to, rows: new RowWriter(this.#options.tag) };
-      this.#lanes.set(to, lane);
+    let batch = this.#batches.get(to);
+    if (batch === undefined) {
+      batch = { to, frames: new FrameWriter(this.#options.tag) };
+      this.#batches.set(to, batch);
     }
-    if (lane.rows.length + bytes > messageBytesMax) this.#handOver(lane);
-    if (lane.rows.length === 0) {
-      this.#open.push(lane);
-      this.#wantFlush();
+    if (batch.frames.length + bytes > messageBytesMax) this.#sendBatch(batch);
+    if (batch.frames.length === 0) {
+      this.#unflushed.push(batch);
+      this.#scheduleFlush();
     }
     request.to = to;
-    request.write(lane.rows.begin(this.#requests.add(request), method));
+    request.write(batch.frames.begin(this.#requests.add(request), method));
   }
 
-  /** The request hears nothing more. */
+  /** Cancels a request: none of its callbacks will run. */
   forget(request: Request): boolean {
     return this.#requests.remove(request);
   }
 
-  /** Fails what is under way to these addresses. */
-  failAll(reason: RpcFailure, which: (to: Address) => boolean): void {
-    for (const request of this.#requests.filter(({ to }) => which(to))) this.fail(request, reason, true);
-    for (const [to, { rows }] of this.#lanes) if (which(to) && rows.length === 0) this.#lanes.delete(to);
+  /** Fails all requests in flight to the matching addresses. */
+  failAll(reason: RpcFailure, matches: (to: Address) => boolean): void {
+    for (const request of this.#requests.filter(({ to }) => matches(to))) this.fail(request, reason, true);
+    for (const [to, { frames }] of this.#batches)
+      if (matches(to) && frames.length === 0) this.#batches.delete(to);
   }
 
-  /** Hands each answer of a message to whose it is. @returns false when it is malformed */
+  /** Dispatches each response in a message to its request. Returns false if the message is malformed. */
   onMessage(from: Address, message: Uint8Array): boolean {
     let at = tagBytes;
     for (let count = 0; at < message.length; count++) {
-      const end = rowEnd(message, at);
-      if (end === 0 || count === rowsMax) return false;
-      const request = this.#requests.get(rowNumber(message, at));
+      const end = frameEnd(message, at);
+      if (end === 0 || count === framesMax) return false;
+      const request = this.#requests.get(frameId(message, at));
       if (request === undefined || request.to !== from) this.#options.stats.unknownResponses++;
-      else this.#answer(request, rowCode(message, at), message, at + rowHeadBytes, end);
+      else this.#complete(request, frameCode(message, at), message, at + frameHeaderBytes, end);
       at = end;
     }
     return true;
   }
 
-  #answer(request: Request, code: number, message: Uint8Array, start: number, end: number): void {
+  #complete(request: Request, code: number, message: Uint8Array, start: number, end: number): void {
     if (code === status.busy || code === status.unserved) {
       this.fail(request, code === status.busy ? "too_busy" : "unreachable", true);
       return;
@@ -110,7 +111,7 @@ export class RpcClient {
     }
   }
 
-  /** Ends a request that is still under way. */
+  /** Fails a request, unless it has already completed. */
   fail(request: Request, reason: RpcFailure, sent: boolean): void {
     if (!this.forget(request)) return;
     this.#options.stats.failed[reason]++;
@@ -122,21 +123,21 @@ export class RpcClient {
   }
 
   #flush(): void {
-    const lanes = this.#open;
-    if (lanes.length === 0) return;
-    this.#open = [];
-    for (const lane of lanes) this.#handOver(lane);
+    const batches = this.#unflushed;
+    if (batches.length === 0) return;
+    this.#unflushed = [];
+    for (const batch of batches) this.#sendBatch(batch);
   }
 
-  #handOver({ to, rows }: Lane): void {
-    if (rows.length === 0) return;
-    const message = rows.take();
+  #sendBatch({ to, frames }: Batch): void {
+    if (frames.length === 0) return;
+    const message = frames.take();
     const sent = this.#options.transport.send(to, "request", message);
     if (sent === "queued") return;
     const reason = sent === "window_full" ? "too_busy" : sent;
     this.#options.clock.soon(() => {
-      for (let at = tagBytes; at < message.length; at = rowEnd(message, at)) {
-        const request = this.#requests.get(rowNumber(message, at));
+      for (let at = tagBytes; at < message.length; at = frameEnd(message, at)) {
+        const request = this.#requests.get(frameId(message, at));
         if (request !== undefined) this.fail(request, reason, false);
       }
     });

@@ -2,68 +2,69 @@ import { ByteWriter, readU16, readU32 } from "#proto";
 import { fnv1aText } from "#runtime";
 
 /**
- * The messages of `Rpc`, by hand since every user's request is a row of one. Little-endian:
+ * The layout of an RPC message, encoded by hand because every user request is a frame in one. Numbers are
+ * little-endian.
  *
- *     u32 tag of the asking process's boot id | rows, each u32 number | u16 code | u32 length | body
+ * `u32 tag of the caller's boot id | frames, each: u32 request id | u16 code | u32 length | body`
  *
- * The number is the request's; its answer carries it back. On the channel `request` the code is the method, on
- * `response` it is one of `status`.
+ * A response carries the id of its request. On the `request` channel the code is the method; on `response` it is a
+ * `status`.
  */
 export const tagBytes = 4;
-export const rowHeadBytes = 10;
+export const frameHeaderBytes = 10;
 
-/** Rows are added to a message up to this size; a larger row goes alone. */
+/** Frames are added to a message up to this size. A larger frame gets its own message. */
 export const messageBytesMax: number = 16 * 1024;
-/** More rows than that holds, and one: what has more was not written here, and is not worked through (R40). */
-export const rowsMax: number = Math.ceil(messageBytesMax / rowHeadBytes) + 1;
+/** More frames than a valid message can hold. Processing stops at this limit (R40). */
+export const framesMax: number = Math.ceil(messageBytesMax / frameHeaderBytes) + 1;
 
 export const status = {
   served: 0,
-  /** Nobody serves the method there. */
+  /** The peer has no handler for the method. */
   unserved: 1,
-  /** Served, and the answer found no room on the way back. */
+  /** The request was served, but the response was dropped because the peer's response queue was full. */
   busy: 2,
 } as const;
 
-export const rowNumber = (message: Uint8Array, at: number): number => readU32(message, at);
-export const rowCode = (message: Uint8Array, at: number): number => readU16(message, at + 4);
+export const frameId = (message: Uint8Array, at: number): number => readU32(message, at);
+export const frameCode = (message: Uint8Array, at: number): number => readU16(message, at + 4);
 
-/** Where the row at `at` ends; 0 when the message ends before it does. */
-export function rowEnd(message: Uint8Array, at: number): number {
-  if (message.length - at < rowHeadBytes) return 0;
-  const end = at + rowHeadBytes + readU32(message, at + 6);
+/** Returns the end offset of the frame at `at`, or 0 if the frame is truncated. */
+export function frameEnd(message: Uint8Array, at: number): number {
+  if (message.length - at < frameHeaderBytes) return 0;
+  const end = at + frameHeaderBytes + readU32(message, at + 6);
   return end <= message.length ? end : 0;
 }
 
-/** The rows of a message that is being written. */
-export class RowWriter {
+/** Builds an RPC message frame by frame. */
+export class FrameWriter {
   readonly #tag: number;
   readonly #bytes: ByteWriter = new ByteWriter();
-  /** Where the length of the row being written stands; 0 between rows. */
+  /** Offset of the length field of the open frame; 0 if no frame is open. */
   #lengthAt = 0;
 
   constructor(tag: number) {
     this.#tag = tag;
   }
 
-  /** Bytes so far; 0 without a row. */
+  /** Bytes written so far; 0 before the first frame. */
   get length(): number {
     return this.#bytes.length;
   }
 
-  /** Begins a row. @returns where its body goes, until the next `begin` or `take` */
-  begin(number: number, code: number): ByteWriter {
+  /** Starts a frame. Returns the writer for its body, valid until the next `begin` or `take`. */
+  begin(id: number, code: number): ByteWriter {
     const bytes = this.#bytes;
     this.#end();
     if (bytes.length === 0) bytes.u32(this.#tag);
-    bytes.u32(number);
+    bytes.u32(id);
     bytes.u16(code);
     this.#lengthAt = bytes.length;
     bytes.u32(0);
     return bytes;
   }
 
-  /** The message; the next row begins another. */
+  /** Returns the finished message. The next frame starts a new one. */
   take(): Uint8Array {
     this.#end();
     return this.#bytes.take();
@@ -76,7 +77,7 @@ export class RowWriter {
   }
 }
 
-/** FNV-1a: 32 bits that differ between two processes of a node, but for one case in four billion. */
+/** A 32-bit hash of the boot id. Two processes of a node collide with a probability of one in four billion. */
 export function tagOf(boot: string): number {
   return fnv1aText(boot);
 }

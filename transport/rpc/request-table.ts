@@ -1,17 +1,17 @@
 import type { Request } from "./request.ts";
 
-const firstSlots = 1024;
+const initialSlots = 1024;
 
 /**
- * Requests under way, by numbers that none before them had.
+ * The requests in flight, indexed by ids that increase and wrap at 2^32.
  *
- * Not a `Map`: one that is filled and emptied all the time gets a new table every so often, and V8 has each old table
- * point to the next, for iterators. Once one of them had grown old, it kept all later ones alive, with the requests that
- * were in them: a third of all that a read allocates was copied twice and kept to the next full collection.
+ * This is an array because a `Map` leaks here. V8 regularly replaces the table of a `Map` with constant churn, and
+ * links each old table to its successor for the sake of iterators. Once one table is promoted to the old generation, it
+ * keeps all later tables and their requests alive until the next full collection.
  */
 export class RequestTable {
-  /** A request is at its number, modulo their count: a power of two. */
-  #slots: (Request | undefined)[] = emptySlots(firstSlots);
+  /** A request is stored at its id modulo the length, which is a power of two. */
+  #slots: (Request | undefined)[] = emptySlots(initialSlots);
   #last = 0;
   #size = 0;
 
@@ -19,49 +19,48 @@ export class RequestTable {
     return this.#size;
   }
 
-  /** Numbers the request. */
+  /** Assigns an id to the request and stores it. */
   add(request: Request): number {
     if (2 * this.#size >= this.#slots.length) this.#grow();
-    let number = this.#last;
-    do number = (number + 1) >>> 0;
-    while (number === 0 || this.#slots[this.#slotOf(number)] !== undefined);
-    this.#last = number;
+    let id = this.#last;
+    do id = (id + 1) >>> 0;
+    while (id === 0 || this.#slots[this.#slotOf(id)] !== undefined);
+    this.#last = id;
     this.#size += 1;
-    request.number = number;
-    this.#slots[this.#slotOf(number)] = request;
-    return number;
+    request.id = id;
+    this.#slots[this.#slotOf(id)] = request;
+    return id;
   }
 
-  get(number: number): Request | undefined {
-    const request = this.#slots[this.#slotOf(number)];
-    return request?.number === number ? request : undefined;
+  get(id: number): Request | undefined {
+    const request = this.#slots[this.#slotOf(id)];
+    return request?.id === id ? request : undefined;
   }
 
-  /** @returns false: it is not under way */
+  /** @returns false if the request is not in flight */
   remove(request: Request): boolean {
-    const { number } = request;
-    if (number === 0) return false;
-    request.number = 0;
+    const { id } = request;
+    if (id === 0) return false;
+    request.id = 0;
     this.#size -= 1;
-    this.#slots[this.#slotOf(number)] = undefined;
+    this.#slots[this.#slotOf(id)] = undefined;
     return true;
   }
 
-  /** Those for which `which` holds, in the order of their numbers. */
-  filter(which: (request: Request) => boolean): Request[] {
-    const found = this.#slots.filter((request) => request !== undefined && which(request)) as Request[];
-    return found.sort((a, b) => a.number - b.number);
+  /** Returns the matching requests in id order. */
+  filter(matches: (request: Request) => boolean): Request[] {
+    const found = this.#slots.filter((request) => request !== undefined && matches(request)) as Request[];
+    return found.sort((a, b) => a.id - b.id);
   }
 
-  #slotOf(number: number): number {
-    return number & (this.#slots.length - 1);
+  #slotOf(id: number): number {
+    return id & (this.#slots.length - 1);
   }
 
   #grow(): void {
     const before = this.#slots;
     this.#slots = emptySlots(2 * before.length);
-    for (const request of before)
-      if (request !== undefined) this.#slots[this.#slotOf(request.number)] = request;
+    for (const request of before) if (request !== undefined) this.#slots[this.#slotOf(request.id)] = request;
   }
 }
 

@@ -2,21 +2,19 @@ import type { Address, ByteWriter } from "#proto";
 import type { RpcFailure } from "./stats.ts";
 
 /**
- * A request under way, made and kept by who asks: one object, no closures. It hears of exactly one end, never
- * before `Rpc.send` returns; nothing more once it was forgotten.
+ * A request in flight. The caller allocates this one object and needs no closures. Exactly one of `onResponse` and
+ * `onFailure` runs, never before `Rpc.send` returns, unless `Rpc.forget` cancels the request first.
  */
 export abstract class Request {
-  /** @internal 0 while it is not under way. */
-  number = 0;
+  /** @internal 0 while the request is not in flight. */
+  id = 0;
   /** @internal */
   to: Address = "";
 
-  /** Writes the body, while `Rpc.send` runs. */
+  /** Writes the body. Called synchronously by `Rpc.send`. */
   abstract write(body: ByteWriter): void;
-  /** A part of a stream; `answered` or `failed` ends it. */
-  part(_message: Uint8Array, _start: number, _end: number): void {}
-  /** The answer's body is `message` from `start` to `end`; it may pin a larger buffer. */
+  /** The response body is `message` from `start` to `end`. It may pin a larger buffer. */
   abstract answered(message: Uint8Array, start: number, end: number): void;
-  /** @param sent - false only when it certainly never left this process */
+  /** @param sent - false only if the request certainly never left this process */
   abstract failed(reason: RpcFailure, sent: boolean): void;
 }

@@ -1,59 +1,59 @@
 import type { Address } from "#proto";
 import type { SendResult, Transport } from "../transport.ts";
 
-/** What all full windows together may hold back, bytes; as much as a router lets its own requests take. */
-const heldBytesMax = 64 * 1024 * 1024;
+/** Limit of queued responses over all destinations. It equals a router's memory limit for its own requests. */
+const queuedBytesMax = 64 * 1024 * 1024;
 
 /**
- * Answers on their way out. One that meets a full window (R28) waits for it: its request has taken effect, and
- * who asked has no other way to hear of it but a deadline. Each goes at most once, in the order of answering.
+ * Sends responses, and queues those that meet a full window (R28). Dropping them would leave the caller waiting until
+ * its deadline for a request that has already taken effect. Each response is sent at most once, in order.
  */
-export class Answers {
+export class ResponseQueue {
   readonly #transport: Transport;
-  readonly #held = new Map<Address, Uint8Array[]>();
-  #heldBytes = 0;
+  readonly #queues = new Map<Address, Uint8Array[]>();
+  #queuedBytes = 0;
 
   constructor(transport: Transport) {
     this.#transport = transport;
-    // Windows open by packets that come in.
+    // Only an incoming packet can open a window.
     transport.onBurstEnd(() => this.#drain());
   }
 
-  /** @returns `window_full` only when too much is held already: nothing was kept */
-  send(to: Address, answer: Uint8Array): SendResult {
-    const waiting = this.#held.get(to);
+  /** Returns `window_full` only if the queue itself is full; the response is then dropped. */
+  send(to: Address, response: Uint8Array): SendResult {
+    const waiting = this.#queues.get(to);
     if (waiting === undefined) {
-      const sent = this.#transport.send(to, "response", answer);
+      const sent = this.#transport.send(to, "response", response);
       if (sent !== "window_full") return sent;
     }
-    if (this.#heldBytes + answer.length > heldBytesMax) return "window_full";
-    this.#heldBytes += answer.length;
-    if (waiting === undefined) this.#held.set(to, [answer]);
-    else waiting.push(answer);
+    if (this.#queuedBytes + response.length > queuedBytesMax) return "window_full";
+    this.#queuedBytes += response.length;
+    if (waiting === undefined) this.#queues.set(to, [response]);
+    else waiting.push(response);
     return "queued";
   }
 
-  /** Nobody waits any more for what is held for these. @returns how many answers that were */
-  forget(which: (to: Address) => boolean): number {
+  /** Drops the queued responses to the matching addresses and returns their number. */
+  forget(matches: (to: Address) => boolean): number {
     let lost = 0;
-    for (const [to, waiting] of this.#held) {
-      if (!which(to)) continue;
-      this.#held.delete(to);
+    for (const [to, waiting] of this.#queues) {
+      if (!matches(to)) continue;
+      this.#queues.delete(to);
       lost += waiting.length;
-      for (const { length } of waiting) this.#heldBytes -= length;
+      for (const { length } of waiting) this.#queuedBytes -= length;
     }
     return lost;
   }
 
   #drain(): void {
-    for (const [to, waiting] of this.#held) {
+    for (const [to, waiting] of this.#queues) {
       let sent = 0;
-      for (const answer of waiting) {
-        if (this.#transport.send(to, "response", answer) === "window_full") break;
-        this.#heldBytes -= answer.length;
+      for (const response of waiting) {
+        if (this.#transport.send(to, "response", response) === "window_full") break;
+        this.#queuedBytes -= response.length;
         sent += 1;
       }
-      if (sent === waiting.length) this.#held.delete(to);
+      if (sent === waiting.length) this.#queues.delete(to);
       else waiting.splice(0, sent);
     }
   }

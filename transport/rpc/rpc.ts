@@ -10,33 +10,33 @@ import { emptyRpcStats, type RpcFailure, type RpcStats } from "./stats.ts";
 export type RpcResult =
   /** `body` is a view that may pin a larger buffer. */
   | { readonly ok: true; readonly body: Uint8Array }
-  /** `sent: false` only when the request certainly never left this process. */
+  /** `sent` is false only if the request certainly never left this process. */
   | { readonly ok: false; readonly reason: RpcFailure; readonly sent: boolean };
 
 /**
- * Answers one request. `reply` may be called later, once; without it the caller times out. A view in
- * `body` may pin a larger buffer: copy what is kept.
+ * Handles one request. The handler may call `reply` later, once; if it never does, the caller times out. `body` is a
+ * view that may pin a larger buffer, so copy what you retain.
  */
 export type RpcHandler = (from: Sender, body: Uint8Array, reply: (body: Uint8Array) => void) => void;
 
 export interface RpcOptions {
   readonly transport: Transport;
-  /** Of this process: part of each message, so that an answer to an earlier process is none to this one. */
+  /** The boot id of this process. Each message carries its hash, so that responses to an earlier process are ignored. */
   readonly boot: BootId;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
 const bootsMax = 4_096;
-/** Between two lines in the log about what cannot be read, ms. */
+/** Minimum interval between log lines about malformed messages. */
 const malformedLogEveryMs = 1_000;
 
 /**
- * Requests and their answers over a `Transport`, with correlation numbers of our own. At most once: nothing is
- * sent again by itself. What goes to one address between two flushes leaves as one message.
+ * Request-response messaging over a `Transport`, correlated by request id. Delivery is at most once: nothing is retried
+ * automatically. All requests to one address between two flushes share one message.
  *
- * Two ways lead through it. `send` and `receive` cost next to nothing a request: users' reads and writes go
- * there. `call` and `serve` take and give bodies, and keep time: for all else.
+ * There are two APIs. `send` and `receive` allocate almost nothing per request, and carry user reads and writes. `call`
+ * and `serve` work with byte arrays and timeouts, and carry everything else.
  */
 export class Rpc {
   readonly stats: RpcStats = emptyRpcStats();
@@ -46,7 +46,7 @@ export class Rpc {
   readonly #tag: number;
   readonly #client: RpcClient;
   readonly #server: RpcServer;
-  /** The process last heard of at each address. */
+  /** The last known boot id of each address. */
   readonly #boots = new Map<Address, BootId>();
   #nextLogMs = Number.NEGATIVE_INFINITY;
 
@@ -59,37 +59,37 @@ export class Rpc {
     this.#client = new RpcClient({ transport, tag: this.#tag, clock, logger, stats });
     this.#server = new RpcServer({ transport, logger, stats });
     transport.handle("request", (from, message) => this.#onRequests(from, message));
-    transport.handle("response", (from, message) => this.#onAnswers(from, message));
+    transport.handle("response", (from, message) => this.#onResponses(from, message));
     transport.onEvent((event) => this.#onEvent(event));
   }
 
-  /** Requests without an answer yet. */
+  /** Number of requests in flight. */
   get pending(): number {
     return this.#client.pending;
   }
 
   /**
-   * Sends a request whose maker keeps its deadline and forgets it then.
+   * Sends a request. The caller enforces the deadline and calls `forget` when it passes.
    * @param method - below 2^16
-   * @param bytes - of its body, roughly, where that may be large
+   * @param bytes - the approximate size of the body, if it may be large
    */
   send(to: Address, method: number, request: Request, bytes = 0): void {
     this.#client.send(to, method, request, bytes);
   }
 
-  /** Its answer means nothing any more. */
+  /** Cancels a request. A later response is ignored. */
   forget(request: Request): void {
     this.#client.forget(request);
   }
 
-  /** Takes requests for `method`, sent in whichever way. */
+  /** Registers the handler of `method`, for requests made with either `send` or `call`. */
   receive(method: number, handler: RequestHandler): void {
     this.#server.serve(method, handler);
   }
 
   /**
    * Sends `body`. `done` is called once, never before `call` returns.
-   * @param timeoutMs - on the injected clock
+   * @param timeoutMs - measured on the injected clock
    */
   call(
     to: Address,
@@ -101,24 +101,24 @@ export class Rpc {
     const call = new TimedCall(body, done);
     this.#client.send(to, method, call, body.length);
     call.cancelTimer = this.#clock.after(timeoutMs, () => {
-      // Answers that wait in the socket after a stall are read first (R15).
+      // After a stall, first read the responses that are waiting in the socket (R15).
       this.#clock.soon(() => this.#client.fail(call, "timeout", true));
     });
   }
 
-  /** Answers requests for `method`, body for body. */
+  /** Like `receive`, but the handler takes and returns byte arrays. */
   serve(method: number, handler: RpcHandler): void {
-    this.#server.serve(method, (asker, number, message, start, end) => {
+    this.#server.serve(method, (responder, id, message, start, end) => {
       let open = true;
-      handler(asker, message.subarray(start, end), (body) => {
+      handler(responder, message.subarray(start, end), (body) => {
         if (!open) return;
         open = false;
-        asker.answer(number, body, appendBytes, body.length);
+        responder.answer(id, body, appendBytes, body.length);
       });
     });
   }
 
-  /** Fails what is pending. Later calls fail when the transport is closed. */
+  /** Fails all requests in flight. Later calls fail once the transport is closed. */
   close(): void {
     this.#client.failAll("disconnected", () => true);
   }
@@ -127,7 +127,7 @@ export class Rpc {
     if (!this.#server.onMessage(from, message)) this.#malformed(from);
   }
 
-  #onAnswers(from: Sender, message: Uint8Array): void {
+  #onResponses(from: Sender, message: Uint8Array): void {
     if (message.length < 4) this.#malformed(from);
     else if (readU32(message, 0) !== this.#tag) this.stats.unknownResponses++;
     else if (!this.#client.onMessage(from.address, message)) this.#malformed(from);
@@ -135,31 +135,31 @@ export class Rpc {
 
   #onEvent(event: TransportEvent): void {
     if (event.kind === "peer_absent") {
-      this.#breakWith("unreachable", (to) => to === event.address);
+      this.#abort("unreachable", (to) => to === event.address);
     } else if (event.kind === "disconnected") {
-      // Answers that were under way are lost; requests to this very node are not.
-      this.#breakWith("disconnected", (to) => to !== this.#transport.self);
+      // Responses in flight are lost. Requests to this node itself are not affected.
+      this.#abort("disconnected", (to) => to !== this.#transport.self);
     } else if (event.kind === "peer_reconnected") {
-      // Sent into the gap, or the answer was: better asked again now than waited for.
-      this.#breakWith("disconnected", (to) => to === event.address);
+      // The request or its response may have been lost in the outage. Fail now so that the caller can retry.
+      this.#abort("disconnected", (to) => to === event.address);
     } else if (event.kind === "peer_up") {
       const { address, boot } = event.peer;
       const before = this.#boots.get(address);
-      this.#remember(address, boot);
+      this.#recordBoot(address, boot);
       if (before === undefined || before === boot) return;
       this.#server.replaced(address);
-      this.#breakWith("unreachable", (to) => to === address);
+      this.#abort("unreachable", (to) => to === address);
     }
   }
 
-  /** Neither requests to these peers nor answers to theirs are waited for any more. */
-  #breakWith(reason: RpcFailure, which: (to: Address) => boolean): void {
-    this.#server.forget(which);
-    this.#client.failAll(reason, which);
+  /** Fails the requests to the matching peers and drops the queued responses to them. */
+  #abort(reason: RpcFailure, matches: (to: Address) => boolean): void {
+    this.#server.forget(matches);
+    this.#client.failAll(reason, matches);
   }
 
-  /** Routers come under ever new addresses: the oldest go. */
-  #remember(address: Address, boot: BootId): void {
+  /** Evicts the oldest entry at the limit, because each new router process has a new address. */
+  #recordBoot(address: Address, boot: BootId): void {
     this.#boots.delete(address);
     this.#boots.set(address, boot);
     if (this.#boots.size <= bootsMax) return;
@@ -182,7 +182,7 @@ function appendBytes(to: ByteWriter, body: Uint8Array): void {
   to.bytes(body);
 }
 
-/** A request with a body, a callback and a timer of its own. */
+/** A request with its own body, callback and timer. */
 class TimedCall extends Request {
   cancelTimer: Cancel = () => {};
   readonly #body: Uint8Array;

@@ -2,69 +2,69 @@ import { type Address, type BootId, type ByteWriter, ProtocolError, readU32 } fr
 import { invariant, type Logger } from "#runtime";
 import type { Sender, Transport } from "../transport.ts";
 import {
+  FrameWriter,
+  frameCode,
+  frameEnd,
+  frameHeaderBytes,
+  frameId,
+  framesMax,
   messageBytesMax,
-  RowWriter,
-  rowCode,
-  rowEnd,
-  rowHeadBytes,
-  rowNumber,
-  rowsMax,
   status,
   tagBytes,
   tagOf,
 } from "./frames.ts";
-import { Answers } from "./response-queue.ts";
+import { ResponseQueue } from "./response-queue.ts";
 import type { RpcStats } from "./stats.ts";
 
-/** So many requests of one message that cannot be read, and the rest of it is not tried: each costs an exception (R40). */
-const unreadableMax = 8;
-/** Processes remembered; routers come under ever new addresses: the oldest go. */
-const askersMax = 4_096;
+/** After this many undecodable requests the rest of a message is skipped, because each costs an exception (R40). */
+const undecodableMax = 8;
+/** Limit of cached responders. Each new router process has a new address, so the oldest are evicted. */
+const respondersMax = 4_096;
 
 /**
- * Takes one request: its body is `message` from `start` to `end`, which may pin a larger buffer. It is answered
- * with `asker.answer(number, …)`, now or later, once; without an answer whoever asked waits to its deadline.
- * One that cannot be read is thrown back as a `ProtocolError`: it is counted, and its sender named.
+ * Handles one request, whose body is `message` from `start` to `end` and may pin a larger buffer. The handler calls
+ * `responder.respond(id, …)` once, now or later; otherwise the caller waits until its deadline. It throws
+ * `ProtocolError` for an undecodable request, which is then counted and logged with the sender's address.
  */
 export type RequestHandler = (
-  asker: Asker,
-  number: number,
+  responder: Asker,
+  id: number,
   message: Uint8Array,
   start: number,
   end: number,
 ) => void;
 
-/** A process that asks. */
+/** Sends responses to one calling process. */
 export interface Asker extends Sender {
   /**
-   * Answers a request with what `append` writes of `value`; it leaves with the next flush.
-   * @param bytes - of the answer, roughly, where it may be large
+   * Responds to a request with the bytes that `append` writes for `value`. The next flush sends the response.
+   * @param bytes - the approximate size of the response, if it may be large
    */
-  answer<T>(number: number, value: T, append: (to: ByteWriter, value: T) => void, bytes?: number): void;
+  answer<T>(id: number, value: T, append: (to: ByteWriter, value: T) => void, bytes?: number): void;
 }
 
-/** One process that asks, and the answers that wait for the next flush to it. */
-class Answered implements Asker {
+/** Collects the responses to one calling process until the next flush. */
+class BatchingResponder implements Asker {
   readonly address: Address;
   readonly boot: BootId;
-  /** Begins all that it asks and is answered. */
+  /** The first field of every message from and to this caller. */
   readonly tag: number;
-  readonly rows: RowWriter;
-  /** Another process took its place: answers would mean nothing to it. */
-  gone = false;
-  readonly #open: (asker: Answered, bytes: number) => void;
+  readonly frames: FrameWriter;
+  /** True once another process has replaced the caller. Responses are then dropped. */
+  isReplaced = false;
+  readonly #open: (responder: BatchingResponder, bytes: number) => void;
 
-  constructor({ address, boot }: Sender, open: (asker: Answered, bytes: number) => void) {
+  constructor({ address, boot }: Sender, open: (responder: BatchingResponder, bytes: number) => void) {
     this.address = address;
     this.boot = boot;
     this.tag = tagOf(boot);
-    this.rows = new RowWriter(this.tag);
+    this.frames = new FrameWriter(this.tag);
     this.#open = open;
   }
 
-  answer<T>(number: number, value: T, append: (to: ByteWriter, value: T) => void, bytes = 0): void {
+  answer<T>(id: number, value: T, append: (to: ByteWriter, value: T) => void, bytes = 0): void {
     this.#open(this, bytes);
-    append(this.rows.begin(number, status.served), value);
+    append(this.frames.begin(id, status.served), value);
   }
 }
 
@@ -74,19 +74,19 @@ export interface RpcServerOptions {
   readonly stats: RpcStats;
 }
 
-/** The answering side of `Rpc`: all that is answered to one process between two flushes is one message. */
+/** The server side of `Rpc`. Batches all responses to one process between two flushes into one message. */
 export class RpcServer {
   readonly #options: RpcServerOptions;
-  readonly #wantFlush: () => void;
-  readonly #answers: Answers;
+  readonly #scheduleFlush: () => void;
+  readonly #responses: ResponseQueue;
   readonly #handlers = new Map<number, RequestHandler>();
-  readonly #askers = new Map<Address, Answered>();
-  #open: Answered[] = [];
+  readonly #responders = new Map<Address, BatchingResponder>();
+  #open: BatchingResponder[] = [];
 
   constructor(options: RpcServerOptions) {
     this.#options = options;
-    this.#answers = new Answers(options.transport);
-    this.#wantFlush = options.transport.onFlush(() => this.#flush());
+    this.#responses = new ResponseQueue(options.transport);
+    this.#scheduleFlush = options.transport.onFlush(() => this.#flush());
   }
 
   serve(method: number, handler: RequestHandler): void {
@@ -94,95 +94,95 @@ export class RpcServer {
     this.#handlers.set(method, handler);
   }
 
-  /** Hands each request of a message to its handler. @returns false when it is malformed */
+  /** Dispatches each request in a message to its handler. Returns false if the message is malformed. */
   onMessage(from: Sender, message: Uint8Array): boolean {
-    const asker = this.#askerOf(from);
-    if (message.length < tagBytes || readU32(message, 0) !== asker.tag) return false;
+    const responder = this.#responderFor(from);
+    if (message.length < tagBytes || readU32(message, 0) !== responder.tag) return false;
     let at = tagBytes;
-    let unreadable = 0;
+    let undecodable = 0;
     for (let count = 0; at < message.length; count++) {
-      const end = rowEnd(message, at);
-      if (end === 0 || count === rowsMax) return false;
-      if (!this.#hand(asker, message, at, end) && ++unreadable === unreadableMax) return false;
+      const end = frameEnd(message, at);
+      if (end === 0 || count === framesMax) return false;
+      if (!this.#dispatch(responder, message, at, end) && ++undecodable === undecodableMax) return false;
       at = end;
     }
-    return unreadable === 0;
+    return undecodable === 0;
   }
 
-  /** Nobody at these addresses waits for answers any more. */
-  forget(which: (to: Address) => boolean): void {
-    this.#options.stats.responsesLost += this.#answers.forget(which);
+  /** Drops the queued responses to the matching addresses. */
+  forget(matches: (to: Address) => boolean): void {
+    this.#options.stats.responsesLost += this.#responses.forget(matches);
   }
 
-  /** Another process has taken the place of the one that asked. */
+  /** Called when a new process has replaced the caller at `address`. */
   replaced(address: Address): void {
-    const asker = this.#askers.get(address);
-    if (asker === undefined) return;
-    asker.gone = true;
-    this.#askers.delete(address);
+    const responder = this.#responders.get(address);
+    if (responder === undefined) return;
+    responder.isReplaced = true;
+    this.#responders.delete(address);
   }
 
-  /** @returns false when the request cannot be read; whoever asked hears nothing */
-  #hand(asker: Answered, message: Uint8Array, at: number, end: number): boolean {
+  /** @returns false if the request is undecodable; the caller then gets no response */
+  #dispatch(responder: BatchingResponder, message: Uint8Array, at: number, end: number): boolean {
     const { stats, logger } = this.#options;
-    const number = rowNumber(message, at);
-    const handler = this.#handlers.get(rowCode(message, at));
+    const id = frameId(message, at);
+    const handler = this.#handlers.get(frameCode(message, at));
     if (handler === undefined) {
       stats.unservedRequests++;
-      this.#begin(asker, 0);
-      asker.rows.begin(number, status.unserved);
+      this.#begin(responder, 0);
+      responder.frames.begin(id, status.unserved);
       return true;
     }
     stats.served++;
     try {
-      handler(asker, number, message, at + rowHeadBytes, end);
+      handler(responder, id, message, at + frameHeaderBytes, end);
     } catch (error) {
       if (error instanceof ProtocolError) return false;
-      logger.error({ err: error, from: asker.address }, "request handler threw");
+      logger.error({ err: error, from: responder.address }, "request handler threw");
     }
     return true;
   }
 
-  #askerOf(from: Sender): Answered {
-    const known = this.#askers.get(from.address);
+  #responderFor(from: Sender): BatchingResponder {
+    const known = this.#responders.get(from.address);
     if (known !== undefined && known.boot === from.boot) return known;
     this.replaced(from.address);
-    const asker = new Answered(from, (to, bytes) => this.#begin(to, bytes));
-    this.#askers.set(from.address, asker);
-    if (this.#askers.size > askersMax) {
-      for (const oldest of this.#askers.keys()) {
-        this.#askers.delete(oldest);
+    const responder = new BatchingResponder(from, (to, bytes) => this.#begin(to, bytes));
+    this.#responders.set(from.address, responder);
+    if (this.#responders.size > respondersMax) {
+      for (const oldest of this.#responders.keys()) {
+        this.#responders.delete(oldest);
         break;
       }
     }
-    return asker;
+    return responder;
   }
 
-  #begin(asker: Answered, bytes: number): void {
-    const { rows } = asker;
-    if (rows.length + bytes > messageBytesMax) this.#handOver(asker);
-    if (rows.length > 0) return;
-    this.#open.push(asker);
-    this.#wantFlush();
+  #begin(responder: BatchingResponder, bytes: number): void {
+    const { frames } = responder;
+    if (frames.length + bytes > messageBytesMax) this.#sendBatch(responder);
+    if (frames.length > 0) return;
+    this.#open.push(responder);
+    this.#scheduleFlush();
   }
 
   #flush(): void {
-    const askers = this.#open;
-    if (askers.length === 0) return;
+    const responders = this.#open;
+    if (responders.length === 0) return;
     this.#open = [];
-    for (const asker of askers) this.#handOver(asker);
+    for (const responder of responders) this.#sendBatch(responder);
   }
 
-  #handOver({ address, rows, gone }: Answered): void {
-    if (rows.length === 0) return;
-    const message = rows.take();
-    if (gone) return;
-    const sent = this.#answers.send(address, message);
+  #sendBatch({ address, frames, isReplaced }: BatchingResponder): void {
+    if (frames.length === 0) return;
+    const message = frames.take();
+    if (isReplaced) return;
+    const sent = this.#responses.send(address, message);
     if (sent === "queued") return;
-    const busy = new RowWriter(readU32(message, 0));
-    for (let at = tagBytes; at < message.length; at = rowEnd(message, at)) {
+    const busy = new FrameWriter(readU32(message, 0));
+    for (let at = tagBytes; at < message.length; at = frameEnd(message, at)) {
       this.#options.stats.responsesLost++;
-      busy.begin(rowNumber(message, at), status.busy);
+      busy.begin(frameId(message, at), status.busy);
     }
     if (sent === "window_full") this.#options.transport.send(address, "response", busy.take(), "urgent");
   }

@@ -1,13 +1,13 @@
 export type RpcFailure =
-  /** No answer in time. */
+  /** No response arrived in time. */
   | "timeout"
-  /** The peer's process is gone, another one took its place, or it does not serve the method. */
+  /** The peer's process is gone, was replaced, or has no handler for the method. */
   | "unreachable"
-  /** The window to the peer is full; with `sent`, too many answers wait for the peer's window to us. */
+  /** The window to the peer is full or, if `sent` is true, the peer's response queue is full. */
   | "too_busy"
-  /** Our own link to the network is down, or it or the peer's went down before the answer came. */
+  /** This node is disconnected from the network, or either side lost its connection before the response arrived. */
   | "disconnected"
-  /** Beyond `maxMessageBytes`: it fails every time. */
+  /** The request exceeds `maxMessageBytes`. A retry cannot succeed. */
   | "too_large";
 
 export interface RpcStats {
@@ -15,9 +15,9 @@ export interface RpcStats {
   answered: number;
   readonly failed: Record<RpcFailure, number>;
   served: number;
-  /** Answers to calls that are over or never were, or from another peer than the asked one. */
+  /** Responses to a completed or unknown request, from the wrong peer, or with an unknown status. */
   unknownResponses: number;
-  /** Answers the transport did not take. */
+  /** Responses that could not be sent. */
   responsesLost: number;
   unservedRequests: number;
   malformed: number;

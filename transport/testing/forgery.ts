@@ -18,8 +18,7 @@ import type { Channel } from "../transport.ts";
 import type { Wire } from "../wire.ts";
 
 /**
- * Packets as a peer with a bug might send them (R40), made out of real ones: for tests and for the search for packets
- * that do harm.
+ * Derives from real packets the ones that a faulty peer might send (R40). Used by tests and the packet fuzzer.
  * @module
  */
 export interface PacketMessage {
@@ -29,14 +28,14 @@ export interface PacketMessage {
 
 const flagsOfOtherLayouts = flagHeartbeat | flagJoin | flagFragment;
 
-/** Where the numbers of a sound packet's header begin: after four texts and the sync point. */
+/** Offset of the numeric header fields of a valid packet, after four strings and the sync point. */
 function numbersAt(packet: Buffer): number {
   let at = 2;
   for (let text = 0; text < 4; text++) at += 1 + (packet[at] ?? 0);
   return packet[0] === syncPointVersion ? at + syncPointBytes : at;
 }
 
-/** Those of a packet that holds whole messages; none of any other. */
+/** Returns the messages of a packet; none for a heartbeat, a join packet or a fragment. */
 export function messagesOf(packet: Uint8Array): PacketMessage[] {
   const bytes = asBuffer(packet);
   const messages: PacketMessage[] = [];
@@ -47,7 +46,7 @@ export function messagesOf(packet: Uint8Array): PacketMessage[] {
   return messages;
 }
 
-/** The header of `packet`, with other messages behind it. */
+/** Builds a packet with the header of `packet` and different messages. */
 export function withMessages(packet: Uint8Array, messages: readonly PacketMessage[]): Buffer {
   const bytes = asBuffer(packet);
   const head = bytes.subarray(0, numbersAt(bytes) + numbersBytes);
@@ -60,7 +59,7 @@ export function withMessages(packet: Uint8Array, messages: readonly PacketMessag
   return forged;
 }
 
-/** Likewise, in pieces of `step` bytes. */
+/** Like `withMessages`, but in fragments of `step` bytes. */
 export function withFragments(
   packet: Uint8Array,
   messages: readonly PacketMessage[],
@@ -80,14 +79,14 @@ export function withFragments(
   });
 }
 
-/** `packet` as if its source had sent so many bytes before. */
+/** Copies `packet` with a different window position. */
 export function withPosition(packet: Uint8Array, position: number): Buffer {
   const forged = Buffer.from(packet);
   forged.writeDoubleLE(position, numbersAt(forged) + 4);
   return forged;
 }
 
-/** `packet` as if another process had sent it. */
+/** Copies `packet` with a different boot id of the source. */
 export function withBoot(packet: Uint8Array): Buffer {
   const forged = Buffer.from(packet);
   const clusterAt = 2;

@@ -1,20 +1,20 @@
 import { type Clock, type Logger, type Random, silentLogger } from "#runtime";
 import type { Wire, WireHandler } from "../wire.ts";
 
-/** How messages travel from one host to another, one way. */
+/** The properties of the one-way link from one host to another. */
 export interface SimLink {
-  /** Each message's delay is drawn evenly from this range, ms. */
+  /** The delay of each message is drawn uniformly from this range. */
   readonly delayMsMin: number;
   readonly delayMsMax: number;
-  /** Probabilities, per message. NATS over one connection neither duplicates nor reorders. */
+  /** Probabilities per message. A real NATS connection neither duplicates nor reorders. */
   readonly loss: number;
   readonly duplicate: number;
   readonly reorder: number;
-  /** A second copy comes up to this much later than it would, ms. */
+  /** Maximum additional delay of a duplicate. */
   readonly duplicateLateMs: number;
-  /** Throughput; a message waits for those before it. Infinity: no limit. */
+  /** Bandwidth; messages queue behind each other. Infinity means unlimited. */
   readonly bytesPerMs: number;
-  /** Nothing passes. */
+  /** True if the link drops every message. */
   readonly cut: boolean;
 }
 
@@ -35,11 +35,11 @@ export interface SimNetworkOptions {
   readonly logger?: Logger;
   /** NATS's `max_payload`; default 1 MiB. */
   readonly maxPayloadBytes?: number;
-  /** What the server keeps for a paused host before it cuts the connection; default 64 MiB. */
+  /** The backlog of a paused host beyond which the server disconnects it. Defaults to 64 MiB. */
   readonly maxPendingBytes?: number;
-  /** What links are like where nothing else is said; default `calmLink`. */
+  /** Default properties of all links, applied over `calmLink`. */
   readonly link?: Partial<SimLink>;
-  /** How long a lost connection takes to come back, ms; default 50 to 120 as measured of NATS. */
+  /** Range of the reconnect delay. Defaults to 50 to 120 ms, as measured with NATS. */
   readonly reconnectMsMin?: number;
   readonly reconnectMsMax?: number;
 }
@@ -56,17 +56,17 @@ interface Delivery {
   readonly noResponders: boolean;
 }
 
-/** What is under way from one wire to another, in order. */
+/** The messages in flight from one wire to another, in order. */
 interface Pipe {
   readonly queue: Delivery[];
-  /** When the last one arrives, and when the link has room again. */
+  /** Arrival time of the last message. `busyUntilMs` is when the link has finished transmitting it. */
   lastAtMs: number;
   busyUntilMs: number;
-  /** A connection at either end broke: what is under way is lost. */
+  /** True if either end has disconnected, which loses the messages in flight. */
   broken: boolean;
 }
 
-/** What happened to messages, for tests and reports. */
+/** Message counters for tests and reports. */
 export interface SimNetworkStats {
   published: number;
   delivered: number;
@@ -77,9 +77,9 @@ export interface SimNetworkStats {
 }
 
 /**
- * A NATS server and its clients' connections in one process, under a given clock: at most once, in order
- * between two connections unless told otherwise, with the faults of a real network on demand. Wires belong
- * to hosts; faults are set between hosts. The same seed and calls give the same run.
+ * Simulates a NATS server and its client connections under an injected clock. By default, delivery is at most once and
+ * ordered between two connections. Each wire belongs to a host, and faults are injected between hosts. The same seed
+ * and the same calls produce the same run.
  */
 export class SimNetwork {
   readonly stats: SimNetworkStats = {
@@ -99,11 +99,11 @@ export class SimNetwork {
   #default: SimLink;
   readonly #links = new Map<string, SimLink>();
   readonly #wires = new Set<SimWire>();
-  /** By subject, or by subject with `*` as the last token. */
+  /** Keyed by subject, whose last token may be `*`. */
   readonly #subscriptions = new Map<string, Set<Subscription>>();
   readonly #pipes = new Map<SimWire, Map<SimWire, Pipe>>();
   readonly #paused = new Set<string>();
-  /** Hosts whose connection to the server is cut without either side knowing. */
+  /** Hosts that are cut off from the server without either side noticing. */
   readonly #isolated = new Set<string>();
   #up = true;
 
@@ -117,7 +117,7 @@ export class SimNetwork {
     this.#default = { ...calmLink, ...options.link };
   }
 
-  /** A new connection of `host`. It connects right after, when the server is up. */
+  /** Creates a connection of `host`. It connects asynchronously, once the server is up. */
   wire(host: string): Wire {
     const wire = new SimWire(this, host);
     this.#wires.add(wire);
@@ -125,19 +125,19 @@ export class SimNetwork {
     return wire;
   }
 
-  // ---- faults
+  // ---- Fault injection
 
-  /** Changes every link that `setLink` did not name. */
+  /** Changes every link that `setLink` has not overridden. */
   setDefaultLink(link: Partial<SimLink>): void {
     this.#default = { ...this.#default, ...link };
   }
 
-  /** Changes the way from one host to another; the way back stays. */
+  /** Changes the link from one host to another. The reverse direction is not affected. */
   setLink(from: string, to: string, link: Partial<SimLink>): void {
     this.#links.set(`${from}>${to}`, { ...this.#link(from, to), ...link });
   }
 
-  /** Cuts the ways from each host of `from` to each of `to`; with `bothWays` (default) back too. */
+  /** Cuts the link from each host in `from` to each host in `to`, and by default the reverse links too. */
   partition(from: readonly string[], to: readonly string[], bothWays = true): void {
     for (const a of from) {
       for (const b of to) {
@@ -149,21 +149,21 @@ export class SimNetwork {
   }
 
   /**
-   * Cuts a host from the server, both ways; its connection stays open and nobody is told, as when a cable
-   * is pulled. Its subscriptions stay, so others get no "no responders".
+   * Silently cuts a host off from the server in both directions, like a pulled cable. Its connection and subscriptions
+   * remain, so other hosts get no "no responders".
    */
   isolate(host: string): void {
     this.#isolated.add(host);
   }
 
-  /** Ends all cuts, pauses and other settings of links; what was lost stays lost. */
+  /** Removes all partitions, pauses and link overrides. Lost messages stay lost. */
   heal(): void {
     this.#links.clear();
     this.#isolated.clear();
     for (const host of [...this.#paused]) this.resume(host);
   }
 
-  /** The host stops reading; what arrives waits, and beyond the server's bound its connection is cut. */
+  /** Makes a host stop reading. Its messages queue up, and the server disconnects it beyond `maxPendingBytes`. */
   pause(host: string): void {
     this.#paused.add(host);
   }
@@ -172,22 +172,22 @@ export class SimNetwork {
     if (!this.#paused.delete(host)) return;
     for (const wire of this.#wires) {
       if (wire.host !== host) continue;
-      for (const delivery of wire.takeHeld()) this.#hand(delivery);
+      for (const delivery of wire.takeHeld()) this.#deliver(delivery);
     }
   }
 
-  /** Breaks the connections of a host; they come back by themselves. */
+  /** Drops the connections of a host. They reconnect automatically. */
   disconnect(host: string): void {
     for (const wire of this.#wires) if (wire.host === host) this.#drop(wire);
   }
 
-  /** The server dies: every connection breaks and what is under way is lost. */
+  /** Kills the server: all connections drop, and messages in flight are lost. */
   stopServer(): void {
     this.#up = false;
     for (const wire of this.#wires) this.#drop(wire);
   }
 
-  /** Connections come back one by one, each after a time of its own. */
+  /** Restarts the server. Each connection returns after its own random delay. */
   startServer(): void {
     if (this.#up) return;
     this.#up = true;
@@ -199,7 +199,7 @@ export class SimNetwork {
     wire.setConnected(false);
     this.#breakPipesTo(wire);
     this.#breakPipesFrom(wire);
-    this.clock.soon(() => wire.tellStatus());
+    this.clock.soon(() => wire.notifyStatus());
     this.#reconnectLater(wire);
   }
 
@@ -212,10 +212,10 @@ export class SimNetwork {
   #connect(wire: SimWire): void {
     if (!this.#up || wire.closed || wire.connected) return;
     wire.setConnected(true);
-    wire.tellStatus();
+    wire.notifyStatus();
   }
 
-  // ---- what wires call
+  // ---- Called by `SimWire`
 
   addSubscription(subject: string, subscription: Subscription): () => void {
     const at = this.#subscriptions.get(subject) ?? new Set();
@@ -228,7 +228,7 @@ export class SimNetwork {
   remove(wire: SimWire): void {
     this.#wires.delete(wire);
     this.#breakPipesTo(wire);
-    // What it published before it ended is with the server and still arrives.
+    // Messages that the wire published before it closed have reached the server and are still delivered.
     this.#pipes.delete(wire);
     for (const at of this.#subscriptions.values()) {
       for (const subscription of at) if (subscription.wire === wire) at.delete(subscription);
@@ -254,7 +254,7 @@ export class SimNetwork {
     }
   }
 
-  /** Those the server knows: a broken connection has no subscriptions there. */
+  /** Returns the matching subscriptions of connected wires; the server forgets those of a dropped connection. */
   #matching(subject: string): Subscription[] {
     const wildcard = `${subject.slice(0, subject.lastIndexOf(".") + 1)}*`;
     const found: Subscription[] = [];
@@ -268,7 +268,7 @@ export class SimNetwork {
 
   #route(from: SimWire, delivery: Delivery): void {
     const to = delivery.subscription.wire;
-    // The server's own answer takes the way back to its asker, which no link between hosts describes.
+    // A "no responders" reply comes from the server itself, so no link between hosts applies.
     const link = delivery.noResponders
       ? { ...this.#default, loss: 0, cut: false }
       : this.#link(from.host, to.host);
@@ -290,7 +290,7 @@ export class SimNetwork {
     pipe.busyUntilMs = Math.max(pipe.busyUntilMs, nowMs) + delivery.data.length / link.bytesPerMs;
     const atMs = pipe.busyUntilMs + this.#between(link.delayMsMin, link.delayMsMax);
     const arrive = (arrived: Delivery): void => {
-      if (!pipe.broken && !this.#isolated.has(to.host)) this.#hand(arrived);
+      if (!pipe.broken && !this.#isolated.has(to.host)) this.#deliver(arrived);
       else this.stats.lost++;
     };
     if (this.#random.chance(link.reorder) || lateMs > 0) {
@@ -298,7 +298,7 @@ export class SimNetwork {
       this.clock.after(atMs - nowMs + lateMs, () => arrive(delivery));
       return;
     }
-    // The pipe's order, not the timers', decides: equal times may differ by a rounding.
+    // The queue decides the order, not the timers: rounding can make equal arrival times differ.
     pipe.lastAtMs = Math.max(pipe.lastAtMs, atMs);
     pipe.queue.push(delivery);
     this.clock.after(pipe.lastAtMs - nowMs, () => {
@@ -307,7 +307,7 @@ export class SimNetwork {
     });
   }
 
-  #hand(delivery: Delivery): void {
+  #deliver(delivery: Delivery): void {
     const { wire, handler } = delivery.subscription;
     if (wire.closed) return;
     if (this.#paused.has(wire.host)) {
@@ -347,7 +347,7 @@ export class SimNetwork {
     return this.#links.get(`${from}>${to}`) ?? this.#default;
   }
 
-  /** In whole microseconds, so that sums stay the same on every machine. */
+  /** Draws whole microseconds, so that sums are identical on every machine. */
   #between(minMs: number, maxMs: number): number {
     const spanMicros = Math.max(0, Math.round((maxMs - minMs) * 1000));
     return minMs + this.#random.below(spanMicros + 1) / 1000;
@@ -358,7 +358,7 @@ class SimWire implements Wire {
   readonly host: string;
   readonly #network: SimNetwork;
   #connected = false;
-  #told = false;
+  #notifiedConnected = false;
   #epoch = 0;
   #closed = false;
   #held: Delivery[] = [];
@@ -418,10 +418,10 @@ class SimWire implements Wire {
     this.#heldBytes = 0;
   }
 
-  /** Says what changed since it was last said. */
-  tellStatus(): void {
-    if (this.#told === this.#connected) return;
-    this.#told = this.#connected;
+  /** Notifies the status handlers if the status has changed since the last notification. */
+  notifyStatus(): void {
+    if (this.#notifiedConnected === this.#connected) return;
+    this.#notifiedConnected = this.#connected;
     for (const handler of [...this.#statusHandlers]) {
       try {
         handler(this.#connected);
@@ -431,7 +431,7 @@ class SimWire implements Wire {
     }
   }
 
-  /** Keeps what a paused host does not read; returns the bytes kept. */
+  /** Buffers a message for a paused host and returns the size of the backlog in bytes. */
   hold(delivery: Delivery): number {
     this.#held.push(delivery);
     this.#heldBytes += delivery.data.length;

@@ -94,7 +94,6 @@ describe("a node that is asked to pass something on", () => {
         append(writer, value);
         answers.push([...writer.take()]);
       },
-      part: () => {},
     };
     const body = new Uint8Array(request.take());
     bench.router.relay(asker, 1, body, 0, body.length);

@@ -4,7 +4,7 @@ import { Request } from "../../rpc/request.ts";
 import type { RpcResult } from "../../rpc/rpc.ts";
 import { bytes, type Cases, range, text } from "./fixture.ts";
 
-/** Keeps what it is told. */
+/** Records its outcome. */
 class TestRequest extends Request {
   readonly body: string;
   readonly told: string[] = [];
@@ -27,11 +27,11 @@ class TestRequest extends Request {
   }
 }
 
-/** Requests and answers. */
+/** RPC requests and responses. */
 export const callCases: Cases = {
-  "answers calls, late ones and to itself too": async (at) => {
-    const a = await at.rpcNode({ self: "1" });
-    const b = await at.rpcNode({ self: "2" });
+  "serves calls, including delayed responses and calls to itself": async (fixture) => {
+    const a = await fixture.rpcNode({ self: "1" });
+    const b = await fixture.rpcNode({ self: "2" });
     const later: (() => void)[] = [];
     for (const { rpc } of [a, b]) {
       rpc.serve(7, (from, body, reply) => reply(bytes(`${from.address}:${text(body)}`)));
@@ -46,9 +46,9 @@ export const callCases: Cases = {
     call("self", "1", 7);
     call("slow", "2", 8);
     call("unserved", "2", 9);
-    await at.until(() => later.length === 1 && Object.keys(results).length === 3, "the quick ones");
+    await fixture.until(() => later.length === 1 && Object.keys(results).length === 3, "the quick ones");
     for (const reply of later) reply();
-    await at.until(() => "slow" in results, "the slow one");
+    await fixture.until(() => "slow" in results, "the slow one");
     const answered = (key: string): string => {
       const result = results[key];
       return result?.ok ? text(result.body) : JSON.stringify(result);
@@ -59,9 +59,11 @@ export const callCases: Cases = {
     expect(results["unserved"]).toEqual({ ok: false, reason: "unreachable", sent: true });
     expect(a.rpc.pending).toBe(0);
   },
-  "what goes to one node between two flushes is one message, and so are its answers": async (at) => {
-    const a = await at.rpcNode({ self: "1" });
-    const b = await at.rpcNode({ self: "2" });
+  "batches the requests to one node between two flushes into one message, and likewise the responses": async (
+    fixture,
+  ) => {
+    const a = await fixture.rpcNode({ self: "1" });
+    const b = await fixture.rpcNode({ self: "2" });
     b.rpc.receive(1, (asker, number, message, start, end) => {
       const body = message.slice(start, end);
       asker.answer(number, body, (to, value) => to.bytes(value));
@@ -72,15 +74,15 @@ export const callCases: Cases = {
     const forgotten = new TestRequest("forgotten");
     a.rpc.send("2", 1, forgotten);
     a.rpc.forget(forgotten);
-    await at.until(() => a.rpc.stats.unknownResponses === 1, "the answers");
+    await fixture.until(() => a.rpc.stats.unknownResponses === 1, "the answers");
     expect(requests.map(({ told }) => told)).toEqual(requests.map(({ body }) => [body]));
     expect(forgotten.told).toEqual([]);
     expect(a.mesh.stats.messagesSent - before.a).toBe(1);
     expect(b.mesh.stats.messagesSent - before.b).toBe(1);
   },
-  "one that throws, in asking or in answering, harms no other": async (at) => {
-    const a = await at.rpcNode({ self: "1" });
-    const b = await at.rpcNode({ self: "2" });
+  "an exception in a callback or a handler affects no other request": async (fixture) => {
+    const a = await fixture.rpcNode({ self: "1" });
+    const b = await fixture.rpcNode({ self: "2" });
     b.rpc.receive(1, (asker, number, message, start, end) => {
       const body = text(message.subarray(start, end));
       if (body === "handler") throw new Error("a handler's bug");
@@ -91,45 +93,45 @@ export const callCases: Cases = {
     });
     const requests = ["first", "handler", "answer", "last"].map((body) => new TestRequest(body));
     for (const request of requests) a.rpc.send("2", 1, request);
-    await at.until(() => requests.at(-1)?.told.length === 1, "the last answer");
+    await fixture.until(() => requests.at(-1)?.told.length === 1, "the last answer");
     expect(requests.map(({ told }) => told)).toEqual([["first"], [], ["answer"], ["last"]]);
   },
-  "does not wait for the answer to a call that a peer's own break may have swallowed": async (at) => {
-    const a = await at.rpcNode({ self: "1", heartbeatMs: 20 });
-    const b = await at.rpcNode({ self: "2", heartbeatMs: 20 });
+  "fails a call at once if the peer's reconnect may have lost it": async (fixture) => {
+    const a = await fixture.rpcNode({ self: "1", heartbeatMs: 20 });
+    const b = await fixture.rpcNode({ self: "2", heartbeatMs: 20 });
     a.mesh.heartbeat(["2"], () => new Uint8Array(0));
     b.mesh.heartbeat(["1"], () => new Uint8Array(0));
     b.rpc.serve(1, () => {});
-    await at.until(() => a.mesh.lastHeardMs("2") !== undefined, "the peer");
+    await fixture.until(() => a.mesh.lastHeardMs("2") !== undefined, "the peer");
     const results: RpcResult[] = [];
     a.mesh.onEvent(({ kind }) => {
-      // Our own link is up before anything is known of the peer's.
+      // Our own connection is up before anything is known about the peer's.
       if (kind === "connected") a.rpc.call("2", 1, bytes("x"), 30_000, (result) => results.push(result));
     });
-    await at.kill();
-    await at.restart();
-    await at.until(() => results.length === 1, "the failure");
+    await fixture.kill();
+    await fixture.restart();
+    await fixture.until(() => results.length === 1, "the failure");
     expect(results).toEqual([{ ok: false, reason: "disconnected", sent: true }]);
   },
-  "R24: a failed call says whether it can have left": async (at) => {
+  "R24: a failed call reports whether it may have been sent": async (fixture) => {
     const limits = { windowBytes: 20_000, minWindowBytes: 20_000 };
-    const a = await at.rpcNode({ self: "1", limits });
-    const b = await at.rpcNode({ self: "2", limits });
+    const a = await fixture.rpcNode({ self: "1", limits });
+    const b = await fixture.rpcNode({ self: "2", limits });
     b.rpc.serve(1, () => {});
     const results: RpcResult[] = [];
     const call = (to: string, size: number, timeoutMs: number): void =>
       a.rpc.call(to, 1, new Uint8Array(size), timeoutMs, (result) => results.push(result));
     call("2", 1, 20);
-    await at.until(() => results.length === 1, "the timeout");
+    await fixture.until(() => results.length === 1, "the timeout");
     call("9", 19_000, 30_000);
     call("9", 19_000, 30_000);
     call("2", a.mesh.maxMessageBytes, 30_000);
     expect(results).toHaveLength(1);
-    await at.until(() => results.length === 3, "the refusals");
-    await at.kill();
-    await at.until(() => results.length === 4, "the break");
+    await fixture.until(() => results.length === 3, "the refusals");
+    await fixture.kill();
+    await fixture.until(() => results.length === 4, "the break");
     call("2", 1, 30_000);
-    await at.until(() => results.length === 5, "the refusal");
+    await fixture.until(() => results.length === 5, "the refusal");
     expect(results).toEqual([
       { ok: false, reason: "timeout", sent: true },
       { ok: false, reason: "too_busy", sent: false },
@@ -145,10 +147,10 @@ export const callCases: Cases = {
       too_large: 1,
     });
   },
-  "R28: answers that meet a full window wait for it, each goes once, in order": async (at) => {
+  "R28: responses wait for a full window and are sent once, in order": async (fixture) => {
     const limits = { windowBytes: 20_000, minWindowBytes: 20_000 };
-    const a = await at.rpcNode({ self: "1", limits, heartbeatMs: 20 });
-    const b = await at.rpcNode({ self: "2", limits, heartbeatMs: 20 });
+    const a = await fixture.rpcNode({ self: "1", limits, heartbeatMs: 20 });
+    const b = await fixture.rpcNode({ self: "2", limits, heartbeatMs: 20 });
     b.rpc.serve(1, (_, body, reply) => {
       const answer = new Uint8Array(7000);
       answer[0] = body[0] ?? 0;
@@ -160,16 +162,16 @@ export const callCases: Cases = {
         results.push(result.ok ? result.body[0] : undefined),
       );
     }
-    await at.until(() => results.length === 20, "all answers");
+    await fixture.until(() => results.length === 20, "all answers");
     expect(results).toEqual(Array.from({ length: 20 }, (_, i) => i + 1));
     expect(b.mesh.stats.windowStalls).toBeGreaterThan(0);
     expect(b.rpc.stats.responsesLost).toBe(0);
   },
-  "R28: an answer for which there is no room at all is said to be lost": async (at) => {
+  "R28: the caller is notified of a response that overflows the queue": async (fixture) => {
     const limits = { windowBytes: 20_000, minWindowBytes: 20_000 };
-    const a = await at.rpcNode({ self: "1", limits });
-    const b = await at.rpcNode({ self: "2", limits });
-    // The same bytes again and again: what waits is counted, not copied.
+    const a = await fixture.rpcNode({ self: "1", limits });
+    const b = await fixture.rpcNode({ self: "2", limits });
+    // Reusing one array is enough, because the queue counts responses without copying them.
     const large = new Uint8Array(4 * 1024 * 1024);
     b.rpc.serve(1, (_, __, reply) => reply(large));
     const refused: RpcResult[] = [];
@@ -178,24 +180,24 @@ export const callCases: Cases = {
         if (!result.ok) refused.push(result);
       });
     }
-    await at.until(() => refused.length > 0, "a refusal");
+    await fixture.until(() => refused.length > 0, "a refusal");
     expect(refused[0]).toEqual({ ok: false, reason: "too_busy", sent: true });
     expect(b.rpc.stats.responsesLost).toBeGreaterThan(0);
   },
-  "R40: requests under a wrong tag are dropped, and those that follow are answered": async (at) => {
-    const a = await at.rpcNode({ self: "1" });
-    const b = await at.rpcNode({ self: "2" });
+  "R40: requests with a wrong tag are dropped, and later ones are served": async (fixture) => {
+    const a = await fixture.rpcNode({ self: "1" });
+    const b = await fixture.rpcNode({ self: "2" });
     b.rpc.serve(7, (_, body, reply) => reply(new Uint8Array(body)));
     a.mesh.send("2", "request", new Uint8Array(14));
     const results: RpcResult[] = [];
     a.rpc.call("2", 7, bytes("x"), 30_000, (result) => results.push(result));
-    await at.until(() => results.length === 1, "the answer");
+    await fixture.until(() => results.length === 1, "the answer");
     expect(results[0]).toMatchObject({ ok: true });
     expect(b.rpc.stats.malformed).toBe(1);
   },
-  "R40: of requests that cannot be read a few are tried, not all that fit into a message": async (at) => {
-    const a = await at.rpcNode({ self: "1" });
-    const b = await at.rpcNode({ self: "2" });
+  "R40: only the first few undecodable requests of a message are tried": async (fixture) => {
+    const a = await fixture.rpcNode({ self: "1" });
+    const b = await fixture.rpcNode({ self: "2" });
     let tried = 0;
     b.rpc.serve(7, () => {
       tried += 1;
@@ -206,30 +208,32 @@ export const callCases: Cases = {
     for (let i = 0; i < 100; i++) a.rpc.call("2", 7, bytes("x"), 30_000, () => {});
     a.mesh.flush();
     a.rpc.call("2", 8, bytes("x"), 30_000, (result) => results.push(result));
-    await at.until(() => results.length === 1, "the answer behind them");
+    await fixture.until(() => results.length === 1, "the answer behind them");
     expect(tried).toBe(8);
     expect(b.rpc.stats.malformed).toBe(1);
   },
-  "calls fail when the peer's process is gone or replaced, and late answers change nothing": async (at) => {
+  "calls fail when the peer's process is gone or replaced, and late responses are ignored": async (
+    fixture,
+  ) => {
     const absence = { leaseMs: 40, minConnectionAgeMs: 60 };
-    const a = await at.rpcNode({ self: "1", heartbeatMs: 20, absence });
-    const first = await at.rpcNode({ self: "2", boot: "first", heartbeatMs: 20 });
+    const a = await fixture.rpcNode({ self: "1", heartbeatMs: 20, absence });
+    const first = await fixture.rpcNode({ self: "2", boot: "first", heartbeatMs: 20 });
     const replies: (() => void)[] = [];
     first.rpc.serve(1, (_, __, reply) => replies.push(() => reply(bytes("late"))));
     a.mesh.heartbeat(["2"], () => bytes("x"));
     first.mesh.heartbeat(["1"], () => bytes("x"));
-    await at.until(() => a.mesh.lastHeardMs("2") !== undefined, "the peer");
+    await fixture.until(() => a.mesh.lastHeardMs("2") !== undefined, "the peer");
     const results: RpcResult[] = [];
     a.rpc.call("2", 1, bytes("x"), 30_000, (result) => results.push(result));
-    await at.until(() => replies.length === 1, "the request");
-    const second = await at.rpcNode({ self: "2", boot: "second", heartbeatMs: 20 });
+    await fixture.until(() => replies.length === 1, "the request");
+    const second = await fixture.rpcNode({ self: "2", boot: "second", heartbeatMs: 20 });
     second.mesh.heartbeat(["1"], () => bytes("x"));
-    await at.until(() => results.length === 1, "the replacement");
+    await fixture.until(() => results.length === 1, "the replacement");
     for (const reply of replies) reply();
-    await at.until(() => a.mesh.stats.dropped.stale_boot > 0, "the late answer");
+    await fixture.until(() => a.mesh.stats.dropped.stale_boot > 0, "the late answer");
     await Promise.all([first.mesh.close(), second.mesh.close()]);
     a.rpc.call("2", 1, bytes("x"), 30_000, (result) => results.push(result));
-    await at.until(() => results.length === 2, "the absence");
+    await fixture.until(() => results.length === 2, "the absence");
     expect(results).toEqual([
       { ok: false, reason: "unreachable", sent: true },
       { ok: false, reason: "unreachable", sent: true },

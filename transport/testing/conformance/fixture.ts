@@ -4,73 +4,73 @@ import { Rpc } from "../../rpc/rpc.ts";
 import type { Channel, Sender, TransportEvent } from "../../transport.ts";
 import type { Wire } from "../../wire.ts";
 
-/** A network that wires can be made of: real, or simulated with its own time. */
-export interface WireWorld {
+/** A network under test: real NATS, or the simulated network with its virtual clock. */
+export interface TestNetwork {
   readonly clock: Clock;
-  /** A connected wire of a host. */
+  /** Returns a connected wire for a host. */
   wire(host: string): Promise<Wire>;
-  /** Lets the world go on until the condition holds; throws after a generous while. */
+  /** Lets time pass until the condition holds. Throws after a generous timeout. */
   until(holds: () => boolean, what: string): Promise<void>;
-  /** The network's server dies without a word. */
+  /** Kills the network's server abruptly. */
   kill(): Promise<void>;
   restart(): Promise<void>;
   close(): Promise<void>;
 }
 
-/** By title. */
-export type Cases = Readonly<Record<string, (at: Bench) => Promise<void>>>;
+/** Test cases by title. */
+export type Cases = Readonly<Record<string, (fixture: Fixture) => Promise<void>>>;
 
 export const cluster = "c0ffee00c0ffee00c0ffee00c0ffee00";
 
-export interface BenchNode {
+export interface RecordingNode {
   readonly mesh: Mesh;
   readonly wire: Wire;
-  /** All messages, in the order they came. */
-  readonly got: { readonly from: Sender; readonly channel: Channel; readonly body: Uint8Array }[];
+  /** All received messages, in order of arrival. */
+  readonly received: { readonly from: Sender; readonly channel: Channel; readonly body: Uint8Array }[];
   readonly events: TransportEvent[];
   bursts: number;
 }
 
 type NodeOptions = Partial<MeshOptions> & { readonly self: string };
 
-/** Nodes over a world, closed at the end of a case. */
-export class Bench {
+/** Creates nodes on a network and closes them at the end of a test case. */
+export class Fixture {
   readonly clock: Clock;
   readonly meshes: Mesh[] = [];
-  readonly #world: WireWorld;
+  readonly #network: TestNetwork;
 
-  constructor(world: WireWorld) {
-    this.#world = world;
-    this.clock = world.clock;
+  constructor(network: TestNetwork) {
+    this.#network = network;
+    this.clock = network.clock;
   }
 
   wire(host: string): Promise<Wire> {
-    return this.#world.wire(host);
+    return this.#network.wire(host);
   }
 
   until(holds: () => boolean, what: string): Promise<void> {
-    return this.#world.until(holds, what);
+    return this.#network.until(holds, what);
   }
 
   kill(): Promise<void> {
-    return this.#world.kill();
+    return this.#network.kill();
   }
 
   restart(): Promise<void> {
-    return this.#world.restart();
+    return this.#network.restart();
   }
 
-  /** Closes a mesh made elsewhere at the end. */
+  /** Closes a mesh that was created elsewhere together with the fixture. */
   own(mesh: Mesh): void {
     this.meshes.push(mesh);
   }
 
   async close(): Promise<void> {
     await Promise.all(this.meshes.map((mesh) => mesh.close()));
-    await this.#world.close();
+    await this.#network.close();
   }
 
-  /** @param prepare - registers handlers before anything can arrive */
+  /** @param prepare - registers handlers before any message can arrive */
   async mesh(
     options: NodeOptions,
     prepare: (mesh: Mesh) => void = () => {},
@@ -91,19 +91,21 @@ export class Bench {
     return { mesh, wire };
   }
 
-  /** A mesh whose messages and events are kept. */
-  async node(options: NodeOptions): Promise<BenchNode> {
-    const heard: Omit<BenchNode, "mesh" | "wire"> = { got: [], events: [], bursts: 0 };
+  /** Creates a mesh that records its messages and events. */
+  async node(options: NodeOptions): Promise<RecordingNode> {
+    const recorded: Omit<RecordingNode, "mesh" | "wire"> = { received: [], events: [], bursts: 0 };
     const made = await this.mesh(options, (mesh) => {
       for (const channel of ["raft", "request", "response", "bulk", "event"] as const) {
-        mesh.handle(channel, (from, body) => heard.got.push({ from, channel, body: new Uint8Array(body) }));
+        mesh.handle(channel, (from, body) =>
+          recorded.received.push({ from, channel, body: new Uint8Array(body) }),
+        );
       }
-      mesh.onEvent((event) => heard.events.push(event));
+      mesh.onEvent((event) => recorded.events.push(event));
       mesh.onBurstEnd(() => {
-        heard.bursts++;
+        recorded.bursts++;
       });
     });
-    return Object.assign(heard, made);
+    return Object.assign(recorded, made);
   }
 
   async rpcNode(options: NodeOptions): Promise<{ mesh: Mesh; rpc: Rpc }> {
@@ -112,7 +114,7 @@ export class Bench {
     return { mesh, rpc: new Rpc({ transport: mesh, boot, clock: this.clock, logger: silentLogger }) };
   }
 
-  /** Subscriptions made so far are known to the server: a message to oneself has come round. */
+  /** Waits until the server knows all subscriptions so far, by sending a message to the wire itself. */
   async settled(wire: Wire): Promise<void> {
     let round = false;
     const subject = `settle.${++this.#rounds}.x`;
@@ -138,9 +140,9 @@ export function text(of: Uint8Array): string {
   return decoder.decode(of);
 }
 
-/** The bodies of all messages so far. */
-export function texts(of: BenchNode): string[] {
-  return of.got.map(({ body }) => text(body));
+/** The bodies of all received messages, as strings. */
+export function texts(of: RecordingNode): string[] {
+  return of.received.map(({ body }) => text(body));
 }
 
 export function range(count: number): number[] {

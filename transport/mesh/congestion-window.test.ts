@@ -1,12 +1,12 @@
 import { expect, it } from "vitest";
 import { VirtualClock } from "#runtime";
-import { PacedWindow } from "./paced-window.ts";
+import { CongestionWindow } from "./congestion-window.ts";
 
 const mebibyte = 2 ** 20;
 
-it("R42: halves where acknowledgements come late, doubles where they come soon, within its bounds", () => {
+it("R42: halves after a slow acknowledgement and doubles after a fast one, within its bounds", () => {
   const clock = new VirtualClock();
-  const window = new PacedWindow(clock);
+  const window = new CongestionWindow(clock);
   let position = 0;
   const send = (tookMs: number, bytes = mebibyte): number => {
     position += bytes;
@@ -19,9 +19,9 @@ it("R42: halves where acknowledgements come late, doubles where they come soon, 
   expect([send(10), send(10), send(200), send(400), send(400), send(400), send(400)]).toEqual([
     8, 8, 8, 4, 2, 1, 1,
   ]);
-  // Small packets tell nothing of queues.
+  // Small packets are not measured.
   expect(send(1, 1_000)).toBe(1);
-  // Nor does one that was lost with its connection.
+  // Neither is a packet that was lost with its connection.
   window.sent(mebibyte, position + mebibyte);
   clock.advance(5_000);
   window.reset();
