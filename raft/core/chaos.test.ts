@@ -2,22 +2,29 @@ import { describe, expect, it } from "vitest";
 import { InvariantError, seededRandom } from "#runtime";
 import { type ChaosReport, type Mutant, runChaos } from "./testing/chaos.ts";
 
-const fixed = process.env["RAFT_SEED"];
+const fixed = process.env["SEED"];
 const seeds = fixed === undefined ? Array.from({ length: 60 }, (_, at) => at + 1) : [Number(fixed)];
 const events = 6000;
 
 describe("a group under random faults", () => {
-  const totals: Partial<Record<keyof ChaosReport, number>> = {};
+  // A run depends only on its seed, so the cache saves time without making one test depend on another.
+  const reports = new Map<number, ChaosReport>();
+  function run(seed: number): ChaosReport {
+    const report = reports.get(seed) ?? runChaos({ random: seededRandom(seed), events });
+    reports.set(seed, report);
+    return report;
+  }
 
-  it.each(seeds)("keeps what must always hold, and heals: RAFT_SEED=%i", (seed) => {
-    const report = runChaos({ random: seededRandom(seed), events });
-    for (const [name, count] of Object.entries(report)) {
-      totals[name as keyof ChaosReport] = (totals[name as keyof ChaosReport] ?? 0) + count;
-    }
+  it.each(seeds)("keeps its invariants and recovers: SEED=%i", (seed) => {
+    run(seed);
   });
 
-  it.skipIf(fixed !== undefined)("has met every kind of event", () => {
-    for (const [name, count] of Object.entries(totals)) expect(count, name).toBeGreaterThan(seeds.length / 2);
+  it.skipIf(fixed !== undefined)("covers every kind of event", () => {
+    const counts = seeds.flatMap((seed) => Object.entries(run(seed)));
+    for (const kind of new Set(counts.map(([name]) => name))) {
+      const total = counts.reduce((sum, [name, count]) => (name === kind ? sum + count : sum), 0);
+      expect(total, kind).toBeGreaterThan(seeds.length / 2);
+    }
   });
 });
 

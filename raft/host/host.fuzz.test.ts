@@ -1,21 +1,27 @@
 import { describe, expect, it } from "vitest";
 import { type FuzzReport, HostFuzz } from "./testing/fuzz.ts";
 
-const fixed = process.env["HOST_SEED"];
+const fixed = process.env["SEED"];
 const seeds = fixed === undefined ? Array.from({ length: 12 }, (_, at) => at + 1) : [Number(fixed)];
 const steps = 800;
 
 describe("hosts with many groups under random faults", () => {
-  const totals: Partial<Record<keyof FuzzReport, number>> = {};
+  // A run depends only on its seed, so the cache saves time without making one test depend on another.
+  const reports = new Map<number, FuzzReport>();
+  function run(seed: number): FuzzReport {
+    const report = reports.get(seed) ?? new HostFuzz(seed).run(steps);
+    reports.set(seed, report);
+    return report;
+  }
 
-  it.each(seeds)("lose, double and reorder nothing, and come together again: HOST_SEED=%i", (seed) => {
-    const report = new HostFuzz(seed).run(steps);
-    for (const [name, count] of Object.entries(report)) {
-      totals[name as keyof FuzzReport] = (totals[name as keyof FuzzReport] ?? 0) + count;
-    }
+  it.each(seeds)("lose, duplicate and reorder nothing, and converge: SEED=%i", (seed) => {
+    run(seed);
   });
 
-  it.skipIf(fixed !== undefined)("have met every kind of event", () => {
-    for (const [name, count] of Object.entries(totals)) expect(count, name).toBeGreaterThan(0);
+  it.skipIf(fixed !== undefined)("cover every kind of event", () => {
+    const counts = seeds.flatMap((seed) => Object.entries(run(seed)));
+    const missing = new Set(counts.map(([name]) => name));
+    for (const [name, count] of counts) if (count > 0) missing.delete(name);
+    expect([...missing]).toEqual([]);
   });
 });
