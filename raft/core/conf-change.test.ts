@@ -40,11 +40,11 @@ describe("configuration changes (thesis 4.1, 4.3)", () => {
     { name: "demotes a voter", from: confOf([1, 2, 3]), by: "l3", want: confOf([1, 2], [3]) },
     { name: "removes a voter", from: confOf([1, 2, 3]), by: "r3", want: confOf([1, 2]) },
     { name: "removes a learner", from: confOf([1], [2]), by: "r2", want: confOf([1]) },
-    { name: "removing nobody changes nothing", from: confOf([1, 2]), by: "r7", want: confOf([1, 2]) },
-    { name: "adding twice is adding once", from: confOf([1, 2]), by: "v2", want: confOf([1, 2]) },
-    { name: "several go through a joint configuration", from: confOf([1, 2, 3]), by: "v4 r3", want: joint },
+    { name: "removing a non-member changes nothing", from: confOf([1, 2]), by: "r7", want: confOf([1, 2]) },
+    { name: "adding a member is idempotent", from: confOf([1, 2]), by: "v2", want: confOf([1, 2]) },
+    { name: "several changes enter a joint configuration", from: confOf([1, 2, 3]), by: "v4 r3", want: joint },
     {
-      name: "a voter of the outgoing half becomes a learner only when that is left",
+      name: "an outgoing voter becomes a learner only after leaving the joint configuration",
       from: confOf([1, 2, 3]),
       by: "r3 l2",
       want: { voters: [1], outgoing: [1, 2, 3], learners: [], learnersNext: [2], autoLeave: true },
@@ -55,7 +55,7 @@ describe("configuration changes (thesis 4.1, 4.3)", () => {
     { name: "auto, several members", it: change("v4 v5"), joint: true, auto: true },
     { name: "implicit, one member", it: change("v4", "implicit"), joint: true, auto: true },
     { name: "explicit, one member", it: change("v4", "explicit"), joint: true, auto: false },
-  ])("$name: joint, leaves by itself $auto", ({ it: by, auto }) => {
+  ])("$name: joint, autoLeave $auto", ({ it: by, auto }) => {
     expect(entersJoint(by)).toBe(true);
     const next = changeConf(confOf([1, 2, 3]), by).conf;
     expect(next.outgoing).toEqual([1, 2, 3]);
@@ -68,17 +68,17 @@ describe("configuration changes (thesis 4.1, 4.3)", () => {
   });
 
   it.each([
-    { name: "no voter would be left", from: confOf([1]), by: change("r1") },
-    { name: "no voter would be left in the incoming half", from: confOf([1, 2]), by: change("r1 l2") },
-    { name: "not joint, so nothing to leave", from: confOf([1]), by: leave },
-    { name: "joint already: a member", from: joint, by: change("v5") },
-    { name: "joint already: several members", from: joint, by: change("v5 v6") },
-    { name: "joint already: an explicit change of nobody", from: joint, by: change("", "explicit") },
-    { name: "no voters to be joint with", from: confOf([]), by: change("v1 v2") },
-    { name: "no replica has id 0", from: confOf([1]), by: change("v0") },
-  ])("refused: $name", ({ from, by }) => expect(() => changeConf(from, by)).toThrow(ConfChangeError));
+    { name: "no voter would remain", from: confOf([1]), by: change("r1") },
+    { name: "no voter would remain in the incoming half", from: confOf([1, 2]), by: change("r1 l2") },
+    { name: "leaving a configuration that is not joint", from: confOf([1]), by: leave },
+    { name: "one member while joint", from: joint, by: change("v5") },
+    { name: "several members while joint", from: joint, by: change("v5 v6") },
+    { name: "an empty explicit change while joint", from: joint, by: change("", "explicit") },
+    { name: "entering joint without voters", from: confOf([]), by: change("v1 v2") },
+    { name: "replica id 0", from: confOf([1]), by: change("v0") },
+  ])("rejects: $name", ({ from, by }) => expect(() => changeConf(from, by)).toThrow(ConfChangeError));
 
-  it("who is removed and added again by one change begins anew, unless the outgoing half knows it", () => {
+  it("a member that one change removes and re-adds is renewed, unless it is an outgoing voter", () => {
     expect([...changeConf(confOf([1], [4]), change("r4 l4")).renewed]).toEqual([4]);
     expect([...changeConf(confOf([1, 4]), change("r4 v4")).renewed]).toEqual([]);
   });
@@ -89,7 +89,7 @@ const memberChange = fc.record({
   id: fc.integer({ min: 1, max: 8 }),
 }) satisfies fc.Arbitrary<MemberChange>;
 
-/** The members of a configuration at rest, in the words of the definition. */
+/** Reference model: the non-joint configuration that results from `changes`. */
 function expected(start: ConfState, changes: readonly MemberChange[]): ConfState {
   const role = new Map<number, "voter" | "learner">();
   for (const id of start.voters) role.set(id, "voter");
@@ -106,7 +106,7 @@ function expected(start: ConfState, changes: readonly MemberChange[]): ConfState
 }
 
 describe("joint and simple steps", () => {
-  it("reach the same configuration, which is the one asked for", () => {
+  it("both reach the requested configuration", () => {
     fc.assert(
       fc.property(fc.array(memberChange, { minLength: 1, maxLength: 8 }), (changes) => {
         const start = confOf([1, 2, 3], [4]);
@@ -127,7 +127,7 @@ describe("joint and simple steps", () => {
     );
   });
 
-  it("every configuration on the way is sound", () => {
+  it("every intermediate configuration is valid", () => {
     fc.assert(
       fc.property(fc.array(fc.array(memberChange, { maxLength: 4 }), { maxLength: 6 }), (rounds) => {
         let conf = confOf([1, 2, 3]);
@@ -146,7 +146,7 @@ describe("joint and simple steps", () => {
 });
 
 describe("the encoding of a change", () => {
-  it("is read back as it was", () => {
+  it("round-trips", () => {
     fc.assert(
       fc.property(
         fc.constantFrom("auto", "implicit", "explicit"),
@@ -166,7 +166,7 @@ describe("the encoding of a change", () => {
     expect(leavesJoint(decodeConfChange(none))).toBe(true);
   });
 
-  it("R12: any bytes at all are decoded or refused, nothing else", () => {
+  it("R12: arbitrary bytes either decode or throw ConfChangeError", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
         try {
@@ -179,16 +179,16 @@ describe("the encoding of a change", () => {
   });
 });
 
-describe("a configuration from outside", () => {
+describe("configuration validation", () => {
   it.each([
     { name: "not sorted", conf: { ...confOf([2, 1]) } },
-    { name: "twice the same", conf: { ...confOf([1, 1]) } },
+    { name: "a duplicate id", conf: { ...confOf([1, 1]) } },
     { name: "a voter that is a learner", conf: confOf([1, 2], [2]) },
-    { name: "a next learner that was no voter", conf: { ...joint, learnersNext: [7] } },
-    { name: "leaving by itself what is not joint", conf: { ...confOf([1]), autoLeave: true } },
+    { name: "a next learner that is not an outgoing voter", conf: { ...joint, learnersNext: [7] } },
+    { name: "autoLeave without a joint configuration", conf: { ...confOf([1]), autoLeave: true } },
     { name: "joint with no incoming half", conf: { ...joint, voters: [] } },
-    { name: "an id that is none", conf: confOf([0]) },
-  ])("unsound: $name", ({ conf }) => expect(confProblem(conf)).toBeDefined());
+    { name: "an invalid id", conf: confOf([0]) },
+  ])("rejects: $name", ({ conf }) => expect(confProblem(conf)).toBeDefined());
 });
 
 it("sameConf compares every list of ids, and autoLeave", () => {

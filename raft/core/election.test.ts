@@ -7,7 +7,7 @@ const leased = { leaseMs: L, preVote: true, checkQuorum: true };
 const afterLease = L + L / 10;
 
 describe("pre-vote (thesis 9.6)", () => {
-  it("a replica that was cut off does not disturb the leader when it is back", () => {
+  it("a partitioned replica does not disrupt the leader when it returns", () => {
     const cluster = new Cluster({ voters: [1, 2, 3], config: { preVote: true } });
     cluster.elect(1);
     cluster.isolate(3);
@@ -25,7 +25,7 @@ describe("pre-vote (thesis 9.6)", () => {
     expect(cluster.core(3)).toMatchObject({ role: "follower", term: 1, leader: 1 });
   });
 
-  it("neither asker nor asked changes term or vote", () => {
+  it("changes the term and vote of neither the candidate nor the voter", () => {
     const cluster = new Cluster({ voters: [1, 2, 3], config: { preVote: true } });
     cluster.campaign(1);
     cluster.process(1);
@@ -46,13 +46,13 @@ describe("pre-vote (thesis 9.6)", () => {
     expect(cluster.core(1)).toMatchObject({ role: "candidate", term: 1 });
   });
 
-  it("a candidate with a longer log but an older term and one with the opposite still elect a leader", () => {
+  it("a leader is elected when one candidate has the longer log and another has the higher term", () => {
     const cluster = new Cluster({ voters: [1, 2], config: { preVote: true } });
     cluster.elect(1);
     cluster.isolate(2);
     cluster.propose(1, "x");
     cluster.settle();
-    // 2 has moved on to a later term, as one without pre-vote would have.
+    // Replica 2 has advanced to a higher term, as a replica without pre-vote would.
     cluster.receive(2, { kind: "appendResponse", from: 1, term: 5, index: 0 });
     cluster.settle();
     cluster.lose();
@@ -66,7 +66,7 @@ describe("pre-vote (thesis 9.6)", () => {
     expect(cluster.texts(2)).toEqual(["x"]);
   });
 
-  it("a replica stuck in a later term makes the leader move on rather than stay stuck", () => {
+  it("a replica with a higher term makes the leader advance its term, so that it can rejoin", () => {
     for (const config of [{ preVote: true }, { checkQuorum: true }, { leaseMs: L }]) {
       const cluster = new Cluster({ voters: [1, 2, 3], config });
       cluster.elect(1);
@@ -80,7 +80,7 @@ describe("pre-vote (thesis 9.6)", () => {
 });
 
 describe("check-quorum and stickiness (thesis 6.2, 4.2.3)", () => {
-  it("a leader that hears of no quorum for an election timeout steps down", () => {
+  it("a leader steps down after an election timeout without contact with a quorum", () => {
     const cluster = new Cluster({ voters: [1, 2, 3], config: { checkQuorum: true } });
     const leader = cluster.elect(1);
     cluster.isolate(1);
@@ -104,7 +104,7 @@ describe("check-quorum and stickiness (thesis 6.2, 4.2.3)", () => {
     }
   });
 
-  it("who has heard from a leader lately passes a later term's vote over in silence", () => {
+  it("a follower in recent contact with its leader ignores a vote request of a higher term", () => {
     const cluster = new Cluster({ voters: [1, 2, 3], config: { checkQuorum: true } });
     cluster.elect(1);
     cluster.receive(2, { kind: "vote", from: 3, term: 9, index: 99, logTerm: 9 });
@@ -114,7 +114,7 @@ describe("check-quorum and stickiness (thesis 6.2, 4.2.3)", () => {
     expect(cluster.core(2).status()).toMatchObject({ term: 9, vote: 3 });
   });
 
-  it("after forgetting its leader it gives its vote", () => {
+  it("a follower grants its vote after forgetting its leader", () => {
     const cluster = new Cluster({ voters: [1, 2, 3], config: { checkQuorum: true } });
     cluster.elect(1);
     expect(cluster.step(2, { kind: "forgetLeader" })).toBe("ok");
@@ -122,7 +122,7 @@ describe("check-quorum and stickiness (thesis 6.2, 4.2.3)", () => {
     expect(cluster.core(2).status()).toMatchObject({ term: 9, vote: 3 });
   });
 
-  it("a forgotten leader is known again at its next word; leaders and lease readers do not forget", () => {
+  it("the next message restores a forgotten leader; leaders and lease readers do not forget", () => {
     const cluster = new Cluster({ voters: [1, 2, 3] });
     cluster.elect(1);
     expect(cluster.step(1, { kind: "forgetLeader" })).toBe("ignored");
@@ -146,10 +146,10 @@ describe("R17: no vote within a lease", () => {
   const ask = { kind: "vote", from: 3, term: 2, index: 99, logTerm: 1 } as const;
 
   it.each([
-    { name: "right after the leader was heard", waitMs: 0, granted: false },
-    { name: "when the lease has just run out, since clocks differ", waitMs: L, granted: false },
-    { name: "a tenth later", waitMs: afterLease, granted: true },
-  ])("$name: granted $granted, whatever was forgotten", ({ waitMs, granted }) => {
+    { name: "right after contact with the leader", waitMs: 0, granted: false },
+    { name: "just after the lease expires, within the allowance for clock drift", waitMs: L, granted: false },
+    { name: "10% later", waitMs: afterLease, granted: true },
+  ])("$name: granted $granted, even after forgetting the leader", ({ waitMs, granted }) => {
     for (const kind of ["vote", "preVote"] as const) {
       const cluster = withLeader();
       cluster.step(2, { kind: "forgetLeader" });
@@ -163,14 +163,14 @@ describe("R17: no vote within a lease", () => {
     }
   });
 
-  it("its own vote is withheld, too: no campaign within the lease", () => {
+  it("a replica does not campaign during the lease", () => {
     const cluster = withLeader();
     expect(cluster.campaign(2)).toBe("ignored");
     cluster.nowMs += afterLease;
     expect(cluster.campaign(2)).toBe("ok");
   });
 
-  it("word from the leader's node counts as contact for refusing votes, and for nothing else", () => {
+  it("a node heartbeat counts as contact only for rejecting votes", () => {
     const cluster = withLeader();
     cluster.nowMs += afterLease;
     expect(cluster.step(2, { kind: "contact", nowMs: 0 })).toBe("ok");
@@ -190,22 +190,22 @@ describe("R17: no vote within a lease", () => {
     expect(cluster.core(2).status()).toMatchObject({ term: 2, vote: 3 });
   });
 
-  it("a leader whose followers are well is not deposed by a vote", () => {
+  it("a vote request does not depose a leader with healthy followers", () => {
     const cluster = withLeader();
     cluster.nowMs += 10 * L;
     cluster.receive(1, ask);
     expect(cluster.core(1)).toMatchObject({ role: "leader", term: 1 });
   });
 
-  it("R20: a followed leader that asks for votes itself leads no more", () => {
+  it("R20: followers forget a leader that requests votes", () => {
     const cluster = withLeader();
     cluster.receive(2, { kind: "preVote", from: 1, term: 2, index: 9, logTerm: 1 });
     expect(cluster.core(2)).toMatchObject({ role: "follower", term: 1, leader: 0 });
   });
 
-  it("no vote within an election timeout after the start; the durable past tells who had a leader", () => {
+  it("no vote within an election timeout of a restart, unless the replica never had a leader", () => {
     const cluster = new Cluster({ voters: [1, 2, 3], config: { ...leased, noVoteBeforeMs: 1600 } });
-    // Fresh replicas have promised nothing to anyone.
+    // New replicas are bound by no lease.
     cluster.elect(1);
     cluster.restart(2);
     cluster.nowMs = 1599;
@@ -218,7 +218,7 @@ describe("R17: no vote within a lease", () => {
     expect(cluster.core(2).status()).toMatchObject({ term: 2, vote: 3 });
   });
 
-  it("a lone voter campaigns at once", () => {
+  it("a sole voter campaigns at once", () => {
     const cluster = new Cluster({ voters: [1], config: { ...leased, noVoteBeforeMs: 9999 } });
     cluster.elect(1);
     cluster.restart(1);
@@ -228,10 +228,10 @@ describe("R17: no vote within a lease", () => {
   });
 });
 
-describe("who may campaign", () => {
+describe("campaign eligibility", () => {
   it.each([
     { name: "a learner", id: 4, want: "not_voter" },
-    { name: "one that is not a member", id: 9, want: "not_voter" },
+    { name: "a non-member", id: 9, want: "not_voter" },
     { name: "a voter", id: 2, want: "ok" },
   ])("$name: $want", ({ id, want }) => {
     const cluster = new Cluster({ voters: [1, 2, 3], learners: [4] });
@@ -241,14 +241,14 @@ describe("who may campaign", () => {
     expect(cluster.core(id).role).toBe(want === "ok" ? "candidate" : "follower");
   });
 
-  it("a learner votes: it may be a voter already and not know it", () => {
+  it("a learner votes, because it may have been promoted without knowing it", () => {
     const cluster = new Cluster({ voters: [1], learners: [2] });
     cluster.receive(2, { kind: "vote", from: 1, term: 3, index: 5, logTerm: 2 });
     cluster.process(2);
     expect(cluster.sentOf("voteResponse")).toMatchObject([{ to: 1, term: 3 }]);
   });
 
-  it("not one with a committed configuration change still to apply, its own configuration may be past", () => {
+  it("a replica with a committed but unapplied configuration change does not campaign", () => {
     const cluster = new Cluster({ voters: [1, 2, 3] });
     cluster.elect(1);
     cluster.step(1, {
@@ -262,7 +262,7 @@ describe("who may campaign", () => {
       cluster.process(id);
       cluster.deliver(2);
     }
-    // Committed on 2 and not applied: its process dies in between.
+    // Committed but not applied on replica 2, which crashes in between.
     const { log } = cluster.member(2);
     cluster.member(2).applied.length = 1;
     log.setHardState({ term: 1, vote: 1, commit: 2 });
@@ -274,8 +274,8 @@ describe("who may campaign", () => {
   });
 });
 
-describe("a rejected vote brings the commit index", () => {
-  it("so that nobody is stuck in a joint configuration which the others have left", () => {
+describe("a rejected vote carries the commit index", () => {
+  it("so that no replica is stuck in a joint configuration that the others have left", () => {
     const cluster = new Cluster({ voters: [1, 2] });
     cluster.elect(1);
     const change = {
@@ -287,7 +287,7 @@ describe("a rejected vote brings the commit index", () => {
     cluster.settle();
     cluster.tick(1);
     cluster.settle();
-    // 2 gets the entry that leaves, but never hears that it is committed; 1 has more in its log besides.
+    // Replica 2 gets the entry that leaves the joint configuration, but not its commit. Replica 1 has a longer log.
     cluster.lose(
       ({ kind, commit, entries }) => kind !== "appendResponse" && (commit === 3 || entries?.[0]?.index === 4),
     );
@@ -315,7 +315,7 @@ describe("a rejected vote brings the commit index", () => {
 });
 
 describe("leader transfer (thesis 3.10)", () => {
-  it("a target that is level is told to campaign at once, and wins without a pre-vote", () => {
+  it("a caught-up target campaigns at once and wins without a pre-vote", () => {
     const cluster = new Cluster({ voters: [1, 2, 3], config: leased });
     cluster.elect(1);
     expect(cluster.step(1, { kind: "transferLeader", to: 2, nowMs: 0 })).toBe("ok");
@@ -331,7 +331,7 @@ describe("leader transfer (thesis 3.10)", () => {
     ).toBe(true);
   });
 
-  it("one that is behind is brought level first", () => {
+  it("a lagging target is caught up first", () => {
     const cluster = new Cluster({ voters: [1, 2, 3] });
     cluster.elect(1);
     cluster.isolate(2);
@@ -346,7 +346,7 @@ describe("leader transfer (thesis 3.10)", () => {
     expect(cluster.texts(2)).toEqual(["x"]);
   });
 
-  it("meanwhile proposals are refused; after an election timeout it is given up", () => {
+  it("rejects proposals meanwhile, and is aborted after an election timeout", () => {
     const cluster = new Cluster({ voters: [1, 2, 3] });
     cluster.elect(1);
     cluster.isolate(2);
@@ -362,7 +362,7 @@ describe("leader transfer (thesis 3.10)", () => {
   it.each([
     { name: "to itself", to: 1, want: "ignored" },
     { name: "to a learner", to: 4, want: "not_voter" },
-    { name: "to a stranger", to: 9, want: "not_voter" },
+    { name: "to a non-member", to: 9, want: "not_voter" },
   ])("$name: $want", ({ to, want }) => {
     const cluster = new Cluster({ voters: [1, 2, 3], learners: [4] });
     cluster.elect(1);
@@ -370,7 +370,7 @@ describe("leader transfer (thesis 3.10)", () => {
     expect(cluster.propose(1, "x")).toBe("ok");
   });
 
-  it("the same target again changes nothing, another takes its place", () => {
+  it("repeating the target changes nothing; a different target replaces it", () => {
     const cluster = new Cluster({ voters: [1, 2, 3] });
     cluster.elect(1);
     cluster.isolate(2);
@@ -381,7 +381,7 @@ describe("leader transfer (thesis 3.10)", () => {
     expect(cluster.core(3).role).toBe("leader");
   });
 
-  it("a later term ends it; so does the target's removal", () => {
+  it("is aborted by a higher term or by the target's removal", () => {
     const cluster = new Cluster({ voters: [1, 2, 3] });
     cluster.elect(1);
     cluster.isolate(2);
@@ -396,7 +396,7 @@ describe("leader transfer (thesis 3.10)", () => {
     expect(cluster.core(1)).toMatchObject({ role: "follower", transferTarget: 0 });
   });
 
-  it("a follower passes the request on to the leader", () => {
+  it("a follower forwards the request to the leader", () => {
     const cluster = new Cluster({ voters: [1, 2, 3] });
     cluster.elect(1);
     cluster.step(3, { kind: "transferLeader", to: 2, nowMs: 0 });
@@ -407,7 +407,7 @@ describe("leader transfer (thesis 3.10)", () => {
     );
   });
 
-  it("one that cannot be elected ignores TimeoutNow", () => {
+  it("an ineligible replica ignores TimeoutNow", () => {
     const cluster = new Cluster({ voters: [1, 2, 3], learners: [4] });
     cluster.elect(1);
     cluster.receive(4, { kind: "timeoutNow", from: 1, term: 1 });

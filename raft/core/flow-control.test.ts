@@ -10,27 +10,27 @@ function progressOf(cluster: Cluster, id: number): ProgressStatus {
   return progress as ProgressStatus;
 }
 
-/** Appends with entries to `to` that are on their way. */
+/** The number of non-empty appends in flight to `to`. */
 function appendsTo(cluster: Cluster, to: number): number {
   return cluster.pool.filter(
     ({ kind, to: of, entries }) => kind === "append" && of === to && (entries?.length ?? 0) > 0,
   ).length;
 }
 
-describe("the window of appends on their way", () => {
+describe("the in-flight window", () => {
   it.each([
     { name: "by count", limit: 3, bytes: 0, sizes: [1, 1, 1], full: true },
-    { name: "by count, room left", limit: 4, bytes: 0, sizes: [1, 1, 1], full: false },
+    { name: "below the count limit", limit: 4, bytes: 0, sizes: [1, 1, 1], full: false },
     { name: "by bytes", limit: 9, bytes: 30, sizes: [10, 10, 10], full: true },
-    { name: "by bytes, room left", limit: 9, bytes: 31, sizes: [10, 10, 10], full: false },
-    { name: "one larger than all", limit: 9, bytes: 5, sizes: [100], full: true },
+    { name: "below the byte limit", limit: 9, bytes: 31, sizes: [10, 10, 10], full: false },
+    { name: "with one oversized append", limit: 9, bytes: 5, sizes: [100], full: true },
   ])("is full $name: $full", ({ limit, bytes, sizes, full }) => {
     const window = new Inflights(limit, bytes);
     for (const [at, size] of sizes.entries()) window.add(at + 1, size);
     expect(window.full).toBe(full);
   });
 
-  it("an acknowledgement frees all up to its index; a full window takes no more", () => {
+  it("an acknowledgement frees all appends up to its index; a full window accepts no more", () => {
     const window = new Inflights(3, 0);
     for (const index of [2, 5, 9]) window.add(index, 1);
     expect(() => window.add(10, 1)).toThrow("full in-flight window");
@@ -56,7 +56,7 @@ describe("progress of a follower", () => {
       after: 10,
     },
     {
-      name: "replicating: back to the match",
+      name: "replicating: back to the match index",
       state: "Replicate",
       match: 5,
       next: 10,
@@ -66,7 +66,7 @@ describe("progress of a follower", () => {
       after: 6,
     },
     {
-      name: "probing, not the probe's",
+      name: "probing, stale",
       state: "Probe",
       match: 0,
       next: 10,
@@ -96,7 +96,7 @@ describe("progress of a follower", () => {
       after: 9,
     },
     {
-      name: "probing: never into the match",
+      name: "probing: never below the match index",
       state: "Probe",
       match: 4,
       next: 6,
@@ -113,7 +113,7 @@ describe("progress of a follower", () => {
     expect(progress.next).toBe(after);
   });
 
-  it("a snapshot that was sent is probed behind; one that failed is not", () => {
+  it("probes after a sent snapshot, but not after a failed one", () => {
     for (const [pending, next] of [
       [20, 21],
       [0, 6],
@@ -130,7 +130,7 @@ describe("progress of a follower", () => {
 });
 
 describe("sending", () => {
-  it("while probing goes one append at a time; a heartbeat's answer lets the next go", () => {
+  it("probes with one append at a time; a heartbeat response allows the next", () => {
     const cluster = new Cluster({ voters: [1, 2, 3] });
     cluster.elect(1);
     cluster.step(1, { kind: "reportUnreachable", id: 2 });
@@ -147,7 +147,7 @@ describe("sending", () => {
     expect(progressOf(cluster, 2)).toMatchObject({ state: "Replicate", match: 4, paused: false });
   });
 
-  it("while replicating goes ahead of the acknowledgements, up to the window", () => {
+  it("pipelines appends while replicating, up to the window", () => {
     const cluster = new Cluster({ voters: [1, 2, 3], config: { maxInflightMessages: 4 } });
     cluster.elect(1);
     cluster.lose(({ kind, from }) => from === 2 && kind === "appendResponse");
@@ -157,7 +157,7 @@ describe("sending", () => {
     expect(progressOf(cluster, 2)).toMatchObject({ next: 6, paused: true });
   });
 
-  it("a member that is held gets heartbeats alone until it is let go, whoever was told so and leads (R39)", () => {
+  it("a held member gets only heartbeats until it is released, from a new leader too (R39)", () => {
     const cluster = new Cluster({ voters: [1, 2, 3] });
     cluster.elect(1);
     cluster.step(1, { kind: "hold", id: 3, held: true });
@@ -178,7 +178,7 @@ describe("sending", () => {
     expect([1, 3].map((id) => cluster.texts(id))).toEqual([["a", "b", "c"], ["a"]]);
   });
 
-  it("a window whose messages were all lost is found out through a heartbeat", () => {
+  it("a heartbeat recovers from the loss of a whole window", () => {
     const cluster = new Cluster({ voters: [1, 2, 3], config: { maxInflightMessages: 2 } });
     cluster.elect(1);
     cluster.isolate(2);
@@ -206,7 +206,7 @@ describe("sending", () => {
     expect(cluster.texts(2)).toHaveLength(10);
   });
 
-  it("a message carries what fits, at least one entry", () => {
+  it("a message carries the entries that fit, and at least one", () => {
     const limit = 3 * entryBytes({ index: 1, term: 1, kind: "normal", data: new Uint8Array(1) });
     const cluster = new Cluster({ voters: [1, 2], config: { maxEntriesBytesPerMessage: limit } });
     cluster.elect(1);
@@ -225,7 +225,7 @@ describe("sending", () => {
     expect(cluster.texts(2)).toHaveLength(6);
   });
 
-  it("the commit index goes to who can make use of it, and no oftener than that", () => {
+  it("the commit index is sent only to followers that can use it", () => {
     const cluster = new Cluster({ voters: [1, 2, 3] });
     cluster.elect(1);
     cluster.settle();
@@ -237,7 +237,7 @@ describe("sending", () => {
     expect(cluster.core(2).commit).toBe(cluster.core(1).commit);
   });
 
-  it("an acknowledgement of what the leader does not have is no acknowledgement", () => {
+  it("an acknowledgement past the end of the leader's log is ignored", () => {
     const cluster = new Cluster({ voters: [1, 2, 3] });
     const leader = cluster.elect(1);
     cluster.receive(1, { kind: "appendResponse", from: 2, term: 1, index: 99 });
@@ -246,7 +246,7 @@ describe("sending", () => {
   });
 });
 
-describe("snapshots to those too far behind (section 7)", () => {
+describe("snapshots to lagging followers (section 7)", () => {
   function behind(): Cluster {
     const cluster = new Cluster({ voters: [1, 2, 3] });
     cluster.elect(1);
@@ -260,7 +260,7 @@ describe("snapshots to those too far behind (section 7)", () => {
     return cluster;
   }
 
-  it("replication waits for the snapshot and goes on behind it", () => {
+  it("replication waits for the snapshot and resumes after it", () => {
     const cluster = behind();
     cluster.lose(({ kind }) => kind === "snapshot");
     cluster.tick(1);
@@ -290,7 +290,7 @@ describe("snapshots to those too far behind (section 7)", () => {
   it.each([
     { ok: true, next: 7 },
     { ok: false, next: 1 },
-  ])("reported ok $ok: probed from $next on, after a heartbeat", ({ ok, next }) => {
+  ])("reported ok $ok: probes from $next after a heartbeat", ({ ok, next }) => {
     const cluster = behind();
     cluster.lose(({ kind }) => kind === "snapshot");
     cluster.tick(1);
@@ -313,7 +313,7 @@ describe("snapshots to those too far behind (section 7)", () => {
     expect(progressOf(cluster, 3)).toMatchObject({ state: "Replicate", match: 6 });
   });
 
-  it("one that has not been heard of gets none", () => {
+  it("an unresponsive follower gets no snapshot", () => {
     const cluster = new Cluster({ voters: [1, 2, 3] });
     cluster.elect(1);
     for (let i = 0; i < 3; i++) cluster.propose(1, `${i}`);
@@ -330,7 +330,7 @@ describe("snapshots to those too far behind (section 7)", () => {
     expect(cluster.sentOf("snapshot")).toEqual([]);
   });
 
-  it("is not needed where the log still reaches", () => {
+  it("no snapshot is sent while the log has the missing entries", () => {
     const cluster = behind();
     cluster.tick(1);
     cluster.settle();
@@ -341,7 +341,7 @@ describe("snapshots to those too far behind (section 7)", () => {
 describe("uncommitted proposals", () => {
   const config = { maxUncommittedBytes: 10 };
 
-  it("are refused above the limit, and taken again once some are applied", () => {
+  it("are rejected above the limit, and accepted again once some are applied", () => {
     const cluster = new Cluster({ voters: [1, 2, 3], config });
     cluster.elect(1);
     cluster.isolate(2, 3);
@@ -356,7 +356,7 @@ describe("uncommitted proposals", () => {
     expect(cluster.propose(1, "x")).toBe("ok");
   });
 
-  it("one larger than the limit passes when nothing waits; empty ones always do", () => {
+  it("an oversized proposal passes if none is pending; empty ones always pass", () => {
     const cluster = new Cluster({ voters: [1, 2, 3], config });
     cluster.elect(1);
     cluster.isolate(2, 3);
@@ -365,7 +365,7 @@ describe("uncommitted proposals", () => {
     expect(cluster.propose(1, "")).toBe("ok");
   });
 
-  it("the whole of a proposal counts", () => {
+  it("all entries of a proposal count toward the limit", () => {
     const cluster = new Cluster({ voters: [1, 2, 3], config });
     cluster.elect(1);
     cluster.isolate(2, 3);
@@ -374,7 +374,7 @@ describe("uncommitted proposals", () => {
     expect(cluster.propose(1, "0123", "5678")).toBe("ok");
   });
 
-  it("a refused configuration change leaves none pending", () => {
+  it("a rejected configuration change is not left pending", () => {
     const cluster = new Cluster({ voters: [1, 2, 3], config });
     cluster.elect(1);
     cluster.isolate(2, 3);
@@ -392,8 +392,8 @@ describe("uncommitted proposals", () => {
   });
 });
 
-describe("who takes proposals", () => {
-  it("a follower forwards them, or refuses when told not to; nobody without a leader", () => {
+describe("proposal handling", () => {
+  it("a follower forwards them unless forwarding is off; without a leader they are rejected", () => {
     const forwarding = new Cluster({ voters: [1, 2, 3] });
     expect(forwarding.propose(2, "x")).toBe("no_leader");
     forwarding.elect(1);
@@ -417,7 +417,7 @@ describe("who takes proposals", () => {
     expect(cluster.texts(1)).toEqual(["a", "b"]);
   });
 
-  it("a proposal of nothing is none", () => {
+  it("an empty proposal is ignored", () => {
     const cluster = new Cluster({ voters: [1] });
     cluster.elect(1);
     expect(cluster.step(1, { kind: "propose", data: [] })).toBe("ignored");

@@ -29,7 +29,7 @@ describe("lazyCommit", () => {
     expect(commits(cluster)).toEqual([3, 3, 3]);
   });
 
-  it("a follower's read is told the commit index it waits for, so that it need not wait for a heartbeat", () => {
+  it("a follower's read gets the commit index without waiting for a heartbeat", () => {
     const cluster = led();
     cluster.propose(1, "x");
     cluster.settle();
@@ -39,7 +39,7 @@ describe("lazyCommit", () => {
     expect(commits(cluster)).toEqual([2, 2, 1]);
   });
 
-  it("shareCommit tells everybody at once", () => {
+  it("shareCommit sends the commit index to all followers at once", () => {
     const cluster = led();
     cluster.propose(1, "x");
     cluster.settle();
@@ -48,7 +48,7 @@ describe("lazyCommit", () => {
     expect(commits(cluster)).toEqual([2, 2, 2]);
   });
 
-  it("a pending configuration change is told at once", () => {
+  it("the commit of a pending configuration change is broadcast at once", () => {
     const cluster = led();
     const change = {
       transition: "auto",

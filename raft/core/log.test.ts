@@ -17,7 +17,7 @@ function logOf(terms: readonly number[], compacted = 0): { log: RaftLog; store: 
   return { log: new RaftLog(store, unlimited), store };
 }
 
-/** Writes what is unwritten and acknowledges it. */
+/** Writes the unwritten entries and acknowledges them. */
 function write(log: RaftLog, store: MemoryLog): void {
   store.append(log.unwritten());
   log.acceptWrite();
@@ -34,31 +34,31 @@ describe("the log", () => {
       want: { index: 3, term: 3 },
     },
     {
-      name: "an entry that may match is the guess",
+      name: "stops at an entry that may match",
       terms: [1, 2, 2],
       from: 3,
       term: 2,
       want: { index: 3, term: 2 },
     },
-    { name: "none may: the log's beginning", terms: [4, 4], from: 2, term: 3, want: { index: 0, term: 0 } },
-  ])("guesses where logs meet (5.3): $name", ({ terms, from, term, want }) => {
+    { name: "falls back to the start of the log", terms: [4, 4], from: 2, term: 3, want: { index: 0, term: 0 } },
+  ])("finds where logs may match (5.3): $name", ({ terms, from, term, want }) => {
     expect(logOf(terms).log.findConflictByTerm(from, term)).toEqual(want);
   });
 
-  it("does not know terms before its beginning, but that of the entry just before", () => {
+  it("knows the term of the last compacted entry, but of none before it", () => {
     const { log } = logOf([2, 2], 5);
     expect([4, 5, 6, 7, 8].map((index) => log.term(index))).toEqual([undefined, 1, 2, 2, undefined]);
     expect(log.findConflictByTerm(5, 0)).toEqual({ index: 4, term: 0 });
   });
 
-  it("never replaces what is committed", () => {
+  it("never replaces a committed entry", () => {
     const { log } = logOf([1, 1]);
     log.commitTo(2);
     expect(() => log.append([entry(2, 2)])).toThrow("cannot replace a committed entry");
     expect(() => log.commitTo(3)).toThrow("past the end of the log");
   });
 
-  it("hands out entries for writing once, and again when they were replaced", () => {
+  it("returns entries for writing once, and again after they are replaced", () => {
     const { log } = logOf([]);
     log.append([entry(1, 1), entry(2, 1)]);
     expect(log.unwritten()).toHaveLength(2);
@@ -68,7 +68,7 @@ describe("the log", () => {
     expect(log.unwritten()).toEqual([entry(2, 2)]);
   });
 
-  it("an acknowledgement of what was replaced meanwhile does not count", () => {
+  it("ignores the acknowledgement of entries that were replaced meanwhile", () => {
     const { log } = logOf([]);
     log.append([entry(1, 1), entry(2, 1)]);
     log.acceptWrite();
@@ -79,7 +79,7 @@ describe("the log", () => {
     expect(log.stable).toBe(1);
   });
 
-  it("what was handed out is never changed afterwards", () => {
+  it("never mutates entries that it has returned", () => {
     const { log } = logOf([]);
     log.append([entry(1, 1)]);
     const out = log.unwritten();
@@ -87,7 +87,7 @@ describe("the log", () => {
     expect(out).toHaveLength(1);
   });
 
-  it("limits what is out for applying; one entry always goes", () => {
+  it("limits the bytes being applied, but always returns one entry", () => {
     const store = new MemoryLog({ conf: confOf([1]) });
     const log = new RaftLog(store, entryBytes(entry(1, 1, 100)) + 1);
     log.append([entry(1, 1, 100), entry(2, 1, 100), entry(3, 1, 500)]);
@@ -104,7 +104,7 @@ describe("the log", () => {
     expect(sizes).toEqual([1, 1, 1]);
   });
 
-  it("the usual way of an entry does not read the store", () => {
+  it("does not read storage on the normal path", () => {
     const store = new MemoryLog({ conf: confOf([1]) });
     let reads = 0;
     const counting: MemoryLog = Object.assign(Object.create(store) as MemoryLog, {
@@ -130,7 +130,7 @@ describe("the log", () => {
     expect(reads).toBe(0);
   });
 
-  it("agrees with a plain array under any run of appends, writes, commits and compactions", () => {
+  it("matches an array model under any sequence of appends, writes, commits and compactions", () => {
     const step = fc.oneof(
       fc.record({
         kind: fc.constant("append" as const),
@@ -171,7 +171,7 @@ describe("the log", () => {
   });
 });
 
-/** As many as fit, at least one. */
+/** Checks that a slice holds as many entries as fit, and at least one. */
 function checkLimited(log: RaftLog, model: readonly Entry[], first: number, limit: number): void {
   let bytes = 0;
   let count = 0;

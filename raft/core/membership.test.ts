@@ -17,7 +17,7 @@ function propose(cluster: Cluster, id: number, it: ConfChange): StepResult {
   return cluster.step(id, { kind: "proposeConfChange", change: it });
 }
 
-/** A cluster led by 1, with newcomers that know nothing yet. */
+/** A cluster led by replica 1, with uninitialised newcomers. */
 function led(options: ClusterOptions, ...newcomers: readonly number[]): Cluster {
   const cluster = new Cluster(options);
   for (const id of newcomers) cluster.add(id);
@@ -25,7 +25,7 @@ function led(options: ClusterOptions, ...newcomers: readonly number[]): Cluster 
   return cluster;
 }
 
-/** Changes, and lets everyone hear of it. */
+/** Proposes a change and runs until every replica has applied it. */
 function carryOut(cluster: Cluster, it: ConfChange, by = 1): void {
   expect(propose(cluster, by, it)).toBe("ok");
   cluster.settle();
@@ -34,7 +34,7 @@ function carryOut(cluster: Cluster, it: ConfChange, by = 1): void {
 }
 
 describe("simple changes (thesis 4.1)", () => {
-  it("a voter that is added counts from the moment the entry is applied", () => {
+  it("a new voter counts as soon as the entry is applied", () => {
     const cluster = led({ voters: [1] }, 2);
     carryOut(cluster, change("auto", voter(2)));
     expect(cluster.core(1).conf).toEqual(confOf([1, 2]));
@@ -49,7 +49,7 @@ describe("simple changes (thesis 4.1)", () => {
     expect(cluster.texts(2)).toEqual(["x"]);
   });
 
-  it("a removed voter's missing answer holds nothing up any more", () => {
+  it("commits no longer wait for a removed voter", () => {
     const cluster = led({ voters: [1, 2] });
     cluster.propose(1, "x");
     cluster.isolate(2);
@@ -69,7 +69,7 @@ describe("simple changes (thesis 4.1)", () => {
     expect(cluster.texts(1)).toEqual(["x", "y"]);
   });
 
-  it("a smaller quorum commits what was waiting", () => {
+  it("a smaller quorum commits pending entries", () => {
     const cluster = led({ voters: [1, 2, 3, 4] });
     cluster.isolate(3, 4);
     cluster.propose(1, "x");
@@ -80,7 +80,7 @@ describe("simple changes (thesis 4.1)", () => {
     expect(cluster.texts(1)).toEqual(["x"]);
   });
 
-  it("learners get everything and count for nothing (4.2.1)", () => {
+  it("learners receive all entries but do not count toward quorums (4.2.1)", () => {
     const cluster = led({ voters: [1, 2, 3], learners: [4] });
     cluster.isolate(2, 3);
     const { commit } = cluster.core(1);
@@ -107,13 +107,13 @@ describe("simple changes (thesis 4.1)", () => {
 });
 
 describe("joint consensus (thesis 4.3)", () => {
-  it("several members change at once, and the joint configuration is left by itself", () => {
+  it("several members change at once, and the joint configuration is left automatically", () => {
     const cluster = led({ voters: [1, 2, 3] }, 4, 5);
     carryOut(cluster, change("auto", voter(4), voter(5), remove(3)));
     for (const id of [1, 2, 4, 5]) expect(cluster.core(id).conf).toEqual(confOf([1, 2, 4, 5]));
   });
 
-  it("explicitly: it stays joint until told to leave", () => {
+  it("an explicit change stays joint until an empty change is proposed", () => {
     const cluster = led({ voters: [1, 2, 3] }, 4);
     carryOut(cluster, change("explicit", voter(4), remove(3)));
     const joint = {
@@ -143,7 +143,7 @@ describe("joint consensus (thesis 4.3)", () => {
     expect(cluster.core(1).commit > commit).toBe(commits);
   });
 
-  it("so does being elected", () => {
+  it("elections need both halves too", () => {
     const cluster = led({ voters: [1, 2, 3] }, 4, 5);
     carryOut(cluster, change("explicit", voter(4), voter(5), remove(2), remove(3)));
     cluster.isolate(4, 5);
@@ -156,7 +156,7 @@ describe("joint consensus (thesis 4.3)", () => {
     expect(cluster.core(2).role).toBe("leader");
   });
 
-  it("a next learner votes with the outgoing half until that is left", () => {
+  it("a next learner votes in the outgoing half until the joint configuration is left", () => {
     const cluster = led({ voters: [1, 2, 3] });
     carryOut(cluster, change("explicit", learner(3)));
     expect(cluster.core(1).conf).toMatchObject({ voters: [1, 2], outgoing: [1, 2, 3], learnersNext: [3] });
@@ -166,9 +166,9 @@ describe("joint consensus (thesis 4.3)", () => {
     expect(cluster.core(1).status().progress.get(3)?.isLearner).toBe(true);
   });
 
-  it("a new leader finishes what the old one began", () => {
+  it("a new leader completes its predecessor's change", () => {
     const cluster = led({ voters: [1, 2, 3] }, 4);
-    // 1 dies with the change sent to 2 and 3, and applied nowhere.
+    // Replica 1 crashes after sending the change to 2 and 3, before any replica applies it.
     propose(cluster, 1, change("implicit", voter(4)));
     cluster.process(1);
     cluster.deliver(2);
@@ -184,7 +184,7 @@ describe("joint consensus (thesis 4.3)", () => {
     expect(cluster.core(4).conf).toEqual(confOf([1, 2, 3, 4]));
   });
 
-  it("while leadership is being handed over it is not left; the next leader does it", () => {
+  it("is not left during a leader transfer; the next leader leaves it", () => {
     const cluster = led({ voters: [1, 2, 3] }, 4);
     propose(cluster, 1, change("implicit", voter(4)));
     cluster.isolate(2);
@@ -203,7 +203,7 @@ describe("joint consensus (thesis 4.3)", () => {
 });
 
 describe("one change at a time", () => {
-  it("a second is refused until the first is applied, and changes nothing", () => {
+  it("a second change is rejected until the first is applied", () => {
     const cluster = led({ voters: [1, 2, 3] }, 4);
     expect(propose(cluster, 1, change("auto", learner(4)))).toBe("ok");
     const { lastIndex } = cluster.core(1);
@@ -213,13 +213,13 @@ describe("one change at a time", () => {
     expect(propose(cluster, 1, change("auto", voter(4)))).toBe("ok");
   });
 
-  it("a new leader waits until all it has taken over is applied", () => {
+  it("a new leader waits until all inherited entries are applied", () => {
     const cluster = led({ voters: [1, 2, 3] }, 4);
     cluster.lose(({ kind }) => kind === "append");
     cluster.campaign(2);
     cluster.settle();
     expect(cluster.core(2).role).toBe("leader");
-    // Its own log is applied up to its beginning, so a change may come; with an entry taken over it may not.
+    // A leader whose log is fully applied accepts a change; one with an unapplied inherited entry does not.
     cluster.lose();
     cluster.tick(2);
     cluster.settle();
@@ -238,30 +238,30 @@ describe("one change at a time", () => {
   });
 
   it.each([
-    { name: "leaving what is not joint", it: leave },
+    { name: "leaving a configuration that is not joint", it: leave },
     { name: "removing every voter", it: change("auto", remove(1), remove(2), remove(3)) },
-    { name: "a replica without id", it: change("auto", voter(0)) },
-  ])("R12, impossible: $name is refused before it is in the log", ({ it: bad }) => {
+    { name: "an invalid replica id", it: change("auto", voter(0)) },
+  ])("R12: $name is rejected before it is appended", ({ it: bad }) => {
     const cluster = led({ voters: [1, 2, 3] });
     const { lastIndex } = cluster.core(1);
     expect(propose(cluster, 1, bad)).toBe("conf_change_invalid");
     expect(cluster.core(1).lastIndex).toBe(lastIndex);
   });
 
-  it("impossible: joining what is joint", () => {
+  it("entering a joint configuration twice is rejected", () => {
     const cluster = led({ voters: [1, 2, 3] }, 4);
     carryOut(cluster, change("explicit", voter(4)));
     expect(propose(cluster, 1, change("auto", voter(5)))).toBe("conf_change_invalid");
   });
 
-  it("R12: a forwarded change that is no change at all is refused", () => {
+  it("R12: a malformed forwarded change is rejected", () => {
     const cluster = led({ voters: [1, 2, 3] });
     const entries = [{ index: 0, term: 0, kind: "conf", data: new Uint8Array([0xc1]) }] as const;
     const message = { kind: "propose", from: 2, to: 1, term: 0, entries } as const;
     expect(cluster.step(1, { kind: "message", message, nowMs: 0 })).toBe("conf_change_invalid");
   });
 
-  it("in etcd's way an empty entry takes the place of a bad change", () => {
+  it("in etcd's mode, an empty entry replaces an invalid change", () => {
     const cluster = led({ voters: [1, 2, 3], config: { invalidConfChange: "blank" } });
     expect(propose(cluster, 1, leave)).toBe("ok");
     cluster.settle();
@@ -269,7 +269,7 @@ describe("one change at a time", () => {
     expect(cluster.core(1).conf).toEqual(confOf([1, 2, 3]));
   });
 
-  it("of two in one proposal only the first can be", () => {
+  it("of two changes in one proposal, only the first is valid", () => {
     const cluster = led({ voters: [1, 2, 3], config: { invalidConfChange: "blank" } }, 4);
     const data = encodeConfChange(change("auto", learner(4)));
     const entries = [
@@ -286,7 +286,7 @@ describe("one change at a time", () => {
     ).toEqual(["conf", "normal"]);
   });
 
-  it("R6: a change that the host voids leaves the configuration, and the next may come", () => {
+  it("R6: a change that the host voids keeps the configuration and allows the next change", () => {
     const cluster = led({ voters: [1] });
     propose(cluster, 1, change("auto", learner(2)));
     const { core, log } = cluster.member(1);
@@ -312,7 +312,7 @@ describe("removal (thesis 4.2.2)", () => {
     expect(cluster.core(2).role).toBe("leader");
   });
 
-  it("without stepDownOnRemoval it goes on leading, but proposes nothing", () => {
+  it("without stepDownOnRemoval it keeps leading, but rejects proposals", () => {
     const cluster = led({ voters: [1, 2, 3], config: { stepDownOnRemoval: false } });
     carryOut(cluster, change("auto", remove(1)));
     expect(cluster.core(1).role).toBe("leader");
@@ -325,7 +325,7 @@ describe("removal (thesis 4.2.2)", () => {
     expect(cluster.core(1).role).toBe("follower");
   });
 
-  it("it counts no longer for what comes after, also before it steps down", () => {
+  it("a removed leader no longer counts toward later commits, even before it steps down", () => {
     const cluster = led({ voters: [1, 2], config: { stepDownOnRemoval: false } });
     carryOut(cluster, change("auto", remove(1)));
     const { match } = cluster.core(1).status().progress.get(2) ?? { match: 0 };
@@ -333,13 +333,13 @@ describe("removal (thesis 4.2.2)", () => {
     expect(cluster.core(1).commit).toBeLessThanOrEqual(match);
   });
 
-  it("answers of one that is no member are not listened to", () => {
+  it("responses from non-members are ignored", () => {
     const cluster = led({ voters: [1, 2, 3] });
     expect(cluster.receive(1, { kind: "appendResponse", from: 9, term: 50, index: 0 })).toBe("ignored");
     expect(cluster.core(1)).toMatchObject({ role: "leader", term: 1 });
   });
 
-  it("a removed replica that campaigns on does not depose the leader (4.2.3)", () => {
+  it("a removed replica that keeps campaigning does not depose the leader (4.2.3)", () => {
     const cluster = led({ voters: [1, 2, 3], config: { checkQuorum: true, preVote: true } });
     propose(cluster, 1, change("auto", remove(3)));
     cluster.isolate(3);

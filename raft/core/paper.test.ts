@@ -11,7 +11,7 @@ function entriesOf(terms: readonly number[]): Entry[] {
   return terms.map((term, at) => ({ index: at + 1, term, kind: "normal", data: none }));
 }
 
-/** Replica 1 of 1, 2, 3 with such a log and hard state. */
+/** Replica 1 of a group of three, with the given log and hard state. */
 function replica(
   terms: readonly number[],
   hardState: Partial<HardState> = {},
@@ -26,7 +26,7 @@ function receive(core: Core, message: Omit<Message, "to">): void {
   core.step({ kind: "message", message: { ...message, to: core.id }, nowMs: 0 });
 }
 
-/** What the core sends once its duties are done. */
+/** Processes the core's Readys and returns the messages that it sends. */
 function flush(core: Core, log: MemoryLog): readonly Message[] {
   const sent: Message[] = [];
   while (core.hasReady()) {
@@ -46,51 +46,51 @@ describe("figure 2, RequestVote, receiver", () => {
   const upToDate = { index: 3, logTerm: 2 };
   it.each([
     {
-      name: "5.1: a candidate of an older term is not answered",
+      name: "5.1: ignores a candidate of an older term",
       state: { term: 3 },
       ask: { term: 2, ...upToDate },
       want: undefined,
     },
-    { name: "5.2: a first vote is given", state: { term: 2 }, ask: { term: 3, ...upToDate }, want: true },
-    { name: "5.2: in the same term, too", state: { term: 3 }, ask: { term: 3, ...upToDate }, want: true },
+    { name: "5.2: grants a first vote", state: { term: 2 }, ask: { term: 3, ...upToDate }, want: true },
+    { name: "5.2: grants a first vote in the current term", state: { term: 3 }, ask: { term: 3, ...upToDate }, want: true },
     {
-      name: "5.2: not a second one to another",
+      name: "5.2: rejects a second candidate",
       state: { term: 3, vote: 3 },
       ask: { term: 3, ...upToDate },
       want: false,
     },
     {
-      name: "5.2: the same vote again",
+      name: "5.2: repeats its vote",
       state: { term: 3, vote: 2 },
       ask: { term: 3, ...upToDate },
       want: true,
     },
     {
-      name: "5.2: a new term, a new vote",
+      name: "5.2: votes again in a new term",
       state: { term: 3, vote: 3 },
       ask: { term: 4, ...upToDate },
       want: true,
     },
     {
-      name: "5.4.1: not with an older last term",
+      name: "5.4.1: rejects an older last term",
       state: { term: 2 },
       ask: { term: 3, index: 9, logTerm: 1 },
       want: false,
     },
     {
-      name: "5.4.1: not with a shorter log of the same last term",
+      name: "5.4.1: rejects a shorter log with the same last term",
       state: { term: 2 },
       ask: { term: 3, index: 2, logTerm: 2 },
       want: false,
     },
     {
-      name: "5.4.1: with a longer log",
+      name: "5.4.1: accepts a longer log",
       state: { term: 2 },
       ask: { term: 3, index: 4, logTerm: 2 },
       want: true,
     },
     {
-      name: "5.4.1: with a shorter log of a later last term",
+      name: "5.4.1: accepts a shorter log with a later last term",
       state: { term: 2 },
       ask: { term: 4, index: 1, logTerm: 3 },
       want: true,
@@ -117,9 +117,9 @@ describe("figure 2, AppendEntries, receiver", () => {
   });
 
   it.each([
-    { name: "2 (5.3): refused where the log is too short", terms: [1], at: [3, 2], entries: [], want: [1] },
+    { name: "2 (5.3): rejected if the log is too short", terms: [1], at: [3, 2], entries: [], want: [1] },
     {
-      name: "2 (5.3): refused where the term differs",
+      name: "2 (5.3): rejected if the term differs",
       terms: [1, 1, 1],
       at: [3, 2],
       entries: [],
@@ -127,21 +127,21 @@ describe("figure 2, AppendEntries, receiver", () => {
     },
     { name: "4: new entries are appended", terms: [1], at: [1, 1], entries: [2, 2], want: [1, 2, 2] },
     {
-      name: "4: entries already there are left",
+      name: "4: existing entries are kept",
       terms: [1, 2, 2],
       at: [0, 0],
       entries: [1, 2],
       want: [1, 2, 2],
     },
     {
-      name: "3 (5.3): a conflicting entry and all behind it go",
+      name: "3 (5.3): a conflicting entry and all after it are deleted",
       terms: [1, 1, 1, 1],
       at: [1, 1],
       entries: [2],
       want: [1, 2],
     },
     {
-      name: "3 (5.3): what does not conflict stays",
+      name: "3 (5.3): entries that do not conflict are kept",
       terms: [1, 2, 2, 2],
       at: [1, 1],
       entries: [2, 3],
@@ -171,12 +171,12 @@ describe("figure 2, AppendEntries, receiver", () => {
   it.each([
     { name: "commits up to the leader's commit", commit: 2, entries: 3, want: 2 },
     {
-      name: "not beyond the last new entry, since what is behind may be another's",
+      name: "not past the last new entry, since later ones may be another leader's",
       commit: 5,
       entries: 1,
       want: 2,
     },
-    { name: "never goes back", commit: 0, entries: 3, want: 1 },
+    { name: "never decreases", commit: 0, entries: 3, want: 1 },
   ])("5 (5.3): $name", ({ commit, entries, want }) => {
     const { core } = replica([1, 1, 1, 1, 1], { term: 1, commit: 1 });
     receive(core, {
@@ -193,7 +193,7 @@ describe("figure 2, AppendEntries, receiver", () => {
 
 describe("figure 2, rules for servers", () => {
   it.each(["follower", "preCandidate", "candidate", "leader"] as const)(
-    "all (5.1): a %s that sees a later term follows in it",
+    "all (5.1): a %s that sees a higher term becomes a follower",
     (role) => {
       const cluster = new Cluster({ voters: [1, 2, 3], config: { preVote: role === "preCandidate" } });
       if (role === "leader") cluster.elect(1);
@@ -204,7 +204,7 @@ describe("figure 2, rules for servers", () => {
     },
   );
 
-  it("all (5.3): what is committed is applied, in order, once", () => {
+  it("all (5.3): committed entries are applied once, in order", () => {
     const cluster = new Cluster({ voters: [1, 2, 3] });
     cluster.elect(1);
     for (const text of ["a", "b", "c"]) {
@@ -219,7 +219,7 @@ describe("figure 2, rules for servers", () => {
     }
   });
 
-  it("followers (5.2): without a sign of a leader for the election timeout it campaigns", () => {
+  it("followers (5.2): campaign after an election timeout without a leader", () => {
     const cluster = new Cluster({ voters: [1, 2, 3] });
     cluster.tick(2, plainConfig.electionTicks - 1);
     expect(cluster.core(2).role).toBe("follower");
@@ -227,7 +227,7 @@ describe("figure 2, rules for servers", () => {
     expect(cluster.core(2)).toMatchObject({ role: "candidate", term: 1 });
   });
 
-  it.each(["append", "heartbeat", "vote"] as const)("followers (5.2): %s puts the timeout off", (kind) => {
+  it.each(["append", "heartbeat", "vote"] as const)("followers (5.2): %s resets the election timer", (kind) => {
     const cluster = new Cluster({ voters: [1, 2, 3] });
     cluster.tick(2, plainConfig.electionTicks - 1);
     cluster.receive(2, { kind, from: 1, term: 1, index: 0, logTerm: 0, commit: 0 });
@@ -235,7 +235,7 @@ describe("figure 2, rules for servers", () => {
     expect(cluster.core(2).role).toBe("follower");
   });
 
-  it("candidates (5.2): begin with a later term, their own vote, and a request to everyone", () => {
+  it("candidates (5.2): increment the term, vote for themselves and request all votes", () => {
     const cluster = new Cluster({ voters: [1, 2, 3] });
     cluster.campaign(1);
     const ready = cluster.process(1);
@@ -247,7 +247,7 @@ describe("figure 2, rules for servers", () => {
     { name: "one of one", voters: [1], granted: [], rejected: [], want: "leader" },
     { name: "two of three", voters: [1, 2, 3], granted: [2], rejected: [3], want: "leader" },
     { name: "one of three so far", voters: [1, 2, 3], granted: [], rejected: [2], want: "candidate" },
-    { name: "one of three for good", voters: [1, 2, 3], granted: [], rejected: [2, 3], want: "follower" },
+    { name: "one of three, two rejections", voters: [1, 2, 3], granted: [], rejected: [2, 3], want: "follower" },
     { name: "three of five", voters: [1, 2, 3, 4, 5], granted: [2, 5], rejected: [], want: "leader" },
     {
       name: "two of five so far",
@@ -272,7 +272,7 @@ describe("figure 2, rules for servers", () => {
     expect(cluster.core(1).role).toBe(want);
   });
 
-  it("candidates (5.2): a vote counted twice counts once", () => {
+  it("candidates (5.2): a duplicate vote counts once", () => {
     const cluster = new Cluster({ voters: [1, 2, 3, 4, 5] });
     cluster.campaign(1);
     cluster.process(1);
@@ -281,7 +281,7 @@ describe("figure 2, rules for servers", () => {
   });
 
   it.each(["append", "heartbeat", "snapshot"] as const)(
-    "candidates (5.2): %s of a leader of the same term ends the candidacy",
+    "candidates (5.2): %s from a leader of the same term ends the candidacy",
     (kind) => {
       const cluster = new Cluster({ voters: [1, 2, 3] });
       cluster.campaign(1);
@@ -290,14 +290,14 @@ describe("figure 2, rules for servers", () => {
     },
   );
 
-  it("candidates (5.2): an election that times out is begun again in a later term", () => {
+  it("candidates (5.2): an election that times out restarts in a higher term", () => {
     const cluster = new Cluster({ voters: [1, 2, 3] });
     cluster.campaign(1);
     cluster.tick(1, plainConfig.electionTicks);
     expect(cluster.core(1)).toMatchObject({ role: "candidate", term: 2 });
   });
 
-  it("leaders (5.2): once elected they say so to all, and again every heartbeat", () => {
+  it("leaders (5.2): contact all followers on election and at every heartbeat", () => {
     const cluster = new Cluster({ voters: [1, 2, 3], config: { heartbeatTicks: 2 } });
     cluster.elect(1);
     expect(new Set(cluster.sentOf("append").map(({ to }) => to))).toEqual(new Set([2, 3]));
@@ -374,7 +374,7 @@ describe("figure 2, rules for servers", () => {
     ).toBeLessThanOrEqual(2);
   });
 
-  it("leaders (5.4.2, figure 8): an older term's entry is not committed by counting, only by one of the own", () => {
+  it("leaders (5.4.2, figure 8): an entry of an older term commits only through one of the current term", () => {
     const cluster = new Cluster({ voters: [1, 2, 3] });
     for (const id of [1, 2, 3]) {
       cluster.member(id).log.append(entriesOf(id === 3 ? [1] : [1, 2]));
@@ -396,19 +396,19 @@ describe("figure 13, InstallSnapshot", () => {
 
   it.each([
     {
-      name: "behind the log: installed, the log begins after it",
+      name: "past the end of the log: installed, and the log starts after it",
       terms: [1, 1],
       commit: 1,
       want: { last: 5, commit: 5, installed: true },
     },
     {
-      name: "of a log that differs there: replaces all of it",
+      name: "conflicts with the log: replaces the whole log",
       terms: [1, 1, 1, 1, 1, 1],
       commit: 1,
       want: { last: 5, commit: 5, installed: true },
     },
     {
-      name: "6: of a log that agrees there: only commits",
+      name: "6: matches the log: only commits",
       terms: [1, 1, 2, 2, 2, 2],
       commit: 1,
       want: { last: 6, commit: 5, installed: false },
@@ -429,14 +429,14 @@ describe("figure 13, InstallSnapshot", () => {
     expect(answer?.index).toBe(want.commit);
   });
 
-  it("1: one of an older term changes nothing", () => {
+  it("1: a snapshot of an older term changes nothing", () => {
     const { core, log } = replica([1], { term: 3 });
     receive(core, { kind: "snapshot", from: 2, term: 2, snapshot });
     expect(flush(core, log)).toEqual([]);
     expect(core.lastIndex).toBe(1);
   });
 
-  it("one made for others is refused", () => {
+  it("a snapshot whose configuration excludes the replica is rejected", () => {
     const { core } = replica([1], { term: 2 });
     receive(core, { kind: "snapshot", from: 2, term: 2, snapshot: { ...snapshot, conf: confOf([2, 3]) } });
     expect(core.lastIndex).toBe(1);
@@ -455,7 +455,7 @@ describe("figure 13, InstallSnapshot", () => {
     expect(core.step({ kind: "campaign", nowMs: 0 })).toBe("ok");
   });
 
-  it("a configuration entry handed out before the snapshot came does not touch its configuration", () => {
+  it("a configuration entry returned before the snapshot arrived does not change its configuration", () => {
     const { core } = replica([1], { term: 2, commit: 1 });
     receive(core, { kind: "snapshot", from: 2, term: 2, snapshot });
     const stale = { transition: "auto", changes: [{ kind: "remove", id: 3 }], context: none } as const;
@@ -464,7 +464,7 @@ describe("figure 13, InstallSnapshot", () => {
 });
 
 describe("section 8 (thesis 6.4): a leader's first entry is empty and of its own term", () => {
-  it("and with it everything before is committed", () => {
+  it("and committing it commits all earlier entries", () => {
     const cluster = new Cluster({ voters: [1, 2, 3] });
     for (const id of [1, 2, 3]) {
       cluster.member(id).log.append(entriesOf([1, 1]));

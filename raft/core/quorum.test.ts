@@ -5,7 +5,6 @@ import { isQuorum, jointVote, majority, majorityValue, majorityVote, type VoteOu
 const ids = fc.uniqueArray(fc.integer({ min: 1, max: 9 }), { maxLength: 7 });
 const answers = fc.dictionary(fc.integer({ min: 1, max: 9 }).map(String), fc.boolean());
 
-/** All subsets, by definition of a majority. */
 function subsets(voters: readonly number[]): number[][] {
   return voters.reduce<number[][]>((sets, id) => sets.concat(sets.map((set) => [...set, id])), [[]]);
 }
@@ -14,7 +13,7 @@ function majorities(voters: readonly number[]): number[][] {
   return subsets(voters).filter((set) => set.length * 2 > voters.length);
 }
 
-/** By definition: won if some majority said yes; lost if none still can. */
+/** By definition: won if some majority granted its vote; lost if no majority still can. */
 function bruteVote(voters: readonly number[], of: (id: number) => boolean | undefined): VoteOutcome {
   if (voters.length === 0) return "won";
   if (majorities(voters).some((set) => set.every((id) => of(id) === true))) return "won";
@@ -22,7 +21,7 @@ function bruteVote(voters: readonly number[], of: (id: number) => boolean | unde
   return "lost";
 }
 
-/** By definition: the highest value that all of some majority have reached. */
+/** By definition: the highest value that every member of some majority has reached. */
 function bruteValue(voters: readonly number[], of: (id: number) => number): number {
   if (voters.length === 0) return Number.POSITIVE_INFINITY;
   return Math.max(...majorities(voters).map((set) => Math.min(...set.map(of))));
@@ -40,15 +39,15 @@ describe("majorities (figure 2; thesis 3.4, 4.3)", () => {
   ])("$size voters need $want", ({ size, want }) => expect(majority(size)).toBe(want));
 
   it.each([
-    { name: "nobody to ask agrees with everything", values: [], want: Number.POSITIVE_INFINITY },
+    { name: "an empty set accepts everything", values: [], want: Number.POSITIVE_INFINITY },
     { name: "one voter is its own quorum", values: [7], want: 7 },
-    { name: "one of three behind", values: [7, 7, 3], want: 7 },
+    { name: "one of three lagging", values: [7, 7, 3], want: 7 },
     { name: "one of three ahead", values: [9, 3, 3], want: 3 },
     { name: "four voters need three", values: [9, 9, 4, 1], want: 4 },
-    { name: "five voters, two behind", values: [1, 2, 5, 5, 8], want: 5 },
+    { name: "five voters, two lagging", values: [1, 2, 5, 5, 8], want: 5 },
   ])("$name", ({ values, want }) => expect(majorityValue([...values])).toBe(want));
 
-  it("the value is what some majority has reached, by brute force", () => {
+  it("the majority value matches a brute-force search", () => {
     fc.assert(
       fc.property(ids, fc.array(fc.nat(20), { minLength: 10, maxLength: 10 }), (voters, values) => {
         const of = (id: number) => values[id] as number;
@@ -57,7 +56,7 @@ describe("majorities (figure 2; thesis 3.4, 4.3)", () => {
     );
   });
 
-  it("a vote is won, lost or pending as the definition says, by brute force", () => {
+  it("the vote outcome matches a brute-force search", () => {
     fc.assert(
       fc.property(ids, answers, (voters, said) => {
         const of = (id: number) => said[String(id)];

@@ -10,13 +10,13 @@ function led(options: Partial<ClusterOptions> = {}): Cluster {
   return cluster;
 }
 
-/** Contexts that `id` has had answered. */
+/** The ids of the reads that were confirmed on replica `id`. */
 function answered(cluster: Cluster, id: number): string[] {
   return cluster.member(id).reads.map(({ context }) => context);
 }
 
 describe("ReadIndex (thesis 6.4)", () => {
-  it("the leader answers with its commit index once a quorum has answered a heartbeat sent after the read", () => {
+  it("the leader returns its commit index once a quorum has responded to a heartbeat sent after the read", () => {
     const cluster = led();
     cluster.propose(1, "x");
     cluster.settle();
@@ -27,7 +27,7 @@ describe("ReadIndex (thesis 6.4)", () => {
     expect(cluster.member(1).reads).toEqual([{ context: "r1", index: 2 }]);
   });
 
-  it("a follower asks the leader, and is answered what to wait for", () => {
+  it("a follower gets its read index from the leader", () => {
     const cluster = led({ voters: [1, 2, 3, 4, 5] });
     cluster.propose(1, "x");
     cluster.settle();
@@ -36,7 +36,7 @@ describe("ReadIndex (thesis 6.4)", () => {
     expect(cluster.member(4).reads).toEqual([{ context: "r1", index: cluster.core(1).commit }]);
   });
 
-  it("a deposed leader that does not know it answers nothing", () => {
+  it("a leader that is unaware of being deposed confirms no read", () => {
     const cluster = led();
     cluster.isolate(1);
     cluster.elect(2);
@@ -55,7 +55,7 @@ describe("ReadIndex (thesis 6.4)", () => {
     expect(cluster.core(1).role).toBe("follower");
   });
 
-  it("learners' answers do not count", () => {
+  it("responses from learners do not count", () => {
     const cluster = led({ learners: [4] });
     cluster.isolate(2, 3);
     cluster.read(1, "r1");
@@ -63,7 +63,7 @@ describe("ReadIndex (thesis 6.4)", () => {
     expect(answered(cluster, 1)).toEqual([]);
   });
 
-  it("in a joint configuration both halves must answer", () => {
+  it("a joint configuration needs a quorum in both halves", () => {
     const cluster = led();
     cluster.add(4);
     cluster.add(5);
@@ -84,7 +84,7 @@ describe("ReadIndex (thesis 6.4)", () => {
     expect(answered(cluster, 1)).toEqual(["r1"]);
   });
 
-  it("before the first commit of its term a leader postpones: it may not know what is committed", () => {
+  it("a leader postpones reads until its first commit, because its commit index may lag", () => {
     const cluster = led();
     cluster.isolate(3);
     cluster.propose(1, "x");
@@ -102,7 +102,7 @@ describe("ReadIndex (thesis 6.4)", () => {
     expect(cluster.member(2).reads).toEqual([{ context: "r1", index: 3 }]);
   });
 
-  it("a lone voter, too, waits for its first commit, and then needs nobody", () => {
+  it("a sole voter also waits for its first commit, and then needs no heartbeat round", () => {
     const cluster = new Cluster({ voters: [1], learners: [2] });
     cluster.campaign(1);
     cluster.process(1);
@@ -115,7 +115,7 @@ describe("ReadIndex (thesis 6.4)", () => {
     expect(cluster.core(1).takeReady().readStates).toEqual([{ context: "late", index: 1 }]);
   });
 
-  it("what a leader had postponed or under way is forgotten with its leadership", () => {
+  it("a leader drops postponed and in-flight reads when it steps down", () => {
     const cluster = led();
     cluster.isolate(1);
     cluster.read(1, "r1");
@@ -128,7 +128,7 @@ describe("ReadIndex (thesis 6.4)", () => {
     expect(answered(cluster, 1)).toEqual([]);
   });
 
-  it("without a leader it is refused", () => {
+  it("is rejected without a leader", () => {
     const cluster = new Cluster({ voters: [1, 2, 3] });
     expect(cluster.read(1, "r1")).toBe("no_leader");
     cluster.campaign(1);
@@ -136,8 +136,8 @@ describe("ReadIndex (thesis 6.4)", () => {
   });
 });
 
-describe("R18: what a read may join", () => {
-  it("reads before the heartbeats are handed out share them, one after does not", () => {
+describe("R18: read batching", () => {
+  it("reads share a heartbeat round only if they arrive before it is sent", () => {
     const cluster = led();
     cluster.read(1, "a");
     cluster.read(1, "b");
@@ -149,7 +149,7 @@ describe("R18: what a read may join", () => {
     const second = cluster.sentOf("heartbeat").slice(2);
     expect(second).toHaveLength(2);
     expect(second[0]?.context).not.toBe(first[0]?.context);
-    // Answers to the first heartbeats say nothing about c.
+    // Responses to the first heartbeats prove nothing about c.
     cluster.receive(1, { kind: "heartbeatResponse", from: 2, term: 1, context: first[0]?.context ?? "" });
     cluster.process(1);
     expect(answered(cluster, 1)).toEqual(["a", "b"]);
@@ -157,7 +157,7 @@ describe("R18: what a read may join", () => {
     expect(answered(cluster, 1)).toEqual(["a", "b", "c"]);
   });
 
-  it("a later heartbeat's answers confirm earlier reads, from different followers together", () => {
+  it("responses to later heartbeats confirm earlier reads, across followers", () => {
     const cluster = led({ voters: [1, 2, 3, 4, 5] });
     cluster.read(1, "a");
     cluster.process(1);
@@ -173,7 +173,7 @@ describe("R18: what a read may join", () => {
     expect(answered(cluster, 1)).toEqual(["a"]);
   });
 
-  it("the same id twice is one read", () => {
+  it("a duplicate id counts as one read", () => {
     const cluster = led();
     cluster.read(1, "a");
     expect(cluster.read(1, "a")).toBe("ignored");
@@ -181,7 +181,7 @@ describe("R18: what a read may join", () => {
     expect(answered(cluster, 1)).toEqual(["a"]);
   });
 
-  it("answers that name a batch never sent, or none at all, count for nothing", () => {
+  it("responses with an unknown or missing batch number are ignored", () => {
     const cluster = led();
     cluster.read(1, "a");
     for (const context of ["7", "-1", "x", "", "1e3", "Infinity"]) {
@@ -191,7 +191,7 @@ describe("R18: what a read may join", () => {
     expect(answered(cluster, 1)).toEqual([]);
   });
 
-  it("in a group of three a follower's asking is the confirmation: no heartbeat round", () => {
+  it("in a group of three, a follower's request is itself the confirmation: no heartbeat round", () => {
     const cluster = led();
     const before = cluster.sentOf("heartbeat").length;
     cluster.read(2, "a");
@@ -201,12 +201,12 @@ describe("R18: what a read may join", () => {
   });
 
   it.each([
-    { name: "of an older term", voters: [1, 2, 3], from: 2, term: 1, want: true },
-    { name: "of no term", voters: [1, 2, 3], from: 2, term: 0, want: true },
-    { name: "of the leader's term", voters: [1, 2, 3], from: 2, term: 2, want: false },
-    { name: "of a learner", voters: [1, 2, 3], from: 4, term: 2, want: true },
+    { name: "from an older term", voters: [1, 2, 3], from: 2, term: 1, want: true },
+    { name: "without a term", voters: [1, 2, 3], from: 2, term: 0, want: true },
+    { name: "from the leader's term", voters: [1, 2, 3], from: 2, term: 2, want: false },
+    { name: "from a learner", voters: [1, 2, 3], from: 4, term: 2, want: true },
     { name: "in a group of five", voters: [1, 2, 3, 5, 6], from: 2, term: 2, want: true },
-  ])("asking $name needs a heartbeat round: $want", ({ voters, from, term, want }) => {
+  ])("a request $name needs a heartbeat round: $want", ({ voters, from, term, want }) => {
     const cluster = led({ voters, learners: [4] });
     cluster.elect(2);
     cluster.elect(1);
@@ -219,7 +219,7 @@ describe("R18: what a read may join", () => {
     expect(cluster.sentOf("readIndexResponse")).toHaveLength(want ? 0 : 1);
   });
 
-  it("a read does not change anybody's term, and only leaders answer", () => {
+  it("a read changes no term, and only leaders respond", () => {
     const cluster = led();
     cluster.receive(1, { kind: "readIndex", from: 2, term: 9, context: "a" });
     expect(cluster.core(1)).toMatchObject({ role: "leader", term: 1 });
@@ -230,7 +230,7 @@ describe("R18: what a read may join", () => {
 describe("R17: leases", () => {
   const config = { leaseMs: L, checkQuorum: true };
 
-  it("are held for L from the time of sending, not of the answer", () => {
+  it("last for L from the send time, not from the response", () => {
     const cluster = led({ config });
     const { nowMs } = cluster;
     cluster.tick(1);
@@ -242,7 +242,7 @@ describe("R17: leases", () => {
     expect(cluster.core(1).leaseHeld(nowMs + L)).toBe(false);
   });
 
-  it("need a quorum's answers of the same term", () => {
+  it("need responses from a quorum in the same term", () => {
     const cluster = led({ config, voters: [1, 2, 3, 4, 5] });
     cluster.isolate(3, 4, 5);
     cluster.nowMs += L;
@@ -259,7 +259,7 @@ describe("R17: leases", () => {
     expect(cluster.core(1).confirmedMs).toBe(Number.NEGATIVE_INFINITY);
   });
 
-  it("learners give none; a lone voter needs none", () => {
+  it("learners do not renew them; a sole voter needs no responses", () => {
     const cluster = led({ config, learners: [4] });
     cluster.isolate(2, 3);
     cluster.nowMs += L;
@@ -281,7 +281,7 @@ describe("R17: leases", () => {
     expect(cluster.core(2).leaseHeld(cluster.nowMs)).toBe(false);
   });
 
-  it("are never held again in a term in which TimeoutNow was sent, though the transfer failed", () => {
+  it("are not held again in a term after TimeoutNow, even if the transfer failed", () => {
     const cluster = led({ config });
     cluster.lose(({ kind }) => kind === "timeoutNow");
     expect(cluster.core(1).leaseHeld(cluster.nowMs)).toBe(true);
@@ -295,7 +295,7 @@ describe("R17: leases", () => {
     expect(cluster.core(1).leaseHeld(cluster.nowMs)).toBe(false);
   });
 
-  it("an answer that claims to be of the future gives none", () => {
+  it("are not renewed by a response with a future send time", () => {
     const cluster = led({ config });
     cluster.nowMs += L;
     for (const from of [2, 3]) {
@@ -304,7 +304,7 @@ describe("R17: leases", () => {
     expect(cluster.core(1).leaseHeld(cluster.nowMs)).toBe(false);
   });
 
-  it("a clock that goes back lengthens nothing", () => {
+  it("are not extended by a clock that goes back", () => {
     const cluster = led({ config });
     const { nowMs } = cluster;
     cluster.nowMs = nowMs - 500;
@@ -313,7 +313,7 @@ describe("R17: leases", () => {
     expect(cluster.core(1).leaseHeld(nowMs + L)).toBe(false);
   });
 
-  it("a lease read is answered at once while it is held, else by a round", () => {
+  it("a lease read is served at once during the lease, and otherwise after a heartbeat round", () => {
     const cluster = led({ config: { ...config, readOnly: "lease" } });
     cluster.read(1, "held");
     expect(cluster.process(1)?.readStates).toEqual([{ context: "held", index: 1 }]);
@@ -324,7 +324,7 @@ describe("R17: leases", () => {
     expect(answered(cluster, 1)).toEqual(["held", "lapsed"]);
   });
 
-  it("without R17 a lease read rests on check-quorum, as in etcd", () => {
+  it("without R17, lease reads rely on check-quorum, as in etcd", () => {
     const cluster = led({ config: { checkQuorum: true, readOnly: "lease" } });
     cluster.read(1, "a");
     expect(cluster.process(1)?.readStates).toEqual([{ context: "a", index: 1 }]);

@@ -38,14 +38,14 @@ function append(
   receive(core, { kind: "append", from, term, index: previous, logTerm: previousTerm, entries, commit });
 }
 
-/** Does what a Ready asks, synchronously. */
+/** Processes a Ready synchronously. */
 function finish(core: Core, log: MemoryLog, ready: Ready): void {
   log.save(ready);
   core.advance(ready);
 }
 
-describe("R2: what leaves before the write, what after", () => {
-  it("a campaign's votes, and all else of a term not yet durable, wait for the write", () => {
+describe("R2: messages sent before and after the write", () => {
+  it("vote requests and all other messages wait until their term is durable", () => {
     const { core, log } = coreOf([1, 2, 3]);
     core.step({ kind: "campaign", nowMs: 0 });
     const ready = core.takeReady();
@@ -56,7 +56,7 @@ describe("R2: what leaves before the write, what after", () => {
     expect(core.role).toBe("candidate");
   });
 
-  it("a vote that is given waits; one that is refused waits, too", () => {
+  it("granted and rejected votes both wait for the write", () => {
     const { core } = coreOf([1, 2, 3]);
     receive(core, { kind: "vote", from: 2, term: 1, index: 0, logTerm: 0 });
     receive(core, { kind: "vote", from: 3, term: 1, index: 0, logTerm: 0 });
@@ -68,7 +68,7 @@ describe("R2: what leaves before the write, what after", () => {
     ]);
   });
 
-  it("a leader's appends leave at once, before its own write; a follower's acknowledgement after", () => {
+  it("a leader sends appends before its own write; a follower acknowledges after its write", () => {
     const cluster = new Cluster({ voters: [1, 2, 3] });
     cluster.elect(1);
     cluster.propose(1, "x");
@@ -82,7 +82,7 @@ describe("R2: what leaves before the write, what after", () => {
     expect(following.sendAfterSync.map(({ kind }) => kind)).toEqual(["appendResponse"]);
   });
 
-  it("heartbeats and their answers leave at once when the term is durable, else after the write", () => {
+  it("heartbeats and their responses wait for the write only if the term is not durable", () => {
     const { core, log } = coreOf([1, 2, 3]);
     const heartbeat = { kind: "heartbeat", from: 2, term: 1, commit: 0 } as const;
     receive(core, heartbeat);
@@ -113,7 +113,7 @@ describe("R2: what leaves before the write, what after", () => {
     },
   );
 
-  it("a lone voter does not even elect itself before its vote is durable", () => {
+  it("a sole voter does not win before its own vote is durable", () => {
     const { core, log } = coreOf([1]);
     core.step({ kind: "campaign", nowMs: 0 });
     expect(core.role).toBe("candidate");
@@ -121,7 +121,7 @@ describe("R2: what leaves before the write, what after", () => {
     expect(core.role).toBe("leader");
   });
 
-  it("what may be applied before the write stands at or below stableIndex", () => {
+  it("entries at or below stableIndex may be applied before the write", () => {
     const { core, log } = coreOf([1, 2, 3]);
     append(core, 1, 0, 0, [entry(1, 1), entry(2, 1)], 1);
     const first = core.takeReady();
@@ -134,7 +134,7 @@ describe("R2: what leaves before the write, what after", () => {
     expect(second.committed.map(({ index }) => index)).toEqual([2, 3]);
     finish(core, log, second);
     expect(core.applied).toBe(3);
-    // Replacing a suffix takes it back.
+    // Replacing a suffix lowers stableIndex.
     append(core, 1, 3, 1, [entry(4, 1), entry(5, 1)]);
     finish(core, log, core.takeReady());
     append(core, 2, 4, 1, [entry(5, 2)], 0, 3);
@@ -143,7 +143,7 @@ describe("R2: what leaves before the write, what after", () => {
 });
 
 describe("synchronous storage", () => {
-  it("one Ready at a time, and only what was taken is advanced", () => {
+  it("allows one Ready at a time, and advances only that one", () => {
     const { core } = coreOf([1, 2, 3]);
     core.step({ kind: "campaign", nowMs: 0 });
     const ready = core.takeReady();
@@ -153,7 +153,7 @@ describe("synchronous storage", () => {
     expect(() => core.advance(ready)).toThrow("only the outstanding Ready");
   });
 
-  it("inputs stepped between do not touch what was handed out", () => {
+  it("inputs stepped before advance do not mutate the outstanding Ready", () => {
     const { core, log } = coreOf([1, 2, 3]);
     append(core, 1, 0, 0, [entry(1, 1)]);
     const ready = core.takeReady();
@@ -163,7 +163,7 @@ describe("synchronous storage", () => {
     core.step({ kind: "readIndex", context: "r", nowMs: 0 });
     expect(ready).toEqual(copy);
     finish(core, log, ready);
-    // Under the later term the write of the replaced entry counts for nothing.
+    // In the later term, the write of the replaced entry is ignored.
     expect(core.stableIndex).toBe(0);
     finish(core, log, core.takeReady());
     expect(core.stableIndex).toBe(1);
@@ -178,7 +178,7 @@ describe("synchronous storage", () => {
     expect(core.takeReady()).toMatchObject({ hardState: { commit: 1 }, mustSync: false });
   });
 
-  it("asynchronous acknowledgements are not for it", () => {
+  it("ignores asynchronous acknowledgements", () => {
     const { core } = coreOf([1]);
     expect(core.step({ kind: "applied", index: 5 })).toBe("ignored");
   });
@@ -192,7 +192,7 @@ describe("asynchronous storage", () => {
     core.step({ kind: "appended", ack: ready.appendAck as AppendAck });
   }
 
-  it("writes and applies are acknowledged apart; only durable entries are handed out for applying", () => {
+  it("writes and applies are acknowledged separately; only durable entries are returned for applying", () => {
     const { core, log } = coreOf([1, 2, 3], config);
     append(core, 1, 0, 0, [entry(1, 1), entry(2, 1)], 2);
     const first = core.takeReady();
@@ -207,7 +207,7 @@ describe("asynchronous storage", () => {
     expect(core.applied).toBe(2);
   });
 
-  it("several writes may be under way; a later one does not repeat an earlier", () => {
+  it("several writes may be in flight; a later one does not repeat an earlier one", () => {
     const { core, log } = coreOf([1, 2, 3], config);
     append(core, 1, 0, 0, [entry(1, 1)]);
     const first = core.takeReady();
@@ -220,7 +220,7 @@ describe("asynchronous storage", () => {
     expect(core.stableIndex).toBe(2);
   });
 
-  it("ABA: entries replaced and put back while the replacement is still being written", () => {
+  it("ABA: entries are replaced and restored while the replacement is being written", () => {
     const { core, log } = coreOf([1, 2, 3, 4, 5], config);
     append(core, 1, 0, 0, [entry(1, 1), entry(2, 1)], 0, 2);
     const a1 = core.takeReady();
@@ -239,7 +239,7 @@ describe("asynchronous storage", () => {
     expect([1, 2, 3].map((index) => log.term(index))).toEqual([1, 1, 3]);
   });
 
-  it("an acknowledgement made void by a later term is made good by that term's own write", () => {
+  it("the write of a later term makes up for an acknowledgement that the term voided", () => {
     const { core, log } = coreOf([1, 2, 3], config);
     append(core, 1, 0, 0, [entry(1, 1)]);
     const first = core.takeReady();
@@ -265,7 +265,7 @@ describe("asynchronous storage", () => {
     expect(core.commit).toBe(1);
   });
 
-  it("R2: while a term's write is under way, messages of that term wait behind it", () => {
+  it("R2: messages of a term wait while the term's write is in flight", () => {
     const { core, log } = coreOf([1, 2, 3], config);
     receive(core, { kind: "heartbeat", from: 2, term: 1, commit: 0 });
     const first = core.takeReady();
@@ -280,7 +280,7 @@ describe("asynchronous storage", () => {
     expect(core.takeReady().sendNow).toHaveLength(1);
   });
 
-  it("what is out for applying is limited over all Readys together", () => {
+  it("the limit on bytes being applied spans all Readys", () => {
     const { core, log } = coreOf([1, 2, 3], {
       ...config,
       maxCommittedBytesPerReady: 2.5 * entryBytes(entry(1, 1)),
@@ -300,7 +300,7 @@ describe("asynchronous storage", () => {
     expect(core.takeReady().committed.map(({ index }) => index)).toEqual([3, 4]);
   });
 
-  it("a snapshot counts as installed whatever the term has become", () => {
+  it("a snapshot counts as installed even if the term has changed", () => {
     const { core, log } = coreOf([1, 2, 3], config);
     const snapshot = { index: 9, term: 1, conf: confOf([1, 2, 3]) };
     receive(core, { kind: "snapshot", from: 2, term: 1, snapshot });
@@ -313,16 +313,16 @@ describe("asynchronous storage", () => {
 
 describe("a restart", () => {
   it.each([
-    { name: "nothing at all", terms: [], hardState: { term: 0, vote: 0, commit: 0 }, applied: 0, commit: 0 },
+    { name: "empty storage", terms: [], hardState: { term: 0, vote: 0, commit: 0 }, applied: 0, commit: 0 },
     {
-      name: "a log behind its commit index",
+      name: "a log that extends past its commit index",
       terms: [1, 1, 2],
       hardState: { term: 2, vote: 3, commit: 2 },
       applied: 1,
       commit: 2,
     },
     {
-      name: "a commit index behind what is applied: it is written unsynced",
+      name: "an unsynced commit index that lags the applied index",
       terms: [1, 1, 2],
       hardState: { term: 2, vote: 0, commit: 1 },
       applied: 3,
@@ -346,7 +346,7 @@ describe("a restart", () => {
     );
   });
 
-  it("from behind a snapshot whose commit index was not written", () => {
+  it("from a snapshot whose commit index was not written", () => {
     const log = new MemoryLog({ conf: confOf([1, 2, 3]), index: 10, term: 3 });
     log.setHardState({ term: 3, vote: 0, commit: 2 });
     const core = new Core({ ...plainConfig, id: 1, storage: log, applied: 10 });
@@ -355,7 +355,7 @@ describe("a restart", () => {
     expect(core.commit).toBe(11);
   });
 
-  it("a vote given before is kept", () => {
+  it("keeps an earlier vote", () => {
     const log = new MemoryLog({ conf: confOf([1, 2, 3]) });
     log.setHardState({ term: 4, vote: 2, commit: 0 });
     const core = new Core({ ...plainConfig, id: 1, storage: log });
@@ -363,7 +363,7 @@ describe("a restart", () => {
     expect(core.takeReady().sendAfterSync).toMatchObject([{ kind: "voteResponse", reject: true }]);
   });
 
-  it("in a joint configuration it goes on from there", () => {
+  it("keeps a joint configuration", () => {
     const conf = { voters: [1, 2], outgoing: [1, 3], learners: [], learnersNext: [3], autoLeave: true };
     const log = new MemoryLog({ conf, index: 5, term: 1 });
     log.setHardState({ term: 1, vote: 0, commit: 5 });
@@ -380,11 +380,11 @@ describe("a restart", () => {
   it.each([
     { name: "a commit index beyond the log", hardState: { term: 1, vote: 0, commit: 3 }, applied: 0 },
     {
-      name: "something applied that is not in the log",
+      name: "an applied index beyond the log",
       hardState: { term: 1, vote: 0, commit: 0 },
       applied: 3,
     },
-  ])("is refused with $name", ({ hardState, applied }) => {
+  ])("fails with $name", ({ hardState, applied }) => {
     const log = new MemoryLog({ conf: confOf([1]) });
     log.append([entry(1, 1)]);
     log.setHardState(hardState);
@@ -402,24 +402,24 @@ describe("a restart", () => {
       config: { maxInflightBytes: 10, maxEntriesBytesPerMessage: 20 },
     },
     { name: "lease reads without check-quorum", config: { readOnly: "lease" as const } },
-  ])("is refused with $name", ({ config }) => {
+  ])("fails with $name", ({ config }) => {
     expect(() => coreOf([1], config)).toThrow();
   });
 });
 
-describe("messages from outside", () => {
+describe("invalid messages", () => {
   it.each([
-    { name: "for another", message: { kind: "append", from: 2, to: 7, term: 1 } },
+    { name: "for another replica", message: { kind: "append", from: 2, to: 7, term: 1 } },
     { name: "from itself", message: { kind: "voteResponse", from: 1, to: 1, term: 1 } },
-    { name: "of no term", message: { kind: "append", from: 2, to: 1, term: 0 } },
-    { name: "that only the host may say", message: { kind: "forgetLeader", from: 2, to: 1, term: 1 } },
-  ] as const)("$name are passed over", ({ message }) => {
+    { name: "without a term", message: { kind: "append", from: 2, to: 1, term: 0 } },
+    { name: "of a local-only kind", message: { kind: "forgetLeader", from: 2, to: 1, term: 1 } },
+  ] as const)("$name are ignored", ({ message }) => {
     const { core } = coreOf([1, 2, 3]);
     expect(core.step({ kind: "message", message, nowMs: 0 })).toBe("ignored");
     expect(core.hasReady()).toBe(false);
   });
 
-  it("entries that do not follow one another are no append", () => {
+  it("an append with non-consecutive entries is ignored", () => {
     const { core } = coreOf([1, 2, 3]);
     append(core, 1, 0, 0, [entry(1, 1), entry(3, 1)]);
     expect(core.lastIndex).toBe(0);
@@ -427,7 +427,7 @@ describe("messages from outside", () => {
 });
 
 describe("a quiesced group (R20)", () => {
-  it("may sleep when it is level, and wakes where it was", () => {
+  it("may quiesce when all replicas are caught up, and wakes in the same state", () => {
     const cluster = new Cluster({ voters: [1, 2, 3] });
     cluster.elect(1);
     expect(cluster.core(1).isLevel).toBe(true);
@@ -445,7 +445,7 @@ describe("a quiesced group (R20)", () => {
     expect(cluster.texts(3)).toEqual(["x", "y"]);
   });
 
-  it("is not level while a follower lags or leadership is handed over", () => {
+  it("is not idle while a follower lags or a leader transfer is in progress", () => {
     const cluster = new Cluster({ voters: [1, 2, 3] });
     cluster.elect(1);
     cluster.isolate(3);

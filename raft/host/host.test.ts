@@ -13,7 +13,7 @@ function started(options: ConstructorParameters<typeof HostHarness>[0] = {}): Ho
 }
 
 describe("a group over three hosts", () => {
-  it("elects a leader, commits, and every replica applies the same", () => {
+  it("elects a leader, commits, and applies the same commands on every replica", () => {
     const h = started();
     expect(h.put(1, "a")).toBe("applied");
     expect(h.put(1, "b")).toBe("applied");
@@ -35,7 +35,7 @@ describe("a group over three hosts", () => {
     expect(new Set(results.map((r) => String(r).split(".")[0])).size).toBe(1);
   });
 
-  it("reads on any replica see what was acknowledged before (R18)", () => {
+  it("reads on any replica see all acknowledged writes (R18)", () => {
     const h = started();
     for (let i = 0; i < 5; i++) {
       expect(h.put(1, `v${i}`)).toBe("applied");
@@ -47,7 +47,7 @@ describe("a group over three hosts", () => {
     }
   });
 
-  it("refuses proposals on a follower, naming the leader", () => {
+  it("rejects proposals on a follower, naming the leader", () => {
     const h = started();
     h.run(200);
     const leader = h.leaderOf(1) ?? 0;
@@ -78,7 +78,7 @@ describe("failover", () => {
     for (const node of three) expect(h.machine(node, 1).commands()).toEqual(["before", "after"]);
   });
 
-  it("a sleeping group whose leader's process is gone fails over by no-responders, soon after L (R21)", () => {
+  it("a quiesced group whose leader's process died fails over on no-responders, soon after L (R21)", () => {
     const h = started();
     h.run(3_000);
     const old = h.leaderOf(1) ?? 0;
@@ -107,7 +107,7 @@ describe("failover", () => {
     }
   });
 
-  it("a node that restarts while its groups sleep is noticed by its boot id (R20)", () => {
+  it("a node that restarts while its groups are quiesced is detected by its boot id (R20)", () => {
     const h = started();
     h.run(3_000);
     const old = h.leaderOf(1) ?? 0;
@@ -121,8 +121,8 @@ describe("failover", () => {
   });
 });
 
-describe("sleep (R20)", () => {
-  it("a read is answered where that takes longer than the wait before it is asked again (R18, R39)", () => {
+describe("quiescing (R20)", () => {
+  it("a read succeeds even if responses take longer than the retry interval (R18, R39)", () => {
     const h = new HostHarness();
     h.create(1, [1, 2, 3]);
     h.put(1, "x");
@@ -145,7 +145,7 @@ describe("sleep (R20)", () => {
     expect(h.host(1).view(1)?.quiesced).toBe(true);
   });
 
-  it("a follower that was away when the group fell asleep catches up when it is back", () => {
+  it("a follower that was down when the group quiesced catches up when it returns", () => {
     const h = started();
     h.run(1_000);
     const leader = h.leaderOf(1) ?? 0;
@@ -160,7 +160,7 @@ describe("sleep (R20)", () => {
 });
 
 describe("snapshots", () => {
-  it("a follower behind the compacted log gets the state, and goes on with the log", () => {
+  it("a follower whose missing entries were compacted gets a snapshot, then continues from the log", () => {
     const h = started({
       limits: { compactLogBytes: 2_000, compactCapBytes: 4_000, snapshotChunkBytes: 500 },
     });
@@ -182,7 +182,7 @@ describe("snapshots", () => {
 });
 
 describe("the disk", () => {
-  it("a failed sync stops the node and nothing is answered for it (R8)", () => {
+  it("a failed sync stops the node without running the write's callback (R8)", () => {
     const h = started();
     const leader = h.leaderOf(1) ?? 0;
     const disk = h.disks.get(leader);

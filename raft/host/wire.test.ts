@@ -57,7 +57,7 @@ function bodyOf(...messages: readonly (readonly [GroupId, Message, SleepMark])[]
   return body.take();
 }
 
-/** Runs a decoder on what may be anything: it gives a value or a ProtocolError, never another error. */
+/** Asserts that a decoder returns a value or throws ProtocolError, and never another error. */
 function isTotal(decode: (bytes: Uint8Array) => unknown, input: Uint8Array): void {
   try {
     decode(input);
@@ -67,7 +67,7 @@ function isTotal(decode: (bytes: Uint8Array) => unknown, input: Uint8Array): voi
 }
 
 describe("raft messages", () => {
-  it("come out as they went in", () => {
+  it("round-trip", () => {
     fc.assert(
       fc.property(fc.array(fc.tuple(id, message, sleep), { maxLength: 5 }), (list) => {
         const body = bodyOf(...list);
@@ -80,14 +80,14 @@ describe("raft messages", () => {
   });
 
   it.each(["snapshot", "propose", "forgetLeader"] as const)(
-    "of kind %s do not come this way (R4, R24)",
+    "of kind %s are rejected on this channel (R4, R24)",
     (kind) => {
       const body = bodyOf([1, { kind, from: 1, to: 2, term: 3 }, "none"]);
       expect(() => readMessages(body)).toThrow(ProtocolError);
     },
   );
 
-  it("of more entries than fit into a sound one are refused, however small they are (R40)", () => {
+  it("with too many entries are rejected, however small the entries are (R40)", () => {
     const empty = { index: 0, term: 1, kind: "normal", data: new Uint8Array(0) } as const;
     const mostEntries = Math.floor(defaultLimits.maxEntriesBytesPerMessage / entryBytes(empty));
     const bodyWith = (count: number): Uint8Array => {
@@ -98,13 +98,13 @@ describe("raft messages", () => {
     expect(() => readMessages(bodyWith(mostEntries + 1))).toThrow(ProtocolError);
   });
 
-  it("of a term no log row can hold are refused", () => {
+  it("with a term that no log row can hold are rejected", () => {
     const body = bodyOf([1, { kind: "vote", from: 1, to: 2, term: 2 ** 48 }, "none"]);
     expect(() => readMessages(body)).toThrow(ProtocolError);
   });
 });
 
-/** An entry's index is implied by its place, so of none nothing is left. */
+/** Makes a message comparable by converting its entries' data to hex. */
 function withoutEmpty(m: Message): unknown {
   const data = m.entries?.map((e) => ({ ...e, data: Buffer.from(e.data).toString("hex") }));
   return { ...m, entries: data };
@@ -137,16 +137,16 @@ describe("bulk messages", () => {
     fc.record({ kind: fc.constant("refused"), id: fc.string(), reason: fc.string() }),
   ) as fc.Arbitrary<BulkMessage>;
 
-  it("come out as they went in", () => {
+  it("round-trip", () => {
     fc.assert(
       fc.property(bulk, (m) => {
-        // As JSON: of equal byte arrays some are views of a larger one.
+        // Compare as JSON, because some of the equal byte arrays are views of larger buffers.
         expect(JSON.stringify(decodeBulk(encodeBulk(m)))).toBe(JSON.stringify(m));
       }),
     );
   });
 
-  it("with a configuration that cannot be are refused: it would be installed", () => {
+  it("with an invalid configuration are rejected before it can be installed", () => {
     const meta = {
       index: 5,
       term: 1,
@@ -165,7 +165,7 @@ describe("bulk messages", () => {
   });
 });
 
-describe("whatever bytes come", () => {
+describe("arbitrary bytes", () => {
   const decoders = {
     readMessages,
     decodeBulk,
@@ -183,13 +183,13 @@ describe("whatever bytes come", () => {
       return new Uint8Array(0);
     }
   });
-  it.each(Object.entries(decoders))("%s gives a value or a ProtocolError", (_name, decode) => {
+  it.each(Object.entries(decoders))("%s returns a value or throws ProtocolError", (_name, decode) => {
     fc.assert(
       fc.property(fc.oneof(fc.uint8Array({ maxLength: 60 }), shaped), (input) => isTotal(decode, input)),
     );
   });
 
-  it("a message damaged in one byte gives messages or a ProtocolError", () => {
+  it("a message with one corrupt byte decodes or throws ProtocolError", () => {
     fc.assert(
       fc.property(message, fc.nat(), fc.nat(255), (m, at, byte) => {
         const body = Buffer.from(bodyOf([1, m, "none"]));
@@ -200,8 +200,8 @@ describe("whatever bytes come", () => {
   });
 });
 
-describe("rows and beats", () => {
-  it("come out as they went in", () => {
+describe("rows and heartbeats", () => {
+  it("round-trip", () => {
     const beat = { wallMicros: 1_700_000_000_000_000, sinceSyncMs: 1.5, draining: true };
     expect(decodeBeat(encodeBeat(beat))).toEqual(beat);
     expect(readEntry(5, new Uint8Array([1, 0, 0, 0, 0, 1, 2, 9]))).toMatchObject({

@@ -10,7 +10,7 @@ const ELECTION_TICKS = 10;
 const LEASE_MS = 60;
 const START_INDEX = 10;
 
-/** A deliberate bug at a seam, to show that the checks would see it. */
+/** A deliberately injected bug, which shows that the checks can detect it. */
 export type Mutant = "voteForgotten" | "ackBeforeSync" | "clockStops" | "readUnconfirmed";
 
 export interface ChaosOptions {
@@ -19,7 +19,7 @@ export interface ChaosOptions {
   readonly mutant?: Mutant;
 }
 
-/** What one run has seen, so that a test can tell that it tested something. */
+/** Event counts of one run, with which a test verifies its coverage. */
 export interface ChaosReport {
   leaders: number;
   applied: number;
@@ -37,20 +37,20 @@ interface Replica {
   readonly clockRate: number;
   core: Core;
   up: boolean;
-  /** Synchronous storage: taken, not yet written. */
+  /** Synchronous storage: the Ready that is taken but not yet written. */
   taken: Ready | undefined;
-  /** Asynchronous storage: to be written, to be applied. */
+  /** Asynchronous storage: pending writes and applies. */
   writes: Ready[];
   applies: (readonly Entry[])[];
-  /** Applied by this life of the process. */
+  /** The applied index of the current process. */
   applied: number;
   nextTickMs: number;
 }
 
 /**
- * A Raft group under random faults: loss, doubling, reordering, partitions, crashes with loss of what was not
- * synced, clocks of different zero and speed, membership changes, compaction. After every event it checks what
- * must always hold; at the end faults stop and everything must commit.
+ * A Raft group under random faults: message loss, duplication and reordering, partitions, crashes that lose unsynced
+ * writes, clock offset and drift, membership changes and compaction. Invariants are checked after every event. At the
+ * end the faults stop, and the group must commit again.
  */
 class Chaos {
   readonly #random: Random;
@@ -71,14 +71,14 @@ class Chaos {
   #faulty = true;
   readonly #faultsPerMille: number;
   readonly #lossRate: number;
-  /** Links that lose everything: `from>to`. */
+  /** Links that drop all messages, as `from>to`. */
   readonly #cut = new Set<string>();
-  /** What has ever been applied anywhere, by index. */
+  /** Every entry that any replica has applied, by index. */
   readonly #truth = new Map<number, string>();
   readonly #leaderOf = new Map<number, number>();
   /** The highest commit index that any replica has ever known. */
   #committed = START_INDEX;
-  /** Reads asked: what was committed at that moment. */
+  /** For each read, the commit index when it was requested. */
   readonly #floors = new Map<string, number>();
   #counter = 0;
 
@@ -88,7 +88,7 @@ class Chaos {
     const voters = random.chance(0.2) ? [1] : random.chance(0.5) ? [1, 2, 3] : [1, 2, 3, 4, 5];
     const leaseMs = random.chance(0.7) ? LEASE_MS : 0;
     const draws = random.fork("election");
-    // Calm groups get far, wild ones meet rare orders of events: both are wanted.
+    // Low fault rates make progress, and high ones reach rare interleavings. Both are needed.
     this.#faultsPerMille = [1, 4, 12, 30][random.below(4)] ?? 1;
     this.#lossRate = random.chance(0.5) ? 0.05 : 0.005;
     this.#base = {
@@ -110,7 +110,7 @@ class Chaos {
       leaseMs,
     };
     const conf = confOf(voters);
-    // Newcomers know nothing and wait for a snapshot.
+    // Newcomers start uninitialised and wait for a snapshot.
     for (let id = 1; id <= 6; id++)
       this.#add(id, voters.includes(id) ? conf : confOf([]), voters.includes(id));
   }
@@ -218,7 +218,7 @@ class Chaos {
     if (draw < 20 && replica !== undefined) this.#crash(replica);
     else if (draw < 45) this.#revive(this.#down());
     else if (draw < 65 && replica !== undefined) {
-      // A supervisor that starts it again at once.
+      // An immediate restart, as by a supervisor.
       this.#crash(replica);
       this.#revive(replica);
       this.#rivals();
@@ -226,7 +226,7 @@ class Chaos {
     else this.#cut.clear();
   }
 
-  /** Parts the network in two, or cuts single links, each in one direction. */
+  /** Partitions the network in two, or cuts individual links in one direction. */
   #cutLinks(): void {
     this.#cut.clear();
     const parted = this.#random.chance(0.5);
@@ -238,7 +238,7 @@ class Chaos {
     }
   }
 
-  /** Two who want to lead at the same time. */
+  /** Starts two competing campaigns. */
   #rivals(): void {
     for (let count = 0; count < 2; count++) {
       const rival = this.#replicas[this.#random.below(this.#replicas.length)];
@@ -269,7 +269,7 @@ class Chaos {
     replica.nextTickMs = this.#nowMs + TICK_MS;
   }
 
-  /** Delivers, loses or doubles a message out of any order. */
+  /** Delivers, drops or duplicates a message, possibly out of order. */
   #deliver(): void {
     const at = this.#faulty && this.#random.chance(0.2) ? this.#random.below(this.#pool.length) : 0;
     const message = this.#pool[at];
@@ -285,7 +285,7 @@ class Chaos {
     if (from?.up) this.#step(from, { kind: "reportSnapshot", id: message.to, ok: !lost && to?.up === true });
   }
 
-  // ---- A host's duties, in pieces between which anything may happen
+  // ---- The host's work, split into steps between which any event may occur
 
   #work(replica: Replica): void {
     if (this.#base.asyncStorage) this.#workAsync(replica);
@@ -299,7 +299,7 @@ class Chaos {
     replica.taken = ready;
     this.#sendNow(replica, ready);
     this.#noteReads(replica, ready);
-    // What was durable before may be applied before this write.
+    // Entries that are already durable may be applied before this write.
     this.#apply(
       replica,
       ready.committed.filter(({ index }) => index <= ready.stableIndex),
@@ -335,7 +335,7 @@ class Chaos {
       const entries = replica.applies.shift();
       const last = entries?.at(-1);
       if (entries === undefined || last === undefined) return;
-      // A snapshot installed meanwhile has jumped over them.
+      // Skip entries covered by a snapshot that was installed meanwhile.
       this.#apply(
         replica,
         entries.filter(({ index }) => index > replica.applied),
@@ -347,12 +347,12 @@ class Chaos {
   #sendNow(replica: Replica, ready: Ready): void {
     for (const { kind, term } of ready.sendNow) {
       const promise = kind === "vote" || kind.endsWith("oteResponse") || kind === "appendResponse";
-      invariant(!promise, "R2: no promise leaves before it is durable");
+      invariant(!promise, "R2: a vote or acknowledgement was sent before the sync");
       const durable = this.#base.asyncStorage ? replica.core.term : replica.log.durable.term;
       const ahead = kind === "preVote" ? 1 : 0;
       invariant(
         kind === "propose" || term - ahead <= durable,
-        "R2: no term is spoken of before it is durable",
+        "R2: a message was sent before its term was durable",
       );
     }
     this.#send(ready.sendNow);
@@ -368,7 +368,7 @@ class Chaos {
         this.#pool.push(message);
       }
     }
-    // A congested network loses, but never a snapshot without its sender being told.
+    // A congested network drops messages, except snapshots, whose loss must be reported to the sender.
     const excess = this.#pool.length - 400;
     if (excess > 0) this.#pool = this.#pool.filter(({ kind }, at) => kind === "snapshot" || at >= excess);
   }
@@ -404,7 +404,7 @@ class Chaos {
     for (const { context, index } of ready.readStates) {
       this.report.reads++;
       const floor = this.#floors.get(context);
-      invariant(floor !== undefined, "only what was asked is answered");
+      invariant(floor !== undefined, "a read was confirmed but never requested");
       invariant(index >= floor, `${replica.id}: a linearizable read at ${index} misses ${floor}`);
     }
   }
@@ -437,7 +437,7 @@ class Chaos {
     }
   }
 
-  /** Faults stop; a proposal must be committed and applied by every member in force. */
+  /** Stops the faults. Every current member must then apply a new proposal. */
   heal(): void {
     this.#faulty = false;
     this.#cut.clear();
@@ -462,7 +462,7 @@ class Chaos {
     invariant(false, `liveness: nothing commits after faults have stopped\n${states.join("\n")}`);
   }
 
-  /** A millisecond in which everybody does what there is to do. */
+  /** Simulates one fault-free millisecond in which every replica does its pending work. */
   #calmRound(): void {
     this.#nowMs += 1;
     this.#tick();
@@ -474,7 +474,7 @@ class Chaos {
   }
 }
 
-/** One whole run. @throws InvariantError when something that must hold does not */
+/** Runs one simulation. @throws InvariantError if an invariant is violated */
 export function runChaos(options: ChaosOptions): ChaosReport {
   const chaos = new Chaos(options);
   for (let event = 0; event < options.events; event++) chaos.event();

@@ -19,7 +19,7 @@ export function confOf(voters: readonly number[], learners: readonly number[] = 
   return { voters, outgoing: [], learners, learnersNext: [], autoLeave: false };
 }
 
-/** What a core needs besides an id and a log; every limit off, etcd's behaviour. */
+/** A core configuration without id and log: no limits, and etcd's behaviour. */
 export const plainConfig: Omit<CoreConfig, "id" | "storage"> = {
   applied: 0,
   electionTicks: 10,
@@ -45,11 +45,11 @@ export interface ClusterOptions {
   readonly voters: readonly number[];
   readonly learners?: readonly number[];
   readonly config?: Partial<CoreConfig>;
-  /** Single replicas' settings over `config`. */
+  /** Per-replica overrides of `config`. */
   readonly only?: Readonly<Record<number, Partial<CoreConfig>>>;
 }
 
-/** One replica: a core, its durable log, and what it has applied. */
+/** One replica: a core, its durable log, and the entries that it has applied. */
 export interface Member {
   readonly id: number;
   core: Core;
@@ -59,15 +59,15 @@ export interface Member {
 }
 
 /**
- * A Raft group in one process for tests: a network that loses what it is told to, storage that is durable at
- * once (synchronous storage only), a clock that the test moves.
+ * An in-process Raft group for tests, with controllable message loss, instantly durable synchronous storage and a
+ * manual clock.
  */
 export class Cluster {
   readonly members: Map<number, Member> = new Map();
-  /** Messages on their way, oldest first. */
+  /** Messages in flight, oldest first. */
   pool: Message[] = [];
   nowMs = 1000;
-  /** Everything that was ever sent, for tests of who said what. */
+  /** Every message ever sent. */
   readonly sent: Message[] = [];
   readonly #options: ClusterOptions;
   #lost: (message: Message) => boolean = () => false;
@@ -77,7 +77,7 @@ export class Cluster {
     for (const id of [...options.voters, ...(options.learners ?? [])]) this.add(id);
   }
 
-  /** Adds a replica that knows the first configuration, or none at all. */
+  /** Adds a replica, by default with the initial configuration. */
   add(id: number, conf: ConfState = confOf(this.#options.voters, this.#options.learners)): Member {
     const log = new MemoryLog({ conf });
     const core = new Core(this.#configOf(id, log, 0));
@@ -109,7 +109,7 @@ export class Cluster {
     return leaders.sort((a, b) => b.term - a.term)[0];
   }
 
-  /** Steps an input; its clock is the cluster's. */
+  /** Steps an input at the cluster's current time. */
   step(id: number, input: Input): StepResult {
     return this.core(id).step("nowMs" in input ? { ...input, nowMs: this.nowMs } : input);
   }
@@ -134,18 +134,18 @@ export class Cluster {
     return this.step(to, { kind: "message", message: { ...message, to }, nowMs: 0 });
   }
 
-  /** From now on messages for which `lost` holds are lost; without it none are. */
+  /** From now on, drops the messages for which `lost` is true. Without an argument, drops none. */
   lose(lost: (message: Message) => boolean = () => false): void {
     this.#lost = lost;
     this.pool = this.pool.filter((message) => !lost(message));
   }
 
-  /** Cuts the named replicas off from everyone. */
+  /** Partitions the given replicas from all others. */
   isolate(...ids: readonly number[]): void {
     this.lose(({ from, to }) => ids.includes(from) || ids.includes(to));
   }
 
-  /** Does the duties of one replica; undefined when it has none. */
+  /** Processes one Ready of a replica; returns undefined if there is none. */
   process(id: number): Ready | undefined {
     const { core } = this.member(id);
     if (!core.hasReady()) return undefined;
@@ -154,7 +154,7 @@ export class Cluster {
     return ready;
   }
 
-  /** Stores, sends and applies a Ready that was taken by hand. */
+  /** Stores, sends and applies a Ready that the test took itself. */
   finish(id: number, ready: Ready): void {
     const member = this.member(id);
     member.log.save(ready);
@@ -173,7 +173,7 @@ export class Cluster {
     member.core.advance(ready);
   }
 
-  /** Delivers what is on its way to `id`. */
+  /** Delivers the messages in flight to `id`. */
   deliver(id: number): number {
     const arriving = this.pool.filter((message) => message.to === id);
     this.pool = this.pool.filter((message) => message.to !== id);
@@ -181,7 +181,7 @@ export class Cluster {
     return arriving.length;
   }
 
-  /** Until nothing moves any more. */
+  /** Runs until no work and no messages remain. */
   settle(): void {
     for (let moved = true; moved; ) {
       moved = false;
@@ -191,7 +191,7 @@ export class Cluster {
     }
   }
 
-  /** Elects `id` in a cluster at rest. */
+  /** Elects `id` in an idle cluster. */
   elect(id: number): Core {
     this.campaign(id);
     this.settle();
@@ -200,7 +200,7 @@ export class Cluster {
     return core;
   }
 
-  /** The process dies and starts again from what is durable. */
+  /** Restarts a replica from its durable state. */
   restart(id: number): Core {
     const member = this.member(id);
     const applied = member.applied.at(-1)?.index ?? member.log.snapshot()?.index ?? 0;

@@ -9,13 +9,13 @@ import {
   type SnapshotMeta,
 } from "../types.ts";
 
-/** All that a replica has on its disk. Never changed in place. */
+/** An immutable image of a replica's disk. */
 interface Image {
   readonly hardState: HardState;
   readonly compacted: number;
   readonly compactedTerm: number;
   readonly entries: readonly Entry[];
-  /** Of the state machine: what is applied, and the configuration at that point. */
+  /** The state machine's applied index, and the configuration at that index. */
   readonly applied: number;
   readonly conf: ConfState;
 }
@@ -23,8 +23,7 @@ interface Image {
 type Write = (image: Image) => Image;
 
 /**
- * A durable log that keeps its promises and no others: what was written and not synced may be lost in a
- * crash, from any write boundary on, in order (as a write-ahead log loses its tail).
+ * A log that guarantees only what was synced. A crash may lose any suffix of the unsynced writes, as with a real WAL.
  */
 export class CrashLog implements LogReader {
   #synced: Image;
@@ -47,7 +46,7 @@ export class CrashLog implements LogReader {
     return this.#now.applied;
   }
 
-  /** Term, vote and log that a crash cannot take away. */
+  /** The term, vote and last index that survive any crash. */
   get durable(): HardState & { readonly last: number } {
     const { hardState, compacted, entries } = this.#synced;
     return { ...hardState, last: compacted + entries.length };
@@ -62,7 +61,7 @@ export class CrashLog implements LogReader {
     this.#unsynced.push(write);
   }
 
-  /** One batch: all of it or nothing. */
+  /** Writes one atomic batch. */
   save({ hardState, snapshot, append }: Pick<Ready, "hardState" | "snapshot" | "append">): void {
     this.#write((image) => {
       let next = hardState === undefined ? image : { ...image, hardState };
@@ -102,7 +101,7 @@ export class CrashLog implements LogReader {
     this.#unsynced = [];
   }
 
-  /** The machine fails: the first `kept` unsynced writes survive. */
+  /** Simulates a crash in which the first `kept` unsynced writes survive. */
   crash(kept: number): void {
     let image = this.#synced;
     for (const write of this.#unsynced.slice(0, kept)) image = write(image);
@@ -111,7 +110,7 @@ export class CrashLog implements LogReader {
     this.#unsynced = [];
   }
 
-  /** For mutants only: a disk that lies. */
+  /** For mutants only: corrupts the durable hard state. */
   corrupt(change: (image: HardState) => HardState): void {
     this.#now = { ...this.#now, hardState: change(this.#now.hardState) };
     this.#synced = this.#now;

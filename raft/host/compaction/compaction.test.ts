@@ -9,25 +9,25 @@ describe("compaction (R9)", () => {
   const all = live();
   it.each([
     { name: "nothing while the log is small", shape: { ...full, bytes: 99 }, want: undefined },
-    { name: "half of what is applied", shape: { ...full, matches: { 1: 310, 2: 310 } }, want: 201 },
+    { name: "half of the applied entries", shape: { ...full, matches: { 1: 310, 2: 310 } }, want: 201 },
     {
       name: "not past the slowest live follower",
       shape: { ...full, matches: { 1: 310, 2: 150 } },
       want: 150,
     },
     {
-      name: "past a slow one beyond the cap",
+      name: "past a slow follower once the cap is reached",
       shape: { ...full, bytes: 1000, matches: { 1: 310, 2: 150 } },
       want: 201,
     },
     {
-      name: "never past an outstanding snapshot",
+      name: "never past an outgoing snapshot",
       shape: { ...full, bytes: 1000, snapshots: [120] },
       want: 120,
     },
-    { name: "nothing where that leaves nothing", shape: { ...full, snapshots: [90] }, want: undefined },
+    { name: "nothing if a snapshot holds the whole log", shape: { ...full, snapshots: [90] }, want: undefined },
     {
-      name: "a follower asks nobody",
+      name: "a follower ignores other replicas' progress",
       shape: { ...full, role: "follower" as const, matches: { 2: 0 } },
       want: 201,
     },
@@ -35,7 +35,7 @@ describe("compaction (R9)", () => {
     expect(compactionTarget(groupOf(shape), limits, all)).toBe(want);
   });
 
-  it("asked for, goes as far as followers and snapshots under way let it", () => {
+  it("a manual compaction stops at live followers and outgoing snapshots", () => {
     const slow = groupOf({ ...full, matches: { 1: 310, 2: 150, 3: 310 } });
     expect(heldBack(slow, 301, limits, all)).toBe(150);
     expect(
@@ -50,7 +50,7 @@ describe("compaction (R9)", () => {
     expect(heldBack(sending, 301, limits, all)).toBe(120);
   });
 
-  it("does not wait for one that is gone", () => {
+  it("does not wait for a failed follower", () => {
     const group = groupOf({ ...full, matches: { 1: 310, 2: 0, 3: 250 } });
     expect(
       compactionTarget(

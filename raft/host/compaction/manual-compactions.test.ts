@@ -25,8 +25,8 @@ function compact(h: HostHarness, node: NodeId): boolean {
 
 const groupOn = (h: HostHarness, node: NodeId): Group => h.host(node).view(1) as Group;
 
-describe("a compaction that was asked for", () => {
-  it("goes up to what is applied, on leader and followers, whatever the log's size; slice by slice (R13)", () => {
+describe("a manual compaction", () => {
+  it("compacts to the applied index in slices, on every role and for any log size (R13)", () => {
     const h = written(40, { limits: { sliceRows: 7 } });
     for (const node of three) {
       expect(compact(h, node)).toBe(true);
@@ -44,7 +44,7 @@ describe("a compaction that was asked for", () => {
     h.until("all", () => three.every((node) => h.machine(node, 1).commands().length === 42));
   });
 
-  it("leaves a live follower what it lacks; one that is gone gets a snapshot (R9)", () => {
+  it("does not wait for a failed follower, which then gets a snapshot (R9)", () => {
     const h = written(5);
     const leader = h.leaderOf(1) ?? 0;
     const away = three.find((node) => node !== leader) ?? 0;
@@ -55,10 +55,10 @@ describe("a compaction that was asked for", () => {
     expect(groupOn(h, leader).log.firstIndex()).toBe(groupOn(h, leader).applied + 1);
     h.boot(away);
     h.until("installed", () => h.host(away).stats.snapshotsInstalled === 1, 60_000);
-    h.until("level", () => h.machine(away, 1).commands().length === 25);
+    h.until("caught up", () => h.machine(away, 1).commands().length === 25);
   });
 
-  it("is refused where there is no replica, and answered when the host stops", () => {
+  it("fails if there is no replica, or if the host stops", () => {
     const h = written(1);
     const answers: boolean[] = [];
     h.host(1).compact(9, (compacted) => answers.push(compacted));

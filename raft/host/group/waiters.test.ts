@@ -6,18 +6,18 @@ const waiter = (index: number, term: number): EntryWaiter => ({ index, term, don
 const at = ({ index, term }: EntryWaiter): string => `${index}@${term}`;
 
 describe("waiters", () => {
-  it("of two leaderships at one index are both kept until an entry there is applied", () => {
+  it("of two terms at one index are both kept until that index is applied", () => {
     const waiters = new Waiters();
     waiters.add(waiter(22, 5));
     waiters.add(waiter(22, 7));
-    // The entry of term 5 was overwritten here, lived on elsewhere, and won in the end.
+    // The entry of term 5 was overwritten here, survived on another node, and eventually committed.
     const { applied, dropped } = waiters.settle(22, 5);
     expect(applied && at(applied)).toBe("22@5");
     expect(dropped.map(at)).toEqual(["22@7"]);
     expect(waiters.size).toBe(0);
   });
 
-  it("of an older term are dropped as soon as a newer one is committed before them", () => {
+  it("of an older term are dropped as soon as an entry of a newer term is applied", () => {
     const waiters = new Waiters();
     waiters.add(waiter(20, 5));
     waiters.add(waiter(25, 5));
@@ -27,7 +27,7 @@ describe("waiters", () => {
     expect(waiters.size).toBe(0);
   });
 
-  it("cannot be told what a snapshot jumped over", () => {
+  it("covered by a snapshot have an unknown outcome", () => {
     const waiters = new Waiters();
     for (const index of [20, 21, 22, 23]) waiters.add(waiter(index, 5));
     waiters.add(waiter(24, 6));
@@ -37,7 +37,7 @@ describe("waiters", () => {
     expect(waiters.takeAll().map(at)).toEqual(["24@6"]);
   });
 
-  it("are each told once, right, and soon, whatever the terms", () => {
+  it("are each resolved once, correctly and promptly, for any terms", () => {
     const waits = fc.array(fc.tuple(fc.integer({ min: 1, max: 12 }), fc.integer({ min: 1, max: 5 })), {
       maxLength: 12,
     });

@@ -18,7 +18,7 @@ const holds = (r: Range, family: string, key: number): boolean =>
   r.family === family && (r.start[0] ?? 0) <= key && (r.end === undefined || key < (r.end[0] ?? 0));
 
 describe("ranges", () => {
-  it("less others hold exactly the keys that the others do not (R34)", () => {
+  it("subtract to exactly the keys that the other ranges do not contain (R34)", () => {
     fc.assert(
       fc.property(range, fc.array(range, { maxLength: 4 }), (from, others) => {
         const left = subtract(from, others);
@@ -31,7 +31,7 @@ describe("ranges", () => {
     );
   });
 
-  it("overlap where they share a key", () => {
+  it("overlap if they share a key", () => {
     fc.assert(
       fc.property(range, range, (a, b) => {
         const shared = Array.from({ length: 25 }, (_, key) => key).some(

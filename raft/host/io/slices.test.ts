@@ -25,7 +25,7 @@ it.each([
   },
 );
 
-describe("no slice of deleting steps over the rows of those before it (R13)", () => {
+describe("a deletion slice never rescans the rows of earlier slices (R13)", () => {
   const rows = 20;
 
   function filled(): { h: HostHarness; follower: number } {
@@ -56,14 +56,14 @@ describe("no slice of deleting steps over the rows of those before it (R13)", ()
     });
   });
 
-  it("when a snapshot takes the place of its rows", () => {
+  it("when a snapshot replaces its rows", () => {
     const { h, follower } = filled();
     h.crash(follower, "all");
     for (let i = 0; i < 40; i++) h.put(1, "x".repeat(80));
     h.boot(follower);
     const engine = h.engines.get(follower) as Engine;
     expectScansToAdvance(engine, () => {
-      h.until("the mark", () => engine.get("meta", markRow(1)) !== undefined);
+      h.until("the install marker", () => engine.get("meta", markRow(1)) !== undefined);
       h.until("installed", () => engine.get("meta", markRow(1)) === undefined);
     });
   });

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { confOf, groupOf, live } from "../testing/fake-group.ts";
 import { campaignRank } from "./campaign-order.ts";
 
-describe("the order of campaigning (R20)", () => {
+describe("the campaign order (R20)", () => {
   const conf = confOf([1, 2, 3, 4, 5]);
   const rankOf = (group: number, replica: number, gone: readonly number[] = [1]): number | undefined =>
     campaignRank(
@@ -11,7 +11,7 @@ describe("the order of campaigning (R20)", () => {
       live((node) => !gone.includes(node)),
     );
 
-  it("gives each live voter of a group its own place", () => {
+  it("gives each live voter of a group a distinct rank", () => {
     for (let group = 1; group <= 200; group++) {
       expect([2, 3, 4, 5].map((replica) => rankOf(group, replica)).sort()).toEqual([0, 1, 2, 3]);
       expect([3, 4, 5].map((replica) => rankOf(group, replica, [1, 2])).sort()).toEqual([0, 1, 2]);
@@ -29,7 +29,7 @@ describe("the order of campaigning (R20)", () => {
     expect(firsts.size).toBe(4);
   });
 
-  it("has no place for who does not vote", () => {
+  it("gives a non-voter no rank", () => {
     expect(campaignRank(groupOf({ replica: 9, conf }), 1, live())).toBeUndefined();
   });
 });

@@ -14,7 +14,7 @@ function started(): HostHarness {
 
 const leaderOf = (h: HostHarness): NodeId => h.leaderOf(1) ?? 0;
 
-/** Writes for so long. */
+/** Generates write load for `ms`. */
 function busy(h: HostHarness, ms: number): void {
   for (const endMs = h.clock.nowMs() + ms; h.clock.nowMs() < endMs; h.run(20)) {
     h.host(leaderOf(h)).propose(1, Buffer.from("load"), () => {});
@@ -29,7 +29,7 @@ const leaveFree = (h: HostHarness, node: NodeId, bytes: number): void => {
 };
 
 describe("a node with slow syncs (R39)", () => {
-  it("gives its leaderships away and gets none until it is well again", () => {
+  it("transfers its leaderships and gets none until it recovers", () => {
     const h = started();
     const sick = leaderOf(h);
     for (const node of three) setSyncMs(h, node, node === sick ? 500 : 2);
@@ -40,7 +40,7 @@ describe("a node with slow syncs (R39)", () => {
     h.host(next).transferLeader(1, sick);
     busy(h, 3_000);
     expect(leaderOf(h)).toBe(next);
-    // With nothing to write it finds out all the same.
+    // The node tracks its disk's condition even without writes.
     h.run(70_000);
     expect(h.host(sick).ailment).toBe("slow_disk");
     setSyncMs(h, sick, 2);
@@ -50,7 +50,7 @@ describe("a node with slow syncs (R39)", () => {
     h.until("it leads again", () => leaderOf(h) === sick);
   });
 
-  it("goes on leading where all are as slow", () => {
+  it("keeps leading if all nodes are equally slow", () => {
     const h = started();
     const leader = leaderOf(h);
     for (const node of three) setSyncMs(h, node, 500);
@@ -58,7 +58,7 @@ describe("a node with slow syncs (R39)", () => {
     expect([leaderOf(h), h.host(leader).ailment]).toEqual([leader, undefined]);
   });
 
-  it("leads where nobody else can", () => {
+  it("keeps leading if no other node can", () => {
     const h = started();
     const sick = leaderOf(h);
     setSyncMs(h, sick, 300);
@@ -69,7 +69,7 @@ describe("a node with slow syncs (R39)", () => {
 });
 
 describe("a node whose disk fills (R36, R39)", () => {
-  it("gives its leaderships away at once", () => {
+  it("transfers its leaderships at once", () => {
     const h = started();
     const sick = leaderOf(h);
     leaveFree(h, sick, 2 ** 30);
@@ -78,7 +78,7 @@ describe("a node whose disk fills (R36, R39)", () => {
     expect(h.put(1, "there")).toBe("applied");
   });
 
-  it("gets no entries while others are a quorum, and catches up when it has room", () => {
+  it("gets no entries while the others form a quorum, and catches up once it has space", () => {
     const h = started();
     const full = three.find((node) => node !== leaderOf(h)) ?? 0;
     leaveFree(h, full, 2_000);
@@ -94,7 +94,7 @@ describe("a node whose disk fills (R36, R39)", () => {
     h.until("it has all", () => h.machine(full, 1).commands().length === 21);
   });
 
-  it("gets a new replica's state once it has room, although it shared no group with the leader meanwhile", () => {
+  it("gets a new replica's snapshot once it has space, even if it shared no group with the leader meanwhile", () => {
     const h = new HostHarness({ nodes: 4 });
     h.create(1, three);
     h.until("leader", () => h.leaderOf(1) !== undefined);
@@ -106,7 +106,7 @@ describe("a node whose disk fills (R36, R39)", () => {
     h.host(4).destroy(2, () => {});
     h.run(1_000);
     leaveFree(h, 4, 2 ** 33);
-    // Longer than a tick, so that the leader judges the new member before it hears what that lacks.
+    // Longer than a tick, so that the leader checks the new member's disk space before it learns what the member lacks.
     h.network.setDefaultLink({ delayMsMin: 60, delayMsMax: 60 });
     const changes = [{ kind: "learner", id: 4 }] as const;
     h.host(leader).proposeConfChange(
@@ -115,10 +115,10 @@ describe("a node whose disk fills (R36, R39)", () => {
       () => {},
     );
     h.until("it has all", () => h.host(4).view(1)?.applied === h.host(leader).view(1)?.applied);
-    h.until("it is heard", () => !h.host(leader).suspected(4));
+    h.until("it is live", () => !h.host(leader).suspected(4));
   });
 
-  it("gets them where no quorum is without it, and its leader says that there is no room", () => {
+  it("gets entries if the quorum needs it, and its leader reports that there is no space", () => {
     const h = started();
     const leader = leaderOf(h);
     const [full, dead] = three.filter((node) => node !== leader) as [number, number];
@@ -127,7 +127,7 @@ describe("a node whose disk fills (R36, R39)", () => {
     h.run(500);
     expect(h.host(leader).roomToGrow(1)).toBe("enough");
     h.crash(dead);
-    h.until("the dead one is missed", () => h.host(leader).suspected(dead));
+    h.until("the failed node is suspected", () => h.host(leader).suspected(dead));
     expect(h.host(leader).roomToGrow(1)).toBe("none");
     expect(h.put(1, "a delete")).toBe("applied");
   });

@@ -6,7 +6,7 @@ import { HostHarness } from "../testing/harness.ts";
 const nodes = [1, 2, 3];
 const { tickMs, quiesceAfterMs, leaseMs } = defaultTiming;
 
-/** A group that sleeps, with the Raft messages that are sent from then on. */
+/** A quiesced group, and a record of the Raft messages sent from then on. */
 function asleep() {
   const sent: string[] = [];
   const faults = { losesAsks: false, withoutBeats: 0 };
@@ -29,7 +29,7 @@ function asleep() {
   });
   const sleeps = (): boolean => nodes.every((node) => h.host(node).view(1)?.quiesced);
   h.create(1, nodes);
-  h.until("all sleep", sleeps);
+  h.until("all quiesce", sleeps);
   h.run(1_000);
   sent.length = 0;
   const leader = h.leaderOf(1) ?? 0;
@@ -37,8 +37,8 @@ function asleep() {
   return { h, sent, faults, sleeps, leader, follower };
 }
 
-describe("a group that gets a write now and then (R20)", () => {
-  it("pays six messages for it, and sleeps again with all of it applied", () => {
+describe("a group with occasional writes (R20)", () => {
+  it("sends six messages per write, and quiesces again with everything applied", () => {
     const { h, sent, sleeps } = asleep();
     h.put(1, "x");
     h.run(2 * tickMs);
@@ -48,7 +48,7 @@ describe("a group that gets a write now and then (R20)", () => {
     expect(sent).toEqual(["append", "append", "appendResponse", "appendResponse", "ask", "ask"]);
   });
 
-  it("stays awake after a read, so that the next one finds a lease (R17)", () => {
+  it("stays active after a read, so that the next read can use the lease (R17)", () => {
     const { h, leader } = asleep();
     h.read(leader, 1);
     h.put(1, "x");
@@ -56,7 +56,7 @@ describe("a group that gets a write now and then (R20)", () => {
     expect(h.host(leader).view(1)?.quiesced).toBe(false);
   });
 
-  it("keeps its leader where the request to sleep is lost, and the follower learns the commit", () => {
+  it("keeps its leader if the quiesce request is lost, and the follower learns the commit", () => {
     const { h, faults, sleeps, follower } = asleep();
     const term = h.host(follower).view(1)?.term;
     faults.losesAsks = true;
@@ -64,12 +64,12 @@ describe("a group that gets a write now and then (R20)", () => {
     h.run(2 * tickMs);
     expect(h.machine(follower, 1).commands()).toEqual([]);
     faults.losesAsks = false;
-    h.until("all sleep", sleeps);
+    h.until("all quiesce", sleeps);
     expect(h.machine(follower, 1).commands()).toEqual(["x"]);
     expect(h.host(follower).view(1)?.term).toBe(term);
   });
 
-  it("says it again where the request may have been lost with a connection", () => {
+  it("repeats the quiesce request after a reconnect", () => {
     const { h, sent, faults, follower } = asleep();
     faults.losesAsks = true;
     h.put(1, "x");
@@ -80,7 +80,7 @@ describe("a group that gets a write now and then (R20)", () => {
     expect(sent).not.toContain("preVote");
   });
 
-  it("does not go to sleep under a node that is suspected: its death would wake nobody", () => {
+  it("does not quiesce under a suspected leader, whose failure would not wake it", () => {
     const { h, faults, leader, follower } = asleep();
     faults.withoutBeats = leader;
     for (let i = 0; i < 10; i++) {

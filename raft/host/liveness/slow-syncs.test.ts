@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { SlowSyncs } from "./slow-syncs.ts";
 
-describe("a disk beside others (R39)", () => {
+describe("a disk compared with its peers (R39)", () => {
   const after = (looks: number, ownMs: number, othersMs: readonly number[]): SlowSyncs => {
     const syncs = new SlowSyncs(100);
     for (let i = 0; i < looks; i++) syncs.look(ownMs, othersMs);
@@ -13,13 +13,13 @@ describe("a disk beside others (R39)", () => {
     { name: "slow, and one other too", ownMs: 500, othersMs: [2, 500], slow: true },
     { name: "all equally slow", ownMs: 500, othersMs: [480, 510], slow: false },
     { name: "most of five slow", ownMs: 500, othersMs: [2, 400, 450, 500], slow: false },
-    { name: "ten times slower, and fast all the same", ownMs: 20, othersMs: [2, 2], slow: false },
-    { name: "nobody to compare with", ownMs: 500, othersMs: [], slow: false },
+    { name: "ten times slower, but below the threshold", ownMs: 20, othersMs: [2, 2], slow: false },
+    { name: "no peers to compare with", ownMs: 500, othersMs: [], slow: false },
   ])("$name: slow is $slow", ({ ownMs, othersMs, slow }) => {
     expect(after(10, ownMs, othersMs).slow).toBe(slow);
   });
 
-  it("is not slow for one bad moment, nor well for a few good ones", () => {
+  it("changes state only after consecutive samples", () => {
     const syncs = after(2, 500, [2, 2]);
     expect(syncs.slow).toBe(false);
     syncs.look(2, [2, 2]);

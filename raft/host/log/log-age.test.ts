@@ -3,7 +3,7 @@ import { HostHarness } from "../testing/harness.ts";
 import { LogAge } from "./log-age.ts";
 import { LogStore } from "./log-store.ts";
 
-it("an entry is old once so many bytes were written since all had it, never before", () => {
+it("an entry is old only once enough bytes were written after all replicas had it", () => {
   const age = new LogAge();
   const writtenBytes = [500, 599, 600, 650, 700, 5_000];
   const oldAt = (bytes: number, at: number): number => {
@@ -13,20 +13,20 @@ it("an entry is old once so many bytes were written since all had it, never befo
   expect(writtenBytes.map(oldAt)).toEqual([0, 0, 1, 1, 3, 5]);
 });
 
-describe("a small log beside a busy one (R9)", () => {
-  /** How many of its 20 entries each sound node still has. */
-  function keptEntries(fault?: "away" | "behind"): number[] {
+describe("a small log next to a busy one (R9)", () => {
+  /** How many of the 20 entries each healthy node still has. */
+  function keptEntries(fault?: "down" | "lagging"): number[] {
     const h = new HostHarness({
       limits: { compactLogBytes: 2_000 },
       tap: (_, transport) => {
         const send = transport.send.bind(transport);
-        if (fault === "behind") transport.send = (to, ...rest) => (to === "3" ? "queued" : send(to, ...rest));
+        if (fault === "lagging") transport.send = (to, ...rest) => (to === "3" ? "queued" : send(to, ...rest));
         return transport;
       },
     });
     for (const group of [1, 2]) h.create(group, [1, 2, 3]);
     h.run(3_000);
-    if (fault === "away") h.crash(3);
+    if (fault === "down") h.crash(3);
     h.run(3_000);
     for (let i = 0; i < 20; i++) {
       h.put(1, "small");
@@ -39,13 +39,13 @@ describe("a small log beside a busy one (R9)", () => {
       .map((log) => log.lastIndex() + 1 - log.firstIndex());
   }
 
-  it("loses its old entries on every replica, and keeps the young ones", () => {
+  it("drops its old entries on every replica, and keeps the recent ones", () => {
     const kept = keptEntries();
     expect(Math.max(...kept)).toBeLessThan(10);
     expect(Math.min(...kept)).toBeGreaterThan(0);
   });
 
-  it.each(["away", "behind"] as const)("is kept, by a follower too, for a member that is %s", (fault) => {
+  it.each(["down", "lagging"] as const)("is kept, by followers too, while a member is %s", (fault) => {
     expect(Math.min(...keptEntries(fault))).toBeGreaterThanOrEqual(20);
   });
 });

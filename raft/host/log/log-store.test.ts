@@ -29,7 +29,7 @@ function write(engine: Engine, fill: (batch: Batch) => void, sync = true): void 
   });
 }
 
-/** A group whose log begins behind index 10. */
+/** A group whose log starts after index 10. */
 function first(engine: Engine): LogStore {
   write(engine, (batch) => {
     writeFirstState(batch, group, { index: 10, term: 5, conf });
@@ -54,7 +54,7 @@ function shape(log: LogStore): unknown {
     kind,
     Buffer.from(data).toString("hex"),
   ]);
-  // The commit index in the hard state may be behind on disk.
+  // The stored commit index may lag.
   const { term, vote } = log.initialState().hardState;
   return { first: log.firstIndex(), last: log.lastIndex(), terms, data, term, vote, applied: log.applied };
 }
@@ -71,7 +71,7 @@ function cases(name: string, open: () => Promise<{ engine: Engine; close: () => 
     afterEach(() => close());
     const reopened = (): LogStore => new LogStore(engine, group);
 
-    it("begins at the fixed first state", () => {
+    it("starts at the fixed initial state", () => {
       expect(log.firstIndex()).toBe(11);
       expect(log.lastIndex()).toBe(10);
       expect(log.term(10)).toBe(5);
@@ -80,7 +80,7 @@ function cases(name: string, open: () => Promise<{ engine: Engine; close: () => 
       expect(log.initialState().hardState).toEqual({ term: 5, vote: 0, commit: 10 });
     });
 
-    it("a conflicting suffix goes in the batch that writes its successor (R3)", () => {
+    it("deletes a conflicting suffix in the batch that replaces it (R3)", () => {
       write(engine, (batch) => log.append(batch, run(11, 20, 5)));
       write(engine, (batch) => log.append(batch, run(15, 16, 6)));
       expect(log.lastIndex()).toBe(16);
@@ -90,7 +90,7 @@ function cases(name: string, open: () => Promise<{ engine: Engine; close: () => 
       expect(log.term(15)).toBe(6);
     });
 
-    it("serves terms and entries across what is cached, stored and compacted", () => {
+    it("serves terms and entries across the cached, stored and compacted ranges", () => {
       write(engine, (batch) => log.append(batch, run(11, 30, 5, 60_000)));
       apply(engine, log, 30);
       write(engine, (batch) => log.compact(batch, 15, 1000));
@@ -106,7 +106,7 @@ function cases(name: string, open: () => Promise<{ engine: Engine; close: () => 
       expect(shape(reopened())).toEqual(shape(log));
     });
 
-    it("reads entries that it has released, and none that are still wanted", () => {
+    it("reads only released entries from the engine", () => {
       write(engine, (batch) => log.append(batch, run(11, 30, 5)));
       apply(engine, log, 25);
       log.release(25);
@@ -120,7 +120,7 @@ function cases(name: string, open: () => Promise<{ engine: Engine; close: () => 
       expect(shape(reopened())).toEqual(shape(log));
     });
 
-    it("gives at least one entry, else as many as fit", () => {
+    it("returns as many entries as fit, and at least one", () => {
       write(engine, (batch) => log.append(batch, run(11, 20, 5, 84)));
       for (const cached of [true, false]) {
         if (!cached) log.dropCache();
@@ -133,7 +133,7 @@ function cases(name: string, open: () => Promise<{ engine: Engine; close: () => 
       }
     });
 
-    it("compacts no more rows at once than it is told, and never beyond applied (R13, R9)", () => {
+    it("compacts at most the given number of rows, and never past the applied index (R13, R9)", () => {
       write(engine, (batch) => log.append(batch, run(11, 30, 5)));
       apply(engine, log, 25);
       write(engine, (batch) => expect(log.compact(batch, 20, 4)).toBe(14));
@@ -141,7 +141,7 @@ function cases(name: string, open: () => Promise<{ engine: Engine; close: () => 
       expect(() => log.compact(engine.batch(), 26, 1000)).toThrow(/past the applied index/);
     });
 
-    it("a snapshot's jump leaves old rows out of sight and sweeps them in slices (R13)", () => {
+    it("hides the rows that a snapshot made obsolete, and sweeps them in slices (R13)", () => {
       write(engine, (batch) => log.append(batch, run(11, 40, 5)));
       const meta = { index: 30, term: 7, conf };
       write(engine, (batch) => {
@@ -171,7 +171,7 @@ function cases(name: string, open: () => Promise<{ engine: Engine; close: () => 
       expect(shape(reopened())).toEqual(shape(log));
     });
 
-    it("a hole in the stored log is an invariant broken, not a shorter log", () => {
+    it("treats a gap in the stored log as an invariant violation, not as a shorter log", () => {
       write(engine, (batch) => log.append(batch, run(11, 20, 5)));
       const row = engine.scan({ family: "raft", start: new Uint8Array(0) }, { limit: 100 }).rows;
       const keys = row.filter((_, i) => i % 2 === 0 && (row[i]?.length ?? 0) === 17);
@@ -216,7 +216,7 @@ const anyOp: fc.Arbitrary<Op> = fc.oneof(
 );
 
 describe("after a crash at any write", () => {
-  it("the log is one that was, no older than the last synced (R2)", () => {
+  it("the log is an earlier state, no older than the last sync (R2)", () => {
     fc.assert(
       fc.property(
         fc.array(fc.tuple(anyOp, fc.boolean()), { maxLength: 40 }),
@@ -234,7 +234,7 @@ describe("after a crash at any write", () => {
             if (step.op === "append") term += 1;
             if (!did || size.size === 0) continue;
             engine.write(size, { sync }, () => {});
-            // What the disk knows, read afresh, is what memory says.
+            // A store reopened from the engine matches the one in memory.
             expect(shape(new LogStore(engine, group))).toEqual(shape(log));
             if (sync) states = [];
             states.push(shape(log));

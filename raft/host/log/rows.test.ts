@@ -24,8 +24,8 @@ const conf = fc.record({
   autoLeave: fc.boolean(),
 });
 
-describe("states", () => {
-  it("come out as they went in, and as older versions wrote them", () => {
+describe("hard and applied states", () => {
+  it("round-trip, and decode from the older format", () => {
     fc.assert(
       fc.property(natural, natural, natural, conf, (term, vote, index, members) => {
         const hard = { term, vote, commit: index };
@@ -39,8 +39,8 @@ describe("states", () => {
   });
 });
 
-describe("names of rows", () => {
-  it("sort by group, then by index, and say them", () => {
+describe("row keys", () => {
+  it("sort by group, then by index, and decode to both", () => {
     fc.assert(
       fc.property(natural, natural, natural, natural, (group, index, other, otherIndex) => {
         const order = Math.sign(group - other) || Math.sign(index - otherIndex);

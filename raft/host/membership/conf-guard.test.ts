@@ -14,50 +14,50 @@ describe("a membership change (R10)", () => {
     readonly want: "fine" | "refused" | "transfer";
   }[] = [
     {
-      name: "replaces a dead voter by a learner that is level",
+      name: "replaces a failed voter with a caught-up learner",
       next: confOf([1, 2, 4], [1, 2, 3]),
       down: [3],
       want: "fine",
     },
-    { name: "adds a learner whoever is down", next: confOf([1, 2, 3], [], [4]), down: [2, 3], want: "fine" },
-    { name: "to two voters", next: confOf([1, 2]), want: "refused" },
-    { name: "to four voters in a joint step", next: confOf([1, 2, 3, 4], [1, 2, 3]), want: "refused" },
-    { name: "from one to three", from: confOf([1]), next: confOf([1, 2, 3], [1]), want: "fine" },
+    { name: "adds a learner while voters are down", next: confOf([1, 2, 3], [], [4]), down: [2, 3], want: "fine" },
+    { name: "results in two voters", next: confOf([1, 2]), want: "refused" },
+    { name: "results in four voters through a joint step", next: confOf([1, 2, 3, 4], [1, 2, 3]), want: "refused" },
+    { name: "grows from one voter to three", from: confOf([1]), next: confOf([1, 2, 3], [1]), want: "fine" },
     {
-      name: "to a new half without a live quorum",
+      name: "has no live quorum in its incoming half",
       next: confOf([1, 4, 5], [1, 2, 3]),
       down: [4, 5],
       want: "refused",
     },
     {
-      name: "out of an old half without a live quorum",
+      name: "has no live quorum in its outgoing half",
       next: confOf([1, 4, 5], [1, 2, 3]),
       down: [2, 3],
       want: "refused",
     },
     {
-      name: "to voters that have not caught up",
+      name: "adds voters that have not caught up",
       next: confOf([1, 4, 5], [1, 2, 3]),
       matches: { ...level, 4: 100, 5: 0 },
       want: "refused",
     },
     {
-      name: "leaves a joint state whose new half has no live quorum",
+      name: "leaves a joint configuration whose incoming half has no live quorum",
       from: confOf([1, 4, 5], [1, 2, 3]),
       next: confOf([1, 4, 5]),
       down: [4, 5],
       want: "refused",
     },
-    { name: "removes its leader among others", next: confOf([2, 3, 4], [1, 2, 3]), want: "transfer" },
-    { name: "removes its leader outright", next: confOf([2]), from: confOf([1, 2, 3]), want: "transfer" },
+    { name: "removes its leader through a joint step", next: confOf([2, 3, 4], [1, 2, 3]), want: "transfer" },
+    { name: "removes its leader directly", next: confOf([2]), from: confOf([1, 2, 3]), want: "transfer" },
     {
-      name: "replaces a lone voter: it hands over inside",
+      name: "replaces a sole voter, which transfers leadership while joint",
       from: confOf([1]),
       next: confOf([2], [1]),
       want: "fine",
     },
     {
-      name: "leaves the joint state under the leader it removes",
+      name: "leaves the joint configuration under the leader that it removes",
       from: confOf([2], [1]),
       next: confOf([2]),
       want: "transfer",
@@ -74,7 +74,7 @@ describe("a membership change (R10)", () => {
     ).toBe(want);
   });
 
-  it("that replaces a lone voter must be left by order: left by itself it would remove its leader", () => {
+  it("that replaces a sole voter must be explicit, because autoLeave would remove its leader", () => {
     const next = { ...confOf([2], [1]), autoLeave: true };
     expect(judgeConfChange(groupOf({ matches: level, conf: confOf([1]) }), next, live()).kind).toBe(
       "transfer",

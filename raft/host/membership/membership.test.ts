@@ -39,11 +39,11 @@ const confOf = (
 ): { readonly voters: readonly number[]; readonly outgoing: readonly number[] } =>
   h.host(h.leaderOf(1) ?? 0).view(1)?.conf ?? { voters: [], outgoing: [] };
 
-/** Node 4 learns, then takes the place of `leaver` in a joint step. */
+/** Adds node 4 as a learner, then replaces `leaver` with it in a joint step. */
 function replace(h: HostHarness, leaver: number): void {
   expect(change(h, learner(4))).toBe("applied");
   h.until(
-    "the learner is level",
+    "the learner is caught up",
     () => h.host(4).view(1)?.applied === h.host(h.leaderOf(1) ?? 0).view(1)?.applied,
   );
   h.run(300);
@@ -51,7 +51,7 @@ function replace(h: HostHarness, leaver: number): void {
 }
 
 describe("a joint configuration (R10)", () => {
-  it("that nobody leaves is left after 5 s", () => {
+  it("is left after 5 s if the proposer does not leave it", () => {
     const h = started();
     const leaver = three.find((id) => id !== h.leaderOf(1)) ?? 0;
     replace(h, leaver);
@@ -61,7 +61,7 @@ describe("a joint configuration (R10)", () => {
     expect(confOf(h)).toMatchObject({ voters: [...three.filter((id) => id !== leaver), 4], outgoing: [] });
   });
 
-  it("stands while its new half has no live quorum, and is left when it has", () => {
+  it("stays while its incoming half has no live quorum, and is left once it has one", () => {
     const h = started();
     const leader = h.leaderOf(1) ?? 0;
     const [other, leaver] = three.filter((id) => id !== leader) as [number, number];
@@ -74,8 +74,8 @@ describe("a joint configuration (R10)", () => {
   });
 });
 
-describe("who has left is needed no more once the change is answered (R10)", () => {
-  it("by a lone voter in place of another, whose node loses power at once", () => {
+describe("a removed replica is no longer needed once the change is acknowledged (R10)", () => {
+  it("when a sole voter is replaced and its successor loses power at once", () => {
     const h = started([1]);
     expect(change(h, learner(4))).toBe("applied");
     h.run(1_000);
@@ -89,7 +89,7 @@ describe("who has left is needed no more once the change is answered (R10)", () 
     expect(h.put(1, "after")).toBe("applied");
   });
 
-  it.each([1, 2, 3, 4])("by a majority of those who stay, without the leader too: seed %i", (seed) => {
+  it.each([1, 2, 3, 4])("when a majority of the remaining voters restarts without the leader: seed %i", (seed) => {
     const h = new HostHarness({ nodes: 5, seed, syncDelayMs: (random) => random.below(3) });
     h.create(1, three);
     h.until("leader", () => h.leaderOf(1) !== undefined);
@@ -113,7 +113,7 @@ describe("who has left is needed no more once the change is answered (R10)", () 
 });
 
 describe("a removed voter", () => {
-  it("hears of its removal, even where it was away when it happened (R10)", () => {
+  it("learns of its removal, even if it was down at the time (R10)", () => {
     for (const away of [false, true]) {
       const h = started();
       const leaver = three.find((id) => id !== h.leaderOf(1)) ?? 0;
@@ -127,7 +127,7 @@ describe("a removed voter", () => {
     }
   });
 
-  it("is told for a minute, not for ever", () => {
+  it("is notified for one minute only", () => {
     const h = started();
     const leaver = three.find((id) => id !== h.leaderOf(1)) ?? 0;
     h.crash(leaver);
@@ -141,7 +141,7 @@ describe("a removed voter", () => {
 });
 
 describe("a leader", () => {
-  it("that a change would remove hands over first; the next one makes the change (R10)", () => {
+  it("that a change would remove transfers leadership first, and its successor makes the change (R10)", () => {
     const h = started();
     const leader = h.leaderOf(1) ?? 0;
     expect(change(h, learner(4))).toBe("applied");
@@ -155,7 +155,7 @@ describe("a leader", () => {
     expect(h.put(1, "after")).toBe("applied");
   });
 
-  it("that is the whole outgoing half hands over inside, and its successor leaves (R10)", () => {
+  it("that is the only outgoing voter transfers leadership while joint (R10)", () => {
     const h = started([1]);
     expect(change(h, learner(4))).toBe("applied");
     h.run(1_000);
@@ -166,7 +166,7 @@ describe("a leader", () => {
     h.until("the old one knows", () => h.host(1).view(1)?.conf.voters.includes(1) === false);
   });
 
-  it("refuses even sizes and removals that leave no live quorum (R10)", () => {
+  it("rejects even sizes and removals that leave no live quorum (R10)", () => {
     const h = started();
     const leader = h.leaderOf(1) ?? 0;
     const [a, b] = three.filter((id) => id !== leader) as [number, number];
@@ -181,11 +181,11 @@ describe("a leader", () => {
 });
 
 describe("a draining node (R35)", () => {
-  it("gives its leaderships away and wins none while another live voter can lead", () => {
+  it("transfers its leaderships and wins none while another live voter can lead", () => {
     const h = started();
     const drained = h.leaderOf(1) ?? 0;
     h.host(drained).drain();
-    h.until("handed over", () => h.leaderOf(1) !== undefined && h.leaderOf(1) !== drained, 5_000);
+    h.until("transferred", () => h.leaderOf(1) !== undefined && h.leaderOf(1) !== drained, 5_000);
     for (let i = 0; i < 4; i++) {
       const leader = h.leaderOf(1) ?? 0;
       expect(leader).not.toBe(drained);
@@ -197,7 +197,7 @@ describe("a draining node (R35)", () => {
     expect(h.host(drained).leadersToHandOver).toBe(0);
   });
 
-  it("is no transfer target: a leader told to hand over to it goes on taking writes", () => {
+  it("is not a transfer target: the leader ignores the request and keeps accepting writes", () => {
     const h = started();
     const leader = h.leaderOf(1) ?? 0;
     const drained = three.find((id) => id !== leader) ?? 0;
@@ -210,8 +210,8 @@ describe("a draining node (R35)", () => {
   });
 });
 
-describe("a transfer", () => {
-  it("to a node that is gone is given up when that is known, not only after an election timeout", () => {
+describe("a leader transfer", () => {
+  it("to a failed node is aborted on detection, before the election timeout", () => {
     const h = started();
     const leader = h.leaderOf(1) ?? 0;
     const dead = three.find((id) => id !== leader) ?? 0;
@@ -219,7 +219,7 @@ describe("a transfer", () => {
     h.host(leader).transferLeader(1, dead);
     h.run(50);
     h.host(leader).propose(1, Buffer.from("refused"), (result) => expect(result.kind).toBe("refused"));
-    h.until("the node is missed", () => h.host(leader).suspected(dead), 5_000);
+    h.until("the node is suspected", () => h.host(leader).suspected(dead), 5_000);
     expect(h.put(1, "at once")).toBe("applied");
     h.host(leader).transferLeader(1, dead);
     expect(h.put(1, "and again")).toBe("applied");
@@ -227,8 +227,8 @@ describe("a transfer", () => {
   });
 });
 
-describe("sleep (R20)", () => {
-  it("is not for a leader that is cut off from a quorum", () => {
+describe("quiescing (R20)", () => {
+  it("does not apply to a leader that is partitioned from its quorum", () => {
     const h = started(three, 3);
     h.run(2_000);
     const leader = h.leaderOf(1) ?? 0;
@@ -242,7 +242,7 @@ describe("sleep (R20)", () => {
     expect(nodeOfReplica(h.host(leader).view(1)?.leaderReplica ?? 0)).not.toBe(leader);
   });
 
-  it("survives the loss of the message that asks for it", () => {
+  it("survives the loss of the quiesce request", () => {
     for (let wait = 0; wait < 12; wait++) {
       const h = started(three, 3);
       const leader = h.leaderOf(1) ?? 0;
@@ -250,7 +250,7 @@ describe("sleep (R20)", () => {
       const { term } = h.host(leader).view(1) ?? {};
       h.run(300 + wait * 25);
       h.network.setLink(`n${leader}`, `n${follower}`, { cut: true });
-      h.until("the leader sleeps", () => h.host(leader).view(1)?.quiesced === true);
+      h.until("the leader quiesces", () => h.host(leader).view(1)?.quiesced === true);
       h.network.heal();
       h.run(5_000);
       for (const node of three) expect(h.host(node).view(1)).toMatchObject({ quiesced: true, term });
@@ -258,26 +258,26 @@ describe("sleep (R20)", () => {
   });
 });
 
-describe("a learner whose node begins anew while its group sleeps (R20)", () => {
-  it.each(["before", "after"] as const)("hears of its leader: gone %s the group fell asleep", (gone) => {
+describe("a learner whose node restarts while its group is quiesced (R20)", () => {
+  it.each(["before", "after"] as const)("finds its leader if it crashed %s the group quiesced", (gone) => {
     const h = started();
     const quiesced = (): boolean => h.host(h.leaderOf(1) ?? 0).view(1)?.quiesced === true;
     expect(change(h, learner(4))).toBe("applied");
     const wanted = h.host(h.leaderOf(1) ?? 0).view(1)?.applied;
-    h.until("the learner is level", () => h.host(4).view(1)?.applied === wanted);
+    h.until("the learner is caught up", () => h.host(4).view(1)?.applied === wanted);
     h.run(100);
     if (gone === "before") h.crash(4, "all");
-    h.until("it sleeps", quiesced);
+    h.until("it quiesces", quiesced);
     if (gone === "after") h.crash(4, "all");
     h.run(5_000);
     expect(quiesced()).toBe(true);
     h.boot(4);
     h.until("the learner has a leader", () => h.host(4).view(1)?.leaderReplica !== undefined);
-    h.until("it sleeps again", quiesced);
+    h.until("it quiesces again", quiesced);
   });
 });
 
-it("a group with a learner stays awake after a write: a learner never asks for a commit that it missed (R20)", () => {
+it("a group with a learner stays active after a write, because a learner never asks for a missed commit (R20)", () => {
   const h = started();
   expect(change(h, learner(4))).toBe("applied");
   h.run(3_000);

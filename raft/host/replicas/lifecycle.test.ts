@@ -15,7 +15,7 @@ function started(options: ConstructorParameters<typeof HostHarness>[0] = {}): Ho
   return h;
 }
 
-/** Writes on every node take this long: crashes and calls fall in between. */
+/** Slow syncs, so that crashes and calls happen during writes. */
 const slow = { syncDelayMs: (): number => 20 };
 
 function rowsOf(h: HostHarness, node: number, family: "raft" | "data" | "meta", group: number): number {
@@ -30,7 +30,7 @@ function rowsOf(h: HostHarness, node: number, family: "raft" | "data" | "meta", 
   return mine.length;
 }
 
-/** A message as a node would send it. */
+/** Sends a Raft message from one node to another, bypassing the sender's core. */
 function inject(h: HostHarness, from: number, to: number, message: Message, group = 1): void {
   const body = new ByteWriter();
   writeMessage(body, group, message, "none");
@@ -38,7 +38,7 @@ function inject(h: HostHarness, from: number, to: number, message: Message, grou
 }
 
 describe("a destroyed replica", () => {
-  it("leaves a tombstone and no row, whatever was under way (R34)", () => {
+  it("leaves only a tombstone, whatever was in flight (R34)", () => {
     for (let wait = 0; wait < 30; wait += 1) {
       const h = started({ ...slow, seed: wait + 1 });
       const leader = h.leaderOf(1) ?? 0;
@@ -49,7 +49,7 @@ describe("a destroyed replica", () => {
       h.host(node).destroy(1, () => {
         done += 1;
       });
-      // Asked again while the first is under way.
+      // A second request while the first is in progress.
       h.host(node).destroy(1, () => {
         done += 1;
       });
@@ -62,7 +62,7 @@ describe("a destroyed replica", () => {
     }
   });
 
-  it("cleans up after a crash in the middle, before another replica may come (R34, R5)", () => {
+  it("finishes its clean-up after a crash before another replica is created (R34, R5)", () => {
     for (let wait = 1; wait < 40; wait += 1) {
       const h = started({ ...slow, seed: wait, limits: { sliceRows: 1 } });
       for (let i = 0; i < 5; i++) h.put(1, `v${i}`);
@@ -70,7 +70,7 @@ describe("a destroyed replica", () => {
       const node = three.find((other) => other !== leader) ?? 0;
       h.run(200);
       h.host(node).destroy(1, () => {});
-      // The sync, then one slice a moment.
+      // The sync, then one slice per step.
       const endMs = h.clock.nowMs() + 30;
       for (let i = 0; i < wait * 3; i++) h.clock.step(endMs);
       h.crash(node, wait % 2 === 0 ? "all" : "random");
@@ -85,14 +85,14 @@ describe("a destroyed replica", () => {
       expect(result).toBe(record.state === "live" ? "exists" : "created");
       if (record.state === "live") continue;
       expect(h.host(node).view(1)?.replica).toBe(node + 10);
-      // An empty entry of its first term may be there already.
+      // The no-op entry of its first term may already exist.
       expect(h.host(node).view(1)?.lastIndex).toBeLessThan(12);
       h.until("leads alone", () => h.host(node).view(1)?.role === "leader");
       expect(h.machine(node, 1).commands()).toEqual([]);
     }
   });
 
-  it("is not made again by a message or an order, but a higher one is (R5)", () => {
+  it("is not recreated by a message or a request, but a higher id is created (R5)", () => {
     const h = started();
     const leader = h.leaderOf(1) ?? 0;
     const node = three.find((other) => other !== leader) ?? 0;
@@ -106,13 +106,13 @@ describe("a destroyed replica", () => {
     expect(results).toEqual(["tombstone", "created"]);
   });
 
-  it("spares rows that a live replica holds meanwhile (R34)", () => {
+  it("keeps rows that a live replica now owns (R34)", () => {
     const h = started();
     h.create(2, three);
     h.until("leader", () => h.leaderOf(2) !== undefined);
     h.put(2, "mine");
     h.run(500);
-    // The replica of group 1 has always thought that it holds all of group 2's rows as well.
+    // Make the replica of group 1 claim all rows of group 2 as well.
     const greedy = h.machine(1, 1);
     const ranges = [...greedy.snapshotRanges(), ...h.machine(1, 2).snapshotRanges()];
     Object.defineProperty(greedy, "snapshotRanges", { value: () => ranges });
@@ -124,7 +124,7 @@ describe("a destroyed replica", () => {
     expect(h.machine(1, 2).commands()).toEqual(["mine"]);
   });
 
-  it("of an order not yet carried out goes after it", () => {
+  it("whose creation is pending is destroyed after it is created", () => {
     const h = new HostHarness(slow);
     const events: string[] = [];
     h.createOne(1, 1, 1, [1], (result) => events.push(result));
@@ -136,7 +136,7 @@ describe("a destroyed replica", () => {
 });
 
 describe("creation", () => {
-  it("of one group asked twice in a turn makes one replica", () => {
+  it("requested twice in one turn creates one replica", () => {
     const h = new HostHarness(slow);
     const results: string[] = [];
     h.createOne(1, 1, 1, [1], (result) => results.push(result));
@@ -148,13 +148,13 @@ describe("creation", () => {
     expect(h.host(1).view(1)).toMatchObject({ replica: 1, lastIndex: 10 });
   });
 
-  it("wins over messages that come while it is written (R5)", () => {
+  it("wins over messages that arrive while it is being written (R5)", () => {
     for (let wait = 0; wait < 25; wait++) {
       const h = new HostHarness({ syncDelayMs: () => 15, seed: wait + 1 });
       h.createOne(1, 2, 2, [2]);
       h.until("leads", () => h.host(2).view(1)?.role === "leader");
       h.run(100);
-      // It arrives in the very turn of the order, or while the order is being written.
+      // The message arrives in the same turn as the creation request, or during its write.
       const hello = (): void => inject(h, 2, 1, { kind: "heartbeat", from: 2, to: 1, term: 9, commit: 0 });
       hello();
       if (wait < 12) h.run(wait / 20);
@@ -175,8 +175,8 @@ describe("creation", () => {
   });
 });
 
-describe("a replica without a first state", () => {
-  it("never votes nor campaigns (R5)", () => {
+describe("an uninitialised replica", () => {
+  it("never votes or campaigns (R5)", () => {
     const h = new HostHarness();
     h.createOne(1, 2, 2, [2]);
     h.until("leads", () => h.host(2).view(1)?.role === "leader");
@@ -194,7 +194,7 @@ describe("a replica without a first state", () => {
 });
 
 describe("messages", () => {
-  it("of a replica from a node that is not its own are dropped (R1)", () => {
+  it("from a node that does not host the sending replica are dropped (R1)", () => {
     const h = started();
     const leader = h.leaderOf(1) ?? 0;
     const [liar, victim] = three.filter((node) => node !== leader) as [number, number];
@@ -203,7 +203,7 @@ describe("messages", () => {
     expect(h.host(victim).view(1)?.term).toBeLessThan(1000);
   });
 
-  it("that cannot be are dropped and stop nobody", () => {
+  it("that are invalid are dropped and stop no node", () => {
     const h = started();
     const snapshot = {
       index: 99,
@@ -222,8 +222,8 @@ describe("messages", () => {
   });
 });
 
-describe("callers that come back from within their answer", () => {
-  it("may propose again when refused, without end", () => {
+describe("re-entrant callbacks", () => {
+  it("may propose again after a rejection, indefinitely", () => {
     const h = started();
     const follower = three.find((node) => node !== h.leaderOf(1)) ?? 0;
     let refused = 0;
@@ -240,8 +240,8 @@ describe("callers that come back from within their answer", () => {
   const actions: Readonly<Record<string, (h: HostHarness, node: number) => void>> = {
     "destroy the group": (h, node) => h.host(node).destroy(1, () => {}),
     "stop the host": (h, node) => h.host(node).stop(),
-    "make another group": (h, node) => h.createOne(9, node, node, [node]),
-    "ask for all else": (h, node) => {
+    "create another group": (h, node) => h.createOne(9, node, node, [node]),
+    "call every other method": (h, node) => {
       h.host(node).propose(1, Buffer.from("more"), () => {});
       h.host(node).read(1, { lease: true, timeoutMs: 100 }, () => {});
       h.host(node).transferLeader(1, (node % 3) + 1);
@@ -267,7 +267,7 @@ describe("callers that come back from within their answer", () => {
     }
   });
 
-  it("are each answered once when the host stops, and never after it was killed or failed (R8, R11)", () => {
+  it("each run once when the host stops, and never after it is killed or fails (R8, R11)", () => {
     for (const how of ["stop", "kill", "poison"] as const) {
       const h = started(slow);
       const leader = h.leaderOf(1) ?? 0;
@@ -284,7 +284,7 @@ describe("callers that come back from within their answer", () => {
         expect(answers.filter((kind) => kind === "applied")).toEqual([]);
         continue;
       }
-      // The writes are still on their way to the disk, for which a read does not wait.
+      // The writes are still in flight, and a read does not wait for them.
       expect(answers).toEqual(["ready"]);
       if (how === "stop") host.stop();
       else host.kill();
@@ -297,7 +297,7 @@ describe("callers that come back from within their answer", () => {
 });
 
 describe("reads", () => {
-  it("are asked again under a new id when an answer is lost, and end at their deadline (R18)", () => {
+  it("are retried under a new id when a response is lost, and fail at their deadline (R18)", () => {
     const h = started();
     const leader = h.leaderOf(1) ?? 0;
     const follower = three.find((node) => node !== leader) ?? 0;

@@ -3,7 +3,7 @@ import { expect, it } from "vitest";
 import { VirtualClock } from "#runtime";
 import { Pace } from "./rate-limiter.ts";
 
-it("never lets more go than its limit, a burst and one piece, whatever arrives when", () => {
+it("never exceeds its limit by more than a burst and one chunk, for any delays", () => {
   const step = fc.record({
     piece: fc.integer({ min: 1, max: 50_000 }),
     laterMs: fc.integer({ min: 0, max: 20 }),
@@ -29,13 +29,13 @@ it("never lets more go than its limit, a burst and one piece, whatever arrives w
       const pace = new Pace(clock, () => limit, goOn);
       goOn();
       while (clock.step(startMs + 1e9));
-      // Each no is followed by a call once a piece may go: nothing is left behind.
+      // Every denial is followed by a callback, so all chunks are sent.
       expect(at).toBe(steps.length);
     }),
   );
 });
 
-it("slows down where pieces queue, down to an eighth of the limit, and comes back up to it", () => {
+it("slows to an eighth of the limit while chunks queue, and recovers to the limit", () => {
   const pace = new Pace(
     new VirtualClock(),
     () => 800,
@@ -61,7 +61,7 @@ it("follows a limit that changes", () => {
   expect(pace.rate).toBe(10 * before);
 });
 
-it("calls nobody back once it is stopped", () => {
+it("does not call back after it is stopped", () => {
   const clock = new VirtualClock();
   let calls = 0;
   const pace = new Pace(

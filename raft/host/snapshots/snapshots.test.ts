@@ -19,7 +19,7 @@ const small = { compactLogBytes: 1_000, compactCapBytes: 2_000, snapshotChunkByt
 
 type Options = NonNullable<ConstructorParameters<typeof HostHarness>[0]>;
 
-/** A group with one follower away and the log it needs compacted; the follower's node is not up yet. */
+/** A group with one crashed follower whose missing entries have been compacted. */
 function lagging(options: Options): { h: HostHarness; away: NodeId; want: string[] } {
   const h = new HostHarness({ limits: small, ...options });
   h.create(1, three);
@@ -38,7 +38,7 @@ function lagging(options: Options): { h: HostHarness; away: NodeId; want: string
 }
 
 function expectLevel(h: HostHarness, away: NodeId, want: readonly string[]): void {
-  h.until("level again", () => h.machine(away, 1).commands().length >= want.length, 60_000);
+  h.until("caught up", () => h.machine(away, 1).commands().length >= want.length, 60_000);
   h.run(1_000);
   const leader = h.leaderOf(1) ?? 0;
   expect(h.machine(away, 1).commands()).toEqual(want);
@@ -55,7 +55,7 @@ describe("a snapshot", () => {
       const { h, away, want } = lagging({ seed: step + 1, syncDelayMs: () => 5, limits });
       h.boot(away);
       const isMarked = (): boolean => h.engines.get(away)?.get("meta", markRow(1)) !== undefined;
-      h.until("the mark", isMarked);
+      h.until("the install marker", isMarked);
       for (let i = 0; i < step; i++) h.clock.step();
       if (isMarked()) met += 1;
       h.crash(away, (["none", "random", "all"] as const)[step % 3]);
@@ -65,13 +65,13 @@ describe("a snapshot", () => {
     expect(met).toBeGreaterThanOrEqual(20);
   });
 
-  it("goes under the index that its rows show, whenever the core asked for it (R4)", () => {
+  it("is sent under the index that its rows reflect, whenever the core requested it (R4)", () => {
     for (let wait = 0; wait < 25; wait++) {
       const { h, away, want } = lagging({ seed: wait + 1, syncDelayMs: () => 10 });
       const leader = h.leaderOf(1) ?? 0;
       h.network.setLink(`n${away}`, `n${leader}`, { loss: 0.3 });
       h.boot(away);
-      // A turn's write is under way, what it commits is not applied yet, and now the core is asked to send.
+      // Make the core request a snapshot while a write is in flight and its commit is not yet applied.
       for (let i = 0; i < 12; i++) {
         want.push(`w${i}`);
         let done = false;
@@ -89,11 +89,11 @@ describe("a snapshot", () => {
     }
   });
 
-  it("to a replica destroyed while it installs leaves nothing that would stop the next start (R34)", () => {
+  it("to a replica that is destroyed during the install leaves nothing that breaks a restart (R34)", () => {
     for (let step = 0; step < 25; step++) {
       const { h, away } = lagging({ seed: step + 1, syncDelayMs: () => 5 });
       h.boot(away);
-      h.until("the mark", () => h.engines.get(away)?.get("meta", markRow(1)) !== undefined);
+      h.until("the install marker", () => h.engines.get(away)?.get("meta", markRow(1)) !== undefined);
       for (let i = 0; i < step; i++) h.clock.step();
       let done = false;
       h.host(away).destroy(1, () => {
@@ -110,7 +110,7 @@ describe("a snapshot", () => {
     }
   });
 
-  it("ends with its sender's leadership or replica, and the next leader sends another", () => {
+  it("is aborted if its sender crashes or is destroyed, and the next leader sends another", () => {
     for (const how of ["crash", "destroy"] as const) {
       const { h, away, want } = lagging({
         limits: { ...small, snapshotBytesPerS: 700, snapshotChunkBytes: 100 },
@@ -125,7 +125,7 @@ describe("a snapshot", () => {
     }
   });
 
-  it("holds compaction back while it is under way (R9)", () => {
+  it("holds back compaction while it is in flight (R9)", () => {
     const { h, away } = lagging({ limits: { ...small, snapshotBytesPerS: 2_000 } });
     const leader = h.leaderOf(1) ?? 0;
     h.boot(away);
@@ -136,7 +136,7 @@ describe("a snapshot", () => {
     for (let i = 0; i < 60; i++) h.put(1, `more-${i}-${"x".repeat(80)}`);
     const held = group.outgoing.lowestIndex === index;
     if (held) expect(group.log.firstIndex()).toBeLessThanOrEqual(index + 1);
-    h.until("level", () => h.machine(away, 1).commands().length === 101, 120_000);
+    h.until("caught up", () => h.machine(away, 1).commands().length === 101, 120_000);
   });
 });
 
@@ -189,7 +189,7 @@ describe("the receiver of a stream", () => {
   const last = ({ answers }: Rig): string => answers.at(-1)?.kind ?? "";
   const staged = ({ engine }: Rig): number => engine.scan(stagingRange(1), { limit: 10 }).rows.length / 2;
 
-  it("takes each chunk once, doubled ones too", () => {
+  it("stages each chunk once, even if it is duplicated", () => {
     const r = rig();
     for (const sequence of [0, 0, 1, 0, 1, 2, 2]) {
       expect(r.receiver.onChunk(r.group, 1, chunk("a", sequence), 0)).toBeUndefined();
@@ -200,7 +200,7 @@ describe("the receiver of a stream", () => {
     expect(staged(r)).toBe(3);
   });
 
-  it("refuses a gap, and starts anew with another stream", () => {
+  it("rejects a gap, and restarts with another stream", () => {
     const r = rig();
     r.receiver.onChunk(r.group, 1, chunk("a", 0), 0);
     r.receiver.onChunk(r.group, 1, chunk("a", 2), 0);
@@ -212,7 +212,7 @@ describe("the receiver of a stream", () => {
     expect(staged(r)).toBe(1);
   });
 
-  it("lets a newer stream wait while a whole one is the core's, and keeps its chunks (R4)", () => {
+  it("rejects a newer stream while the core holds a complete one, and keeps its chunks (R4)", () => {
     const r = rig();
     for (let sequence = 0; sequence < 4; sequence++) r.receiver.onChunk(r.group, 1, chunk("a", sequence), 0);
     r.receiver.onChunk(r.group, 3, chunk("b", 0), 0);
@@ -225,7 +225,7 @@ describe("the receiver of a stream", () => {
     expect(last(r)).toBe("ack");
   });
 
-  it("refuses what cannot be read, what does not add up and what overlaps another replica (R5)", () => {
+  it("rejects undecodable chunks, a wrong checksum and overlap with another replica (R5)", () => {
     const r = rig();
     r.receiver.onChunk(r.group, 1, { ...chunk("a", 0), body: new Uint8Array([1, 2]) }, 0);
     expect([last(r), staged(r)]).toEqual(["refused", 0]);
@@ -243,7 +243,7 @@ describe("the receiver of a stream", () => {
     }
   });
 
-  it("refuses what overlaps another group's whole snapshot that is still to be installed (R5)", () => {
+  it("rejects overlap with another group's complete but uninstalled snapshot (R5)", () => {
     const r = rig();
     const other = { ...r.group, group: 2 } as typeof r.group;
     const stream = (group: typeof r.group, from: number, to: number): void => {
@@ -263,7 +263,7 @@ describe("the receiver of a stream", () => {
     expect(last(r)).toBe("ack");
   });
 
-  it("R40: refuses rows of the node itself, and rows that it was not said to bring", () => {
+  it("R40: rejects the node's own rows, and rows outside the declared ranges", () => {
     const r = rig();
     const ranges = [{ family: "raft", start: new Uint8Array(0) }] as const;
     r.receiver.onChunk(r.group, 1, { ...chunk("a", 0), ranges }, 0);
@@ -273,7 +273,7 @@ describe("the receiver of a stream", () => {
     expect([last(r), staged(r)]).toEqual(["refused", 0]);
   });
 
-  it("refuses what overlaps another replica before anything of it is staged (R5)", () => {
+  it("rejects overlap with another replica before staging anything (R5)", () => {
     const r = rig();
     const ranges = [{ family: "data", start: Uint8Array.of(0), end: Uint8Array.of(9) }] as const;
     r.taken = true;
@@ -286,7 +286,7 @@ describe("the receiver of a stream", () => {
     expect([last(r), staged(r)]).toEqual(["ack", 1]);
   });
 
-  it("gives up a stream that has gone silent", () => {
+  it("discards a stream that has timed out", () => {
     const r = rig();
     r.receiver.onChunk(r.group, 1, chunk("a", 0), 0);
     r.receiver.sweep(59_000);
@@ -303,7 +303,7 @@ describe("the sender of a stream", () => {
     return sentOf(role, term, []).bodies;
   }
 
-  /** One row a chunk. */
+  /** Sends one row per chunk. */
   function sentOf(
     role: "leader" | "follower",
     term: number,
@@ -340,22 +340,22 @@ describe("the sender of a stream", () => {
       log: { snapshot: () => meta },
       outgoing: new OutgoingSnapshots(),
     } as unknown as Group;
-    // What the core wrote down before entries 21 to 25 were applied.
+    // The core created its message before entries 21 to 25 were applied.
     const snapshot = { index: 20, term: 6, conf };
     sender.begin(group, 2, { kind: "snapshot", from: 1, to: 2, term, snapshot });
     expect(group.outgoing.lowestIndex).toBe(bodies.length > 0 ? 25 : Number.POSITIVE_INFINITY);
     return { sender, bodies };
   }
 
-  it("says the index of the state it reads, not of the one the core meant (R4)", () => {
+  it("sends the index of the state that it reads, not the one in the core's message (R4)", () => {
     expect(sent("leader", 6)).toMatchObject([{ kind: "chunk", end: { meta: { index: 25 } } }]);
   });
 
-  it("says in its first chunk what the snapshot takes (R5)", () => {
+  it("declares the snapshot's ranges in the first chunk (R5)", () => {
     expect(sent("leader", 6)).toMatchObject([{ ranges: [] }]);
   });
 
-  /** Bytes sent in each of some seconds, when each chunk is acknowledged `delayMs(ms)` after it was sent. */
+  /** Bytes sent in each second if every chunk is acknowledged after `delayMs(ms)`. */
   function perSecond(perS: number, seconds: number, delayMs: (ms: number) => number): number[] {
     const engine = openMemory(new MemoryDisk());
     const batch = engine.batch();
@@ -391,7 +391,7 @@ describe("the sender of a stream", () => {
       log: { snapshot: () => meta },
       outgoing: new OutgoingSnapshots(),
     } as unknown as Group;
-    // Nothing to send for long: that is no credit.
+    // A long idle period earns no credit.
     clock.advance(5_000);
     sender.begin(group, 2, { kind: "snapshot", from: 1, to: 2, term: 6, snapshot: meta });
     const sent: number[] = [];
@@ -408,20 +408,20 @@ describe("the sender of a stream", () => {
     return sent;
   }
 
-  it("comes up to its rate where chunks arrive promptly, and keeps to it, after a rest too (R13)", () => {
+  it("reaches but does not exceed its rate if chunks arrive promptly, even after a pause (R13)", () => {
     const sent = perSecond(1_000_000, 5, () => 2);
     expect(Math.max(...sent)).toBeLessThan(1.1 * 1_000_000);
     expect(sent.at(-1)).toBeGreaterThan(0.9 * 1_000_000);
   });
 
-  it("gives way where chunks queue, but never wholly (R13)", () => {
+  it("slows down if chunks queue, but never stops (R13)", () => {
     const sent = perSecond(1_000_000, 8, (ms) => (ms < 8_000 ? 2 : 40 + (ms % 30)));
     expect(Math.max(...sent.slice(0, 3))).toBeGreaterThan(0.8 * 1_000_000);
     expect(sent.at(-1)).toBeLessThan(0.2 * 1_000_000);
     expect(sent.at(-1)).toBeGreaterThan(0.1 * 1_000_000);
   });
 
-  it("sends no second chunk before the first was taken, then a few for each that is taken (R13)", () => {
+  it("sends the first chunk alone, then a few per acknowledgement (R13)", () => {
     const rows = [1, 2, 3].map((i) => Uint8Array.of(i));
     const { sender, bodies } = sentOf("leader", 6, rows);
     expect(bodies.map((body) => body.kind === "chunk" && body.sequence)).toEqual([0]);
@@ -429,7 +429,7 @@ describe("the sender of a stream", () => {
     expect(bodies.map((body) => body.kind === "chunk" && body.sequence)).toEqual([0, 1, 2]);
   });
 
-  it("waits where the window to a node is full, and goes on with what it had read (R28)", () => {
+  it("waits while the transport window is full, then sends the chunk that it had read (R28)", () => {
     let full = false;
     const rows = [1, 2].map((i) => Uint8Array.of(i));
     const { sender, bodies } = sentOf("leader", 6, rows, () => full);
@@ -446,7 +446,7 @@ describe("the sender of a stream", () => {
     expect(bodies.at(-1)).toMatchObject({ end: { chunks: 2 } });
   });
 
-  it("sends nothing that another leadership asked for", () => {
+  it("ignores a request from an earlier leadership", () => {
     expect(sent("follower", 6)).toEqual([]);
     expect(sent("leader", 5)).toEqual([]);
   });

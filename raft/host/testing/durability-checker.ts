@@ -7,19 +7,19 @@ import { LogStore } from "../log/log-store.ts";
 import { readReplica, replicaRow } from "../log/rows.ts";
 
 interface Promised {
-  /** Highest term in which it has granted a vote or acknowledged, and whom it voted for in it. */
+  /** The highest term in which the replica voted or acknowledged an append, and its vote in that term. */
   term: number;
   vote: number;
-  /** Its log's end as acknowledged in `logTerm`. */
+  /** The highest index that it acknowledged in `logTerm`. */
   logTerm: number;
   index: number;
 }
 
-/** What replicas have told others, held against what their disks know after a crash (R2). */
+/** Checks that the votes and acknowledgements which replicas have sent survive a crash (R2). */
 export class Promises {
   readonly #promised: Map<string, Promised> = new Map();
 
-  /** Reads along as `node` sends. */
+  /** Wraps a transport to record the messages that it sends. */
   tap(transport: Transport): Transport {
     const note = (body: Uint8Array): void => this.#note(body);
     return new Proxy(transport, {
@@ -43,7 +43,7 @@ export class Promises {
       const promised = this.#of(group, from);
       if (kind === "voteResponse") {
         if (term > promised.term) Object.assign(promised, { term, vote: to });
-        else invariant(promised.vote === 0 || promised.vote === to, "one vote a term");
+        else invariant(promised.vote === 0 || promised.vote === to, "voted twice in one term");
       } else if (kind === "appendResponse") {
         if (term > promised.term) Object.assign(promised, { term, vote: 0 });
         if (term > promised.logTerm) Object.assign(promised, { logTerm: term, index: 0 });
@@ -59,7 +59,7 @@ export class Promises {
     return promised;
   }
 
-  /** Right after a start over what a crash has left. */
+  /** Checks a node's disk right after it restarts from a crash. */
   check(node: NodeId, engine: Engine, groups: readonly GroupId[]): void {
     for (const group of groups) {
       const stored = engine.get("meta", replicaRow(group));

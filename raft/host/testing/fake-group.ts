@@ -4,7 +4,7 @@ import { OutgoingSnapshots } from "../group/outgoing-snapshots.ts";
 import type { Liveness } from "../liveness/liveness.ts";
 
 /**
- * Groups made of no more than what a decision looks at.
+ * Fake groups for testing pure decision functions.
  * @module
  */
 
@@ -30,7 +30,7 @@ interface Shape {
   readonly group?: number;
 }
 
-/** The little of a group that decisions look at. */
+/** A group with only the fields that those functions read. */
 export function groupOf(shape: Shape): Group {
   const { matches = {}, last = 1000, role = "leader" } = shape;
   const progress = new Map<number, ProgressStatus>();

@@ -28,18 +28,18 @@ interface Acked {
 
 interface Tracked {
   readonly group: GroupId;
-  /** What each index was, wherever it was applied first. */
+  /** The hash chain at each index, from the first replica to apply it. */
   readonly truth: Map<number, string>;
   readonly leaders: Map<number, ReplicaId>;
   readonly acked: Acked[];
-  /** Told to have had no effect. */
+  /** Commands that were reported as having no effect. */
   readonly never: Set<string>;
   generation: number;
 }
 
 /**
- * Hosts with several groups under random crashes, slow disks, losses, doublings, reorderings, partitions,
- * membership changes and removals; then all faults stop and everything must come together.
+ * Hosts with several groups under random crashes, slow disks, message loss, duplication and reordering, partitions,
+ * membership changes and removals. At the end the faults stop, and all replicas must converge.
  */
 export class HostFuzz {
   readonly report: FuzzReport = {
@@ -127,7 +127,7 @@ export class HostFuzz {
     else this.#read();
   }
 
-  // ---- What goes on
+  // ---- Workload
 
   #group(): Tracked {
     return this.#groups[this.#random.below(this.#groups.length)] as Tracked;
@@ -150,7 +150,7 @@ export class HostFuzz {
       let answers = 0;
       host.propose(tracked.group, Buffer.from(text), (outcome) => {
         answers += 1;
-        invariant(answers === 1, "one answer a proposal");
+        invariant(answers === 1, "a proposal's callback ran twice");
         if (outcome.kind === "applied") {
           tracked.acked.push({ text, index: outcome.index });
           this.report.acked += 1;
@@ -158,7 +158,7 @@ export class HostFuzz {
           tracked.never.add(text);
           this.report[outcome.kind] += 1;
         }
-        // Callers come back from within their answer.
+        // Call the host re-entrantly from the callback.
         if (this.#random.chance(0.05)) host.read(tracked.group, { lease: true, timeoutMs: 200 }, () => {});
         if (outcome.kind === "refused" && this.#random.chance(0.3)) {
           host.propose(tracked.group, Buffer.from(`again-${text}`), () => {});
@@ -178,7 +178,7 @@ export class HostFuzz {
     host.read(tracked.group, { lease: this.#random.chance(0.5), timeoutMs: 1_000 }, (outcome) => {
       answers += 1;
       this.#pendingReads -= 1;
-      invariant(answers === 1, "one answer a read");
+      invariant(answers === 1, "a read's callback ran twice");
       if (outcome.kind !== "ready") return;
       const applied = host.view(tracked.group)?.applied ?? 0;
       invariant(applied >= floor, `group ${tracked.group}: a read misses what was acknowledged (R18)`);
@@ -211,7 +211,7 @@ export class HostFuzz {
   #nextChange(tracked: Tracked, { conf }: GroupView): ConfChange | undefined {
     const context = new Uint8Array(0);
     if (conf.outgoing.length > 0) {
-      // The other times the host itself has to leave it (R10).
+      // Otherwise the host must leave the joint configuration itself (R10).
       return this.#random.chance(0.5) ? { transition: "auto", changes: [], context } : undefined;
     }
     const [learner] = conf.learners;
@@ -231,7 +231,7 @@ export class HostFuzz {
     return { transition: "explicit", changes, context };
   }
 
-  /** As placement would: whoever an applied configuration does not name any more, and never will again. */
+  /** Destroys the replicas that the applied configuration has permanently dropped, as placement would. */
   #destroyRemoved(): void {
     const { group } = this.#group();
     const leader = this.#harness.leaderOf(group);
@@ -242,7 +242,7 @@ export class HostFuzz {
     for (const [, host] of this.#harness.hosts) {
       const replica = host.view(group)?.replica;
       if (replica === undefined || members.has(replica)) continue;
-      // Ids only grow: a newer one may be on its way in.
+      // Ids only increase, so a higher one may be joining.
       if (replica > Math.max(...members)) continue;
       host.destroy(group, () => {
         this.report.destroyed += 1;
@@ -302,7 +302,7 @@ export class HostFuzz {
     for (const node of nodeIds) if (!this.#harness.hosts.has(node)) this.#boot(node);
   }
 
-  // ---- What must hold
+  // ---- Invariants
 
   #applied(group: GroupId, index: number, chain: string): void {
     const tracked = this.#groups.find((other) => other.group === group);
@@ -361,10 +361,10 @@ export class HostFuzz {
     }
     for (const { group } of this.#groups) {
       const asleep = (): boolean => this.#members(group).every((view) => view.quiesced);
-      h.until(`group ${group} asleep (R20)`, asleep, 10_000);
+      h.until(`group ${group} quiesced (R20)`, asleep, 10_000);
     }
     for (const tracked of this.#groups) this.#checkGroup(tracked);
-    invariant(this.#pendingReads >= 0, "reads are answered once");
+    invariant(this.#pendingReads >= 0, "more read callbacks ran than reads");
     for (const host of h.hosts.values()) this.report.snapshots += host.stats.snapshotsInstalled;
   }
 
@@ -374,7 +374,7 @@ export class HostFuzz {
     const conf = h.host(leader).view(group)?.conf;
     invariant(
       conf !== undefined && conf.outgoing.length === 0,
-      `group ${group}: rests in a joint state (R10)`,
+      `group ${group}: stuck in a joint configuration (R10)`,
     );
     const views = this.#members(group);
     invariant(views.length >= conf.voters.length, `group ${group}: a voter has no replica`);
@@ -382,15 +382,15 @@ export class HostFuzz {
     for (const view of views) {
       const node = nodeOfReplica(view.replica);
       const who = `group ${group}, replica ${view.replica}`;
-      invariant(view.applied === view.lastIndex, `${who}: not level after the faults have stopped`);
-      invariant(h.machine(node, group).chain === h.machine(leader, group).chain, `${who}: another state`);
+      invariant(view.applied === view.lastIndex, `${who}: not caught up after the faults have stopped`);
+      invariant(h.machine(node, group).chain === h.machine(leader, group).chain, `${who}: state differs`);
       const commands = h.machine(node, group).commands();
-      invariant(commands.join() === want.join(), `${who}: other commands`);
+      invariant(commands.join() === want.join(), `${who}: commands differ`);
     }
     const seen = new Map<string, number>();
     for (const text of want) seen.set(text, (seen.get(text) ?? 0) + 1);
     for (const { text } of acked)
-      invariant(seen.get(text) === 1, `${text}: acknowledged, and not there once`);
-    for (const text of never) invariant(!seen.has(text), `${text}: told to be void, and there`);
+      invariant(seen.get(text) === 1, `${text}: acknowledged but not applied exactly once`);
+    for (const text of never) invariant(!seen.has(text), `${text}: reported as failed but applied`);
   }
 }

@@ -11,8 +11,8 @@ import type { HostOptions } from "../options.ts";
 import { ListMachine } from "./list-machine.ts";
 
 /**
- * Several hosts in one process under a virtual clock, for this room's own tests: a toy state machine that
- * keeps the list of commands it applied, replica i of every group on node i.
+ * Runs several hosts in one process under a virtual clock, with `ListMachine` as the state machine. By default, replica
+ * i of every group is on node i.
  * @module
  */
 
@@ -21,12 +21,12 @@ export interface HarnessOptions {
   readonly nodes?: number;
   readonly groups?: number;
   readonly limits?: Partial<HostLimits>;
-  /** How long each sync of any disk takes, drawn anew each time, ms. */
+  /** Draws the duration of each sync, in ms. */
   readonly syncDelayMs?: (random: Random) => number;
   readonly makeCore?: HostOptions["makeCore"];
-  /** Sees each machine as it is made. */
+  /** Called for each state machine when it is created. */
   readonly onMachine?: (node: NodeId, group: GroupId, machine: ListMachine) => void;
-  /** Stands between a host and its transport. */
+  /** Wraps a host's transport. */
   readonly tap?: (node: NodeId, transport: Transport) => Transport;
   readonly timing?: Partial<HostTiming>;
 }
@@ -100,7 +100,7 @@ export class HostHarness {
     host.start();
   }
 
-  /** Power is cut: what was not synced may be gone. */
+  /** Simulates a power failure, which may lose unsynced writes. */
   crash(node: NodeId, keep: CrashOptions["keep"] = "random"): void {
     this.host(node).kill();
     this.hosts.delete(node);
@@ -132,7 +132,7 @@ export class HostHarness {
     return machine;
   }
 
-  /** First replicas of a group on the nodes `voters`, replica ids equal to node ids. */
+  /** Creates a group's initial replicas on the nodes `voters`, with replica ids equal to node ids. */
   create(group: GroupId, voters: readonly NodeId[]): void {
     for (const node of voters) this.createOne(group, node, node, voters);
   }
@@ -154,7 +154,7 @@ export class HostHarness {
     return leaders[0]?.[0];
   }
 
-  /** Runs until `holds`; the virtual clock makes a limit harmless. @throws Error past `limitMs` */
+  /** Runs until `holds` returns true. @throws Error after `limitMs` of virtual time */
   until(what: string, holds: () => boolean, limitMs = 20_000): void {
     const endMs = this.clock.nowMs() + limitMs;
     while (!holds()) {
@@ -169,7 +169,7 @@ export class HostHarness {
     if (error !== undefined) throw error;
   }
 
-  /** Proposes at the leader and waits for its end; retried while refused. */
+  /** Proposes on the leader and returns the kind of the outcome. */
   put(group: GroupId, text: string): string {
     let outcome: string | undefined;
     this.until(`put ${text}`, () => {

@@ -12,14 +12,14 @@ import type { ConfChange, ConfState, Entry } from "#raft/core";
 import type { Engine, OverlayBatch, Range } from "#storage";
 import type { GroupView, StateMachine } from "../types.ts";
 
-/** Replica ids of node n are n, n + 10, n + 20, …: they never move and are never used twice. */
+/** The replica ids of node n are n, n + 10, n + 20, …, so they never move and are never reused. */
 export function nodeOfReplica(replica: ReplicaId): NodeId {
   return replica % 10;
 }
 
 /**
- * A toy state machine for this room's tests: row [tag, group, index, part] → command, enough to see order,
- * loss and duplication, and a chain over all entries, which an entry applied twice would break for good. The
+ * A test state machine that stores each command under [tag, group, index, part], which exposes reordering, loss and
+ * duplication. It also keeps a hash chain over all entries, which an entry applied twice would change permanently. The
  * chain is kept in memory and written at checkpoints.
  */
 export class ListMachine implements StateMachine {
@@ -28,7 +28,7 @@ export class ListMachine implements StateMachine {
   #hash = 1;
   leaderships = 0;
   isClosed = false;
-  /** After each entry, with the chain as it stands then. */
+  /** Called after each entry with the current chain. */
   onApplied: (index: number, chain: string) => void = () => {};
 
   constructor(engine: Engine, group: GroupId) {
@@ -52,7 +52,7 @@ export class ListMachine implements StateMachine {
   apply(entry: Entry, tx: OverlayBatch): readonly unknown[] {
     const commands = new FieldReader([decode(entry.data)], "entry").list((c) => c as Uint8Array);
     for (const [i, command] of commands.entries()) {
-      if (Buffer.from(command).toString() === "poison") throw new Error("an operation nobody knows");
+      if (Buffer.from(command).toString() === "poison") throw new Error("unknown operation");
       tx.put("data", this.#row(entry.index, i), command);
     }
     this.#link(entry);

@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { VirtualClock } from "#runtime";
 import { WritePace } from "./write-delay.ts";
 
-/** A pace on a thread that rests so much of its time. */
+/** A WriteDelay on a thread with the given idle fraction. */
 function paced(idleShare: () => number) {
   const time = new VirtualClock();
   let idleMs = 0;
@@ -23,7 +23,7 @@ function paced(idleShare: () => number) {
   return { pace, run, time };
 }
 
-it("lets writes wait only while the thread has no time to spare, and a few milliseconds at most", () => {
+it("delays writes only while the thread is saturated, and by a few milliseconds at most", () => {
   let idle = 0.9;
   const { pace, run, time } = paced(() => idle);
   run(500);
