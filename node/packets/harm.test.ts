@@ -41,7 +41,7 @@ class Scene {
     to = this.follower,
   ): GroupMessage {
     const { replica, term } = this.view(from);
-    return { group, message: { from: replica, to: this.view(to).replica, term, ...parts }, sleep: "none" };
+    return { group, message: { from: replica, to: this.view(to).replica, term, ...parts }, quiesce: "none" };
   }
 
   say(parts: Partial<Message> & Pick<Message, "kind">, from = this.leader, to = this.follower): void {
@@ -152,7 +152,7 @@ describe("R40: no packet of a peer ends a node or outlives it on disk", () => {
     const scene = new Scene();
     for (const id of [2, 77, 2 ** 32 - 1]) {
       const message = { kind: "heartbeat", from: 1, to: 2 ** 20, term: 1, commit: 0 } as const;
-      scene.tap.sayRaft(scene.leader, scene.follower, [{ group: id, message, sleep: "none" }]);
+      scene.tap.sayRaft(scene.leader, scene.follower, [{ group: id, message, quiesce: "none" }]);
     }
     scene.cluster.clock.advance(5);
     expect(scene.cluster.node(scene.follower).host.groups()).toEqual([0, 1]);

@@ -73,7 +73,7 @@ export class Wiretap {
 
 export function raftBody(messages: readonly GroupMessage[]): Uint8Array {
   const body = new ByteWriter();
-  for (const { group, message, sleep } of messages) writeRaftMessage(body, group, message, sleep);
+  for (const { group, message, quiesce } of messages) writeRaftMessage(body, group, message, quiesce);
   return body.take();
 }
 

@@ -11,7 +11,7 @@ export function stepCandidate(raft: Raft, message: Message): void {
     case "snapshot":
       // Section 5.2: another replica won this term.
       raft.becomeFollower(message.term, message.from);
-      raft.heardLeader(message.from);
+      raft.noteLeaderContact(message.from);
       if (message.kind === "append") handleAppend(raft, message);
       else if (message.kind === "heartbeat") handleHeartbeat(raft, message);
       else handleSnapshot(raft, message);

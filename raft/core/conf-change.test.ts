@@ -42,7 +42,12 @@ describe("configuration changes (thesis 4.1, 4.3)", () => {
     { name: "removes a learner", from: confOf([1], [2]), by: "r2", want: confOf([1]) },
     { name: "removing a non-member changes nothing", from: confOf([1, 2]), by: "r7", want: confOf([1, 2]) },
     { name: "adding a member is idempotent", from: confOf([1, 2]), by: "v2", want: confOf([1, 2]) },
-    { name: "several changes enter a joint configuration", from: confOf([1, 2, 3]), by: "v4 r3", want: joint },
+    {
+      name: "several changes enter a joint configuration",
+      from: confOf([1, 2, 3]),
+      by: "v4 r3",
+      want: joint,
+    },
     {
       name: "an outgoing voter becomes a learner only after leaving the joint configuration",
       from: confOf([1, 2, 3]),

@@ -39,15 +39,15 @@ export function isJoint(conf: ConfState): boolean {
 export function changeConf(conf: ConfState, change: ConfChange): NextConf {
   if (leavesJoint(change)) return { conf: leaveJoint(conf), renewed: new Set() };
   if (isJoint(conf)) throw new ConfChangeError("the configuration is joint and must be left first");
-  const draft = new Draft(conf);
+  const builder = new ConfBuilder(conf);
   if (!entersJoint(change)) {
-    draft.apply(change);
-    return draft.finish(false);
+    builder.apply(change);
+    return builder.finish(false);
   }
   if (conf.voters.length === 0) throw new ConfChangeError("a configuration without voters cannot be joint");
-  draft.enterJoint();
-  draft.apply(change);
-  return draft.finish(change.transition !== "explicit");
+  builder.enterJoint();
+  builder.apply(change);
+  return builder.finish(change.transition !== "explicit");
 }
 
 function leaveJoint(conf: ConfState): ConfState {
@@ -62,7 +62,7 @@ function leaveJoint(conf: ConfState): ConfState {
 }
 
 /** A mutable configuration to which a change is being applied. */
-class Draft {
+class ConfBuilder {
   readonly #voters: Set<number>;
   #outgoing: ReadonlySet<number>;
   readonly #learners: Set<number>;

@@ -58,7 +58,7 @@ function inLeaderLease(raft: Raft): boolean {
   const { leaseMs, noVoteBeforeMs } = raft.config;
   if (leaseMs === 0) return false;
   if (raft.nowMs < raft.contactMs + leaseMs + leaseMs / 10) return true;
-  return raft.nowMs < noVoteBeforeMs && !raft.neverLed;
+  return raft.nowMs < noVoteBeforeMs && !raft.neverHadLeader;
 }
 
 /** Whether to ignore a (pre-)vote request, including its term, so that it cannot depose a healthy leader. */
@@ -75,7 +75,7 @@ export function ignoresVote(raft: Raft, message: Message): boolean {
 }
 
 /** Responds to a (pre-)vote request of the current term. A pre-vote may have a higher term. */
-export function answerVote(raft: Raft, message: Message): void {
+export function handleVote(raft: Raft, message: Message): void {
   const isPreVote = message.kind === "preVote";
   const free =
     raft.vote === message.from ||
@@ -97,10 +97,10 @@ export function answerVote(raft: Raft, message: Message): void {
 /** Rejects a (pre-)vote. Includes the commit index, in case the candidate has that entry but not its commit. */
 export function rejectVote(raft: Raft, message: Message): void {
   const kind = message.kind === "preVote" ? "preVoteResponse" : "voteResponse";
-  const answer = { kind, to: message.from, term: raft.term, reject: true } as const;
+  const response = { kind, to: message.from, term: raft.term, reject: true } as const;
   const commit = raft.log.committed;
   const logTerm = raft.config.commitInVotes === false ? undefined : raft.log.term(commit);
-  raft.send(logTerm === undefined ? answer : { ...answer, commit, logTerm });
+  raft.send(logTerm === undefined ? response : { ...response, commit, logTerm });
 }
 
 /**

@@ -1,21 +1,21 @@
 import { pushed } from "#runtime";
 import { campaignIfAllowed } from "./election.ts";
-import type { Draft, Raft } from "./raft.ts";
+import type { MessageDraft, Raft } from "./raft.ts";
 import type { Message } from "./types.ts";
 
 /** Handles a message of the current term on a follower. */
 export function stepFollower(raft: Raft, message: Message): void {
   switch (message.kind) {
     case "append":
-      raft.heardLeader(message.from);
+      raft.noteLeaderContact(message.from);
       handleAppend(raft, message);
       return;
     case "heartbeat":
-      raft.heardLeader(message.from);
+      raft.noteLeaderContact(message.from);
       handleHeartbeat(raft, message);
       return;
     case "snapshot":
-      raft.heardLeader(message.from);
+      raft.noteLeaderContact(message.from);
       handleSnapshot(raft, message);
       return;
     case "transferLeader":
@@ -35,7 +35,7 @@ export function stepFollower(raft: Raft, message: Message): void {
 }
 
 /** Responds to the leader and echoes the send time of its message, which renews its lease (R17). */
-function answer(raft: Raft, { sentAtMs }: Message, draft: Draft): void {
+function respond(raft: Raft, { sentAtMs }: Message, draft: MessageDraft): void {
   if (sentAtMs !== undefined) draft.sentAtMs = sentAtMs;
   raft.send(draft);
 }
@@ -49,26 +49,26 @@ export function handleAppend(raft: Raft, message: Message): void {
   if (entries.some((entry, at) => entry.index !== previous + 1 + at)) return;
   const to = message.from;
   if (previous < raft.log.committed) {
-    answer(raft, message, { kind: "appendResponse", to, index: raft.log.committed });
+    respond(raft, message, { kind: "appendResponse", to, index: raft.log.committed });
     return;
   }
   const lastNew = raft.log.maybeAppend(previous, previousTerm, entries, message.commit ?? 0);
   if (lastNew !== undefined) {
-    answer(raft, message, { kind: "appendResponse", to, index: lastNew });
+    respond(raft, message, { kind: "appendResponse", to, index: lastNew });
     return;
   }
   // Section 5.3, fast backtracking: the leader's terms up to `previous` are at most `previousTerm`, so the logs cannot
   // match where the local term is higher.
   const hint = raft.log.findConflictByTerm(Math.min(previous, raft.log.last), previousTerm);
   const rejection = { index: previous, reject: true, rejectHint: hint.index, logTerm: hint.term };
-  answer(raft, message, { kind: "appendResponse", to, ...rejection });
+  respond(raft, message, { kind: "appendResponse", to, ...rejection });
 }
 
 export function handleHeartbeat(raft: Raft, message: Message): void {
   raft.log.commitTo(message.commit ?? 0);
-  const response: Draft = { kind: "heartbeatResponse", to: message.from };
+  const response: MessageDraft = { kind: "heartbeatResponse", to: message.from };
   if (message.context !== undefined) response.context = message.context;
-  answer(raft, message, response);
+  respond(raft, message, response);
 }
 
 export function handleSnapshot(raft: Raft, message: Message): void {

@@ -14,13 +14,13 @@ export function stepLeader(raft: Raft, message: Message): void {
   switch (message.kind) {
     case "appendResponse":
       peer.recentActive = true;
-      noteAnswer(raft, peer, message);
+      noteResponse(raft, peer, message);
       if (message.reject === true) onRejection(raft, peer, message);
       else onAcknowledgement(raft, peer, message.index ?? 0);
       return;
     case "heartbeatResponse":
       peer.recentActive = true;
-      noteAnswer(raft, peer, message);
+      noteResponse(raft, peer, message);
       onHeartbeatResponse(raft, peer, message);
       return;
     default:
@@ -28,9 +28,9 @@ export function stepLeader(raft: Raft, message: Message): void {
 }
 
 /** A response proves that the peer still followed this leader when the request was sent (R17). */
-function noteAnswer(raft: Raft, peer: Progress, { sentAtMs }: Message): void {
+function noteResponse(raft: Raft, peer: Progress, { sentAtMs }: Message): void {
   if (sentAtMs === undefined || sentAtMs > raft.nowMs) return;
-  if (sentAtMs > peer.answeredSentAtMs) peer.answeredSentAtMs = sentAtMs;
+  if (sentAtMs > peer.ackedSentAtMs) peer.ackedSentAtMs = sentAtMs;
 }
 
 function onRejection(raft: Raft, peer: Progress, message: Message): void {
@@ -80,7 +80,7 @@ function onHeartbeatResponse(raft: Raft, peer: Progress, message: Message): void
   const number = Number(message.context);
   if (!(number > peer.confirmedRead && number <= raft.reads.lastNumber)) return;
   peer.confirmedRead = number;
-  raft.reads.confirmed(raft.confirmedRead(), (request, index) => raft.answerRead(request, index));
+  raft.reads.confirmed(raft.confirmedRead(), (request, index) => raft.respondToRead(request, index));
 }
 
 function sendTimeoutNow(raft: Raft, to: number): void {

@@ -40,7 +40,13 @@ describe("the log", () => {
       term: 2,
       want: { index: 3, term: 2 },
     },
-    { name: "falls back to the start of the log", terms: [4, 4], from: 2, term: 3, want: { index: 0, term: 0 } },
+    {
+      name: "falls back to the start of the log",
+      terms: [4, 4],
+      from: 2,
+      term: 3,
+      want: { index: 0, term: 0 },
+    },
   ])("finds where logs may match (5.3): $name", ({ terms, from, term, want }) => {
     expect(logOf(terms).log.findConflictByTerm(from, term)).toEqual(want);
   });

@@ -288,8 +288,8 @@ export class RaftLog {
   /** Committed entries not yet returned for applying, within the limit on outstanding bytes. */
   nextCommitted(withUnstable: boolean): readonly Entry[] {
     if (!this.hasCommitted(withUnstable)) return noEntries;
-    const room = this.#maxApplyingBytes - this.#applyingBytes;
-    const entries = this.slice(this.#applying + 1, this.#maxAppliable(withUnstable) + 1, room);
+    const budget = this.#maxApplyingBytes - this.#applyingBytes;
+    const entries = this.slice(this.#applying + 1, this.#maxAppliable(withUnstable) + 1, budget);
     invariant(entries !== undefined, "a committed entry was compacted before it was applied");
     return entries;
   }

@@ -52,7 +52,12 @@ describe("figure 2, RequestVote, receiver", () => {
       want: undefined,
     },
     { name: "5.2: grants a first vote", state: { term: 2 }, ask: { term: 3, ...upToDate }, want: true },
-    { name: "5.2: grants a first vote in the current term", state: { term: 3 }, ask: { term: 3, ...upToDate }, want: true },
+    {
+      name: "5.2: grants a first vote in the current term",
+      state: { term: 3 },
+      ask: { term: 3, ...upToDate },
+      want: true,
+    },
     {
       name: "5.2: rejects a second candidate",
       state: { term: 3, vote: 3 },
@@ -227,13 +232,16 @@ describe("figure 2, rules for servers", () => {
     expect(cluster.core(2)).toMatchObject({ role: "candidate", term: 1 });
   });
 
-  it.each(["append", "heartbeat", "vote"] as const)("followers (5.2): %s resets the election timer", (kind) => {
-    const cluster = new Cluster({ voters: [1, 2, 3] });
-    cluster.tick(2, plainConfig.electionTicks - 1);
-    cluster.receive(2, { kind, from: 1, term: 1, index: 0, logTerm: 0, commit: 0 });
-    cluster.tick(2, plainConfig.electionTicks - 1);
-    expect(cluster.core(2).role).toBe("follower");
-  });
+  it.each(["append", "heartbeat", "vote"] as const)(
+    "followers (5.2): %s resets the election timer",
+    (kind) => {
+      const cluster = new Cluster({ voters: [1, 2, 3] });
+      cluster.tick(2, plainConfig.electionTicks - 1);
+      cluster.receive(2, { kind, from: 1, term: 1, index: 0, logTerm: 0, commit: 0 });
+      cluster.tick(2, plainConfig.electionTicks - 1);
+      expect(cluster.core(2).role).toBe("follower");
+    },
+  );
 
   it("candidates (5.2): increment the term, vote for themselves and request all votes", () => {
     const cluster = new Cluster({ voters: [1, 2, 3] });
@@ -247,7 +255,13 @@ describe("figure 2, rules for servers", () => {
     { name: "one of one", voters: [1], granted: [], rejected: [], want: "leader" },
     { name: "two of three", voters: [1, 2, 3], granted: [2], rejected: [3], want: "leader" },
     { name: "one of three so far", voters: [1, 2, 3], granted: [], rejected: [2], want: "candidate" },
-    { name: "one of three, two rejections", voters: [1, 2, 3], granted: [], rejected: [2, 3], want: "follower" },
+    {
+      name: "one of three, two rejections",
+      voters: [1, 2, 3],
+      granted: [],
+      rejected: [2, 3],
+      want: "follower",
+    },
     { name: "three of five", voters: [1, 2, 3, 4, 5], granted: [2, 5], rejected: [], want: "leader" },
     {
       name: "two of five so far",

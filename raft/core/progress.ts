@@ -26,7 +26,7 @@ export class Progress {
   /** The highest commit index sent that the replica can use. */
   sentCommit = 0;
   /** The send time, on the leader's clock, of the latest message of this term that the replica responded to (R17). */
-  answeredSentAtMs: number = Number.NEGATIVE_INFINITY;
+  ackedSentAtMs: number = Number.NEGATIVE_INFINITY;
   /** The latest read batch that the replica has confirmed in this term (R18). */
   confirmedRead = 0;
   readonly inflights: Inflights;
@@ -45,7 +45,7 @@ export class Progress {
     this.#enter("Probe");
     this.recentActive = false;
     this.sentCommit = 0;
-    this.answeredSentAtMs = Number.NEGATIVE_INFINITY;
+    this.ackedSentAtMs = Number.NEGATIVE_INFINITY;
     this.confirmedRead = 0;
   }
 

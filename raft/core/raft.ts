@@ -23,7 +23,7 @@ const MAX_WAITING_READS = 16_384;
 type Mutable<T> = { -readonly [Field in keyof T]: T[Field] };
 
 /** A message under construction. `send` fills in the sender, and the term if it is missing. */
-export type Draft = Omit<Mutable<Message>, "from" | "term"> & { term?: number };
+export type MessageDraft = Omit<Mutable<Message>, "from" | "term"> & { term?: number };
 
 /**
  * The state of one replica and the operations that all roles share: sending, counting quorums and changing roles.
@@ -75,7 +75,7 @@ export class Raft {
   /** Time of the last contact with a leader of any term. Elections and `forgetLeader` do not reset it (R17). */
   contactMs: number = Number.NEGATIVE_INFINITY;
   /** True if this replica has never had a leader, not even before a restart (R17). */
-  neverLed: boolean;
+  neverHadLeader: boolean;
 
   /** Messages that may be sent before the write. */
   messages: Message[] = [];
@@ -93,7 +93,7 @@ export class Raft {
     this.log = new RaftLog(config.storage, config.maxCommittedBytesPerReady);
     this.term = hardState.term;
     this.vote = hardState.vote;
-    this.neverLed = hardState.term === 0;
+    this.neverHadLeader = hardState.term === 0;
     this.conf = conf;
     this.#adoptConf(conf, new Set());
     invariant(hardState.commit <= this.log.last, "stored commit index is past the end of the log");
@@ -134,7 +134,7 @@ export class Raft {
   // ---- Sending
 
   /** Queues a message. Votes and append acknowledgements wait until the write is durable (R2, thesis 3.8). */
-  send(draft: Draft): void {
+  send(draft: MessageDraft): void {
     // Mutate the draft instead of copying it: messages are most of a group's allocations.
     const message = draft as Mutable<Message>;
     message.from = this.id;
@@ -153,7 +153,7 @@ export class Raft {
   }
 
   /** Sends a message with its send time, which the receiver echoes for leases and staleness bounds (R17). */
-  #sendStamped(draft: Draft): void {
+  #sendWithTimestamp(draft: MessageDraft): void {
     if (this.config.leaseMs > 0 && this.nowMs !== Number.NEGATIVE_INFINITY) draft.sentAtMs = this.nowMs;
     this.send(draft);
   }
@@ -177,7 +177,7 @@ export class Raft {
     }
     if (entries.length === 0 && !ifEmpty) return false;
     const commit = this.log.committed;
-    this.#sendStamped({
+    this.#sendWithTimestamp({
       kind: "append",
       to: peer.id,
       index: previous,
@@ -224,9 +224,9 @@ export class Raft {
       if (peer.id === this.id) continue;
       // Never commit beyond the match index: the rest of the follower's log may come from another leader.
       const commit = Math.min(peer.match, this.log.committed);
-      const heartbeat: Draft = { kind: "heartbeat", to: peer.id, commit };
+      const heartbeat: MessageDraft = { kind: "heartbeat", to: peer.id, commit };
       if (read > 0) heartbeat.context = String(read);
-      this.#sendStamped(heartbeat);
+      this.#sendWithTimestamp(heartbeat);
       peer.sentCommit = commit;
     }
   }
@@ -260,7 +260,7 @@ export class Raft {
   /** The send time of the latest message of this term that a quorum has acknowledged (R17, R19). */
   confirmedMs(): number {
     if (this.role !== "leader") return Number.NEGATIVE_INFINITY;
-    return this.#quorumValue((peer) => (peer.id === this.id ? this.nowMs : peer.answeredSentAtMs));
+    return this.#quorumValue((peer) => (peer.id === this.id ? this.nowMs : peer.ackedSentAtMs));
   }
 
   quorumActive(): boolean {
@@ -343,7 +343,7 @@ export class Raft {
     this.#reset(this.term);
     this.role = "leader";
     this.lead = this.id;
-    this.neverLed = false;
+    this.neverHadLeader = false;
     self.becomeReplicate();
     self.recentActive = true;
     // The inherited entries may include a configuration change, so propose none until they are applied.
@@ -353,11 +353,11 @@ export class Raft {
   }
 
   /** Records contact with the leader of this term. */
-  heardLeader(lead: number): void {
+  noteLeaderContact(lead: number): void {
     this.electionElapsed = 0;
     this.lead = lead;
     this.contactMs = this.nowMs;
-    this.neverLed = false;
+    this.neverHadLeader = false;
   }
 
   // ---- The leader's own log
@@ -511,7 +511,8 @@ export class Raft {
   }
 
   #serveRead(request: ReadRequest, confirmed: boolean): void {
-    if (confirmed || this.isLoneVoter || this.#readsByLease()) this.answerRead(request, this.log.committed);
+    if (confirmed || this.isLoneVoter || this.#readsByLease())
+      this.respondToRead(request, this.log.committed);
     else if (this.reads.add(request, this.log.committed)) this.broadcastHeartbeat();
   }
 
@@ -528,13 +529,14 @@ export class Raft {
     for (const { request, confirmed } of postponed) this.#serveRead(request, confirmed);
   }
 
-  answerRead(request: ReadRequest, index: number): void {
+  respondToRead(request: ReadRequest, index: number): void {
     if (request.from === this.id)
       this.readStates = pushed(this.readStates, { context: request.context, index });
     else {
       // The follower waits for this commit index, which `lazyCommit` may not have sent yet.
-      const asker = this.peer(request.from);
-      if (asker !== undefined && !this.commitsAtOnce && asker.canBumpCommit(index)) this.sendAppend(asker);
+      const requester = this.peer(request.from);
+      if (requester !== undefined && !this.commitsAtOnce && requester.canBumpCommit(index))
+        this.sendAppend(requester);
       this.send({ kind: "readIndexResponse", to: request.from, index, context: request.context });
     }
   }

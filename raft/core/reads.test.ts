@@ -11,7 +11,7 @@ function led(options: Partial<ClusterOptions> = {}): Cluster {
 }
 
 /** The ids of the reads that were confirmed on replica `id`. */
-function answered(cluster: Cluster, id: number): string[] {
+function confirmedReads(cluster: Cluster, id: number): string[] {
   return cluster.member(id).reads.map(({ context }) => context);
 }
 
@@ -22,7 +22,7 @@ describe("ReadIndex (thesis 6.4)", () => {
     cluster.settle();
     expect(cluster.read(1, "r1")).toBe("ok");
     cluster.process(1);
-    expect(answered(cluster, 1)).toEqual([]);
+    expect(confirmedReads(cluster, 1)).toEqual([]);
     cluster.settle();
     expect(cluster.member(1).reads).toEqual([{ context: "r1", index: 2 }]);
   });
@@ -46,12 +46,12 @@ describe("ReadIndex (thesis 6.4)", () => {
     cluster.tick(1);
     cluster.settle();
     expect(cluster.core(1).role).toBe("leader");
-    expect(answered(cluster, 1)).toEqual([]);
+    expect(confirmedReads(cluster, 1)).toEqual([]);
     cluster.lose();
     cluster.tick(1);
     cluster.tick(2);
     cluster.settle();
-    expect(answered(cluster, 1)).toEqual([]);
+    expect(confirmedReads(cluster, 1)).toEqual([]);
     expect(cluster.core(1).role).toBe("follower");
   });
 
@@ -60,7 +60,7 @@ describe("ReadIndex (thesis 6.4)", () => {
     cluster.isolate(2, 3);
     cluster.read(1, "r1");
     cluster.settle();
-    expect(answered(cluster, 1)).toEqual([]);
+    expect(confirmedReads(cluster, 1)).toEqual([]);
   });
 
   it("a joint configuration needs a quorum in both halves", () => {
@@ -77,11 +77,11 @@ describe("ReadIndex (thesis 6.4)", () => {
     cluster.isolate(2, 3);
     cluster.read(1, "r1");
     cluster.settle();
-    expect(answered(cluster, 1)).toEqual([]);
+    expect(confirmedReads(cluster, 1)).toEqual([]);
     cluster.lose();
     cluster.tick(1);
     cluster.settle();
-    expect(answered(cluster, 1)).toEqual(["r1"]);
+    expect(confirmedReads(cluster, 1)).toEqual(["r1"]);
   });
 
   it("a leader postpones reads until its first commit, because its commit index may lag", () => {
@@ -94,7 +94,7 @@ describe("ReadIndex (thesis 6.4)", () => {
     expect(cluster.core(2).committedInTerm).toBe(false);
     cluster.read(2, "r1");
     cluster.settle();
-    expect(answered(cluster, 2)).toEqual([]);
+    expect(confirmedReads(cluster, 2)).toEqual([]);
     cluster.lose();
     cluster.tick(2);
     cluster.settle();
@@ -125,7 +125,7 @@ describe("ReadIndex (thesis 6.4)", () => {
     cluster.elect(1);
     cluster.tick(1);
     cluster.settle();
-    expect(answered(cluster, 1)).toEqual([]);
+    expect(confirmedReads(cluster, 1)).toEqual([]);
   });
 
   it("is rejected without a leader", () => {
@@ -152,9 +152,9 @@ describe("R18: read batching", () => {
     // Responses to the first heartbeats prove nothing about c.
     cluster.receive(1, { kind: "heartbeatResponse", from: 2, term: 1, context: first[0]?.context ?? "" });
     cluster.process(1);
-    expect(answered(cluster, 1)).toEqual(["a", "b"]);
+    expect(confirmedReads(cluster, 1)).toEqual(["a", "b"]);
     cluster.settle();
-    expect(answered(cluster, 1)).toEqual(["a", "b", "c"]);
+    expect(confirmedReads(cluster, 1)).toEqual(["a", "b", "c"]);
   });
 
   it("responses to later heartbeats confirm earlier reads, across followers", () => {
@@ -170,7 +170,7 @@ describe("R18: read batching", () => {
     cluster.receive(1, { kind: "heartbeatResponse", from: 2, term: 1, context: a });
     cluster.receive(1, { kind: "heartbeatResponse", from: 3, term: 1, context: b });
     cluster.process(1);
-    expect(answered(cluster, 1)).toEqual(["a"]);
+    expect(confirmedReads(cluster, 1)).toEqual(["a"]);
   });
 
   it("a duplicate id counts as one read", () => {
@@ -178,7 +178,7 @@ describe("R18: read batching", () => {
     cluster.read(1, "a");
     expect(cluster.read(1, "a")).toBe("ignored");
     cluster.settle();
-    expect(answered(cluster, 1)).toEqual(["a"]);
+    expect(confirmedReads(cluster, 1)).toEqual(["a"]);
   });
 
   it("responses with an unknown or missing batch number are ignored", () => {
@@ -188,7 +188,7 @@ describe("R18: read batching", () => {
       cluster.receive(1, { kind: "heartbeatResponse", from: 2, term: 1, context });
     }
     cluster.process(1);
-    expect(answered(cluster, 1)).toEqual([]);
+    expect(confirmedReads(cluster, 1)).toEqual([]);
   });
 
   it("in a group of three, a follower's request is itself the confirmation: no heartbeat round", () => {
@@ -196,7 +196,7 @@ describe("R18: read batching", () => {
     const before = cluster.sentOf("heartbeat").length;
     cluster.read(2, "a");
     cluster.settle();
-    expect(answered(cluster, 2)).toEqual(["a"]);
+    expect(confirmedReads(cluster, 2)).toEqual(["a"]);
     expect(cluster.sentOf("heartbeat")).toHaveLength(before);
   });
 
@@ -321,7 +321,7 @@ describe("R17: leases", () => {
     cluster.read(1, "lapsed");
     expect(cluster.process(1)?.readStates).toEqual([]);
     cluster.settle();
-    expect(answered(cluster, 1)).toEqual(["held", "lapsed"]);
+    expect(confirmedReads(cluster, 1)).toEqual(["held", "lapsed"]);
   });
 
   it("without R17, lease reads rely on check-quorum, as in etcd", () => {

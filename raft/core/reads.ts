@@ -64,11 +64,11 @@ export class ReadQueue {
   }
 
   /** Removes the batches up to `number`, which a quorum has confirmed, and responds to their reads. */
-  confirmed(number: number, answer: (request: ReadRequest, index: number) => void): void {
+  confirmed(number: number, respond: (request: ReadRequest, index: number) => void): void {
     let count = 0;
     for (const batch of this.#batches) {
       if (batch.number > number) break;
-      for (const request of batch.requests) answer(request, batch.index);
+      for (const request of batch.requests) respond(request, batch.index);
       count++;
     }
     if (count > 0) this.#batches.splice(0, count);

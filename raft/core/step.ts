@@ -1,6 +1,6 @@
 import { unreachable } from "#runtime";
 import { stepCandidate } from "./candidate.ts";
-import { answerVote, campaignIfAllowed, ignoresVote, learnCommit, rejectVote } from "./election.ts";
+import { campaignIfAllowed, handleVote, ignoresVote, learnCommit, rejectVote } from "./election.ts";
 import { stepFollower } from "./follower.ts";
 import { onForwardedRead, stepLeader } from "./leader.ts";
 import type { Raft } from "./raft.ts";
@@ -57,14 +57,14 @@ export function propose(raft: Raft, drafts: readonly Pick<Entry, "kind" | "data"
  */
 export function stepMessage(raft: Raft, message: Message): StepResult {
   if (message.term > raft.term) {
-    if (!meetNewerTerm(raft, message)) return "ignored";
+    if (!handleNewerTerm(raft, message)) return "ignored";
   } else if (message.term < raft.term) {
-    return answerOlderTerm(raft, message);
+    return handleOlderTerm(raft, message);
   } else if ((message.kind === "vote" || message.kind === "preVote") && ignoresVote(raft, message)) {
     return "ignored";
   }
   if (message.kind === "vote" || message.kind === "preVote") {
-    answerVote(raft, message);
+    handleVote(raft, message);
     return "ok";
   }
   switch (raft.role) {
@@ -84,7 +84,7 @@ export function stepMessage(raft: Raft, message: Message): StepResult {
 }
 
 /** Returns false if the message must be ignored. */
-function meetNewerTerm(raft: Raft, message: Message): boolean {
+function handleNewerTerm(raft: Raft, message: Message): boolean {
   switch (message.kind) {
     case "vote":
     case "preVote":
@@ -113,7 +113,7 @@ function forgetCampaigningLeader(raft: Raft, message: Message): void {
   if (raft.config.leaseMs > 0 && raft.role === "follower" && raft.lead === message.from) raft.lead = 0;
 }
 
-function answerOlderTerm(raft: Raft, message: Message): StepResult {
+function handleOlderTerm(raft: Raft, message: Message): StepResult {
   const { kind, from } = message;
   const { checkQuorum, preVote, leaseMs } = raft.config;
   if ((kind === "append" || kind === "heartbeat") && (checkQuorum || preVote || leaseMs > 0)) {

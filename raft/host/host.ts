@@ -26,14 +26,14 @@ export class Host implements GroupHost {
 
   /** The number of groups on this node, and how many of them are not quiesced. */
   get size(): { readonly groups: number; readonly awake: number } {
-    return { groups: this.#parts.registry.size, awake: this.#parts.agenda.awake.size };
+    return { groups: this.#parts.registry.size, awake: this.#parts.scheduler.active.size };
   }
 
   // ---- Lifecycle
 
   /** Opens the groups stored on disk and starts the turn loop. */
   start(): void {
-    const { opener, installs, replicas, failStop, inbox, ticks, agenda } = this.#parts;
+    const { opener, installs, replicas, failStop, inbox, ticks, scheduler } = this.#parts;
     opener.start();
     installs.recover();
     if (failStop.stopped) return;
@@ -41,14 +41,14 @@ export class Host implements GroupHost {
     if (failStop.stopped) return;
     inbox.open();
     ticks.start();
-    agenda.schedule();
+    scheduler.schedule();
   }
 
   /** Stops permanently and fails all pending requests. Nothing is sent or written afterwards. */
   stop(): void {
-    const { failStop, sender, creations, compactions, registry, answers } = this.#parts;
+    const { failStop, sender, creations, compactions, registry, callbacks } = this.#parts;
     if (failStop.stopped) return;
-    failStop.end("answering");
+    failStop.stop("graceful");
     sender.close();
     creations.abandon();
     compactions.abandon();
@@ -59,30 +59,30 @@ export class Host implements GroupHost {
       group.abandon("stopped");
       group.machine.closed();
     }
-    answers.flush();
+    callbacks.flush();
   }
 
   /** Stops as if the process had crashed: no callback runs. */
   kill(): void {
-    this.#parts.failStop.end("silent");
+    this.#parts.failStop.stop("silent");
     for (const group of this.#parts.registry.all()) group.close();
     this.#forgetAll();
   }
 
   #forgetAll(): void {
-    const { registry, agenda, inbox } = this.#parts;
+    const { registry, scheduler, inbox } = this.#parts;
     registry.clear();
-    agenda.clear();
+    scheduler.clear();
     inbox.clear();
   }
 
   /** Transfers leaderships away from now on, and campaigns only if no other live voter can (R35). */
   drain(): void {
-    const { failover, heartbeats, handOver } = this.#parts;
+    const { failover, heartbeats, transfers } = this.#parts;
     failover.drain(true);
     // Notify peers at once; otherwise placement could transfer leaderships back to this node.
     heartbeats.refresh();
-    handOver.all();
+    transfers.transferAll();
   }
 
   undrain(): void {
@@ -91,7 +91,7 @@ export class Host implements GroupHost {
 
   /** The number of groups that this node leads and that another live voter should lead instead. */
   get leadersToHandOver(): number {
-    return this.#parts.handOver.left;
+    return this.#parts.transfers.remaining;
   }
 
   // ---- Group operations
@@ -101,14 +101,14 @@ export class Host implements GroupHost {
     if (group === undefined) return;
     this.#parts.stats.commandsProposed += 1;
     group.proposals.add(command, done);
-    this.#parts.agenda.write(group);
+    this.#parts.scheduler.enqueueWrite(group);
   }
 
   proposeConfChange(id: GroupId, change: ConfChange, done: ProposeDone): void {
     const group = this.#take(id, done);
     if (group === undefined) return;
     group.proposals.addConfChange(change, done);
-    this.#parts.agenda.work(group);
+    this.#parts.scheduler.enqueueWork(group);
   }
 
   read(id: GroupId, options: { readonly lease: boolean; readonly timeoutMs: number }, done: ReadDone): void {
@@ -125,7 +125,7 @@ export class Host implements GroupHost {
     }
     const deadlineMs = this.#options.clock.nowMs() + options.timeoutMs;
     group.reads.add({ done, lease: options.lease, deadlineMs });
-    this.#parts.agenda.work(group);
+    this.#parts.scheduler.enqueueWork(group);
   }
 
   #take(
@@ -146,7 +146,7 @@ export class Host implements GroupHost {
     if (group === undefined || confirmedMs === undefined || group.installing) return undefined;
     const stalenessMs = clock.nowMs() - confirmedMs;
     // Only a ReadIndex renews the staleness bound, so stale reads issue one periodically (R19).
-    if (stalenessMs > timing.readRetryMs && !group.reads.isAsking) {
+    if (stalenessMs > timing.readRetryMs && !group.reads.hasUnconfirmed) {
       this.read(id, { lease: false, timeoutMs: timing.electionMaxMs }, () => {});
     }
     return stalenessMs;
@@ -155,13 +155,13 @@ export class Host implements GroupHost {
   transferLeader(id: GroupId, to: ReplicaId): void {
     const group = this.#parts.registry.get(id);
     if (group === undefined || group.installing) return;
-    this.#parts.handOver.transfer(group, to);
-    this.#parts.agenda.schedule();
+    this.#parts.transfers.transfer(group, to);
+    this.#parts.scheduler.schedule();
   }
 
   roomToGrow(id: GroupId): RoomToGrow {
     const group = this.#parts.registry.get(id);
-    return group === undefined ? "enough" : this.#parts.room.of(group);
+    return group === undefined ? "enough" : this.#parts.diskSpace.statusOf(group);
   }
 
   campaign(id: GroupId): void {
@@ -172,7 +172,7 @@ export class Host implements GroupHost {
   compact(id: GroupId, done: CompactDone): void {
     const group = this.#parts.registry.get(id);
     if (group === undefined || group.installing || this.#parts.failStop.stopped) done(false);
-    else this.#parts.compactions.ask(group, done);
+    else this.#parts.compactions.request(group, done);
   }
 
   // ---- Node operations
@@ -198,7 +198,7 @@ export class Host implements GroupHost {
    * A peer's latest heartbeat: the peer's wall clock when it was sent, and the local monotonic time of arrival (R25).
    */
   beat(node: NodeId): { readonly wallMicros: number; readonly atMs: number } | undefined {
-    return this.#parts.liveness.beat(node);
+    return this.#parts.liveness.heartbeat(node);
   }
 
   create(init: ReplicaInit, done: (result: "created" | "exists" | "tombstone") => void): void {
@@ -209,6 +209,6 @@ export class Host implements GroupHost {
   destroy(id: GroupId, done: () => void): void {
     if (this.#parts.failStop.stopped) return;
     this.#parts.replicas.remove(id, done);
-    this.#parts.agenda.schedule();
+    this.#parts.scheduler.schedule();
   }
 }

@@ -21,7 +21,7 @@ export {
   storedReplicas,
   writeFirstReplica,
 } from "./replicas/stored.ts";
-export { leastShare as slowestStreamShare } from "./snapshots/rate-limiter.ts";
+export { minShare as slowestStreamShare } from "./snapshots/rate-limiter.ts";
 export type {
   ChildInit,
   GroupHost,

@@ -1,9 +1,9 @@
 import type { ReplicaId } from "#proto";
-import { AskedCompactions } from "./compaction/manual-compactions.ts";
+import { ManualCompactions } from "./compaction/manual-compactions.ts";
 import type { Group } from "./group/group.ts";
 import { Registry } from "./group/registry.ts";
-import { Agenda } from "./group/scheduler.ts";
-import { Answers } from "./io/callbacks.ts";
+import { Scheduler } from "./group/scheduler.ts";
+import { CallbackQueue } from "./io/callbacks.ts";
 import { FailStop } from "./io/fail-stop.ts";
 import { Outbox } from "./io/outbox.ts";
 import { Writer } from "./io/writer.ts";
@@ -13,22 +13,22 @@ import { Heartbeats } from "./liveness/heartbeats.ts";
 import { Liveness } from "./liveness/liveness.ts";
 import { Quiescing } from "./liveness/quiescing.ts";
 import { ConfChanges } from "./membership/conf-changes.ts";
-import { GroupRoom } from "./membership/disk-space.ts";
-import { HandOver } from "./membership/leader-transfer.ts";
+import { GroupDiskSpace } from "./membership/disk-space.ts";
+import { LeaderTransfer } from "./membership/leader-transfer.ts";
 import { RemovedMembers } from "./membership/removed-members.ts";
 import type { HostOptions, HostStats } from "./options.ts";
 import { Creations } from "./replicas/creation.ts";
 import { MergeTakeover } from "./replicas/merge-takeover.ts";
 import { Opener } from "./replicas/opener.ts";
-import { Leftovers } from "./replicas/orphaned-ranges.ts";
-import { Clearing } from "./replicas/range-cleaner.ts";
+import { OrphanedRanges } from "./replicas/orphaned-ranges.ts";
+import { RangeCleaner } from "./replicas/range-cleaner.ts";
 import { Removals } from "./replicas/removal.ts";
 import { Replicas } from "./replicas/replicas.ts";
 import { SplitChildren } from "./replicas/split-children.ts";
 import { Installs } from "./snapshots/install.ts";
 import { SnapshotReceiver } from "./snapshots/receive.ts";
 import { SnapshotSender } from "./snapshots/send.ts";
-import { SplitPatience } from "./snapshots/split-grace.ts";
+import { SplitGrace } from "./snapshots/split-grace.ts";
 import { Applier } from "./turn/apply.ts";
 import { Inbox } from "./turn/inbox.ts";
 import { TurnLoop } from "./turn/loop.ts";
@@ -38,8 +38,8 @@ import { Ticks } from "./turn/ticks.ts";
 export interface HostParts {
   readonly stats: HostStats;
   readonly failStop: FailStop;
-  readonly agenda: Agenda;
-  readonly answers: Answers;
+  readonly scheduler: Scheduler;
+  readonly callbacks: CallbackQueue;
   readonly inbox: Inbox;
   readonly ticks: Ticks;
   readonly registry: Registry;
@@ -52,9 +52,9 @@ export interface HostParts {
   readonly failover: Failover;
   readonly heartbeats: Heartbeats;
   readonly health: Health;
-  readonly handOver: HandOver;
-  readonly room: GroupRoom;
-  readonly compactions: AskedCompactions;
+  readonly transfers: LeaderTransfer;
+  readonly diskSpace: GroupDiskSpace;
+  readonly compactions: ManualCompactions;
 }
 
 /**
@@ -62,45 +62,36 @@ export interface HostParts {
  * which is never called before all components exist.
  */
 export function makeParts(options: HostOptions): HostParts {
-  const { transport, clock, logger, timing } = options;
-  const stats = noStats();
-  const failStop = new FailStop(logger, options.onFatal, () => ticks.stop());
-  const answers = new Answers(failStop);
-  const agenda = new Agenda(
+  const { clock } = options;
+  const failStop = new FailStop(options.logger, options.onFatal, () => ticks.stop());
+  const scheduler = new Scheduler(
     clock,
     () => turns.schedule(),
     () => turns.scheduleWrites(),
   );
-  const registry = new Registry();
-  const writer = new Writer({ ...options, failStop, stats });
-  const outbox = new Outbox(transport, (group, { to }) => {
-    registry.get(group)?.core.step({ kind: "reportUnreachable", id: to });
-  });
-  const liveness = new Liveness(clock, transport, timing);
-  const health = new Health({ ...options, writer, liveness });
-  const base = { ...options, stats, failStop, answers, agenda, registry, writer, outbox, liveness, health };
+  const base = { ...options, failStop, scheduler, ...makeSharedParts(options, failStop) };
 
   const failover = new Failover(base);
   const heartbeats = new Heartbeats({ ...base, failover });
   const quiescing = new Quiescing(base);
 
-  const handOver = new HandOver({ ...base, failover });
-  const room = new GroupRoom({ ...base, handOver });
-  const removed = new RemovedMembers(outbox, clock);
-  const confChanges = new ConfChanges({ ...base, handOver, removed });
-  const compactions = new AskedCompactions(base);
+  const transfers = new LeaderTransfer({ ...base, failover });
+  const diskSpace = new GroupDiskSpace({ ...base, transfers });
+  const removed = new RemovedMembers(base.outbox, clock);
+  const confChanges = new ConfChanges({ ...base, transfers, removed });
+  const compactions = new ManualCompactions(base);
 
   const finished = (group: Group, to: ReplicaId, ok: boolean): void => {
     if (group.closed || failStop.stopped) return;
     group.core.step({ kind: "reportSnapshot", id: to, ok });
-    agenda.work(group);
+    scheduler.enqueueWork(group);
   };
-  const resumed = (): void => failStop.guarded(() => sender.goOn());
+  const resumed = (): void => failStop.guarded(() => sender.resume());
   const sender = new SnapshotSender({ ...base, finished, resumed });
-  const isTaken: Replicas["isTaken"] = (...question) => replicas.isTaken(...question);
+  const isTaken: Replicas["isTaken"] = (...args) => replicas.isTaken(...args);
   const receiver = new SnapshotReceiver({ ...base, isTaken });
   const installs = new Installs(base);
-  const patience = new SplitPatience({ ...base, finished: (group, to) => finished(group, to, false) });
+  const splitGrace = new SplitGrace({ ...base, finished: (group, to) => finished(group, to, false) });
 
   const release = (group: Group): void => {
     sender.abort(group);
@@ -109,37 +100,42 @@ export function makeParts(options: HostOptions): HostParts {
     group.machine.closed();
   };
   const opener = new Opener({ ...base, failover });
-  const clearing = new Clearing(base);
-  const removals = new Removals({ ...base, clearing });
-  const leftovers = new Leftovers(options.engine, clearing);
+  const cleaner = new RangeCleaner(base);
+  const removals = new Removals({ ...base, cleaner });
+  const orphans = new OrphanedRanges(options.engine, cleaner);
   const creations = new Creations({ ...base, opener, removals });
-  const replicas = new Replicas({ ...base, opener, creations, removals, leftovers, release });
+  const replicas = new Replicas({ ...base, opener, creations, removals, orphans, release });
   const opened = (group: Group): void => {
-    patience.expect(group);
+    splitGrace.expect(group);
     inbox.onSplitChild(group);
   };
-  const children = new SplitChildren({ ...base, opener, leftovers, failover, opened });
-  const apply: Applier["applyEntries"] = (...what) => applier.applyEntries(...what);
+  const children = new SplitChildren({ ...base, opener, orphans, failover, opened });
+  const apply: Applier["applyEntries"] = (...args) => applier.applyEntries(...args);
   const takeover = new MergeTakeover({ ...base, opener, removals, installs, apply, release });
 
   const applier = new Applier({ ...base, confChanges, children, takeover });
-  const parts = {
-    ...base,
-    failover,
-    heartbeats,
-    quiescing,
-    handOver,
-    room,
-    removed,
-    confChanges,
-    compactions,
-  };
-  const streams = { sender, receiver, installs, patience };
+  const membership = { transfers, diskSpace, removed, confChanges };
+  const parts = { ...base, ...membership, failover, heartbeats, quiescing, compactions };
+  const streams = { sender, receiver, installs, splitGrace };
   const inbox = new Inbox({ ...parts, ...streams, replicas });
   const ticks = new Ticks({ ...parts, ...streams });
-  const life = { inbox, ticks, creations, removals, children, takeover, applier };
-  const turns = new TurnLoop({ ...parts, ...streams, ...life });
-  return { ...parts, ...streams, ...life, opener, replicas };
+  const lifecycle = { inbox, ticks, creations, removals, children, takeover, applier };
+  const turns = new TurnLoop({ ...parts, ...streams, ...lifecycle });
+  return { ...parts, ...streams, ...lifecycle, opener, replicas };
+}
+
+/** The components that most others depend on. */
+function makeSharedParts(options: HostOptions, failStop: FailStop) {
+  const { transport, clock, timing } = options;
+  const stats = noStats();
+  const registry = new Registry();
+  const writer = new Writer({ ...options, failStop, stats });
+  const outbox = new Outbox(transport, (group, { to }) => {
+    registry.get(group)?.core.step({ kind: "reportUnreachable", id: to });
+  });
+  const liveness = new Liveness(clock, transport, timing);
+  const health = new Health({ ...options, writer, liveness });
+  return { stats, callbacks: new CallbackQueue(failStop), registry, writer, outbox, liveness, health };
 }
 
 function noStats(): HostStats {

@@ -3,8 +3,8 @@ import { describe, expect, it } from "vitest";
 import { ByteWriter, encode, type GroupId, ProtocolError } from "#proto";
 import { entryBytes, type Message } from "#raft/core";
 import { defaultLimits } from "./config.ts";
-import { readMessages, type SleepMark, writeMessage } from "./io/wire.ts";
-import { decodeBeat, encodeBeat } from "./liveness/liveness.ts";
+import { type QuiesceFlag, readMessages, writeMessage } from "./io/wire.ts";
+import { decodeHeartbeat, encodeHeartbeat } from "./liveness/liveness.ts";
 import {
   readApplied,
   readEntry,
@@ -49,9 +49,9 @@ const message = fc.record(
   { requiredKeys: ["kind", "from", "to", "term"] },
 ) as fc.Arbitrary<Message>;
 
-const sleep = fc.constantFrom("none", "ask", "differs");
+const quiesce = fc.constantFrom("none", "ask", "differs");
 
-function bodyOf(...messages: readonly (readonly [GroupId, Message, SleepMark])[]): Uint8Array {
+function bodyOf(...messages: readonly (readonly [GroupId, Message, QuiesceFlag])[]): Uint8Array {
   const body = new ByteWriter();
   for (const [group, m, mark] of messages) writeMessage(body, group, m, mark);
   return body.take();
@@ -69,9 +69,9 @@ function isTotal(decode: (bytes: Uint8Array) => unknown, input: Uint8Array): voi
 describe("raft messages", () => {
   it("round-trip", () => {
     fc.assert(
-      fc.property(fc.array(fc.tuple(id, message, sleep), { maxLength: 5 }), (list) => {
+      fc.property(fc.array(fc.tuple(id, message, quiesce), { maxLength: 5 }), (list) => {
         const body = bodyOf(...list);
-        const plain = list.map(([group, m, mark]) => ({ group, message: withoutEmpty(m), sleep: mark }));
+        const plain = list.map(([group, m, mark]) => ({ group, message: withoutEmpty(m), quiesce: mark }));
         expect(readMessages(body).map((got) => ({ ...got, message: withoutEmpty(got.message) }))).toEqual(
           plain,
         );
@@ -170,7 +170,7 @@ describe("arbitrary bytes", () => {
     readMessages,
     decodeBulk,
     decodeBlock,
-    decodeBeat,
+    decodeHeartbeat,
     readHardState,
     readApplied,
     readTruncated,
@@ -203,7 +203,7 @@ describe("arbitrary bytes", () => {
 describe("rows and heartbeats", () => {
   it("round-trip", () => {
     const beat = { wallMicros: 1_700_000_000_000_000, sinceSyncMs: 1.5, draining: true };
-    expect(decodeBeat(encodeBeat(beat))).toEqual(beat);
+    expect(decodeHeartbeat(encodeHeartbeat(beat))).toEqual(beat);
     expect(readEntry(5, new Uint8Array([1, 0, 0, 0, 0, 1, 2, 9]))).toMatchObject({
       index: 5,
       term: 258,

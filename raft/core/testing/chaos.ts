@@ -178,7 +178,7 @@ class Chaos {
       const data = [new TextEncoder().encode(`x${this.#counter++}`)];
       this.#step(this.#random.chance(0.8) ? leader : replica, { kind: "propose", data });
     } else if (draw < 80) {
-      this.#ask(replica);
+      this.#read(replica);
     } else if (draw < 86) {
       this.#step(leader, { kind: "proposeConfChange", change: this.#randomChange() });
     } else if (draw < 91) {
@@ -196,7 +196,7 @@ class Chaos {
     }
   }
 
-  #ask(replica: Replica): void {
+  #read(replica: Replica): void {
     const context = `r${this.#counter++}`;
     this.#floors.set(context, this.#committed);
     this.#step(replica, { kind: "readIndex", context, nowMs: 0 });
@@ -388,13 +388,13 @@ class Chaos {
       invariant(entry.index === replica.applied + 1, "entries are applied in order, once");
       replica.applied = entry.index;
       this.report.applied++;
-      const says = `${entry.term} ${entry.kind} ${new TextDecoder().decode(entry.data)}`;
-      const said = this.#truth.get(entry.index);
+      const value = `${entry.term} ${entry.kind} ${new TextDecoder().decode(entry.data)}`;
+      const expected = this.#truth.get(entry.index);
       invariant(
-        said === undefined || said === says,
-        `state machine safety at ${entry.index}: ${said} | ${says}`,
+        expected === undefined || expected === value,
+        `state machine safety at ${entry.index}: ${expected} | ${value}`,
       );
-      this.#truth.set(entry.index, says);
+      this.#truth.set(entry.index, value);
       if (entry.kind === "conf") replica.core.applyConfChange(decodeConfChange(entry.data));
       replica.log.apply(entry.index, replica.core.conf);
     }
@@ -453,7 +453,7 @@ class Chaos {
       const members = this.#replicas.filter(
         ({ id }) => conf.voters.includes(id) || conf.learners.includes(id),
       );
-      const done = [...this.#truth].find(([, says]) => says.endsWith(target))?.[0];
+      const done = [...this.#truth].find(([, value]) => value.endsWith(target))?.[0];
       if (done !== undefined && members.every(({ applied }) => applied >= done)) return;
     }
     const states = this.#replicas.map(({ core }) =>

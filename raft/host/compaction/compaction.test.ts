@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { defaultLimits } from "../config.ts";
 import { groupOf, live } from "../testing/fake-group.ts";
-import { compactionTarget, heldBack } from "./compaction.ts";
+import { clampTarget, compactionTarget } from "./compaction.ts";
 
 describe("compaction (R9)", () => {
   const limits = { ...defaultLimits, compactLogBytes: 100, compactCapBytes: 1000 };
@@ -25,7 +25,11 @@ describe("compaction (R9)", () => {
       shape: { ...full, bytes: 1000, snapshots: [120] },
       want: 120,
     },
-    { name: "nothing if a snapshot holds the whole log", shape: { ...full, snapshots: [90] }, want: undefined },
+    {
+      name: "nothing if a snapshot holds the whole log",
+      shape: { ...full, snapshots: [90] },
+      want: undefined,
+    },
     {
       name: "a follower ignores other replicas' progress",
       shape: { ...full, role: "follower" as const, matches: { 2: 0 } },
@@ -37,9 +41,9 @@ describe("compaction (R9)", () => {
 
   it("a manual compaction stops at live followers and outgoing snapshots", () => {
     const slow = groupOf({ ...full, matches: { 1: 310, 2: 150, 3: 310 } });
-    expect(heldBack(slow, 301, limits, all)).toBe(150);
+    expect(clampTarget(slow, 301, limits, all)).toBe(150);
     expect(
-      heldBack(
+      clampTarget(
         slow,
         301,
         limits,
@@ -47,7 +51,7 @@ describe("compaction (R9)", () => {
       ),
     ).toBe(301);
     const sending = groupOf({ ...full, role: "follower", snapshots: [120] });
-    expect(heldBack(sending, 301, limits, all)).toBe(120);
+    expect(clampTarget(sending, 301, limits, all)).toBe(120);
   });
 
   it("does not wait for a failed follower", () => {

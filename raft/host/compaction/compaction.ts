@@ -19,7 +19,7 @@ export function compactionTarget(
   if (log.bytes < limits.compactLogBytes) return undefined;
   const first = log.firstIndex();
   const applied = log.applied.index;
-  const target = heldBack(group, first + ((applied - first) >> 1), limits, liveness);
+  const target = clampTarget(group, first + ((applied - first) >> 1), limits, liveness);
   return target > first ? target : undefined;
 }
 
@@ -37,11 +37,11 @@ export function agedTarget(
 ): number | undefined {
   const old = group.logAge.oldIndex(writtenBytes, ageInLogs * limits.compactLogBytes);
   if (old < group.log.firstIndex()) return undefined;
-  return heldBack(group, Math.min(old, group.applied), limits, liveness);
+  return clampTarget(group, Math.min(old, group.applied), limits, liveness);
 }
 
 /** Lowers `target` to keep the entries that live followers and outgoing snapshots still need (R9). */
-export function heldBack(
+export function clampTarget(
   group: Group,
   target: number,
   limits: HostLimits,

@@ -15,12 +15,12 @@ function written(count: number, options: ConstructorParameters<typeof HostHarnes
 }
 
 function compact(h: HostHarness, node: NodeId): boolean {
-  let answer: boolean | undefined;
+  let result: boolean | undefined;
   h.host(node).compact(1, (compacted) => {
-    answer = compacted;
+    result = compacted;
   });
-  h.until("an answer", () => answer !== undefined);
-  return answer === true;
+  h.until("an answer", () => result !== undefined);
+  return result === true;
 }
 
 const groupOn = (h: HostHarness, node: NodeId): Group => h.host(node).view(1) as Group;
@@ -60,11 +60,11 @@ describe("a manual compaction", () => {
 
   it("fails if there is no replica, or if the host stops", () => {
     const h = written(1);
-    const answers: boolean[] = [];
-    h.host(1).compact(9, (compacted) => answers.push(compacted));
-    expect(answers).toEqual([false]);
-    h.host(1).compact(1, (compacted) => answers.push(compacted));
+    const results: boolean[] = [];
+    h.host(1).compact(9, (compacted) => results.push(compacted));
+    expect(results).toEqual([false]);
+    h.host(1).compact(1, (compacted) => results.push(compacted));
     h.host(1).stop();
-    expect(answers).toEqual([false, false]);
+    expect(results).toEqual([false, false]);
   });
 });

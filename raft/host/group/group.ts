@@ -1,6 +1,6 @@
 import type { GroupId, NodeId, ReplicaId } from "#proto";
 import type { ConfState, Core, ProgressStatus, Role } from "#raft/core";
-import type { Answers } from "../io/callbacks.ts";
+import type { CallbackQueue } from "../io/callbacks.ts";
 import { LogAge } from "../log/log-age.ts";
 import type { LogStore } from "../log/log-store.ts";
 import type { GroupView, StateMachine } from "../types.ts";
@@ -10,7 +10,7 @@ import { OutgoingSnapshots } from "./outgoing-snapshots.ts";
 import { Proposals } from "./proposals.ts";
 import { Quiescence } from "./quiescence.ts";
 import { type ReadIds, Reads } from "./reads.ts";
-import { Settling } from "./removal-barrier.ts";
+import { RemovalBarrier } from "./removal-barrier.ts";
 
 const noProgress: ReadonlyMap<ReplicaId, ProgressStatus> = new Map();
 
@@ -27,7 +27,7 @@ export class Group implements GroupView {
   readonly members: Members;
   readonly proposals: Proposals;
   readonly reads: Reads;
-  readonly settling: Settling;
+  readonly removalBarrier: RemovalBarrier;
   readonly quiescence: Quiescence;
   readonly leadership: Leadership;
   readonly outgoing: OutgoingSnapshots = new OutgoingSnapshots();
@@ -42,13 +42,13 @@ export class Group implements GroupView {
     readonly core: Core;
     readonly log: LogStore;
     readonly machine: StateMachine;
-    readonly answers: Answers;
+    readonly callbacks: CallbackQueue;
     readonly readIds: ReadIds;
     readonly readRetryMs: number;
     readonly entryBytesMax: number;
     readonly nowMs: number;
   }) {
-    const { core, log, machine, answers, nowMs } = parts;
+    const { core, log, machine, callbacks, nowMs } = parts;
     this.group = parts.group;
     this.replica = parts.replica;
     this.core = core;
@@ -57,9 +57,9 @@ export class Group implements GroupView {
     const members = new Members(core, machine);
     this.members = members;
     const { entryBytesMax, readIds: ids, readRetryMs: retryMs } = parts;
-    this.proposals = new Proposals({ core, machine, members, answers, entryBytesMax });
-    this.reads = new Reads({ core, log, members, answers, ids, retryMs });
-    this.settling = new Settling(core, answers);
+    this.proposals = new Proposals({ core, machine, members, callbacks, entryBytesMax });
+    this.reads = new Reads({ core, log, members, callbacks, ids, retryMs });
+    this.removalBarrier = new RemovalBarrier(core, callbacks);
     this.quiescence = new Quiescence(nowMs);
     this.leadership = new Leadership(nowMs);
   }
@@ -103,11 +103,11 @@ export class Group implements GroupView {
   }
 
   get quiesced(): boolean {
-    return this.quiescence.active;
+    return this.quiescence.quiesced;
   }
 
   get settled(): boolean {
-    return this.core.role !== "leader" || (!this.settling.pending && this.core.committedInTerm);
+    return this.core.role !== "leader" || (!this.removalBarrier.pending && this.core.committedInTerm);
   }
 
   get progress(): ReadonlyMap<ReplicaId, ProgressStatus> {
@@ -121,19 +121,19 @@ export class Group implements GroupView {
 
   /** Whether any proposal or read is pending. */
   get hasWork(): boolean {
-    return this.proposals.any || this.reads.any;
+    return this.proposals.pending || this.reads.pending;
   }
 
   // ---- Scheduling
 
   /** @returns false if the group was already due, and so is already in the scheduler's queue */
-  beDue(): boolean {
+  setDue(): boolean {
     const isNew = !this.#due;
     this.#due = true;
     return isNew;
   }
 
-  beTaken(): void {
+  clearDue(): void {
     this.#due = false;
   }
 
@@ -165,7 +165,7 @@ export class Group implements GroupView {
 
   /** Fails all pending proposals and reads. */
   abandon(reason: "no_replica" | "stopped"): void {
-    this.settling.end();
+    this.removalBarrier.end();
     this.proposals.abandon(reason);
     this.reads.abandon(reason);
   }

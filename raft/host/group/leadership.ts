@@ -23,16 +23,16 @@ export class Leadership {
     return this.#leaderBoot;
   }
 
-  heardLeader(boot: BootId): void {
+  noteLeaderBoot(boot: BootId): void {
     this.#leaderBoot = boot;
   }
 
-  differs({ role, term, leader }: Pick<Core, "role" | "term" | "leader">): boolean {
+  hasChanged({ role, term, leader }: Pick<Core, "role" | "term" | "leader">): boolean {
     return role !== this.#role || term !== this.#term || leader !== this.#leader;
   }
 
   /** @returns whether this replica has won an election since the previous call */
-  note({ role, term, leader }: Pick<Core, "role" | "term" | "leader">, nowMs: number): boolean {
+  update({ role, term, leader }: Pick<Core, "role" | "term" | "leader">, nowMs: number): boolean {
     const won = role === "leader" && this.#role !== "leader";
     this.#role = role;
     this.#term = term;

@@ -1,11 +1,11 @@
 import type { ConfChange, Core, Entry } from "#raft/core";
 import { invariant, pushed } from "#runtime";
-import type { Answers } from "../io/callbacks.ts";
+import type { CallbackQueue } from "../io/callbacks.ts";
 import type { ProposeOutcome, StateMachine } from "../types.ts";
 import type { Members } from "./members.ts";
 import { type EntryWaiter, type ProposeDone, Waiters } from "./waiters.ts";
 
-export type RefusalReason = Extract<ProposeOutcome, { kind: "refused" }>["reason"];
+export type RejectionReason = Extract<ProposeOutcome, { kind: "refused" }>["reason"];
 
 interface QueuedCommand {
   readonly command: Uint8Array;
@@ -24,7 +24,7 @@ export class Proposals {
   readonly #core: Core;
   readonly #machine: StateMachine;
   readonly #members: Members;
-  readonly #answers: Answers;
+  readonly #callbacks: CallbackQueue;
   readonly #entryBytesMax: number;
   #commands: QueuedCommand[] = [];
   #confChanges: QueuedConfChange[] = [];
@@ -34,18 +34,18 @@ export class Proposals {
     readonly core: Core;
     readonly machine: StateMachine;
     readonly members: Members;
-    readonly answers: Answers;
+    readonly callbacks: CallbackQueue;
     /** The commands of one turn are split into entries of at most this size. */
     readonly entryBytesMax: number;
   }) {
     this.#core = parts.core;
     this.#machine = parts.machine;
     this.#members = parts.members;
-    this.#answers = parts.answers;
+    this.#callbacks = parts.callbacks;
     this.#entryBytesMax = parts.entryBytesMax;
   }
 
-  get any(): boolean {
+  get pending(): boolean {
     return this.#commands.length > 0 || this.#confChanges.length > 0 || this.#waiters.size > 0;
   }
 
@@ -65,7 +65,7 @@ export class Proposals {
     const core = this.#core;
     if (core.role !== "leader") {
       const done = commands.map((queued) => queued.done);
-      this.refuse(done, core.leader === 0 ? "no_leader" : "not_leader");
+      this.reject(done, core.leader === 0 ? "no_leader" : "not_leader");
       return;
     }
     for (let from = 0; from < commands.length; ) {
@@ -74,7 +74,7 @@ export class Proposals {
       const done = taken.map((queued) => queued.done);
       const data = this.#machine.encodeEntry(taken.map((queued) => queued.command));
       const result = core.step({ kind: "propose", data: [data] });
-      if (result !== "ok") this.refuse(done, result === "ignored" ? "no_leader" : result);
+      if (result !== "ok") this.reject(done, result === "ignored" ? "no_leader" : result);
       else this.#waiters.add({ index: core.lastIndex, term: core.term, done });
     }
   }
@@ -90,18 +90,18 @@ export class Proposals {
   proposeConfChange({ change, done }: QueuedConfChange): void {
     const core = this.#core;
     const result = core.step({ kind: "proposeConfChange", change });
-    if (result !== "ok") this.refuse([done], result === "ignored" ? "no_leader" : result);
+    if (result !== "ok") this.reject([done], result === "ignored" ? "no_leader" : result);
     else this.#waiters.add({ index: core.lastIndex, term: core.term, done: [done] });
   }
 
-  refuse(done: readonly ProposeDone[], reason: RefusalReason): void {
+  reject(done: readonly ProposeDone[], reason: RejectionReason): void {
     const { leaderNode } = this.#members;
     const outcome: ProposeOutcome = {
       kind: "refused",
       reason,
       ...(leaderNode === undefined ? {} : { leaderNode }),
     };
-    for (const tell of done) this.#answers.add(() => tell(outcome));
+    for (const callback of done) this.#callbacks.add(() => callback(outcome));
   }
 
   /**
@@ -109,37 +109,38 @@ export class Proposals {
    * @param results - one result per command of the entry
    * @param callbacks - queues the callbacks until they may run
    */
-  applied(entry: Entry, results: readonly unknown[], answers: Pick<Answers, "add">): void {
+  applied(entry: Entry, results: readonly unknown[], callbacks: Pick<CallbackQueue, "add">): void {
     if (this.#waiters.size === 0) return;
     const { index, term } = entry;
     const { applied, dropped } = this.#waiters.settle(index, term);
-    this.#tellAll(dropped, { kind: "dropped" });
+    this.#resolveAll(dropped, { kind: "dropped" });
     if (applied === undefined) return;
     const { done } = applied;
     invariant(done.length === results.length, `entry ${index}: expected one result per command`);
-    for (const [i, tell] of done.entries()) {
-      answers.add(() => tell({ kind: "applied", result: results[i], index }));
+    for (const [i, callback] of done.entries()) {
+      callbacks.add(() => callback({ kind: "applied", result: results[i], index }));
     }
   }
 
   /** Resolves the proposals that an installed snapshot at `index` covers or rules out. */
-  jumped(index: number, term: number): void {
-    const { unknown, dropped } = this.#waiters.jump(index, term);
-    this.#tellAll(unknown, { kind: "unknown" });
-    this.#tellAll(dropped, { kind: "dropped" });
+  snapshotInstalled(index: number, term: number): void {
+    const { unknown, dropped } = this.#waiters.settleBySnapshot(index, term);
+    this.#resolveAll(unknown, { kind: "unknown" });
+    this.#resolveAll(dropped, { kind: "dropped" });
   }
 
   /** Called when the replica closes. Queued proposals are rejected; the outcome of appended ones is unknown. */
   abandon(reason: "no_replica" | "stopped"): void {
     const refused = { kind: "refused", reason } as const;
-    for (const { done } of [...this.#commands, ...this.#confChanges]) this.#answers.add(() => done(refused));
+    for (const { done } of [...this.#commands, ...this.#confChanges])
+      this.#callbacks.add(() => done(refused));
     this.#commands = [];
     this.#confChanges = [];
-    this.#tellAll(this.#waiters.takeAll(), { kind: "unknown" });
+    this.#resolveAll(this.#waiters.takeAll(), { kind: "unknown" });
   }
 
-  #tellAll(waiters: readonly EntryWaiter[], outcome: ProposeOutcome): void {
-    for (const { done } of waiters) for (const tell of done) this.#answers.add(() => tell(outcome));
+  #resolveAll(waiters: readonly EntryWaiter[], outcome: ProposeOutcome): void {
+    for (const { done } of waiters) for (const callback of done) this.#callbacks.add(() => callback(outcome));
   }
 }
 

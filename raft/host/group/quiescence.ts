@@ -1,12 +1,12 @@
 import type { NodeId } from "#proto";
 
-const nobody: ReadonlySet<NodeId> = new Set();
+const noNodes: ReadonlySet<NodeId> = new Set();
 
 /** Whether a group is quiesced (R20), and how long it has been idle. */
 export class Quiescence {
-  #active = false;
-  #without: ReadonlySet<NodeId> = nobody;
-  #differs = false;
+  #quiesced = false;
+  #wakeOn: ReadonlySet<NodeId> = noNodes;
+  #declined = false;
   #busyAtMs: number;
   #wroteAtMs = Number.NEGATIVE_INFINITY;
 
@@ -14,32 +14,32 @@ export class Quiescence {
     this.#busyAtMs = nowMs;
   }
 
-  get active(): boolean {
-    return this.#active;
+  get quiesced(): boolean {
+    return this.#quiesced;
   }
 
-  begin(without: ReadonlySet<NodeId> = nobody): void {
-    this.#active = true;
-    this.#without = without;
+  begin(wakeOn: ReadonlySet<NodeId> = noNodes): void {
+    this.#quiesced = true;
+    this.#wakeOn = wakeOn;
   }
 
   end(): void {
-    this.#active = false;
-    this.#without = nobody;
+    this.#quiesced = false;
+    this.#wakeOn = noNodes;
   }
 
   /** Whether a quiesced leader must wake when `node` returns: its replica may be lagging, or cannot campaign. */
-  isWithout(node: NodeId): boolean {
-    return this.#without.has(node);
+  wakesOn(node: NodeId): boolean {
+    return this.#wakeOn.has(node);
   }
 
   /** Records an input that is neither a heartbeat nor part of a write. */
-  busy(nowMs: number): void {
+  noteActivity(nowMs: number): void {
     this.#busyAtMs = nowMs;
   }
 
   /** Records write activity: commands arrived, or entries were sent or acknowledged. */
-  wrote(nowMs: number): void {
+  noteWrite(nowMs: number): void {
     this.#wroteAtMs = nowMs;
   }
 
@@ -53,14 +53,14 @@ export class Quiescence {
   }
 
   /** Records that this follower declined a quiesce request. Its next heartbeat response tells the leader. */
-  differ(): void {
-    this.#differs = true;
+  decline(): void {
+    this.#declined = true;
   }
 
   /** Returns and clears the flag that `decline` sets. */
-  takeDiffers(): boolean {
-    const differs = this.#differs;
-    this.#differs = false;
-    return differs;
+  takeDeclined(): boolean {
+    const declined = this.#declined;
+    this.#declined = false;
+    return declined;
   }
 }

@@ -1,6 +1,6 @@
 import type { Core, Refusal } from "#raft/core";
 import { pushed } from "#runtime";
-import type { Answers } from "../io/callbacks.ts";
+import type { CallbackQueue } from "../io/callbacks.ts";
 import type { LogStore } from "../log/log-store.ts";
 import type { ReadOutcome } from "../types.ts";
 import type { Members } from "./members.ts";
@@ -20,7 +20,7 @@ interface SentRead {
   /** Time of the first attempt. */
   readonly sentAtMs: number;
   /** Time of the latest attempt. */
-  askedAtMs: number;
+  lastAttemptMs: number;
   /** One id per attempt. A response to any of them confirms the reads. */
   readonly contexts: string[];
 }
@@ -51,7 +51,7 @@ export class Reads {
   readonly #core: Core;
   readonly #log: LogStore;
   readonly #members: Members;
-  readonly #answers: Answers;
+  readonly #callbacks: CallbackQueue;
   readonly #ids: ReadIds;
   readonly #retryMs: number;
   #queued: ReadWaiter[] = [];
@@ -64,23 +64,23 @@ export class Reads {
     readonly core: Core;
     readonly log: LogStore;
     readonly members: Members;
-    readonly answers: Answers;
+    readonly callbacks: CallbackQueue;
     readonly ids: ReadIds;
     readonly retryMs: number;
   }) {
     this.#core = parts.core;
     this.#log = parts.log;
     this.#members = parts.members;
-    this.#answers = parts.answers;
+    this.#callbacks = parts.callbacks;
     this.#ids = parts.ids;
     this.#retryMs = parts.retryMs;
   }
 
-  get any(): boolean {
-    return this.isAsking || this.#confirmed.length > 0;
+  get pending(): boolean {
+    return this.hasUnconfirmed || this.#confirmed.length > 0;
   }
 
-  get isAsking(): boolean {
+  get hasUnconfirmed(): boolean {
     return this.#queued.length > 0 || this.#sent.size > 0;
   }
 
@@ -96,7 +96,7 @@ export class Reads {
   }
 
   /** Sends one ReadIndex request for all queued reads. Lease reads skip the request while the lease is held. */
-  ask(nowMs: number): void {
+  requestIndex(nowMs: number): void {
     if (this.#queued.length === 0) return;
     let waiters = this.#queued;
     this.#queued = [];
@@ -106,19 +106,20 @@ export class Reads {
       if (leased.length > 0)
         this.#confirmed.push({ waiters: leased, sentAtMs: nowMs, index: this.#core.commit });
     }
-    if (waiters.length > 0) this.#send({ waiters, sentAtMs: nowMs, askedAtMs: nowMs, contexts: [] }, nowMs);
+    if (waiters.length > 0)
+      this.#send({ waiters, sentAtMs: nowMs, lastAttemptMs: nowMs, contexts: [] }, nowMs);
   }
 
   #send(read: SentRead, nowMs: number): void {
     const context = this.#ids.next();
     const result = this.#core.step({ kind: "readIndex", context, nowMs });
     if (result === "ok") {
-      read.askedAtMs = nowMs;
+      read.lastAttemptMs = nowMs;
       read.contexts.push(context);
       this.#sent.set(context, read);
     } else {
       this.#forget(read);
-      this.#refuse(read.waiters, result === "ignored" ? "no_leader" : result);
+      this.#reject(read.waiters, result === "ignored" ? "no_leader" : result);
     }
   }
 
@@ -126,14 +127,14 @@ export class Reads {
     for (const context of contexts) this.#sent.delete(context);
   }
 
-  #refuse(waiters: readonly ReadWaiter[], reason: Refusal): void {
+  #reject(waiters: readonly ReadWaiter[], reason: Refusal): void {
     const { leaderNode } = this.#members;
     const outcome: ReadOutcome = {
       kind: "refused",
       reason,
       ...(leaderNode === undefined ? {} : { leaderNode }),
     };
-    for (const { done } of waiters) this.#answers.add(() => done(outcome));
+    for (const { done } of waiters) this.#callbacks.add(() => done(outcome));
   }
 
   /** Records the read index for `context`. The reads then wait until that index is applied. */
@@ -153,7 +154,7 @@ export class Reads {
     this.#confirmed = this.#confirmed.filter((read) => read.index > applied);
     for (const read of due) {
       this.#confirmedMs = Math.max(this.#confirmedMs ?? 0, read.sentAtMs);
-      for (const { done } of read.waiters) this.#answers.add(() => done({ kind: "ready" }));
+      for (const { done } of read.waiters) this.#callbacks.add(() => done({ kind: "ready" }));
     }
   }
 
@@ -166,7 +167,7 @@ export class Reads {
     for (const read of new Set(this.#sent.values())) {
       read.waiters = this.#expire(read.waiters, nowMs);
       if (read.waiters.length === 0) this.#forget(read);
-      else if (nowMs - read.askedAtMs >= this.#retryMs) this.#send(read, nowMs);
+      else if (nowMs - read.lastAttemptMs >= this.#retryMs) this.#send(read, nowMs);
     }
     if (this.#confirmed.length === 0) return;
     this.#confirmed = this.#confirmed
@@ -177,7 +178,7 @@ export class Reads {
   #expire(waiters: readonly ReadWaiter[], nowMs: number): readonly ReadWaiter[] {
     const late = waiters.filter((waiter) => waiter.deadlineMs <= nowMs);
     if (late.length === 0) return waiters;
-    for (const { done } of late) this.#answers.add(() => done({ kind: "refused", reason: "timeout" }));
+    for (const { done } of late) this.#callbacks.add(() => done({ kind: "refused", reason: "timeout" }));
     return waiters.filter((waiter) => waiter.deadlineMs > nowMs);
   }
 
@@ -188,7 +189,7 @@ export class Reads {
       ...[...new Set(this.#sent.values())].flatMap((read) => read.waiters),
       ...this.#confirmed.flatMap((read) => read.waiters),
     ];
-    for (const { done } of waiters) this.#answers.add(() => done({ kind: "refused", reason }));
+    for (const { done } of waiters) this.#callbacks.add(() => done({ kind: "refused", reason }));
     this.#queued = [];
     this.#sent.clear();
     this.#confirmed = [];

@@ -1,5 +1,5 @@
 import type { ConfState, Core } from "#raft/core";
-import type { Answers } from "../io/callbacks.ts";
+import type { CallbackQueue } from "../io/callbacks.ts";
 
 /**
  * Delays the completion of a configuration change that removes voters until the change survives a power failure (R10).
@@ -10,17 +10,17 @@ import type { Answers } from "../io/callbacks.ts";
  * entry commits, a majority of the new configuration has the change durably committed. The removed replicas may then be
  * destroyed.
  */
-export class Settling {
+export class RemovalBarrier {
   readonly #core: Core;
-  readonly #answers: Answers;
+  readonly #callbacks: CallbackQueue;
   /** Index of the barrier entry; undefined if no barrier is pending. */
   #index: number | undefined;
   /** Callbacks of the callers that proposed the change. */
-  #kept: (() => void)[] = [];
+  #deferred: (() => void)[] = [];
 
-  constructor(core: Core, answers: Answers) {
+  constructor(core: Core, callbacks: CallbackQueue) {
     this.#core = core;
-    this.#answers = answers;
+    this.#callbacks = callbacks;
   }
 
   get pending(): boolean {
@@ -38,8 +38,8 @@ export class Settling {
   }
 
   /** Defers a callback until the barrier entry commits. */
-  add(answer: () => void): void {
-    this.#kept.push(answer);
+  add(callback: () => void): void {
+    this.#deferred.push(callback);
   }
 
   /** Runs once per turn, after all other proposals: an empty entry is needed only if no other entry was appended. */
@@ -56,8 +56,8 @@ export class Settling {
   /** Releases the deferred callbacks: the barrier has committed, or is now another leader's responsibility. */
   end(): void {
     this.#index = undefined;
-    const kept = this.#kept;
-    this.#kept = [];
-    for (const answer of kept) this.#answers.add(answer);
+    const deferred = this.#deferred;
+    this.#deferred = [];
+    for (const callback of deferred) this.#callbacks.add(callback);
   }
 }

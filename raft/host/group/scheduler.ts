@@ -3,9 +3,9 @@ import type { Clock } from "#runtime";
 import type { Group } from "./group.ts";
 
 /** Tracks the groups that the next turn must process, and the active groups. Only active groups are ticked (R20). */
-export class Agenda {
+export class Scheduler {
   readonly #clock: Clock;
-  readonly #awake: Set<Group> = new Set();
+  readonly #active: Set<Group> = new Set();
   #due: Group[] = [];
   /** Schedules a turn. */
   readonly schedule: () => void;
@@ -18,22 +18,22 @@ export class Agenda {
     this.scheduleWrites = scheduleWrites;
   }
 
-  get awake(): ReadonlySet<Group> {
-    return this.#awake;
+  get active(): ReadonlySet<Group> {
+    return this.#active;
   }
 
   /** Registers a newly opened replica, which starts active. */
   open(group: Group): void {
-    this.#awake.add(group);
+    this.#active.add(group);
   }
 
   close(group: Group): void {
-    this.#awake.delete(group);
+    this.#active.delete(group);
   }
 
   /** Queues the group for the next turn, which proposes its pending commands and takes its Ready. */
-  mark(group: Group): void {
-    if (group.beDue()) this.#due.push(group);
+  enqueue(group: Group): void {
+    if (group.setDue()) this.#due.push(group);
   }
 
   get anyDue(): boolean {
@@ -48,19 +48,19 @@ export class Agenda {
   }
 
   /** Wakes and queues the group, resets its idle timer and schedules a turn. */
-  work(group: Group): void {
-    group.quiescence.busy(this.#clock.nowMs());
+  enqueueWork(group: Group): void {
+    group.quiescence.noteActivity(this.#clock.nowMs());
     this.wake(group);
-    this.mark(group);
+    this.enqueue(group);
     this.schedule();
   }
 
   /** Like `enqueueWork`, for a group that has new commands. */
-  write(group: Group): void {
+  enqueueWrite(group: Group): void {
     const nowMs = this.#clock.nowMs();
-    group.quiescence.wrote(nowMs);
+    group.quiescence.noteWrite(nowMs);
     if (group.quiesced) this.#resume(group, nowMs, true);
-    this.mark(group);
+    this.enqueue(group);
     this.scheduleWrites();
   }
 
@@ -68,26 +68,26 @@ export class Agenda {
   wake(group: Group): void {
     if (!group.quiesced) return;
     const nowMs = this.#clock.nowMs();
-    group.quiescence.busy(nowMs);
+    group.quiescence.noteActivity(nowMs);
     this.#resume(group, nowMs, false);
-    this.mark(group);
+    this.enqueue(group);
   }
 
   #resume(group: Group, nowMs: number, toPropose: boolean): void {
     group.quiescence.end();
-    this.#awake.add(group);
+    this.#active.add(group);
     group.core.step({ kind: "wake", nowMs, toPropose });
   }
 
   /** @param wakeOn - on a leader, the nodes whose return wakes the group */
-  quiesce(group: Group, without?: ReadonlySet<NodeId>): void {
-    group.quiescence.begin(without);
+  quiesce(group: Group, wakeOn?: ReadonlySet<NodeId>): void {
+    group.quiescence.begin(wakeOn);
     // Keep unapplied entries cached: a follower may have learned of their commit from the quiesce request.
     group.log.release(group.applied);
-    this.#awake.delete(group);
+    this.#active.delete(group);
   }
 
   clear(): void {
-    this.#awake.clear();
+    this.#active.clear();
   }
 }

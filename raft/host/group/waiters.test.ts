@@ -31,7 +31,7 @@ describe("waiters", () => {
     const waiters = new Waiters();
     for (const index of [20, 21, 22, 23]) waiters.add(waiter(index, 5));
     waiters.add(waiter(24, 6));
-    const { unknown, dropped } = waiters.jump(21, 6);
+    const { unknown, dropped } = waiters.settleBySnapshot(21, 6);
     expect(unknown.map(at)).toEqual(["20@5", "21@5"]);
     expect(dropped.map(at)).toEqual(["22@5", "23@5"]);
     expect(waiters.takeAll().map(at)).toEqual(["24@6"]);
@@ -47,10 +47,10 @@ describe("waiters", () => {
         const waiters = new Waiters();
         const all = [...new Map(list.map(([i, t]) => [`${i}@${t}`, waiter(i, t)])).values()];
         for (const one of all) waiters.add(one);
-        const told = new Map<string, string>();
-        const tell = (one: EntryWaiter, what: string): void => {
-          expect(told.has(at(one))).toBe(false);
-          told.set(at(one), what);
+        const outcomes = new Map<string, string>();
+        const resolve = (one: EntryWaiter, what: string): void => {
+          expect(outcomes.has(at(one))).toBe(false);
+          outcomes.set(at(one), what);
         };
         let term = 1;
         const log: number[] = [];
@@ -58,12 +58,12 @@ describe("waiters", () => {
           term += rise;
           log.push(term);
           const { applied, dropped } = waiters.settle(i + 1, term);
-          if (applied !== undefined) tell(applied, "applied");
-          for (const one of dropped) tell(one, "dropped");
-          for (const one of all) if (one.term < term) expect(told.has(at(one))).toBe(true);
+          if (applied !== undefined) resolve(applied, "applied");
+          for (const one of dropped) resolve(one, "dropped");
+          for (const one of all) if (one.term < term) expect(outcomes.has(at(one))).toBe(true);
         }
         for (const one of all) {
-          expect(told.get(at(one))).toBe(log[one.index - 1] === one.term ? "applied" : "dropped");
+          expect(outcomes.get(at(one))).toBe(log[one.index - 1] === one.term ? "applied" : "dropped");
         }
       }),
     );

@@ -58,7 +58,10 @@ export class Waiters {
   }
 
   /** Called after a snapshot at `index` is installed. The outcome of the entries that it covers is unknown. */
-  jump(index: number, term: number): { readonly unknown: EntryWaiter[]; readonly dropped: EntryWaiter[] } {
+  settleBySnapshot(
+    index: number,
+    term: number,
+  ): { readonly unknown: EntryWaiter[]; readonly dropped: EntryWaiter[] } {
     return { unknown: this.#take((waiter) => waiter.index <= index), dropped: this.#takeOlderThan(term) };
   }
 

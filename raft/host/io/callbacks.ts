@@ -4,7 +4,7 @@ import type { FailStop } from "./fail-stop.ts";
  * Defers callbacks to the end of the turn. A callback may make another request, remove the replica or stop the host, so
  * none may run while a group is being processed.
  */
-export class Answers {
+export class CallbackQueue {
   readonly #failStop: FailStop;
   #due: (() => void)[] = [];
 
@@ -12,8 +12,8 @@ export class Answers {
     this.#failStop = failStop;
   }
 
-  add(answer: () => void): void {
-    this.#due.push(answer);
+  add(callback: () => void): void {
+    this.#due.push(callback);
   }
 
   /** Runs the queued callbacks, including those that are queued meanwhile. */
@@ -21,9 +21,9 @@ export class Answers {
     while (this.#due.length > 0 && !this.#failStop.silent) {
       const due = this.#due;
       this.#due = [];
-      for (const answer of due) {
+      for (const callback of due) {
         if (this.#failStop.silent) return;
-        answer();
+        callback();
       }
     }
   }

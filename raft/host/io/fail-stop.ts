@@ -7,7 +7,7 @@ import type { Logger } from "#runtime";
 export class FailStop {
   readonly #logger: Logger;
   readonly #onFatal: (error: Error) => void;
-  readonly #atEnd: () => void;
+  readonly #onStop: () => void;
   #stopped = false;
   #silent = false;
 
@@ -15,10 +15,10 @@ export class FailStop {
    * @param onFatal - called once with the fatal error
    * @param onStop - called first whenever the host stops, for any reason
    */
-  constructor(logger: Logger, onFatal: (error: Error) => void, atEnd: () => void) {
+  constructor(logger: Logger, onFatal: (error: Error) => void, onStop: () => void) {
     this.#logger = logger;
     this.#onFatal = onFatal;
-    this.#atEnd = atEnd;
+    this.#onStop = onStop;
   }
 
   get stopped(): boolean {
@@ -43,14 +43,14 @@ export class FailStop {
   /** Stops the host after a fatal error, such as a failed write or an unreadable log. */
   fail(error: Error): void {
     if (this.#stopped) return;
-    this.end("silent");
+    this.stop("silent");
     this.#logger.error({ err: error }, "fatal error; stopping the node");
     this.#onFatal(error);
   }
 
-  end(how: "silent" | "answering"): void {
+  stop(how: "silent" | "graceful"): void {
     this.#stopped = true;
     this.#silent = how === "silent";
-    this.#atEnd();
+    this.#onStop();
   }
 }

@@ -1,7 +1,7 @@
 import { type Address, addressOf, ByteWriter, type GroupId, type NodeId } from "#proto";
 import type { Message } from "#raft/core";
 import type { Priority, Transport } from "#transport";
-import { messagesMax, type SleepMark, writeMessage } from "./wire.ts";
+import { messagesMax, type QuiesceFlag, writeMessage } from "./wire.ts";
 
 /** The message body being built for one node and priority. */
 interface Lane {
@@ -30,13 +30,13 @@ export class Outbox {
     this.#onDropped = onDropped;
   }
 
-  add(node: NodeId, group: GroupId, message: Message, sleep: SleepMark = "none"): void {
+  add(node: NodeId, group: GroupId, message: Message, quiesce: QuiesceFlag = "none"): void {
     const isAppend = message.entries !== undefined && message.entries.length > 0;
     const lane = this.#lanesTo(node)[isAppend ? "normal" : "urgent"];
     // Check before adding: one more large message could make the body too large for the transport.
     const isFull = isAppend && lane.messages > 0 && lane.body.length + bytesOf(message) > bodyBytesMax;
     if (isFull || lane.messages === messagesMax) this.#send(lane);
-    writeMessage(lane.body, group, message, sleep);
+    writeMessage(lane.body, group, message, quiesce);
     lane.messages += 1;
     if (isAppend) lane.appends.push({ group, message });
   }

@@ -43,7 +43,7 @@ function around({ family, start, end }: Range, hole: Range): Range[] {
   return parts;
 }
 
-export function holdsRow(ranges: readonly Range[], family: Range["family"], row: Uint8Array): boolean {
+export function containsRow(ranges: readonly Range[], family: Range["family"], row: Uint8Array): boolean {
   return ranges.some((r) => r.family === family && compareBytes(r.start, row) <= 0 && isBefore(row, r.end));
 }
 
@@ -53,7 +53,7 @@ export function rowRange(family: Range["family"], row: Uint8Array): Range {
 }
 
 /** Rows that belong to the node and its host, not to a state machine. No snapshot may delete or write them (R40). */
-export const ownRows: readonly Range[] = [
+export const hostRows: readonly Range[] = [
   { family: "raft", start: noBytes },
   { family: "meta", start: noBytes, end: Uint8Array.of(metaTags.shardState) },
 ];

@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from "vitest";
 import { VirtualClock } from "#runtime";
 import type { Engine } from "#storage";
-import { markRow } from "../snapshots/rows.ts";
+import { installMarkerRow } from "../snapshots/rows.ts";
 import { HostHarness } from "../testing/harness.ts";
 import { inSlices } from "./slices.ts";
 
@@ -63,8 +63,8 @@ describe("a deletion slice never rescans the rows of earlier slices (R13)", () =
     h.boot(follower);
     const engine = h.engines.get(follower) as Engine;
     expectScansToAdvance(engine, () => {
-      h.until("the install marker", () => engine.get("meta", markRow(1)) !== undefined);
-      h.until("installed", () => engine.get("meta", markRow(1)) === undefined);
+      h.until("the install marker", () => engine.get("meta", installMarkerRow(1)) !== undefined);
+      h.until("installed", () => engine.get("meta", installMarkerRow(1)) === undefined);
     });
   });
 });

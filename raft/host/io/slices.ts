@@ -4,8 +4,8 @@ import type { Batch, Engine, Range } from "#storage";
 import type { FailStop } from "./fail-stop.ts";
 
 /** Pause after a slice, as a multiple of its duration. Background work thus uses at most a quarter of the thread. */
-const restsPerWork = 3;
-const leastRestMs = 1;
+const pauseFactor = 3;
+const pauseMsMin = 1;
 /** Maximum bytes read by one deletion slice. */
 const sliceBytes = 1024 * 1024;
 
@@ -18,8 +18,8 @@ export function inSlices(clock: Clock, failStop: Pick<FailStop, "guarded">, slic
   const startMs = clock.nowMs();
   if (!slice()) return;
   const tookMs = clock.nowMs() - startMs;
-  const restMs = Math.max(leastRestMs, tookMs * restsPerWork);
-  clock.after(restMs, () => failStop.guarded(() => inSlices(clock, failStop, slice)));
+  const pauseMs = Math.max(pauseMsMin, tookMs * pauseFactor);
+  clock.after(pauseMs, () => failStop.guarded(() => inSlices(clock, failStop, slice)));
 }
 
 /**

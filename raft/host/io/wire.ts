@@ -6,17 +6,17 @@ import { termMax } from "../log/rows.ts";
  * The quiesce protocol, carried on the core's messages (R20). `ask`, on a heartbeat, requests that the follower quiesce
  * at this commit index. `differs`, on the response, means that the follower's state differs and it stays active.
  */
-export type SleepMark = "none" | "ask" | "differs";
+export type QuiesceFlag = "none" | "ask" | "differs";
 
 /** A Raft message with its group. */
 export interface GroupMessage {
   readonly group: GroupId;
   readonly message: Message;
-  readonly sleep: SleepMark;
+  readonly quiesce: QuiesceFlag;
 }
 
 /** Whether the message is an append or its response. */
-export function isOfWrite({ kind }: Message): boolean {
+export function isWriteMessage({ kind }: Message): boolean {
   return kind === "append" || kind === "appendResponse";
 }
 
@@ -80,9 +80,9 @@ const idMax = 2 ** 32 - 1;
  * `u8 kind | u16 flags | u64 group, from, to, term | optional numbers, u64 each | u8 length, context | entries`,
  * with the entries as `u32 count | u64 first index | each u8 kind, u64 term, u32 length, data`.
  */
-export function writeMessage(target: ByteWriter, group: GroupId, m: Message, sleep: SleepMark): void {
+export function writeMessage(target: ByteWriter, group: GroupId, m: Message, quiesce: QuiesceFlag): void {
   target.u8(codeOfKind.get(m.kind) ?? kinds.length);
-  target.u16(flagsOf(m) | (sleep === "none" ? 0 : has[sleep]));
+  target.u16(flagsOf(m) | (quiesce === "none" ? 0 : has[quiesce]));
   target.u64(group);
   target.u64(m.from);
   target.u64(m.to);
@@ -167,7 +167,7 @@ function readMessage(reader: ByteReader): GroupMessage {
     reject: (flags & has.reject) === 0 ? undefined : true,
     transfer: (flags & has.transfer) === 0 ? undefined : true,
   };
-  return { group, message, sleep: sleepOf(flags) };
+  return { group, message, quiesce: quiesceFlagOf(flags) };
 }
 
 function readContext(reader: ByteReader): string {
@@ -190,7 +190,7 @@ function readEntries(reader: ByteReader): Entry[] {
   return entries;
 }
 
-function sleepOf(flags: number): SleepMark {
+function quiesceFlagOf(flags: number): QuiesceFlag {
   if ((flags & has.ask) !== 0) return "ask";
   return (flags & has.differs) !== 0 ? "differs" : "none";
 }

@@ -12,7 +12,7 @@ export class Writer {
   readonly #failStop: FailStop;
   readonly #stats: Pick<HostStats, "syncedTurns">;
   /** Start times of the turns' in-flight writes, oldest first, in monotonic ms. */
-  readonly #underWay: number[] = [];
+  readonly #inFlight: number[] = [];
   #lastSyncMs: number;
   /** Total duration and count of the syncs since the last `takeSyncMs`. */
   #syncsMs = 0;
@@ -51,33 +51,33 @@ export class Writer {
    * runs immediately if the batch is empty and no write is in flight.
    */
   writeTurn(batch: Batch, sync: boolean, then: () => void): void {
-    if (batch.size === 0 && this.#underWay.length === 0) return then();
+    if (batch.size === 0 && this.#inFlight.length === 0) return then();
     this.#writtenBytes += batch.bytes;
-    this.#underWay.push(this.#clock.nowMs());
+    this.#inFlight.push(this.#clock.nowMs());
     this.#engine.write(batch, { sync }, (error) => {
       if (this.#failStop.stopped) return;
-      const beganMs = this.#underWay.shift() ?? 0;
+      const startMs = this.#inFlight.shift() ?? 0;
       if (error !== undefined) return this.#failStop.fail(error);
       if (sync) {
-        this.#synced(beganMs);
+        this.#synced(startMs);
         this.#stats.syncedTurns += 1;
       }
       this.#failStop.guarded(then);
     });
   }
 
-  #synced(beganMs: number): void {
+  #synced(startMs: number): void {
     this.#lastSyncMs = this.#clock.nowMs();
-    this.#syncsMs += this.#lastSyncMs - beganMs;
+    this.#syncsMs += this.#lastSyncMs - startMs;
     this.#syncs += 1;
   }
 
   /** Syncs an empty batch to measure sync latency. */
-  trySync(): void {
-    const beganMs = this.#clock.nowMs();
+  probeSync(): void {
+    const startMs = this.#clock.nowMs();
     this.#engine.write(this.#engine.batch(), { sync: true }, (error) => {
       if (this.#failStop.stopped) return;
-      if (error === undefined) this.#synced(beganMs);
+      if (error === undefined) this.#synced(startMs);
       else this.#failStop.fail(error);
     });
   }
@@ -87,7 +87,7 @@ export class Writer {
    */
   takeSyncMs(): number | undefined {
     const meanMs = this.#syncs === 0 ? 0 : this.#syncsMs / this.#syncs;
-    const oldestMs = this.#clock.nowMs() - (this.#underWay[0] ?? this.#clock.nowMs());
+    const oldestMs = this.#clock.nowMs() - (this.#inFlight[0] ?? this.#clock.nowMs());
     const isKnown = this.#syncs > 0 || oldestMs > 0;
     this.#syncs = 0;
     this.#syncsMs = 0;
@@ -96,7 +96,7 @@ export class Writer {
 
   /** Whether a write has stalled. The node then stops sending heartbeats, so that other nodes take over (R8). */
   get isSlow(): boolean {
-    const sinceMs = this.#underWay[0];
+    const sinceMs = this.#inFlight[0];
     return sinceMs !== undefined && this.#clock.nowMs() - sinceMs > this.#timing.slowWriteMs;
   }
 

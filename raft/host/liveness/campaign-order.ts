@@ -16,13 +16,13 @@ export function campaignRank(
     if (replica === lost) return false;
     return replica === group.replica || liveness.isLive(group.members.nodeOf(replica));
   });
-  const order = candidates.sort((a, b) => draw(group.group, a) - draw(group.group, b) || a - b);
+  const order = candidates.sort((a, b) => hashOf(group.group, a) - hashOf(group.group, b) || a - b);
   const rank = order.indexOf(group.replica);
   return rank < 0 ? undefined : rank;
 }
 
 /** Any deterministic hash will do, provided that it orders replicas differently in different groups. */
-function draw(group: number, replica: number): number {
+function hashOf(group: number, replica: number): number {
   let hash = Math.imul(group, 0x9e3779b1) ^ Math.imul(replica, 0x85ebca6b);
   hash = Math.imul(hash ^ (hash >>> 15), 0xc2b2ae35);
   return (hash ^ (hash >>> 13)) >>> 0;

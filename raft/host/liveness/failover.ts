@@ -4,10 +4,10 @@ import type { Clock, Logger } from "#runtime";
 import type { HostLimits } from "../config.ts";
 import type { Group } from "../group/group.ts";
 import type { Registry } from "../group/registry.ts";
-import type { Agenda } from "../group/scheduler.ts";
+import type { Scheduler } from "../group/scheduler.ts";
 import { campaignRank } from "./campaign-order.ts";
 import type { Health } from "./health.ts";
-import { type Liveness, reluctanceOf } from "./liveness.ts";
+import { type Liveness, leaderPenaltyOf } from "./liveness.ts";
 
 interface Campaign {
   readonly group: Group;
@@ -29,7 +29,7 @@ const ticksPerRank = 3;
  */
 export class Failover {
   readonly #registry: Registry;
-  readonly #agenda: Agenda;
+  readonly #scheduler: Scheduler;
   readonly #liveness: Liveness;
   readonly #health: Health;
   readonly #clock: Clock;
@@ -40,7 +40,7 @@ export class Failover {
 
   constructor(parts: {
     readonly registry: Registry;
-    readonly agenda: Agenda;
+    readonly scheduler: Scheduler;
     readonly liveness: Liveness;
     readonly health: Health;
     readonly clock: Clock;
@@ -48,7 +48,7 @@ export class Failover {
     readonly limits: HostLimits;
   }) {
     this.#registry = parts.registry;
-    this.#agenda = parts.agenda;
+    this.#scheduler = parts.scheduler;
     this.#liveness = parts.liveness;
     this.#health = parts.health;
     this.#clock = parts.clock;
@@ -61,8 +61,8 @@ export class Failover {
   }
 
   /** This node's leader penalty. It campaigns only if no live voter has a lower one (R35, R39). */
-  get reluctance(): number {
-    return reluctanceOf({ draining: this.#draining, ailment: this.#health.ailment });
+  get leaderPenalty(): number {
+    return leaderPenaltyOf({ draining: this.#draining, ailment: this.#health.ailment });
   }
 
   drain(on: boolean): void {
@@ -70,8 +70,8 @@ export class Failover {
   }
 
   /** Checks peer liveness. Must run after the sockets have been polled (R15). */
-  judge(): void {
-    const { lost, back } = this.#liveness.judge();
+  checkPeers(): void {
+    const { lost, back } = this.#liveness.check();
     for (const node of lost) this.#nodeLost(node, "silent");
     for (const node of back) this.#nodeBack(node);
   }
@@ -88,16 +88,16 @@ export class Failover {
       // If the node is only silent, an active group relies on its own election timeout.
       if (why === "absent" || group.quiesced) this.#forgetAndCampaign(group);
     }
-    this.#giveUpTransfersTo(node);
-    this.#wakeCutOff();
-    this.#agenda.schedule();
+    this.#abortTransfersTo(node);
+    this.#wakePartitionedLeaders();
+    this.#scheduler.schedule();
   }
 
   /**
    * A leader rejects proposals during a transfer, so abort transfers to a failed node instead of awaiting the timeout.
    */
-  #giveUpTransfersTo(node: NodeId): void {
-    for (const group of this.#agenda.awake) {
+  #abortTransfersTo(node: NodeId): void {
+    for (const group of this.#scheduler.active) {
       const target = group.core.transferTarget;
       if (group.core.role !== "leader" || target === 0 || group.members.nodeOf(target) !== node) continue;
       group.core.step({ kind: "transferLeader", to: group.replica, nowMs: this.#clock.nowMs() });
@@ -105,12 +105,12 @@ export class Failover {
   }
 
   /** Wakes quiesced leaders that have no live quorum, so that check-quorum makes them step down. */
-  #wakeCutOff(): void {
+  #wakePartitionedLeaders(): void {
     for (const group of this.#registry.all()) {
       if (!group.quiesced || group.core.role !== "leader") continue;
       const { voters, outgoing } = group.conf;
       const isLive = (replica: number): boolean => this.#liveness.isLive(group.members.nodeOf(replica));
-      if (!isQuorum(voters, outgoing, isLive)) this.#agenda.wake(group);
+      if (!isQuorum(voters, outgoing, isLive)) this.#scheduler.wake(group);
     }
   }
 
@@ -130,9 +130,9 @@ export class Failover {
 
   #wakeForReturn(node: NodeId): void {
     for (const group of this.#registry.all()) {
-      if (group.quiescence.isWithout(node)) this.#agenda.wake(group);
+      if (group.quiescence.wakesOn(node)) this.#scheduler.wake(group);
     }
-    this.#agenda.schedule();
+    this.#scheduler.schedule();
   }
 
   #followersOf(node: NodeId): Group[] {
@@ -144,27 +144,27 @@ export class Failover {
   #forgetAndCampaign(group: Group): void {
     const rank = campaignRank(group, group.core.leader, this.#liveness);
     group.core.step({ kind: "forgetLeader" });
-    this.#agenda.mark(group);
+    this.#scheduler.enqueue(group);
     // The group wakes when its campaign is due, or on an earlier voter's request. Thousands of groups woken at once
     // would all campaign on their own timers, unordered and within one election timeout (R20).
     if (rank !== undefined && !this.yields(group)) this.campaignLater(group, rank * ticksPerRank);
-    else this.#agenda.wake(group);
+    else this.#scheduler.wake(group);
   }
 
   /** Whether another live voter has a lower leader penalty than this node (R35, R39). */
   yields(group: Group): boolean {
-    const { reluctance } = this;
-    if (reluctance === 0 || group.core.role === "leader") return false;
+    const { leaderPenalty } = this;
+    if (leaderPenalty === 0 || group.core.role === "leader") return false;
     return group.conf.voters.some((replica) => {
       const node = group.members.nodeOf(replica);
       if (replica === group.replica || node === undefined || !this.#liveness.isLive(node)) return false;
-      return this.#liveness.reluctance(node) < reluctance;
+      return this.#liveness.leaderPenalty(node) < leaderPenalty;
     });
   }
 
   campaignLater(group: Group, ticks: number): void {
     this.#campaigns.push({ group, term: group.core.term, ticksLeft: ticks, triesLeft: campaignTries });
-    this.#agenda.schedule();
+    this.#scheduler.schedule();
   }
 
   get campaignsDue(): boolean {
@@ -179,21 +179,21 @@ export class Failover {
   runCampaigns(): void {
     const waiting = this.#campaigns;
     this.#campaigns = [];
-    let begun = 0;
+    let started = 0;
     for (const campaign of waiting) {
       const { group, term } = campaign;
       if (group.closed || group.core.term !== term || group.core.leader !== 0) continue;
-      if (campaign.ticksLeft > 0 || begun >= this.#limits.campaignsPerTick || group.installing) {
+      if (campaign.ticksLeft > 0 || started >= this.#limits.campaignsPerTick || group.installing) {
         this.#campaigns.push({ ...campaign, ticksLeft: Math.max(1, campaign.ticksLeft) });
         continue;
       }
-      begun += 1;
-      this.#agenda.wake(group);
+      started += 1;
+      this.#scheduler.wake(group);
       const result = group.core.step({ kind: "campaign", nowMs: this.#clock.nowMs() });
       if (result === "ignored" && campaign.triesLeft > 0) {
         this.#campaigns.push({ ...campaign, ticksLeft: 1, triesLeft: campaign.triesLeft - 1 });
       }
-      this.#agenda.mark(group);
+      this.#scheduler.enqueue(group);
     }
   }
 }

@@ -31,23 +31,23 @@ const leaveFree = (h: HostHarness, node: NodeId, bytes: number): void => {
 describe("a node with slow syncs (R39)", () => {
   it("transfers its leaderships and gets none until it recovers", () => {
     const h = started();
-    const sick = leaderOf(h);
-    for (const node of three) setSyncMs(h, node, node === sick ? 500 : 2);
+    const unhealthy = leaderOf(h);
+    for (const node of three) setSyncMs(h, node, node === unhealthy ? 500 : 2);
     busy(h, 6_000);
-    expect(h.host(sick).ailment).toBe("slow_disk");
+    expect(h.host(unhealthy).ailment).toBe("slow_disk");
     const next = leaderOf(h);
-    expect(next).not.toBe(sick);
-    h.host(next).transferLeader(1, sick);
+    expect(next).not.toBe(unhealthy);
+    h.host(next).transferLeader(1, unhealthy);
     busy(h, 3_000);
     expect(leaderOf(h)).toBe(next);
     // The node tracks its disk's condition even without writes.
     h.run(70_000);
-    expect(h.host(sick).ailment).toBe("slow_disk");
-    setSyncMs(h, sick, 2);
+    expect(h.host(unhealthy).ailment).toBe("slow_disk");
+    setSyncMs(h, unhealthy, 2);
     h.run(35_000);
-    expect(h.host(sick).ailment).toBeUndefined();
-    h.host(next).transferLeader(1, sick);
-    h.until("it leads again", () => leaderOf(h) === sick);
+    expect(h.host(unhealthy).ailment).toBeUndefined();
+    h.host(next).transferLeader(1, unhealthy);
+    h.until("it leads again", () => leaderOf(h) === unhealthy);
   });
 
   it("keeps leading if all nodes are equally slow", () => {
@@ -60,21 +60,21 @@ describe("a node with slow syncs (R39)", () => {
 
   it("keeps leading if no other node can", () => {
     const h = started();
-    const sick = leaderOf(h);
-    setSyncMs(h, sick, 300);
-    for (const node of three) if (node !== sick) leaveFree(h, node, 2 ** 30);
+    const unhealthy = leaderOf(h);
+    setSyncMs(h, unhealthy, 300);
+    for (const node of three) if (node !== unhealthy) leaveFree(h, node, 2 ** 30);
     busy(h, 6_000);
-    expect([leaderOf(h), h.host(sick).ailment]).toEqual([sick, "slow_disk"]);
+    expect([leaderOf(h), h.host(unhealthy).ailment]).toEqual([unhealthy, "slow_disk"]);
   });
 });
 
 describe("a node whose disk fills (R36, R39)", () => {
   it("transfers its leaderships at once", () => {
     const h = started();
-    const sick = leaderOf(h);
-    leaveFree(h, sick, 2 ** 30);
-    h.until("another leads", () => leaderOf(h) !== sick, 1_000);
-    expect(h.host(sick).ailment).toBe("low_space");
+    const unhealthy = leaderOf(h);
+    leaveFree(h, unhealthy, 2 ** 30);
+    h.until("another leads", () => leaderOf(h) !== unhealthy, 1_000);
+    expect(h.host(unhealthy).ailment).toBe("low_space");
     expect(h.put(1, "there")).toBe("applied");
   });
 

@@ -21,7 +21,7 @@ export class Health {
   readonly #syncs: SlowSyncs;
   readonly #spaceEveryMs: number;
   readonly #syncsEveryMs: number;
-  #room: Room = "enough";
+  #space: Room = "enough";
   #syncMs: number | undefined;
   #spaceAtMs = Number.NEGATIVE_INFINITY;
   #syncsAtMs: number;
@@ -47,8 +47,8 @@ export class Health {
   }
 
   get ailment(): Ailment | undefined {
-    if (this.#room === "none") return "no_space";
-    if (this.#room === "low") return "low_space";
+    if (this.#space === "none") return "no_space";
+    if (this.#space === "low") return "low_space";
     return this.#syncs.slow ? "slow_disk" : undefined;
   }
 
@@ -58,16 +58,16 @@ export class Health {
   }
 
   /** Runs on every tick. @returns whether `ailment` changed */
-  look(): boolean {
+  check(): boolean {
     const before = this.ailment;
     const nowMs = this.#clock.nowMs();
     if (nowMs - this.#spaceAtMs >= this.#spaceEveryMs) {
       this.#spaceAtMs = nowMs;
-      this.#room = roomOf(this.#engine.diskSpace(), this.#room);
+      this.#space = roomOf(this.#engine.diskSpace(), this.#space);
     }
     if (nowMs - this.#syncsAtMs >= this.#syncsEveryMs) {
       this.#syncsAtMs = nowMs;
-      this.#lookAtSyncs();
+      this.#checkSyncs();
     }
     const { ailment } = this;
     if (ailment === before) return false;
@@ -78,13 +78,13 @@ export class Health {
     return true;
   }
 
-  #lookAtSyncs(): void {
+  #checkSyncs(): void {
     const syncMs = this.#writer.takeSyncMs();
     if (syncMs !== undefined) {
       this.#syncMs = syncMs;
-      this.#syncs.look(syncMs, this.#liveness.syncsMs());
+      this.#syncs.sample(syncMs, this.#liveness.syncsMs());
     }
     // An idle node does not sync, so it needs a probe to detect that the disk has recovered.
-    if (this.#syncs.slow) this.#writer.trySync();
+    if (this.#syncs.slow) this.#writer.probeSync();
   }
 }

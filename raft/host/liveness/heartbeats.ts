@@ -5,7 +5,7 @@ import type { FailStop } from "../io/fail-stop.ts";
 import type { Writer } from "../io/writer.ts";
 import type { Failover } from "./failover.ts";
 import type { Health } from "./health.ts";
-import { encodeBeat, type Liveness } from "./liveness.ts";
+import { encodeHeartbeat, type Liveness } from "./liveness.ts";
 
 /** Sends this node's heartbeats to every node that shares a group with it. */
 export class Heartbeats {
@@ -56,15 +56,15 @@ export class Heartbeats {
       // space (ADR 12).
       if (!group.initialised && group.leaderNode !== undefined) peers.add(group.leaderNode);
     }
-    this.#liveness.setPeers(peers, () => this.#beat());
+    this.#liveness.setPeers(peers, () => this.#payload());
   }
 
   /** A node with a stalled disk sends no heartbeat, so that other nodes take over (R8). */
-  #beat(): Uint8Array | undefined {
+  #payload(): Uint8Array | undefined {
     if (this.#failStop.stopped || this.#writer.isSlow) return undefined;
     const { sinceSyncMs } = this.#writer;
     const { draining } = this.#failover;
     const { ailment, syncMs } = this.#health;
-    return encodeBeat({ wallMicros: this.#clock.wallMicros(), sinceSyncMs, draining, ailment, syncMs });
+    return encodeHeartbeat({ wallMicros: this.#clock.wallMicros(), sinceSyncMs, draining, ailment, syncMs });
   }
 }

@@ -4,7 +4,7 @@ import type { Transport } from "#transport";
 import type { HostTiming } from "../config.ts";
 
 /** The payload of a node heartbeat. */
-export interface Beat {
+export interface Heartbeat {
   readonly wallMicros: number;
   /** Time since its last completed sync, ms (R8). */
   readonly sinceSyncMs: number;
@@ -16,24 +16,24 @@ export interface Beat {
 }
 
 /** The penalty of a draining node (R35), which is higher than that of any disk condition. */
-export const mostReluctant: number = ailments.length + 1;
+export const maxLeaderPenalty: number = ailments.length + 1;
 
 /**
  * How unsuitable a node is as a leader: 0 if healthy, higher with a slow disk, higher still with a full one (R39), and
  * highest while draining. Leaderships move to nodes with a lower penalty.
  */
-export function reluctanceOf({ draining, ailment }: Pick<Beat, "draining" | "ailment">): number {
-  if (draining) return mostReluctant;
+export function leaderPenaltyOf({ draining, ailment }: Pick<Heartbeat, "draining" | "ailment">): number {
+  if (draining) return maxLeaderPenalty;
   return ailment === undefined ? 0 : ailments.indexOf(ailment) + 1;
 }
 
-export function encodeBeat(beat: Beat): Uint8Array {
-  const { wallMicros, sinceSyncMs, draining, ailment = null, syncMs = null } = beat;
+export function encodeHeartbeat(heartbeat: Heartbeat): Uint8Array {
+  const { wallMicros, sinceSyncMs, draining, ailment = null, syncMs = null } = heartbeat;
   return encode([wallMicros, sinceSyncMs, draining, ailment, syncMs]);
 }
 
 /** @throws ProtocolError */
-export function decodeBeat(body: Uint8Array): Beat {
+export function decodeHeartbeat(body: Uint8Array): Heartbeat {
   const f = FieldReader.of(body, "heartbeat");
   return {
     wallMicros: f.integer(),
@@ -56,7 +56,7 @@ export class Liveness {
   /** The monotonic time in ms since which each peer has been suspected. */
   readonly #suspected: Map<NodeId, number> = new Map();
   readonly #knownSinceMs: Map<NodeId, number> = new Map();
-  readonly #beats: Map<NodeId, Beat & { readonly atMs: number }> = new Map();
+  readonly #heartbeats: Map<NodeId, Heartbeat & { readonly atMs: number }> = new Map();
 
   readonly #withoutSpace: Set<NodeId> = new Set();
 
@@ -77,29 +77,29 @@ export class Liveness {
       if (peers.has(node)) continue;
       this.#knownSinceMs.delete(node);
       this.#suspected.delete(node);
-      this.#beats.delete(node);
+      this.#heartbeats.delete(node);
       this.#withoutSpace.delete(node);
     }
     this.#transport.heartbeat([...peers].map(addressOf), body);
   }
 
   /** A peer's latest heartbeat, with the local time of arrival. */
-  beat(node: NodeId): (Beat & { readonly atMs: number }) | undefined {
-    return this.#beats.get(node);
+  heartbeat(node: NodeId): (Heartbeat & { readonly atMs: number }) | undefined {
+    return this.#heartbeats.get(node);
   }
 
   /** Ignores nodes that are not peers: their heartbeats would not be refreshed and would go stale. */
-  onBeat(node: NodeId, beat: Beat): void {
+  onHeartbeat(node: NodeId, heartbeat: Heartbeat): void {
     if (!this.#peers.has(node)) return;
-    this.#beats.set(node, { ...beat, atMs: this.#clock.nowMs() });
-    if (beat.ailment === "no_space") this.#withoutSpace.add(node);
+    this.#heartbeats.set(node, { ...heartbeat, atMs: this.#clock.nowMs() });
+    if (heartbeat.ailment === "no_space") this.#withoutSpace.add(node);
     else this.#withoutSpace.delete(node);
   }
 
   /** The penalty from the node's latest heartbeat, or 0 if none has arrived. */
-  reluctance(node: NodeId): number {
-    const beat = this.#beats.get(node);
-    return beat === undefined ? 0 : reluctanceOf(beat);
+  leaderPenalty(node: NodeId): number {
+    const heartbeat = this.#heartbeats.get(node);
+    return heartbeat === undefined ? 0 : leaderPenaltyOf(heartbeat);
   }
 
   /** Whether the disk of any peer is full. */
@@ -110,7 +110,7 @@ export class Liveness {
   /** The sync latencies that live peers have reported, in ms. */
   syncsMs(): readonly number[] {
     const known: number[] = [];
-    for (const [node, { syncMs }] of this.#beats) {
+    for (const [node, { syncMs }] of this.#heartbeats) {
       if (syncMs !== undefined && !this.#suspected.has(node)) known.push(syncMs);
     }
     return known;
@@ -130,8 +130,8 @@ export class Liveness {
   }
 
   /** Counts only heartbeats, not other packets, because a node with a stalled disk withholds only heartbeats (R8). */
-  lastHeardMs(node: NodeId): number | undefined {
-    return this.#beats.get(node)?.atMs;
+  lastHeartbeatMs(node: NodeId): number | undefined {
+    return this.#heartbeats.get(node)?.atMs;
   }
 
   /** Called when NATS reports no responders for `address`. @returns the node, if it is newly suspected */
@@ -143,20 +143,20 @@ export class Liveness {
   }
 
   /** Must run after the sockets have been polled (R15). @returns the newly suspected and the recovered peers */
-  judge(): { readonly lost: readonly NodeId[]; readonly back: readonly NodeId[] } {
+  check(): { readonly lost: readonly NodeId[]; readonly back: readonly NodeId[] } {
     const nowMs = this.#clock.nowMs();
     const lost: NodeId[] = [];
     const back: NodeId[] = [];
     for (const node of this.#peers) {
-      const heardMs = this.lastHeardMs(node) ?? this.#knownSinceMs.get(node) ?? nowMs;
+      const lastSeenMs = this.lastHeartbeatMs(node) ?? this.#knownSinceMs.get(node) ?? nowMs;
       const sinceMs = this.#suspected.get(node);
       if (sinceMs !== undefined) {
-        if (heardMs > sinceMs) {
+        if (lastSeenMs > sinceMs) {
           this.#suspected.delete(node);
           back.push(node);
         }
-      } else if (nowMs - heardMs > this.#timing.electionMinMs) {
-        this.#suspected.set(node, heardMs);
+      } else if (nowMs - lastSeenMs > this.#timing.electionMinMs) {
+        this.#suspected.set(node, lastSeenMs);
         lost.push(node);
       }
     }

@@ -7,39 +7,39 @@ const nodes = [1, 2, 3];
 const { tickMs, quiesceAfterMs, leaseMs } = defaultTiming;
 
 /** A quiesced group, and a record of the Raft messages sent from then on. */
-function asleep() {
+function quiescedGroup() {
   const sent: string[] = [];
-  const faults = { losesAsks: false, withoutBeats: 0 };
+  const faults = { dropsRequests: false, withoutHeartbeats: 0 };
   const h = new HostHarness({
     tap: (node, transport) => {
       const [send, heartbeat] = [transport.send.bind(transport), transport.heartbeat.bind(transport)];
       transport.heartbeat = (peers, body) =>
-        heartbeat(peers, () => (faults.withoutBeats === node ? undefined : body()));
+        heartbeat(peers, () => (faults.withoutHeartbeats === node ? undefined : body()));
       transport.send = (to, channel, body, priority) => {
-        const kinds = readMessages(body).map(({ message, sleep }) =>
-          sleep === "none" ? message.kind : sleep,
+        const kinds = readMessages(body).map(({ message, quiesce }) =>
+          quiesce === "none" ? message.kind : quiesce,
         );
         sent.push(...kinds);
-        return faults.losesAsks && to === String(follower) && kinds.includes("ask")
+        return faults.dropsRequests && to === String(follower) && kinds.includes("ask")
           ? "queued"
           : send(to, channel, body, priority);
       };
       return transport;
     },
   });
-  const sleeps = (): boolean => nodes.every((node) => h.host(node).view(1)?.quiesced);
+  const allQuiesced = (): boolean => nodes.every((node) => h.host(node).view(1)?.quiesced);
   h.create(1, nodes);
-  h.until("all quiesce", sleeps);
+  h.until("all quiesce", allQuiesced);
   h.run(1_000);
   sent.length = 0;
   const leader = h.leaderOf(1) ?? 0;
   const follower = (leader % 3) + 1;
-  return { h, sent, faults, sleeps, leader, follower };
+  return { h, sent, faults, sleeps: allQuiesced, leader, follower };
 }
 
 describe("a group with occasional writes (R20)", () => {
   it("sends six messages per write, and quiesces again with everything applied", () => {
-    const { h, sent, sleeps } = asleep();
+    const { h, sent, sleeps } = quiescedGroup();
     h.put(1, "x");
     h.run(2 * tickMs);
     expect(sleeps()).toBe(true);
@@ -49,7 +49,7 @@ describe("a group with occasional writes (R20)", () => {
   });
 
   it("stays active after a read, so that the next read can use the lease (R17)", () => {
-    const { h, leader } = asleep();
+    const { h, leader } = quiescedGroup();
     h.read(leader, 1);
     h.put(1, "x");
     h.run(quiesceAfterMs - leaseMs);
@@ -57,32 +57,32 @@ describe("a group with occasional writes (R20)", () => {
   });
 
   it("keeps its leader if the quiesce request is lost, and the follower learns the commit", () => {
-    const { h, faults, sleeps, follower } = asleep();
+    const { h, faults, sleeps, follower } = quiescedGroup();
     const term = h.host(follower).view(1)?.term;
-    faults.losesAsks = true;
+    faults.dropsRequests = true;
     h.put(1, "x");
     h.run(2 * tickMs);
     expect(h.machine(follower, 1).commands()).toEqual([]);
-    faults.losesAsks = false;
+    faults.dropsRequests = false;
     h.until("all quiesce", sleeps);
     expect(h.machine(follower, 1).commands()).toEqual(["x"]);
     expect(h.host(follower).view(1)?.term).toBe(term);
   });
 
   it("repeats the quiesce request after a reconnect", () => {
-    const { h, sent, faults, follower } = asleep();
-    faults.losesAsks = true;
+    const { h, sent, faults, follower } = quiescedGroup();
+    faults.dropsRequests = true;
     h.put(1, "x");
     h.run(2 * tickMs);
-    faults.losesAsks = false;
+    faults.dropsRequests = false;
     h.network.disconnect(`n${follower}`);
     h.until("it is applied", () => h.machine(follower, 1).commands().length === 1);
     expect(sent).not.toContain("preVote");
   });
 
   it("does not quiesce under a suspected leader, whose failure would not wake it", () => {
-    const { h, faults, leader, follower } = asleep();
-    faults.withoutBeats = leader;
+    const { h, faults, leader, follower } = quiescedGroup();
+    faults.withoutHeartbeats = leader;
     for (let i = 0; i < 10; i++) {
       h.read(leader, 1);
       h.run(leaseMs);

@@ -3,15 +3,15 @@ import { isQuorum, type Message } from "#raft/core";
 import type { HostTiming } from "../config.ts";
 import type { Group } from "../group/group.ts";
 import type { Registry } from "../group/registry.ts";
-import type { Agenda } from "../group/scheduler.ts";
+import type { Scheduler } from "../group/scheduler.ts";
 import type { Outbox } from "../io/outbox.ts";
-import { isOfWrite, type SleepMark } from "../io/wire.ts";
+import { isWriteMessage, type QuiesceFlag } from "../io/wire.ts";
 import type { Liveness } from "./liveness.ts";
 
 interface Plan {
-  readonly tell: readonly ReplicaId[];
+  readonly followers: readonly ReplicaId[];
   /** Nodes whose return or restart must wake the group, because their replicas cannot wake it themselves. */
-  readonly without: ReadonlySet<NodeId>;
+  readonly wakeOn: ReadonlySet<NodeId>;
 }
 
 /**
@@ -20,20 +20,20 @@ interface Plan {
  * nothing. It wakes on a proposal, a read, a message or the failure of its leader's node.
  */
 export class Quiescing {
-  readonly #agenda: Agenda;
+  readonly #scheduler: Scheduler;
   readonly #registry: Registry;
   readonly #outbox: Outbox;
   readonly #liveness: Liveness;
   readonly #timing: HostTiming;
 
   constructor(parts: {
-    readonly agenda: Agenda;
+    readonly scheduler: Scheduler;
     readonly registry: Registry;
     readonly outbox: Outbox;
     readonly liveness: Liveness;
     readonly timing: HostTiming;
   }) {
-    this.#agenda = parts.agenda;
+    this.#scheduler = parts.scheduler;
     this.#registry = parts.registry;
     this.#outbox = parts.outbox;
     this.#liveness = parts.liveness;
@@ -49,27 +49,27 @@ export class Quiescing {
     if (nowMs - core.confirmedMs > this.#timing.leaseMs) return false;
     const plan = this.#plan(group);
     if (plan === undefined) return false;
-    for (const to of plan.tell) {
+    for (const to of plan.followers) {
       const node = group.members.nodeOf(to);
       if (node === undefined) continue;
       // The request is bound to this leader and term, and through the packet's sender to this boot id.
-      const ask: Message = {
+      const request: Message = {
         kind: "heartbeat",
         from: group.replica,
         to,
         term: core.term,
         commit: core.lastIndex,
       };
-      this.#outbox.add(node, group.group, ask, "ask");
+      this.#outbox.add(node, group.group, request, "ask");
     }
-    this.#sleep(group, plan.without);
+    this.#quiesce(group, plan.wakeOn);
     return true;
   }
 
   /** Quiescing is the only time that a follower learns about the other replicas: all on live nodes are caught up. */
-  #sleep(group: Group, without?: ReadonlySet<NodeId>): void {
-    if (!this.#liveness.anySuspected) group.logAge.level(group.lastIndex);
-    this.#agenda.quiesce(group, without);
+  #quiesce(group: Group, wakeOn?: ReadonlySet<NodeId>): void {
+    if (!this.#liveness.anySuspected) group.logAge.replicated(group.lastIndex);
+    this.#scheduler.quiesce(group, wakeOn);
   }
 
   /**
@@ -89,70 +89,71 @@ export class Quiescing {
     const last = core.lastIndex;
     if (group.hasWork || !group.settled || core.commit !== last || group.applied !== last) return undefined;
     if (core.conf.outgoing.length > 0 || group.outgoing.any || core.transferTarget !== 0) return undefined;
-    const tell: ReplicaId[] = [];
-    const without = new Set<NodeId>();
+    const followers: ReplicaId[] = [];
+    const wakeOn = new Set<NodeId>();
     for (const [replica, progress] of group.progress) {
       if (replica === group.replica) continue;
       const node = group.members.nodeOf(replica);
       if (node === undefined) return undefined;
-      const isLevel = progress.match === last;
+      const isCaughtUp = progress.match === last;
       // A learner that has received nothing does not send heartbeats to this node, so its return would go unnoticed.
       if (progress.isLearner && progress.match === 0) return undefined;
       const isLive = this.#liveness.isLive(node);
-      if (isLive && (!isLevel || progress.state !== "Replicate")) return undefined;
-      if (isLive) tell.push(replica);
+      if (isLive && (!isCaughtUp || progress.state !== "Replicate")) return undefined;
+      if (isLive) followers.push(replica);
       // A learner does not campaign, so after a restart it has no leader and no other way to wake the group.
-      if (!isLevel || progress.isLearner) without.add(node);
+      if (!isCaughtUp || progress.isLearner) wakeOn.add(node);
     }
     // A leader without a quorum must stay active, so that check-quorum makes it step down.
-    const isWithUs = (replica: ReplicaId): boolean => replica === group.replica || tell.includes(replica);
-    return isQuorum(core.conf.voters, core.conf.outgoing, isWithUs) ? { tell, without } : undefined;
+    const isReachable = (replica: ReplicaId): boolean =>
+      replica === group.replica || followers.includes(replica);
+    return isQuorum(core.conf.voters, core.conf.outgoing, isReachable) ? { followers, wakeOn } : undefined;
   }
 
   /**
    * Called after possible message loss: a follower that missed a quiesce request would campaign against a live leader.
    */
-  wakeLatestSleepers(nowMs: number): void {
+  wakeRecentlyQuiesced(nowMs: number): void {
     const { quiesceAfterMs, electionMaxMs } = this.#timing;
     for (const group of this.#registry.all()) {
-      const isLate = group.quiescence.idleMs(nowMs) < quiesceAfterMs + electionMaxMs;
-      if (isLate && group.role === "leader") this.#agenda.wake(group);
+      const isRecent = group.quiescence.idleMs(nowMs) < quiesceAfterMs + electionMaxMs;
+      if (isRecent && group.role === "leader") this.#scheduler.wake(group);
     }
   }
 
   /** Called after a quiesce request is stepped. Quiesces this follower if its state matches the leader's exactly. */
   quiesceIfAgreed(group: Group, message: Message): void {
     const { core } = group;
-    const level =
+    const isCaughtUp =
       core.role === "follower" &&
       core.term === message.term &&
       core.leader === message.from &&
       core.lastIndex === message.commit &&
       core.commit === message.commit;
     // A node's failure is signalled only once, so a follower that quiesced under a suspected leader would never wake.
-    if (level && !group.hasWork && this.#liveness.isLive(group.leaderNode)) return this.#sleep(group);
-    group.quiescence.differ();
-    this.#agenda.wake(group);
+    if (isCaughtUp && !group.hasWork && this.#liveness.isLive(group.leaderNode)) return this.#quiesce(group);
+    group.quiescence.decline();
+    this.#scheduler.wake(group);
   }
 
   /** Called before a message is stepped. Most messages wake the group. */
-  wakeForMessage(group: Group, message: Message, sleep: SleepMark, nowMs: number): void {
+  wakeForMessage(group: Group, message: Message, flag: QuiesceFlag, nowMs: number): void {
     const isHeartbeat = message.kind === "heartbeat" || message.kind === "heartbeatResponse";
-    if (isOfWrite(message)) group.quiescence.wrote(nowMs);
-    else if (!isHeartbeat) group.quiescence.busy(nowMs);
+    if (isWriteMessage(message)) group.quiescence.noteWrite(nowMs);
+    else if (!isHeartbeat) group.quiescence.noteActivity(nowMs);
     if (!group.quiesced) return;
-    if (message.kind === "vote" || message.kind === "preVote") this.#judgeVote(group, message);
+    if (message.kind === "vote" || message.kind === "preVote") this.#beforeVote(group, message);
     // A quiesced leader still receives late heartbeat responses. Only a declined request or a newer term wakes it.
     const isSameTerm = message.term <= group.core.term;
-    const lateAnswer = message.kind === "heartbeatResponse" && sleep !== "differs" && isSameTerm;
-    if (sleep !== "ask" && !lateAnswer) this.#agenda.wake(group);
+    const isLateResponse = message.kind === "heartbeatResponse" && flag !== "differs" && isSameTerm;
+    if (flag !== "ask" && !isLateResponse) this.#scheduler.wake(group);
   }
 
   /**
    * Prepares a quiesced follower for a vote request. The latest node heartbeat counts as contact with the leader, but
    * only for rejecting votes (R17). A request from the leader itself means that it no longer leads (R20).
    */
-  #judgeVote(group: Group, message: Message): void {
+  #beforeVote(group: Group, message: Message): void {
     const { core } = group;
     if (core.role === "leader") return;
     if (message.from === core.leader) {
@@ -160,7 +161,7 @@ export class Quiescing {
       return;
     }
     const node = group.leaderNode;
-    const heardMs = node === undefined ? undefined : this.#liveness.lastHeardMs(node);
-    if (heardMs !== undefined) core.step({ kind: "contact", nowMs: heardMs });
+    const lastSeenMs = node === undefined ? undefined : this.#liveness.lastHeartbeatMs(node);
+    if (lastSeenMs !== undefined) core.step({ kind: "contact", nowMs: lastSeenMs });
   }
 }

@@ -2,9 +2,9 @@ import { describe, expect, it } from "vitest";
 import { SlowSyncs } from "./slow-syncs.ts";
 
 describe("a disk compared with its peers (R39)", () => {
-  const after = (looks: number, ownMs: number, othersMs: readonly number[]): SlowSyncs => {
+  const after = (samples: number, ownMs: number, othersMs: readonly number[]): SlowSyncs => {
     const syncs = new SlowSyncs(100);
-    for (let i = 0; i < looks; i++) syncs.look(ownMs, othersMs);
+    for (let i = 0; i < samples; i++) syncs.sample(ownMs, othersMs);
     return syncs;
   };
 
@@ -22,13 +22,13 @@ describe("a disk compared with its peers (R39)", () => {
   it("changes state only after consecutive samples", () => {
     const syncs = after(2, 500, [2, 2]);
     expect(syncs.slow).toBe(false);
-    syncs.look(2, [2, 2]);
-    for (let i = 0; i < 3; i++) syncs.look(500, [2, 2]);
+    syncs.sample(2, [2, 2]);
+    for (let i = 0; i < 3; i++) syncs.sample(500, [2, 2]);
     expect(syncs.slow).toBe(true);
-    for (let i = 0; i < 29; i++) syncs.look(2, [2, 2]);
+    for (let i = 0; i < 29; i++) syncs.sample(2, [2, 2]);
     expect(syncs.slow).toBe(true);
-    syncs.look(500, [2, 2]);
-    for (let i = 0; i < 30; i++) syncs.look(2, [2, 2]);
+    syncs.sample(500, [2, 2]);
+    for (let i = 0; i < 30; i++) syncs.sample(2, [2, 2]);
     expect(syncs.slow).toBe(false);
   });
 });

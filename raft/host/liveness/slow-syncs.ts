@@ -1,6 +1,6 @@
 /** Consecutive samples needed to declare the disk slow, and healthy again. The hysteresis stops leaders flapping. */
-const looksToFall = 3;
-const looksToRecover = 30;
+const samplesToDegrade = 3;
+const samplesToRecover = 30;
 /** A disk is slow if its syncs take this many times the median of its peers. */
 const slowFactor = 4;
 
@@ -28,14 +28,14 @@ export class SlowSyncs {
    * @param ownMs - this node's sync latency since the previous sample
    * @param othersMs - the sync latencies of the nodes that share a group with this one
    */
-  look(ownMs: number, othersMs: readonly number[]): void {
-    const middle = [...othersMs].sort((a, b) => a - b)[(othersMs.length - 1) >> 1];
+  sample(ownMs: number, othersMs: readonly number[]): void {
+    const median = [...othersMs].sort((a, b) => a - b)[(othersMs.length - 1) >> 1];
     // To recover, latency must fall below half the threshold.
-    const ease = this.#slow ? 2 : 1;
+    const margin = this.#slow ? 2 : 1;
     const isSlow =
-      middle !== undefined && ownMs * ease >= this.#slowMs && ownMs * ease >= slowFactor * middle;
+      median !== undefined && ownMs * margin >= this.#slowMs && ownMs * margin >= slowFactor * median;
     this.#against = isSlow === this.#slow ? 0 : this.#against + 1;
-    if (this.#against < (this.#slow ? looksToRecover : looksToFall)) return;
+    if (this.#against < (this.#slow ? samplesToRecover : samplesToDegrade)) return;
     this.#slow = isSlow;
     this.#against = 0;
   }

@@ -7,7 +7,7 @@ it("an entry is old only once enough bytes were written after all replicas had i
   const age = new LogAge();
   const writtenBytes = [500, 599, 600, 650, 700, 5_000];
   const oldAt = (bytes: number, at: number): number => {
-    age.level(at + 1);
+    age.replicated(at + 1);
     return age.oldIndex(bytes, 100);
   };
   expect(writtenBytes.map(oldAt)).toEqual([0, 0, 1, 1, 3, 5]);
@@ -20,7 +20,8 @@ describe("a small log next to a busy one (R9)", () => {
       limits: { compactLogBytes: 2_000 },
       tap: (_, transport) => {
         const send = transport.send.bind(transport);
-        if (fault === "lagging") transport.send = (to, ...rest) => (to === "3" ? "queued" : send(to, ...rest));
+        if (fault === "lagging")
+          transport.send = (to, ...rest) => (to === "3" ? "queued" : send(to, ...rest));
         return transport;
       },
     });

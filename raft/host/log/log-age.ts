@@ -1,14 +1,14 @@
 /** Tracks the age of a log's fully replicated entries, measured in bytes that this node has written since. */
 export class LogAge {
-  #levelIndex = 0;
+  #replicatedIndex = 0;
   #oldIndex = 0;
   /** The value of `#replicatedIndex` when the node had written `#markedAtBytes`. */
   #markedIndex = 0;
   #markedAtBytes = Number.NEGATIVE_INFINITY;
 
   /** Records that all members have the log up to `index`. */
-  level(index: number): void {
-    this.#levelIndex = index;
+  replicated(index: number): void {
+    this.#replicatedIndex = index;
   }
 
   /**
@@ -18,7 +18,7 @@ export class LogAge {
   oldIndex(writtenBytes: number, ageBytes: number): number {
     if (writtenBytes - this.#markedAtBytes >= ageBytes) {
       this.#oldIndex = this.#markedIndex;
-      this.#markedIndex = this.#levelIndex;
+      this.#markedIndex = this.#replicatedIndex;
       this.#markedAtBytes = writtenBytes;
     }
     return this.#oldIndex;

@@ -7,7 +7,7 @@ import type { Entry } from "#raft/core";
 import { realClock, seededRandom, silentLogger } from "#runtime";
 import { type Batch, type Engine, openRocks } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
-import { LogStore, writeFirstState } from "./log-store.ts";
+import { LogStore, writeInitialState } from "./log-store.ts";
 import { appliedRow, appliedValue } from "./rows.ts";
 
 const group = 7;
@@ -32,7 +32,7 @@ function write(engine: Engine, fill: (batch: Batch) => void, sync = true): void 
 /** A group whose log starts after index 10. */
 function first(engine: Engine): LogStore {
   write(engine, (batch) => {
-    writeFirstState(batch, group, { index: 10, term: 5, conf });
+    writeInitialState(batch, group, { index: 10, term: 5, conf });
     batch.put("meta", appliedRow(group), appliedValue({ index: 10, term: 5, conf }));
   });
   return new LogStore(engine, group);

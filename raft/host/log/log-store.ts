@@ -55,7 +55,7 @@ export class LogStore implements LogReader {
   /** Approximate size of the log rows: estimated on first use, then updated incrementally. */
   #bytes: number | undefined;
   /** The inclusive range of rows at or below #truncated that a snapshot made obsolete and that may still exist. */
-  #left: { from: number; readonly to: number } | undefined;
+  #obsolete: { from: number; readonly to: number } | undefined;
 
   constructor(engine: Engine, group: GroupId) {
     this.#engine = engine;
@@ -76,7 +76,7 @@ export class LogStore implements LogReader {
     // Assume that the uncommitted tail holds a configuration change: one extra write is cheaper than reading it.
     if (this.#last > this.#hardState.commit) this.#openConf = this.#hardState.commit + 1;
     this.#lastConf = this.#openConf === 0 ? 0 : this.#last;
-    this.#left = this.#findLeft();
+    this.#obsolete = this.#findObsolete();
     invariant(this.#applied.index <= this.#last, `group ${group}: applied index is past the end of the log`);
     invariant(
       this.#applied.index >= this.#truncated.index,
@@ -89,13 +89,13 @@ export class LogStore implements LogReader {
   }
 
   #findLast(): Entry | undefined {
-    const behind = this.#rows(this.#truncated.index + 1, Number.MAX_SAFE_INTEGER);
-    const { rows } = this.#engine.scan(behind, { limit: 1, reverse: true });
+    const tail = this.#rows(this.#truncated.index + 1, Number.MAX_SAFE_INTEGER);
+    const { rows } = this.#engine.scan(tail, { limit: 1, reverse: true });
     const [key, value] = rows;
     return key === undefined || value === undefined ? undefined : readEntry(indexOfEntryRow(key), value);
   }
 
-  #findLeft(): { from: number; readonly to: number } | undefined {
+  #findObsolete(): { from: number; readonly to: number } | undefined {
     const before = this.#rows(0, this.#truncated.index + 1);
     const [first] = this.#engine.scan(before, { limit: 1 }).rows;
     const [last] = this.#engine.scan(before, { limit: 1, reverse: true }).rows;
@@ -269,16 +269,16 @@ export class LogStore implements LogReader {
 
   /** Whether obsolete rows remain for `sweep` to delete. */
   get needsSweep(): boolean {
-    return this.#left !== undefined;
+    return this.#obsolete !== undefined;
   }
 
   /** Deletes up to `rowsMax` rows that a snapshot made obsolete. */
   sweep(batch: Batch, rowsMax: number): void {
-    const left = this.#left;
-    if (left === undefined) return;
-    const end = Math.min(left.from + rowsMax, left.to + 1);
-    for (; left.from < end; left.from++) batch.delete("raft", entryRow(this.#group, left.from));
-    if (left.from > left.to) this.#left = undefined;
+    const obsolete = this.#obsolete;
+    if (obsolete === undefined) return;
+    const end = Math.min(obsolete.from + rowsMax, obsolete.to + 1);
+    for (; obsolete.from < end; obsolete.from++) batch.delete("raft", entryRow(this.#group, obsolete.from));
+    if (obsolete.from > obsolete.to) this.#obsolete = undefined;
   }
 
   /**
@@ -288,9 +288,9 @@ export class LogStore implements LogReader {
    */
   reset(batch: Batch, meta: SnapshotMeta): void {
     for (let at = meta.index + 1; at <= this.#last; at++) batch.delete("raft", entryRow(this.#group, at));
-    const from = this.#left?.from ?? this.#truncated.index + 1;
+    const from = this.#obsolete?.from ?? this.#truncated.index + 1;
     const to = Math.min(this.#last, meta.index);
-    this.#left = from <= to ? { from, to } : undefined;
+    this.#obsolete = from <= to ? { from, to } : undefined;
     this.#truncated = { index: meta.index, term: meta.term };
     batch.put("raft", truncatedRow(this.#group), truncatedValue(this.#truncated));
     this.#last = meta.index;
@@ -316,7 +316,7 @@ function cachedBytes(entry: Entry | undefined): number {
 }
 
 /** Writes the fixed initial state of a replica created by placement or by a split (R5). */
-export function writeFirstState(
+export function writeInitialState(
   batch: Batch,
   group: GroupId,
   first: { readonly index: number; readonly term: number; readonly conf: ConfState },

@@ -2,67 +2,67 @@ import { type ConfChange, ConfChangeError, type ConfState, decodeConfChange, typ
 import type { Logger } from "#runtime";
 import type { OverlayBatch } from "#storage";
 import type { Group } from "../group/group.ts";
-import type { RefusalReason } from "../group/proposals.ts";
+import type { RejectionReason } from "../group/proposals.ts";
 import type { Registry } from "../group/registry.ts";
-import type { Agenda } from "../group/scheduler.ts";
+import type { Scheduler } from "../group/scheduler.ts";
 import type { Liveness } from "../liveness/liveness.ts";
-import { judgeConfChange } from "./conf-guard.ts";
-import type { HandOver } from "./leader-transfer.ts";
+import { checkConfChange } from "./conf-guard.ts";
+import type { LeaderTransfer } from "./leader-transfer.ts";
 import type { RemovedMembers } from "./removed-members.ts";
 
 /** The leader leaves a joint configuration itself if the proposer has not done so after this long (R10). */
-const jointRestMs = 5_000;
+const jointTimeoutMs = 5_000;
 
 const leave: ConfChange = { transition: "auto", changes: [], context: new Uint8Array(0) };
 
 /** Configuration changes: the leader validates and proposes them, and every replica applies them. */
 export class ConfChanges {
   readonly #registry: Registry;
-  readonly #agenda: Agenda;
+  readonly #scheduler: Scheduler;
   readonly #liveness: Liveness;
   readonly #logger: Logger;
-  readonly #handOver: HandOver;
+  readonly #transfers: LeaderTransfer;
   readonly #removed: RemovedMembers;
   /** The monotonic time in ms at which each group was first seen in a joint configuration. */
   readonly #jointSinceMs: WeakMap<Group, number> = new WeakMap();
 
   constructor(parts: {
     readonly registry: Registry;
-    readonly agenda: Agenda;
+    readonly scheduler: Scheduler;
     readonly liveness: Liveness;
     readonly logger: Logger;
-    readonly handOver: HandOver;
+    readonly transfers: LeaderTransfer;
     readonly removed: RemovedMembers;
   }) {
     this.#registry = parts.registry;
-    this.#agenda = parts.agenda;
+    this.#scheduler = parts.scheduler;
     this.#liveness = parts.liveness;
     this.#logger = parts.logger;
-    this.#handOver = parts.handOver;
+    this.#transfers = parts.transfers;
     this.#removed = parts.removed;
   }
 
   /** Proposes the queued changes that R10 allows, and rejects the others. Runs once per turn. */
   propose(group: Group): void {
     for (const queued of group.proposals.takeConfChanges()) {
-      const problem = this.#refusal(group, queued.change);
+      const problem = this.#rejectionReason(group, queued.change);
       if (problem === undefined) group.proposals.proposeConfChange(queued);
-      else group.proposals.refuse([queued.done], problem);
+      else group.proposals.reject([queued.done], problem);
     }
   }
 
   /**
    * A change that would remove this leader starts a leader transfer instead; the caller retries on the new one (R10).
    */
-  #refusal(group: Group, change: ConfChange): RefusalReason | undefined {
+  #rejectionReason(group: Group, change: ConfChange): RejectionReason | undefined {
     if (group.core.role !== "leader") return undefined;
     const next = preview(group, change);
     if (next === undefined) return "conf_change_invalid";
-    const verdict = judgeConfChange(group, next, this.#liveness);
-    if (verdict.kind === "fine") return undefined;
+    const verdict = checkConfChange(group, next, this.#liveness);
+    if (verdict.kind === "ok") return undefined;
     this.#logger.info({ group: group.group, ...verdict }, "membership change rejected");
     if (verdict.kind === "refused") return "conf_change_invalid";
-    if (group.core.transferTarget === 0) this.#handOver.toVoterOf(group, next);
+    if (group.core.transferTarget === 0) this.#transfers.toVoterOf(group, next);
     return "transferring";
   }
 
@@ -78,7 +78,7 @@ export class ConfChanges {
     if (accepted) {
       const before = group.conf;
       group.core.applyConfChange(change);
-      if (group.settling.begin(before)) this.#agenda.mark(group);
+      if (group.removalBarrier.begin(before)) this.#scheduler.enqueue(group);
       if (known !== undefined) this.#removed.remember(group, known, entry.index);
     }
     this.#registry.noteMembersChanged();
@@ -90,7 +90,7 @@ export class ConfChanges {
    * proposes to leave it, subject to the usual checks. A leader that is not an incoming voter transfers leadership at
    * once.
    */
-  tendJoint(group: Group, nowMs: number): void {
+  checkJoint(group: Group, nowMs: number): void {
     const { core } = group;
     if (core.conf.outgoing.length === 0 || core.role !== "leader") {
       this.#jointSinceMs.delete(group);
@@ -99,13 +99,13 @@ export class ConfChanges {
     const sinceMs = this.#jointSinceMs.get(group) ?? nowMs;
     this.#jointSinceMs.set(group, sinceMs);
     if (core.transferTarget !== 0) return;
-    if (!core.conf.voters.includes(group.replica)) return this.#handOver.toVoterOf(group, core.conf);
-    if (core.conf.autoLeave || nowMs - sinceMs < jointRestMs) return;
-    const verdict = judgeConfChange(group, core.previewConfChange(leave), this.#liveness);
+    if (!core.conf.voters.includes(group.replica)) return this.#transfers.toVoterOf(group, core.conf);
+    if (core.conf.autoLeave || nowMs - sinceMs < jointTimeoutMs) return;
+    const verdict = checkConfChange(group, core.previewConfChange(leave), this.#liveness);
     // The core rejects this while another change is unapplied. The next call retries.
-    if (verdict.kind === "fine") core.step({ kind: "proposeConfChange", change: leave });
+    if (verdict.kind === "ok") core.step({ kind: "proposeConfChange", change: leave });
     else this.#logger.info({ group: group.group, verdict }, "cannot leave the joint configuration yet");
-    this.#agenda.mark(group);
+    this.#scheduler.enqueue(group);
   }
 }
 

@@ -8,7 +8,7 @@ const lagEntriesMax = 256;
 
 /** `transfer` means that the change would remove this leader, so leadership must move first. */
 type ConfVerdict =
-  | { readonly kind: "fine" }
+  | { readonly kind: "ok" }
   | { readonly kind: "refused"; readonly problem: string }
   | { readonly kind: "transfer"; readonly problem: string };
 
@@ -20,7 +20,7 @@ type ConfVerdict =
  *   joint configuration and transfer leadership there.
  * @param next - the configuration immediately after the change, joint or not
  */
-export function judgeConfChange(
+export function checkConfChange(
   group: Group,
   next: ConfState,
   liveness: Pick<Liveness, "isLive">,
@@ -28,7 +28,7 @@ export function judgeConfChange(
   const { conf } = group;
   const joint = next.outgoing.length > 0;
   const votersChange = joint !== conf.outgoing.length > 0 || !sameIds(next.voters, conf.voters);
-  if (!votersChange) return { kind: "fine" };
+  if (!votersChange) return { kind: "ok" };
   if (next.voters.length % 2 === 0) {
     return { kind: "refused", problem: "the number of voters must not be even" };
   }
@@ -39,9 +39,9 @@ export function judgeConfChange(
   if (joint && !hasFitMajority(next.outgoing, isFit)) {
     return { kind: "refused", problem: "too few of the current voters are live and caught up" };
   }
-  if (next.voters.includes(group.replica)) return { kind: "fine" };
+  if (next.voters.includes(group.replica)) return { kind: "ok" };
   const alone = joint && next.outgoing.length === 1 && !next.autoLeave;
-  return alone ? { kind: "fine" } : { kind: "transfer", problem: "a leader cannot remove itself" };
+  return alone ? { kind: "ok" } : { kind: "transfer", problem: "a leader cannot remove itself" };
 }
 
 function fitness(group: Group, liveness: Pick<Liveness, "isLive">): (replica: ReplicaId) => boolean {

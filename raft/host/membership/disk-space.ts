@@ -4,55 +4,55 @@ import type { Group } from "../group/group.ts";
 import type { Health } from "../liveness/health.ts";
 import type { Liveness } from "../liveness/liveness.ts";
 import type { RoomToGrow } from "../types.ts";
-import type { HandOver } from "./leader-transfer.ts";
+import type { LeaderTransfer } from "./leader-transfer.ts";
 
 /** Tracks whether the disks of a group's replicas have space for more writes (R36, R39; ADR 12). */
-export class GroupRoom {
+export class GroupDiskSpace {
   readonly #liveness: Liveness;
   readonly #health: Health;
-  readonly #handOver: HandOver;
+  readonly #transfers: LeaderTransfer;
   /** Groups in which replication to some follower is paused. */
-  readonly #keeping: WeakSet<Group> = new WeakSet();
+  readonly #pausing: WeakSet<Group> = new WeakSet();
 
   constructor(parts: {
     readonly liveness: Liveness;
     readonly health: Health;
-    readonly handOver: HandOver;
+    readonly transfers: LeaderTransfer;
   }) {
     this.#liveness = parts.liveness;
     this.#health = parts.health;
-    this.#handOver = parts.handOver;
+    this.#transfers = parts.transfers;
   }
 
   /** The space status of a group that this node leads. Takes constant time while no disk is full. */
-  of(group: Group): RoomToGrow {
+  statusOf(group: Group): RoomToGrow {
     const { ailment } = this.#health;
     if (ailment === "low_space" || ailment === "no_space")
-      return this.#handOver.givesAway(group) ? "elsewhere" : "none";
-    return this.#liveness.anyWithoutSpace && !this.#commitsWithout(group) ? "none" : "enough";
+      return this.#transfers.hasSuccessor(group) ? "elsewhere" : "none";
+    return this.#liveness.anyWithoutSpace && !this.#hasQuorumWithSpace(group) ? "none" : "enough";
   }
 
   /**
    * Pauses replication to followers whose disks are full, provided that the other voters form a quorum. Runs on every
    * tick, on followers too: a newly elected leader would otherwise send the full follower its backlog at once.
    */
-  tend(group: Group): void {
-    const isKeeping = this.#keeping.has(group);
-    if (!isKeeping && !this.#liveness.anyWithoutSpace) return;
-    const mayKeep = this.#commitsWithout(group);
-    let keeps = false;
+  pauseFullFollowers(group: Group): void {
+    const wasPausing = this.#pausing.has(group);
+    if (!wasPausing && !this.#liveness.anyWithoutSpace) return;
+    const mayPause = this.#hasQuorumWithSpace(group);
+    let isPausing = false;
     for (const id of group.members.all()) {
       if (id === group.replica) continue;
-      const held = mayKeep && !this.#hasSpace(group, id);
-      keeps ||= held;
+      const held = mayPause && !this.#hasSpace(group, id);
+      isPausing ||= held;
       group.core.step({ kind: "hold", id, held });
     }
-    if (keeps) this.#keeping.add(group);
-    else this.#keeping.delete(group);
+    if (isPausing) this.#pausing.add(group);
+    else this.#pausing.delete(group);
   }
 
   /** Whether this replica and the live replicas with free space form a quorum. */
-  #commitsWithout(group: Group): boolean {
+  #hasQuorumWithSpace(group: Group): boolean {
     const { voters, outgoing } = group.conf;
     return isQuorum(voters, outgoing, (id) => {
       if (id === group.replica) return true;
@@ -62,6 +62,6 @@ export class GroupRoom {
 
   #hasSpace(group: Group, id: ReplicaId): boolean {
     const node = group.members.nodeOf(id);
-    return node === undefined || this.#liveness.beat(node)?.ailment !== "no_space";
+    return node === undefined || this.#liveness.heartbeat(node)?.ailment !== "no_space";
   }
 }

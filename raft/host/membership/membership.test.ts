@@ -89,27 +89,30 @@ describe("a removed replica is no longer needed once the change is acknowledged 
     expect(h.put(1, "after")).toBe("applied");
   });
 
-  it.each([1, 2, 3, 4])("when a majority of the remaining voters restarts without the leader: seed %i", (seed) => {
-    const h = new HostHarness({ nodes: 5, seed, syncDelayMs: (random) => random.below(3) });
-    h.create(1, three);
-    h.until("leader", () => h.leaderOf(1) !== undefined);
-    h.run(300);
-    const stays = h.leaderOf(1) ?? 0;
-    const leavers = three.filter((id) => id !== stays);
-    for (const id of [4, 5]) expect(change(h, learner(id))).toBe("applied");
-    h.run(1_000);
-    const changes = [
-      ...[4, 5].map((id) => ({ kind: "voter" as const, id })),
-      ...leavers.map((id) => ({ kind: "remove" as const, id })),
-    ];
-    expect(change(h, joint(...changes))).toBe("applied");
-    expect(change(h, leave)).toBe("applied");
-    for (let node = 1; node <= 5; node++) h.crash(node, "none");
-    for (const node of [4, 5]) h.boot(node);
-    h.until("one of them leads", () => h.leaderOf(1) !== undefined);
-    expect(confOf(h).outgoing).toEqual([]);
-    expect(h.put(1, "after")).toBe("applied");
-  });
+  it.each([1, 2, 3, 4])(
+    "when a majority of the remaining voters restarts without the leader: seed %i",
+    (seed) => {
+      const h = new HostHarness({ nodes: 5, seed, syncDelayMs: (random) => random.below(3) });
+      h.create(1, three);
+      h.until("leader", () => h.leaderOf(1) !== undefined);
+      h.run(300);
+      const stays = h.leaderOf(1) ?? 0;
+      const leavers = three.filter((id) => id !== stays);
+      for (const id of [4, 5]) expect(change(h, learner(id))).toBe("applied");
+      h.run(1_000);
+      const changes = [
+        ...[4, 5].map((id) => ({ kind: "voter" as const, id })),
+        ...leavers.map((id) => ({ kind: "remove" as const, id })),
+      ];
+      expect(change(h, joint(...changes))).toBe("applied");
+      expect(change(h, leave)).toBe("applied");
+      for (let node = 1; node <= 5; node++) h.crash(node, "none");
+      for (const node of [4, 5]) h.boot(node);
+      h.until("one of them leads", () => h.leaderOf(1) !== undefined);
+      expect(confOf(h).outgoing).toEqual([]);
+      expect(h.put(1, "after")).toBe("applied");
+    },
+  );
 });
 
 describe("a removed voter", () => {

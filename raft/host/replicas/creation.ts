@@ -1,11 +1,11 @@
 import type { GroupId } from "#proto";
 import type { Batch, Engine } from "#storage";
 import type { Registry } from "../group/registry.ts";
-import type { Agenda } from "../group/scheduler.ts";
-import type { Answers } from "../io/callbacks.ts";
+import type { Scheduler } from "../group/scheduler.ts";
+import type { CallbackQueue } from "../io/callbacks.ts";
 import type { ReplicaInit } from "../types.ts";
 import type { Opener } from "./opener.ts";
-import { recordAgainst } from "./records.ts";
+import { blockingRecord } from "./records.ts";
 import type { Removals } from "./removal.ts";
 import { writeFirstReplica } from "./stored.ts";
 
@@ -20,53 +20,53 @@ export class Creations {
   readonly #registry: Registry;
   readonly #opener: Opener;
   readonly #removals: Removals;
-  readonly #agenda: Agenda;
-  readonly #answers: Answers;
+  readonly #scheduler: Scheduler;
+  readonly #callbacks: CallbackQueue;
   #unwritten: Creation[] = [];
   /** Groups that were requested but are not open yet, with the callbacks to run afterwards. */
-  readonly #underWay: Map<GroupId, (() => void)[]> = new Map();
+  readonly #pending: Map<GroupId, (() => void)[]> = new Map();
 
   constructor(parts: {
     readonly engine: Engine;
     readonly registry: Registry;
     readonly opener: Opener;
     readonly removals: Removals;
-    readonly agenda: Agenda;
-    readonly answers: Answers;
+    readonly scheduler: Scheduler;
+    readonly callbacks: CallbackQueue;
   }) {
     this.#engine = parts.engine;
     this.#registry = parts.registry;
     this.#opener = parts.opener;
     this.#removals = parts.removals;
-    this.#agenda = parts.agenda;
-    this.#answers = parts.answers;
+    this.#scheduler = parts.scheduler;
+    this.#callbacks = parts.callbacks;
   }
 
   get anyUnwritten(): boolean {
     return this.#unwritten.length > 0;
   }
 
-  isUnderWay(group: GroupId): boolean {
-    return this.#underWay.has(group);
+  isPending(group: GroupId): boolean {
+    return this.#pending.has(group);
   }
 
   /** Runs `then` after the pending creation of `group` completes. */
   whenDone(group: GroupId, then: () => void): void {
-    this.#underWay.get(group)?.push(then);
+    this.#pending.get(group)?.push(then);
   }
 
   begin(creation: Creation): void {
     const { group } = creation.init;
-    if (this.#underWay.has(group)) {
+    if (this.#pending.has(group)) {
       // The earlier request wins; this one will then find an existing replica.
       this.whenDone(group, () => this.begin(creation));
       return;
     }
-    this.#underWay.set(group, []);
+    this.#pending.set(group, []);
     // Wait until a removed replica's rows are deleted, or the new replica would inherit its log and vote.
     this.#removals.whenCleared(group, () => {
       this.#unwritten.push(creation);
-      this.#agenda.schedule();
+      this.#scheduler.schedule();
     });
   }
 
@@ -79,9 +79,9 @@ export class Creations {
 
   #writeFirst({ init, done }: Creation, batch: Batch): boolean {
     const { group, replica } = init;
-    const record = recordAgainst(this.#engine, group, replica);
+    const record = blockingRecord(this.#engine, group, replica);
     if (this.#registry.has(group) || record !== undefined) {
-      this.#answers.add(() => done(record?.state === "tombstone" ? "tombstone" : "exists"));
+      this.#callbacks.add(() => done(record?.state === "tombstone" ? "tombstone" : "exists"));
       this.#end(group);
       return false;
     }
@@ -93,21 +93,21 @@ export class Creations {
   written(creations: readonly Creation[]): void {
     for (const { init, done } of creations) {
       const group = this.#opener.open(init.group, init.replica);
-      if (group !== undefined) this.#agenda.mark(group);
-      this.#answers.add(() => done("created"));
+      if (group !== undefined) this.#scheduler.enqueue(group);
+      this.#callbacks.add(() => done("created"));
       this.#end(init.group);
     }
   }
 
   #end(group: GroupId): void {
-    const waiting = this.#underWay.get(group) ?? [];
-    this.#underWay.delete(group);
-    for (const then of waiting) this.#answers.add(then);
+    const waiting = this.#pending.get(group) ?? [];
+    this.#pending.delete(group);
+    for (const then of waiting) this.#callbacks.add(then);
   }
 
   /** Called when the host stops. Placement requests the unwritten replicas again. */
   abandon(): void {
-    for (const { done } of this.#unwritten) this.#answers.add(() => done("exists"));
+    for (const { done } of this.#unwritten) this.#callbacks.add(() => done("exists"));
     this.#unwritten = [];
   }
 }

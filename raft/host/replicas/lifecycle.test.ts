@@ -252,18 +252,18 @@ describe("re-entrant callbacks", () => {
     for (let seed = 1; seed <= 8; seed++) {
       const h = started({ seed, ...(seed % 2 === 0 ? slow : {}) });
       const leader = h.leaderOf(1) ?? 0;
-      const answers: string[] = [];
+      const results: string[] = [];
       for (let i = 0; i < 4; i++) {
         h.host(leader).propose(1, Buffer.from(`a${i}`), ({ kind }) => {
-          if (answers.push(kind) === seed % 4) act(h, leader);
+          if (results.push(kind) === seed % 4) act(h, leader);
         });
         h.host(leader).read(1, { lease: i % 2 === 0, timeoutMs: 500 }, ({ kind }) => {
-          if (answers.push(kind) === seed % 4) act(h, leader);
+          if (results.push(kind) === seed % 4) act(h, leader);
         });
         if (i % 2 === 1) h.run(1);
       }
       h.run(3_000);
-      expect(answers).toHaveLength(8);
+      expect(results).toHaveLength(8);
     }
   });
 
@@ -271,27 +271,27 @@ describe("re-entrant callbacks", () => {
     for (const how of ["stop", "kill", "poison"] as const) {
       const h = started(slow);
       const leader = h.leaderOf(1) ?? 0;
-      const answers: string[] = [];
+      const results: string[] = [];
       const host = h.host(leader);
       for (const text of ["a", how === "poison" ? "poison" : "b"]) {
-        host.propose(1, Buffer.from(text), ({ kind }) => answers.push(kind));
+        host.propose(1, Buffer.from(text), ({ kind }) => results.push(kind));
       }
-      host.read(1, { lease: false, timeoutMs: 500 }, ({ kind }) => answers.push(kind));
+      host.read(1, { lease: false, timeoutMs: 500 }, ({ kind }) => results.push(kind));
       h.clock.advance(1);
       if (how === "poison") {
         h.clock.advance(3_000);
         expect(h.fatal.has(leader)).toBe(true);
-        expect(answers.filter((kind) => kind === "applied")).toEqual([]);
+        expect(results.filter((kind) => kind === "applied")).toEqual([]);
         continue;
       }
       // The writes are still in flight, and a read does not wait for them.
-      expect(answers).toEqual(["ready"]);
+      expect(results).toEqual(["ready"]);
       if (how === "stop") host.stop();
       else host.kill();
-      const told = how === "stop" ? 3 : 1;
-      expect(answers).toHaveLength(told);
+      const expected = how === "stop" ? 3 : 1;
+      expect(results).toHaveLength(expected);
       h.clock.advance(3_000);
-      expect(answers).toHaveLength(told);
+      expect(results).toHaveLength(expected);
     }
   });
 });

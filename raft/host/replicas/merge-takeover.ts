@@ -4,7 +4,7 @@ import { invariant } from "#runtime";
 import type { OverlayBatch, Range } from "#storage";
 import type { Group } from "../group/group.ts";
 import type { Registry } from "../group/registry.ts";
-import type { Answers } from "../io/callbacks.ts";
+import type { CallbackQueue } from "../io/callbacks.ts";
 import type { Installs } from "../snapshots/install.ts";
 import type { TakeOver } from "../types.ts";
 import type { Opener } from "./opener.ts";
@@ -19,7 +19,7 @@ export class MergeTakeover {
   readonly #opener: Opener;
   readonly #removals: Removals;
   readonly #installs: Installs;
-  readonly #answers: Answers;
+  readonly #callbacks: CallbackQueue;
   readonly #apply: (group: Group, entries: readonly Entry[], tx: OverlayBatch) => void;
   readonly #release: (group: Group) => void;
 
@@ -28,7 +28,7 @@ export class MergeTakeover {
     readonly opener: Opener;
     readonly removals: Removals;
     readonly installs: Installs;
-    readonly answers: Answers;
+    readonly callbacks: CallbackQueue;
     readonly apply: (group: Group, entries: readonly Entry[], tx: OverlayBatch) => void;
     /** Fails the pending requests of a closed replica and aborts its snapshots. */
     readonly release: (group: Group) => void;
@@ -37,13 +37,13 @@ export class MergeTakeover {
     this.#opener = parts.opener;
     this.#removals = parts.removals;
     this.#installs = parts.installs;
-    this.#answers = parts.answers;
+    this.#callbacks = parts.callbacks;
     this.#apply = parts.apply;
     this.#release = parts.release;
   }
 
   /** Returns the `TakeOver` for entries that are applied to `tx`. */
-  into(tx: OverlayBatch): TakeOver {
+  forBatch(tx: OverlayBatch): TakeOver {
     return (id, at, leftover) => {
       const group = this.#registry.get(id);
       invariant(group !== undefined, `group ${id} is being merged but has no local replica`);
@@ -51,7 +51,7 @@ export class MergeTakeover {
       this.#catchUp(group, at, tx);
       this.#opener.close(group);
       this.#removals.beginIn(tx, group, leftover);
-      this.#answers.add(() => this.#release(group));
+      this.#callbacks.add(() => this.#release(group));
     };
   }
 
@@ -72,14 +72,14 @@ export class MergeTakeover {
    * Called before a snapshot of `group` is installed. Removes, in the same batch, the replicas of groups that were
    * merged into it. Rows within `ranges` are left for the install to delete.
    */
-  under(group: Group, takenOver: readonly GroupId[], ranges: readonly Range[]): void {
+  forSnapshot(group: Group, takenOver: readonly GroupId[], ranges: readonly Range[]): void {
     for (const id of takenOver) {
-      const ended = this.#registry.get(id);
+      const merged = this.#registry.get(id);
       // A replica that is installing its own snapshot covers other ranges. Placement removes it later.
-      if (ended === undefined || ended === group || ended.installing) continue;
-      this.#opener.close(ended);
-      this.#removals.begin(ended, () => {}, ranges);
-      this.#answers.add(() => this.#release(ended));
+      if (merged === undefined || merged === group || merged.installing) continue;
+      this.#opener.close(merged);
+      this.#removals.begin(merged, () => {}, ranges);
+      this.#callbacks.add(() => this.#release(merged));
     }
   }
 }

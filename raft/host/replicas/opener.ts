@@ -4,8 +4,8 @@ import { coreConfig } from "../core-config.ts";
 import { Group } from "../group/group.ts";
 import { ReadIds } from "../group/reads.ts";
 import type { Registry } from "../group/registry.ts";
-import type { Agenda } from "../group/scheduler.ts";
-import type { Answers } from "../io/callbacks.ts";
+import type { Scheduler } from "../group/scheduler.ts";
+import type { CallbackQueue } from "../io/callbacks.ts";
 import type { Failover } from "../liveness/failover.ts";
 import { LogStore } from "../log/log-store.ts";
 import type { HostOptions } from "../options.ts";
@@ -16,8 +16,8 @@ interface OpenerParts
     "engine" | "factory" | "makeCore" | "clock" | "random" | "boot" | "limits" | "timing"
   > {
   readonly registry: Registry;
-  readonly agenda: Agenda;
-  readonly answers: Answers;
+  readonly scheduler: Scheduler;
+  readonly callbacks: CallbackQueue;
   readonly failover: Failover;
 }
 
@@ -40,7 +40,7 @@ export class Opener {
   /** @returns undefined if the state machine factory declines the group */
   open(id: GroupId, replica: ReplicaId): Group | undefined {
     const { engine, factory, makeCore, clock, limits, timing } = this.#parts;
-    const { registry, agenda, answers, failover } = this.#parts;
+    const { registry, scheduler, callbacks, failover } = this.#parts;
     const machine = factory.make(id, replica);
     if (machine === undefined) return undefined;
     const log = new LogStore(engine, id);
@@ -52,7 +52,7 @@ export class Opener {
       core,
       log,
       machine,
-      answers,
+      callbacks,
       readIds: this.#readIds,
       readRetryMs: timing.readRetryMs,
       entryBytesMax: limits.maxEntryBytes,
@@ -60,7 +60,7 @@ export class Opener {
     });
     machine.load();
     registry.add(group);
-    agenda.open(group);
+    scheduler.open(group);
     const { voters, outgoing } = group.conf;
     // A sole voter need not wait for an election timeout.
     if (voters.length === 1 && voters[0] === replica && outgoing.length === 0) {
@@ -73,6 +73,6 @@ export class Opener {
   close(group: Group): void {
     group.close();
     this.#parts.registry.remove(group);
-    this.#parts.agenda.close(group);
+    this.#parts.scheduler.close(group);
   }
 }

@@ -2,7 +2,7 @@ import { type GroupId, groupOfRow, metaTags } from "#proto";
 import type { Batch, Engine, Range } from "#storage";
 import { tagRange } from "../io/ranges.ts";
 import { leftoverRow, leftoverValue, readLeftover } from "../log/rows.ts";
-import type { Clearing } from "./range-cleaner.ts";
+import type { RangeCleaner } from "./range-cleaner.ts";
 
 const leftoverRows = tagRange(metaTags.hostLeftover);
 
@@ -11,14 +11,14 @@ const leftoverRows = tagRange(metaTags.hostLeftover);
  * deletion resumes after a crash. It runs in slices (R13), and overlapping snapshots are rejected until it completes
  * (R5).
  */
-export class Leftovers {
+export class OrphanedRanges {
   readonly #engine: Engine;
-  readonly #clearing: Clearing;
-  readonly #left: Map<GroupId, Range[]> = new Map();
+  readonly #cleaner: RangeCleaner;
+  readonly #pending: Map<GroupId, Range[]> = new Map();
 
-  constructor(engine: Engine, clearing: Clearing) {
+  constructor(engine: Engine, cleaner: RangeCleaner) {
     this.#engine = engine;
-    this.#clearing = clearing;
+    this.#cleaner = cleaner;
   }
 
   /** Resumes the deletions that a crash interrupted. */
@@ -36,15 +36,15 @@ export class Leftovers {
     this.#begin(group, [...ranges]);
   }
 
-  rangesLeft(): Range[] {
-    return [...this.#left.values()].flat();
+  pendingRanges(): Range[] {
+    return [...this.#pending.values()].flat();
   }
 
   #begin(group: GroupId, ranges: Range[]): void {
-    this.#left.set(group, ranges);
-    this.#clearing.runSoon(ranges, (batch) => {
+    this.#pending.set(group, ranges);
+    this.#cleaner.runSoon(ranges, (batch) => {
       batch.delete("meta", leftoverRow(group));
-      this.#left.delete(group);
+      this.#pending.delete(group);
     });
   }
 }

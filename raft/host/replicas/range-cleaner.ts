@@ -9,7 +9,7 @@ import type { Writer } from "../io/writer.ts";
 import { installedRanges } from "../snapshots/rows.ts";
 
 /** Deletes unowned rows in slices (R13), skipping any range that a live local replica owns (R34). */
-export class Clearing {
+export class RangeCleaner {
   readonly #engine: Engine;
   readonly #clock: Clock;
   readonly #limits: HostLimits;

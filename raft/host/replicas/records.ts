@@ -7,7 +7,11 @@ import { type ReplicaRecord, readReplica, replicaRow } from "../log/rows.ts";
 export const replicaRecords: Range = tagRange(metaTags.hostReplica);
 
 /** Returns the record that prevents creating `replica`: one with the same or a higher replica id (R5). */
-export function recordAgainst(engine: Engine, group: GroupId, replica: ReplicaId): ReplicaRecord | undefined {
+export function blockingRecord(
+  engine: Engine,
+  group: GroupId,
+  replica: ReplicaId,
+): ReplicaRecord | undefined {
   const stored = engine.get("meta", replicaRow(group));
   const record = stored === undefined ? undefined : readReplica(stored);
   return record !== undefined && record.replica >= replica ? record : undefined;

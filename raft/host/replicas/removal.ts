@@ -1,17 +1,22 @@
 import type { GroupId, ReplicaId } from "#proto";
 import type { Batch, Engine, Range } from "#storage";
 import type { Group } from "../group/group.ts";
-import type { Agenda } from "../group/scheduler.ts";
-import type { Answers } from "../io/callbacks.ts";
+import type { Scheduler } from "../group/scheduler.ts";
+import type { CallbackQueue } from "../io/callbacks.ts";
 import { rowRange, subtract } from "../io/ranges.ts";
 import { appliedRow, type ReplicaRecord, raftBounds, replicaRow, replicaValue } from "../log/rows.ts";
-import { installedRanges, markRow, stagingRange } from "../snapshots/rows.ts";
-import type { Clearing } from "./range-cleaner.ts";
+import { installedRanges, installMarkerRow, stagingRange } from "../snapshots/rows.ts";
+import type { RangeCleaner } from "./range-cleaner.ts";
 
 /** The host's own rows for a replica, excluding those of its state machine. */
 function ownRanges(group: GroupId): Range[] {
   const log: Range = { family: "raft", ...raftBounds(group) };
-  return [log, rowRange("meta", markRow(group)), stagingRange(group), rowRange("meta", appliedRow(group))];
+  return [
+    log,
+    rowRange("meta", installMarkerRow(group)),
+    stagingRange(group),
+    rowRange("meta", appliedRow(group)),
+  ];
 }
 
 export interface Removal {
@@ -30,26 +35,26 @@ export interface Removal {
  */
 export class Removals {
   readonly #engine: Engine;
-  readonly #clearing: Clearing;
-  readonly #agenda: Agenda;
-  readonly #answers: Answers;
-  readonly #underWay: Map<GroupId, Removal> = new Map();
+  readonly #cleaner: RangeCleaner;
+  readonly #scheduler: Scheduler;
+  readonly #callbacks: CallbackQueue;
+  readonly #pending: Map<GroupId, Removal> = new Map();
   #unwritten: Removal[] = [];
 
   constructor(parts: {
     readonly engine: Engine;
-    readonly clearing: Clearing;
-    readonly agenda: Agenda;
-    readonly answers: Answers;
+    readonly cleaner: RangeCleaner;
+    readonly scheduler: Scheduler;
+    readonly callbacks: CallbackQueue;
   }) {
     this.#engine = parts.engine;
-    this.#clearing = parts.clearing;
-    this.#agenda = parts.agenda;
-    this.#answers = parts.answers;
+    this.#cleaner = parts.cleaner;
+    this.#scheduler = parts.scheduler;
+    this.#callbacks = parts.callbacks;
   }
 
-  isUnderWay(group: GroupId): boolean {
-    return this.#underWay.has(group);
+  isPending(group: GroupId): boolean {
+    return this.#pending.has(group);
   }
 
   get anyUnwritten(): boolean {
@@ -58,7 +63,7 @@ export class Removals {
 
   /** Runs `then` after the replica's rows are deleted, or immediately if no removal is pending. */
   whenCleared(group: GroupId, then: () => void): void {
-    const removal = this.#underWay.get(group);
+    const removal = this.#pending.get(group);
     if (removal === undefined) then();
     else removal.waiting.push(then);
   }
@@ -70,9 +75,9 @@ export class Removals {
   begin({ group, replica, machine }: Group, done: () => void, spared: readonly Range[] = []): void {
     const ranges = [...machine.snapshotRanges()];
     const removal: Removal = { group, replica, ranges, spared, waiting: [done] };
-    this.#underWay.set(group, removal);
+    this.#pending.set(group, removal);
     this.#unwritten.push(removal);
-    this.#agenda.schedule();
+    this.#scheduler.schedule();
   }
 
   /**
@@ -102,7 +107,7 @@ export class Removals {
   /** Starts deleting rows once the tombstones are durable. */
   written(removals: readonly Removal[]): void {
     for (const removal of removals) {
-      this.#clearing.run(removal.ranges, (batch) => this.#cleared(removal, batch));
+      this.#cleaner.run(removal.ranges, (batch) => this.#cleared(removal, batch));
     }
   }
 
@@ -110,20 +115,20 @@ export class Removals {
   resume(group: GroupId, { replica, ranges }: ReplicaRecord): void {
     if (ranges === undefined) return;
     const removal: Removal = { group, replica, ranges: [...ranges], spared: [], waiting: [] };
-    this.#underWay.set(group, removal);
-    this.#clearing.runSoon(removal.ranges, (batch) => this.#cleared(removal, batch));
+    this.#pending.set(group, removal);
+    this.#cleaner.runSoon(removal.ranges, (batch) => this.#cleared(removal, batch));
   }
 
   /** The ranges of removed replicas that are not yet deleted. */
-  rangesLeft(): Range[] {
-    return [...this.#underWay.values()].flatMap((removal) => removal.ranges);
+  pendingRanges(): Range[] {
+    return [...this.#pending.values()].flatMap((removal) => removal.ranges);
   }
 
   /** Clears the tombstone's ranges. The tombstone itself is permanent. */
   #cleared({ group, replica, waiting }: Removal, batch: Batch): void {
     batch.put("meta", replicaRow(group), replicaValue({ replica, state: "tombstone" }));
-    this.#underWay.delete(group);
-    for (const then of waiting) this.#answers.add(then);
-    this.#agenda.schedule();
+    this.#pending.delete(group);
+    for (const then of waiting) this.#callbacks.add(then);
+    this.#scheduler.schedule();
   }
 }

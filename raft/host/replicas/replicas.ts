@@ -10,8 +10,8 @@ import type { HostStats } from "../options.ts";
 import type { StateMachineFactory } from "../types.ts";
 import type { Creations } from "./creation.ts";
 import type { Opener } from "./opener.ts";
-import type { Leftovers } from "./orphaned-ranges.ts";
-import { recordAgainst, replicaRecords } from "./records.ts";
+import type { OrphanedRanges } from "./orphaned-ranges.ts";
+import { blockingRecord, replicaRecords } from "./records.ts";
 import type { Removals } from "./removal.ts";
 
 /** Manages the set of local replicas: opens stored ones, creates them for leaders' messages, and removes them. */
@@ -24,7 +24,7 @@ export class Replicas {
   readonly #opener: Opener;
   readonly #creations: Creations;
   readonly #removals: Removals;
-  readonly #leftovers: Leftovers;
+  readonly #orphans: OrphanedRanges;
   readonly #release: (group: Group) => void;
 
   constructor(parts: {
@@ -36,7 +36,7 @@ export class Replicas {
     readonly opener: Opener;
     readonly creations: Creations;
     readonly removals: Removals;
-    readonly leftovers: Leftovers;
+    readonly orphans: OrphanedRanges;
     /** Fails the pending requests of a closed replica and aborts its snapshots. */
     readonly release: (group: Group) => void;
   }) {
@@ -48,7 +48,7 @@ export class Replicas {
     this.#opener = parts.opener;
     this.#creations = parts.creations;
     this.#removals = parts.removals;
-    this.#leftovers = parts.leftovers;
+    this.#orphans = parts.orphans;
     this.#release = parts.release;
   }
 
@@ -61,7 +61,7 @@ export class Replicas {
       if (record.state === "live") this.#opener.open(group, record.replica);
       else this.#removals.resume(group, record);
     }
-    this.#leftovers.resume();
+    this.#orphans.resume();
   }
 
   /**
@@ -78,12 +78,12 @@ export class Replicas {
     const known = this.#registry.get(id);
     if (known !== undefined) {
       if (known.replica !== to || !known.members.acceptsFrom(from, node)) return undefined;
-      const asksForVote = kind === "vote" || kind === "preVote" || kind === "timeoutNow";
-      return asksForVote && !known.initialised ? undefined : known;
+      const isElection = kind === "vote" || kind === "preVote" || kind === "timeoutNow";
+      return isElection && !known.initialised ? undefined : known;
     }
     const fromLeader = kind === "append" || kind === "heartbeat" || kind === "snapshot";
-    if (!fromLeader || this.#creations.isUnderWay(id) || this.#removals.isUnderWay(id)) return undefined;
-    if (recordAgainst(this.#engine, id, to) !== undefined) return undefined;
+    if (!fromLeader || this.#creations.isPending(id) || this.#removals.isPending(id)) return undefined;
+    if (blockingRecord(this.#engine, id, to) !== undefined) return undefined;
     const isExpected = this.#factory.expects?.(id, to) ?? true;
     const group = isExpected ? this.#opener.open(id, to) : undefined;
     if (group === undefined) {
@@ -102,7 +102,8 @@ export class Replicas {
    * @param takenOver - groups that were merged into this one, whose rows it may replace
    */
   isTaken(id: GroupId, ranges: readonly Range[], takenOver: readonly GroupId[]): boolean {
-    if (anyOverlap(ranges, [...this.#removals.rangesLeft(), ...this.#leftovers.rangesLeft()])) return true;
+    if (anyOverlap(ranges, [...this.#removals.pendingRanges(), ...this.#orphans.pendingRanges()]))
+      return true;
     for (const group of this.#registry.all()) {
       if (group.group === id || !anyOverlap(ranges, group.machine.snapshotRanges())) continue;
       // One install must not delete the rows that another is writing.
@@ -113,7 +114,7 @@ export class Replicas {
 
   /** Removes a replica permanently, after any pending creation. Calls `done` once its rows are deleted. */
   remove(id: GroupId, done: () => void): void {
-    if (this.#creations.isUnderWay(id)) {
+    if (this.#creations.isPending(id)) {
       this.#creations.whenDone(id, () => this.remove(id, done));
       return;
     }

@@ -3,7 +3,7 @@ import type { Logger } from "#runtime";
 import type { OverlayBatch } from "#storage";
 import type { Group } from "../group/group.ts";
 import type { Registry } from "../group/registry.ts";
-import type { Agenda } from "../group/scheduler.ts";
+import type { Scheduler } from "../group/scheduler.ts";
 import type { Failover } from "../liveness/failover.ts";
 import { writeTruncated } from "../log/log-store.ts";
 import {
@@ -15,10 +15,10 @@ import {
   replicaRow,
   replicaValue,
 } from "../log/rows.ts";
-import { markRow } from "../snapshots/rows.ts";
+import { installMarkerRow } from "../snapshots/rows.ts";
 import type { ChildInit } from "../types.ts";
 import type { Opener } from "./opener.ts";
-import type { Leftovers } from "./orphaned-ranges.ts";
+import type { OrphanedRanges } from "./orphaned-ranges.ts";
 
 interface Unopened {
   readonly group: GroupId;
@@ -41,8 +41,8 @@ export class SplitChildren {
   readonly #logger: Logger;
   readonly #registry: Registry;
   readonly #opener: Opener;
-  readonly #leftovers: Leftovers;
-  readonly #agenda: Agenda;
+  readonly #orphans: OrphanedRanges;
+  readonly #scheduler: Scheduler;
   readonly #failover: Failover;
   readonly #opened: (group: Group) => void;
   #unopened: Unopened[] = [];
@@ -51,8 +51,8 @@ export class SplitChildren {
     readonly logger: Logger;
     readonly registry: Registry;
     readonly opener: Opener;
-    readonly leftovers: Leftovers;
-    readonly agenda: Agenda;
+    readonly orphans: OrphanedRanges;
+    readonly scheduler: Scheduler;
     readonly failover: Failover;
     /** Called after a child is opened. */
     readonly opened: (group: Group) => void;
@@ -60,8 +60,8 @@ export class SplitChildren {
     this.#logger = parts.logger;
     this.#registry = parts.registry;
     this.#opener = parts.opener;
-    this.#leftovers = parts.leftovers;
-    this.#agenda = parts.agenda;
+    this.#orphans = parts.orphans;
+    this.#scheduler = parts.scheduler;
     this.#failover = parts.failover;
     this.#opened = parts.opened;
   }
@@ -83,7 +83,7 @@ export class SplitChildren {
     const higher = record !== undefined && (replica === undefined || record.replica > replica);
     if (replica === undefined || higher || record?.state === "tombstone") {
       this.#logger.info({ group, replica, record }, "split child has no replica on this node");
-      this.#leftovers.add(tx, group, ranges);
+      this.#orphans.add(tx, group, ranges);
       return;
     }
     tx.put("meta", replicaRow(group), replicaValue({ replica, state: "live" }));
@@ -105,7 +105,8 @@ export class SplitChildren {
     const isLive = open !== undefined || readLive(tx.get("meta", replicaRow(group)));
     return (
       isLive &&
-      (tx.get("meta", appliedRow(group)) !== undefined || tx.get("meta", markRow(group)) !== undefined)
+      (tx.get("meta", appliedRow(group)) !== undefined ||
+        tx.get("meta", installMarkerRow(group)) !== undefined)
     );
   }
 
@@ -119,15 +120,15 @@ export class SplitChildren {
 
   #open({ group: id, replica, campaign }: Unopened): void {
     // Replace an uninitialised replica that a leader's message created. Its only state is its term, which is on disk.
-    const met = this.#registry.get(id);
-    if (met !== undefined) this.#opener.close(met);
+    const uninitialised = this.#registry.get(id);
+    if (uninitialised !== undefined) this.#opener.close(uninitialised);
     const group = this.#opener.open(id, replica);
-    if (met !== undefined) {
-      met.abandon("no_replica");
-      met.machine.closed();
+    if (uninitialised !== undefined) {
+      uninitialised.abandon("no_replica");
+      uninitialised.machine.closed();
     }
     if (group === undefined) return;
-    this.#agenda.mark(group);
+    this.#scheduler.enqueue(group);
     this.#opened(group);
     if (campaign) for (const ticks of campaignTicks) this.#failover.campaignLater(group, ticks);
   }

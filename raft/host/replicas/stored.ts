@@ -1,9 +1,9 @@
 import { type GroupId, groupOfRow, type ReplicaId } from "#proto";
 import type { ConfState } from "#raft/core";
 import { type Batch, type Engine, OverlayBatch } from "#storage";
-import { LogStore, writeFirstState } from "../log/log-store.ts";
+import { LogStore, writeInitialState } from "../log/log-store.ts";
 import { appliedRow, appliedValue, readReplica, replicaRow, replicaValue } from "../log/rows.ts";
-import { markRow } from "../snapshots/rows.ts";
+import { installMarkerRow } from "../snapshots/rows.ts";
 import type { ReplicaInit } from "../types.ts";
 import { replicaRecords } from "./records.ts";
 
@@ -42,7 +42,7 @@ export function storedReplicas(engine: Engine): readonly StoredReplica[] {
       conf: log.applied.conf,
       applied: log.applied.index,
       last: { index, term: log.term(index) ?? 0 },
-      installing: engine.get("meta", markRow(group)) !== undefined,
+      installing: engine.get("meta", installMarkerRow(group)) !== undefined,
     });
   }
   return found;
@@ -93,7 +93,7 @@ export function writeFirstReplica(
   { group, replica, index, term, conf, rows }: ReplicaInit,
 ): void {
   batch.put("meta", replicaRow(group), replicaValue({ replica, state: "live" }));
-  writeFirstState(batch, group, { index, term, conf });
+  writeInitialState(batch, group, { index, term, conf });
   batch.put("meta", appliedRow(group), appliedValue({ index, term, conf }));
   rows(new OverlayBatch(engine, batch));
 }

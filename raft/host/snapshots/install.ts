@@ -8,7 +8,7 @@ import { disjoint, tagRange } from "../io/ranges.ts";
 import { deleteSlice, inSlices } from "../io/slices.ts";
 import type { Writer } from "../io/writer.ts";
 import { appliedRow, appliedValue } from "../log/rows.ts";
-import { markRow, stagingRow } from "./rows.ts";
+import { installMarkerRow, stagingRow } from "./rows.ts";
 import { decodeBlock, decodeEnd } from "./wire.ts";
 
 /** Replaces a replica's state with a received snapshot, after the install marker has been synced (R4). */
@@ -93,9 +93,9 @@ function installer(
   sliceRows: number,
   write: (batch: Batch) => void,
 ): () => boolean {
-  const mark = engine.get("meta", markRow(group));
-  invariant(mark !== undefined, `group ${group}: install marker is missing`);
-  const end = decodeEnd(mark);
+  const marker = engine.get("meta", installMarkerRow(group));
+  invariant(marker !== undefined, `group ${group}: install marker is missing`);
+  const end = decodeEnd(marker);
   // The old and new ranges mostly coincide, and a second scan would have to skip all deleted rows in one slice.
   const toClear = disjoint(end.ranges);
   let chunk = 0;
@@ -120,7 +120,7 @@ function installer(
       return true;
     }
     batch.put("meta", appliedRow(group), appliedValue(end.meta));
-    batch.delete("meta", markRow(group));
+    batch.delete("meta", installMarkerRow(group));
     for (let i = 0; i < end.chunks; i++) batch.delete("meta", stagingRow(group, i));
     write(batch);
     return false;

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { VirtualClock } from "#runtime";
-import { Pace } from "./rate-limiter.ts";
+import { RateLimiter } from "./rate-limiter.ts";
 
 it("never exceeds its limit by more than a burst and one chunk, for any delays", () => {
   const step = fc.record({
@@ -15,19 +15,19 @@ it("never exceeds its limit by more than a burst and one chunk, for any delays",
       const startMs = clock.nowMs();
       let gone = 0;
       let at = 0;
-      const goOn = (): void => {
-        while (at < steps.length && pace.mayGo()) {
+      const resume = (): void => {
+        while (at < steps.length && limiter.maySend()) {
           const { piece, laterMs } = steps[at] ?? { piece: 0, laterMs: 0 };
           at += 1;
-          pace.spend(piece);
-          pace.arrived(laterMs);
+          limiter.spend(piece);
+          limiter.acknowledged(laterMs);
           gone += piece;
           const seconds = (clock.nowMs() - startMs) / 1000;
           expect(gone - piece).toBeLessThanOrEqual(limit * (seconds + 0.02));
         }
       };
-      const pace = new Pace(clock, () => limit, goOn);
-      goOn();
+      const limiter = new RateLimiter(clock, () => limit, resume);
+      resume();
       while (clock.step(startMs + 1e9));
       // Every denial is followed by a callback, so all chunks are sent.
       expect(at).toBe(steps.length);
@@ -36,42 +36,42 @@ it("never exceeds its limit by more than a burst and one chunk, for any delays",
 });
 
 it("slows to an eighth of the limit while chunks queue, and recovers to the limit", () => {
-  const pace = new Pace(
+  const limiter = new RateLimiter(
     new VirtualClock(),
     () => 800,
     () => {},
   );
-  for (let i = 0; i < 100; i++) pace.arrived(6);
-  expect(pace.rate).toBe(100);
-  for (let i = 0; i < 100; i++) pace.arrived(5);
-  expect(pace.rate).toBe(800);
-  pace.arrived(6);
-  expect(pace.rate).toBeLessThan(800);
+  for (let i = 0; i < 100; i++) limiter.acknowledged(6);
+  expect(limiter.rate).toBe(100);
+  for (let i = 0; i < 100; i++) limiter.acknowledged(5);
+  expect(limiter.rate).toBe(800);
+  limiter.acknowledged(6);
+  expect(limiter.rate).toBeLessThan(800);
 });
 
 it("follows a limit that changes", () => {
   let limit = 800;
-  const pace = new Pace(
+  const limiter = new RateLimiter(
     new VirtualClock(),
     () => limit,
     () => {},
   );
-  const before = pace.rate;
+  const before = limiter.rate;
   limit = 8_000;
-  expect(pace.rate).toBe(10 * before);
+  expect(limiter.rate).toBe(10 * before);
 });
 
 it("does not call back after it is stopped", () => {
   const clock = new VirtualClock();
   let calls = 0;
-  const pace = new Pace(
+  const limiter = new RateLimiter(
     clock,
     () => 100,
     () => calls++,
   );
-  pace.spend(1_000);
-  expect(pace.mayGo()).toBe(false);
-  pace.stop();
+  limiter.spend(1_000);
+  expect(limiter.maySend()).toBe(false);
+  limiter.stop();
   clock.advance(1e6);
   expect(calls).toBe(0);
 });

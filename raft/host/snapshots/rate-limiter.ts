@@ -5,22 +5,22 @@ const burstMs = 20;
 /** A chunk that takes this much longer than the fastest one was queued, and so were users' requests. */
 const queueMs = 5;
 /** The minimum rate, as a fraction of the limit. It guarantees that a snapshot completes under load. */
-export const leastShare: number = 1 / 8;
-const firstShare = 1 / 4;
-const slower = 0.9;
-const fasterShare = 1 / 64;
+export const minShare: number = 1 / 8;
+const initialShare = 1 / 4;
+const decreaseFactor = 0.9;
+const increaseShare = 1 / 64;
 
 /**
  * Token bucket that keeps snapshot traffic from delaying foreground requests (R13). One chunk may overdraw it. The rate
  * adapts by delay-based AIMD, as in LEDBAT (RFC 6817). It rises toward the limit while chunks are acknowledged
  * promptly, and falls while they queue anywhere: in either event loop, on the network or at the receiver's disk.
  */
-export class Pace {
+export class RateLimiter {
   readonly #clock: Clock;
   readonly #limitPerS: () => number;
   readonly #resume: () => void;
-  #share = firstShare;
-  #budget: number;
+  #share = initialShare;
+  #tokens: number;
   #refilledMs: number;
   #cancel: Cancel | undefined;
 
@@ -33,7 +33,7 @@ export class Pace {
     this.#limitPerS = limitPerS;
     this.#resume = resume;
     this.#refilledMs = clock.nowMs();
-    this.#budget = this.#burst;
+    this.#tokens = this.#burst;
   }
 
   /** The current rate per second. */
@@ -45,14 +45,14 @@ export class Pace {
     return (this.rate * burstMs) / 1000;
   }
 
-  mayGo(): boolean {
+  maySend(): boolean {
     const nowMs = this.#clock.nowMs();
     const { rate } = this;
-    this.#budget = Math.min(this.#burst, this.#budget + (rate * (nowMs - this.#refilledMs)) / 1000);
+    this.#tokens = Math.min(this.#burst, this.#tokens + (rate * (nowMs - this.#refilledMs)) / 1000);
     this.#refilledMs = nowMs;
-    if (this.#budget >= 0) return true;
+    if (this.#tokens >= 0) return true;
     // Wait a whole number of ms, at least one, so that a rounding error cannot cause repeated zero-length waits.
-    const waitMs = Math.max(1, Math.ceil((-this.#budget / rate) * 1000));
+    const waitMs = Math.max(1, Math.ceil((-this.#tokens / rate) * 1000));
     this.#cancel ??= this.#clock.after(waitMs, () => {
       this.#cancel = undefined;
       this.#resume();
@@ -61,13 +61,15 @@ export class Pace {
   }
 
   spend(amount: number): void {
-    this.#budget -= amount;
+    this.#tokens -= amount;
   }
 
   /** Adjusts the rate for an acknowledgement that took `delayMs` longer than the fastest one of its stream. */
-  arrived(laterMs: number): void {
+  acknowledged(delayMs: number): void {
     this.#share =
-      laterMs > queueMs ? Math.max(leastShare, this.#share * slower) : Math.min(1, this.#share + fasterShare);
+      delayMs > queueMs
+        ? Math.max(minShare, this.#share * decreaseFactor)
+        : Math.min(1, this.#share + increaseShare);
   }
 
   stop(): void {

@@ -4,10 +4,10 @@ import { invariant, type Logger } from "#runtime";
 import type { Batch, Engine, Range } from "#storage";
 import type { Transport } from "#transport";
 import type { Group } from "../group/group.ts";
-import { anyOverlap, holdsRow, ownRows } from "../io/ranges.ts";
+import { anyOverlap, containsRow, hostRows } from "../io/ranges.ts";
 import type { Writer } from "../io/writer.ts";
 import type { HostStats } from "../options.ts";
-import { markRow, stagingRow } from "./rows.ts";
+import { installMarkerRow, stagingRow } from "./rows.ts";
 import {
   addChecksum,
   type BulkMessage,
@@ -86,14 +86,14 @@ export class SnapshotReceiver {
       // Checked again when the stream completes, because an overlapping replica may appear meanwhile.
       const { ranges = [], takenOver = [] } = chunk;
       if (this.#overlaps(id, ranges, takenOver)) {
-        this.#refuse(node, chunk.id, overlapsOther);
+        this.#reject(node, chunk.id, overlapsOther);
         return undefined;
       }
       staging = { id: chunk.id, node, ranges, next: 0, checksum: 0, aliveMs: nowMs };
       this.#staging.set(id, staging);
     }
     if (staging === undefined || staging.id !== chunk.id || chunk.sequence > staging.next) {
-      this.#refuse(node, chunk.id, "a chunk is missing or the group is busy");
+      this.#reject(node, chunk.id, "a chunk is missing or the group is busy");
       return undefined;
     }
     staging.aliveMs = nowMs;
@@ -112,13 +112,13 @@ export class SnapshotReceiver {
       // Validate now: an install cannot be undone once its marker is written.
       const { family, rows } = decodeBlock(body);
       for (let i = 0; i < rows.length; i += 2) {
-        if (!holdsRow(staging.ranges, family, rows[i] ?? noBytes))
+        if (!containsRow(staging.ranges, family, rows[i] ?? noBytes))
           throw new ProtocolError("snapshot rows: one that it does not take");
       }
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
       this.discard(group);
-      this.#refuse(staging.node, chunk.id, error.message);
+      this.#reject(staging.node, chunk.id, error.message);
       return;
     }
     staging.next += 1;
@@ -134,12 +134,12 @@ export class SnapshotReceiver {
     const { end } = chunk;
     if (end === undefined || end.chunks !== chunk.sequence || end.checksum !== staging.checksum) {
       this.discard(group.group);
-      this.#refuse(staging.node, chunk.id, "length or checksum differ");
+      this.#reject(staging.node, chunk.id, "length or checksum differ");
       return undefined;
     }
     if (this.#overlaps(group.group, end.ranges, end.takenOver ?? [])) {
       this.discard(group.group);
-      this.#refuse(staging.node, chunk.id, overlapsOther);
+      this.#reject(staging.node, chunk.id, overlapsOther);
       return undefined;
     }
     staging.end = end;
@@ -148,12 +148,12 @@ export class SnapshotReceiver {
   }
 
   #overlaps(group: GroupId, ranges: readonly Range[], takenOver: readonly GroupId[]): boolean {
-    if (anyOverlap(ranges, ownRows)) return true;
-    return this.#isTaken(group, ranges, takenOver) || this.#isPromised(group, ranges);
+    if (anyOverlap(ranges, hostRows)) return true;
+    return this.#isTaken(group, ranges, takenOver) || this.#overlapsStaged(group, ranges);
   }
 
   /** Whether `ranges` overlap another group's snapshot that is complete but not yet installed. */
-  #isPromised(group: GroupId, ranges: readonly Range[]): boolean {
+  #overlapsStaged(group: GroupId, ranges: readonly Range[]): boolean {
     for (const [other, { end }] of this.#staging) {
       if (other !== group && end !== undefined && anyOverlap(end.ranges, ranges)) return true;
     }
@@ -161,10 +161,10 @@ export class SnapshotReceiver {
   }
 
   /** Called when the core ignored the snapshot because its log is up to date. The sender continues with appends. */
-  unwanted(group: GroupId): void {
+  ignored(group: GroupId): void {
     const staging = this.#staging.get(group);
     this.discard(group);
-    if (staging !== undefined) this.#answer(staging.node, { kind: "done", id: staging.id });
+    if (staging !== undefined) this.#respond(staging.node, { kind: "done", id: staging.id });
   }
 
   /**
@@ -197,11 +197,11 @@ export class SnapshotReceiver {
    * @param oldRanges - the state machine's current ranges, recorded so that they are still deleted after a crash
    * @returns the ranges and the merged groups that the install replaces
    */
-  mark(group: GroupId, batch: Batch, oldRanges: readonly Range[]): SnapshotEnd {
+  writeMarker(group: GroupId, batch: Batch, oldRanges: readonly Range[]): SnapshotEnd {
     const end = this.#staging.get(group)?.end;
     invariant(end !== undefined, `group ${group}: accepted snapshot is not staged`);
     const marked = { ...end, ranges: [...oldRanges, ...end.ranges] };
-    batch.put("meta", markRow(group), encodeEnd(marked));
+    batch.put("meta", installMarkerRow(group), encodeEnd(marked));
     return marked;
   }
 
@@ -209,19 +209,19 @@ export class SnapshotReceiver {
   installed(group: GroupId): void {
     const staging = this.#staging.get(group);
     this.#staging.delete(group);
-    if (staging !== undefined) this.#answer(staging.node, { kind: "done", id: staging.id });
+    if (staging !== undefined) this.#respond(staging.node, { kind: "done", id: staging.id });
   }
 
   #ack(node: NodeId, chunk: Chunk): void {
-    this.#answer(node, { kind: "ack", id: chunk.id, sequence: chunk.sequence });
+    this.#respond(node, { kind: "ack", id: chunk.id, sequence: chunk.sequence });
   }
 
-  #refuse(node: NodeId, id: string, reason: string): void {
+  #reject(node: NodeId, id: string, reason: string): void {
     this.#logger.info({ reason }, "rejected an incoming snapshot");
-    this.#answer(node, { kind: "refused", id, reason });
+    this.#respond(node, { kind: "refused", id, reason });
   }
 
-  #answer(node: NodeId, message: BulkMessage): void {
+  #respond(node: NodeId, message: BulkMessage): void {
     this.#transport.send(addressOf(node), "bulk", encodeBulk(message), "urgent");
   }
 }

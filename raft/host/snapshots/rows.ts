@@ -8,7 +8,7 @@ import { decodeEnd } from "./wire.ts";
  * @module
  */
 
-export const markRow = (group: GroupId): Uint8Array => groupRow(metaTags.hostInstalling, group);
+export const installMarkerRow = (group: GroupId): Uint8Array => groupRow(metaTags.hostInstalling, group);
 
 export function stagingRow(group: GroupId, sequence: number): Uint8Array {
   const row = Buffer.allocUnsafe(13);
@@ -23,6 +23,6 @@ export function stagingRange(group: GroupId): Range {
 
 /** The ranges that a running install replaces; empty if none is running. */
 export function installedRanges(engine: Engine, group: GroupId): readonly Range[] {
-  const mark = engine.get("meta", markRow(group));
-  return mark === undefined ? [] : decodeEnd(mark).ranges;
+  const marker = engine.get("meta", installMarkerRow(group));
+  return marker === undefined ? [] : decodeEnd(marker).ranges;
 }

@@ -6,7 +6,7 @@ import type { Transport } from "#transport";
 import type { HostLimits } from "../config.ts";
 import type { Group } from "../group/group.ts";
 import type { HostStats } from "../options.ts";
-import { Pace } from "./rate-limiter.ts";
+import { RateLimiter } from "./rate-limiter.ts";
 import { addChecksum, type BulkMessage, encodeBlock, encodeBulk, type SnapshotEnd } from "./wire.ts";
 
 /** An encoded message that has not been sent yet. */
@@ -56,7 +56,7 @@ export class SnapshotSender {
   readonly #finished: (group: Group, to: ReplicaId, ok: boolean) => void;
   readonly #sending: Map<string, Sending> = new Map();
   #counter = 0;
-  readonly #pace: Pace;
+  readonly #limiter: RateLimiter;
   readonly #stats: Pick<HostStats, "snapshotBytesSent">;
 
   constructor(parts: {
@@ -80,7 +80,7 @@ export class SnapshotSender {
     this.#finished = parts.finished;
     this.#stats = parts.stats;
     const { clock, limits, resumed } = parts;
-    this.#pace = new Pace(clock, () => limits.snapshotBytesPerS, resumed);
+    this.#limiter = new RateLimiter(clock, () => limits.snapshotBytesPerS, resumed);
   }
 
   get active(): number {
@@ -156,7 +156,7 @@ export class SnapshotSender {
     if (sentAtMs === undefined || sequence <= sending.acked) return;
     const tookMs = this.#clock.nowMs() - sentAtMs;
     sending.fastestMs = Math.min(sending.fastestMs, tookMs);
-    this.#pace.arrived(tookMs - sending.fastestMs);
+    this.#limiter.acknowledged(tookMs - sending.fastestMs);
   }
 
   /** Fails stalled streams and resumes the others. */
@@ -171,10 +171,10 @@ export class SnapshotSender {
         this.#finished(sending.group, sending.to, false);
       }
     }
-    this.goOn();
+    this.resume();
   }
 
-  goOn(): void {
+  resume(): void {
     for (const sending of [...this.#sending.values()]) {
       const before = sending.sequence;
       this.#pump(sending);
@@ -185,7 +185,7 @@ export class SnapshotSender {
   }
 
   close(): void {
-    this.#pace.stop();
+    this.#limiter.stop();
     for (const sending of [...this.#sending.values()]) this.#drop(sending);
   }
 
@@ -202,7 +202,7 @@ export class SnapshotSender {
     // Send the first chunk alone, so that a snapshot rejected for overlap costs only one chunk.
     const window = sending.acked < 0 ? 1 : this.#limits.snapshotWindowChunks;
     for (let chunks = 0; chunks < chunksAtOnce; chunks++) {
-      if (sending.ended || sending.sequence - sending.acked > window || !this.#pace.mayGo()) return;
+      if (sending.ended || sending.sequence - sending.acked > window || !this.#limiter.maySend()) return;
       sending.unsent ??= this.#next(sending);
       const { bytes, isEnd } = sending.unsent;
       const result = this.#transport.send(addressOf(sending.node), "bulk", bytes);
@@ -217,7 +217,7 @@ export class SnapshotSender {
       sending.sentAtMs[sending.sequence] = this.#clock.nowMs();
       sending.sequence += 1;
       sending.ended = isEnd;
-      this.#pace.spend(bytes.length);
+      this.#limiter.spend(bytes.length);
       this.#stats.snapshotBytesSent += bytes.length;
     }
   }

@@ -9,7 +9,7 @@ import type { Group } from "../group/group.ts";
 import { OutgoingSnapshots } from "../group/outgoing-snapshots.ts";
 import { HostHarness } from "../testing/harness.ts";
 import { SnapshotReceiver } from "./receive.ts";
-import { markRow, stagingRange } from "./rows.ts";
+import { installMarkerRow, stagingRange } from "./rows.ts";
 import { SnapshotSender } from "./send.ts";
 import { addChecksum, type BulkMessage, decodeBulk, encodeBlock } from "./wire.ts";
 
@@ -37,7 +37,7 @@ function lagging(options: Options): { h: HostHarness; away: NodeId; want: string
   return { h, away, want };
 }
 
-function expectLevel(h: HostHarness, away: NodeId, want: readonly string[]): void {
+function expectCaughtUp(h: HostHarness, away: NodeId, want: readonly string[]): void {
   h.until("caught up", () => h.machine(away, 1).commands().length >= want.length, 60_000);
   h.run(1_000);
   const leader = h.leaderOf(1) ?? 0;
@@ -54,13 +54,13 @@ describe("a snapshot", () => {
       const limits = { ...small, sliceRows: 2 };
       const { h, away, want } = lagging({ seed: step + 1, syncDelayMs: () => 5, limits });
       h.boot(away);
-      const isMarked = (): boolean => h.engines.get(away)?.get("meta", markRow(1)) !== undefined;
+      const isMarked = (): boolean => h.engines.get(away)?.get("meta", installMarkerRow(1)) !== undefined;
       h.until("the install marker", isMarked);
       for (let i = 0; i < step; i++) h.clock.step();
       if (isMarked()) met += 1;
       h.crash(away, (["none", "random", "all"] as const)[step % 3]);
       h.boot(away);
-      expectLevel(h, away, want);
+      expectCaughtUp(h, away, want);
     }
     expect(met).toBeGreaterThanOrEqual(20);
   });
@@ -85,7 +85,7 @@ describe("a snapshot", () => {
         h.until("answer", () => done);
       }
       h.network.heal();
-      expectLevel(h, away, want);
+      expectCaughtUp(h, away, want);
     }
   });
 
@@ -93,7 +93,10 @@ describe("a snapshot", () => {
     for (let step = 0; step < 25; step++) {
       const { h, away } = lagging({ seed: step + 1, syncDelayMs: () => 5 });
       h.boot(away);
-      h.until("the install marker", () => h.engines.get(away)?.get("meta", markRow(1)) !== undefined);
+      h.until(
+        "the install marker",
+        () => h.engines.get(away)?.get("meta", installMarkerRow(1)) !== undefined,
+      );
       for (let i = 0; i < step; i++) h.clock.step();
       let done = false;
       h.host(away).destroy(1, () => {
@@ -105,7 +108,7 @@ describe("a snapshot", () => {
       h.boot(away);
       h.run(3_000);
       if (!done) continue;
-      expect(h.engines.get(away)?.get("meta", markRow(1))).toBeUndefined();
+      expect(h.engines.get(away)?.get("meta", installMarkerRow(1))).toBeUndefined();
       expect(h.engines.get(away)?.scan(stagingRange(1), { limit: 10 }).rows).toEqual([]);
     }
   });
@@ -121,7 +124,7 @@ describe("a snapshot", () => {
       expect(h.host(away).stats.snapshotsInstalled).toBe(0);
       if (how === "crash") h.crash(leader);
       else h.host(leader).destroy(1, () => {});
-      expectLevel(h, away, want);
+      expectCaughtUp(h, away, want);
     }
   });
 
@@ -141,24 +144,24 @@ describe("a snapshot", () => {
 });
 
 describe("the receiver of a stream", () => {
-  interface Rig {
+  interface Fixture {
     readonly engine: Engine;
     readonly receiver: SnapshotReceiver;
-    readonly answers: BulkMessage[];
+    readonly responses: BulkMessage[];
     readonly group: Group;
     taken: boolean;
   }
 
-  function rig(): Rig {
+  function fixture(): Fixture {
     const engine = openMemory(new MemoryDisk());
-    const answers: BulkMessage[] = [];
+    const responses: BulkMessage[] = [];
     const send: Transport["send"] = (_to, _channel, body) => {
-      answers.push(decodeBulk(body));
+      responses.push(decodeBulk(body));
       return "queued";
     };
-    const made: Rig = {
+    const made: Fixture = {
       engine,
-      answers,
+      responses,
       taken: false,
       group: { group: 1, installing: false } as unknown as Group,
       receiver: new SnapshotReceiver({
@@ -186,11 +189,11 @@ describe("the receiver of a stream", () => {
     return { ...head, end: { chunks: 3, checksum, term: 6, meta: { index: 20, term: 6, conf }, ranges: [] } };
   }
 
-  const last = ({ answers }: Rig): string => answers.at(-1)?.kind ?? "";
-  const staged = ({ engine }: Rig): number => engine.scan(stagingRange(1), { limit: 10 }).rows.length / 2;
+  const last = ({ responses }: Fixture): string => responses.at(-1)?.kind ?? "";
+  const staged = ({ engine }: Fixture): number => engine.scan(stagingRange(1), { limit: 10 }).rows.length / 2;
 
   it("stages each chunk once, even if it is duplicated", () => {
-    const r = rig();
+    const r = fixture();
     for (const sequence of [0, 0, 1, 0, 1, 2, 2]) {
       expect(r.receiver.onChunk(r.group, 1, chunk("a", sequence), 0)).toBeUndefined();
       expect(last(r)).toBe("ack");
@@ -201,7 +204,7 @@ describe("the receiver of a stream", () => {
   });
 
   it("rejects a gap, and restarts with another stream", () => {
-    const r = rig();
+    const r = fixture();
     r.receiver.onChunk(r.group, 1, chunk("a", 0), 0);
     r.receiver.onChunk(r.group, 1, chunk("a", 2), 0);
     expect(last(r)).toBe("refused");
@@ -213,20 +216,20 @@ describe("the receiver of a stream", () => {
   });
 
   it("rejects a newer stream while the core holds a complete one, and keeps its chunks (R4)", () => {
-    const r = rig();
+    const r = fixture();
     for (let sequence = 0; sequence < 4; sequence++) r.receiver.onChunk(r.group, 1, chunk("a", sequence), 0);
     r.receiver.onChunk(r.group, 3, chunk("b", 0), 0);
     expect(last(r)).toBe("refused");
-    r.receiver.mark(1, r.engine.batch(), []);
+    r.receiver.writeMarker(1, r.engine.batch(), []);
     expect(staged(r)).toBe(3);
-    r.receiver.unwanted(1);
-    expect(r.answers.at(-1)).toEqual({ kind: "done", id: "a" });
+    r.receiver.ignored(1);
+    expect(r.responses.at(-1)).toEqual({ kind: "done", id: "a" });
     r.receiver.onChunk(r.group, 3, chunk("b", 0), 0);
     expect(last(r)).toBe("ack");
   });
 
   it("rejects undecodable chunks, a wrong checksum and overlap with another replica (R5)", () => {
-    const r = rig();
+    const r = fixture();
     r.receiver.onChunk(r.group, 1, { ...chunk("a", 0), body: new Uint8Array([1, 2]) }, 0);
     expect([last(r), staged(r)]).toEqual(["refused", 0]);
     for (const [id, spoil] of [
@@ -244,7 +247,7 @@ describe("the receiver of a stream", () => {
   });
 
   it("rejects overlap with another group's complete but uninstalled snapshot (R5)", () => {
-    const r = rig();
+    const r = fixture();
     const other = { ...r.group, group: 2 } as typeof r.group;
     const stream = (group: typeof r.group, from: number, to: number): void => {
       for (let sequence = 0; sequence < 4; sequence++) {
@@ -264,7 +267,7 @@ describe("the receiver of a stream", () => {
   });
 
   it("R40: rejects the node's own rows, and rows outside the declared ranges", () => {
-    const r = rig();
+    const r = fixture();
     const ranges = [{ family: "raft", start: new Uint8Array(0) }] as const;
     r.receiver.onChunk(r.group, 1, { ...chunk("a", 0), ranges }, 0);
     expect([last(r), staged(r)]).toEqual(["refused", 0]);
@@ -274,7 +277,7 @@ describe("the receiver of a stream", () => {
   });
 
   it("rejects overlap with another replica before staging anything (R5)", () => {
-    const r = rig();
+    const r = fixture();
     const ranges = [{ family: "data", start: Uint8Array.of(0), end: Uint8Array.of(9) }] as const;
     r.taken = true;
     r.receiver.onChunk(r.group, 1, { ...chunk("a", 0), ranges }, 0);
@@ -287,7 +290,7 @@ describe("the receiver of a stream", () => {
   });
 
   it("discards a stream that has timed out", () => {
-    const r = rig();
+    const r = fixture();
     r.receiver.onChunk(r.group, 1, chunk("a", 0), 0);
     r.receiver.sweep(59_000);
     expect(staged(r)).toBe(1);
@@ -329,7 +332,7 @@ describe("the sender of a stream", () => {
       boot: "b",
       stats: { snapshotBytesSent: 0 },
       finished: () => {},
-      resumed: () => sender.goOn(),
+      resumed: () => sender.resume(),
     });
     const ranges = rows.length === 0 ? [] : [{ family: "data", start: new Uint8Array(0) }];
     const group = {
@@ -381,7 +384,7 @@ describe("the sender of a stream", () => {
       boot: "b",
       stats,
       finished: () => {},
-      resumed: () => sender.goOn(),
+      resumed: () => sender.resume(),
     });
     const group = {
       group: 1,

@@ -2,12 +2,12 @@ import type { NodeId, ReplicaId } from "#proto";
 import type { Message } from "#raft/core";
 import type { Clock } from "#runtime";
 import type { Group } from "../group/group.ts";
-import type { Agenda } from "../group/scheduler.ts";
+import type { Scheduler } from "../group/scheduler.ts";
 import type { FailStop } from "../io/fail-stop.ts";
 import type { Outbox } from "../io/outbox.ts";
 
 /** How long a follower has to apply the split, measured from the core's first attempt to send it a snapshot. */
-const patienceMs = 1_000;
+const graceMs = 1_000;
 const probeEveryMs = 50;
 
 /**
@@ -15,9 +15,9 @@ const probeEveryMs = 50;
  * gives them the same state, and until then they would reject the snapshot (R5). Meanwhile this class probes them at
  * the start of the log, because the core sends no appends to a follower that is waiting for a snapshot.
  */
-export class SplitPatience {
+export class SplitGrace {
   readonly #outbox: Outbox;
-  readonly #agenda: Agenda;
+  readonly #scheduler: Scheduler;
   readonly #clock: Clock;
   readonly #failStop: FailStop;
   readonly #finished: (group: Group, to: ReplicaId) => void;
@@ -26,14 +26,14 @@ export class SplitPatience {
 
   constructor(parts: {
     readonly outbox: Outbox;
-    readonly agenda: Agenda;
+    readonly scheduler: Scheduler;
     readonly clock: Clock;
     readonly failStop: FailStop;
     /** Called when the grace period expires, so that the core requests the snapshot again. */
     readonly finished: (group: Group, to: ReplicaId) => void;
   }) {
     this.#outbox = parts.outbox;
-    this.#agenda = parts.agenda;
+    this.#scheduler = parts.scheduler;
     this.#clock = parts.clock;
     this.#failStop = parts.failStop;
     this.#finished = parts.finished;
@@ -46,13 +46,13 @@ export class SplitPatience {
   }
 
   /** Whether the core's snapshot message must be delayed. */
-  holds(group: Group, node: NodeId, { to, term }: Message): boolean {
+  delays(group: Group, node: NodeId, { to, term }: Message): boolean {
     const awaited = this.#awaited.get(group);
     if (awaited?.has(to) !== true || group.core.term !== term) return false;
     const nowMs = this.#clock.nowMs();
     const sinceMs = awaited.get(to) ?? nowMs;
     awaited.set(to, sinceMs);
-    if (nowMs - sinceMs < patienceMs) this.#probe(group, node, to, sinceMs + patienceMs);
+    if (nowMs - sinceMs < graceMs) this.#probe(group, node, to, sinceMs + graceMs);
     else awaited.delete(to);
     return awaited.has(to);
   }
@@ -65,7 +65,7 @@ export class SplitPatience {
     if (logTerm === undefined) return;
     const head = { kind: "append", from: group.replica, to, term, index, logTerm } as const;
     this.#outbox.add(node, group.group, { ...head, entries: [], commit: Math.min(index, core.commit) });
-    this.#agenda.schedule();
+    this.#scheduler.schedule();
     this.#clock.after(probeEveryMs, () => {
       if (this.#failStop.stopped || group.closed || core.role !== "leader" || core.term !== term) return;
       if (group.progress.get(to)?.state !== "Snapshot") return;

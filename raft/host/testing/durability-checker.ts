@@ -16,7 +16,7 @@ interface Promised {
 }
 
 /** Checks that the votes and acknowledgements which replicas have sent survive a crash (R2). */
-export class Promises {
+export class DurabilityChecker {
   readonly #promised: Map<string, Promised> = new Map();
 
   /** Wraps a transport to record the messages that it sends. */

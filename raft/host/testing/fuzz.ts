@@ -2,7 +2,7 @@ import type { GroupId, NodeId, ReplicaId } from "#proto";
 import type { ConfChange, MemberChange } from "#raft/core";
 import { invariant, type Random, seededRandom } from "#runtime";
 import type { GroupView } from "../types.ts";
-import { Promises } from "./durability-checker.ts";
+import { DurabilityChecker } from "./durability-checker.ts";
 import { HostHarness } from "./harness.ts";
 import { nodeOfReplica } from "./list-machine.ts";
 
@@ -18,7 +18,7 @@ export interface FuzzReport {
   confChanges: number;
   destroyed: number;
   snapshots: number;
-  slept: number;
+  quiesced: number;
 }
 
 interface Acked {
@@ -52,10 +52,10 @@ export class HostFuzz {
     confChanges: 0,
     destroyed: 0,
     snapshots: 0,
-    slept: 0,
+    quiesced: 0,
   };
   readonly #random: Random;
-  readonly #promises = new Promises();
+  readonly #durability = new DurabilityChecker();
   readonly #harness: HostHarness;
   readonly #groups: Tracked[] = [];
   #slow = true;
@@ -78,7 +78,7 @@ export class HostFuzz {
         maxEntriesBytesPerMessage: 400,
       },
       syncDelayMs: (random) => (this.#slow && slowest > 0 ? random.below(slowest * 1000) / 1000 : 0),
-      tap: (_node, transport) => this.#promises.tap(transport),
+      tap: (_node, transport) => this.#durability.tap(transport),
       onMachine: (_node, group, machine) => {
         machine.onApplied = (index, chain) => this.#applied(group, index, chain);
       },
@@ -103,10 +103,10 @@ export class HostFuzz {
   }
 
   run(steps: number): FuzzReport {
-    const wild = [1, 4, 12][this.#random.below(3)] ?? 1;
+    const faultRate = [1, 4, 12][this.#random.below(3)] ?? 1;
     this.#harness.run(this.#random.below(1500));
     for (let i = 0; i < steps; i++) {
-      this.#event(wild);
+      this.#event(faultRate);
       this.#harness.run(this.#random.chance(0.01) ? 3_000 : this.#random.below(40_000) / 1000);
       this.#observe();
     }
@@ -115,9 +115,9 @@ export class HostFuzz {
     return this.report;
   }
 
-  #event(wild: number): void {
+  #event(faultRate: number): void {
     const pick = this.#random.below(1000);
-    const fault = 4 * wild;
+    const fault = 4 * faultRate;
     if (pick < fault) this.#crashOrBoot();
     else if (pick < 2 * fault) this.#disturb();
     else if (pick < 2 * fault + 10) this.#changeMembers();
@@ -147,10 +147,10 @@ export class HostFuzz {
     for (let left = this.#random.below(4); left >= 0; left--) {
       this.#counter += 1;
       const text = `c${this.#counter}-${"x".repeat(this.#random.below(90))}`;
-      let answers = 0;
+      let calls = 0;
       host.propose(tracked.group, Buffer.from(text), (outcome) => {
-        answers += 1;
-        invariant(answers === 1, "a proposal's callback ran twice");
+        calls += 1;
+        invariant(calls === 1, "a proposal's callback ran twice");
         if (outcome.kind === "applied") {
           tracked.acked.push({ text, index: outcome.index });
           this.report.acked += 1;
@@ -173,12 +173,12 @@ export class HostFuzz {
     const host = node === undefined ? undefined : this.#harness.hosts.get(node);
     if (host === undefined) return;
     const floor = tracked.acked.reduce((max, { index }) => Math.max(max, index), 0);
-    let answers = 0;
+    let calls = 0;
     this.#pendingReads += 1;
     host.read(tracked.group, { lease: this.#random.chance(0.5), timeoutMs: 1_000 }, (outcome) => {
-      answers += 1;
+      calls += 1;
       this.#pendingReads -= 1;
-      invariant(answers === 1, "a read's callback ran twice");
+      invariant(calls === 1, "a read's callback ran twice");
       if (outcome.kind !== "ready") return;
       const applied = host.view(tracked.group)?.applied ?? 0;
       invariant(applied >= floor, `group ${tracked.group}: a read misses what was acknowledged (R18)`);
@@ -267,7 +267,7 @@ export class HostFuzz {
     this.#harness.boot(node);
     const engine = this.#harness.engines.get(node);
     if (engine !== undefined)
-      this.#promises.check(
+      this.#durability.check(
         node,
         engine,
         this.#groups.map(({ group }) => group),
@@ -318,7 +318,7 @@ export class HostFuzz {
         const view = host.view(group);
         if (view === undefined) continue;
         invariant(view.applied <= view.commit && view.commit <= view.lastIndex, "applied ≤ commit ≤ last");
-        if (view.quiesced) this.report.slept += 1;
+        if (view.quiesced) this.report.quiesced += 1;
         if (view.role !== "leader") continue;
         const before = leaders.get(view.term) ?? view.replica;
         invariant(before === view.replica, `group ${group}: two leaders in term ${view.term}`);
@@ -360,8 +360,8 @@ export class HostFuzz {
       h.run(500);
     }
     for (const { group } of this.#groups) {
-      const asleep = (): boolean => this.#members(group).every((view) => view.quiesced);
-      h.until(`group ${group} quiesced (R20)`, asleep, 10_000);
+      const quiesced = (): boolean => this.#members(group).every((view) => view.quiesced);
+      h.until(`group ${group} quiesced (R20)`, quiesced, 10_000);
     }
     for (const tracked of this.#groups) this.#checkGroup(tracked);
     invariant(this.#pendingReads >= 0, "more read callbacks ran than reads");

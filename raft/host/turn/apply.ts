@@ -2,7 +2,7 @@ import type { Entry, Ready } from "#raft/core";
 import { invariant } from "#runtime";
 import { type Batch, type Engine, OverlayBatch } from "#storage";
 import type { Group } from "../group/group.ts";
-import type { Answers } from "../io/callbacks.ts";
+import type { CallbackQueue } from "../io/callbacks.ts";
 import type { FailStop } from "../io/fail-stop.ts";
 import type { Writer } from "../io/writer.ts";
 import type { ConfChanges } from "../membership/conf-changes.ts";
@@ -15,7 +15,7 @@ export class Applier {
   readonly #engine: Engine;
   readonly #writer: Writer;
   readonly #failStop: FailStop;
-  readonly #answers: Answers;
+  readonly #callbacks: CallbackQueue;
   readonly #stats: Pick<HostStats, "entriesApplied">;
   readonly #confChanges: ConfChanges;
   readonly #children: SplitChildren;
@@ -25,7 +25,7 @@ export class Applier {
     readonly engine: Engine;
     readonly writer: Writer;
     readonly failStop: FailStop;
-    readonly answers: Answers;
+    readonly callbacks: CallbackQueue;
     readonly stats: Pick<HostStats, "entriesApplied">;
     readonly confChanges: ConfChanges;
     readonly children: SplitChildren;
@@ -34,7 +34,7 @@ export class Applier {
     this.#engine = parts.engine;
     this.#writer = parts.writer;
     this.#failStop = parts.failStop;
-    this.#answers = parts.answers;
+    this.#callbacks = parts.callbacks;
     this.#stats = parts.stats;
     this.#confChanges = parts.confChanges;
     this.#children = parts.children;
@@ -62,7 +62,7 @@ export class Applier {
 
   /** Applies `entries` to `tx`, along with the group's new applied index. */
   applyEntries(group: Group, entries: readonly Entry[], tx: OverlayBatch): void {
-    const takeOver = this.#takeover.into(tx);
+    const takeOver = this.#takeover.forBatch(tx);
     let { conf } = group.log.applied;
     for (const entry of entries) {
       invariant(entry.index === group.log.applied.index + 1, `group ${group.group}: applied out of order`);
@@ -76,8 +76,8 @@ export class Applier {
       }
       group.log.setApplied({ index: entry.index, term: entry.term, conf });
       // The proposer of a removal is notified only once the removed member is no longer needed (R10).
-      const settles = entry.kind === "conf" && group.settling.pending;
-      group.proposals.applied(entry, results, settles ? group.settling : this.#answers);
+      const settles = entry.kind === "conf" && group.removalBarrier.pending;
+      group.proposals.applied(entry, results, settles ? group.removalBarrier : this.#callbacks);
     }
     this.#stats.entriesApplied += entries.length;
     group.machine.checkpoint?.(tx);

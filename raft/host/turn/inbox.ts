@@ -3,11 +3,11 @@ import type { Message } from "#raft/core";
 import type { Clock, Logger } from "#runtime";
 import type { Sender, Transport, TransportEvent } from "#transport";
 import type { Group } from "../group/group.ts";
-import type { Agenda } from "../group/scheduler.ts";
+import type { Scheduler } from "../group/scheduler.ts";
 import type { FailStop } from "../io/fail-stop.ts";
-import { isOfWrite, readMessages, type SleepMark } from "../io/wire.ts";
+import { isWriteMessage, type QuiesceFlag, readMessages } from "../io/wire.ts";
 import type { Failover } from "../liveness/failover.ts";
-import { decodeBeat, type Liveness } from "../liveness/liveness.ts";
+import { decodeHeartbeat, type Liveness } from "../liveness/liveness.ts";
 import type { Quiescing } from "../liveness/quiescing.ts";
 import type { RemovedMembers } from "../membership/removed-members.ts";
 import type { HostStats } from "../options.ts";
@@ -16,14 +16,14 @@ import type { Replicas } from "../replicas/replicas.ts";
 import type { SnapshotReceiver } from "../snapshots/receive.ts";
 import type { SnapshotSender } from "../snapshots/send.ts";
 import { type BulkMessage, decodeBulk } from "../snapshots/wire.ts";
-import { whyIncredible } from "./validate-message.ts";
+import { validateMessage } from "./validate-message.ts";
 
 interface Incoming {
   readonly sender: Sender;
   readonly node: NodeId;
   readonly group: GroupId;
   readonly message: Message;
-  readonly sleep: SleepMark;
+  readonly quiesce: QuiesceFlag;
 }
 
 interface InboxParts {
@@ -32,7 +32,7 @@ interface InboxParts {
   readonly logger: Logger;
   readonly stats: Pick<HostStats, "messagesRefused">;
   readonly failStop: FailStop;
-  readonly agenda: Agenda;
+  readonly scheduler: Scheduler;
   readonly replicas: Replicas;
   readonly liveness: Liveness;
   readonly failover: Failover;
@@ -43,7 +43,7 @@ interface InboxParts {
 }
 
 /** Bounds the messages stepped in one turn, so that other work is not starved (R13). */
-const messagesATurn = 4096;
+const messagesPerTurnMax = 4096;
 /** Minimum interval between log lines about rejected messages. */
 const logEveryMs = 1_000;
 
@@ -68,17 +68,17 @@ export class Inbox {
 
   /** Registers the handlers with the transport. */
   open(): void {
-    const { transport, failStop, agenda, liveness } = this.#parts;
+    const { transport, failStop, scheduler, liveness } = this.#parts;
     transport.handle("raft", (sender, body) => {
       const node = nodeOf(sender.address);
       if (failStop.stopped || node === undefined) return;
       let onlyWrites = true;
-      for (const { group, message, sleep } of readMessages(body)) {
-        this.#waiting.push({ sender, node, group, message, sleep });
-        onlyWrites &&= isOfWrite(message);
+      for (const { group, message, quiesce } of readMessages(body)) {
+        this.#waiting.push({ sender, node, group, message, quiesce });
+        onlyWrites &&= isWriteMessage(message);
       }
-      if (onlyWrites) agenda.scheduleWrites();
-      else agenda.schedule();
+      if (onlyWrites) scheduler.scheduleWrites();
+      else scheduler.schedule();
     });
     transport.handle("bulk", (sender, body) => {
       const node = nodeOf(sender.address);
@@ -88,7 +88,7 @@ export class Inbox {
     });
     transport.onHeartbeat((sender, body) => {
       const node = nodeOf(sender.address);
-      if (node !== undefined) liveness.onBeat(node, decodeBeat(body));
+      if (node !== undefined) liveness.onHeartbeat(node, decodeHeartbeat(body));
     });
     transport.onEvent((event) => failStop.guarded(() => this.#onEvent(event)));
   }
@@ -105,13 +105,13 @@ export class Inbox {
   /** Steps the queued messages, up to the limit per turn. */
   stepWaiting(): void {
     const waiting = this.#waiting;
-    this.#waiting = waiting.length > messagesATurn ? waiting.splice(messagesATurn) : [];
+    this.#waiting = waiting.length > messagesPerTurnMax ? waiting.splice(messagesPerTurnMax) : [];
     for (const incoming of waiting) this.#step(incoming);
   }
 
   #step(incoming: Incoming): void {
-    const { sender, node, group: id, message, sleep } = incoming;
-    const { replicas, receiver, removed, quiescing, clock, agenda } = this.#parts;
+    const { sender, node, group: id, message, quiesce } = incoming;
+    const { replicas, receiver, removed, quiescing, clock, scheduler } = this.#parts;
     const group = replicas.forMessage(id, message.from, message.to, node, message.kind);
     if (group === undefined || group.installing) {
       // No replica will install the staged chunks.
@@ -119,21 +119,21 @@ export class Inbox {
       if (group === undefined) this.#earlyVotes.keep(incoming, clock.nowMs());
       return;
     }
-    const why = whyIncredible(group, message);
-    if (why !== undefined) return this.#refuse(incoming, why);
+    const why = validateMessage(group, message);
+    if (why !== undefined) return this.#reject(incoming, why);
     removed.onMessage(group, message);
     const nowMs = clock.nowMs();
-    quiescing.wakeForMessage(group, message, sleep, nowMs);
+    quiescing.wakeForMessage(group, message, quiesce, nowMs);
     group.core.step({ kind: "message", message, nowMs });
     const { leader, term } = group.core;
-    if (leader === message.from && term === message.term) group.leadership.heardLeader(sender.boot);
+    if (leader === message.from && term === message.term) group.leadership.noteLeaderBoot(sender.boot);
     // The core ignored the snapshot because its log is already up to date.
-    if (message.kind === "snapshot" && !group.core.hasPendingSnapshot) receiver.unwanted(id);
-    if (sleep === "ask") quiescing.quiesceIfAgreed(group, message);
-    agenda.mark(group);
+    if (message.kind === "snapshot" && !group.core.hasPendingSnapshot) receiver.ignored(id);
+    if (quiesce === "ask") quiescing.quiesceIfAgreed(group, message);
+    scheduler.enqueue(group);
   }
 
-  #refuse({ sender, group, message }: Incoming, why: string): void {
+  #reject({ sender, group, message }: Incoming, why: string): void {
     const { clock, logger, stats, receiver } = this.#parts;
     stats.messagesRefused += 1;
     if (message.kind === "snapshot") receiver.discard(group);
@@ -148,14 +148,14 @@ export class Inbox {
   }
 
   #onBulk(sender: Sender, node: NodeId, bulk: BulkMessage): void {
-    const { replicas, receiver, clock, agenda } = this.#parts;
+    const { replicas, receiver, clock, scheduler } = this.#parts;
     if (bulk.kind !== "chunk") return this.#parts.sender.onMessage(bulk);
     const group = replicas.forMessage(bulk.group, bulk.from, bulk.to, node, "snapshot");
     if (group === undefined) return;
     const message = receiver.onChunk(group, node, bulk, clock.nowMs());
     if (message === undefined) return;
-    this.#waiting.push({ sender, node, group: bulk.group, message, sleep: "none" });
-    agenda.schedule();
+    this.#waiting.push({ sender, node, group: bulk.group, message, quiesce: "none" });
+    scheduler.schedule();
   }
 
   #onEvent(event: TransportEvent): void {
@@ -169,14 +169,14 @@ export class Inbox {
   }
 
   /** Messages may be lost on any reconnect, local or remote, so leaders probe the affected followers. */
-  #probe(isHit: (node: NodeId | undefined) => boolean): void {
-    for (const group of this.#parts.agenda.awake) {
+  #probe(isAffected: (node: NodeId | undefined) => boolean): void {
+    for (const group of this.#parts.scheduler.active) {
       if (group.core.role !== "leader") continue;
       for (const id of group.members.all()) {
-        if (id !== group.replica && isHit(group.members.nodeOf(id)))
+        if (id !== group.replica && isAffected(group.members.nodeOf(id)))
           group.core.step({ kind: "reportUnreachable", id });
       }
     }
-    this.#parts.quiescing.wakeLatestSleepers(this.#parts.clock.nowMs());
+    this.#parts.quiescing.wakeRecentlyQuiesced(this.#parts.clock.nowMs());
   }
 }

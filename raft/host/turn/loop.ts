@@ -3,12 +3,12 @@ import type { Cancel, Clock } from "#runtime";
 import type { Batch, Engine } from "#storage";
 import type { Transport } from "#transport";
 import { agedTarget, compactionTarget } from "../compaction/compaction.ts";
-import type { AskedCompactions } from "../compaction/manual-compactions.ts";
+import type { ManualCompactions } from "../compaction/manual-compactions.ts";
 import type { HostLimits } from "../config.ts";
 import type { Group } from "../group/group.ts";
 import type { Registry } from "../group/registry.ts";
-import type { Agenda } from "../group/scheduler.ts";
-import type { Answers } from "../io/callbacks.ts";
+import type { Scheduler } from "../group/scheduler.ts";
+import type { CallbackQueue } from "../io/callbacks.ts";
 import type { FailStop } from "../io/fail-stop.ts";
 import type { Outbox } from "../io/outbox.ts";
 import type { Writer } from "../io/writer.ts";
@@ -23,22 +23,22 @@ import type { SplitChildren } from "../replicas/split-children.ts";
 import type { Installs } from "../snapshots/install.ts";
 import type { SnapshotReceiver } from "../snapshots/receive.ts";
 import type { SnapshotSender } from "../snapshots/send.ts";
-import type { SplitPatience } from "../snapshots/split-grace.ts";
+import type { SplitGrace } from "../snapshots/split-grace.ts";
 import type { GroupView } from "../types.ts";
 import type { Applier } from "./apply.ts";
 import type { Inbox } from "./inbox.ts";
 import type { Ticks } from "./ticks.ts";
-import { WritePace } from "./write-delay.ts";
+import { WriteDelay } from "./write-delay.ts";
 
-export interface TurnParts {
+interface TurnParts {
   readonly clock: Clock;
   readonly engine: Engine;
   readonly transport: Transport;
   readonly limits: HostLimits;
   readonly stats: HostStats;
   readonly failStop: FailStop;
-  readonly agenda: Agenda;
-  readonly answers: Answers;
+  readonly scheduler: Scheduler;
+  readonly callbacks: CallbackQueue;
   readonly writer: Writer;
   readonly inbox: Inbox;
   readonly ticks: Ticks;
@@ -52,23 +52,23 @@ export interface TurnParts {
   readonly sender: SnapshotSender;
   readonly receiver: SnapshotReceiver;
   readonly installs: Installs;
-  readonly patience: SplitPatience;
+  readonly splitGrace: SplitGrace;
   readonly liveness: Liveness;
   readonly failover: Failover;
   readonly confChanges: ConfChanges;
-  readonly compactions: AskedCompactions;
+  readonly compactions: ManualCompactions;
   readonly onLeadershipChange?: (view: GroupView) => void;
 }
 
 /** A group and its Ready for this turn. */
-interface Duties {
+interface GroupReady {
   readonly group: Group;
   readonly ready: Ready;
 }
 
 /** The work to complete once a turn's batch is durable. */
 interface Written {
-  readonly duties: readonly Duties[];
+  readonly readys: readonly GroupReady[];
   readonly creations: readonly Creation[];
   readonly removals: readonly Removal[];
 }
@@ -91,13 +91,13 @@ export class TurnLoop {
   /** Batches that completed while a turn was running. */
   #written: Written[] = [];
 
-  readonly #pace: WritePace;
+  readonly #writeDelay: WriteDelay;
   /** The timer of a delayed, write-only turn. */
-  #resting: Cancel | undefined;
+  #cancelDelay: Cancel | undefined;
 
   constructor(parts: TurnParts) {
     this.#parts = parts;
-    this.#pace = new WritePace(parts.clock);
+    this.#writeDelay = new WriteDelay(parts.clock);
   }
 
   /**
@@ -118,49 +118,49 @@ export class TurnLoop {
   /** Like `schedule`, but delays the turn to batch more writes if the thread is saturated. */
   scheduleWrites(): void {
     const { clock, failStop } = this.#parts;
-    if (this.#scheduled || this.#resting !== undefined || failStop.stopped) return;
-    const { waitMs } = this.#pace;
+    if (this.#scheduled || this.#cancelDelay !== undefined || failStop.stopped) return;
+    const { waitMs } = this.#writeDelay;
     if (waitMs <= 0) return this.schedule();
-    this.#resting = clock.after(waitMs, () => {
-      this.#resting = undefined;
+    this.#cancelDelay = clock.after(waitMs, () => {
+      this.#cancelDelay = undefined;
       this.schedule();
     });
   }
 
   #turn(): void {
-    const { failStop, engine, transport, stats, answers, outbox, applier, agenda } = this.#parts;
+    const { failStop, engine, transport, stats, callbacks, outbox, applier, scheduler } = this.#parts;
     stats.turns += 1;
-    this.#resting?.();
-    this.#resting = undefined;
-    this.#pace.turned();
+    this.#cancelDelay?.();
+    this.#cancelDelay = undefined;
+    this.#writeDelay.onTurn();
     this.#working = true;
     this.#takeInputs();
-    const duties = this.#gather();
-    for (const { group, ready } of duties) for (const message of ready.sendNow) this.#post(group, message);
+    const readys = this.#gather();
+    for (const { group, ready } of readys) for (const message of ready.sendNow) this.#post(group, message);
     const batch = engine.batch();
-    applier.applyCommitted(duties, batch);
+    applier.applyCommitted(readys, batch);
     if (failStop.stopped) return;
-    this.#write(duties, batch);
+    this.#write(readys, batch);
     if (failStop.stopped) return;
     this.#parts.children.open();
-    for (const { group } of duties) {
-      this.#look(group);
-      if (!group.closed && !group.installing && group.core.hasReady()) agenda.mark(group);
+    for (const { group } of readys) {
+      this.#afterStep(group);
+      if (!group.closed && !group.installing && group.core.hasReady()) scheduler.enqueue(group);
     }
     this.#working = false;
     for (const written of this.#takeWritten()) this.#onWritten(written);
-    answers.flush();
+    callbacks.flush();
     // A callback may have stopped the host, after which nothing may be sent.
     if (failStop.stopped) return;
     outbox.flush();
     transport.flush();
-    if (agenda.anyDue || this.#hasInputs) this.schedule();
+    if (scheduler.anyDue || this.#hasInputs) this.schedule();
   }
 
   get #hasInputs(): boolean {
     const { inbox, ticks, creations, removals, compactions, failover } = this.#parts;
-    const anyOrders = creations.anyUnwritten || removals.anyUnwritten || compactions.pending;
-    return !inbox.isEmpty || ticks.isDue || anyOrders || failover.campaignsDue;
+    const anyRequests = creations.anyUnwritten || removals.anyUnwritten || compactions.pending;
+    return !inbox.isEmpty || ticks.isDue || anyRequests || failover.campaignsDue;
   }
 
   #takeInputs(): void {
@@ -172,25 +172,25 @@ export class TurnLoop {
   }
 
   /** Proposes the queued commands, requests read indexes and takes the Readys. */
-  #gather(): Duties[] {
-    const { agenda, clock, confChanges } = this.#parts;
+  #gather(): GroupReady[] {
+    const { scheduler, clock, confChanges } = this.#parts;
     const nowMs = clock.nowMs();
-    const duties: Duties[] = [];
-    for (const group of agenda.takeDue()) {
-      group.beTaken();
+    const readys: GroupReady[] = [];
+    for (const group of scheduler.takeDue()) {
+      group.clearDue();
       if (group.closed || group.installing) continue;
       group.proposals.proposeCommands();
       confChanges.propose(group);
-      group.settling.step();
-      group.reads.ask(nowMs);
-      if (group.core.hasReady()) duties.push({ group, ready: group.core.takeReady() });
-      else this.#look(group);
+      group.removalBarrier.step();
+      group.reads.requestIndex(nowMs);
+      if (group.core.hasReady()) readys.push({ group, ready: group.core.takeReady() });
+      else this.#afterStep(group);
     }
-    return duties;
+    return readys;
   }
 
   /** Serves the reads and reports the leadership changes that result from this turn. */
-  #look(group: Group): void {
+  #afterStep(group: Group): void {
     if (group.closed || group.installing) return;
     group.reads.serve();
     this.#noteLeadership(group);
@@ -199,27 +199,27 @@ export class TurnLoop {
   #post(group: Group, message: Message): void {
     const node = group.members.nodeOf(message.to);
     if (node === undefined) return;
-    const { patience, sender, outbox, clock } = this.#parts;
+    const { splitGrace, sender, outbox, clock } = this.#parts;
     if (message.kind === "snapshot") {
-      if (!patience.holds(group, node, message)) sender.begin(group, node, message);
+      if (!splitGrace.delays(group, node, message)) sender.begin(group, node, message);
       return;
     }
-    const differs = message.kind === "heartbeatResponse" && group.quiescence.takeDiffers();
-    if (!differs && group.quiesced && isBareAnswer(message)) return;
+    const differs = message.kind === "heartbeatResponse" && group.quiescence.takeDeclined();
+    if (!differs && group.quiesced && isBareResponse(message)) return;
     outbox.add(node, group.group, message, differs ? "differs" : "none");
     if (message.kind === "append" && (message.entries?.length ?? 0) > 0) {
-      group.quiescence.wrote(clock.nowMs());
+      group.quiescence.noteWrite(clock.nowMs());
     }
   }
 
   /** Adds the log entries, hard states, creations and removals of all groups to the batch, and submits it. */
-  #write(duties: readonly Duties[], batch: Batch): void {
+  #write(readys: readonly GroupReady[], batch: Batch): void {
     const { compactions, removals, creations, writer } = this.#parts;
-    const mustSync = this.#collect(duties, batch);
+    const mustSync = this.#collect(readys, batch);
     compactions.collect(batch);
     const removed = removals.collect(batch);
     const created = creations.collect(batch);
-    const written: Written = { duties: duties.filter(waitsForWrite), creations: created, removals: removed };
+    const written: Written = { readys: readys.filter(waitsForWrite), creations: created, removals: removed };
     const sync = mustSync || created.length > 0 || removed.length > 0;
     writer.writeTurn(batch, sync, () => {
       if (this.#working) this.#written.push(written);
@@ -234,14 +234,14 @@ export class TurnLoop {
   }
 
   /** @returns whether the batch must be synced */
-  #collect(duties: readonly Duties[], batch: Batch): boolean {
+  #collect(readys: readonly GroupReady[], batch: Batch): boolean {
     const { receiver, takeover, stats } = this.#parts;
     let mustSync = false;
-    for (const { group, ready } of duties) {
+    for (const { group, ready } of readys) {
       if (group.closed) continue;
       if (ready.snapshot !== undefined) {
-        const end = receiver.mark(group.group, batch, group.machine.snapshotRanges());
-        takeover.under(group, end.takenOver ?? [], end.ranges);
+        const end = receiver.writeMarker(group.group, batch, group.machine.snapshotRanges());
+        takeover.forSnapshot(group, end.takenOver ?? [], end.ranges);
         group.log.reset(batch, ready.snapshot);
         group.beginInstall();
       }
@@ -274,7 +274,7 @@ export class TurnLoop {
   }
 
   /** Called once a turn's batch and all earlier ones are written, and synced where required. */
-  #onWritten({ duties, creations, removals }: Written): void {
+  #onWritten({ readys: duties, creations, removals }: Written): void {
     for (const { group, ready } of duties) {
       if (group.closed) continue;
       if (ready.snapshot === undefined) this.#acknowledge(group, ready);
@@ -286,42 +286,42 @@ export class TurnLoop {
 
   /** Sends the messages that required durability, and notifies the core of its own write (R2). */
   #acknowledge(group: Group, { sendAfterSync, appendAck }: Ready): void {
-    const { agenda } = this.#parts;
+    const { scheduler } = this.#parts;
     for (const message of sendAfterSync) this.#post(group, message);
     if (appendAck !== undefined) group.core.step({ kind: "appended", ack: appendAck });
-    if (group.core.hasReady()) agenda.mark(group);
-    if (agenda.anyDue) this.scheduleWrites();
+    if (group.core.hasReady()) scheduler.enqueue(group);
+    if (scheduler.anyDue) this.scheduleWrites();
   }
 
   /** Resumes the group after its snapshot is installed. */
   #installed(group: Group, ready: Ready): void {
-    const { stats, registry, receiver, agenda } = this.#parts;
+    const { stats, registry, receiver, scheduler } = this.#parts;
     stats.snapshotsInstalled += 1;
     registry.noteMembersChanged();
     const { index, term } = group.log.applied;
-    group.proposals.jumped(index, term);
+    group.proposals.snapshotInstalled(index, term);
     receiver.installed(group.group);
     this.#acknowledge(group, ready);
-    agenda.mark(group);
+    scheduler.enqueue(group);
     this.schedule();
   }
 
   #noteLeadership(group: Group): void {
-    if (!group.leadership.differs(group.core)) return;
+    if (!group.leadership.hasChanged(group.core)) return;
     // An uninitialised replica's only heartbeat peer is its leader.
     if (!group.initialised) this.#parts.registry.noteMembersChanged();
-    if (group.leadership.note(group.core, this.#parts.clock.nowMs())) this.#parts.stats.electionsWon += 1;
+    if (group.leadership.update(group.core, this.#parts.clock.nowMs())) this.#parts.stats.electionsWon += 1;
     group.machine.leadershipChanged(group);
     this.#parts.onLeadershipChange?.(group);
   }
 }
 
 /** Whether anything depends on the Ready's write. Nothing waits for a change of the commit index alone. */
-function waitsForWrite({ ready }: Duties): boolean {
+function waitsForWrite({ ready }: GroupReady): boolean {
   return ready.mustSync || ready.sendAfterSync.length > 0 || (ready.appendAck?.toSelf.length ?? 0) > 0;
 }
 
 /** A response to a quiesce request confirms no lease or read, and the leader treats silence as consent. */
-function isBareAnswer({ kind, sentAtMs, context }: Message): boolean {
+function isBareResponse({ kind, sentAtMs, context }: Message): boolean {
   return kind === "heartbeatResponse" && sentAtMs === undefined && context === undefined;
 }

@@ -1,13 +1,13 @@
 import type { Cancel, Clock } from "#runtime";
 import type { HostTiming } from "../config.ts";
-import type { Agenda } from "../group/scheduler.ts";
+import type { Scheduler } from "../group/scheduler.ts";
 import type { Failover } from "../liveness/failover.ts";
 import type { Health } from "../liveness/health.ts";
 import type { Heartbeats } from "../liveness/heartbeats.ts";
 import type { Quiescing } from "../liveness/quiescing.ts";
 import type { ConfChanges } from "../membership/conf-changes.ts";
-import type { GroupRoom } from "../membership/disk-space.ts";
-import type { HandOver } from "../membership/leader-transfer.ts";
+import type { GroupDiskSpace } from "../membership/disk-space.ts";
+import type { LeaderTransfer } from "../membership/leader-transfer.ts";
 import type { RemovedMembers } from "../membership/removed-members.ts";
 import type { SnapshotReceiver } from "../snapshots/receive.ts";
 import type { SnapshotSender } from "../snapshots/send.ts";
@@ -17,7 +17,7 @@ const housekeepingEveryMs = 1000;
 interface TickParts {
   readonly clock: Clock;
   readonly timing: HostTiming;
-  readonly agenda: Agenda;
+  readonly scheduler: Scheduler;
   readonly sender: SnapshotSender;
   readonly receiver: SnapshotReceiver;
   readonly failover: Failover;
@@ -25,8 +25,8 @@ interface TickParts {
   readonly quiescing: Quiescing;
   readonly heartbeats: Heartbeats;
   readonly confChanges: ConfChanges;
-  readonly handOver: HandOver;
-  readonly room: GroupRoom;
+  readonly transfers: LeaderTransfer;
+  readonly diskSpace: GroupDiskSpace;
   readonly removed: RemovedMembers;
 }
 
@@ -35,7 +35,7 @@ export class Ticks {
   readonly #parts: TickParts;
   #due = false;
   #count = 0;
-  #housekeptMs = 0;
+  #lastHousekeepingMs = 0;
   #cancel: Cancel = () => {};
 
   constructor(parts: TickParts) {
@@ -43,11 +43,11 @@ export class Ticks {
   }
 
   start(): void {
-    const { clock, timing, agenda } = this.#parts;
+    const { clock, timing, scheduler } = this.#parts;
     this.#cancel = clock.after(timing.tickMs, () => {
       this.#due = true;
       this.start();
-      agenda.schedule();
+      scheduler.schedule();
     });
   }
 
@@ -62,37 +62,38 @@ export class Ticks {
   /** Runs in a turn, after the received messages have been stepped. */
   run(): void {
     this.#due = false;
-    const { clock, agenda, sender, failover, quiescing, heartbeats, health, handOver, room } = this.#parts;
+    const { clock, scheduler, sender, failover, quiescing, heartbeats, health, transfers, diskSpace } =
+      this.#parts;
     const nowMs = clock.nowMs();
     sender.tick();
-    if (health.look()) {
+    if (health.check()) {
       // Notify peers at once; otherwise they could transfer leaderships back.
       heartbeats.refresh();
-      handOver.all();
+      transfers.transferAll();
     }
-    failover.judge();
+    failover.checkPeers();
     failover.tickCampaigns();
     this.#count += 1;
-    for (const group of agenda.awake) {
+    for (const group of scheduler.active) {
       if (group.installing) continue;
-      room.tend(group);
+      diskSpace.pauseFullFollowers(group);
       // Quiesce before the tick, which may send a heartbeat.
       if (quiescing.quiesceIfIdle(group, nowMs)) continue;
       // A follower that should not lead gets every third tick, which triples its election timeout (R35, R39).
       if (this.#count % 3 === 0 || !failover.yields(group)) group.core.step({ kind: "tick", nowMs });
       group.reads.retry(nowMs);
-      agenda.mark(group);
+      scheduler.enqueue(group);
     }
     heartbeats.refreshIfChanged();
-    if (nowMs - this.#housekeptMs >= housekeepingEveryMs) this.#keepHouse(nowMs);
+    if (nowMs - this.#lastHousekeepingMs >= housekeepingEveryMs) this.#housekeeping(nowMs);
   }
 
-  #keepHouse(nowMs: number): void {
-    const { agenda, receiver, failover, confChanges, handOver, removed } = this.#parts;
-    this.#housekeptMs = nowMs;
-    if (failover.reluctance > 0) handOver.all();
+  #housekeeping(nowMs: number): void {
+    const { scheduler, receiver, failover, confChanges, transfers, removed } = this.#parts;
+    this.#lastHousekeepingMs = nowMs;
+    if (failover.leaderPenalty > 0) transfers.transferAll();
     receiver.sweep(nowMs);
     removed.tick(nowMs);
-    for (const group of agenda.awake) confChanges.tendJoint(group, nowMs);
+    for (const group of scheduler.active) confChanges.checkJoint(group, nowMs);
   }
 }

@@ -6,7 +6,7 @@ import type { Group } from "../group/group.ts";
  * The maximum term increase in one message. Each election takes a good part of a second, so no replica misses this
  * many. The bound keeps a bad message from exhausting the terms that a log row can hold.
  */
-const termLeapMax = 2 ** 24;
+const termIncreaseMax = 2 ** 24;
 /** The maximum term for an uninitialised replica, which has no term to compare with. */
 const firstTermMax = 2 ** 40;
 
@@ -16,22 +16,22 @@ const firstTermMax = 2 ** 40;
  * node.
  * @returns the reason for rejection, or undefined if the message is valid
  */
-export function whyIncredible(group: Group, message: Message): string | undefined {
+export function validateMessage(group: Group, message: Message): string | undefined {
   const { core } = group;
   const { kind, term } = message;
-  if (term > (group.initialised ? core.term + termLeapMax : firstTermMax)) return "term is too far ahead";
+  if (term > (group.initialised ? core.term + termIncreaseMax : firstTermMax)) return "term is too far ahead";
   // The core handles messages from older terms safely.
   if (term < core.term) return undefined;
   switch (kind) {
     case "append":
-      return whyNotLeader(group, message) ?? whyNoAppend(group, message);
+      return validateLeader(group, message) ?? validateAppend(group, message);
     case "heartbeat":
       // A leader's heartbeat commits only entries that this replica has acknowledged.
       if ((message.commit ?? 0) > core.lastIndex) return "commit index is past the end of the log";
-      return whyNotLeader(group, message);
+      return validateLeader(group, message);
     case "snapshot":
     case "timeoutNow":
-      return whyNotLeader(group, message);
+      return validateLeader(group, message);
     case "vote":
     case "preVote":
       return (message.logTerm ?? 0) > term ? "log term exceeds the message's term" : undefined;
@@ -41,12 +41,12 @@ export function whyIncredible(group: Group, message: Message): string | undefine
 }
 
 /** A term has at most one leader. */
-function whyNotLeader({ core }: Group, { from, term }: Message): string | undefined {
+function validateLeader({ core }: Group, { from, term }: Message): string | undefined {
   const isOther = term === core.term && core.leader !== 0 && core.leader !== from;
   return isOther ? "another replica leads this term" : undefined;
 }
 
-function whyNoAppend({ machine }: Group, message: Message): string | undefined {
+function validateAppend({ machine }: Group, message: Message): string | undefined {
   const { entries, index = 0, logTerm = 0, term } = message;
   if (entries === undefined) return undefined;
   let before = logTerm;
@@ -55,9 +55,10 @@ function whyNoAppend({ machine }: Group, message: Message): string | undefined {
     if (entry.index !== index + 1 + at) return "entries are not consecutive";
     if (entry.term < before || entry.term > term) return "entry terms are out of order";
     before = entry.term;
-    const isRead = entry.kind === "conf" ? isConfChange(entry.data) : (machine.reads?.(entry.data) ?? true);
+    const isDecodable =
+      entry.kind === "conf" ? isConfChange(entry.data) : (machine.reads?.(entry.data) ?? true);
     // Once committed, an undecodable entry would stop this replica, now and on every restart (R11).
-    if (entry.data.length > 0 && !isRead) return "entry cannot be decoded";
+    if (entry.data.length > 0 && !isDecodable) return "entry cannot be decoded";
   }
   return undefined;
 }

@@ -1,12 +1,12 @@
 import { expect, it } from "vitest";
 import { VirtualClock } from "#runtime";
-import { WritePace } from "./write-delay.ts";
+import { WriteDelay } from "./write-delay.ts";
 
 /** A WriteDelay on a thread with the given idle fraction. */
-function paced(idleShare: () => number) {
+function fixture(idleShare: () => number) {
   const time = new VirtualClock();
   let idleMs = 0;
-  const pace = new WritePace({
+  const delay = new WriteDelay({
     nowMs: () => time.nowMs(),
     wallMicros: () => time.wallMicros(),
     after: (delayMs, run) => time.after(delayMs, run),
@@ -17,15 +17,15 @@ function paced(idleShare: () => number) {
     for (let i = 0; i < ms; i++) {
       time.advance(1);
       idleMs += idleShare();
-      pace.turned();
+      delay.onTurn();
     }
   };
-  return { pace, run, time };
+  return { pace: delay, run, time };
 }
 
 it("delays writes only while the thread is saturated, and by a few milliseconds at most", () => {
   let idle = 0.9;
-  const { pace, run, time } = paced(() => idle);
+  const { pace, run, time } = fixture(() => idle);
   run(500);
   expect(pace.waitMs).toBe(0);
   idle = 0.05;

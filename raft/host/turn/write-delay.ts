@@ -1,8 +1,8 @@
 import type { Clock } from "#runtime";
 
 /** The maximum interval between write-only turns. */
-const restMsMax = 3;
-const lookEveryMs = 50;
+const delayMsMax = 3;
+const sampleEveryMs = 50;
 /** The delay grows while the thread's idle fraction is below the minimum, and shrinks while it is above the maximum. */
 const idleShareMin = 0.4;
 const idleShareMax = 0.55;
@@ -12,36 +12,36 @@ const idleShareMax = 0.55;
  * peer, whether it carries one write or twenty. When the thread or its CPU is saturated, write-only turns are delayed
  * by a few milliseconds, which the writes would otherwise spend in queues. Reads are never delayed.
  */
-export class WritePace {
+export class WriteDelay {
   readonly #clock: Clock;
-  #restMs = 0;
-  #turnedMs: number;
-  #lookedMs: number;
+  #delayMs = 0;
+  #lastTurnMs: number;
+  #sampledMs: number;
   #idleMs: number;
 
   constructor(clock: Clock) {
     this.#clock = clock;
-    this.#turnedMs = clock.nowMs();
-    this.#lookedMs = this.#turnedMs;
+    this.#lastTurnMs = clock.nowMs();
+    this.#sampledMs = this.#lastTurnMs;
     this.#idleMs = clock.idleMs();
   }
 
   /** The remaining delay before the next write-only turn. */
   get waitMs(): number {
-    return this.#restMs === 0 ? 0 : this.#turnedMs + this.#restMs - this.#clock.nowMs();
+    return this.#delayMs === 0 ? 0 : this.#lastTurnMs + this.#delayMs - this.#clock.nowMs();
   }
 
   /** Called at the start of each turn. */
-  turned(): void {
+  onTurn(): void {
     const nowMs = this.#clock.nowMs();
-    this.#turnedMs = nowMs;
-    const tookMs = nowMs - this.#lookedMs;
-    if (tookMs < lookEveryMs) return;
+    this.#lastTurnMs = nowMs;
+    const tookMs = nowMs - this.#sampledMs;
+    if (tookMs < sampleEveryMs) return;
     const idleMs = this.#clock.idleMs();
     const idleShare = (idleMs - this.#idleMs) / tookMs;
-    if (idleShare < idleShareMin) this.#restMs = Math.min(restMsMax, this.#restMs + 1);
-    else if (idleShare > idleShareMax) this.#restMs = Math.max(0, this.#restMs - 1);
-    this.#lookedMs = nowMs;
+    if (idleShare < idleShareMin) this.#delayMs = Math.min(delayMsMax, this.#delayMs + 1);
+    else if (idleShare > idleShareMax) this.#delayMs = Math.max(0, this.#delayMs - 1);
+    this.#sampledMs = nowMs;
     this.#idleMs = idleMs;
   }
 }
