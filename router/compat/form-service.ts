@@ -33,6 +33,7 @@ export class FormRequest {
     this.body = body;
     this.behind = behind;
     this.parameters = new Parameters(exchange.target.query);
+    exchange.timeoutMs = this.parameters.timeoutMs;
     this.calls = new Calls(behind, this.parameters.timeoutMs);
   }
 

@@ -1,7 +1,7 @@
 import { idInBatch, type StepResult } from "#proto";
 import type { Failure, ReadSpec, Router } from "#router/routing";
 import type { Clock } from "#runtime";
-import { type BodyBudget, noRoom } from "./body.ts";
+import { noRoom } from "./body.ts";
 import { readFreshness } from "./data-request.ts";
 import type { Exchange } from "./exchange.ts";
 import { type NodeName, preconditionFailed, problemOf, ServedByMany } from "./failures.ts";
@@ -22,7 +22,6 @@ export interface BatchOptions {
   readonly router: Pick<Router, "read" | "write" | "run">;
   readonly nodeName: NodeName;
   readonly clock: Clock;
-  readonly budget: BodyBudget;
   readonly limits: () => { readonly maxValueBytes: number; readonly maxInflightBytes: number };
 }
 
@@ -45,6 +44,8 @@ export class BatchHandler {
     const id = idempotencyKey(exchange);
     const freshness = readFreshness(query);
     const operations = listOf(parse()).map((value, i) => readOperation(value, `ops[${i}]`, rules));
+    if (operations.every(({ name }) => name === "get"))
+      exchange.serveAgain = () => this.serve(exchange, body);
     new Batch(this.#options, { exchange, format, operations, keyspace, timeoutMs, id, freshness }).start();
   }
 }
@@ -79,6 +80,8 @@ class Batch {
   #failure: Failure | undefined;
   #open: number;
   #readBytes = 0;
+  /** There is no room for the response. Another `Batch` serves the request later. */
+  #isDeferred = false;
 
   constructor(options: BatchOptions, request: BatchRequest) {
     this.#options = options;
@@ -105,6 +108,7 @@ class Batch {
   }
 
   #begin(task: Task<number>): void {
+    if (this.#isDeferred) return;
     const { router, clock } = this.#options;
     const { keyspace, id: whole, freshness } = this.#request;
     const timeoutMs = Math.floor(this.#deadlineMs - clock.nowMs());
@@ -121,6 +125,13 @@ class Batch {
   }
 
   #take(index: number, outcome: StepOutcome): void {
+    // The results so far count as well, since they reach the socket only with the last one.
+    if (outcome.kind === "found" && !this.#isDeferred)
+      this.#isDeferred = !this.#request.exchange.admitRead(this.#readBytes + outcome.stored.value.length);
+    if (this.#isDeferred) {
+      this.#results.length = 0;
+      return;
+    }
     this.#served.add(outcome);
     if (outcome.kind === "failed") this.#failure ??= outcome;
     if (outcome.kind === "precondition_failed") this.#fail(index, preconditionFailed(outcome.revision, ""));
@@ -132,7 +143,7 @@ class Batch {
     const { exchange, format } = this.#request;
     const written = format.write(resultFields(result, format.bytes));
     if (result.kind === "found") {
-      const { budget, limits } = this.#options;
+      const { limits } = this.#options;
       this.#readBytes += written.length;
       if (this.#readBytes > readBytesMax) {
         this.#readBytes -= written.length;
@@ -142,7 +153,7 @@ class Batch {
         );
         return;
       }
-      if (!budget.reserve(exchange, written.length, limits().maxInflightBytes)) {
+      if (!exchange.reserve(written.length, limits().maxInflightBytes)) {
         this.#fail(index, noRoom());
         return;
       }

@@ -36,3 +36,13 @@ export function base64OfBytes(bytes: Uint8Array): { readonly base64: string } {
 export function bufferOf(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }
+
+const stringLengthMax = 16 * 1024;
+
+/**
+ * Encodes a long string that is about to wait in memory (R41). The heap grows to a multiple of the strings that it holds,
+ * and a socket would keep an encoded copy as well.
+ */
+export function chunkOf(body: Uint8Array | string): Uint8Array | string {
+  return typeof body === "string" && body.length > stringLengthMax ? Buffer.from(body) : body;
+}

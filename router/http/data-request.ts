@@ -42,7 +42,8 @@ export function readKeyed(exchange: Exchange): KeyedRequest {
 function requestOf(exchange: Exchange, query: Query): DataRequest {
   const keyspace = readKeyspace(exchange.target.captured["keyspace"]);
   const grant = grantWithin(exchange.grant, keyspace);
-  return { keyspace, grant, query, timeoutMs: query.timeoutMs() };
+  exchange.timeoutMs = query.timeoutMs();
+  return { keyspace, grant, query, timeoutMs: exchange.timeoutMs };
 }
 
 /** How fresh what is read must be. @throws Problem bad_parameter */

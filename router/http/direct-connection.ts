@@ -6,8 +6,9 @@ import type { BodyLimits, Receiver } from "./body.ts";
 import { DirectExchange } from "./direct-exchange.ts";
 import { type DirectFields, DirectHead } from "./direct-head.ts";
 import type { Exchange, ExchangeOptions } from "./exchange.ts";
+import { firstReadWindow, nextReadWindow } from "./read-window.ts";
 import { findTarget, type Target } from "./routes.ts";
-import { stalledMs } from "./unread.ts";
+import { countedBytesMin, stalledMs } from "./unread.ts";
 
 /** So many requests may wait for their answers before more are read. */
 const waitingMax = 256;
@@ -47,6 +48,8 @@ export class DirectConnection implements Receiver {
   #admitted: DirectFields | undefined;
   /** In the order of their answers. */
   readonly #waiting: DirectExchange[] = [];
+  /** How many requests may be in flight. */
+  #window = firstReadWindow;
   /** A request that is not whole yet. */
   #pieces: Buffer[] = [];
   #pieceBytes = 0;
@@ -120,7 +123,7 @@ export class DirectConnection implements Receiver {
     const head = this.#head;
     let at = 0;
     while (at < bytes.length) {
-      if (this.#waiting.length >= waitingMax || this.#socket.writableNeedDrain) {
+      if (this.#waiting.length >= this.#window || this.#socket.writableNeedDrain) {
         this.#hold(bytes.subarray(at));
         return;
       }
@@ -182,9 +185,12 @@ export class DirectConnection implements Receiver {
     const exchange = new DirectExchange(method, fields, target, id, service.shared, this.#onAnswer);
     exchange.grant = this.#admission.grant;
     exchange.allowedOrigin = this.#admission.allowedOrigin;
+    exchange.isBlocking = this.#hasBlockedResponses;
     this.#waiting.push(exchange);
     service.serve(exchange, body);
   }
+
+  readonly #hasBlockedResponses = (): boolean => this.#readyBytes >= countedBytesMin;
 
   #keep(piece: Buffer): void {
     this.#pieces.push(piece);
@@ -224,7 +230,7 @@ export class DirectConnection implements Receiver {
     if (this.#isLeaving) {
       // All that is being read now must have come: what node:http reads goes past the socket's own buffer.
       if (this.#waiting.length === 0) this.#service.shared.clock.soon(this.#handOver);
-    } else if (this.#waiting.length < waitingMax) {
+    } else if (this.#waiting.length < this.#window) {
       this.#held = undefined;
       this.#socket.resume();
       // A request that is rejected at once is flushed from within `#read`, while later ones are still unparsed.
@@ -263,6 +269,7 @@ export class DirectConnection implements Receiver {
   /** Where others may be answered in this turn, too, they go out together. */
   readonly #onAnswer = ({ bytes }: DirectExchange): void => {
     this.#readyBytes += bytes;
+    this.#window = nextReadWindow(this.#window, bytes, waitingMax);
     if (this.#waiting.length === 1) this.#flush();
     else if (!this.#isFlushing) {
       this.#isFlushing = true;

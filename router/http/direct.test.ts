@@ -507,7 +507,11 @@ describe("connections that do nothing", () => {
     left: Buffer[];
   }> {
     const clock = realClock();
-    const [metrics, budget, unread] = [new HttpMetrics(), new BodyBudget(clock), new UnreadAnswers()];
+    const [metrics, budget, unread] = [
+      new HttpMetrics(),
+      new BodyBudget(clock),
+      new UnreadAnswers(realClock()),
+    ];
     const shared = {
       ownName: "n1",
       clock,

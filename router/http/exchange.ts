@@ -7,10 +7,10 @@ import { answerHeaders, type QueryName } from "./api/parameters.ts";
 import { operationOf, type Registered, resources } from "./api/resources.ts";
 import type { BodyBudget } from "./body.ts";
 import type { HttpMetrics } from "./metrics.ts";
-import { type Problem, problemJson } from "./problem.ts";
+import { Problem, problemJson } from "./problem.ts";
 import { Query } from "./query.ts";
 import type { Target } from "./routes.ts";
-import type { UnreadAnswers } from "./unread.ts";
+import { tooMuchUnreadText, type UnreadAnswers } from "./unread.ts";
 
 /** What all exchanges of a server share. */
 export interface ExchangeOptions {
@@ -57,6 +57,13 @@ export abstract class Exchange {
   allowedOrigin: string | undefined = undefined;
   /** Bytes taken from the budget for bodies, to be given back. */
   reservedBytes = 0;
+  /** Runs the handler again; absent if the request may change something. */
+  serveAgain: (() => void) | undefined = undefined;
+  /** See `DeferredRead.isBlocking`. */
+  isBlocking: () => boolean = never;
+  /** The request's `timeout`, once its handler has parsed it. */
+  timeoutMs = 0;
+  #admissionDeadlineMs: number | undefined = undefined;
   readonly #options: ExchangeOptions;
   readonly #startMs: number;
   #ended = false;
@@ -116,6 +123,7 @@ export abstract class Exchange {
       return;
     }
     const bytes = typeof body === "string" ? Buffer.byteLength(body) : body.length;
+    if (status === 200 && this.#readsData && !this.admitRead(bytes)) return;
     const whole = this.begin(status, `${head}Content-Length: ${bytes}\r\n`);
     this.send(status, whole, this.method === "HEAD" ? noBytes : body, this.last);
   }
@@ -140,9 +148,27 @@ export abstract class Exchange {
     );
   }
 
+  /**
+   * Checks that clients have not left too much unread for a response of this size (R41). If they have, the request is
+   * served again later, or fails with `too_busy` after its timeout. `answer` checks this itself; a handler calls it earlier
+   * to avoid building a response in vain.
+   * @returns false if the caller must drop its response
+   */
+  admitRead(bytes: number): boolean {
+    const { unread, clock } = this.#options;
+    const { serveAgain: retry, isBlocking } = this;
+    if (retry === undefined || isBlocking() || unread.admits(bytes)) return true;
+    this.release();
+    this.#admissionDeadlineMs ??= clock.nowMs() + this.timeoutMs;
+    const reject = (): void => this.fail(new Problem("too_busy", tooMuchUnreadText, { retryAfterMs: 1_000 }));
+    unread.defer({ bytes, deadlineMs: this.#admissionDeadlineMs, isBlocking, retry, reject });
+    return false;
+  }
+
   /** Takes room for what the answer gathers, until it is given. @returns false: there is none */
   reserve(bytes: number, limitBytes: number): boolean {
-    return this.#options.budget.reserve(this, bytes, limitBytes);
+    // Nothing would release a reservation made after the response.
+    return !this.#ended && this.#options.budget.reserve(this, bytes, limitBytes);
   }
 
   /** Gives back what was taken for its body: it is answered, or its client has gone. */
@@ -174,12 +200,20 @@ export abstract class Exchange {
     return this.#ended;
   }
 
+  /** Pages and the admin API are excluded: an operator needs them most when the node is overloaded. */
+  get #readsData(): boolean {
+    const kind = this.resource?.kind;
+    return this.method === "GET" && kind !== "page" && kind !== "admin";
+  }
+
   /** On failed writes only; what was refused before it reached the router was not applied. */
   #outcomeOf(problem: Problem): Outcome | undefined {
     if (!this.isWrite) return problem.more.outcome;
     return problem.more.outcome ?? (problem.code === "internal" ? "unknown" : "not_applied");
   }
 }
+
+const never = (): boolean => false;
 
 /** @throws Error where a line could end in it: what follows would become a field of its own */
 export function fieldValue(text: string): string {

@@ -1,4 +1,6 @@
 import { connect } from "node:net";
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
 import type { AdminRequest } from "#proto";
 import {
   type AdminOutcome,
@@ -203,16 +205,20 @@ export interface RawAnswer {
 export function rawRequest(port: number, text: string | Buffer): Promise<RawAnswer> {
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = [];
+    let wantedBytes = 0;
     const socket = connect({ host: "127.0.0.1", port }, () => socket.write(text));
     const finish = (): void => {
-      const answer = parseAnswer(Buffer.concat(chunks));
+      const bytes = Buffer.concat(chunks);
+      wantedBytes = Number(/^Content-Length: (\d+)/im.exec(bytes.toString("latin1", 0, 4_096))?.[1] ?? 0);
+      const answer = parseAnswer(bytes);
       if (answer === undefined) return;
       socket.destroy();
       resolve(answer);
     };
     socket.on("data", (chunk) => {
       chunks.push(chunk);
-      finish();
+      // Joining a large body again for every chunk would take seconds.
+      if (socket.bytesRead >= wantedBytes) finish();
     });
     socket.on("end", () => reject(new Error(`no whole answer: ${Buffer.concat(chunks).toString()}`)));
     socket.on("error", reject);
@@ -231,4 +237,11 @@ function parseAnswer(bytes: Buffer): RawAnswer | undefined {
   const body = bytes.subarray(end + 4);
   if (body.length < Number(headers["content-length"] ?? 0)) return undefined;
   return { status: Number(line.split(" ")[1]), headers, body: body.toString() };
+}
+
+/** How many of the objects survive a full garbage collection. */
+export function countAlive(references: readonly WeakRef<object>[]): number {
+  setFlagsFromString("--expose-gc");
+  (runInNewContext("gc") as () => void)();
+  return references.filter((reference) => reference.deref() !== undefined).length;
 }

@@ -1,6 +1,6 @@
 import { decodeRaw, encode, ProtocolError } from "#proto";
 import { negotiate } from "./accept.ts";
-import { jsonOfBytes } from "./byte-values.ts";
+import { chunkOf, jsonOfBytes } from "./byte-values.ts";
 import type { Exchange } from "./exchange.ts";
 import { mediaType, parseJson } from "./json-body.ts";
 import { Problem } from "./problem.ts";
@@ -21,8 +21,15 @@ const json: Format = {
   type: "application/json",
   parse: parseJson,
   bytes: jsonOfBytes,
-  write: (value) => JSON.stringify(value),
-  results: (written) => `{"results":[${written.join(",")}]}`,
+  write: (value) => chunkOf(JSON.stringify(value)),
+  results(written) {
+    if (written.every((part) => typeof part === "string")) return `{"results":[${written.join(",")}]}`;
+    return concatenate([
+      '{"results":[',
+      ...written.flatMap((part, i) => (i === 0 ? [part] : [",", part])),
+      "]}",
+    ]);
+  },
 };
 
 const msgpack: Format = {
@@ -40,12 +47,13 @@ const msgpack: Format = {
   results(written) {
     const head = Buffer.from([0x81, 0xa7, ...Buffer.from("results"), 0xdd, 0, 0, 0, 0]);
     head.writeUInt32BE(written.length, head.length - 4);
-    return Buffer.concat([
-      head,
-      ...written.map((part) => (typeof part === "string" ? Buffer.from(part) : part)),
-    ]);
+    return concatenate([head, ...written]);
   },
 };
+
+function concatenate(parts: readonly (string | Uint8Array)[]): Uint8Array {
+  return Buffer.concat(parts.map((part) => (typeof part === "string" ? Buffer.from(part) : part)));
+}
 
 /** @throws Problem unsupported_media_type */
 export function formatOfBody({ contentType }: Exchange): Format {

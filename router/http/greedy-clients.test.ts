@@ -1,7 +1,9 @@
-import { connect, type Socket } from "node:net";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { HttpBench, rawRequest } from "./fixture.ts";
-import { unreadBytesMax } from "./unread.ts";
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
+import { connect, Socket } from "node:net";
+import { text as textOf } from "node:stream/consumers";
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { countAlive, HttpBench, rawRequest } from "./fixture.ts";
+import { unreadBytesSoftMax } from "./unread.ts";
 
 const mebibyte = 2 ** 20;
 const host = "Host: localhost\r\n";
@@ -46,21 +48,71 @@ async function unreadBytes(): Promise<number> {
 describe("a client that reads nothing of what it asks for (R41)", () => {
   const get = `GET /v1/kv/large HTTP/1.1\r\n${host}\r\n`;
   it.each([
-    { name: "plain requests", text: get.repeat(2) },
-    { name: "through node:http", text: `GET /healthz HTTP/1.1\r\n${host}\r\n${get}` },
-  ])("$name: the greediest are cut before memory is gone, others are served", async ({ text }) => {
-    const greedy = Array.from({ length: 40 }, () => client(text).pause());
-    await expect.poll(() => greedy.some(({ destroyed }) => destroyed) || made.reads.length >= 40).toBe(true);
-    await expect.poll(unreadBytes).toBeGreaterThan(unreadBytesMax / 2);
-    for (let i = 0; i < 3; i++) {
-      expect(await unreadBytes()).toBeLessThanOrEqual(unreadBytesMax);
-      const small = await rawRequest(port, `GET /v1/kv/small HTTP/1.1\r\n${host}\r\n`);
-      expect([small.status, small.body]).toEqual([200, "small"]);
-      const large = await rawRequest(port, get);
-      expect([large.status, large.body.length]).toEqual([200, 8 * mebibyte]);
-    }
+    { name: "plain requests", text: get.repeat(8) },
+    { name: "through node:http", text: `GET /healthz HTTP/1.1\r\n${host}\r\n${get.repeat(8)}` },
+  ])("$name: its responses stay near the soft limit, and others are served", async ({ text }) => {
+    const greedy = Array.from({ length: 10 }, () => client(text).pause());
+    await expect.poll(() => made.reads.length).toBeGreaterThanOrEqual(10);
+    await expect.poll(unreadBytes).toBeGreaterThan(unreadBytesSoftMax / 2);
+    expect(await unreadBytes()).toBeLessThanOrEqual(unreadBytesSoftMax + 10 * mebibyte);
+    const small = await rawRequest(port, `GET /v1/kv/small HTTP/1.1\r\n${host}\r\n`);
+    expect([small.status, small.body]).toEqual([200, "small"]);
+    const large = await rawRequest(port, get.replace("large", "large?timeout=60s"));
+    expect([large.status, large.body.length]).toEqual([200, 8 * mebibyte]);
     for (const socket of greedy) socket.destroy();
     await expect.poll(unreadBytes).toBe(0);
+  });
+
+  it.each([
+    { method: "GET", url: "/v1/kv/large?timeout=100ms" },
+    { method: "GET", url: "/v1/scan?timeout=100ms" },
+    { method: "GET", url: "/v1/scan?timeout=100ms", headers: { accept: "application/x-ndjson" } },
+    { method: "POST", url: "/v1/batch?timeout=100ms", payload: { ops: [{ get: { key: "large" } }] } },
+  ] as const)("$method $url waits for room, and gets 429 if none comes in time", async (request) => {
+    const value = Buffer.alloc(100_000, "x");
+    const stored = { revision: 1, contentType: "a/b", value };
+    const items = [{ key: Buffer.from("k"), stored }];
+    made.onRead = () => ({ kind: "found", stored, ...served });
+    made.onScan = () => ({ kind: "scanned", items, clockMicros: 1, shards: [7], nodes: [2] });
+    const { unread } = made.server;
+    const admits = vi.spyOn(unread, "admits").mockReturnValueOnce(false);
+    const rejected = await made.server.inject(request);
+    expect([rejected.statusCode, rejected.json().code]).toEqual([429, "too_busy"]);
+    admits.mockReturnValueOnce(false);
+    const retried = await made.server.inject({ ...request, url: request.url.replace("100ms", "60s") });
+    expect([retried.statusCode, retried.body.includes(String(value))]).toEqual([200, true]);
+    expect(made.reads.length + made.scans.length).toBe(3);
+  });
+
+  it("a read is not deferred while a later response of its connection waits for it", async () => {
+    const stored = { revision: 1, contentType: "a/b", value: Buffer.alloc(100_000) };
+    made.onRead = () => (made.reads.length === 1 ? undefined : { kind: "found", stored, ...served });
+    const socket = client("").once("connect", () => socket.end(get + get));
+    await expect.poll(unreadBytes).toBeGreaterThan(100_000);
+    vi.spyOn(made.server.unread, "admits").mockReturnValue(false);
+    made.answerRead({ kind: "found", stored, ...served });
+    expect((await textOf(socket)).match(/HTTP\/1.1 \d+/g)).toEqual(["HTTP/1.1 200", "HTTP/1.1 200"]);
+    expect(made.reads).toHaveLength(2);
+  });
+
+  it("a batch with a write is never repeated", async () => {
+    made.server.unread.add(new Socket(), unreadBytesSoftMax);
+    const payload = { ops: [{ put: { key: "a", value: "x" } }, { get: { key: "large" } }] };
+    expect((await made.server.inject({ method: "POST", url: "/v1/batch", payload })).statusCode).toBe(200);
+    expect([made.writes.length, made.reads.length]).toEqual([1, 1]);
+  });
+
+  it("its pipelined requests are freed with its connection, although a read is still in flight", async () => {
+    const requests: WeakRef<object>[] = [];
+    const note = (message: unknown): void =>
+      void requests.push(new WeakRef((message as { request: object }).request));
+    subscribe("http.server.request.start", note);
+    onTestFinished(() => void unsubscribe("http.server.request.start", note));
+    made.onRead = () => undefined;
+    const socket = client(`GET /healthz HTTP/1.1\r\n${host}\r\n${get.repeat(100)}`);
+    await expect.poll(() => [requests.length, made.reads.length]).toEqual([101, 1]);
+    socket.resetAndDestroy();
+    await expect.poll(() => countAlive(requests)).toBeLessThan(10);
   });
 
   it.each([

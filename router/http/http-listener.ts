@@ -23,7 +23,7 @@ import type { Target } from "./routes.ts";
 import { ServerExchange } from "./server-exchange.ts";
 import { renewIdentity, secureServer, type TlsIdentity } from "./tls.ts";
 import { Turns } from "./turns.ts";
-import { stalledMs } from "./unread.ts";
+import { stalledMs, type UnreadAnswers } from "./unread.ts";
 
 /** What Node's parser takes at all; between this and `partBytesMax` the answer can say which part is too large. */
 const headBytesMax = 256 * 1024;
@@ -59,6 +59,8 @@ export interface HttpLimits {
 export interface ListenerOptions {
   readonly gate: Gate;
   readonly shared: ExchangeOptions;
+  /** Requests that wait for earlier ones. Not part of `shared.unread`, where they would defer the very reads they wait for. */
+  readonly pipelined: UnreadAnswers;
   readonly clientErrors: ClientErrors;
   readonly logger: Logger;
   /** Asked for each request: these settings change while the server runs. */
@@ -94,7 +96,7 @@ export class HttpListener {
   constructor(service: Service, options: ListenerOptions) {
     this.#service = service;
     this.#options = options;
-    this.#turns = new Turns(options.shared.unread);
+    this.#turns = new Turns(options.pipelined);
     this.#app = this.#build();
   }
 
@@ -143,6 +145,7 @@ export class HttpListener {
       if (body.length > 0) checkContentEncoding(exchange.headers);
       this.#checkLength(exchange, body.length);
       this.#options.shared.budget.take(exchange, body.length);
+      if (exchange.method === "GET") exchange.serveAgain = serve;
       serve();
     } catch (error) {
       this.fail(exchange, error);
@@ -264,7 +267,15 @@ export class HttpListener {
 
   #serve(exchange: ServerExchange, body: Uint8Array): void {
     // A client that has gone gets no answer, but what it reserved comes back.
-    if (exchange.reservedBytes > 0) exchange.response.once("close", () => exchange.release());
+    exchange.response.once("close", () => {
+      exchange.release();
+      exchange.detach();
+    });
+    if (exchange.method === "GET") exchange.serveAgain = () => this.#run(exchange, body);
+    this.#run(exchange, body);
+  }
+
+  #run(exchange: ServerExchange, body: Uint8Array): void {
     try {
       const served = this.#service.serve(exchange, body);
       served?.catch((error: unknown) => this.fail(exchange, error));

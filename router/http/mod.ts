@@ -29,6 +29,7 @@ export { checkStep } from "./operations.ts";
 export type { Readiness } from "./pages.ts";
 export { Problem } from "./problem.ts";
 export { badParameter, Query } from "./query.ts";
+export { firstReadWindow, nextReadWindow } from "./read-window.ts";
 export { splitUrl, type Target } from "./routes.ts";
 export { readsMaxOf, Sequence, type Task } from "./sequence.ts";
 export { type Behind, HttpServer, type HttpServerOptions } from "./server.ts";
@@ -41,4 +42,10 @@ export {
   stepFailureTexts,
 } from "./step-outcome.ts";
 export { renewIdentity, secureOptions, type TlsIdentity } from "./tls.ts";
-export { stalledMs, UnreadAnswers, unreadBytesMax } from "./unread.ts";
+export {
+  countedBytesMin,
+  stalledMs,
+  tooMuchUnreadText,
+  UnreadAnswers,
+  unreadBytesSoftMax,
+} from "./unread.ts";

@@ -46,12 +46,14 @@ export class ScanLines {
     const { nodeName, write } = this.#options;
     if (outcome.kind === "failed") return this.#fail(problemOf(outcome, servedHead(outcome, nodeName)));
     const { items, rest } = outcome;
+    if (!this.#isOpen && !this.#exchange.admitRead(bytesOfItems(items))) return;
     const text = items.map((item) => `${write(item)}\n`).join("");
     if (!this.#isOpen && !this.#open(outcome)) return;
     const { method, response } = this.#exchange;
     this.#left -= items.length;
     if (rest === undefined || this.#left === 0 || method === "HEAD") {
-      response.end(text);
+      this.#exchange.write(text, () => {});
+      response.end();
       return;
     }
     const { range, reverse } = this.#terms;
@@ -73,6 +75,11 @@ export class ScanLines {
     const error = problemFields(problem, requestId, undefined);
     response.end(`${JSON.stringify({ error, cursor: cursorOf(reverse ? range.end : range.start) })}\n`);
   }
+}
+
+/** The size of the items' keys and values. */
+export function bytesOfItems(items: readonly ScannedItem[]): number {
+  return items.reduce((sum, { key, stored }) => sum + key.length + stored.value.length, 0);
 }
 
 /** Of answers to scans, all but their type. */

@@ -10,7 +10,7 @@ import { cursorOf, readKeyRange } from "./key-range.ts";
 import { Problem } from "./problem.ts";
 import type { Query } from "./query.ts";
 import { headFields } from "./results.ts";
-import { ScanLines, scannedHead } from "./scan-lines.ts";
+import { bytesOfItems, ScanLines, scannedHead } from "./scan-lines.ts";
 import type { ServerExchange } from "./server-exchange.ts";
 
 const types = { page: "application/json", lines: "application/x-ndjson" } as const;
@@ -61,6 +61,7 @@ export class ScanHandler {
     const intent = { ...terms, ...pageSize, ...(limit === undefined ? {} : { limit }) };
     this.#options.router.scan(intent, (outcome) => {
       if (outcome.kind === "failed") return this.#fail(exchange, outcome);
+      if (!exchange.admitRead(bytesOfItems(outcome.items))) return;
       const items = outcome.items.map(write).join(",");
       const page = `{"items":[${items}],"cursor":${JSON.stringify(cursorOf(outcome.rest))}}`;
       const head = scannedHead(outcome, this.#options.nodeName);

@@ -1,4 +1,6 @@
-import type { IncomingMessage, ServerResponse } from "node:http";
+import { IncomingMessage, ServerResponse } from "node:http";
+import { Socket } from "node:net";
+import { chunkOf } from "./byte-values.ts";
 import { Exchange, type ExchangeOptions, type OpenStream, type RequestFields } from "./exchange.ts";
 import { answerWhileBodyComes, bodyIsComing } from "./linger.ts";
 import type { Target } from "./routes.ts";
@@ -6,14 +8,16 @@ import type { UnreadAnswers } from "./unread.ts";
 
 /** What an answer takes besides its own bytes, about. */
 const answerBytes = 1_024;
+/** The same for one part of a stream. */
+const partBytes = 256;
 
 /** The reason with which an endless stream ends after a half-close. */
 export const clientEndedText = "the client has closed its side of the connection";
 
 /** An exchange whose request node:http has read, and whose answer it sends. */
 export class ServerExchange extends Exchange implements OpenStream {
-  readonly request: IncomingMessage;
-  readonly response: ServerResponse;
+  request: IncomingMessage;
+  response: ServerResponse;
   authorization: string | undefined = undefined;
   readonly #unread: UnreadAnswers;
   readonly #streams: Set<OpenStream>;
@@ -47,6 +51,7 @@ export class ServerExchange extends Exchange implements OpenStream {
 
   /** It may last for long: should its token lose rights, it is cut. */
   followRights(): void {
+    if (this.response.destroyed) return;
     this.#streams.add(this);
     this.response.once("close", () => this.#streams.delete(this));
   }
@@ -65,6 +70,16 @@ export class ServerExchange extends Exchange implements OpenStream {
     this.response.once("close", () => socket.off("end", stop));
   }
 
+  /**
+   * Replaces request and response with closed ones after the connection was lost. A call that is still in flight would
+   * otherwise keep alive, through them, every request that the client had pipelined (R41).
+   */
+  detach(): void {
+    if (this.ended) return;
+    this.request = new IncomingMessage(new Socket().destroy());
+    this.response = new ServerResponse(this.request).destroy();
+  }
+
   cut(): void {
     this.request.socket.destroy();
   }
@@ -72,16 +87,19 @@ export class ServerExchange extends Exchange implements OpenStream {
   protected override send(status: number, head: string, body: Uint8Array | string, last: boolean): void {
     this.#writeHead(status, head, last);
     const { request, response } = this;
-    if (bodyIsComing(request)) answerWhileBodyComes(request, response, body, this.clock);
-    else response.end(body);
-    if (!response.writableFinished) this.#count(answerBytes + head.length + body.length);
+    const chunk = chunkOf(body);
+    if (bodyIsComing(request)) answerWhileBodyComes(request, response, chunk, this.clock);
+    else response.end(chunk);
+    if (!response.writableFinished) this.#count(answerBytes + head.length + chunk.length);
   }
 
   /** One more part of an answer that was opened. @param taken - called when the next one may follow */
   write(part: string, taken: () => void): void {
-    this.#count(part.length);
-    this.response.write(part, () => {
-      this.#uncount(part.length);
+    const chunk = chunkOf(part);
+    const bytes = partBytes + chunk.length;
+    this.#count(bytes);
+    this.response.write(chunk, () => {
+      this.#uncount(bytes);
       taken();
     });
   }

@@ -102,10 +102,11 @@ export class HttpServer {
     const nodeName = nodeNames(name, cache);
     const budget = new BodyBudget(clock);
     const metrics = new HttpMetrics();
-    const unread = new UnreadAnswers();
+    const unread = new UnreadAnswers(clock);
+    const pipelined = new UnreadAnswers(clock);
     this.#shared = { ownName: name, clock, metrics, budget, unread, streams: new Set(), closing: false };
     this.#data = new DataHandlers({ router, nodeName });
-    this.#batch = new BatchHandler({ router, nodeName, clock, limits, budget });
+    this.#batch = new BatchHandler({ router, nodeName, clock, limits });
     this.#transaction = new TransactionHandler({ router, nodeName, limits });
     this.#watch = new WatchHandler({ router, ownName: name, clock });
     this.#scan = new ScanHandler({ router, nodeName });
@@ -115,13 +116,22 @@ export class HttpServer {
       metrics,
       streams: () => this.#admin.streams + this.#watch.count,
       bodyBytes: () => budget.usedBytes,
-      unreadBytes: () => unread.bytes,
+      unreadBytes: () => unread.bytes + pipelined.bytes,
     });
     this.#requestIdStart = `${options.random.hex(4)}-`;
     const requestId = (asked: string | string[] | undefined): string => this.#requestId(asked);
     const clientErrors = new ClientErrors({ ownName: name, requestId: () => requestId(undefined) });
     const { tls } = options;
-    this.#parts = { gate: this.#gate, shared: this.#shared, clientErrors, logger, limits, requestId, tls };
+    this.#parts = {
+      gate: this.#gate,
+      shared: this.#shared,
+      pipelined,
+      clientErrors,
+      logger,
+      limits,
+      requestId,
+      tls,
+    };
     this.#forms = options.forms?.(options);
     this.#handlers = this.#handlersByName();
     this.#listener = new HttpListener(this.#api(), this.#parts);

@@ -2,8 +2,8 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { UnreadAnswers } from "./unread.ts";
 
-/** What a request takes while it waits, about. */
-const requestBytes = 4_096;
+/** What a request costs while it waits: about 4 KiB of objects, on a heap that grows to four times what is alive. */
+const requestBytes = 16 * 1024;
 
 /**
  * Requests that came on one connection without waiting for answers are served one after the other: what comes behind a
@@ -13,7 +13,7 @@ export class Turns {
   readonly #last = new WeakMap<Socket, ServerResponse>();
   readonly #unread: UnreadAnswers;
 
-  /** @param unread - those that wait count as answers that will */
+  /** @param unread - accounts for the requests that wait */
   constructor(unread: UnreadAnswers) {
     this.#unread = unread;
   }
@@ -22,7 +22,7 @@ export class Turns {
   take({ socket }: IncomingMessage, response: ServerResponse, serve: () => void): void {
     const before = this.#last.get(socket);
     this.#last.set(socket, response);
-    if (before === undefined || before.writableEnded) {
+    if (before === undefined || before.writableFinished) {
       serve();
       return;
     }

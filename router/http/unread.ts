@@ -1,20 +1,46 @@
 import type { Socket } from "node:net";
+import type { Clock } from "#runtime";
+import { type DeferredRead, DeferredReads } from "./deferred-reads.ts";
 
-/** What clients may leave unread, all together. */
-export const unreadBytesMax: number = 256 * 1024 * 1024;
+/** Large reads wait while all connections together hold more than this. */
+export const unreadBytesSoftMax: number = 32 * 1024 * 1024;
+/** Above this total the connection that holds most is closed. It fits the largest Redis reply. */
+export const unreadBytesMax: number = 96 * 1024 * 1024;
 /** A connection with a request under way on which nothing moves for so long is cut, ms: no answer takes longer. */
 export const stalledMs = 90_000;
-/** Less on one connection is not counted: each has that much for a moment. */
-const countedBytesMin = 16 * 1024;
+/** Less on one connection is not counted: each has that much for a moment. A smaller response never waits for room. */
+export const countedBytesMin: number = 16 * 1024;
+/** A larger response needs only this much room, so that it is not starved. */
+const admittedBytesMax = unreadBytesSoftMax / 2;
+/** A connection that has made no progress for this long is closed if another one needs its room. */
+const graceMs = 1_000;
+
+interface Backlog {
+  bytes: number;
+  /** When the backlog began or last shrank, monotonic. */
+  progressMs: number;
+  /** `queuedBytesOf` the socket at that time. */
+  queuedBytes: number;
+}
 
 /**
- * Bytes of answers that wait for clients to read them. Where they are too many, the connection with the most of them is
- * cut: so those who read are not harmed by those who do not (R41).
+ * Accounts for the memory that waits for clients to read it, over all listeners of a process (R41).
+ *
+ * The soft limit defers a large read before its response is queued. Closing connections alone would not bound the process:
+ * a queued response outlives the young generation, and a stream of such responses outruns the full collections that free
+ * them. The hard limit covers what cannot be deferred: results of writes, and streams.
  */
 export class UnreadAnswers {
-  readonly #bytesOf = new Map<Socket, number>();
+  readonly #clock: Clock;
+  readonly #deferred: DeferredReads;
+  readonly #backlogs = new Map<Socket, Backlog>();
   readonly #followed = new WeakSet<Socket>();
   #bytes = 0;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+    this.#deferred = new DeferredReads(clock, (bytes) => this.#makeRoom(bytes));
+  }
 
   get bytes(): number {
     return this.#bytes;
@@ -34,18 +60,60 @@ export class UnreadAnswers {
     if (bytes >= countedBytesMin || this.#of(socket) > 0) this.#set(socket, bytes);
   }
 
+  /** Whether a response of this size may be queued now. A small one always may. Otherwise the caller drops it and calls `defer`. */
+  admits(bytes: number): boolean {
+    return bytes < countedBytesMin || this.#makeRoom(Math.min(bytes, admittedBytesMax));
+  }
+
+  /** Has the read repeated once there is room for its response. */
+  defer(read: DeferredRead): void {
+    this.#deferred.add({ ...read, bytes: Math.min(read.bytes, admittedBytesMax) });
+  }
+
+  /** Closes stalled connections, the largest first, if that brings the total with `bytes` below the soft limit. */
+  #makeRoom(bytes: number): boolean {
+    const allowedBytes = unreadBytesSoftMax - bytes;
+    if (this.#bytes <= allowedBytes) return true;
+    const stalled: [Socket, number][] = [];
+    let activeBytes = this.#bytes;
+    const nowMs = this.#clock.nowMs();
+    for (const [socket, backlog] of this.#backlogs) {
+      if (nowMs - backlog.progressMs < graceMs) continue;
+      const queuedBytes = queuedBytesOf(socket);
+      if (queuedBytes !== backlog.queuedBytes) {
+        Object.assign(backlog, { progressMs: nowMs, queuedBytes });
+        continue;
+      }
+      stalled.push([socket, backlog.bytes]);
+      activeBytes -= backlog.bytes;
+    }
+    if (activeBytes > allowedBytes) return false;
+    for (const [socket] of stalled.sort(([, a], [, b]) => b - a)) {
+      if (this.#bytes <= allowedBytes) break;
+      this.#cut(socket);
+    }
+    return true;
+  }
+
   #of(socket: Socket): number {
-    return this.#bytesOf.get(socket) ?? 0;
+    return this.#backlogs.get(socket)?.bytes ?? 0;
   }
 
   #set(socket: Socket, bytes: number): void {
     if (socket.destroyed && bytes > 0) return;
-    this.#bytes += bytes - this.#of(socket);
+    const backlog = this.#backlogs.get(socket);
+    this.#bytes += bytes - (backlog?.bytes ?? 0);
     if (bytes === 0) {
-      this.#bytesOf.delete(socket);
+      this.#backlogs.delete(socket);
       return;
     }
-    this.#bytesOf.set(socket, bytes);
+    if (backlog !== undefined && bytes >= backlog.bytes) backlog.bytes = bytes;
+    else
+      this.#backlogs.set(socket, {
+        bytes,
+        progressMs: this.#clock.nowMs(),
+        queuedBytes: queuedBytesOf(socket),
+      });
     if (!this.#followed.has(socket)) {
       this.#followed.add(socket);
       // What never leaves any more: answers behind the one that was being sent are not told of it.
@@ -57,13 +125,27 @@ export class UnreadAnswers {
   #cutLargest(): void {
     let largest: Socket | undefined;
     let most = 0;
-    for (const [socket, bytes] of this.#bytesOf) {
+    for (const [socket, { bytes }] of this.#backlogs) {
       if (bytes <= most) continue;
       largest = socket;
       most = bytes;
     }
-    if (largest === undefined) return;
-    this.#set(largest, 0);
-    largest.destroy();
+    if (largest !== undefined) this.#cut(largest);
+  }
+
+  #cut(socket: Socket): void {
+    this.#set(socket, 0);
+    socket.destroy();
   }
 }
+
+/**
+ * What the operating system has not yet taken of the write in progress. Node's public counters change only after a complete
+ * write, so they would show a slow reader of one large response as stalled. Node's own socket timeout reads this field too.
+ */
+function queuedBytesOf(socket: Socket): number {
+  return (socket as { _handle?: { writeQueueSize?: number } | null })._handle?.writeQueueSize ?? 0;
+}
+
+/** The detail of the `too_busy` with which a read is rejected. */
+export const tooMuchUnreadText = "too many bytes of responses wait for their clients on this node";

@@ -69,7 +69,7 @@ export class WatchStream implements WatchListener {
     }
     const isLines = this.#options.type === watchTypes.lines;
     const [type, fields] = event.kind === "change" ? this.#describe(event) : describeProgress(event);
-    response.write(isLines ? line(type, token, fields) : message(type, token, fields));
+    this.#exchange.write(isLines ? line(type, token, fields) : message(type, token, fields), () => {});
     if (this.unreadBytes <= unreadBytesMax) return true;
     this.#setFull(true);
     return false;

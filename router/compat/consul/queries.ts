@@ -3,7 +3,7 @@ import { authoriseRange, badParameter, Problem, sandboxHead } from "#router/http
 import type { FormRequest } from "../form-service.ts";
 import { parseGoDurationMs } from "./duration.ts";
 import { entryJson, entryOf, textJson } from "./entry.ts";
-import { keySelection, prefixSelection, type Selection, type State, stateOf } from "./state.ts";
+import { keySelection, prefixSelection, type Selection, type State, sizeOf, stateOf } from "./state.ts";
 import type { Waits } from "./waits.ts";
 
 /** No request of ours waits for longer: the client asks again, as it does after any wait. */
@@ -16,6 +16,7 @@ export async function query(request: FormRequest, waits: Waits): Promise<void> {
   const selection = selectionOf(request, key);
   authoriseRange(request.grantIn(keyspace), "read", selection.range);
   const { state, index } = await settled(request, selection, waits);
+  if (!exchange.admitRead(state.items.reduce((sum, item) => sum + sizeOf(item), 0))) return;
   const head = [
     `X-Consul-Index: ${index}`,
     "X-Consul-KnownLeader: true",

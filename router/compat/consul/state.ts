@@ -36,7 +36,7 @@ export function prefixSelection(prefix: Uint8Array, keysOnly = false): Selection
 
 /** @throws Problem */
 export async function stateOf(
-  { calls, exchange, behind }: FormRequest,
+  request: FormRequest,
   { range, keysOnly }: Selection,
   consistency: Consistency = "linearizable",
 ): Promise<State> {
@@ -51,13 +51,12 @@ export async function stateOf(
     maxBytes: pageBytesMax,
   };
   for (let rest: KeyRange | undefined = range; rest !== undefined; ) {
-    const page = await calls.scan({ ...wish, range: rest });
+    const page = await request.calls.scan({ ...wish, range: rest });
     const more = page.items.reduce((sum, item) => sum + sizeOf(item), 0);
     bytes += more;
     if (bytes > answerBytesMax)
       throw new Problem("request_too_large", `the answer would have over ${answerBytesMax} bytes`);
-    if (!exchange.reserve(more, behind.limits().maxInflightBytes))
-      throw new Problem("too_busy", "too many bytes are in flight on this node", { retryAfterMs: 200 });
+    reserve(request, more);
     items.push(...page.items);
     // What changed between two pages may be missing: only what is older than the first is surely there.
     clockMicros = Math.min(clockMicros, page.clockMicros);
@@ -67,7 +66,13 @@ export async function stateOf(
   return { items, clockMicros, stalenessMs };
 }
 
-/** In base64 a value is longer by a third. */
-function sizeOf({ key, stored }: ScannedItem): number {
+/** Takes room for a part of the response (R41). @throws Problem too_busy */
+export function reserve({ exchange, behind }: FormRequest, bytes: number): void {
+  if (!exchange.reserve(bytes, behind.limits().maxInflightBytes))
+    throw new Problem("too_busy", "too many bytes are in flight on this node", { retryAfterMs: 200 });
+}
+
+/** The item's size in a response: in base64 a value is longer by a third. */
+export function sizeOf({ key, stored }: ScannedItem): number {
   return itemBytes + key.length + Math.ceil(stored.value.length * 1.34);
 }

@@ -3,7 +3,7 @@ import { authorise, authoriseRange, Problem } from "#router/http";
 import type { FormRequest } from "../form-service.ts";
 import { Draft, type Operation, type Refusal, type Result } from "./draft.ts";
 import { type Entry, entryOf } from "./entry.ts";
-import { prefixSelection, stateOf } from "./state.ts";
+import { prefixSelection, reserve, sizeOf, stateOf } from "./state.ts";
 
 export type Outcome =
   | { readonly kind: "done"; readonly results: readonly Result[] }
@@ -78,7 +78,10 @@ async function entriesFor(request: FormRequest, operations: readonly Operation[]
     operations.map(async ({ verb, key }) => {
       if (isOfTree(verb)) return (await stateOf(request, prefixSelection(key))).items;
       const outcome = await request.calls.read({ keyspace, key, consistency: "linearizable" });
-      return outcome.kind === "found" ? [{ key, stored: outcome.stored }] : [];
+      if (outcome.kind !== "found") return [];
+      const item = { key, stored: outcome.stored };
+      if (verb === "get" || verb === "get-or-empty") reserve(request, sizeOf(item));
+      return [item];
     }),
   );
   return found.flat().map(({ key, stored }) => entryOf(key, stored));

@@ -13,6 +13,8 @@ export interface Asker {
   answer(reply: Reply): void;
   /** So many bytes more wait here for the rest of the reply. */
   gather(bytes: number): void;
+  /** Whether a large reply to a later command waits for this one. */
+  isBlocking(): boolean;
 }
 
 /** What one reply may hold. */

@@ -1,5 +1,5 @@
 import type { Socket } from "node:net";
-import { stalledMs, type UnreadAnswers, unreadBytesMax } from "#router/http";
+import { stalledMs, type UnreadAnswers, unreadBytesSoftMax } from "#router/http";
 import { CommandReader } from "./command-reader.ts";
 import { refusalOf } from "./failures.ts";
 import { type Protocol, type Reply, ReplyWriter } from "./reply.ts";
@@ -12,15 +12,10 @@ const waitingBytesMax = 4 * 1024 * 1024;
 const commandBytesMore = 4 * 1024 * 1024;
 /** As Redis has it, for who has not given a token. */
 const strangerBytesMax = 16 * 1024;
-/** Of all clients together, of `unreadBytesMax`. */
-const pressedBytes = unreadBytesMax / 4;
+/** Of all clients together. */
+const pressedBytes = unreadBytesSoftMax * 0.75;
 /** A connection that holds less is not counted. */
 const smallBytesMax = 16 * 1024;
-
-export interface ConnectionOptions extends SessionOptions {
-  /** Bytes that wait for clients: of commands that are not whole, or not answered, and of replies that are not read. */
-  readonly unread: UnreadAnswers;
-}
 
 /** In the order of the commands. */
 interface Slot {
@@ -51,7 +46,7 @@ export class Connection {
   /** Nothing more is read; it ends with the last reply. */
   #isEnding = false;
 
-  constructor(socket: Socket, id: number, options: ConnectionOptions) {
+  constructor(socket: Socket, id: number, options: SessionOptions) {
     this.#socket = socket;
     this.#unread = options.unread;
     this.#session = new Session(id, options);
@@ -140,6 +135,10 @@ export class Connection {
         this.#count(slot, more);
         this.#tellHeld();
       },
+      isBlocking: () =>
+        this.#slots
+          .slice(this.#slots.indexOf(slot))
+          .some(({ reply, bytes }) => reply !== undefined && bytes >= smallBytesMax),
     });
     if (this.#session.hasQuit) this.#isEnding = true;
     return true;

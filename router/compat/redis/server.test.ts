@@ -2,14 +2,15 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { connect, Socket } from "node:net";
 import { type ConnectionOptions, connect as connectSecurely } from "node:tls";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import {
   parseTokenFile,
   type TlsIdentity,
   type TokenRule,
   UnreadAnswers,
-  unreadBytesMax,
+  unreadBytesSoftMax,
 } from "#router/http";
+import { countAlive } from "#router/http/fixture";
 import type { Failure, ProgramIntent, ReadIntent, WriteIntent, WriteOutcome } from "#router/routing";
 import { realClock, seededRandom, silentLogger } from "#runtime";
 import type { DatabaseRouter } from "./databases.ts";
@@ -32,9 +33,11 @@ class Bench {
   /** Undefined: no answer. */
   onWrite: (key: string) => WriteOutcome | undefined = () => done;
   value: Uint8Array | undefined;
+  /** What each read returned. */
+  readonly found: WeakRef<object>[] = [];
   /** How many had been asked for when a range was cleared. */
   readonly cleared: number[] = [];
-  readonly unread = new UnreadAnswers();
+  readonly unread = new UnreadAnswers(realClock());
   readonly server: RedisServer;
   #port: Promise<number>;
 
@@ -48,6 +51,7 @@ class Bench {
       read: (intent, tell) => {
         this.asked.push(intent);
         const stored = { revision: 7, contentType: "a/b", value: this.value ?? Buffer.alloc(0) };
+        this.found.push(new WeakRef(stored));
         setImmediate(tell, this.value === undefined ? absent : { kind: "found", stored, attempts: 1 });
       },
       run: (intent, tell) => {
@@ -283,7 +287,7 @@ it("R41: a client that does not read its replies is served no further; others ar
 it("R41: where clients hold much already, one that sends many commands has one done after the other", async () => {
   const bench = new Bench();
   const other = new Socket();
-  bench.unread.add(other, unreadBytesMax / 2);
+  bench.unread.add(other, unreadBytesSoftMax);
   const many = Array.from({ length: 9 }, (_, i) => `SET key${i} x`);
   let [open, most] = [0, 0];
   bench.onWrite = () => {
@@ -296,6 +300,31 @@ it("R41: where clients hold much already, one that sends many commands has one d
   };
   expect(await bench.say(...many)).toEqual(many.map(() => "+OK"));
   expect(most).toBe(1);
+});
+
+it("R41: a large read waits for room without holding its value, and keeps its place", async () => {
+  const bench = new Bench();
+  bench.value = Buffer.alloc(20_000, "x");
+  const admits = vi.spyOn(bench.unread, "admits").mockReturnValue(false);
+  const defer = vi.spyOn(bench.unread, "defer").mockImplementation(() => {});
+  const replies = bench.say("MGET a b", "SET c 1");
+  await expect.poll(() => defer.mock.calls.length).toBe(2);
+  await expect.poll(() => countAlive(bench.found)).toBe(0);
+  admits.mockRestore();
+  for (const [read] of defer.mock.calls) read.retry();
+  const bulk = ["$20000", String(bench.value)];
+  expect(await replies).toEqual(["*2", ...bulk, ...bulk, "+OK"]);
+});
+
+it("R41: a large read for which no room comes in time is an error, and the connection goes on", async () => {
+  const bench = new Bench();
+  bench.value = Buffer.alloc(20_000, "x");
+  vi.spyOn(bench.unread, "admits").mockReturnValue(false);
+  vi.spyOn(bench.unread, "defer").mockImplementation((read) => void setImmediate(read.reject));
+  expect(await bench.say("GET a", "SET b 1")).toEqual([
+    expect.stringMatching(/^-CLUSTERDOWN too many bytes/),
+    "+OK",
+  ]);
 });
 
 it("a browser's page that sends commands as a form gets nothing done", async () => {

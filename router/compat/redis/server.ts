@@ -10,9 +10,10 @@ import {
 } from "#router/http";
 import type { Clock, Logger, Random } from "#runtime";
 import type { Door } from "./client-state.ts";
-import { Connection, type ConnectionOptions } from "./connection.ts";
+import { Connection } from "./connection.ts";
 import { Cursors } from "./cursors.ts";
 import { type DatabaseRouter, Databases } from "./databases.ts";
+import type { SessionOptions } from "./session.ts";
 
 /** What is under way when the server closes has this long, ms. */
 const closeMs = 2_000;
@@ -29,9 +30,9 @@ export interface RedisServerOptions {
   /** Absent: what is said can be read and changed on the way. */
   readonly tls?: TlsIdentity;
   /** Asked again and again: these settings change while the server runs. */
-  readonly limits: ConnectionOptions["limits"];
+  readonly limits: SessionOptions["limits"];
   /** What is held for clients of all kinds, together. */
-  readonly unread: ConnectionOptions["unread"];
+  readonly unread: SessionOptions["unread"];
 }
 
 /** A listener that speaks Redis' protocol: databases are keyspaces, and every command goes to the shards of its keys. */
@@ -49,7 +50,7 @@ export class RedisServer {
     this.#clock = clock;
     this.#logger = logger;
     this.#door = { rules: tokens };
-    const shared: ConnectionOptions = {
+    const shared: SessionOptions = {
       router,
       random,
       clock,

@@ -28,7 +28,7 @@ import { Transaction } from "./transaction.ts";
 /** What all sessions share. */
 export interface SessionOptions
   extends Pick<ClientContext, "version">,
-    Pick<ShardWorkOptions, "databases" | "limits"> {
+    Pick<ShardWorkOptions, "databases" | "limits" | "unread"> {
   readonly router: DatabaseRouter;
   readonly door: Door;
   readonly cursors: Cursors;
@@ -79,9 +79,9 @@ export class Session {
   constructor(id: number, options: SessionOptions) {
     this.#options = options;
     this.#client = new ClientState(id, options.door);
-    const { databases, limits } = options;
+    const { databases, limits, unread, clock } = options;
     const choice = () => ({ database: this.#client.database, freshness: this.#freshness });
-    this.#work = new ShardWork({ databases, limits, choice });
+    this.#work = new ShardWork({ databases, limits, unread, clock, choice });
   }
 
   readonly #wallMs = (): number => Math.floor(this.#options.clock.wallMicros() / 1000);
@@ -112,7 +112,7 @@ export class Session {
       asker.answer(reply);
     };
     try {
-      this.#serve(command, { answer, gather: (bytes) => asker.gather(bytes) });
+      this.#serve(command, { answer, gather: asker.gather, isBlocking: asker.isBlocking });
     } catch (error) {
       const refusal = refusalOf(error);
       // What was to be queued is missing.

@@ -1,8 +1,20 @@
 import { type Guard, programStepsMax, type Step } from "#proto";
-import { type HttpLimits, readsMaxOf, Sequence, type StepOutcome, type Task } from "#router/http";
+import {
+  countedBytesMin,
+  firstReadWindow,
+  type HttpLimits,
+  nextReadWindow,
+  readsMaxOf,
+  Sequence,
+  type StepOutcome,
+  type Task,
+  tooMuchUnreadText,
+  type UnreadAnswers,
+} from "#router/http";
 import type { ReadSpec } from "#router/routing";
+import type { Clock } from "#runtime";
 import { type Asker, type KeyWork, replyBytesMax } from "./command.ts";
-import type { Databases } from "./databases.ts";
+import { type Databases, timeoutMs } from "./databases.ts";
 import { errorOf, failureIn, refusalOf } from "./failures.ts";
 import { noArray, type Reply, ReplyError } from "./reply.ts";
 
@@ -12,7 +24,10 @@ const joinedBytesMax = 256 * 1024;
 
 export interface ShardWorkOptions {
   readonly databases: Databases;
+  readonly clock: Clock;
   readonly limits: () => HttpLimits;
+  /** Bytes that wait for clients: of commands that are not whole, or not answered, and of replies that are not read. */
+  readonly unread: UnreadAnswers;
   /** What the client has chosen; it does not change while something is under way. */
   readonly choice: () => { readonly database: number; readonly freshness: ReadSpec };
 }
@@ -24,6 +39,10 @@ interface Pending {
   open: number;
   /** Of the values that were read for it. */
   bytes: number;
+  /** What the connection counts for its reply so far. */
+  gatheredBytes: number;
+  /** Room for its reply has been taken. */
+  isAdmitted: boolean;
   readonly asker: Asker;
 }
 
@@ -43,12 +62,14 @@ export class ShardWork {
   readonly #options: ShardWorkOptions;
   readonly #readsMax: number;
   readonly #sequence: Sequence<Place>;
+  /** How many reads may be in flight. */
+  #window = firstReadWindow;
 
   constructor(options: ShardWorkOptions) {
     this.#options = options;
     this.#readsMax = readsMaxOf(options.limits());
     this.#sequence = new Sequence({
-      readsMax: this.#readsMax,
+      readsMax: this.#window,
       joins: (task, step) => this.#joins(task, step),
       begin: (task) => this.#begin(task),
     });
@@ -64,7 +85,15 @@ export class ShardWork {
       );
       return;
     }
-    const pending: Pending = { work, outcomes: new Array(steps.length), open: steps.length, bytes: 0, asker };
+    const pending: Pending = {
+      work,
+      outcomes: new Array(steps.length),
+      open: steps.length,
+      bytes: 0,
+      gatheredBytes: 0,
+      isAdmitted: false,
+      asker,
+    };
     for (const [index, step] of steps.entries()) this.#sequence.add(step, { pending, index });
   }
 
@@ -96,14 +125,14 @@ export class ShardWork {
 
   /** @param mayRead - the client takes what is read for it */
   go(mayRead: boolean): void {
-    this.#sequence.readsMax = mayRead ? this.#readsMax : 0;
+    this.#sequence.readsMax = mayRead ? this.#window : 0;
     this.#sequence.go();
   }
 
   /** Gets alone are one read. With writes they are read in the shard's log, which keeps what it tells. */
   #joins(task: Task<Place>, step: Step): boolean {
     const reads = task.reads + (step.kind === "get" ? 1 : 0);
-    if (reads > task.steps.length) return true;
+    if (reads > task.steps.length) return reads <= this.#readsMax;
     const readsMax = Math.floor(programReadBytesMax / this.#options.limits().maxValueBytes);
     if (reads > readsMax || task.steps.length >= programStepsMax) return false;
     let bytes = "value" in step ? step.value.length : 0;
@@ -112,21 +141,77 @@ export class ShardWork {
   }
 
   #begin(task: Task<Place>): void {
-    const { steps, places } = task;
-    const [first] = places;
+    const [first] = task.places;
     if (first !== undefined && "run" in first) {
       first.run(() => this.#sequence.finished(task));
       return;
     }
-    const { database, freshness } = this.#options.choice();
+    this.#perform(task);
+  }
+
+  /** @param deadlineMs - until when a read waits for room; set by its first deferral */
+  #perform(task: Task<Place>, deadlineMs?: number): void {
+    const { databases, choice } = this.#options;
+    const { database, freshness } = choice();
+    const { steps } = task;
     let open = steps.length;
-    this.#options.databases.perform(database, { steps, freshness }, (outcome, index) => {
-      const place = places[index];
+    let isDeferred = false;
+    databases.perform(database, { steps, freshness }, (outcome, index) => {
+      // All gets of a task share one outcome.
+      if (task.isRead && index === 0) isDeferred = !this.#admit(task, outcome, deadlineMs);
+      if (isDeferred) return;
+      const place = task.places[index];
       if (place !== undefined && "pending" in place) take(place.pending, place.index, outcome);
       open -= 1;
       if (open === 0) this.#sequence.finished(task);
     });
   }
+
+  /**
+   * Takes room for the replies that a value goes into, or defers its read (R41). A command is admitted once, as if all its
+   * remaining values had this size: commands that each hold a part of their reply must not wait for each other.
+   */
+  #admit(task: Task<Place>, outcome: StepOutcome, deadlineMs: number | undefined): boolean {
+    const valueBytes = outcome.kind === "found" ? outcome.stored.value.length : 0;
+    this.#window = nextReadWindow(this.#window, valueBytes, this.#readsMax);
+    if (this.#sequence.readsMax > 0) this.#sequence.readsMax = this.#window;
+    if (valueBytes < countedBytesMin) return true;
+    const { unread, clock } = this.#options;
+    const places = task.places.filter((place) => "pending" in place);
+    const commands = [...new Set(places.map(({ pending }) => pending))].filter(
+      ({ isAdmitted }) => !isAdmitted,
+    );
+    const estimate = ({ open }: Pending): number => Math.min(open * valueBytes, replyBytesMax);
+    const bytes = commands.reduce((sum, pending) => sum + estimate(pending), 0);
+    if (isBlocking(task) || unread.admits(bytes)) {
+      for (const pending of commands) {
+        pending.isAdmitted = true;
+        gatherUpTo(pending, pending.bytes + estimate(pending));
+      }
+      return true;
+    }
+    this.#defer(task, bytes, deadlineMs ?? clock.nowMs() + timeoutMs);
+    return false;
+  }
+
+  /** A method of its own: closures created in `#admit` would keep the dropped value alive. */
+  #defer(task: Task<Place>, bytes: number, deadlineMs: number): void {
+    const reject = (): void => {
+      for (const place of task.places) if ("pending" in place) take(place.pending, place.index, noRoom);
+      this.#sequence.finished(task);
+    };
+    this.#options.unread.defer({
+      bytes,
+      deadlineMs,
+      isBlocking: () => isBlocking(task),
+      retry: () => this.#perform(task, deadlineMs),
+      reject,
+    });
+  }
+}
+
+function isBlocking({ places }: Task<Place>): boolean {
+  return places.some((place) => "pending" in place && place.pending.asker.isBlocking());
 }
 
 function take(pending: Pending, index: number, outcome: StepOutcome): void {
@@ -136,9 +221,16 @@ function take(pending: Pending, index: number, outcome: StepOutcome): void {
   const isTooMuch = pending.bytes > replyBytesMax;
   if (!isTooMuch) outcomes[index] = outcome;
   if (pending.open === 0) asker.answer(isTooMuch ? tooMuch : replyOf(work, outcomes));
-  else if (outcome.kind === "found" && !isTooMuch) asker.gather(outcome.stored.value.length);
+  else if (!isTooMuch) gatherUpTo(pending, pending.bytes);
 }
 
+function gatherUpTo(pending: Pending, bytes: number): void {
+  if (bytes <= pending.gatheredBytes) return;
+  pending.asker.gather(bytes - pending.gatheredBytes);
+  pending.gatheredBytes = bytes;
+}
+
+const noRoom: StepOutcome = { kind: "failed", code: "too_busy", detail: tooMuchUnreadText, attempts: 1 };
 const tooMuch = new ReplyError(`ERR the values have more than ${replyBytesMax} bytes together`);
 
 export function replyOf(work: KeyWork, outcomes: readonly StepOutcome[]): Reply {
