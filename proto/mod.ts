@@ -196,6 +196,8 @@ export {
   encodeProgram,
   type Guard,
   type Lifetime,
+  markKeepMs,
+  marksSince,
   type Program,
   programKeys,
   programSince,

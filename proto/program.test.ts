@@ -33,7 +33,7 @@ const condition = fc.record({ match: side, noneMatch: side }, { requiredKeys: []
 const requiredKeys = ["kind", "key"] as const;
 
 const guard: fc.Arbitrary<Guard> = fc.oneof(
-  fc.record({ kind: fc.constant("revision" as const), key, revision: natural }),
+  fc.record({ kind: fc.constantFrom("revision" as const, "unmodified" as const), key, revision: natural }),
   fc.record({ kind: fc.constant("value" as const), key, value: bytes }),
   fc.record({ kind: fc.constant("exists" as const), key, exists: fc.boolean() }),
 );
@@ -47,6 +47,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
     { requiredKeys: ["kind", "key", "value", "contentType"] },
   ),
   fc.record({ kind: fc.constant("get" as const), key }),
+  fc.record({ kind: fc.constant("mark" as const), key }),
   fc.record({ kind: fc.constant("delete" as const), key, condition }, { requiredKeys: [...requiredKeys] }),
   fc.record(
     { kind: fc.constant("increment" as const), key, by: fc.maxSafeInteger(), ttlMs },

@@ -28,7 +28,9 @@ export interface Program {
 export type Guard =
   | { readonly kind: "revision"; readonly key: Uint8Array; readonly revision: number }
   | { readonly kind: "value"; readonly key: Uint8Array; readonly value: Uint8Array }
-  | { readonly kind: "exists"; readonly key: Uint8Array; readonly exists: boolean };
+  | { readonly kind: "exists"; readonly key: Uint8Array; readonly exists: boolean }
+  /** The key was not written, deleted or expired, nor its TTL changed, since a `mark` step returned `revision`. */
+  | { readonly kind: "unmodified"; readonly key: Uint8Array; readonly revision: number };
 
 export type Step =
   | {
@@ -70,6 +72,11 @@ export type Step =
       /** The whole may not be longer. */
       readonly valueBytesMax: number;
     }
+  /**
+   * Has the shard track modifications of the key, present or not, for `markKeepMs` (ADR 22). It changes nothing that a
+   * reader sees. The result is `touched`, with the revision for an `unmodified` guard.
+   */
+  | { readonly kind: "mark"; readonly key: Uint8Array }
   /** A touch that looks at the time the key has. */
   | {
       readonly kind: "expire";
@@ -93,15 +100,29 @@ export type Lifetime =
 export const programStepsMax = 1_000;
 /** Ten years: what is added to a wall clock stays a safe integer, and a date. */
 export const ttlMsMax = 315_360_000_000;
+/** A mark lasts this long, or until its key expires. Part of the log's meaning: never change it. */
+export const markKeepMs = 600_000;
+/** The cluster version that introduced `mark` and `unmodified`. */
+export const marksSince = 5;
 /** No date is later, ms since 1970. */
 export const dateMsMax = 8_640_000_000_000_000;
 
-const tags = { put: 1, get: 2, delete: 3, increment: 4, touch: 5, replace: 6, append: 7, expire: 8 } as const;
+const tags = {
+  put: 1,
+  get: 2,
+  delete: 3,
+  increment: 4,
+  touch: 5,
+  replace: 6,
+  append: 7,
+  expire: 8,
+  mark: 9,
+} as const;
 const lifetimeTags = { endless: 1, kept: 2, for: 3, until: 4 } as const;
 const moves = ["later", "sooner"] as const;
 /** `true` is the mark of a series, which earlier builds know. */
 const lenientMark = 2;
-const guardTags = { revision: 1, value: 2, exists: 3 } as const;
+const guardTags = { revision: 1, value: 2, exists: 3, unmodified: 4 } as const;
 
 /** @param keyOf - turns the program's keys into those of the shard */
 export function encodeProgram(program: Program, keyOf: (key: Uint8Array) => Uint8Array): Uint8Array {
@@ -120,7 +141,9 @@ export function encodeProgram(program: Program, keyOf: (key: Uint8Array) => Uint
 }
 
 /** The cluster version from which on it may be proposed: what is below cannot read all that it holds (R11). */
-export function programSince({ steps, otherwise, isLenient }: Program): number {
+export function programSince({ guards, steps, otherwise, isLenient }: Program): number {
+  if ([...guards, ...steps, ...otherwise].some(({ kind }) => kind === "mark" || kind === "unmodified"))
+    return marksSince;
   const isNew = [...steps, ...otherwise].some(({ kind }) => tags[kind] >= tags.replace);
   return isNew || isLenient === true ? 3 : 2;
 }
@@ -176,7 +199,7 @@ function stepFields(step: Step): readonly unknown[] {
 }
 
 function guardField(guard: Guard): unknown {
-  if (guard.kind === "revision") return guard.revision;
+  if (guard.kind === "revision" || guard.kind === "unmodified") return guard.revision;
   return guard.kind === "value" ? guard.value : guard.exists;
 }
 
@@ -185,6 +208,7 @@ function readGuard(value: unknown): Guard {
   const tag = f.choice(Object.values(guardTags));
   const key = readKey(f);
   if (tag === guardTags.revision) return { kind: "revision", key, revision: f.integer() };
+  if (tag === guardTags.unmodified) return { kind: "unmodified", key, revision: f.integer() };
   if (tag === guardTags.value) return { kind: "value", key, value: f.bytes() };
   return { kind: "exists", key, exists: f.boolean() };
 }
@@ -205,6 +229,8 @@ function readStep(value: unknown): Step {
       };
     case tags.get:
       return { kind: "get", key };
+    case tags.mark:
+      return { kind: "mark", key };
     case tags.delete:
       return { kind: "delete", key, ...optionalCondition(f) };
     case tags.increment:

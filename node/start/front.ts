@@ -57,7 +57,8 @@ export async function serveHttp(options: ServerOptions, access: HttpAccess, behi
     await listenAt("consul-http", consulHttp, (address) =>
       server.listenFor((shared) => new ConsulService(shared), address.host, address.port),
     );
-    if (options.redis !== undefined) redis = new RedisServer({ ...settings, unread: server.unread });
+    if (options.redis !== undefined)
+      redis = new RedisServer({ ...settings, unread: server.unread, clusterVersion: front.clusterVersion });
     await listenAt("redis", options.redis, (address) => redis?.listen(address.host, address.port));
   } catch (error) {
     await server.close();

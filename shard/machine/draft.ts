@@ -1,6 +1,7 @@
 import { dataKey, decodeValueRow, encodeValueRow, latin1Of, type StoredValue } from "#proto";
 import type { OverlayBatch } from "#storage";
 import { expiryRow, expiryValue } from "../rows/expiry-rows.ts";
+import { clearMark, markOf, setMark } from "./marks.ts";
 import type { ShardState } from "./shard-state.ts";
 
 interface Change {
@@ -50,6 +51,22 @@ export class Draft {
     this.#changes.set(latin1Of(key), { key, stored, revision });
   }
 
+  /** Takes effect at once, since a mark is invisible. @returns the revision for an `unmodified` guard */
+  mark(key: Uint8Array, nowMs: number): number {
+    const revision = this.nextRevision();
+    setMark(this.#shard, key, nowMs, this.#tx);
+    return revision;
+  }
+
+  /** Whether the key is unmodified since it was marked at `revision`. A TTL that has ended counts as a modification. */
+  isUnmodified(key: Uint8Array, revision: number, nowMs: number): boolean {
+    const mark = markOf(this.#keyspace, key, this.#tx);
+    if (mark === undefined || mark > revision) return false;
+    const present = this.get(key);
+    if (present === undefined) return true;
+    return present.revision <= revision && (present.expiresMs ?? Number.POSITIVE_INFINITY) > nowMs;
+  }
+
   /** What comes after it is a change of its own. */
   commit(): void {
     const { history } = this.#shard;
@@ -57,6 +74,7 @@ export class Draft {
     for (const { key, stored, revision } of changes) {
       const row = dataKey(this.#keyspace, key);
       if (stored === undefined) {
+        clearMark(this.#keyspace, key, this.#tx);
         // Else it has come and gone unseen.
         if (this.#tx.get("data", row) === undefined) continue;
         this.#tx.delete("data", row);
@@ -66,6 +84,7 @@ export class Draft {
       const value = encodeValueRow(stored);
       this.#tx.put("data", row, value);
       if (revision >= this.#firstRevision) history.put(row, value);
+      else if (stored.expiresMs === undefined) clearMark(this.#keyspace, key, this.#tx);
       if (stored.expiresMs === undefined) continue;
       this.#tx.put("meta", expiryRow(this.#keyspace, key), expiryValue(stored.expiresMs));
       this.#shard.ttls?.ttlSet(this.#shard.group, key, stored.expiresMs);

@@ -1,7 +1,16 @@
-import { type Condition, commandCondition, commandStored, revisionOfRow, valueRowOf } from "#proto";
+import {
+  type Condition,
+  commandCondition,
+  commandKey,
+  commandKeyspace,
+  commandStored,
+  revisionOfRow,
+  valueRowOf,
+} from "#proto";
 import type { OverlayBatch } from "#storage";
 import type { Effect } from "../attempts/effect.ts";
 import { conditionHolds } from "./conditions.ts";
+import { clearMark } from "./marks.ts";
 import type { ShardState } from "./shard-state.ts";
 
 /** A write that is let through. Its condition is decided here, in log order, so nothing needs a lock. */
@@ -36,6 +45,7 @@ export function remove({ command, shard, revision, row, tx }: Operation): Effect
   if (failed !== undefined) return failed;
   if (present !== 0) {
     tx.delete("data", row);
+    clearMark(commandKeyspace(command), commandKey(command), tx);
     shard.history.gone("delete", row, revision);
   }
   return { kind: "deleted", deleted: present !== 0, revision };

@@ -38,9 +38,10 @@ function answerOf(program: Program, { command, shard, tx, wallMicros }: Operatio
   const keyspace = commandKeyspace(command);
   if (!programKeys(program).every((key) => shard.holds(keyspace, key))) return { kind: "cross_shard" };
   const draft = new Draft(shard, keyspace, tx);
-  const runner = new StepRunner(draft, Math.floor(wallMicros / 1000));
+  const nowMs = Math.floor(wallMicros / 1000);
+  const runner = new StepRunner(draft, nowMs);
   if (program.isSeries === true) return seriesOf(program.steps, draft, runner);
-  const succeeded = program.guards.every((guard) => guardHolds(guard, draft.get(guard.key)));
+  const succeeded = program.guards.every((guard) => guardHolds(guard, draft, nowMs));
   if (program.isLenient === true && succeeded) return lenientOf(program.steps, draft, runner);
   const results: StepResult[] = [];
   for (const step of succeeded ? program.steps : program.otherwise) {
@@ -81,7 +82,9 @@ function refusal(reason: StepFailure, { key }: Step, draft: Draft): StepRefusal 
   return { kind: "refused", reason, revision: draft.get(key)?.revision ?? 0 };
 }
 
-function guardHolds(guard: Guard, present: StoredValue | undefined): boolean {
+function guardHolds(guard: Guard, draft: Draft, nowMs: number): boolean {
+  if (guard.kind === "unmodified") return draft.isUnmodified(guard.key, guard.revision, nowMs);
+  const present = draft.get(guard.key);
   switch (guard.kind) {
     case "revision":
       return (present?.revision ?? 0) === guard.revision;
@@ -105,6 +108,7 @@ class StepRunner {
 
   /** Why it cannot be done, or what it comes to. */
   run(step: Step): StepResult | StepFailure {
+    if (step.kind === "mark") return { kind: "touched", revision: this.#draft.mark(step.key, this.#nowMs) };
     const present = this.#draft.get(step.key);
     switch (step.kind) {
       case "get":

@@ -32,7 +32,7 @@ export function namedStep(step: Step, keyOf: (key: Uint8Array) => string): Named
     const condition = call.condition === undefined ? {} : { condition: call.condition };
     return { key, call: { kind: "put", value: contentOf(call), keepsTtl: true, ...condition } };
   }
-  if (call.kind === "replace" || call.kind === "append" || call.kind === "expire")
+  if (call.kind === "replace" || call.kind === "append" || call.kind === "expire" || call.kind === "mark")
     throw new Error(`a test cluster speaks HTTP alone, which has no ${call.kind}`);
   if (call.kind !== "put") return { key, call };
   const { value: _, contentType: __, ...rest } = call;

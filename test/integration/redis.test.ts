@@ -132,6 +132,24 @@ describe("ioredis", () => {
     expect(await client().get("sum")).toBe("10");
   });
 
+  it("WATCH: a key that came and went aborts EXEC, whichever connection or node changed it", async () => {
+    const [redis, other] = [client(), client()];
+    const otherNode = new Kvorum(`http://127.0.0.1:${httpPort + 1}`);
+    const changes = [
+      () => other.multi().set("passing", "x").del("passing").exec(),
+      () => otherNode.put("passing", "x").then(() => otherNode.delete("passing")),
+      () =>
+        other
+          .set("passing", "x", "PX", 1)
+          .then(() => expect.poll(() => other.exists("passing"), { timeout: 30_000 }).toBe(0)),
+    ];
+    for (const change of changes) {
+      await redis.watch("passing");
+      await change();
+      expect(await redis.multi().get("passing").exec()).toBeNull();
+    }
+  });
+
   it("keys of several shards: none of a transaction is done", async () => {
     const redis = client();
     const multi = redis.multi();

@@ -48,6 +48,14 @@ interface Item {
 const get = (key: string): Promise<Item> => consul.kv.get(key) as Promise<Item>;
 
 describe("a stock Consul client", () => {
+  it("a write of the present value keeps the index", async () => {
+    const write = (): Promise<boolean> => consul.kv.set({ key: "same/a", value: "one", flags: 3 });
+    await write();
+    const before = await get("same/a");
+    expect(await write()).toBe(true);
+    expect(await get("same/a")).toEqual(before);
+  });
+
   it("puts, gets and deletes; flags and the index of creation stay", async () => {
     expect(await consul.kv.get("a/none")).toBeUndefined();
     expect(await consul.kv.set({ key: "a/b", value: "one", flags: 42 })).toBe(true);

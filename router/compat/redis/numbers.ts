@@ -2,12 +2,14 @@ import { dateMsMax, type Lifetime, latin1Of } from "#proto";
 import type { WorkContext } from "./command.ts";
 import { ReplyError } from "./reply.ts";
 
+const integerSyntax = /^(?:0|-?[1-9]\d*)$/;
+
 /** @throws ReplyError */
 export function integerIn(argument: Uint8Array): number {
   const text = argument.length > 17 ? "" : latin1Of(argument);
-  const number = /^(?:0|-?[1-9]\d*)$/.test(text) ? Number(text) : Number.NaN;
+  const number = integerSyntax.test(text) ? Number(text) : Number.NaN;
   if (Number.isSafeInteger(number)) return number;
-  throw new ReplyError("ERR value is not an integer or out of range");
+  throw notAnInteger();
 }
 
 export interface TimeUnit {
@@ -16,8 +18,13 @@ export interface TimeUnit {
   readonly ms: 1 | 1000;
 }
 
+const int64Min = -(2n ** 63n);
+const int64Max = 2n ** 63n - 1n;
+
 /**
- * @returns one that may lie in the past: `until` 0 then
+ * Parses a time as Redis does: any integer is valid as long as it and the resulting time in ms fit into 64 bits. A time
+ * after the last date (`dateMsMax`, in the year 275760) becomes that date.
+ * @returns `until` 0 for an argument of 0 or less
  * @throws ReplyError
  */
 export function lifetimeIn(
@@ -25,11 +32,16 @@ export function lifetimeIn(
   { kind, ms: unitMs }: TimeUnit,
   { name, wallMs }: WorkContext,
 ): Lifetime {
-  // Redis' own integers go further than dates do.
-  if (/^-?[1-9]\d{15,18}$/.test(latin1Of(argument.subarray(0, 21)))) throw badTime(name);
-  const ms = integerIn(argument) * unitMs;
-  if (Math.abs(ms) + (kind === "for" ? wallMs() : 0) > dateMsMax) throw badTime(name);
-  return ms <= 0 ? { kind: "until", ms: 0 } : { kind, ms };
+  const text = argument.length > 20 ? "" : latin1Of(argument);
+  const time = integerSyntax.test(text) ? BigInt(text) : undefined;
+  if (time === undefined || time < int64Min || time > int64Max) throw notAnInteger();
+  const ms = time * BigInt(unitMs);
+  if (ms < int64Min || ms + BigInt(kind === "for" ? wallMs() : 0) > int64Max) throw badTime(name);
+  return ms <= 0n ? { kind: "until", ms: 0 } : { kind, ms: Math.min(Number(ms), dateMsMax) };
+}
+
+function notAnInteger(): ReplyError {
+  return new ReplyError("ERR value is not an integer or out of range");
 }
 
 export function badTime(command: string): ReplyError {

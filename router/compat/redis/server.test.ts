@@ -33,6 +33,7 @@ class Bench {
   /** Undefined: no answer. */
   onWrite: (key: string) => WriteOutcome | undefined = () => done;
   value: Uint8Array | undefined;
+  clusterVersion = 4;
   /** What each read returned. */
   readonly found: WeakRef<object>[] = [];
   /** How many had been asked for when a range was cleared. */
@@ -75,6 +76,7 @@ class Bench {
       random: seededRandom(1),
       logger: silentLogger,
       version: "0.0.1",
+      clusterVersion: () => this.clusterVersion,
       limits: () => ({ maxValueBytes: 2 ** 20, maxInflightBytes: 2 ** 26 }),
       unread: this.unread,
       ...(rules === undefined ? {} : { tokens: rules }),
@@ -252,6 +254,24 @@ describe("TLS", () => {
     await bench.connect();
     await bench.server.close();
   });
+});
+
+it("R11: WATCH marks its key from cluster version 5 on, and compares revisions before", async () => {
+  const bench = new Bench("look read");
+  await bench.say("AUTH look", "WATCH a", "MULTI", "EXEC");
+  bench.clusterVersion = 5;
+  // The mark fails, so nothing is known of the key and EXEC aborts.
+  expect((await bench.say("AUTH look", "WATCH a", "MULTI", "EXEC")).at(-1)).toBe("*-1");
+  expect(bench.asked).toMatchObject([
+    { consistency: "linearizable" },
+    { program: { guards: [{ kind: "revision", revision: 0 }] } },
+    { program: { steps: [{ kind: "mark" }] } },
+  ]);
+});
+
+it("UNWATCH frees the room of its keys", async () => {
+  const watch = `WATCH ${Array.from({ length: 600 }, (_, i) => `k${i}`).join(" ")}`;
+  expect(await new Bench().say(watch, "UNWATCH", watch)).toEqual(["+OK", "+OK", "+OK"]);
 });
 
 describe("freshness", () => {

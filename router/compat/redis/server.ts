@@ -31,6 +31,8 @@ export interface RedisServerOptions {
   readonly tls?: TlsIdentity;
   /** Asked again and again: these settings change while the server runs. */
   readonly limits: SessionOptions["limits"];
+  /** Asked for each `WATCH`. */
+  readonly clusterVersion: () => number;
   /** What is held for clients of all kinds, together. */
   readonly unread: SessionOptions["unread"];
 }
@@ -46,7 +48,8 @@ export class RedisServer {
   readonly #logger: Logger;
 
   /** @throws Error when certificate and key are none, or no pair */
-  constructor({ router, random, clock, logger, version, tokens, tls, limits, unread }: RedisServerOptions) {
+  constructor(options: RedisServerOptions) {
+    const { router, random, clock, logger, version, clusterVersion, tokens, tls, limits, unread } = options;
     this.#clock = clock;
     this.#logger = logger;
     this.#door = { rules: tokens };
@@ -55,6 +58,7 @@ export class RedisServer {
       random,
       clock,
       version,
+      clusterVersion,
       door: this.#door,
       limits,
       databases: new Databases(router),
@@ -68,12 +72,13 @@ export class RedisServer {
       this.#connections.add(connection);
       socket.once("close", () => this.#connections.delete(connection));
     };
-    const options = { allowHalfOpen: true };
+    const halfOpen = { allowHalfOpen: true };
     this.#server =
       tls === undefined
-        ? createServer(options, serve)
-        : createSecureServer({ ...options, ...secureOptions(tls) }, serve).on("tlsClientError", (_, socket) =>
-            socket.destroy(),
+        ? createServer(halfOpen, serve)
+        : createSecureServer({ ...halfOpen, ...secureOptions(tls) }, serve).on(
+            "tlsClientError",
+            (_, socket) => socket.destroy(),
           );
     this.#server.on("connection", (socket: Socket) => {
       this.#sockets.add(socket);

@@ -1,4 +1,4 @@
-import { latin1Of } from "#proto";
+import { latin1Of, marksSince } from "#proto";
 import { authorise, checkKey, type Grant, grantWithin } from "#router/http";
 import type { ReadSpec } from "#router/routing";
 import type { Clock, Random } from "#runtime";
@@ -31,6 +31,7 @@ export interface SessionOptions
     Pick<ShardWorkOptions, "databases" | "limits" | "unread"> {
   readonly router: DatabaseRouter;
   readonly door: Door;
+  readonly clusterVersion: () => number;
   readonly cursors: Cursors;
   readonly random: Random;
   readonly clock: Clock;
@@ -180,7 +181,7 @@ export class Session {
     const { maxValueBytes } = this.#options.limits();
     for (const step of steps) {
       checkKey(step.key);
-      authorise(grant, step.kind === "get" ? "read" : "write", step.key);
+      authorise(grant, step.kind === "get" || step.kind === "mark" ? "read" : "write", step.key);
       if ("value" in step && step.value.length > maxValueBytes)
         throw new ReplyError(`ERR string exceeds maximum allowed size (max_value_bytes: ${maxValueBytes})`);
     }
@@ -253,7 +254,9 @@ export class Session {
   #watch([, ...keys]: Arguments, asker: Asker): void {
     const transaction = this.#transaction;
     if (transaction.isOpen) throw new ReplyError("ERR WATCH inside MULTI is not allowed");
-    const steps = keys.map((key) => ({ kind: "get", key }) as const);
+    // Until every node knows marks (R11), the key's revision is all that can be compared.
+    const kind = this.#options.clusterVersion() >= marksSince ? "mark" : "get";
+    const steps = keys.map((key) => ({ kind, key }) as const);
     this.#check({ steps });
     const reply = transaction.watch(keys);
     this.#work.add({ steps, reply }, asker);

@@ -56,7 +56,13 @@ export const stringCommands: Readonly<Record<string, KeyCommand>> = {
     const lifetime = readGetexOptions(rest, context);
     return lifetime === undefined
       ? { steps: [{ kind: "get", key }], reply: ([value]) => valueIn(value) }
-      : tellingOld(key, { kind: "expire", key, lifetime });
+      : // Removing a TTL that is not there must not count as a modification for WATCH.
+        tellingOld(key, {
+          kind: "expire",
+          key,
+          lifetime,
+          ...(lifetime.kind === "endless" ? { ifEnding: true } : {}),
+        });
   }),
   MGET: reading(allKeys, -2, (values) => values.map(valueIn)),
   MSET: {

@@ -6,13 +6,18 @@ import { ok, type Reply, ReplyError } from "./reply.ts";
 /** What the commands of one transaction may hold in memory. */
 const bytesMax = 4 * 1024 * 1024;
 
+interface Watched {
+  /** Undefined until the shard has answered `WATCH`. */
+  guard: Guard | undefined;
+}
+
 /** What a client has asked for since `WATCH` or `MULTI`. */
 export class Transaction {
   /** Between `MULTI` and `EXEC`. */
   isOpen = false;
   readonly works: KeyWork[] = [];
-  /** Revisions by key (latin1), 0: absent. Undefined until `WATCH` has read it. */
-  readonly #watched = new Map<string, number | undefined>();
+  /** By key (latin1). */
+  readonly #watched = new Map<string, Watched>();
   #steps = 0;
   #bytes = 0;
   /** A command could not even be queued. */
@@ -53,23 +58,31 @@ export class Transaction {
     if (this.#isBroken) throw new ReplyError("EXECABORT Transaction discarded because of previous errors.");
   }
 
-  /** @returns makes the reply of what the keys are read as @throws ReplyError */
+  /**
+   * A key that is watched already keeps its earlier guard.
+   * @returns makes the reply from the outcomes of a `mark`, or of a `get`, of each key
+   * @throws ReplyError
+   */
   watch(keys: readonly Uint8Array[]): (outcomes: readonly StepOutcome[]) => Reply {
     const names = keys.map(latin1Of);
-    const bytes = names.reduce((sum, { length }) => sum + length, 0);
-    this.#take(names.length, bytes);
-    for (const name of names) if (!this.#watched.has(name)) this.#watched.set(name, undefined);
+    // The reply fills in these entries: after a pipelined UNWATCH and WATCH the names belong to others.
+    const entries = new Map<string, Watched>();
+    for (const name of names) if (!this.#watched.has(name)) entries.set(name, { guard: undefined });
+    this.#take(entries.size, bytesOf([...entries.keys()]));
+    for (const [name, entry] of entries) this.#watched.set(name, entry);
     return (outcomes) => {
       for (const [i, outcome] of outcomes.entries()) {
         const name = names[i] ?? "";
-        const revision = outcome.kind === "found" ? outcome.stored.revision : 0;
-        if (this.#watched.has(name)) this.#watched.set(name, this.#watched.get(name) ?? revision);
+        const entry = entries.get(name);
+        if (entry !== undefined) entry.guard ??= guardOf(keyOf(name), outcome);
       }
       return ok;
     };
   }
 
   unwatch(): void {
+    this.#steps -= this.#watched.size;
+    this.#bytes -= bytesOf([...this.#watched.keys()]);
     this.#watched.clear();
   }
 
@@ -80,9 +93,9 @@ export class Transaction {
   /** @returns undefined: what was to be watched could not be read, so nobody knows whether it has changed */
   get guards(): readonly Guard[] | undefined {
     const guards: Guard[] = [];
-    for (const [name, revision] of this.#watched) {
-      if (revision === undefined) return undefined;
-      guards.push({ kind: "revision", key: keyOf(name), revision });
+    for (const { guard } of this.#watched.values()) {
+      if (guard === undefined) return undefined;
+      guards.push(guard);
     }
     return guards;
   }
@@ -90,4 +103,13 @@ export class Transaction {
 
 function keyOf(name: string): Uint8Array {
   return Buffer.from(name, "latin1");
+}
+
+function bytesOf(names: readonly string[]): number {
+  return names.reduce((sum, { length }) => sum + length, 0);
+}
+
+function guardOf(key: Uint8Array, outcome: StepOutcome): Guard {
+  if (outcome.kind === "touched") return { kind: "unmodified", key, revision: outcome.revision };
+  return { kind: "revision", key, revision: outcome.kind === "found" ? outcome.stored.revision : 0 };
 }
