@@ -134,7 +134,10 @@ const provocations: Readonly<Record<string, (operation: DocumentedOperation) => 
   forbidden: (operation) => ({ ...example(operation), headers: { host: "elsewhere.example" } }),
   uri_too_long: (operation) => ({ ...example(operation), path: `${operation.path}?${long}` }),
   headers_too_large: (operation) => ({ ...example(operation), headers: { "x-long": long } }),
-  not_implemented: (operation) => withHeaders(operation, { "transfer-encoding": "gzip, chunked" }),
+  not_implemented: (operation) => {
+    const { method, path } = example(operation);
+    return { method, path, headers: { "transfer-encoding": "gzip, chunked" } };
+  },
   not_acceptable: (operation) => withHeaders(operation, { accept: "image/png" }),
   unsupported_media_type: (operation) =>
     withHeaders(operation, { "content-type": "text/csv", "content-encoding": "gzip" }, "a"),
@@ -228,6 +231,8 @@ describe("what the OpenAPI document says is so on a running node", () => {
     for (const [code, status] of errorsOf(operation)) {
       const sent = provocations[code]?.(operation);
       if (sent === undefined) continue;
+      // A read of an absent key ignores its condition.
+      if (code === "precondition_failed") await send({ method: "PUT", path: sent.path, body: "present" });
       expect(await send(sent), code).toMatchObject({ code, status: status || expect.any(Number) });
     }
     const { code } = await send(example(operation), closed);
