@@ -6,6 +6,8 @@ import type { Lock } from "./types.ts";
 class LockServer {
   holder: { readonly revision: number; endMs: number } | undefined;
   isAway = false;
+  /** How long after the expiry a watch receives its event. */
+  eventLagMs = 0;
   readonly #bench: ClientBench;
   #revision = 0;
 
@@ -18,6 +20,10 @@ class LockServer {
     const { nowMs } = this.#bench;
     if (this.holder !== undefined && this.holder.endMs <= nowMs) this.holder = undefined;
     if (what.includes("/watch")) return this.#tell();
+    if (what.startsWith("GET"))
+      return this.holder === undefined
+        ? problem(404, "not_found")
+        : { body: "", headers: { etag: `"${this.holder.revision}"` } };
     const ttlMs = Number(/ttl=(\d+)/.exec(what)?.[1]);
     if (what.startsWith("PUT")) {
       if (this.holder !== undefined)
@@ -40,7 +46,7 @@ class LockServer {
     const put = `${JSON.stringify({ type: "put", token: "t", key: "job", value: "", revision })}\n`;
     const end = `${JSON.stringify({ type: "expire", token: "t", key: "job", revision })}\n`;
     const isGone = new Promise<string>((resolve) => {
-      this.#bench.after(endMs - this.#bench.nowMs, () => resolve(end));
+      this.#bench.after(endMs + this.eventLagMs - this.#bench.nowMs, () => resolve(end));
     });
     return { pieces: [put, ready, isGone], stays: true };
   }
@@ -119,6 +125,15 @@ describe("who waits for a lock", () => {
     expect(bench.open).toBe(0);
   });
 
+  it("R26: has it within a second of its expiry, even if the event lags", async () => {
+    const bench = new ClientBench();
+    const server = new LockServer(bench);
+    server.holder = { revision: 5, endMs: 3_500 };
+    server.eventLagMs = 5_000;
+    await take(bench);
+    expect([bench.nowMs, bench.open]).toEqual([4_000, 0]);
+  });
+
   it.each([
     { wait: 0, tellsAtMs: 0 },
     { wait: "3s", tellsAtMs: 3_000 },
@@ -135,7 +150,7 @@ describe("who waits for a lock", () => {
     const bench = new ClientBench();
     new LockServer(bench).holder = { revision: 5, endMs: 1e9 };
     const control = new AbortController();
-    bench.after(3_600_000, () => control.abort(new Error("enough")));
+    bench.after(120_000, () => control.abort(new Error("enough")));
     const waiting = take(bench, { wait: Number.POSITIVE_INFINITY, signal: control.signal });
     await expect(waiting).rejects.toThrow("enough");
   });

@@ -6,6 +6,8 @@ import { atMost, rest } from "./within.ts";
 
 /** TTLs end by the leader's clock, and the next leader's may be so far ahead: each is within 500 ms of some third one. */
 const skewMs = 1_000;
+/** How often a waiting caller reads the lock. */
+const pollMs = 1_000;
 
 /** @throws KvorumError `conflict` where others have it for too long */
 export async function acquireLock(
@@ -29,12 +31,39 @@ export async function acquireLock(
       throw conflict(`the lock is held by others, since revision ${taken.current}`);
     }
     await atMost(caller.seams, endMs - nowMs(), call.signal, (signal) =>
-      untilFree(keys, key, { ...call, signal }),
+      untilFree(caller, keys, key, call, signal),
     );
   }
 }
 
-async function untilFree(keys: Keys<Value>, key: Key, options: Call): Promise<void> {
+/** Watches the key, and also polls it: after a mass expiry its `expire` event comes seconds after it is absent. */
+async function untilFree(
+  caller: Caller,
+  keys: Keys<Value>,
+  key: Key,
+  call: Call,
+  outer: AbortSignal,
+): Promise<void> {
+  const control = new AbortController();
+  const stop = (): void => control.abort();
+  outer.addEventListener("abort", stop);
+  const options = { ...call, signal: control.signal };
+  try {
+    await Promise.race([untilRemoved(keys, key, options), untilAbsent(caller, keys, key, options)]);
+  } finally {
+    stop();
+  }
+}
+
+async function untilAbsent({ seams }: Caller, keys: Keys<Value>, key: Key, options: Call): Promise<void> {
+  for (;;) {
+    await rest(seams, pollMs, options.signal);
+    // A failed poll counts as "held". The watch reports errors that last.
+    if ((await keys.get(key, options).catch(() => "held")) === null) return;
+  }
+}
+
+async function untilRemoved(keys: Keys<Value>, key: Key, options: Call): Promise<void> {
   let isHeld = false;
   for await (const { type } of keys.watch({ key }, { ...options, initial: true })) {
     if (type === "put") isHeld = true;
