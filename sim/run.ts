@@ -1,6 +1,7 @@
 import { seededRandom, VirtualClock } from "#runtime";
 import { calmLink, SimNetwork } from "#transport";
 import type { Assembly } from "./assembly.ts";
+import { checkExpiry } from "./checks/expiry.ts";
 import { checkHistory, checkRevisionOrder } from "./checks/linearizable-history.ts";
 import { checkService } from "./checks/service.ts";
 import { Violation } from "./checks/violation.ts";
@@ -193,6 +194,7 @@ class Run {
     cluster.checkTiling();
     const clockDriftMax = (2 * this.#plan.driftPpmMax) / 1_000_000;
     checkHistory(this.#history, { clockDriftMax, clocks: this.#clocks });
+    checkExpiry(this.#history, this.#clocks);
     checkRevisionOrder(this.#history, (key) => this.#clockOf(key));
     let stopped = false;
     cluster.stop(() => {
