@@ -176,6 +176,7 @@ export class AssembledNode {
       shards: {
         descriptorOf: (group) => this.shards.machineOf(group)?.descriptor,
         statsOf: (group) => this.shards.reportOf(group),
+        ratesOf: (group) => this.shards.ratesOf(group),
         frozenOf: (group) => this.shards.machineOf(group)?.frozen,
         suggestSplit: (group, wish) => this.shards.suggestSplit(group, wish),
       },

@@ -167,7 +167,13 @@ function partsOf(name: string, shards: ReadonlyMap<GroupId, BareShard>, routes: 
       statsOf: (group) => {
         const descriptor = shards.get(group)?.descriptor;
         if (descriptor === undefined) return undefined;
-        return { descriptor, bytes: 1_000, keys: 10, writesPerSecond: 1, readsPerSecond: 2 };
+        return { descriptor, bytes: 1_000, keys: 10 };
+      },
+      ratesOf: (group) => {
+        const version = shards.get(group)?.descriptor?.epoch.version;
+        return version === undefined
+          ? undefined
+          : { version, writesPerSecond: 1, readsPerSecond: 2, sustainedPerSecond: 3 };
       },
       frozenOf: () => undefined,
       suggestSplit: () => ({ kind: "blocked", reason: "there is nothing in it" }),

@@ -14,6 +14,7 @@ import type {
   RouteVersion,
   Settings,
   ShardDescriptor,
+  ShardRates,
   SplitCommand,
   Standing,
 } from "#proto";
@@ -27,8 +28,6 @@ export interface ShardStats {
   /** Estimates. */
   readonly bytes: number;
   readonly keys: number;
-  readonly writesPerSecond: number;
-  readonly readsPerSecond: number;
 }
 
 /** What this node's shards say of themselves, from memory, waking nothing (R33). */
@@ -36,9 +35,11 @@ export interface ShardReporter {
   /** Undefined before the replica's first rows have come. */
   descriptorOf(group: GroupId): ShardDescriptor | undefined;
   statsOf(group: GroupId): ShardStats | undefined;
+  /** Undefined while the replica here has no load. Cheap. */
+  ratesOf(group: GroupId): ShardRates | undefined;
   /** Set while a shard stands still to be merged. */
   frozenOf(group: GroupId): Frozen | undefined;
-  /** Where to part a shard led here; looks at its data, so only when asked for. */
+  /** Where to part a shard with a replica here; looks at its data, so only when asked for. */
   suggestSplit(group: GroupId, wish: SplitQuestion): SplitAnswer;
 }
 

@@ -37,18 +37,23 @@ class FakeHost {
   }
 }
 
-function setUp(): { host: FakeHost; clock: VirtualClock; watch: ReplicaWatch } {
+function setUp(shard = { descriptor, bytes: 1, keys: 1 }): {
+  host: FakeHost;
+  clock: VirtualClock;
+  watch: ReplicaWatch;
+} {
   const host = new FakeHost();
   const clock = new VirtualClock();
   const shards = {
-    descriptorOf: () => descriptor,
+    descriptorOf: () => shard.descriptor,
     frozenOf: () => undefined,
     suggestSplit: () => ({ kind: "blocked" as const, reason: "" }),
-    statsOf: () => ({ descriptor, bytes: 1, keys: 1, writesPerSecond: 0, readsPerSecond: 0 }),
+    statsOf: () => ({ ...shard }),
+    ratesOf: () => undefined,
   };
   const watch = new ReplicaWatch(
     { host: () => host as unknown as GroupHost, clock, shards },
-    () => descriptor,
+    () => shard.descriptor,
   );
   return { host, clock, watch };
 }
@@ -113,6 +118,27 @@ describe("what a node tells (R33)", () => {
     watch.acknowledged(settled.replicas, settled.removed, false);
     host.views.set(1, { ...leading, settled: false, lastIndex: 1_000 });
     expect(watch.look(false).replicas).toEqual([]);
+  });
+
+  it("the size of the new range at once after a split", () => {
+    const shard = { descriptor, bytes: 1_000, keys: 1 };
+    const { host, watch } = setUp(shard);
+    host.views.set(1, leading);
+    watch.look(true);
+    Object.assign(shard, {
+      descriptor: { ...descriptor, epoch: { version: 2, confVersion: 1 } },
+      bytes: 500,
+    });
+    expect(watch.look(true).replicas[0]?.lead?.bytes).toBe(500);
+  });
+
+  it("a blocked split not for ever: the next attempt gets a new suggestion", () => {
+    const { host, clock, watch } = setUp();
+    host.views.set(1, leading);
+    watch.suggest(1, { by: "load", ways: 2, partition: "range", slots: 0 });
+    expect(watch.look(true).replicas[0]?.lead?.splitHint).toMatchObject({ boundaries: [] });
+    clock.advance(60_000);
+    expect(watch.look(true).replicas[0]?.lead?.splitHint).toBeUndefined();
   });
 
   it("does not look at followers nothing happened to, but for a sweep now and then", () => {

@@ -4,6 +4,7 @@ import {
   type GroupId,
   isSameEpoch,
   type LeadReport,
+  type LoadReport,
   noBytes,
   type PeerReport,
   type ReplicaReport,
@@ -14,8 +15,10 @@ import type { GroupView } from "#raft/host";
 import type { PlacementParts, ShardStats, SplitQuestion } from "./parts.ts";
 import { Stalls } from "./stalls.ts";
 
-/** Sizes and rates of a shard are asked for this often, ms; they cost more than the rest. */
+/** Sizes of a shard are asked for this often, ms; they cost more than the rest. */
 const statsEveryMs = 2_000;
+/** A suggestion is reported for this long, ms. A later split needs a new one: data and load have changed by then. */
+const hintKeptMs = 30_000;
 /** All replicas are looked at this often, ms, should a change have come without word. */
 const sweepEveryMs = 5_000;
 
@@ -33,7 +36,7 @@ export class ReplicaWatch {
   readonly #told = new Map<GroupId, ReplicaReport>();
   readonly #touched = new Set<GroupId>();
   readonly #stats = new Map<GroupId, { readonly atMs: number; readonly stats: ShardStats | undefined }>();
-  readonly #hints = new Map<GroupId, SplitHint>();
+  readonly #hints = new Map<GroupId, { readonly atMs: number; readonly hint: SplitHint }>();
   readonly #stalls = new Stalls();
   #sweptAtMs = Number.NEGATIVE_INFINITY;
 
@@ -56,12 +59,11 @@ export class ReplicaWatch {
     const answer = this.#parts.shards.suggestSplit(group, question);
     const { by, ways } = question;
     const head = { by, ways, version };
-    this.#hints.set(
-      group,
+    const hint =
       answer.kind === "at"
         ? { ...head, boundaries: answer.boundaries, blocked: "" }
-        : { ...head, boundaries: [], blocked: answer.reason },
-    );
+        : { ...head, boundaries: [], blocked: answer.reason };
+    this.#hints.set(group, { atMs: this.#parts.clock.nowMs(), hint });
     this.touch(group);
   }
 
@@ -76,7 +78,8 @@ export class ReplicaWatch {
     for (const group of groups) {
       const told = full ? undefined : this.#told.get(group);
       const quiet = told !== undefined && told.state === "follower" && !this.#touched.has(group);
-      if (quiet && !sweep) continue;
+      if (quiet && !sweep && told.load === undefined && this.#parts.shards.ratesOf(group) === undefined)
+        continue;
       const view = host.view(group);
       const report = view === undefined ? undefined : this.#describe(view, told, nowMs);
       if (report !== undefined && (told === undefined || differs(told, report))) replicas.push(report);
@@ -103,7 +106,9 @@ export class ReplicaWatch {
     const { group, replica, term, role } = view;
     const descriptor = this.#descriptorOf(group);
     const state = role === "leader" ? "leader" : view.leaderReplica === undefined ? "leaderless" : "follower";
+    const load = descriptor && this.#loadOf(group, descriptor, nowMs);
     const head = {
+      ...(load === undefined ? {} : { load }),
       group,
       replicaId: replica,
       term,
@@ -113,20 +118,31 @@ export class ReplicaWatch {
     if (state !== "leader" || descriptor === undefined) return head;
     // R10: whom a membership leaves out is destroyed on the word of it, so it is told only when it stands for good.
     if (!view.settled) return told?.lead !== undefined && told.term === term ? undefined : head;
-    return { ...head, lead: this.#lead(view, descriptor, nowMs) };
+    return { ...head, lead: this.#lead(view, descriptor, load, nowMs) };
   }
 
-  #lead(view: GroupView, descriptor: ShardDescriptor, nowMs: number): LeadReport {
-    const stats = this.#statsOf(view.group, nowMs);
-    const splitHint = this.#hintOf(view.group, descriptor);
+  #loadOf(group: GroupId, descriptor: ShardDescriptor, nowMs: number): LoadReport | undefined {
+    const rates = this.#parts.shards.ratesOf(group);
+    const splitHint = this.#hintOf(group, descriptor, nowMs);
+    return rates === undefined || splitHint === undefined ? rates : { ...rates, splitHint };
+  }
+
+  #lead(
+    view: GroupView,
+    descriptor: ShardDescriptor,
+    load: LoadReport | undefined,
+    nowMs: number,
+  ): LeadReport {
+    const stats = this.#statsOf(view.group, descriptor, nowMs);
+    const splitHint = this.#hintOf(view.group, descriptor, nowMs);
     const frozen = this.#frozenOf(view, descriptor);
     return {
       descriptor,
       peers: this.#peers(view, descriptor, nowMs),
       bytes: Math.round(stats?.bytes ?? 0),
       keys: Math.round(stats?.keys ?? 0),
-      writesPerSecond: stats?.writesPerSecond ?? 0,
-      readsPerSecond: stats?.readsPerSecond ?? 0,
+      writesPerSecond: load?.writesPerSecond ?? 0,
+      readsPerSecond: load?.readsPerSecond ?? 0,
       rooted: isEverywhere(view, descriptor, firstLogIndex + 1),
       ...(splitHint === undefined ? {} : { splitHint }),
       ...(frozen === undefined ? {} : { frozen }),
@@ -148,9 +164,10 @@ export class ReplicaWatch {
     return this.#frozenOf(view, descriptor)?.everywhere === false;
   }
 
-  #hintOf(group: GroupId, { epoch }: ShardDescriptor): SplitHint | undefined {
-    const hint = this.#hints.get(group);
-    if (hint === undefined || hint.version === epoch.version) return hint;
+  #hintOf(group: GroupId, { epoch }: ShardDescriptor, nowMs: number): SplitHint | undefined {
+    const held = this.#hints.get(group);
+    if (held === undefined) return undefined;
+    if (held.hint.version === epoch.version && nowMs - held.atMs < hintKeptMs) return held.hint;
     this.#hints.delete(group);
     return undefined;
   }
@@ -169,9 +186,11 @@ export class ReplicaWatch {
     return peers;
   }
 
-  #statsOf(group: GroupId, nowMs: number): ShardStats | undefined {
+  #statsOf(group: GroupId, { epoch }: ShardDescriptor, nowMs: number): ShardStats | undefined {
     const held = this.#stats.get(group);
-    if (held !== undefined && nowMs - held.atMs < statsEveryMs) return held.stats;
+    // The size from before a split would have the shard split again.
+    if (held?.stats?.descriptor.epoch.version === epoch.version && nowMs - held.atMs < statsEveryMs)
+      return held.stats;
     const stats = this.#parts.shards.statsOf(group);
     this.#stats.set(group, { atMs: nowMs, stats });
     return stats;
@@ -192,7 +211,7 @@ function isEverywhere(
 /** Is it worth telling? Sizes, rates and lags count by their order of magnitude only. */
 export function differs(told: ReplicaReport, now: ReplicaReport): boolean {
   if (told.replicaId !== now.replicaId || told.term !== now.term || told.state !== now.state) return true;
-  if (told.confVersion !== now.confVersion) return true;
+  if (told.confVersion !== now.confVersion || loadDiffers(told.load, now.load)) return true;
   const [a, b] = [told.lead, now.lead];
   if (a === undefined || b === undefined) return a !== b;
   if (!isSameEpoch(a.descriptor.epoch, b.descriptor.epoch)) return true;
@@ -207,6 +226,17 @@ export function differs(told: ReplicaReport, now: ReplicaReport): boolean {
     isFar(a.writesPerSecond, b.writesPerSecond, 5) ||
     isFar(a.readsPerSecond, b.readsPerSecond, 5) ||
     b.peers.some((peer, i) => peerDiffers(a.peers[i], peer))
+  );
+}
+
+function loadDiffers(told: LoadReport | undefined, now: LoadReport | undefined): boolean {
+  if (told === undefined || now === undefined) return told !== now;
+  return (
+    told.version !== now.version ||
+    hintDiffers(told.splitHint, now.splitHint) ||
+    isFar(told.writesPerSecond, now.writesPerSecond, 5) ||
+    isFar(told.readsPerSecond, now.readsPerSecond, 5) ||
+    isFar(told.sustainedPerSecond, now.sustainedPerSecond, 5)
   );
 }
 

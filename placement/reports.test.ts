@@ -114,7 +114,13 @@ describe("reports (R33)", () => {
       readsPerSecond: 0,
       rooted: true,
     };
-    const sent = report({ info, absent: [3], removed: [8], replicas: [{ ...replica(3, "leader"), lead }] });
+    const load = { version: 1, writesPerSecond: 1.5, readsPerSecond: 0, sustainedPerSecond: 0.5 };
+    const sent = report({
+      info,
+      absent: [3],
+      removed: [8],
+      replicas: [{ ...replica(3, "leader"), lead, load }],
+    });
     const got = decodeNodeReport(encodeNodeReport(sent));
     expect(got).toEqual(sent);
   });

@@ -134,6 +134,21 @@ export interface LeadReport {
   readonly rooted: boolean;
 }
 
+/** Requests that one replica serves, leader or not. */
+export interface ShardRates {
+  /** The range version that they were counted in. */
+  readonly version: number;
+  /** Averages over ten seconds. */
+  readonly writesPerSecond: number;
+  readonly readsPerSecond: number;
+  /** The rate of all requests that was reached throughout the last six seconds. A burst does not raise it. */
+  readonly sustainedPerSecond: number;
+}
+
+export interface LoadReport extends ShardRates {
+  readonly splitHint?: SplitHint;
+}
+
 /** One replica on the reporting node. `leaderless`: it knows of no leader (R33). */
 export interface ReplicaReport {
   readonly group: GroupId;
@@ -143,6 +158,8 @@ export interface ReplicaReport {
   /** By the replica's own configuration; a replica of an older membership betrays itself here (R34). */
   readonly confVersion: number;
   readonly lead?: LeadReport;
+  /** Absent without load. Builds before cluster version 5 neither send nor read it. */
+  readonly load?: LoadReport;
 }
 
 /** What changes seldom about a node; in full reports. */
@@ -199,7 +216,32 @@ function replicaReportFields(r: ReplicaReport): unknown[] {
           l.frozen === undefined ? null : [...frozenFields(l.frozen), l.frozen.everywhere],
           l.rooted,
         ];
-  return [r.group, r.replicaId, r.term, r.state, r.confVersion, lead];
+  return [
+    r.group,
+    r.replicaId,
+    r.term,
+    r.state,
+    r.confVersion,
+    lead,
+    r.load === undefined ? null : loadFields(r.load),
+  ];
+}
+
+function loadFields(l: LoadReport): unknown[] {
+  const hint = l.splitHint === undefined ? null : hintFields(l.splitHint);
+  return [l.version, l.writesPerSecond, l.readsPerSecond, l.sustainedPerSecond, hint];
+}
+
+function readLoad(value: unknown): LoadReport {
+  const f = new FieldReader(value, "load report");
+  const rates = {
+    version: f.integer(),
+    writesPerSecond: f.number(),
+    readsPerSecond: f.number(),
+    sustainedPerSecond: f.number(),
+  };
+  const splitHint = f.optional((r) => readHint(r.any()));
+  return splitHint === undefined ? rates : { ...rates, splitHint };
 }
 
 function hintFields(h: SplitHint): unknown[] {
@@ -259,7 +301,8 @@ function readReplicaReport(value: unknown): ReplicaReport {
     confVersion: f.integer(),
   };
   const lead = f.optional((r) => readLead(r.any()));
-  return { ...head, ...(lead === undefined ? {} : { lead }) };
+  const load = f.optional((r) => readLoad(r.any()));
+  return { ...head, ...(lead === undefined ? {} : { lead }), ...(load === undefined ? {} : { load }) };
 }
 
 function readInfo(value: unknown): NodeInfo {

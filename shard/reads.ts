@@ -33,8 +33,8 @@ export class ReadDoor extends ReadingDoor<ReadRequest> {
     const expiresMs = expiryOfRow(row);
     if (expiresMs <= shard.machine.watermarkMs) row = undefined;
     else if (this.divertsForExpiry(question, expiresMs, stalenessMs)) return;
-    shard.reads.add();
-    shard.sample.note(key);
+    shard.load.addRead();
+    shard.load.sample.note(key);
     const found = { clockMicros: shard.machine.clockMicros, stalenessMs, row };
     asker.answer(number, found, appendFoundRow, row?.length);
   }

@@ -32,8 +32,8 @@ export class ScanDoor extends ReadingDoor<ScanRequest> {
     this.pace.spend(bytes + pageCostBytes);
     if (this.divertsForExpiry(question, earliestExpiryMs(page.rows), stalenessMs)) return;
     const [first] = page.rows;
-    if (first !== undefined) shard.sample.note(first);
-    shard.reads.add();
+    if (first !== undefined) shard.load.sample.note(first);
+    shard.load.addRead();
     const { clockMicros } = shard.machine;
     asker.answer(number, { ...page, clockMicros, stalenessMs }, appendScanPage, bytes);
   }

@@ -500,11 +500,10 @@ describe("for placement", () => {
       descriptor: rigDescriptor,
       clockMicros: service.machineOf(group)!.clockMicros,
       keys: 100,
-      writesPerSecond: 10,
-      readsPerSecond: 5,
     });
+    expect(service.ratesOf(group)).toMatchObject({ writesPerSecond: 10, readsPerSecond: 5 });
     clock.advance(20_000);
-    expect(service.reportOf(group)).toMatchObject({ writesPerSecond: 0, readsPerSecond: 0 });
+    expect(service.ratesOf(group)).toBeUndefined();
     lead("follower");
     expect(service.ledShards()).toEqual([]);
   });

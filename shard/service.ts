@@ -7,6 +7,7 @@ import {
   placementGroup,
   type ReplicaId,
   type ShardDescriptor,
+  type ShardRates,
   type SplitCommand,
   viewMethods,
 } from "#proto";
@@ -160,6 +161,11 @@ export class ShardService implements StateMachineFactory {
     return this.#shards.reportOf(group);
   }
 
+  /** What the replica here serves, leader or not; undefined while it has no load. */
+  ratesOf(group: GroupId): ShardRates | undefined {
+    return this.#shards.find(group)?.load.rates();
+  }
+
   /** Moves an idle shard's clock on (R24). `done` hears where it stands, undefined when it did not move. */
   floor(group: GroupId, done: (clockMicros: number | undefined) => void): void {
     this.#propose(group, floorOrder, done);
@@ -201,10 +207,10 @@ export class ShardService implements StateMachineFactory {
   suggestSplit(group: GroupId, wish: SplitWish & { readonly by: "size" | "load" }): SplitSuggestion {
     const shard = this.#shards.get(group);
     if (shard === undefined) return { kind: "blocked", reason: "there is no replica of it here" };
-    const { descriptor, sample } = shard;
+    const { descriptor, load } = shard;
     return wish.by === "size"
       ? splitBySize(this.#options.engine, descriptor, wish)
-      : splitByLoad(sample.keys, descriptor, wish);
+      : splitByLoad(load.sample.keys, descriptor, wish);
   }
 
   #closedBecause(shard: ShardDescriptor): string | undefined {

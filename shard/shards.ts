@@ -2,21 +2,17 @@ import { type GroupId, inRange, type ReplicaId, type ShardDescriptor } from "#pr
 import type { GroupView, StateMachine, StateMachineFactory } from "#raft/host";
 import type { Clock } from "#runtime";
 import type { Engine } from "#storage";
-import { LoadMeter } from "./load-meter.ts";
-import { LoadSample } from "./load-sample.ts";
 import type { LogCommand } from "./machine/log-command.ts";
 import { logCommands } from "./machine/log-commands.ts";
 import { byTag, type CommandTable, type ShardObserver, ShardStateMachine } from "./machine/machine.ts";
+import { ShardLoad } from "./shard-load.ts";
 import { ShardSize } from "./shard-size.ts";
 
 /** One shard's replica here, with what this node has measured of it. */
 export interface LocalShard {
   readonly machine: ShardStateMachine;
-  readonly writes: LoadMeter;
-  readonly reads: LoadMeter;
+  readonly load: ShardLoad;
   readonly size: ShardSize;
-  /** Keys lately written or read. */
-  readonly sample: LoadSample;
 }
 
 /** One that has its first rows. */
@@ -25,14 +21,12 @@ export interface ReadyShard extends LocalShard {
   readonly descriptor: ShardDescriptor;
 }
 
-/** What placement wants to know of a shard led here; rates per second, bytes and keys are estimates. */
+/** What placement wants to know of a shard led here; bytes and keys are estimates. */
 export interface ShardReport {
   readonly descriptor: ShardDescriptor;
   readonly clockMicros: number;
   readonly bytes: number;
   readonly keys: number;
-  readonly writesPerSecond: number;
-  readonly readsPerSecond: number;
 }
 
 /** The shards of this node: makes their state machines, and knows which of them are led here. */
@@ -82,10 +76,8 @@ export class LocalShards implements StateMachineFactory {
     });
     const shard = {
       machine,
-      writes: new LoadMeter(this.#clock),
-      reads: new LoadMeter(this.#clock),
+      load: new ShardLoad(this.#clock, machine),
       size: new ShardSize(machine),
-      sample: new LoadSample(),
     };
     this.#shards.set(group, shard);
     return machine;
@@ -144,13 +136,11 @@ export class LocalShards implements StateMachineFactory {
   reportOf(group: GroupId): ShardReport | undefined {
     const shard = this.get(group);
     if (shard === undefined) return undefined;
-    const { machine, descriptor, writes, reads, size } = shard;
+    const { machine, descriptor, size } = shard;
     return {
       descriptor,
       clockMicros: machine.clockMicros,
       ...size.get(this.#clock.nowMs(), this.#led.size),
-      writesPerSecond: writes.perSecond(),
-      readsPerSecond: reads.perSecond(),
     };
   }
 

@@ -157,7 +157,7 @@ export class WriteDoor {
     this.#host.propose(group, command, (outcome) => {
       lane.leave(command.length, enteredAtMs);
       if (outcome.kind === "applied") {
-        shard.writes.add();
+        shard.load.addWrite();
         const answer = outcome.result as WriteResponse;
         const bytes = answer.result.kind === "ran" ? answer.result.answer.length : 0;
         asker.answer(number, answer, appendWriteResponse, bytes);
@@ -171,7 +171,7 @@ export class WriteDoor {
     const broken = brokenBecause(command);
     if (broken !== undefined) return { kind: "bad_command", detail: broken };
     const key = commandKey(command);
-    shard.sample.note(key);
+    shard.load.sample.note(key);
     const version = commandVersion(command);
     const current = machine.mismatch(version, commandKeyspace(command), key);
     // Only what is surely out of date: a version above ours may be that of a split which stands in the log,

@@ -68,8 +68,9 @@ describe("bodies", () => {
       term: expect.any(Number),
       bytes: 1_000,
       keys: 10,
-      writes_per_s: 1,
-      reads_per_s: 2,
+      // Of three replicas.
+      writes_per_s: 3,
+      reads_per_s: 6,
       health: "healthy",
     });
     expect(h.ask("shards.get", { id: "1" })["start"]).toBe("");

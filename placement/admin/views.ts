@@ -1,5 +1,6 @@
 import { type ApiType, hexOf, type KeyspaceDescriptor, type ReplicaDescriptor } from "#proto";
 import type { PlacementEvent } from "../events.ts";
+import { loadOf } from "../load.ts";
 import { type GroupModel, type Model, type NodeModel, nameOf } from "../model.ts";
 import { leftOf, waitsFor } from "../plan/jobs.ts";
 import { MoveRoom } from "../plan/limits.ts";
@@ -73,6 +74,7 @@ export function nodeView(model: Model, node: NodeModel): ApiType<"Node"> {
 
 export function shardView(model: Model, shard: GroupModel): ApiType<"Shard"> {
   const { descriptor, lead, leader } = shard;
+  const load = loadOf(model, shard);
   return {
     id: descriptor.id,
     keyspace: shard.keyspace?.name ?? null,
@@ -84,8 +86,8 @@ export function shardView(model: Model, shard: GroupModel): ApiType<"Shard"> {
     term: leader?.term ?? null,
     bytes: lead?.bytes ?? null,
     keys: lead?.keys ?? null,
-    writes_per_s: lead?.writesPerSecond ?? null,
-    reads_per_s: lead?.readsPerSecond ?? null,
+    writes_per_s: load?.writesPerSecond ?? null,
+    reads_per_s: load?.readsPerSecond ?? null,
     health: shard.health,
     ...(shard.operation === undefined ? {} : { operation: String(shard.operation.id) }),
   };

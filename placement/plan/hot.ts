@@ -12,6 +12,7 @@ const hotFactor = 1.5;
 /** What a move must take off the difference, at least. */
 const worthwhile = 0.2;
 
+/** What the leader serves. Reads that followers serve stay where they are when leadership moves. */
 function loadOf(shard: GroupModel): number {
   return (shard.lead?.writesPerSecond ?? 0) + (shard.lead?.readsPerSecond ?? 0);
 }

@@ -1,5 +1,6 @@
 import { areNeighbours, type GroupId, type NodeId } from "#proto";
 import type { Command } from "../commands.ts";
+import { loadOf } from "../load.ts";
 import { ageOf, type GroupModel, isVoter, type Model } from "../model.ts";
 import type { Step } from "../state.ts";
 import { bytesOf, isIdle } from "./board.ts";
@@ -66,7 +67,7 @@ export const checkMerges: Checker = (model) => {
       )
         continue;
       const bytes = bytesOf(first) + bytesOf(second);
-      const rate = rateOf(first) + rateOf(second);
+      const rate = rateOf(model, first) + rateOf(model, second);
       if (bytes >= Math.min(bytesMax, calm * split_bytes) || rate >= calm * split_qps) continue;
       const [source, target] = bytesOf(first) < bytesOf(second) ? [first, second] : [second, first];
       const together = `together ${bytes} bytes and ${Math.round(rate)} requests/s`;
@@ -107,8 +108,9 @@ function byKeyspace(model: Model): Map<string, GroupModel[]> {
   return keyspaces;
 }
 
-function rateOf({ lead }: GroupModel): number {
-  return (lead?.writesPerSecond ?? 0) + (lead?.readsPerSecond ?? 0);
+function rateOf(model: Model, shard: GroupModel): number {
+  const load = loadOf(model, shard);
+  return (load?.writesPerSecond ?? 0) + (load?.readsPerSecond ?? 0);
 }
 
 function usableNodes(model: Model): number {

@@ -1,6 +1,7 @@
 import type { NodeId, Order, ReplicaId } from "#proto";
 import { slowestStreamShare } from "#raft/host";
 import type { Command } from "../commands.ts";
+import { busiestReplica } from "../load.ts";
 import { ageOf, type GroupModel, isCaughtUp, isVoter, type Model, nameOf } from "../model.ts";
 import type { OperationRow, Step } from "../state.ts";
 import type { Checker } from "./decision.ts";
@@ -56,7 +57,7 @@ function progress(model: Model, operation: OperationRow, room: MoveRoom): Comman
   }
   if (step === undefined || isDone(model, group, step)) return next;
   if (step.kind === "suggest") {
-    const hint = hintFor(group, step);
+    const hint = hintFor(model, group, step);
     if (hint !== undefined && hint.boundaries.length > 0) {
       return { name: "operation.split", id, boundaries: hint.boundaries };
     }
@@ -73,9 +74,9 @@ function progress(model: Model, operation: OperationRow, room: MoveRoom): Comman
   return { name: "operation.end", id, state: "failed", detail: failed };
 }
 
-/** The leader's suggestion, where it is for the range the shard has now. */
-function hintFor(group: GroupModel, step: Extract<Step, { kind: "suggest" }>) {
-  const hint = group.lead?.splitHint;
+/** The suggestion of the replica that was asked, where it is for the range the shard has now. */
+function hintFor(model: Model, group: GroupModel, step: Extract<Step, { kind: "suggest" }>) {
+  const hint = (step.by === "load" ? busiestReplica(model, group) : group.lead)?.splitHint;
   const fits =
     hint?.by === step.by && hint.ways === step.ways && hint.version === group.descriptor.epoch.version;
   return fits ? hint : undefined;
@@ -205,7 +206,11 @@ export function orderOf(
     case "suggest": {
       const { by, ways } = step;
       const { partition, slots } = group.keyspace ?? { partition: "range", slots: 0 };
-      return { node, order: { kind: "suggest", group: group.id, by, ways, partition, slots } };
+      const sampler = by === "load" ? busiestReplica(model, group)?.node : undefined;
+      return {
+        node: sampler ?? node,
+        order: { kind: "suggest", group: group.id, by, ways, partition, slots },
+      };
     }
     case "split": {
       const { expected, boundaries, children } = step;

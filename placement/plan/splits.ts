@@ -1,5 +1,6 @@
 import { consulKeyspace, equalBytes, type ShardDescriptor, slotsOf } from "#proto";
 import type { Command } from "../commands.ts";
+import { loadOf } from "../load.ts";
 import { ageOf, type GroupModel, type Model } from "../model.ts";
 import type { OperationRow, Step } from "../state.ts";
 import { isIdle } from "./board.ts";
@@ -43,7 +44,7 @@ function splitStep({ steps }: OperationRow): Extract<Step, { kind: "split" }> | 
   return steps.find((step) => step.kind === "split");
 }
 
-/** Splits shards that have grown beyond `split_bytes`, or serve more than `split_qps`. */
+/** Splits shards that have grown beyond `split_bytes`, or whose sustained load exceeds `split_qps`. */
 export const checkSplits: Checker = (model) => {
   const { split_bytes: bytesMax, split_qps: rateMax } = model.settings;
   const running = [...model.state.operations.values()].filter(
@@ -54,7 +55,7 @@ export const checkSplits: Checker = (model) => {
     if (running + commands.length >= splitsMax) break;
     const { lead } = shard;
     if (lead === undefined || !isIdle(shard) || staysWhole(shard) || couldNot(model, shard)) continue;
-    const rate = lead.writesPerSecond + lead.readsPerSecond;
+    const rate = loadOf(model, shard)?.sustainedPerSecond ?? 0;
     if (lead.bytes > bytesMax) {
       const reason = `shard ${shard.id} has ${lead.bytes} bytes, split_bytes is ${bytesMax}`;
       commands.push(beginSplit(shard, reason, { kind: "suggest", by: "size", ways: 2 }));
