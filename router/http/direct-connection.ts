@@ -267,9 +267,9 @@ export class DirectConnection implements Receiver {
   };
 
   /** Where others may be answered in this turn, too, they go out together. */
-  readonly #onAnswer = ({ bytes }: DirectExchange): void => {
+  readonly #onAnswer = ({ bytes, isOverload }: DirectExchange): void => {
     this.#readyBytes += bytes;
-    this.#window = nextReadWindow(this.#window, bytes, waitingMax);
+    this.#window = isOverload ? 1 : nextReadWindow(this.#window, bytes, waitingMax);
     if (this.#waiting.length === 1) this.#flush();
     else if (!this.#isFlushing) {
       this.#isFlushing = true;

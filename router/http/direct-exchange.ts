@@ -16,6 +16,8 @@ export class DirectExchange extends Exchange {
   /** A body that is not in `text`. */
   body: Uint8Array | undefined = undefined;
   isLast = false;
+  /** The request failed for load or for time, so the size of its response says nothing. */
+  isOverload = false;
 
   /** Of the answer, once it is known. */
   get bytes(): number {
@@ -45,6 +47,7 @@ export class DirectExchange extends Exchange {
       this.body = typeof body === "string" ? Buffer.from(body) : body;
     } else this.text = whole + textOf(body);
     this.isLast = last;
+    this.isOverload = status === 429 || status >= 500;
     this.#answered(this);
   }
 }

@@ -338,14 +338,16 @@ describe.each(ways)("on one connection over $over", ({ way }) => {
     const { made, talk } = await serve(way);
     made.onRead = ({ key }) =>
       Buffer.from(key).toString() === "k" ? undefined : { kind: "absent", ...served };
-    const talking = talk([get + last]);
-    await expect.poll(() => made.reads.length).toBe(2);
+    // The first response opens the connection's read window.
+    const talking = talk([get.replace("/k ", "/first ") + get + last]);
+    await expect.poll(() => made.reads.length).toBe(3);
     made.answerRead({
       kind: "found",
       stored: { revision: 1, contentType: "a/b", value: new Uint8Array(1) },
       ...served,
     });
     expect(answersOf(await talking).map(({ line }) => line)).toEqual([
+      "HTTP/1.1 404 Not Found",
       "HTTP/1.1 200 OK",
       "HTTP/1.1 404 Not Found",
     ]);

@@ -86,13 +86,15 @@ describe("a client that reads nothing of what it asks for (R41)", () => {
 
   it("a read is not deferred while a later response of its connection waits for it", async () => {
     const stored = { revision: 1, contentType: "a/b", value: Buffer.alloc(100_000) };
-    made.onRead = () => (made.reads.length === 1 ? undefined : { kind: "found", stored, ...served });
-    const socket = client("").once("connect", () => socket.end(get + get));
+    made.onRead = () => (made.reads.length === 2 ? undefined : { kind: "found", stored, ...served });
+    const socket = client("").once("connect", () => socket.end(get + get + get));
+    const text = textOf(socket);
+    await expect.poll(() => made.reads.length).toBe(3);
     await expect.poll(unreadBytes).toBeGreaterThan(100_000);
     vi.spyOn(made.server.unread, "admits").mockReturnValue(false);
     made.answerRead({ kind: "found", stored, ...served });
-    expect((await textOf(socket)).match(/HTTP\/1.1 \d+/g)).toEqual(["HTTP/1.1 200", "HTTP/1.1 200"]);
-    expect(made.reads).toHaveLength(2);
+    expect((await text).match(/HTTP\/1.1 \d+/g)).toEqual(Array(3).fill("HTTP/1.1 200"));
+    expect(made.reads).toHaveLength(3);
   });
 
   it("a batch with a write is never repeated", async () => {

@@ -1,5 +1,5 @@
 /** How many reads a new connection may have in flight. Its values may all be as large as a value can be. */
-export const firstReadWindow = 2;
+export const firstReadWindow = 1;
 const windowBytes = 1024 * 1024;
 
 /**

@@ -347,6 +347,16 @@ it("R41: a large read for which no room comes in time is an error, and the conne
   ]);
 });
 
+it("R41: a client that reads its replies may pipeline more than the limits hold", async () => {
+  const bench = new Bench();
+  bench.value = Buffer.alloc(2 ** 20);
+  const socket = await bench.connect();
+  const keys = Array.from({ length: 200 }, (_, i) => (i < 100 ? i % 60 : 1));
+  socket.end(keys.map((key) => `GET ${key}\r\n`).join("")).resume();
+  await once(socket, "close");
+  expect(socket.bytesRead).toBe(keys.length * ("$1048576\r\n\r\n".length + 2 ** 20));
+});
+
 it("a browser's page that sends commands as a form gets nothing done", async () => {
   const bench = new Bench();
   expect(await bench.say("POST / HTTP/1.1", "Host: 127.0.0.1", "", "SET a 1")).toEqual([]);

@@ -129,10 +129,10 @@ export class ShardWork {
     this.#sequence.go();
   }
 
-  /** Gets alone are one read. With writes they are read in the shard's log, which keeps what it tells. */
+  /** Gets alone are one read, as many as the window allows. With writes they are read in the shard's log, which keeps what it tells. */
   #joins(task: Task<Place>, step: Step): boolean {
     const reads = task.reads + (step.kind === "get" ? 1 : 0);
-    if (reads > task.steps.length) return reads <= this.#readsMax;
+    if (reads > task.steps.length) return reads <= this.#window;
     const readsMax = Math.floor(programReadBytesMax / this.#options.limits().maxValueBytes);
     if (reads > readsMax || task.steps.length >= programStepsMax) return false;
     let bytes = "value" in step ? step.value.length : 0;
@@ -173,7 +173,7 @@ export class ShardWork {
    */
   #admit(task: Task<Place>, outcome: StepOutcome, deadlineMs: number | undefined): boolean {
     const valueBytes = outcome.kind === "found" ? outcome.stored.value.length : 0;
-    this.#window = nextReadWindow(this.#window, valueBytes, this.#readsMax);
+    this.#window = outcome.kind === "failed" ? 1 : nextReadWindow(this.#window, valueBytes, this.#readsMax);
     if (this.#sequence.readsMax > 0) this.#sequence.readsMax = this.#window;
     if (valueBytes < countedBytesMin) return true;
     const { unread, clock } = this.#options;
