@@ -190,9 +190,11 @@ export class HttpListener {
     });
     // Node would refuse what it does not know without a problem; to ignore it is allowed (RFC 9110, 10.1.1).
     app.server.on("checkExpectation", (request, response) => app.server.emit("request", request, response));
-    app.server.on("connect", (_request, socket) =>
-      clientErrors.answer(Object.assign(new Error(), { code: connectCode }), socket as Socket),
-    );
+    app.server.on("connect", (_request, socket) => {
+      // node:http has removed its own listener, so a reset by the client would end the process.
+      socket.on("error", () => {});
+      clientErrors.answer(Object.assign(new Error(), { code: connectCode }), socket as Socket);
+    });
     // By default node:http closes a connection at the client's FIN, and drops the responses that are still due.
     Object.assign(app.server, { httpAllowHalfOpen: true });
     app.server.maxHeadersCount = 0;

@@ -1,3 +1,4 @@
+import { once } from "node:events";
 import { METHODS } from "node:http";
 import { connect } from "node:net";
 import { text } from "node:stream/consumers";
@@ -516,6 +517,17 @@ describe("bad input", () => {
 });
 
 describe("over a socket", () => {
+  it("survives a client that resets its connection after a CONNECT", async () => {
+    const made = bench();
+    const { port } = await made.server.listen("127.0.0.1", 0);
+    const socket = connect({ host: "127.0.0.1", port, allowHalfOpen: true });
+    socket.write("CONNECT localhost:80 HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    await once(socket, "data");
+    await once(socket.resetAndDestroy(), "close");
+    // An unhandled error on the server's socket fails the run.
+    expect((await rawRequest(port, "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n")).status).toBe(200);
+  });
+
   it("R12: every other method is refused, and none by a fault of the server", async () => {
     const faults: unknown[] = [];
     const made = bench({ logger: { ...silentLogger, error: (...fault) => void faults.push(fault) } });
