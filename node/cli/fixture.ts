@@ -110,7 +110,12 @@ export class CliBench {
 
   async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const chunks: Buffer[] = [];
-    for await (const chunk of request) chunks.push(Buffer.from(chunk));
+    try {
+      for await (const chunk of request) chunks.push(Buffer.from(chunk));
+    } catch {
+      // The client timed out, or the test closed the server, before the request was complete.
+      return;
+    }
     const { method = "", url: whole = "", headers } = request;
     const [, url = whole, timeout] = /^(.*)[?&]timeout=(\d+)ms$/.exec(whole) ?? [];
     const asked = {

@@ -54,6 +54,14 @@ it.each([
   expect(urls()).toEqual(["/v1/watch?prefix=a"]);
 });
 
+it("does not reconnect after it was stopped", async () => {
+  await watchUntil("put", [], { body: ndjson(put("a", 1)) });
+  bench.answer = () => ({ body: "value" });
+  // These round trips give a reconnect the time to arrive.
+  for (let i = 0; i < 3; i++) await bench.kvorum(["get", "a"]);
+  expect(urls().filter((url) => url.startsWith("/v1/watch"))).toHaveLength(1);
+});
+
 describe("behind a connection that is lost", () => {
   it("goes on from the last change, and says so once", async () => {
     const first = { body: ndjson(progress("t0"), put("a", 1)), behind: "hang up" as const };

@@ -16,19 +16,21 @@ const pauseMs = 500;
 export const watch: Run = (context) => {
   const { io, passed } = context;
   const handler = passed.length === 0 ? undefined : new Handler(context);
+  const stop = new AbortController();
   const stopped = new Promise<number>((resolve) => {
     io.onStop(() => {
+      stop.abort();
       const ended = handler?.stop() ?? Promise.resolve();
       ended.then(() => resolve(exitCodes.ok));
     });
   });
-  return Promise.race([stopped, follow(context, handler)]);
+  return Promise.race([stopped, follow(context, handler, stop.signal)]);
 };
 
-async function follow(context: Context, handler: Handler | undefined): Promise<number> {
+async function follow(context: Context, handler: Handler | undefined, signal: AbortSignal): Promise<number> {
   const { io } = context;
   const asJson = context.values.get(json, false);
-  for await (const event of eventsOf(context)) {
+  for await (const event of eventsOf(context, signal)) {
     if (handler !== undefined) await handler.run(event);
     else {
       io.out(`${asJson ? JSON.stringify(event) : eventText(event)}\n`);
@@ -38,14 +40,14 @@ async function follow(context: Context, handler: Handler | undefined): Promise<n
   return exitCodes.ok;
 }
 
-/** Changes without end. Where an answer breaks off the next address goes on behind the last change. */
-async function* eventsOf(context: Context): AsyncIterable<Document> {
+/** Yields changes, and resumes after the last one when a response breaks off. It does not reconnect after `signal`. */
+async function* eventsOf(context: Context, signal: AbortSignal): AsyncIterable<Document> {
   const { io } = context;
   const path = pathOf(context, "watch");
   const range = rangeOf(context);
   let query: Query = { ...range, initial: context.values.get(initial, false) ? "true" : undefined };
   let isLost = false;
-  for (;;) {
+  while (!signal.aborted) {
     try {
       for await (const lines of await openApi(context).lines({ method: "GET", path, query }, true)) {
         isLost = false;

@@ -91,7 +91,8 @@ class Bench {
   }
 
   async connect(): Promise<Socket> {
-    const socket = connect(await this.#port, "127.0.0.1");
+    // A server that closes with unread input resets the connection, possibly after the test's last assertion.
+    const socket = connect(await this.#port, "127.0.0.1").on("error", () => {});
     onTestFinished(() => void socket.destroy());
     await once(socket, "connect");
     return socket;
@@ -223,6 +224,8 @@ describe("TLS", () => {
   /** What comes back for a command, or why nothing does. */
   async function ask(bench: Bench, shown: ConnectionOptions = {}): Promise<string> {
     const socket = connectSecurely({ host: "127.0.0.1", port: await bench.port, ca, ...shown });
+    // A reset may follow the TLS alert.
+    socket.on("error", () => {});
     onTestFinished(() => void socket.destroy());
     socket.end("SET a 1\r\n");
     try {
