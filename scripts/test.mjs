@@ -1,11 +1,11 @@
 // `npm test`: sets the machine up, then runs every check in turn. All of them run, whatever fails, so that
 // one run tells everything; the last line is `N passed, N failed`.
 import { spawn, spawnSync } from "node:child_process";
-import { mkdirSync, readFileSync, rmSync } from "node:fs";
+import { mkdirSync, rmSync } from "node:fs";
 import { constants } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { countReport, failuresOf, nothingRan } from "./test/report.mjs";
+import { failuresOf, readOutcome, reporterFlags, summaryOf } from "./test/report.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 const reports = join(root, ".cache/test");
@@ -24,11 +24,12 @@ const bin = (/** @type {string} */ name) => join(root, "node_modules/.bin", name
  * @returns {Check}
  */
 function vitest(name, project) {
-  const report = join(reports, `${project}.json`);
-  const reporters = ["--reporter=default", "--reporter=json", `--outputFile.json=${report}`];
+  const report = join(reports, project);
   return {
     name,
-    commands: [[bin("vitest"), "run", "--project", project, "--silent=passed-only", ...reporters]],
+    commands: [
+      [bin("vitest"), "run", "--project", project, "--silent=passed-only", ...reporterFlags(report)],
+    ],
     report,
   };
 }
@@ -68,49 +69,45 @@ for (const signal of /** @type {const} */ (["SIGINT", "SIGTERM", "SIGHUP"])) {
 
 /**
  * @param {string[]} command
- * @returns {Promise<boolean>} whether it ended well
+ * @returns {Promise<string[]>} how it ended if it failed; empty otherwise
  */
 function run([program = "", ...args]) {
   return new Promise((resolve) => {
     const child = spawn(program, args, { cwd: root, stdio: "inherit" });
     running.add(child);
-    child.on("error", () => resolve(false));
-    child.on("close", (code) => {
+    child.on("error", (error) => resolve([`did not start: ${error.message}`]));
+    child.on("close", (code, signal) => {
       running.delete(child);
-      resolve(code === 0);
+      resolve(code === 0 ? [] : [signal === null ? `exit code ${code}` : `killed by ${signal}`]);
     });
   });
 }
 
-/**
- * @param {Check} check
- * @returns {Promise<import("./test/report.mjs").Counts>}
- */
+/** @type {Parameters<typeof summaryOf>[0][number][]} */
+const stages = [];
+
+/** @param {Check} check */
 async function perform({ name, commands, report }) {
   process.stdout.write(`\n== ${name}\n`);
-  const ok = (await Promise.all(commands.map(run))).every(Boolean);
-  if (report === undefined) return ok ? { passed: 1, failed: 0 } : { passed: 0, failed: 1 };
-  try {
-    return countReport(JSON.parse(readFileSync(report, "utf8")), ok);
-  } catch {
-    return nothingRan;
-  }
+  const startMs = performance.now();
+  const badExits = (await Promise.all(commands.map(run))).flat();
+  stages.push({ name, ms: performance.now() - startMs, ...readOutcome(report, badExits) });
 }
 
+const setupStartMs = performance.now();
 const setup = spawnSync(process.execPath, ["scripts/setup.mjs"], { cwd: root, stdio: "inherit" });
-let passed = 0;
-let failed = setup.status === 0 ? 0 : 1;
+const setupMs = performance.now() - setupStartMs;
+stages.push({ name: "set-up", ms: setupMs, passed: 0, failed: setup.status === 0 ? 0 : 1, causes: [] });
 rmSync(reports, { recursive: true, force: true });
 mkdirSync(reports, { recursive: true });
-/** @type {string[]} */
-const failures = failed > 0 ? ["set-up"] : [];
 for (const check of checks) {
   if (interrupted !== undefined) break;
-  const counts = await perform(check);
-  passed += counts.passed;
-  failed += counts.failed;
-  failures.push(...failuresOf(check.name, counts));
+  await perform(check);
 }
+const passed = stages.reduce((sum, stage) => sum + stage.passed, 0);
+const failed = stages.reduce((sum, stage) => sum + stage.failed, 0);
+const failures = stages.flatMap((stage) => failuresOf(stage.name, stage));
+process.stdout.write(`\n== summary\n${summaryOf(stages)}`);
 if (interrupted !== undefined) {
   process.stdout.write(`\nstopped by ${interrupted}\n`);
   process.exitCode = 128 + constants.signals[interrupted];

@@ -1,3 +1,6 @@
+import { readFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
+
 /** @typedef {{ passed: number, failed: number }} Counts */
 
 /** A check that left no report, or ran no test, has failed: silence must not pass for success. @type {Counts} */
@@ -26,4 +29,54 @@ export function countReport(report, ok) {
  */
 export function failuresOf(name, { failed }) {
   return failed > 0 ? [failed === 1 ? name : `${name} (${failed})`] : [];
+}
+
+/**
+ * @param {string} report - path of the reports, without an extension
+ * @returns {string[]} the flags that make vitest write what `readOutcome` reads
+ */
+export function reporterFlags(report) {
+  return [
+    ...["--reporter=default", "--reporter=json", `--outputFile.json=${report}.json`],
+    `--reporter=${fileURLToPath(new URL("outside-errors-reporter.mjs", import.meta.url))}`,
+    `--outputFile.outside=${report}.outside.json`,
+  ];
+}
+
+/** @typedef {Counts & { causes: string[] }} Outcome - `causes` explains the failures that are not failed tests */
+
+/**
+ * @param {string | undefined} report - as given to `reporterFlags`; a stage without one counts as one test
+ * @param {string[]} badExits - how each of the stage's commands that failed has ended
+ * @returns {Outcome}
+ */
+export function readOutcome(report, badExits) {
+  const ok = badExits.length === 0;
+  if (report === undefined) return { passed: ok ? 1 : 0, failed: ok ? 0 : 1, causes: badExits };
+  try {
+    const tests = JSON.parse(readFileSync(`${report}.json`, "utf8"));
+    /** @type {string[]} */
+    const causes = JSON.parse(readFileSync(`${report}.outside.json`, "utf8"));
+    const counts = countReport(tests, ok);
+    if (counts.failed === 0 || causes.length > 0 || tests.numFailedTests > 0) return { ...counts, causes };
+    return { ...counts, causes: [counts.passed === 0 ? "no test ran" : "no test failed", ...badExits] };
+  } catch {
+    return { ...nothingRan, causes: ["vitest left no report", ...badExits] };
+  }
+}
+
+/** The full list is in the stage's own output. */
+const causesMax = 10;
+
+/**
+ * @param {ReadonlyArray<Outcome & { name: string, ms: number }>} stages
+ * @returns {string} a line for each stage with its time, followed by the causes of its failure
+ */
+export function summaryOf(stages) {
+  const lines = stages.flatMap(({ name, ms, failed, causes }) => [
+    `${(ms / 1000).toFixed(1).padStart(7)} s  ${failed > 0 ? "FAILED" : "ok    "}  ${name}`,
+    ...causes.slice(0, causesMax).map((cause) => `${" ".repeat(21)}${cause}`),
+    ...(causes.length > causesMax ? [`${" ".repeat(21)}and ${causes.length - causesMax} more`] : []),
+  ]);
+  return `${lines.join("\n")}\n`;
 }

@@ -1,5 +1,10 @@
-import { expect, it } from "vitest";
-import { countReport, failuresOf } from "./report.mjs";
+import { spawnSync } from "node:child_process";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { expect, it, onTestFinished } from "vitest";
+import { countReport, failuresOf, readOutcome, reporterFlags, summaryOf } from "./report.mjs";
 
 /** @param {...string} statuses */
 const file = (...statuses) => ({
@@ -34,4 +39,52 @@ it("names the checks that failed", () => {
   expect(failuresOf("lint", { passed: 0, failed: 1 })).toEqual(["lint"]);
   expect(failuresOf("unit tests", { passed: 5, failed: 2 })).toEqual(["unit tests (2)"]);
   expect(failuresOf("unit tests", { passed: 5, failed: 0 })).toEqual([]);
+});
+
+it("names the causes of a vitest run that fails although no test does", () => {
+  const folder = mkdtempSync(join(tmpdir(), "kvorum-report-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const sources = {
+    rejection: 'it("leaks", () => { Promise.reject(new Error("late")); return new Promise(setImmediate); });',
+    hook: 'it("passes", () => {}); afterAll(() => { throw new Error("busy"); });',
+    crash:
+      'it("dies", async () => { await new Promise(setImmediate); process.kill(process.pid, "SIGKILL"); });',
+  };
+  for (const [name, source] of Object.entries(sources))
+    writeFileSync(join(folder, `${name}.test.mjs`), source);
+  const report = join(folder, "report");
+  const vitest = fileURLToPath(new URL("../../node_modules/vitest/vitest.mjs", import.meta.url));
+  const args = [vitest, "run", "--globals", "--maxWorkers=1", ...reporterFlags(report)];
+  const { status } = spawnSync(process.execPath, args, { cwd: folder, env: {} });
+
+  expect(status).toBe(1);
+  const { failed, causes } = readOutcome(report, ["exit code 1"]);
+  expect(failed).toBeGreaterThan(0);
+  expect(causes.toSorted()).toEqual([
+    expect.stringMatching(/^Unhandled Error: .*Worker exited unexpectedly/),
+    "Unhandled Rejection in rejection.test.mjs (last test: leaks): late",
+    "crash.test.mjs did not run to its end",
+    "import or hook failed in hook.test.mjs: busy",
+  ]);
+});
+
+it("says how vitest ended if it left no report", () => {
+  expect(readOutcome(join(tmpdir(), "kvorum-no-such-report"), ["killed by SIGKILL"])).toEqual({
+    passed: 0,
+    failed: 1,
+    causes: ["vitest left no report", "killed by SIGKILL"],
+  });
+});
+
+it("the summary has each stage's time, and the causes below their stage", () => {
+  const summary = summaryOf([
+    { name: "lint", ms: 1_240, passed: 1, failed: 0, causes: [] },
+    { name: "unit tests", ms: 181_000, passed: 9, failed: 1, causes: ["a.test.ts did not run to its end"] },
+  ]);
+  expect(summary.split("\n")).toEqual([
+    "    1.2 s  ok      lint",
+    "  181.0 s  FAILED  unit tests",
+    "                     a.test.ts did not run to its end",
+    "",
+  ]);
 });
