@@ -222,7 +222,7 @@ export function fieldValue(text: string): string {
   return text;
 }
 
-const exposedHeaders = ["Date", "Server-Timing", ...Object.keys(answerHeaders)].join(", ");
+const exposedHeaders = ["Date", ...Object.keys(answerHeaders)].join(", ");
 
 function originHead(origin: string): string {
   return `Access-Control-Allow-Origin: ${fieldValue(origin)}\r\nAccess-Control-Expose-Headers: ${exposedHeaders}\r\nVary: Origin\r\n`;

@@ -32,7 +32,13 @@ export class Responses {
     const headers = first === undefined ? (["ETag"] as const) : (headersOf[itemOf(first)] ?? []);
     return this.#add(bodies.map((body) => body.replace("[]", ".page")).join(".") || "Unchanged", {
       description: bodies.map(describe).join("; or: ") || "The revision is one of If-None-Match",
-      headers: headerRefs("Kvorum-Request-Id", "Kvorum-Served-By", "Kvorum-Shard", ...headers),
+      headers: headerRefs(
+        "Kvorum-Request-Id",
+        "Kvorum-Served-By",
+        "Kvorum-Shard",
+        "Server-Timing",
+        ...headers,
+      ),
       ...(first === undefined ? {} : { content: contentOf(bodies, formats) }),
     });
   }

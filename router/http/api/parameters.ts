@@ -141,6 +141,7 @@ export const answerHeaders = {
   "Kvorum-Staleness-Ms": "On stale reads: an upper bound",
   Location: "Of the operation",
   "Retry-After": "In seconds",
+  "Server-Timing": "The server's time for the request, if it has Kvorum-Trace: 1",
 } as const;
 
 export type AnswerHeader = keyof typeof answerHeaders;
