@@ -46,7 +46,7 @@ const config: ViteUserConfig = {
         test: {
           ...everywhere,
           name: "integration",
-          include: ["test/integration/**/*.test.ts"],
+          include: ["test/integration/**/*.test.ts", "test/releases/*.test.ts"],
           testTimeout: 180_000,
           hookTimeout: 180_000,
           fileParallelism: false,

@@ -1,0 +1,76 @@
+/** `record.js NAME CHECKOUT`: records the release that is built in CHECKOUT as `test/releases/NAME/`. @module */
+import { execFileSync } from "node:child_process";
+import { existsSync, mkdirSync, writeFileSync } from "node:fs";
+import { join, resolve } from "node:path";
+import process from "node:process";
+import { root } from "../integration/support/root.ts";
+import { Scope } from "../integration/support/scope.ts";
+import { type Contents, readKeys, readKeyspaces, readShards } from "./contents.ts";
+import { type SingleNode, startSingleNode } from "./single-node.ts";
+import { surfaceOf } from "./surface.ts";
+import { Workload } from "./workload.ts";
+
+const usage = "usage: node dist/test/releases/record.js NAME CHECKOUT (of the release, built there)";
+
+async function record(scope: Scope, name: string, checkout: string): Promise<void> {
+  const target = join(root, "test/releases", name);
+  const main = join(checkout, "dist/node/main.js");
+  if (!/^\w[\w.-]*$/.test(name)) throw new Error(`invalid name "${name}"`);
+  if (!existsSync(main)) throw new Error(`${main} does not exist`);
+  if (existsSync(target)) throw new Error(`${target} exists: a recording is never replaced`);
+  const folder = scope.folder();
+  const node = await startSingleNode(scope, { folder, main });
+  const surface = await surfaceOf(checkout, node.client);
+  const contents = await fill(node, surface.includes("route /v1/txn:"));
+  const parts = ["n1"];
+  if (surface.includes("route /v1/backup:")) {
+    execFileSync(process.execPath, [main, "backup", join(folder, "backup"), "--url", node.client.url]);
+    parts.push("backup");
+  }
+  await node.cluster.member("n1").kill();
+  mkdirSync(target);
+  const archive = join(target, "stored.tar.gz");
+  execFileSync("tar", ["-czf", archive, "--numeric-owner", "--exclude=ballast", "-C", folder, ...parts]);
+  writeFileSync(join(target, "surface.txt"), surface);
+  writeFileSync(join(target, "contents.json"), `${JSON.stringify(contents)}\n`);
+  execFileSync(join(root, "node_modules/.bin/biome"), ["format", "--write", target], { cwd: root });
+}
+
+/** Writes before and after a crash, so that rows end up in RocksDB's tables, in its log and in the journal. */
+async function fill({ cluster, client }: SingleNode, hasTransactions: boolean): Promise<Contents> {
+  const workload = new Workload(client);
+  const write = async (round: number): Promise<void> => {
+    await workload.writeKeys(round);
+    if (hasTransactions) await workload.writeTransactions(round);
+  };
+  await workload.createKeyspaces();
+  await write(1);
+  await cluster.member("n1").kill();
+  cluster.member("n1").start();
+  await cluster.untilWhole();
+  await write(2);
+  await workload.reshape();
+  await write(3);
+  const keys = await readKeys(client, [...workload.written.keys()]);
+  const wrong = keys.find(({ path, sha256 }) => sha256 !== workload.written.get(path));
+  if (wrong !== undefined) throw new Error(`the release does not return what was written to ${wrong.path}`);
+  return {
+    recordedAtMs: Date.now(),
+    keyspaces: await readKeyspaces(client),
+    shards: await readShards(client),
+    settings: await client.json<object>("/v1/admin/config"),
+    keys,
+    idempotent: workload.idempotent,
+  };
+}
+
+const [name = "", checkout = ""] = process.argv.slice(2);
+const scope = new Scope();
+try {
+  await record(scope, name, resolve(checkout));
+} catch (error) {
+  process.stderr.write(`${error instanceof Error ? error.message : String(error)}\n${usage}\n`);
+  process.exitCode = 1;
+} finally {
+  await scope.end();
+}

@@ -1,0 +1,104 @@
+import { execFileSync } from "node:child_process";
+import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { beforeAll, describe, expect, it } from "vitest";
+import { runCommand } from "../integration/support/command.ts";
+import type { HttpClient } from "../integration/support/http.ts";
+import { kvorumMain, root } from "../integration/support/root.ts";
+import { fileScope } from "../integration/support/test-scope.ts";
+import { type Contents, readKeys, readKeyspaces, readShards, type StoredKey, send } from "./contents.ts";
+import { clockAt, startSingleNode } from "./single-node.ts";
+import { missingFrom } from "./surface.ts";
+
+const here = join(root, "test/releases");
+const read = (...path: string[]): string => readFileSync(join(here, ...path), "utf8");
+const releases = readdirSync(here, { withFileTypes: true })
+  .filter((entry) => entry.isDirectory())
+  .map(({ name }) => name);
+const scope = fileScope();
+
+it("has the recordings", () => {
+  expect(releases).toEqual(expect.arrayContaining(["2427d1a", "c9b19ee"]));
+});
+
+it("the comparison of surfaces passes additions and reports removals", () => {
+  const recorded = "command get flag: --json --url\nmetric: up\n";
+  expect(missingFrom("command get flag: --json --new --url\nmetric: up\nsetting: a\n", recorded)).toEqual([]);
+  expect(missingFrom("command get flag: --json\ncommand put flag: --url\n", recorded)).toEqual([
+    "command get flag: --url",
+    "metric: up",
+  ]);
+});
+
+describe.each(releases)("release %s", (release) => {
+  const contents: Contents = JSON.parse(read(release, "contents.json"));
+  const surface = read(release, "surface.txt");
+  const paths = contents.keys.map(({ path }) => path);
+  const presentKeys = contents.keys.filter(({ status }) => status === 200).length;
+  let folder: string;
+  let client: HttpClient;
+  /** TTLs and idempotency records expire, so every process runs at the time of the recording. */
+  let environment: Record<string, string>;
+
+  beforeAll(async () => {
+    folder = scope.folder();
+    execFileSync("tar", ["-xzf", join(here, release, "stored.tar.gz"), "-C", folder]);
+    environment = clockAt(contents.recordedAtMs + 1_000);
+    ({ client } = await startSingleNode(scope, { folder, environment }));
+  });
+
+  it("its data directory opens after kill -9 with every key, keyspace, shard and setting", async () => {
+    expect(await readKeys(client, paths)).toEqual(contents.keys);
+    expect(await countKeys(client)).toBe(presentKeys);
+    expect(await readKeyspaces(client)).toEqual(contents.keyspaces);
+    expect(await readShards(client)).toEqual(contents.shards);
+    expect(await client.json("/v1/admin/config")).toMatchObject(contents.settings);
+  });
+
+  it.runIf(contents.idempotent.length > 0)(
+    "R22: its idempotency records replay their responses",
+    async () => {
+      for (const { request, response } of contents.idempotent) {
+        const { status, body } = await send(client, request);
+        expect(status, request.path).toBe(response.status);
+        expect(JSON.parse(body), request.path).toMatchObject(JSON.parse(response.body));
+      }
+      expect(await readKeys(client, paths)).toEqual(contents.keys);
+    },
+  );
+
+  it("its keys accept conditional writes at their recorded revisions", async () => {
+    for (const { path, etag } of contents.keys) {
+      const headers = etag === undefined ? { "if-none-match": "*" } : { "if-match": etag };
+      expect((await send(client, { method: "PUT", path, headers, body: "new" })).status, path).toBe(200);
+    }
+  });
+
+  it.runIf(surface.includes("route /v1/backup:"))("its backup restores into a new cluster", async () => {
+    const fresh = (await startSingleNode(scope, { folder: scope.folder(), environment })).client;
+    const args = [kvorumMain, "restore", "backup", "--url", fresh.url];
+    expect(await runCommand(process.execPath, args, { folder, environment })).toMatchObject({ code: 0 });
+    expect((await readKeys(fresh, paths)).map(restorable)).toEqual(contents.keys.map(restorable));
+    expect(await countKeys(fresh)).toBe(presentKeys);
+  });
+
+  it("its routes, fields, codes, flags, variables, settings, metrics and exports still exist", async () => {
+    const args = [join(root, "dist/test/releases/print-surface.js"), String(client.port)];
+    const { code, out, err } = await runCommand(process.execPath, args, { folder });
+    expect(code, err).toBe(0);
+    expect(missingFrom(out + read("removed.txt"), surface)).toEqual([]);
+  });
+});
+
+async function countKeys(client: HttpClient): Promise<number> {
+  const { items } = await client.json<{ items: { name: string }[] }>("/v1/admin/keyspaces");
+  let count = 0;
+  for (const { name } of items)
+    count += (await client.json<{ items: [] }>(`/v1/ks/${name}/scan?keys_only=true&limit=1000`)).items.length;
+  return count;
+}
+
+/** A restore assigns new revisions, and sets a TTL again from the time that is left. */
+function restorable({ etag: _, expires, ...rest }: StoredKey): object {
+  return { ...rest, expiryDay: expires?.slice(0, 10) };
+}

@@ -1,0 +1,35 @@
+import { Cluster } from "../integration/support/cluster.ts";
+import type { HttpClient } from "../integration/support/http.ts";
+import type { Scope } from "../integration/support/scope.ts";
+
+export interface SingleNode {
+  readonly cluster: Cluster;
+  readonly client: HttpClient;
+}
+
+export interface SingleNodeOptions {
+  /** The node's data directory is `n1` in this folder. */
+  readonly folder: string;
+  /** The built command of another checkout. */
+  readonly main?: string;
+  readonly environment?: Readonly<Record<string, string>>;
+}
+
+/** Starts a cluster of one node, which ends with `scope`, and waits until it serves. */
+export async function startSingleNode(scope: Scope, options: SingleNodeOptions): Promise<SingleNode> {
+  const { environment, ...rest } = options;
+  const cluster = await Cluster.whole({
+    ...rest,
+    nodes: 1,
+    shards: 2,
+    placeOf: () => ({ environment: { KVORUM_REPLICAS: "1", ...environment } }),
+    defer: (end) => scope.defer(end),
+  });
+  return { cluster, client: cluster.member("n1").client };
+}
+
+/** Variables that set the wall clock of a Node process to `wallMs`, as of this call. The clock keeps running. */
+export function clockAt(wallMs: number): Record<string, string> {
+  const preload = `const now = Date.now; Date.now = () => now() + ${wallMs - Date.now()};`;
+  return { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(preload)}` };
+}
