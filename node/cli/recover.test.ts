@@ -1,0 +1,25 @@
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, it, onTestFinished } from "vitest";
+import { supportedClusterVersion } from "#proto";
+import { silentLogger, VirtualClock } from "#runtime";
+import { openDataDirectory } from "#storage";
+import { writeIdentity } from "../identity.ts";
+import { CliBench } from "./fixture.ts";
+
+it("R11: rejects the directory of a newer cluster version, which a recovery would lower", async () => {
+  const dir = mkdtempSync(join(tmpdir(), "kvorum-recover-"));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  const engine = await openDataDirectory(dir, { logger: silentLogger, clock: new VirtualClock() });
+  const clusterVersion = supportedClusterVersion + 1;
+  const node = { cluster: "c", name: "n1", nonce: "ab", clusterId: "cd", nodeId: 1 };
+  writeIdentity(engine, { kind: "member", ...node, clusterVersion }, () => {});
+  await engine.close();
+  const cli = await CliBench.open();
+  onTestFinished(() => cli.close());
+
+  const { code, err } = await cli.kvorum(["recover", dir]);
+  expect(code).toBe(1);
+  expect(err).toContain(`the cluster is at ${clusterVersion}: start a newer build`);
+});
