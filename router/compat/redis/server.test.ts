@@ -2,14 +2,15 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { connect, Socket } from "node:net";
 import { type ConnectionOptions, connect as connectSecurely } from "node:tls";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import {
   parseTokenFile,
   type TlsIdentity,
   type TokenRule,
   UnreadAnswers,
-  unreadBytesMax,
+  unreadBytesSoftMax,
 } from "#router/http";
+import { countAlive } from "#router/http/fixture";
 import type { Failure, ProgramIntent, ReadIntent, WriteIntent, WriteOutcome } from "#router/routing";
 import { realClock, seededRandom, silentLogger } from "#runtime";
 import type { DatabaseRouter } from "./databases.ts";
@@ -32,9 +33,12 @@ class Bench {
   /** Undefined: no answer. */
   onWrite: (key: string) => WriteOutcome | undefined = () => done;
   value: Uint8Array | undefined;
+  clusterVersion = 4;
+  /** What each read returned. */
+  readonly found: WeakRef<object>[] = [];
   /** How many had been asked for when a range was cleared. */
   readonly cleared: number[] = [];
-  readonly unread = new UnreadAnswers();
+  readonly unread = new UnreadAnswers(realClock());
   readonly server: RedisServer;
   #port: Promise<number>;
 
@@ -48,6 +52,7 @@ class Bench {
       read: (intent, tell) => {
         this.asked.push(intent);
         const stored = { revision: 7, contentType: "a/b", value: this.value ?? Buffer.alloc(0) };
+        this.found.push(new WeakRef(stored));
         setImmediate(tell, this.value === undefined ? absent : { kind: "found", stored, attempts: 1 });
       },
       run: (intent, tell) => {
@@ -71,6 +76,7 @@ class Bench {
       random: seededRandom(1),
       logger: silentLogger,
       version: "0.0.1",
+      clusterVersion: () => this.clusterVersion,
       limits: () => ({ maxValueBytes: 2 ** 20, maxInflightBytes: 2 ** 26 }),
       unread: this.unread,
       ...(rules === undefined ? {} : { tokens: rules }),
@@ -85,7 +91,8 @@ class Bench {
   }
 
   async connect(): Promise<Socket> {
-    const socket = connect(await this.#port, "127.0.0.1");
+    // A server that closes with unread input resets the connection, possibly after the test's last assertion.
+    const socket = connect(await this.#port, "127.0.0.1").on("error", () => {});
     onTestFinished(() => void socket.destroy());
     await once(socket, "connect");
     return socket;
@@ -217,6 +224,8 @@ describe("TLS", () => {
   /** What comes back for a command, or why nothing does. */
   async function ask(bench: Bench, shown: ConnectionOptions = {}): Promise<string> {
     const socket = connectSecurely({ host: "127.0.0.1", port: await bench.port, ca, ...shown });
+    // A reset may follow the TLS alert.
+    socket.on("error", () => {});
     onTestFinished(() => void socket.destroy());
     socket.end("SET a 1\r\n");
     try {
@@ -248,6 +257,24 @@ describe("TLS", () => {
     await bench.connect();
     await bench.server.close();
   });
+});
+
+it("R11: WATCH marks its key from cluster version 5 on, and compares revisions before", async () => {
+  const bench = new Bench("look read");
+  await bench.say("AUTH look", "WATCH a", "MULTI", "EXEC");
+  bench.clusterVersion = 5;
+  // The mark fails, so nothing is known of the key and EXEC aborts.
+  expect((await bench.say("AUTH look", "WATCH a", "MULTI", "EXEC")).at(-1)).toBe("*-1");
+  expect(bench.asked).toMatchObject([
+    { consistency: "linearizable" },
+    { program: { guards: [{ kind: "revision", revision: 0 }] } },
+    { program: { steps: [{ kind: "mark" }] } },
+  ]);
+});
+
+it("UNWATCH frees the room of its keys", async () => {
+  const watch = `WATCH ${Array.from({ length: 600 }, (_, i) => `k${i}`).join(" ")}`;
+  expect(await new Bench().say(watch, "UNWATCH", watch)).toEqual(["+OK", "+OK", "+OK"]);
 });
 
 describe("freshness", () => {
@@ -283,7 +310,7 @@ it("R41: a client that does not read its replies is served no further; others ar
 it("R41: where clients hold much already, one that sends many commands has one done after the other", async () => {
   const bench = new Bench();
   const other = new Socket();
-  bench.unread.add(other, unreadBytesMax / 2);
+  bench.unread.add(other, unreadBytesSoftMax);
   const many = Array.from({ length: 9 }, (_, i) => `SET key${i} x`);
   let [open, most] = [0, 0];
   bench.onWrite = () => {
@@ -296,6 +323,41 @@ it("R41: where clients hold much already, one that sends many commands has one d
   };
   expect(await bench.say(...many)).toEqual(many.map(() => "+OK"));
   expect(most).toBe(1);
+});
+
+it("R41: a large read waits for room without holding its value, and keeps its place", async () => {
+  const bench = new Bench();
+  bench.value = Buffer.alloc(20_000, "x");
+  const admits = vi.spyOn(bench.unread, "admits").mockReturnValue(false);
+  const defer = vi.spyOn(bench.unread, "defer").mockImplementation(() => {});
+  const replies = bench.say("MGET a b", "SET c 1");
+  await expect.poll(() => defer.mock.calls.length).toBe(2);
+  await expect.poll(() => countAlive(bench.found)).toBe(0);
+  admits.mockRestore();
+  for (const [read] of defer.mock.calls) read.retry();
+  const bulk = ["$20000", String(bench.value)];
+  expect(await replies).toEqual(["*2", ...bulk, ...bulk, "+OK"]);
+});
+
+it("R41: a large read for which no room comes in time is an error, and the connection goes on", async () => {
+  const bench = new Bench();
+  bench.value = Buffer.alloc(20_000, "x");
+  vi.spyOn(bench.unread, "admits").mockReturnValue(false);
+  vi.spyOn(bench.unread, "defer").mockImplementation((read) => void setImmediate(read.reject));
+  expect(await bench.say("GET a", "SET b 1")).toEqual([
+    expect.stringMatching(/^-CLUSTERDOWN too many bytes/),
+    "+OK",
+  ]);
+});
+
+it("R41: a client that reads its replies may pipeline more than the limits hold", async () => {
+  const bench = new Bench();
+  bench.value = Buffer.alloc(2 ** 20);
+  const socket = await bench.connect();
+  const keys = Array.from({ length: 200 }, (_, i) => (i < 100 ? i % 60 : 1));
+  socket.end(keys.map((key) => `GET ${key}\r\n`).join("")).resume();
+  await once(socket, "close");
+  expect(socket.bytesRead).toBe(keys.length * ("$1048576\r\n\r\n".length + 2 ** 20));
 });
 
 it("a browser's page that sends commands as a form gets nothing done", async () => {

@@ -10,9 +10,10 @@ import {
 } from "#router/http";
 import type { Clock, Logger, Random } from "#runtime";
 import type { Door } from "./client-state.ts";
-import { Connection, type ConnectionOptions } from "./connection.ts";
+import { Connection } from "./connection.ts";
 import { Cursors } from "./cursors.ts";
 import { type DatabaseRouter, Databases } from "./databases.ts";
+import type { SessionOptions } from "./session.ts";
 
 /** What is under way when the server closes has this long, ms. */
 const closeMs = 2_000;
@@ -29,9 +30,11 @@ export interface RedisServerOptions {
   /** Absent: what is said can be read and changed on the way. */
   readonly tls?: TlsIdentity;
   /** Asked again and again: these settings change while the server runs. */
-  readonly limits: ConnectionOptions["limits"];
+  readonly limits: SessionOptions["limits"];
+  /** Asked for each `WATCH`. */
+  readonly clusterVersion: () => number;
   /** What is held for clients of all kinds, together. */
-  readonly unread: ConnectionOptions["unread"];
+  readonly unread: SessionOptions["unread"];
 }
 
 /** A listener that speaks Redis' protocol: databases are keyspaces, and every command goes to the shards of its keys. */
@@ -45,15 +48,17 @@ export class RedisServer {
   readonly #logger: Logger;
 
   /** @throws Error when certificate and key are none, or no pair */
-  constructor({ router, random, clock, logger, version, tokens, tls, limits, unread }: RedisServerOptions) {
+  constructor(options: RedisServerOptions) {
+    const { router, random, clock, logger, version, clusterVersion, tokens, tls, limits, unread } = options;
     this.#clock = clock;
     this.#logger = logger;
     this.#door = { rules: tokens };
-    const shared: ConnectionOptions = {
+    const shared: SessionOptions = {
       router,
       random,
       clock,
       version,
+      clusterVersion,
       door: this.#door,
       limits,
       databases: new Databases(router),
@@ -67,12 +72,13 @@ export class RedisServer {
       this.#connections.add(connection);
       socket.once("close", () => this.#connections.delete(connection));
     };
-    const options = { allowHalfOpen: true };
+    const halfOpen = { allowHalfOpen: true };
     this.#server =
       tls === undefined
-        ? createServer(options, serve)
-        : createSecureServer({ ...options, ...secureOptions(tls) }, serve).on("tlsClientError", (_, socket) =>
-            socket.destroy(),
+        ? createServer(halfOpen, serve)
+        : createSecureServer({ ...halfOpen, ...secureOptions(tls) }, serve).on(
+            "tlsClientError",
+            (_, socket) => socket.destroy(),
           );
     this.#server.on("connection", (socket: Socket) => {
       this.#sockets.add(socket);
