@@ -40,7 +40,7 @@ export class StorageError extends Error {
 export function truncatedRecovery(why: string): StorageError {
   return new StorageError(
     "truncated_recovery",
-    `${why}: this node has forgotten votes or entries it acknowledged and must not rejoin with this data; ` +
+    `${why}: this node has lost votes or entries it acknowledged and must not rejoin with this data; ` +
       "replace the node: delete it from the cluster and start a new one on an empty directory",
   );
 }
@@ -52,7 +52,7 @@ const openingBytes = 64 * 2 ** 20;
 export function openFailed(what: string, cause: unknown, { freeBytes }: DiskSpace): StorageError {
   const hint =
     freeBytes < openingBytes
-      ? `; its disk is full (${Math.floor(freeBytes / 2 ** 20)} MiB free): make room there, then start again`
+      ? `; its disk is full (${Math.floor(freeBytes / 2 ** 20)} MiB free): free some space, then start again`
       : "";
   return new StorageError("open_failed", `${what}${hint}`, cause);
 }

@@ -46,5 +46,5 @@ export class WriteCallbacks {
 
 /** For writes after one that failed. */
 export function stopped(): StorageError {
-  return new StorageError("stopped", "an earlier write failed; nothing is written any more");
+  return new StorageError("stopped", "an earlier write failed; no further writes are accepted");
 }

@@ -36,7 +36,7 @@ export class CachedEngine extends EngineWrapper {
   }
 
   override write(batch: Batch, options: { readonly sync: boolean }, done: (error?: Error) => void): void {
-    invariant(batch instanceof OpBatch, "a batch is written to the kind of engine that made it");
+    invariant(batch instanceof OpBatch, "the batch was created by a different kind of engine");
     const { families, keys, values } = batch;
     for (let i = 0; i < keys.length; i++)
       if (families[i] === "data") this.#rows.change(keys[i] as Uint8Array, values[i]);

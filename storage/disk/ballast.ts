@@ -95,7 +95,7 @@ export class BallastedEngine extends EngineWrapper {
     const options = { logger: this.#logger, bytes: this.#ballastBytes };
     this.#growing = this.#growing
       .then(() => createBallast(this.#dir, options))
-      .catch((error: unknown) => this.#logger.warn({ error }, "the ballast file could not be made larger"));
+      .catch((error: unknown) => this.#logger.warn({ error }, "the ballast file could not be enlarged"));
   }
 }
 

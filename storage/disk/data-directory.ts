@@ -94,7 +94,7 @@ function rewriteIdentity(engine: Engine): Promise<void> {
 async function demandJournal(dir: string, files: JournalFiles): Promise<void> {
   const mark = join(dir, markName);
   if (existsSync(mark)) {
-    if (files.list().length === 0) throw truncatedRecovery(`the journal in ${dir} is gone`);
+    if (files.list().length === 0) throw truncatedRecovery(`the journal in ${dir} is missing`);
     return;
   }
   await new Promise<void>((resolve, reject) => {

@@ -93,7 +93,7 @@ it("on a disk without room it does not open, and says what to do; with room agai
   write(open(disk), 0, puts);
   disk.crash(seededRandom(1));
   disk.faults.occupiedBytes = disk.freeBytes;
-  expect(() => open(disk)).toThrow(/its disk is full \(0 MiB free\): make room there, then start again/);
+  expect(() => open(disk)).toThrow(/its disk is full \(0 MiB free\): free some space, then start again/);
   disk.crash(seededRandom(2));
   disk.faults.occupiedBytes = 0;
   expect(rows(open(disk), "data")).toBe(puts);

@@ -288,7 +288,7 @@ export class Journal {
       if (this.#state !== "open") return;
       this.#refused = file === undefined;
       if (file !== undefined) this.#next = { id, file };
-      else if (this.#needsNext) return this.#fail(error ?? new Error("no file for the journal"));
+      else if (this.#needsNext) return this.#fail(error ?? new Error("cannot create a journal file"));
       this.#leave();
     };
     this.#filesBegun += 1;

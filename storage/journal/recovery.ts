@@ -52,7 +52,7 @@ export function recoverJournal(files: JournalFiles, visit: Visit): Recovered {
       continue;
     }
     if (id.number !== oldest + live.length)
-      throw truncatedRecovery(`a file of the journal before ${name} is missing`);
+      throw truncatedRecovery(`a journal file before ${name} is missing`);
     const next = used[i + 1];
     const contents = next === undefined ? newestContents : readContents({ id, name, file }, next.first?.mark);
     const start = live.at(-1)?.end ?? 0;

@@ -29,7 +29,7 @@ export class RowReader {
     if (chunk !== undefined) return { page: chunk, at: position - chunk.start };
     if (!this.#holds(position)) this.#load(position, windowBytes);
     if (!this.#holds(position)) this.#load(position, rowEnd(this.#window, 0));
-    invariant(this.#holds(position), "a file of the journal has what was written to it");
+    invariant(this.#holds(position), "a journal file lacks a row that was written to it");
     return { page: this.#window, at: position - this.#start };
   }
 

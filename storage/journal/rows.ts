@@ -26,7 +26,7 @@ export function writeRow(
   value: Uint8Array | undefined,
 ): number {
   const keyBytes = key.length;
-  invariant(keyBytes <= keyBytesMax, "keys are shorter than half a gigabyte");
+  invariant(keyBytes <= keyBytesMax, "a key must be shorter than 512 MiB");
   const kind = value === undefined ? codes[family] + deletion : codes[family];
   view.setUint32(at, keyBytes + kind * 2 ** 29, true);
   const keyAt = at + rowHeaderBytes;

@@ -54,7 +54,7 @@ export class Tail {
   /** As `find`, of a position that is known to be held. */
   at(position: number): Chunk {
     const chunk = this.find(position);
-    invariant(chunk !== undefined, "rows that are not in the base stay in memory");
+    invariant(chunk !== undefined, "a row that is not yet in the base was released from memory");
     return chunk;
   }
 

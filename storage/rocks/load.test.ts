@@ -9,6 +9,6 @@ it("where the native library does not load, the error says for which systems the
   const opened = openRocks("/nowhere", { logger: silentLogger, clock: new VirtualClock() });
   await expect(opened).rejects.toMatchObject({
     code: "open_failed",
-    message: expect.stringMatching(/does not load here: .*linux-x64.*container/),
+    message: expect.stringMatching(/failed to load: .*linux-x64.*container/),
   });
 });

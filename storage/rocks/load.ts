@@ -10,8 +10,8 @@ export async function openRocks(dir: string, options: RocksOptions): Promise<Eng
   const rocks = await import("./rocks.ts").catch((error: unknown) => {
     throw new StorageError(
       "open_failed",
-      "RocksDB does not load here: it comes built for linux-x64 (glibc) and darwin-arm64. Run nodes there, or in " +
-        "a linux/amd64 container; the client, and clusters in tests, need none",
+      "RocksDB failed to load: it is prebuilt only for linux-x64 (glibc) and darwin-arm64. Run nodes there or in " +
+        "a linux/amd64 container; the client and test clusters do not need RocksDB",
       error,
     );
   });

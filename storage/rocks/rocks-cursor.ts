@@ -54,8 +54,8 @@ export class RocksCursor implements RangeCursor {
   }
 
   next(limit: number, maxBytes: number): RowsOf | undefined {
-    invariant(limit > 0, "a cursor is asked for at least one row");
-    if (this.#closed) throw new StorageError("closed", "the cursor, or its engine, is closed");
+    invariant(limit > 0, "the row limit of a cursor must be positive");
+    if (this.#closed) throw new StorageError("closed", "the cursor or its engine is closed");
     for (let range = this.#ranges[0]; range !== undefined; range = this.#ranges[0]) {
       const rows: Uint8Array[] = [];
       let bytes = 0;

@@ -77,7 +77,7 @@ export class RocksEngine implements Engine {
     this.#opened = opened;
     const of = (name: string): Column => {
       const column = opened.columns[name];
-      invariant(column !== undefined, "every family named at opening is opened");
+      invariant(column !== undefined, "a requested column family was not opened");
       return column;
     };
     this.#columns = { raft: of("raft"), data: of("data"), history: of("history"), meta: of("meta") };
@@ -286,7 +286,7 @@ export class RocksEngine implements Engine {
         for (let at = 0; at < rows.length; at += 2) {
           const key = rows[at] as Buffer;
           const family = families[key[0] ?? -1];
-          invariant(family !== undefined, "a sample names one of the families");
+          invariant(family !== undefined, "a size sample names an unknown column family");
           const change = this.#samples.change(
             family,
             key.subarray(1),

@@ -67,7 +67,7 @@ function makeDirectory(path: string): void {
   try {
     mkdirSync(path, { recursive: true });
   } catch (error) {
-    throw new StorageError("open_failed", `cannot make ${path}`, error);
+    throw new StorageError("open_failed", `cannot create ${path}`, error);
   }
 }
 
@@ -82,7 +82,7 @@ function openDatabase(db: Database, path: string): Promise<Readonly<Record<strin
     binding.db_open(db, options, (error, opened) => {
       if (error === null || error === undefined) resolve(opened);
       else if (isLocked(error)) {
-        reject(new StorageError("locked", `${path} is open already, here or in another process`, error));
+        reject(new StorageError("locked", `${path} is already open in this or another process`, error));
       } else reject(openFailed(`${path} cannot be opened: ${error.message}`, error, spaceOf(path)));
     });
   });

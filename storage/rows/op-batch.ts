@@ -34,14 +34,14 @@ export class OpBatch implements Batch {
 
   /** Marks the batch as written; a second write of it would repeat old values over newer ones. */
   use(): void {
-    invariant(!this.#used, "a batch is written once");
+    invariant(!this.#used, "a batch must be written only once");
     this.#used = true;
   }
 }
 
 /** The batch as the engines' own kind, to be written now. */
 export function useBatch(batch: Batch): OpBatch {
-  invariant(batch instanceof OpBatch, "a batch is written to the kind of engine that made it");
+  invariant(batch instanceof OpBatch, "the batch was created by a different kind of engine");
   batch.use();
   return batch;
 }

@@ -282,7 +282,7 @@ class MemoryCursor implements RangeCursor {
     limit: number,
     maxBytes: number,
   ): { readonly family: Family; readonly rows: readonly Uint8Array[] } | undefined {
-    invariant(limit > 0, "a cursor is asked for at least one row");
+    invariant(limit > 0, "the row limit of a cursor must be positive");
     this.#mustBeOpen();
     if (this.#closed) throw new StorageError("closed", "the cursor is closed");
     for (let view = this.#views[0]; view !== undefined; view = this.#views[0]) {

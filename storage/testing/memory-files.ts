@@ -28,7 +28,7 @@ export class MemoryFiles implements JournalFiles {
 
   open(name: string): JournalFile {
     const file = this.#disk.folder.files.get(name);
-    invariant(file !== undefined, "only files that were found are opened");
+    invariant(file !== undefined, "the file to open does not exist");
     return this.#handle(file);
   }
 
