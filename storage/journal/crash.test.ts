@@ -105,7 +105,9 @@ function changed(state: State, changes: readonly Change[]): State {
   return next;
 }
 
-const seeds = Array.from({ length: Number(process.env["CRASH_SEEDS"] ?? 100) }, (_, seed) => seed);
+const only = process.env["SEED"];
+const count = Number(process.env["SEEDS"] ?? 100);
+const seeds = only === undefined ? Array.from({ length: count }, (_, seed) => seed) : [Number(only)];
 
 describe("a journaled engine after crashes", () => {
   it.each(seeds)("has a prefix of all batches, no shorter than the last synced: seed %i", (seed) => {
