@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { realClock } from "./clock.ts";
 
-it("never goes back, and waits at least as long as asked", async () => {
+it("never goes back, and waits at least the requested delay", async () => {
   const clock = realClock();
   const startMs = clock.nowMs();
   await new Promise<void>((resolve) => clock.after(5, resolve));
@@ -9,13 +9,13 @@ it("never goes back, and waits at least as long as asked", async () => {
   expect(clock.nowMs() - startMs).toBeGreaterThanOrEqual(4);
 });
 
-it("tells the wall time in whole, safe microseconds, as the system does", () => {
+it("reports the system's wall time in whole microseconds, as a safe integer", () => {
   const micros = realClock().wallMicros();
   expect(Number.isSafeInteger(micros)).toBe(true);
   expect(Math.abs(micros / 1000 - Date.now())).toBeLessThan(1000);
 });
 
-it("runs no cancelled timer, and `soon` after the present code", async () => {
+it("skips a cancelled timer, and runs `soon` after the current code", async () => {
   const clock = realClock();
   const ran: string[] = [];
   const cancel = clock.after(0, () => ran.push("cancelled"));

@@ -1,29 +1,29 @@
 import { performance } from "node:perf_hooks";
 
-/** Takes a timer back; calling it after the timer ran, or twice, does nothing. */
+/** Cancels a timer. Calling it twice, or after the timer has run, does nothing. */
 export type Cancel = () => void;
 
-/** All the time there is. One instance per node; the simulator gives each node its own, skewable one. */
+/** The only source of time and timers. Each node has one; the simulator gives each node its own, which it can skew. */
 export interface Clock {
-  /** Monotonic milliseconds from an arbitrary zero; fractions allowed. Never goes back. */
+  /** Monotonic time in milliseconds from an arbitrary origin. It may be fractional and never decreases. */
   nowMs(): number;
-  /** Wall clock in whole microseconds since 1970; may jump either way. A safe integer. */
+  /** Wall-clock time in whole microseconds since 1970, as a safe integer. It may jump in either direction. */
   wallMicros(): number;
   /** Runs `run` once, no earlier than `delayMs` from now. */
   after(delayMs: number, run: () => void): Cancel;
   /**
-   * Runs `run` after the sockets were polled once more: what was written has reached the kernel, and
-   * what waited there has been read (R15, R16). `setImmediate` in the real form.
+   * Runs `run` after the next socket poll, when pending writes have reached the kernel and waiting input has been read
+   * (R15, R16). The real clock uses `setImmediate`.
    */
   soon(run: () => void): void;
   /**
-   * For how long in all the thread has had nothing to do, ms. Held against `nowMs` it tells how busy the thread
-   * is, waits for a processor included.
+   * Total idle time of the event loop. Compared with `nowMs`, it gives the utilization, including time spent waiting
+   * for a CPU.
    */
   idleMs(): number;
 }
 
-/** The real clock. Its timers do not keep a process alive by themselves. */
+/** The real clock. Its timers do not keep the process alive. */
 export function realClock(): Clock {
   const { timeOrigin } = performance;
   return {
@@ -45,8 +45,8 @@ export function realClock(): Clock {
 }
 
 /**
- * `performance.timeOrigin` is fixed at start, so steps of the system clock since then would be missed;
- * beyond 1 ms of difference `Date.now()` is believed.
+ * `performance.timeOrigin` is fixed at startup and misses later steps of the system clock. If the difference exceeds 1
+ * ms, `Date.now()` takes precedence.
  */
 function wallDriftMicros(steadyMs: number): number {
   const differenceMs = Date.now() - steadyMs;

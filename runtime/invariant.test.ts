@@ -1,11 +1,11 @@
 import { expect, it } from "vitest";
 import { InvariantError, invariant, unreachable } from "./invariant.ts";
 
-it("lets what holds pass, and throws what was to hold else", () => {
+it("passes a true condition, and throws the message for a false one", () => {
   invariant(true, "never seen");
   expect(() => invariant(false, "terms only grow")).toThrow(new InvariantError("terms only grow"));
 });
 
-it("names the case nobody handled", () => {
+it("names the unhandled case", () => {
   expect(() => unreachable({ kind: "new" } as never)).toThrow('unhandled case: {"kind":"new"}');
 });

@@ -1,17 +1,17 @@
-/** A broken invariant: a programmer's error, after which this node must not go on. */
+/** A violated invariant. It indicates a bug, and the node must stop. */
 export class InvariantError extends Error {
   override readonly name = "InvariantError";
 }
 
 /**
- * Demands what must hold, in production too: a wrong replica stops rather than goes on.
- * @throws InvariantError with `why` when `holds` is false
+ * An assertion that stays enabled in production: a faulty replica must stop rather than continue.
+ * @throws InvariantError with `message` if `holds` is false
  */
-export function invariant(holds: boolean, why: string): asserts holds {
-  if (!holds) throw new InvariantError(why);
+export function invariant(holds: boolean, message: string): asserts holds {
+  if (!holds) throw new InvariantError(message);
 }
 
-/** Makes a `switch` total: a new kind does not compile until it is handled. */
+/** Makes a `switch` exhaustive: a new case does not compile until it is handled. */
 export function unreachable(value: never): never {
   throw new InvariantError(`unhandled case: ${JSON.stringify(value)}`);
 }

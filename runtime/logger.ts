@@ -1,4 +1,7 @@
-/** Structured log, pino's shape: fields first, then a short constant sentence. Never a secret or a value. */
+/**
+ * A structured logger with pino's signature: fields first, then a short constant message. Never log a secret or a
+ * user's value.
+ */
 export interface Logger {
   debug(fields: object, message: string): void;
   info(fields: object, message: string): void;
@@ -9,7 +12,7 @@ export interface Logger {
 
 const nothing = (): void => {};
 
-/** Drops everything. */
+/** Discards all messages. */
 export const silentLogger: Logger = {
   debug: nothing,
   info: nothing,

@@ -1,7 +1,7 @@
 /**
- * The seams through which Kvorum touches time, chance and the log. Imports nothing of ours.
- * Everything outside this room's real forms, `node/` and the adapters takes these as arguments, so that
- * the code that runs in production runs under a virtual clock and a seed in the simulator (R37).
+ * The injected dependencies for time, randomness and logging, and a few helpers that every module needs. Code takes
+ * these dependencies as arguments, so that the simulator can run production code under a virtual clock and a seed
+ * (R37).
  * @module
  */
 export { type Cancel, type Clock, realClock } from "./clock.ts";

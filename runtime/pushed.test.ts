@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { pushed } from "./pushed.ts";
 
-it("leaves an empty array empty, and puts what follows where the rest is", () => {
+it("returns a new array for an empty one, and otherwise appends in place", () => {
   const waited: number[] = [];
   const first = pushed(waited, 1);
   expect(pushed(first, 2)).toBe(first);

@@ -1,7 +1,9 @@
 /**
- * `list` with `item` at its end: in a new array where it was empty. For arrays that wait long between two uses and are
- * given away with what they hold. The collector has moved one that waited among the old objects; and what an old array
- * refers to stays until a full collection, however soon nobody has the array any more.
+ * Appends `item` to `list` and returns the list, or returns a new array if `list` is empty.
+ *
+ * Use it for arrays that sit idle for long and are then handed off with their content. V8 promotes an idle array to the
+ * old generation, and anything that an old array refers to survives until a full collection, even after the array is
+ * unreachable.
  */
 export function pushed<T>(list: T[], item: T): T[] {
   if (list.length === 0) return [item];

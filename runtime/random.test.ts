@@ -6,7 +6,7 @@ const draws = (random: Random, count: number, bound = 1000): number[] =>
   Array.from({ length: count }, () => random.below(bound));
 
 describe("a seeded random source", () => {
-  it("gives these very draws, on every machine and version: seeds of old failures must stay repeatable (R37)", () => {
+  it("produces these exact values on every machine and version, so that recorded seeds stay reproducible (R37)", () => {
     expect(draws(seededRandom(1), 8)).toEqual([700, 180, 531, 725, 453, 294, 302, 44]);
     expect(draws(seededRandom("cluster/7"), 8)).toEqual([756, 601, 83, 925, 998, 645, 736, 373]);
     expect(draws(seededRandom(1), 3, 2 ** 48)).toEqual([185504709262148, 93319872520151, 134244764551219]);
@@ -24,11 +24,11 @@ describe("a seeded random source", () => {
     );
   });
 
-  it("takes a number as its digits", () => {
+  it("treats a numeric seed as its decimal string", () => {
     expect(draws(seededRandom(42), 5)).toEqual(draws(seededRandom("42"), 5));
   });
 
-  it("forks streams that no draw elsewhere moves, nor they the parent's", () => {
+  it("forks streams that are independent of the parent's draws, and vice versa", () => {
     fc.assert(
       fc.property(fc.nat(20), fc.nat(20), (before, within) => {
         const parent = seededRandom("s");
@@ -44,7 +44,7 @@ describe("a seeded random source", () => {
     );
   });
 
-  it("stays in bounds and spreads over them", () => {
+  it("stays in bounds and covers the range", () => {
     const random = seededRandom("spread");
     for (const bound of [1, 2, 3, 10, 2 ** 32, 2 ** 32 + 1, 2 ** 48]) {
       for (const draw of draws(random, 200, bound)) {
@@ -56,7 +56,7 @@ describe("a seeded random source", () => {
     for (const count of counts) expect(count).toBeGreaterThan(850);
   });
 
-  it("has chances from never to always", () => {
+  it("supports probabilities from 0 to 1", () => {
     const random = seededRandom("chance");
     const hits = (p: number) => Array.from({ length: 2000 }, () => random.chance(p)).filter(Boolean).length;
     expect([hits(0), hits(1)]).toEqual([0, 2000]);

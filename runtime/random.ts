@@ -1,15 +1,15 @@
 import { randomBytes } from "node:crypto";
 import { fnv1aText } from "./fnv.ts";
 
-/** All the chance there is. */
+/** The only source of randomness. */
 export interface Random {
-  /** An integer in [0, bound), bound at most 2^48. */
+  /** Returns an integer in [0, bound). `bound` is at most 2^48. */
   below(bound: number): number;
   /** True with probability `p`. */
   chance(p: number): boolean;
   /** `bytes` random bytes as lower-case hex. */
   hex(bytes: number): string;
-  /** An own stream for `label`, so that a new draw elsewhere moves nothing here. */
+  /** Returns an independent stream for `label`, so that an additional draw elsewhere does not change its values. */
   fork(label: string): Random;
 }
 
@@ -38,12 +38,12 @@ class CryptoRandom extends BaseRandom {
   }
 }
 
-/** Chance from the operating system. */
+/** Randomness from the operating system. */
 export function cryptoRandom(): Random {
   return new CryptoRandom();
 }
 
-/** sfc32 (Chris Doty-Humphrey's small fast counting generator): 128 bits of state, plain integer steps. */
+/** sfc32 (Chris Doty-Humphrey's small fast counting generator), with 128 bits of state and only integer arithmetic. */
 class SeededRandom extends BaseRandom {
   #a: number;
   #b: number;

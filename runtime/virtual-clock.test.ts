@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { expect, it } from "vitest";
 import { VirtualClock } from "./virtual-clock.ts";
 
-it("runs timers by their time, those of one moment in the order they were set", () => {
+it("runs timers in time order, and simultaneous ones in the order they were set", () => {
   fc.assert(
     fc.property(fc.array(fc.nat(20), { maxLength: 60 }), (delays) => {
       const clock = new VirtualClock();
@@ -35,7 +35,7 @@ it("runs no cancelled timer; cancelling twice or late does nothing", () => {
   );
 });
 
-it("stands still until told, and ends an advance at its very end", () => {
+it("does not move on its own, and advances by exactly the requested time", () => {
   const clock = new VirtualClock(5_000_000);
   let ran = 0;
   clock.after(10, () => ran++);
@@ -46,7 +46,7 @@ it("stands still until told, and ends an advance at its very end", () => {
   expect([ran, clock.nowMs()]).toEqual([1, 10]);
 });
 
-it("runs within one advance what its timers set, `soon` behind what is due already", () => {
+it("runs timers that are set during an advance, and `soon` after those already due", () => {
   const clock = new VirtualClock();
   const ran: string[] = [];
   clock.after(1, () => {
@@ -69,7 +69,7 @@ it("a timer can cancel another that is due at the same moment", () => {
   expect(ran).toEqual([]);
 });
 
-it("steps from one timer to the next, and says when there is none", () => {
+it("steps from timer to timer, and returns false when there is none", () => {
   const clock = new VirtualClock();
   const ran: number[] = [];
   for (const delay of [30, 10, -5]) clock.after(delay, () => ran.push(clock.nowMs()));

@@ -8,8 +8,8 @@ interface Timer {
 }
 
 /**
- * A clock that moves only when told. Timers due at the same moment run in the order they were set, so a
- * run is a function of its inputs alone. `soon` is a timer at the present moment.
+ * A clock that advances only on request. Timers that are due at the same time run in the order in which they were set,
+ * so a run depends only on its inputs. `soon` is a timer with no delay.
  */
 export class VirtualClock implements Clock {
   #nowMs = 0;
@@ -47,7 +47,7 @@ export class VirtualClock implements Clock {
     this.after(0, run);
   }
 
-  /** Virtual time costs no processor. */
+  /** Code takes no virtual time, so the thread is always idle. */
   idleMs(): number {
     return this.nowMs();
   }
@@ -57,7 +57,7 @@ export class VirtualClock implements Clock {
     return this.#heap.reduce((count, timer) => count + (timer.cancelled ? 0 : 1), 0);
   }
 
-  /** Runs the next due timer, moving the time to it; false when there is none at or before `untilMs`. */
+  /** Advances to the next timer and runs it. Returns false if no timer is due at or before `untilMs`. */
   step(untilMs: number = Number.POSITIVE_INFINITY): boolean {
     for (;;) {
       const next = this.#heap[0];
@@ -70,7 +70,7 @@ export class VirtualClock implements Clock {
     }
   }
 
-  /** Runs all that is due within `durationMs`, then stands at its end. */
+  /** Advances the time by `durationMs`, running all timers that become due. */
   advance(durationMs: number): void {
     const untilMs = this.#nowMs + durationMs;
     while (this.step(untilMs));

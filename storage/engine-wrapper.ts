@@ -1,7 +1,7 @@
 import type { DiskSpace } from "./disk/free-space.ts";
 import type { Batch, Engine, Family, Range, RangeCursor, Rows, ScanOptions } from "./engine.ts";
 
-/** Hands everything on; who extends it overrides what it adds to. */
+/** Base class of engine decorators. Delegates every call to `inner`. */
 export class EngineWrapper implements Engine {
   protected readonly inner: Engine;
 

@@ -4,26 +4,29 @@ import type { DiskSpace } from "./disk/free-space.ts";
 export const families = ["raft", "data", "history", "meta"] as const;
 export type Family = (typeof families)[number];
 
-/** A half-open key range [start, end) of one family; an absent `end` is open. */
+/** A half-open key range [start, end) of one family. Without `end` it is unbounded. */
 export interface Range {
   readonly family: Family;
   readonly start: Uint8Array;
   readonly end?: Uint8Array;
 }
 
-/** Changes that become visible and durable together, in the order they were added. Used once. */
+/**
+ * Changes that become visible and durable atomically, in the order in which they were added. A batch is written only
+ * once.
+ */
 export interface Batch {
   put(family: Family, key: Uint8Array, value: Uint8Array): void;
   delete(family: Family, key: Uint8Array): void;
   /** Number of changes so far. */
   readonly size: number;
-  /** Bytes of keys and values so far. */
+  /** Total size of the keys and values so far. */
   readonly bytes: number;
 }
 
 /**
- * Rows in key order, flat: key, value, key, value… `finished` is false as soon as `limit` or `maxBytes` is
- * reached, even where by chance nothing follows.
+ * Rows in key order, flattened: key, value, key, value… `finished` is false whenever `limit` or `maxBytes` is reached,
+ * even if no row follows.
  */
 export interface Rows {
   readonly rows: readonly Uint8Array[];
@@ -31,20 +34,20 @@ export interface Rows {
 }
 
 export interface ScanOptions {
-  /** Rows at most. */
+  /** Maximum number of rows. */
   readonly limit: number;
   /** Stops after the row that reaches this many bytes of keys and values. */
   readonly maxBytes?: number;
   readonly reverse?: boolean;
 }
 
-/** A consistent view of several ranges as of its opening (R4); `next` walks them in the order given. */
+/** A consistent snapshot of several ranges, taken when the cursor is opened (R4). `next` reads them in the order given. */
 export interface RangeCursor {
   /**
-   * Up to `limit` rows, ending with the row that reaches `maxBytes`, with the family they are of; never
-   * empty, never of two ranges; undefined when all ranges are done.
-   * @throws StorageError `closed` after `close` of the cursor or the engine, so that an interrupted walk is
-   *   not taken for a finished one
+   * Returns up to `limit` rows, ending with the row that reaches `maxBytes`. A page is never empty and never spans two
+   * ranges. Returns undefined after the last range.
+   * @throws StorageError `closed` after the cursor or the engine was closed, so that an interrupted read cannot be
+   *   mistaken for a complete one
    */
   next(
     limit: number,
@@ -54,8 +57,8 @@ export interface RangeCursor {
 }
 
 /**
- * One node's ordered, durable store. Reads are synchronous and see every write already handed in. Byte
- * arrays handed in or out are never changed afterwards by either side.
+ * The ordered, durable store of one node. Reads are synchronous and see every earlier `write`. Neither side may modify
+ * a byte array after passing it to the other.
  */
 export interface Engine {
   get(family: Family, key: Uint8Array): Uint8Array | undefined;
@@ -64,18 +67,21 @@ export interface Engine {
   cursor(ranges: readonly Range[]): RangeCursor;
   batch(): Batch;
   /**
-   * Writes `batch` whole. Visible to reads on return. `done` runs when it is durable (`sync: true`: this
-   * batch and all before it survive power loss) or accepted (`sync: false`), either before `write` returns
-   * or later, in order. After an error nothing more can be written: the node must stop (R8). The error is
-   * a StorageError, `write_failed` for the write that met it, `stopped` for all others.
+   * Writes `batch` atomically. Reads see it as soon as `write` returns.
+   *
+   * With `sync: true`, `done` runs when this batch and all earlier ones will survive a power loss; with `sync: false`,
+   * when the batch is accepted. Callbacks run in write order, possibly before `write` returns.
+   *
+   * After an error no further write succeeds, and the node must stop (R8). The error is a `StorageError`:
+   * `write_failed` for the first affected write and `stopped` for all others.
    */
   write(batch: Batch, options: { readonly sync: boolean }, done: (error?: Error) => void): void;
-  /** Rows and bytes of keys and values of a range, roughly; cheap. */
+  /** A cheap estimate of the number of rows in a range and the size of their keys and values. */
   approximateSize(range: Range): { readonly bytes: number; readonly keys: number };
-  /** Syncs completed since the opening. */
+  /** Syncs completed since the engine was opened. */
   readonly syncs: number;
-  /** Bytes free on the disk, and in all. */
+  /** Free and total bytes of the disk. */
   diskSpace(): DiskSpace;
-  /** Makes everything written durable and gives the disk back; calls after it throw `closed`. */
+  /** Makes all writes durable and releases the store. Later calls throw `closed`. */
   close(): Promise<void>;
 }

@@ -2,12 +2,12 @@ import type { DiskSpace } from "./disk/free-space.ts";
 
 /**
  * - `locked`: another engine has the directory (or simulated disk) open.
- * - `truncated_recovery`: what was synced is missing after recovery (R7); the node must be replaced.
+ * - `truncated_recovery`: synced data is missing after recovery (R7); the node must be replaced.
  * - `unknown_format`: a newer build wrote the directory, which is left unchanged (R11).
  * - `open_failed`: the directory cannot be opened, for instance because its files are damaged.
- * - `write_failed`: this write or its sync failed; the engine takes no more writes (R8).
- * - `stopped`: an earlier write failed, so this one was refused unattempted (R8).
- * - `read_failed`: the disk gave an error or damaged bytes.
+ * - `write_failed`: this write or its sync failed; the engine accepts no more writes (R8).
+ * - `stopped`: an earlier write failed, so this one was rejected (R8).
+ * - `read_failed`: the disk returned an error or corrupt data.
  * - `closed`: used after `close`, or after a simulated crash.
  */
 export type StorageErrorCode =
@@ -20,7 +20,7 @@ export type StorageErrorCode =
   | "read_failed"
   | "closed";
 
-/** An operating error of an engine. Test `code`, never the message. */
+/** An operational error of an engine. Match on `code`, never on the message. */
 export class StorageError extends Error {
   override readonly name = "StorageError";
   readonly code: StorageErrorCode;
@@ -30,25 +30,25 @@ export class StorageError extends Error {
     this.code = code;
   }
 
-  /** Whether `error` is a StorageError, of `code` where one is given. */
+  /** Whether `error` is a `StorageError`, with `code` if one is given. */
   static is(error: unknown, code?: StorageErrorCode): error is StorageError {
     return error instanceof StorageError && (code === undefined || error.code === code);
   }
 }
 
-/** What to do is the same wherever the loss shows. */
-export function truncatedRecovery(why: string): StorageError {
+/** Builds a `truncated_recovery` error. The remedy is the same wherever the loss is detected. */
+export function truncatedRecovery(reason: string): StorageError {
   return new StorageError(
     "truncated_recovery",
-    `${why}: this node has lost votes or entries it acknowledged and must not rejoin with this data; ` +
+    `${reason}: this node has lost votes or entries it acknowledged and must not rejoin with this data; ` +
       "replace the node: delete it from the cluster and start a new one on an empty directory",
   );
 }
 
-/** An opening needs less: logs, the rows of the journal, a table or two. */
+/** An upper bound on the space needed to open a store: logs, replayed journal rows and a table or two. */
 const openingBytes = 64 * 2 ** 20;
 
-/** `open_failed`. Where the disk is full, that is what is to be mended, whatever `what` says. */
+/** Builds an `open_failed` error. If the disk is full, that is the likely cause, so the message says so. */
 export function openFailed(what: string, cause: unknown, { freeBytes }: DiskSpace): StorageError {
   const hint =
     freeBytes < openingBytes

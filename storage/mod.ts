@@ -1,6 +1,6 @@
 /**
- * Where a node keeps its rows: the `Engine` port, kept by a journal over RocksDB in production, and in simulation over
- * an in-memory engine that forgets what was not synced.
+ * A node's local store: the `Engine` interface and its production implementation, a journal in front of RocksDB. The
+ * simulated disk is in `#storage/testing`.
  * @module
  */
 
@@ -36,7 +36,7 @@ export {
   headBytes,
   type Page,
   pageOf,
-  type RecordHead,
+  type RecordHeader,
   readFileName,
   readHead,
   writeHead,

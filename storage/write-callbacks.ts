@@ -6,26 +6,26 @@ interface Waiting {
   readonly done: (error?: Error) => void;
 }
 
-/** The `done` of writes whose syncs are under way: runs them in the order of the writes, each once. */
+/** Queues the callbacks of writes that wait for a sync, and runs each once, in write order. */
 export class WriteCallbacks {
-  /** Oldest first. The first always waits for a sync. */
+  /** Oldest first. The first one always needs a sync. */
   readonly #waiting: Waiting[] = [];
 
   /** Whether a write waits for a sync. */
-  get waits(): boolean {
+  get hasWaiting(): boolean {
     return this.#waiting.length > 0;
   }
 
   /**
-   * Takes in the next write. One that needs no sync is called back at once where none before it waits.
-   * @param at - its place in the order, never lower than the one before
+   * Adds the next write. One that needs no sync completes at once, unless an earlier write is still waiting.
+   * @param at - the write's position; it must not decrease
    */
   add(at: number, sync: boolean, done: (error?: Error) => void): void {
     if (sync || this.#waiting.length > 0) this.#waiting.push({ at, sync, done });
     else done();
   }
 
-  /** All writes up to place `at` are durable. */
+  /** Completes the writes up to position `at`, which are now durable. */
   durable(at: number): void {
     for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
       if (next.sync && next.at > at) return;
@@ -34,17 +34,17 @@ export class WriteCallbacks {
     }
   }
 
-  /** Nothing more will be durable (R8): the oldest write that waits hears `error`, the others `stopped`. */
+  /** Fails all waiting writes (R8): the oldest with `error`, the others with `stopped`. */
   fail(error: StorageError): void {
-    let told = error;
+    let reported = error;
     for (const { done } of this.#waiting.splice(0)) {
-      done(told);
-      told = stopped();
+      done(reported);
+      reported = stopped();
     }
   }
 }
 
-/** For writes after one that failed. */
+/** The error of every write after a failed one. */
 export function stopped(): StorageError {
   return new StorageError("stopped", "an earlier write failed; no further writes are accepted");
 }

@@ -4,7 +4,7 @@ import { MemoryDisk } from "../testing/memory-disk.ts";
 import { openMemory } from "../testing/memory-engine.ts";
 import { CachedEngine } from "./cached-engine.ts";
 
-it("reads what was written last, whether it was read before or not (R18)", () => {
+it("returns the last written value, whether or not the row was cached (R18)", () => {
   const base = openMemory(new MemoryDisk());
   const engine = new CachedEngine(base, { bytes: 8192, rows: 64 });
   const random = seededRandom("cached engine");

@@ -5,31 +5,31 @@ import { OpBatch } from "../rows/op-batch.ts";
 import { RowCache } from "./row-cache.ts";
 
 export interface CacheSize {
-  /** Of keys and values. */
+  /** Capacity for keys and values. */
   readonly bytes: number;
-  /** Rows at most; a power of two. */
+  /** Maximum number of rows; a power of two. */
   readonly rows: number;
 }
 
-/** Memory is taken as rows come. */
-const nodeCache: CacheSize = { bytes: 32 * 1024 * 1024, rows: 2 ** 18 };
+/** The default size. The memory is committed only as the cache fills. */
+const defaultSize: CacheSize = { bytes: 32 * 1024 * 1024, rows: 2 ** 18 };
 
 /**
- * Keeps users' rows that were lately read, so that reading them again costs a tenth of a call into RocksDB. All writes
- * come through here, and change what is kept.
+ * Caches recently read user rows, because a hit is much cheaper than a call into RocksDB. All writes pass through this
+ * engine and update the cache.
  */
 export class CachedEngine extends EngineWrapper {
   readonly #rows: RowCache;
 
-  constructor(engine: Engine, { bytes, rows }: CacheSize = nodeCache) {
+  constructor(engine: Engine, { bytes, rows }: CacheSize = defaultSize) {
     super(engine);
     this.#rows = new RowCache(bytes, rows);
   }
 
   override get(family: Family, key: Uint8Array): Uint8Array | undefined {
     if (family !== "data") return this.inner.get(family, key);
-    const known = this.#rows.get(key);
-    if (known !== undefined) return known;
+    const cached = this.#rows.get(key);
+    if (cached !== undefined) return cached;
     const row = this.inner.get(family, key);
     if (row !== undefined) this.#rows.put(key, row);
     return row;
@@ -39,7 +39,7 @@ export class CachedEngine extends EngineWrapper {
     invariant(batch instanceof OpBatch, "the batch was created by a different kind of engine");
     const { families, keys, values } = batch;
     for (let i = 0; i < keys.length; i++)
-      if (families[i] === "data") this.#rows.change(keys[i] as Uint8Array, values[i]);
+      if (families[i] === "data") this.#rows.update(keys[i] as Uint8Array, values[i]);
     this.inner.write(batch, options, done);
   }
 }

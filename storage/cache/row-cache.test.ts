@@ -4,7 +4,7 @@ import { RowCache } from "./row-cache.ts";
 
 const keyOf = (number: number): Buffer => Buffer.from(`key-${number}`);
 
-it("tells of each key the row put last or nothing, however often its bytes are used again", () => {
+it("returns the latest row of a key or nothing, however often the buffer wraps", () => {
   const cache = new RowCache(4096, 64);
   const random = seededRandom("row cache");
   const rows = new Map<number, Buffer>();
@@ -20,7 +20,7 @@ it("tells of each key the row put last or nothing, however often its bytes are u
       const row = random.below(2) === 0 ? undefined : Buffer.from(random.hex(random.below(40)), "hex");
       if (row === undefined) rows.delete(number);
       else rows.set(number, row);
-      cache.change(key, row);
+      cache.update(key, row);
     } else {
       const row = cache.get(key);
       if (row === undefined) continue;
@@ -31,7 +31,7 @@ it("tells of each key the row put last or nothing, however often its bytes are u
   expect(found).toBeGreaterThan(5_000);
 });
 
-it("hands out copies, which stay as they are", () => {
+it("returns copies that later writes do not affect", () => {
   const cache = new RowCache(1024, 8);
   cache.put(keyOf(1), Buffer.from("first"));
   const first = cache.get(keyOf(1));
@@ -40,19 +40,19 @@ it("hands out copies, which stay as they are", () => {
   expect(cache.get(keyOf(1))).toBeUndefined();
 });
 
-it("keeps nothing that would push out much else", () => {
+it("does not cache a row that would evict many others", () => {
   const cache = new RowCache(1024, 8);
   cache.put(keyOf(1), Buffer.alloc(100));
   expect(cache.get(keyOf(1))).toBeUndefined();
 });
 
-it("keeps a row that is written again, if it has room where it stands", () => {
+it("updates an overwritten row in place if the new value fits", () => {
   const cache = new RowCache(1024, 8);
-  cache.change(keyOf(1), Buffer.from("not read before"));
+  cache.update(keyOf(1), Buffer.from("not read before"));
   expect(cache.get(keyOf(1))).toBeUndefined();
   cache.put(keyOf(1), Buffer.from("first"));
-  cache.change(keyOf(1), Buffer.from("next"));
+  cache.update(keyOf(1), Buffer.from("next"));
   expect(cache.get(keyOf(1))?.toString()).toBe("next");
-  cache.change(keyOf(1), Buffer.from("longer"));
+  cache.update(keyOf(1), Buffer.from("longer"));
   expect(cache.get(keyOf(1))).toBeUndefined();
 });

@@ -1,32 +1,33 @@
 import { hashOfKey } from "../rows/key-hash.ts";
 
-/** Rows longer than this share of the whole cache are not kept. */
+/** A row larger than this fraction of the cache is not cached. */
 const rowShareMax = 1 / 64;
-/** For each slot: where its row stands, bytes of its key and of its value. */
+/** Numbers per slot: the row's position, its key length and its value length. */
 const slotNumbers = 3;
 
 /**
- * Rows lately read, in bytes of a fixed size: the oldest go where new ones need their place. It has no objects, so that
- * collecting garbage costs the same however many rows there are.
- *
- * A key can be in one of two slots. Who comes last has the place of whoever was there longest.
+ * Fixed-size cache of recently read rows: a ring buffer with FIFO eviction, indexed by a two-way set-associative table.
+ * It keeps no object per row, so GC cost does not depend on the number of rows.
  */
 export class RowCache {
   readonly #bytes: Buffer;
   readonly #slots: Float64Array;
-  readonly #pairs: number;
-  /** Where the next row goes, counted on and on; slots that say 0 are behind all that is kept from the beginning. */
+  readonly #sets: number;
+  /**
+   * Position of the next row; it never wraps. It starts beyond the buffer's size, so position 0 always counts as
+   * evicted.
+   */
   #end: number;
 
-  /** @param rows - at most; a power of two */
+  /** @param rows - the maximum number of rows; a power of two */
   constructor(bytes: number, rows: number) {
     this.#bytes = Buffer.allocUnsafeSlow(bytes);
     this.#slots = new Float64Array(rows * slotNumbers);
-    this.#pairs = rows / 2;
+    this.#sets = rows / 2;
     this.#end = 2 * bytes;
   }
 
-  /** @returns a copy */
+  /** Returns a copy of the cached value. */
   get(key: Uint8Array): Uint8Array | undefined {
     const slot = this.#find(key);
     if (slot < 0) return undefined;
@@ -41,7 +42,7 @@ export class RowCache {
   put(key: Uint8Array, value: Uint8Array): void {
     const bytes = this.#bytes;
     const length = key.length + value.length;
-    if (length > bytes.length * rowShareMax) return this.change(key, undefined);
+    if (length > bytes.length * rowShareMax) return this.update(key, undefined);
     let at = this.#end % bytes.length;
     if (at + length > bytes.length) {
       this.#end += bytes.length - at;
@@ -56,8 +57,8 @@ export class RowCache {
     this.#end += length;
   }
 
-  /** From now on the row has another value, or none: it is only kept if it was here, and has room where it stands. */
-  change(key: Uint8Array, value: Uint8Array | undefined): void {
+  /** Applies a write to a cached row: updates it in place if the new value fits, and evicts it otherwise. */
+  update(key: Uint8Array, value: Uint8Array | undefined): void {
     const slot = this.#find(key);
     if (slot < 0) return;
     if (value === undefined || value.length > (this.#slots[slot + 2] as number)) {
@@ -68,18 +69,18 @@ export class RowCache {
     this.#slots[slot + 2] = value.length;
   }
 
-  /** Its own, else the one that was filled first. */
+  /** Returns the key's current slot, or else the older of its two candidate slots. */
   #slotFor(key: Uint8Array): number {
     const own = this.#find(key);
     if (own >= 0) return own;
-    const first = this.#firstOf(key);
+    const first = this.#firstSlotOf(key);
     const second = first + slotNumbers;
     return (this.#slots[first] as number) <= (this.#slots[second] as number) ? first : second;
   }
 
-  /** @returns -1: it is not here */
+  /** Returns the key's slot, or -1 on a miss. */
   #find(key: Uint8Array): number {
-    const first = this.#firstOf(key);
+    const first = this.#firstSlotOf(key);
     if (this.#holds(first, key)) return first;
     return this.#holds(first + slotNumbers, key) ? first + slotNumbers : -1;
   }
@@ -93,7 +94,7 @@ export class RowCache {
     return true;
   }
 
-  #firstOf(key: Uint8Array): number {
-    return (hashOfKey(key, 0, key.length) & (this.#pairs - 1)) * 2 * slotNumbers;
+  #firstSlotOf(key: Uint8Array): number {
+    return (hashOfKey(key, 0, key.length) & (this.#sets - 1)) * 2 * slotNumbers;
   }
 }

@@ -8,11 +8,11 @@ import { EngineWrapper } from "../engine-wrapper.ts";
 import { memtableBudgetBytes } from "./free-space.ts";
 
 const fileName = "ballast";
-const defaultBytes = memtableBudgetBytes.tight;
+const defaultBytes = memtableBudgetBytes.small;
 const chunkBytes = 8 * 2 ** 20;
-/** What `stat` counts a file's blocks in. */
+/** The unit of the block count that `stat` reports. */
 const statBlockBytes = 512;
-/** The ballast must stay small beside what is free, or it would bring about what it is for. */
+/** Free space must be this many times the ballast, or the ballast itself could fill the disk. */
 const freeTimesMin = 16;
 
 export interface BallastOptions {
@@ -21,13 +21,16 @@ export interface BallastOptions {
   readonly bytes?: number;
 }
 
-/** - `present`: was there already. - `skipped`: the disk has too little free for it. */
+/**
+ * - `present`: the file already existed.
+ * - `skipped`: the disk has too little free space.
+ */
 export type BallastOutcome = "created" | "present" | "skipped";
 
 /**
- * Gives the ballast's room back where less than that is free: a node that a full disk has ended can start, give its
- * leaderships away and take deletes (R36). To be called before the engine is opened.
- * @returns whether it did
+ * Deletes the ballast file if less than its size is free, so that a node that a full disk has stopped can start,
+ * transfer its leaderships and accept deletes (R36). Call it before opening the engine.
+ * @returns true if the file was deleted
  */
 export async function spendBallast(dir: string, options: BallastOptions): Promise<boolean> {
   const { logger, bytes: bytesMin = defaultBytes } = options;
@@ -45,9 +48,9 @@ export async function spendBallast(dir: string, options: BallastOptions): Promis
 }
 
 /**
- * Keeps a file of real blocks in the data directory (R36), to be given up when the disk is full beyond what the
- * engine needs to delete anything.
- * @throws the file system's error where the disk cannot be written
+ * Creates or enlarges the ballast, a file of allocated blocks in the data directory (R36). Deleting it frees the space
+ * that the engine needs to delete data on a full disk.
+ * @throws the file system's error if the disk cannot be written
  */
 export async function createBallast(dir: string, options: BallastOptions): Promise<BallastOutcome> {
   const { logger, bytes = defaultBytes } = options;
@@ -64,8 +67,8 @@ export async function createBallast(dir: string, options: BallastOptions): Promi
 }
 
 /**
- * Has the ballast grow before an opening could need more room than it frees: that writes what RocksDB had in memory.
- * Step by step, as nodes of tests and trials never write so much.
+ * Grows the ballast with the bytes written. Opening RocksDB flushes the memtables of the previous run, and the ballast
+ * must free enough space for that. It grows in steps because test and trial nodes never write that much.
  */
 export class BallastedEngine extends EngineWrapper {
   readonly #dir: string;
@@ -82,7 +85,7 @@ export class BallastedEngine extends EngineWrapper {
 
   override write(batch: Batch, options: { readonly sync: boolean }, done: (error?: Error) => void): void {
     this.#writtenBytes += batch.bytes;
-    while (this.#ballastBytes < Math.min(2 * this.#writtenBytes, memtableBudgetBytes.roomy)) this.#double();
+    while (this.#ballastBytes < Math.min(2 * this.#writtenBytes, memtableBudgetBytes.large)) this.#double();
     this.inner.write(batch, options, done);
   }
 
@@ -100,9 +103,9 @@ export class BallastedEngine extends EngineWrapper {
 }
 
 /**
- * Has the file system set blocks aside without writing them: the ballast grows while a node is busiest, and the
- * journal's syncs would wait behind its own. Node has no call for it; util-linux and BusyBox have the command.
- * @returns false where there is no such command, or the file system gave no blocks
+ * Allocates blocks without writing them. The ballast grows while a node is busiest, and journal syncs would queue
+ * behind its writes. Node has no API for this, so it runs `fallocate` from util-linux or BusyBox.
+ * @returns false if the command is missing or the file system allocated no blocks
  */
 async function reserveBlocks(path: string, bytes: number): Promise<boolean> {
   try {
@@ -113,16 +116,16 @@ async function reserveBlocks(path: string, bytes: number): Promise<boolean> {
   }
 }
 
-/** Writes every block, as a hole in a sparse file would free nothing; synced, or the blocks may not exist yet. */
+/** Writes and syncs every block: a hole in a sparse file frees nothing, and unsynced blocks may not be allocated yet. */
 async function writeBlocks(path: string, from: number, to: number): Promise<void> {
   const file = await open(path, "a");
   try {
-    // Whatever a reservation that failed has left.
+    // Remove whatever a failed allocation left.
     await file.truncate(from);
     const chunk = Buffer.alloc(Math.min(chunkBytes, to - from), 0xa5);
     for (let at = from; at < to; at += chunk.length) {
       await file.write(chunk, 0, Math.min(chunk.length, to - at));
-      // Piece by piece: the journal's syncs wait behind these.
+      // Sync each chunk, because journal syncs queue behind these writes.
       await file.sync();
     }
   } finally {

@@ -19,7 +19,7 @@ afterEach(() => rmSync(dir, { recursive: true }));
 
 const options = { logger: silentLogger, clock: new VirtualClock() };
 
-/** Entries 1 to `last` of a group's log, and a row of data. */
+/** Writes entries 1 to `last` of a group's log, and one data row. */
 async function write(engine: Engine, last: number): Promise<void> {
   const batch = engine.batch();
   for (let index = 1; index <= last; index++)
@@ -39,7 +39,7 @@ function entries(engine: Engine): string[] {
   return rows.filter((_, at) => at % 2 === 1).map(String);
 }
 
-it("takes over a directory that had no journal: deletions reach the rows that RocksDB has", async () => {
+it("upgrades a directory without a journal: deletes reach the rows in RocksDB", async () => {
   const old = await openRocks(dir, options);
   await write(old, 5);
   await old.close();
@@ -60,18 +60,18 @@ it("takes over a directory that had no journal: deletions reach the rows that Ro
   await engine.close();
 });
 
-it("does not start without the journal it had (R7)", async () => {
+it("does not start if its journal was deleted (R7)", async () => {
   const engine = await openDataDirectory(dir, options);
   await write(engine, 5);
   await engine.close();
   for (const name of readdirSync(join(dir, "journal"))) rmSync(join(dir, "journal", name));
   const error = await openDataDirectory(dir, options).catch((e: unknown) => e);
   expect(StorageError.is(error, "truncated_recovery")).toBe(true);
-  // And lets go of the directory.
+  // The failed open has released the directory's lock.
   await (await openRocks(dir, options)).close();
 });
 
-it("leaves no file half made behind", async () => {
+it("removes partially created files", async () => {
   await (await openDataDirectory(dir, options)).close();
   const half = join(dir, "journal", "00000009-00000000.journal.new");
   writeFileSync(half, "");

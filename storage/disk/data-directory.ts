@@ -14,18 +14,18 @@ import type { RocksOptions } from "../rocks/rocks.ts";
 import { rewriteOf } from "../rows/op-batch.ts";
 import { GuardedEngine, identityKey } from "./format-guard.ts";
 
-/** Says that the folder of the journal was never empty since. */
-const markName = "journaled";
+/** A marker file. Once it exists, the journal folder must never be empty. */
+const markerName = "journaled";
 
 const formatName = "format";
 /** The newest layout of a data directory that this build reads: 1 is RocksDB alone, 2 has the journal (ADR 18). */
 const supportedFormat = 2;
 
 /**
- * Opens a node's data directory, making it where it is missing: RocksDB, and a journal before it. After it resolves,
- * builds without a journal reject the directory.
- * @throws StorageError `locked` where another engine has it open, `truncated_recovery` where the node must be replaced,
- *   `unknown_format` as `checkFormat`, `open_failed` for all else
+ * Opens a node's data directory, creating it if necessary, and returns the journaled engine over RocksDB. After it
+ * resolves, builds without a journal reject the directory.
+ * @throws StorageError `locked` if another engine has it open, `truncated_recovery` if the node must be replaced,
+ *   `unknown_format` as `checkFormat` does, and `open_failed` otherwise
  */
 export async function openDataDirectory(dir: string, options: RocksOptions): Promise<Engine> {
   await checkFormat(dir);
@@ -34,7 +34,7 @@ export async function openDataDirectory(dir: string, options: RocksOptions): Pro
     await rewriteIdentity(engine);
     await recordFormat(dir);
     const files = await openJournalFiles(join(dir, "journal"));
-    await demandJournal(dir, files);
+    await ensureJournal(dir, files);
     engine = new JournaledEngine(new CachedEngine(engine), {
       files,
       clock: options.clock,
@@ -90,10 +90,10 @@ function rewriteIdentity(engine: Engine): Promise<void> {
   });
 }
 
-/** A journal that somebody deleted must not pass for one that was never there (R7). */
-async function demandJournal(dir: string, files: JournalFiles): Promise<void> {
-  const mark = join(dir, markName);
-  if (existsSync(mark)) {
+/** Distinguishes a deleted journal, which is data loss, from one that never existed and must be created (R7). */
+async function ensureJournal(dir: string, files: JournalFiles): Promise<void> {
+  const marker = join(dir, markerName);
+  if (existsSync(marker)) {
     if (files.list().length === 0) throw truncatedRecovery(`the journal in ${dir} is missing`);
     return;
   }
@@ -101,6 +101,6 @@ async function demandJournal(dir: string, files: JournalFiles): Promise<void> {
     const first = fileName({ number: 0, salt: 0 });
     files.create(first, 0, (_, error) => (error === undefined ? resolve() : reject(error)));
   });
-  await (await open(mark, "w")).close();
+  await (await open(marker, "w")).close();
   await syncPath(dir);
 }

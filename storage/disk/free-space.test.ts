@@ -9,11 +9,11 @@ it.each([
   { name: "above 2 GiB of much", totalBytes: 1024 * gib, freeBytes: 2.2e9, want: "enough" },
   { name: "below 2 GiB of much", totalBytes: 1024 * gib, freeBytes: 2e9, want: "low" },
   { name: "below a quarter of that", totalBytes: 1024 * gib, freeBytes: 0.5e9, want: "none" },
-])("room is $want $name (R36)", ({ want, ...space }) => {
+])("the free-space level is $want $name (R36)", ({ want, ...space }) => {
   expect(roomOf(space)).toBe(want);
 });
 
-it("a little more free than when it became low is not enough again", () => {
+it("stays low with slightly more free space than the threshold", () => {
   const at = (freeBytes: number) => ({ totalBytes: 1024 * gib, freeBytes });
   expect(roomOf(at(2.1 * gib), "low")).toBe("low");
   expect(roomOf(at(2.3 * gib), "low")).toBe("enough");

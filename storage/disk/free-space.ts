@@ -1,14 +1,14 @@
-/** R36: 5 % or 2 GiB, whichever is less. */
+/** The low-space threshold is 5 % of the disk or 2 GiB, whichever is less (R36). */
 const lowShare = 0.05;
 const lowBytesMax = 2 * 2 ** 30;
-/** What is left below is for what must be written all the same: votes, rows on their way to tables, deletes. */
+/** The last part of that space is reserved for writes that cannot be rejected: votes, memtable flushes and deletes. */
 const noneShareOfLow = 0.25;
-/** A state is left only with this much more free than it began with, or leaders would go to and fro. */
-const ease = 1.1;
+/** Hysteresis: leaving a level takes this factor more free space than entering it. Otherwise leadership would flap. */
+const hysteresis = 1.1;
 
 /**
- * - `low`: nothing that makes data grow is taken, and others lead where they can (R36, R39).
- * - `none`: its logs are let go on only where a group has no quorum without them.
+ * - `low`: writes that add data are rejected, and leadership moves to other nodes where possible (R36, R39).
+ * - `none`: the node receives log entries only for groups that have no quorum without it.
  */
 export type Room = "enough" | "low" | "none";
 
@@ -17,28 +17,32 @@ export interface DiskSpace {
   readonly totalBytes: number;
 }
 
-/** Free bytes below which a disk's room is low (R36). */
+/** The free bytes below which a disk is low on space (R36). */
 export function lowRoomBytes(totalBytes: number): number {
   return Math.min(totalBytes * lowShare, lowBytesMax);
 }
 
-/** @param before - what it was when last looked at */
+/** @param before - the level at the previous check */
 export function roomOf({ freeBytes, totalBytes }: DiskSpace, before: Room = "enough"): Room {
   const low = lowRoomBytes(totalBytes);
-  if (freeBytes < low * noneShareOfLow * (before === "none" ? ease : 1)) return "none";
-  return freeBytes < low * (before === "enough" ? 1 : ease) ? "low" : "enough";
+  if (freeBytes < low * noneShareOfLow * (before === "none" ? hysteresis : 1)) return "none";
+  return freeBytes < low * (before === "enough" ? 1 : hysteresis) ? "low" : "enough";
 }
 
 /**
- * What RocksDB may hold of users' rows in memory, bytes. It is the size of its first level too: the larger that is, the
- * less often a value is merged and compressed again. But its WAL grows with it, and an opening writes up to so much.
+ * RocksDB's memtable budget for user rows. It also sets the size of the first level, so a larger budget means that
+ * values are compacted and compressed less often. The cost is a larger WAL, and a flush of up to this size when the
+ * database opens.
  */
-export const memtableBudgetBytes: { readonly tight: number; readonly roomy: number } = {
-  tight: 64 * 2 ** 20,
-  roomy: 512 * 2 ** 20,
+export const memtableBudgetBytes: { readonly small: number; readonly large: number } = {
+  small: 64 * 2 ** 20,
+  large: 512 * 2 ** 20,
 };
 
-/** For a database that is opened now: the roomy one where its WAL and the ballast leave most of what is free. */
-export function memtableBudgetOn({ freeBytes }: DiskSpace): number {
-  return freeBytes >= 8 * lowBytesMax ? memtableBudgetBytes.roomy : memtableBudgetBytes.tight;
+/**
+ * Chooses the budget when a database opens: the larger one if its WAL and the ballast leave most of the free space
+ * unused.
+ */
+export function memtableBudgetFor({ freeBytes }: DiskSpace): number {
+  return freeBytes >= 8 * lowBytesMax ? memtableBudgetBytes.large : memtableBudgetBytes.small;
 }

@@ -11,14 +11,14 @@ import { startCrashChild } from "../testing/crash-process.ts";
 
 const strace = spawnSync("strace", ["-o", "/dev/null", "true"]).status === 0;
 
-describe.each(Object.keys(openers) as Opener[])("%s in a process of its own", (opener) => {
+describe.each(Object.keys(openers) as Opener[])("%s in a child process", (opener) => {
   let dir: string;
   beforeEach(() => {
     dir = mkdtempSync(join(tmpdir(), "kvorum-crash-"));
   });
   afterEach(() => rmSync(dir, { recursive: true }));
 
-  it("has every batch it called synced, and no half of one, after SIGKILL amid its writes", async () => {
+  it("keeps every batch reported as synced, and no partial batch, after SIGKILL during writes", async () => {
     const child = startCrashChild(opener, dir, 1_000_000);
     let last = -1;
     for await (const line of createInterface({ input: child.stdout! })) {

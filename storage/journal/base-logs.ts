@@ -3,8 +3,8 @@ import type { Engine } from "../engine.ts";
 import { LogRows, readLogKey, writeLogKey } from "./log-rows.ts";
 
 /**
- * What the base has of logs: entries moved there, or all of them where a directory had no journal before. Reads the
- * first and last of each log.
+ * Finds the Raft log entries in the base: those that were moved there, or all entries of a directory that had no
+ * journal. Reads only the first and last entry of each log.
  */
 export function logsInBase(base: Engine): LogRows {
   const logs = new LogRows();
@@ -18,9 +18,9 @@ export function logsInBase(base: Engine): LogRows {
     }
     const end = writeLogKey({ log: from.log + 1, counter: 0 });
     const last = base.scan({ family: "raft", start: key, end }, { limit: 1, reverse: true }).rows[0] ?? key;
-    logs.inBase(from);
-    // Behind the entries there may be other keys that begin alike: then there may be entries up to any.
-    logs.inBase(readLogKey(last, 0, last.length) ?? { log: from.log, counter: Number.MAX_SAFE_INTEGER });
+    logs.markInBase(from);
+    // Another key with the same prefix may follow the entries. The last index is then unknown, so assume the maximum.
+    logs.markInBase(readLogKey(last, 0, last.length) ?? { log: from.log, counter: Number.MAX_SAFE_INTEGER });
     key = first(end);
   }
   return logs;

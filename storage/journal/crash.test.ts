@@ -8,7 +8,7 @@ import { openMemory } from "../testing/memory-engine.ts";
 import { MemoryFiles } from "../testing/memory-files.ts";
 import { JournaledEngine } from "./journaled-engine.ts";
 
-/** So small that files are given up every few writes. */
+/** Small enough that files are retired every few writes. */
 const limits = { fileBytes: 2048, journalBytes: 6144, chunkBytes: 1024, lagBytes: 256, stateLagBytes: 1536 };
 
 function open(disk: MemoryDisk, clock: VirtualClock, random: Random): Engine {
@@ -34,7 +34,7 @@ function textOf(state: State): string {
   return JSON.stringify([...state].sort(([a], [b]) => (a < b ? -1 : 1)));
 }
 
-/** Keys that only one of them has, or with another value. */
+/** The keys that are missing from one state or have different values. */
 function differences(found: State, wanted: State): string[] {
   const keys = new Set([...found.keys(), ...wanted.keys()]);
   return [...keys].filter((key) => found.get(key) !== wanted.get(key)).map((key) => JSON.stringify(key));
@@ -43,7 +43,7 @@ function differences(found: State, wanted: State): string[] {
 interface Change {
   readonly family: Family;
   readonly key: Buffer;
-  /** `undefined` deletes. */
+  /** Undefined for a delete. */
   readonly value: Buffer | undefined;
 }
 
@@ -57,7 +57,7 @@ function entryKey(group: number, index: number): Buffer {
   return key;
 }
 
-/** What a node might write next: logs grow, are cut and compacted, and beside them rows of all kinds. */
+/** Generates a realistic batch: logs are appended to, truncated and compacted, along with rows of all kinds. */
 function nextChanges(state: State, random: Random): Change[] {
   const value = (): Buffer => Buffer.alloc(random.below(random.chance(0.1) ? 900 : 60), random.below(256));
   const changes: Change[] = [];

@@ -18,28 +18,28 @@ function open(disk: MemoryDisk): Engine {
 
 const name = (at: number): string => `key ${String(at).padStart(3, "0")}`;
 
-/** Writes rows `from` to `to`, each synced; what each was told. */
+/** Writes rows `from` to `to`, each synced, and returns the outcome of each write. */
 function write(engine: Engine, from: number, to: number): string[] {
-  const told: string[] = [];
+  const outcomes: string[] = [];
   for (let i = from; i < to; i++) {
     const batch = engine.batch();
     batch.put("data", Buffer.from(name(i)), Buffer.alloc(40, i));
     batch.put("meta", Buffer.from("last"), Buffer.of(i));
     batch.put("meta", Buffer.of(metaTags.hostApplied, i), Buffer.of(i));
-    // Entries that stay, so that giving up a file has something to move.
+    // Log entries that are never deleted, so that retiring a file has something to move.
     batch.put("raft", Buffer.from([0, 0, 0, 0, 0, 0, 0, 1, 2, 0, 0, 0, 0, 0, 0, 0, i]), Buffer.alloc(40, i));
     engine.write(batch, { sync: true }, (error) =>
-      told.push(StorageError.is(error) ? error.code : "durable"),
+      outcomes.push(StorageError.is(error) ? error.code : "durable"),
     );
   }
-  return told;
+  return outcomes;
 }
 
 function rows(engine: Engine, family: Family): number {
   return engine.scan({ family, start: Buffer.of() }, { limit: 1000 }).rows.length / 2;
 }
 
-/** Has the `nth` question for a fault answered with yes. @returns how many were asked */
+/** Injects the fault at the `nth` time that the disk checks for it. @returns the number of checks */
 function failAt(disk: MemoryDisk, fault: "failWrites" | "failSyncs", nth: number): () => number {
   let asked = 0;
   Object.defineProperty(disk.faults, fault, {
@@ -59,21 +59,21 @@ describe.each(["failWrites", "failSyncs"] as const)("%s", (fault) => {
   write(open(healthy), 0, puts);
   const operations = asked();
 
-  it(`each of ${operations}, of journal and base: nothing is written after it, and all durable is found (R8)`, () => {
+  it(`each of ${operations}, in journal and base: no later write succeeds, and all durable data is recovered (R8)`, () => {
     expect(operations).toBeGreaterThan(puts);
     let failed = 0;
     for (let nth = 1; nth <= operations; nth++) {
       const disk = new MemoryDisk();
       failAt(disk, fault, nth);
       const broken = open(disk);
-      const told = write(broken, 0, puts);
-      const durable = told.filter((word) => word === "durable").length;
-      // Who waits hears it; what fails while nobody does is heard by the next. A file made ready may fail in vain.
-      const [first, ...others] = told.slice(durable);
+      const outcomes = write(broken, 0, puts);
+      const durable = outcomes.filter((word) => word === "durable").length;
+      // A waiting write gets the error; otherwise the next write does. Failing to prepare a spare file may be harmless.
+      const [first, ...others] = outcomes.slice(durable);
       expect(["write_failed", "stopped", undefined], `operation ${nth}`).toContain(first);
       expect(others.every((word) => word === "stopped")).toBe(true);
       failed += first === undefined ? 0 : 1;
-      // Reads go on, and see what was written, also what was on its way to the base.
+      // Reads continue and see all writes, including rows that were being written to the base.
       expect(rows(broken, "data")).toBeGreaterThanOrEqual(durable);
       expect(broken.get("meta", Buffer.from("last"))?.[0]).toBe(rows(broken, "data") - 1);
       expect(rows(broken, "meta")).toBe(rows(broken, "data") + 1);
@@ -88,7 +88,7 @@ describe.each(["failWrites", "failSyncs"] as const)("%s", (fault) => {
   });
 });
 
-it("on a disk without room it does not open, and says what to do; with room again all is there (R36)", () => {
+it("fails to open on a full disk and gives advice, then recovers everything once space is free (R36)", () => {
   const disk = new MemoryDisk();
   write(open(disk), 0, puts);
   disk.crash(seededRandom(1));

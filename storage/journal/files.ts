@@ -1,35 +1,35 @@
-/** Called once: with the error of the disk, or without one. */
+/** A callback that runs once, with an error if the I/O failed. */
 export type Done = (error?: Error) => void;
 
-/** A file of the journal, written at positions. */
+/** A journal file with positional reads and writes. */
 export interface JournalFile {
-  /** Its size; it grows when something is written behind its end. */
+  /** The file's size. It grows with a write beyond the end. */
   readonly bytes: number;
   /**
-   * Writes all of `bytes`, which must not change before `done`. Durable only after a later `sync`. A file is written from
-   * front to back: what stood behind these bytes before may be gone.
+   * Writes all of `bytes`, which must not change before `done`. The data is durable only after a later `sync`. A file
+   * is written sequentially: a write may destroy the old content that follows it.
    */
   write(bytes: Uint8Array, position: number, done: Done): void;
-  /** Makes durable whatever was written before the call. */
+  /** Makes all earlier writes durable. */
   sync(done: Done): void;
-  /** Up to `length` bytes from `position` on, fewer where the file ends. @throws the disk's error */
+  /** Reads `length` bytes at `position`, or fewer at the end of the file. @throws the I/O error */
   read(position: number, length: number): Uint8Array;
 }
 
 /**
- * The folder of the journal. Callbacks may run before the call returns. After an error, what was written is in
- * doubt: nothing is tried again (R8).
+ * The journal's folder. Callbacks may run before the call returns. After an error the state of the written data is
+ * unknown, so nothing is retried (R8).
  */
 export interface JournalFiles {
-  /** Names of the files found at the opening. What is in them is durable. */
+  /** The names of the files that existed when the folder was opened. Their content is durable. */
   list(): readonly string[];
-  /** A file that was found. @throws the disk's error */
+  /** Opens a file from `list`. @throws the I/O error */
   open(name: string): JournalFile;
-  /** A new file of `bytes` written zeros. After a crash it is there whole from `done` on, never in part. */
+  /** Creates a file filled with `bytes` zeros. It is durable once `done` runs, and a crash never leaves a partial file. */
   create(name: string, bytes: number, done: (file: JournalFile | undefined, error?: Error) => void): void;
-  /** Durable when called back. The file stays usable. */
+  /** The rename is durable once `done` runs. An open file stays usable. */
   rename(from: string, to: string, done: Done): void;
   remove(name: string, done: Done): void;
-  /** Closes the files, after what is under way. */
+  /** Closes all files after the I/O in flight has completed. */
   close(done: () => void): void;
 }

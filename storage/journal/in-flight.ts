@@ -1,24 +1,24 @@
-/** Counts what is under way, for what has to wait until nothing is. */
-export class UnderWay {
+/** Counts operations in flight, so that a caller can wait until there are none. */
+export class InFlight {
   #count = 0;
   #onIdle: (() => void) | undefined;
 
-  /** Counts until `done` is called, and passes it on. */
-  until<Args extends unknown[]>(done: (...args: Args) => void): (...args: Args) => void {
+  /** Starts an operation. Returns a wrapper of `done` that ends it. */
+  track<Args extends unknown[]>(done: (...args: Args) => void): (...args: Args) => void {
     this.#count += 1;
     return (...args) => {
       this.#count -= 1;
       done(...args);
-      this.#noteIdle();
+      this.#checkIdle();
     };
   }
 
   whenIdle(run: () => void): void {
     this.#onIdle = run;
-    this.#noteIdle();
+    this.#checkIdle();
   }
 
-  #noteIdle(): void {
+  #checkIdle(): void {
     const run = this.#onIdle;
     if (run === undefined || this.#count > 0) return;
     this.#onIdle = undefined;

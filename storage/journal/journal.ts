@@ -5,8 +5,8 @@ import { align, type FileId, fileName, headBytes, writeHead } from "./records.ts
 import { type Chunk, Tail } from "./tail.ts";
 
 /**
- * A file that is needed: records from `start` on, as positions of the journal, up to `end` where nothing more is
- * written to it. All of these are multiples of 8.
+ * A file that is still needed. It holds the journal positions from `start` to `end`, both multiples of 8. `end` is
+ * undefined while the file is being written.
  */
 export interface LiveFile {
   readonly id: FileId;
@@ -15,17 +15,17 @@ export interface LiveFile {
   end: number | undefined;
 }
 
-/** A file that nobody needs, to be used again. */
+/** A file that is no longer needed and can be reused. */
 export interface FreeFile {
   readonly name: string;
   readonly file: JournalFile;
 }
 
 export interface Recovered {
-  /** Files that are needed, oldest first, each with its end. */
+  /** Oldest first, each with its `end` set. */
   readonly live: LiveFile[];
   readonly free: FreeFile[];
-  /** As the last record had it. */
+  /** The value in the last record. */
   readonly settled: number;
 }
 
@@ -34,68 +34,68 @@ export interface JournalOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly limits: JournalLimits;
-  /** More is durable than before. */
+  /** Called when `durable` has advanced. */
   readonly onDurable: () => void;
-  /** A write or sync failed: nothing is written any more (R8). */
+  /** Called when a write or sync has failed. Nothing is written afterwards (R8). */
   readonly onError: (error: Error) => void;
 }
 
-/** A record on its way: written, then synced. */
+/** One group commit: a record that is being written and then synced. */
 interface Round {
   readonly end: number;
   done: boolean;
 }
 
-/** Rounds under way at most. */
+/** Limit of rounds in flight. */
 const roundsMax = 3;
 /**
- * A sync costs as much for one batch as for many: so the next round waits for the last, unless the disk is so slow that
- * it has been under way for longer than this.
+ * A sync costs the same for one batch as for many. A round therefore waits for the previous one to complete, unless the
+ * disk is slow and that round has been in flight for longer than this.
  */
 const roundsApartMs = 1;
-/** The first file since an opening is this much smaller than a full one, and each that follows four times larger. */
+/** The first file after opening is smaller than a full one by this factor. Each later file is four times larger. */
 const firstFileShare = 16;
-/** After so long without a record, one more says that the last was synced. */
+/** After this much idle time, an empty record is written whose mark shows that the last record was synced (R7). */
 const markAfterMs = 1000;
 
 /**
- * Writes records into files, several at a time, and knows up to where they are durable. Rows are put into the
- * tail, at `head`, and leave with the next round.
+ * A write-ahead log with pipelined group commit. Rows are appended to the open record at `head` in the in-memory tail.
+ * Each round writes and syncs one record, and several rounds may be in flight. `durable` tracks the synced prefix.
  */
 export class Journal {
   readonly tail: Tail;
-  /** Number of the file from which on rows may be missing in the base. Every record says so. */
+  /** The base has synced the ordinary rows of all files numbered below this. Every record carries the value. */
   settled: number;
   readonly #options: JournalOptions;
   readonly #live: LiveFile[];
   readonly #free: FreeFile[];
-  /** Not needed any more, but the last durable record may not know it: the first that does begins at `from`. */
-  readonly #givenUp: { readonly free: FreeFile; readonly from: number }[] = [];
-  /** The one written to, the last of those live; undefined before the first record since the opening. */
+  /** Retired files that cannot be reused yet. The first record that declares a file obsolete starts at `from`. */
+  readonly #retired: { readonly free: FreeFile; readonly from: number }[] = [];
+  /** The file being written, which is the last live one. Undefined until the first record after opening. */
   #current: LiveFile | undefined;
-  /** Empty, synced, and ready for the next records. */
+  /** The next file: empty, synced and ready. */
   #next: { readonly id: FileId; readonly file: JournalFile } | undefined;
   #preparing = false;
-  /** The disk had no room for another; not tried again before it must be. */
-  #refused = false;
-  /** Records wait for `#next`. */
+  /** Preparing the next file failed, typically on a full disk. It is retried only when the file is needed. */
+  #prepareFailed = false;
+  /** True while a record waits for `#next`. */
   #needsNext = false;
-  #filesBegun = 0;
-  /** Where the open record begins; its head is filled in when it leaves. */
+  #filesStarted = 0;
+  /** Start of the open record. Its header is filled in when it is written. */
   #begin: number;
   #head: number;
-  /** Somebody waits for all before this position. */
-  #wanted: number;
+  /** A flush has been requested for everything before this position. */
+  #flushTo: number;
   readonly #rounds: Round[] = [];
-  /** When the last one began. */
-  #roundMs = 0;
-  #nextRound: Cancel | undefined;
-  #leaving = false;
+  /** Start time of the last round. */
+  #lastRoundMs = 0;
+  #roundTimer: Cancel | undefined;
+  #isStartingRounds = false;
   #durable: number;
   #state: "open" | "failed" | "closed" = "open";
-  /** The last record had rows, and no later one tells that it was synced. */
+  /** True if the last record has rows and no later record marks it as synced. */
   #unmarked = false;
-  #marking: Cancel | undefined;
+  #markTimer: Cancel | undefined;
 
   #syncs = 0;
 
@@ -108,106 +108,106 @@ export class Journal {
     const end = live.at(-1)?.end ?? 0;
     this.#begin = end;
     this.#head = end;
-    this.#wanted = end;
+    this.#flushTo = end;
     this.#durable = end;
   }
 
-  /** Where the next row goes. */
+  /** The position of the next row. */
   get head(): number {
     return this.#head;
   }
 
-  /** All that stands before is synced. */
+  /** Everything before this position is synced. */
   get durable(): number {
     return this.#durable;
   }
 
-  /** Records synced since the opening. */
+  /** Records synced since the journal was opened. */
   get syncs(): number {
     return this.#syncs;
   }
 
-  /** Bytes that have not left. */
-  get unsentBytes(): number {
+  /** Size of the open record. */
+  get unflushedBytes(): number {
     return this.#head - this.#begin;
   }
 
-  /** Files that are needed, oldest first. */
+  /** The files that are still needed, oldest first. */
   get live(): readonly LiveFile[] {
     return this.#live;
   }
 
-  /** Room for `bytes` at `head`, in one piece; whoever writes there says so with `wrote`. */
-  room(bytes: number): Chunk {
-    if (this.#head > this.#begin) return this.tail.room(this.#begin, this.#head, bytes);
-    const chunk = this.tail.room(this.#begin, this.#begin, headBytes + bytes);
+  /** Reserves `bytes` contiguous bytes at `head`. The caller writes its rows there and then calls `advance`. */
+  reserve(bytes: number): Chunk {
+    if (this.#head > this.#begin) return this.tail.reserve(this.#begin, this.#head, bytes);
+    const chunk = this.tail.reserve(this.#begin, this.#begin, headBytes + bytes);
     this.#head += headBytes;
     return chunk;
   }
 
-  wrote(bytes: number): void {
+  advance(bytes: number): void {
     this.#head += bytes;
   }
 
-  /** Sends all up to `head` on its way, a record without rows if there are none, once a round is free. */
+  /** Writes and syncs everything up to `head` as soon as a round can start. Writes an empty record if there are no rows. */
   flush(): void {
-    if (this.#head === this.#begin) this.room(0);
-    this.#wanted = this.#head;
-    this.#leave();
+    if (this.#head === this.#begin) this.reserve(0);
+    this.#flushTo = this.#head;
+    this.#startRounds();
   }
 
-  /** Up to `length` bytes of what was written at `position`, for rows that are not in the tail any more. */
+  /** Reads up to `length` bytes at `position` from a file, for rows that are no longer in the tail. */
   read(position: number, length: number): Uint8Array {
     const live = this.#live.findLast((file) => file.start <= position);
     if (live === undefined) return new Uint8Array(0);
-    // Behind it stands what the file was before, or nothing yet.
+    // Beyond this point the file holds stale content from its previous use, or nothing.
     const end = Math.min(live.end ?? this.#durable, this.#durable, position + length);
     return live.file.read(position - live.start, end - position);
   }
 
-  /** Nobody needs the oldest file any more. It is used again when a record is durable that says so. */
-  giveUpOldest(): void {
+  /** Retires the oldest file. It is reused only after a record that declares it obsolete is durable. */
+  retireOldest(): void {
     const oldest = this.#live.shift();
     if (oldest === undefined) return;
-    this.#givenUp.push({ free: { name: fileName(oldest.id), file: oldest.file }, from: this.#begin });
+    this.#retired.push({ free: { name: fileName(oldest.id), file: oldest.file }, from: this.#begin });
   }
 
-  /** Ends it; nothing is under way any more when `done` runs. */
+  /** Closes the journal. No I/O is in flight when `done` runs. */
   close(done: () => void): void {
     this.#state = "closed";
-    this.#marking?.();
-    this.#nextRound?.();
+    this.#markTimer?.();
+    this.#roundTimer?.();
     this.#options.files.close(done);
   }
 
-  #leave(): void {
-    // From within a callback of the loop's own: it looks again.
-    if (this.#leaving) return;
-    this.#leaving = true;
-    while (this.#state === "open" && this.#wanted > this.#begin && this.#mayBegin()) {
+  #startRounds(): void {
+    // A callback inside the loop below has re-entered; the loop rechecks its condition anyway.
+    if (this.#isStartingRounds) return;
+    this.#isStartingRounds = true;
+    while (this.#state === "open" && this.#flushTo > this.#begin && this.#mayStartRound()) {
       const live = this.#fileFor(this.#begin, this.#head - this.#begin);
       if (live === undefined) break;
-      this.#send(live);
+      this.#writeRound(live);
     }
-    this.#leaving = false;
+    this.#isStartingRounds = false;
   }
 
-  #mayBegin(): boolean {
+  #mayStartRound(): boolean {
     const { clock } = this.#options;
     const { length } = this.#rounds;
     if (length === 0) return true;
     if (length === roundsMax) return false;
-    const waitMs = this.#roundMs + roundsApartMs - clock.nowMs();
+    const waitMs = this.#lastRoundMs + roundsApartMs - clock.nowMs();
     if (!(waitMs > 0)) return true;
-    this.#nextRound ??= clock.after(waitMs, () => {
-      this.#nextRound = undefined;
-      this.#leave();
+    this.#roundTimer ??= clock.after(waitMs, () => {
+      this.#roundTimer = undefined;
+      this.#startRounds();
     });
     return false;
   }
 
-  /** The open record becomes a round. */
-  #send(live: LiveFile): void {
+  /** Seals the open record, then writes and syncs it as a new round. */
+  #writeRound(live: LiveFile): void {
     const { onDurable } = this.#options;
     const [begin, end] = [this.#begin, this.#head];
     const at = begin - live.start;
@@ -221,7 +221,7 @@ export class Journal {
     });
     const round: Round = { end, done: false };
     this.#rounds.push(round);
-    this.#roundMs = this.#options.clock.nowMs();
+    this.#lastRoundMs = this.#options.clock.nowMs();
     this.#begin = align(end);
     this.#head = this.#begin;
     this.#unmarked = contentBytes > 0;
@@ -232,12 +232,12 @@ export class Journal {
       this.#syncs += 1;
       if (this.#rounds[0] !== round) return;
       while (this.#rounds[0]?.done === true) this.#durable = align(this.#rounds.shift()?.end ?? 0);
-      while (this.#durable > (this.#givenUp[0]?.from ?? this.#durable)) {
-        this.#free.push(...this.#givenUp.splice(0, 1).map(({ free }) => free));
+      while (this.#durable > (this.#retired[0]?.from ?? this.#durable)) {
+        this.#free.push(...this.#retired.splice(0, 1).map(({ free }) => free));
       }
       this.#markLater();
       onDurable();
-      this.#leave();
+      this.#startRounds();
     };
     const record = chunk.bytes.subarray(begin - chunk.start, end - chunk.start);
     live.file.write(record, at, (error) =>
@@ -245,7 +245,7 @@ export class Journal {
     );
   }
 
-  /** The file for a record; undefined while none is ready, and `#leave` runs again when that changes. */
+  /** Returns the file for a record, or undefined if none is ready yet. `#startRounds` runs again when that changes. */
   #fileFor(begin: number, bytes: number): LiveFile | undefined {
     const current = this.#current;
     if (current !== undefined) {
@@ -255,7 +255,7 @@ export class Journal {
         return current;
       }
     }
-    // A new file begins only when all before it is synced, so that no other than the last is ever torn.
+    // Switch files only when all earlier records are synced, so that only the last file can be torn.
     if (this.#rounds.length > 0) return undefined;
     this.#needsNext = true;
     this.#prepare();
@@ -269,45 +269,47 @@ export class Journal {
     return this.#current;
   }
 
-  /** Where the records of the file before end, as a position in it. */
+  /** The offset at which the records of the previous file end. */
   #endBefore(live: LiveFile): number {
     const before = this.#live.at(this.#live.indexOf(live) - 1);
     return before === undefined || before === live ? 0 : (before.end ?? 0) - before.start;
   }
 
-  /** Makes the next file ready: one used before, or a new one. */
+  /** Prepares the next file, by reusing a free one or creating one. */
   #prepare(): void {
-    if (this.#preparing || this.#next !== undefined || (this.#refused && !this.#needsNext)) return;
+    if (this.#preparing || this.#next !== undefined || (this.#prepareFailed && !this.#needsNext)) return;
     this.#preparing = true;
     const { files, random, limits } = this.#options;
-    const share = Math.max(1, firstFileShare / 4 ** this.#filesBegun);
+    const share = Math.max(1, firstFileShare / 4 ** this.#filesStarted);
     const bytes = Math.ceil(limits.fileBytes / share);
     const id = { number: (this.#live.at(-1)?.id.number ?? 0) + 1, salt: random.below(2 ** 32) };
     const ready = (file: JournalFile | undefined, error?: Error): void => {
       this.#preparing = false;
       if (this.#state !== "open") return;
-      this.#refused = file === undefined;
+      this.#prepareFailed = file === undefined;
       if (file !== undefined) this.#next = { id, file };
       else if (this.#needsNext) return this.#fail(error ?? new Error("cannot create a journal file"));
-      this.#leave();
+      this.#startRounds();
     };
-    this.#filesBegun += 1;
-    // One that grew is too large to keep.
-    const used = this.#free.findIndex(({ file }) => file.bytes >= bytes && file.bytes <= limits.fileBytes);
-    const [again] = used < 0 ? [] : this.#free.splice(used, 1);
-    // One is enough to use again.
+    this.#filesStarted += 1;
+    // A file that has grown beyond the normal size is not reused.
+    const reusable = this.#free.findIndex(
+      ({ file }) => file.bytes >= bytes && file.bytes <= limits.fileBytes,
+    );
+    const [reused] = reusable < 0 ? [] : this.#free.splice(reusable, 1);
+    // One spare file is enough; delete the others.
     for (const { name } of this.#free.splice(0)) files.remove(name, (error) => error && this.#fail(error));
-    if (again === undefined) files.create(fileName(id), bytes, ready);
+    if (reused === undefined) files.create(fileName(id), bytes, ready);
     else
-      files.rename(again.name, fileName(id), (error) =>
-        ready(error === undefined ? again.file : undefined, error),
+      files.rename(reused.name, fileName(id), (error) =>
+        ready(error === undefined ? reused.file : undefined, error),
       );
   }
 
   #markLater(): void {
-    if (!this.#unmarked || this.#marking !== undefined) return;
-    this.#marking = this.#options.clock.after(markAfterMs, () => {
-      this.#marking = undefined;
+    if (!this.#unmarked || this.#markTimer !== undefined) return;
+    this.#markTimer = this.#options.clock.after(markAfterMs, () => {
+      this.#markTimer = undefined;
       if (this.#unmarked && this.#rounds.length === 0) this.flush();
     });
   }
@@ -315,8 +317,8 @@ export class Journal {
   #fail(error: Error): void {
     if (this.#state !== "open") return;
     this.#state = "failed";
-    this.#marking?.();
-    this.#nextRound?.();
+    this.#markTimer?.();
+    this.#roundTimer?.();
     this.#options.onError(error);
   }
 }

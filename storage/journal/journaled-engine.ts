@@ -15,14 +15,14 @@ import { replay } from "./replay.ts";
 import { rowHeaderBytes, writeRow } from "./rows.ts";
 import { WriteBehind } from "./write-behind.ts";
 
-/** Rows that nobody wants synced wait for others to leave with, up to so many bytes. */
-const unsentBytesMax = 128 * 1024;
+/** Unsynced rows wait for the next synced write, until this many bytes have accumulated. */
+const unflushedBytesMax = 128 * 1024;
 
 export interface JournaledOptions {
   readonly files: JournalFiles;
   readonly clock: Clock;
   readonly random: Random;
-  /** For tests and simulation: small ones have all happen often. */
+  /** Tests and the simulator use small limits so that rare paths run often. */
   readonly limits?: JournalLimits;
   /**
    * A row that every replay must write to the base. The engine writes it again whenever it settles a file. The caller
@@ -32,36 +32,37 @@ export interface JournaledOptions {
 }
 
 /**
- * Keeps an engine's contract with a journal of its own, and brings rows to `base` later, those that live so long; ADR 5
- * tells why a crash finds all whole. A base that had no journal before just has an empty one.
+ * An engine that makes writes durable in its own journal. Rows are written to `base` later, and only if they have not
+ * been overwritten or deleted by then. ADR 5 explains why this is crash-safe. A base without a journal starts with an
+ * empty one.
  */
 export class JournaledEngine implements Engine {
   readonly #base: Engine;
   readonly #journal: Journal;
   readonly #memtable: Memtable;
-  readonly #behind: WriteBehind;
+  readonly #writeBehind: WriteBehind;
   readonly #pinned: JournaledOptions["pinned"];
   readonly #callbacks: WriteCallbacks = new WriteCallbacks();
   #failed = false;
   #closing: Promise<void> | undefined;
   #onIdle: (() => void) | undefined;
 
-  /** @throws StorageError `truncated_recovery` where something is missing that was synced (R7) */
+  /** @throws StorageError `truncated_recovery` if synced data is missing (R7) */
   constructor(base: Engine, options: JournaledOptions) {
     const { files, clock, random, limits = journalLimits } = options;
     this.#base = base;
     this.#pinned = options.pinned;
     const logs = logsInBase(base);
     const recovered = replay(base, files, logs);
-    const onDurable = (): void => this.#durable();
+    const onDurable = (): void => this.#onDurable();
     const onError = (error: Error): void => this.#fail(error);
     this.#journal = new Journal({ files, clock, random, limits, onDurable, onError }, recovered);
     this.#memtable = new Memtable(this.#journal, logs, random.below(2 ** 32) | 0);
     const settle = (before: number): void => this.#settle(before);
-    this.#behind = new WriteBehind(this.#journal, this.#memtable, base, limits, { onError, settle });
+    this.#writeBehind = new WriteBehind(this.#journal, this.#memtable, base, limits, { onError, settle });
   }
 
-  /** Records synced since the opening. */
+  /** Records synced since the engine was opened. */
   get syncs(): number {
     return this.#journal.syncs;
   }
@@ -89,7 +90,7 @@ export class JournaledEngine implements Engine {
     return changes === undefined ? page : pageOf(this.#merged(range, page, changes, options), options);
   }
 
-  /** Changes of the keys that a page of the base covers: of others there may be thousands. */
+  /** Returns only the changes in the key range that `page` covers, because the whole range may have thousands. */
   #changesOver(range: Range, page: Rows, { reverse = false }: ScanOptions): Iterable<Change> | undefined {
     const rest = restOf(range, page, reverse);
     if (rest === undefined) return this.#memtable.changes(range, reverse);
@@ -97,7 +98,7 @@ export class JournaledEngine implements Engine {
     return this.#memtable.changes(covered as Range, reverse);
   }
 
-  /** The base's rows with changes over them, page by page from the first on. */
+  /** Merges the memtable's changes into the base's rows, page by page, starting with `first`. */
   *#merged(range: Range, first: Rows, over: Iterable<Change>, options: ScanOptions): Generator<Change> {
     const { limit, reverse = false } = options;
     yield* overlaid(rowsOf(first), over, reverse);
@@ -136,24 +137,24 @@ export class JournaledEngine implements Engine {
     const journal = this.#journal;
     if (changes.size > 0) this.#append(changes);
     this.#callbacks.add(journal.head, options.sync, done);
-    if (options.sync || journal.unsentBytes >= unsentBytesMax) journal.flush();
+    if (options.sync || journal.unflushedBytes >= unflushedBytesMax) journal.flush();
   }
 
   approximateSize(range: Range): { readonly bytes: number; readonly keys: number } {
     this.#mustNotBeClosed();
-    return mergedSize(this, this.#base, this.#memtable, range, this.#behind.backlogBytes);
+    return mergedSize(this, this.#base, this.#memtable, range, this.#writeBehind.backlogBytes);
   }
 
   diskSpace(): { readonly freeBytes: number; readonly totalBytes: number } {
     return this.#base.diskSpace();
   }
 
-  /** Makes all durable; rows that the base does not have yet come back with the next opening. */
+  /** Makes all writes durable. Rows that have not reached the base are replayed at the next open. */
   close(): Promise<void> {
     this.#closing ??= new Promise((resolve, reject) => {
       this.#onIdle = () => this.#journal.close(() => this.#base.close().then(resolve, reject));
-      if (!this.#failed && this.#journal.unsentBytes > 0) this.#journal.flush();
-      this.#noteIdle();
+      if (!this.#failed && this.#journal.unflushedBytes > 0) this.#journal.flush();
+      this.#checkIdle();
     });
     return this.#closing;
   }
@@ -162,18 +163,18 @@ export class JournaledEngine implements Engine {
     if (this.#closing !== undefined) throw new StorageError("closed", "the engine is closed");
   }
 
-  /** Into the tail of the journal, from where reads find it. */
+  /** Appends a batch to the journal's tail and indexes it in the memtable, which makes it visible to reads. */
   #append(changes: OpBatch): void {
     const { families, keys, values, size, bytes } = changes;
-    const chunk = this.#journal.room(bytes + size * rowHeaderBytes);
+    const chunk = this.#journal.reserve(bytes + size * rowHeaderBytes);
     const from = this.#journal.head - chunk.start;
     let at = from;
     for (let i = 0; i < size; i++) {
       const end = writeRow(chunk, at, families[i] as Family, keys[i] as Uint8Array, values[i]);
-      this.#memtable.note(chunk, at, chunk.start + at);
+      this.#memtable.add(chunk, at, chunk.start + at);
       at = end;
     }
-    this.#journal.wrote(at - from);
+    this.#journal.advance(at - from);
   }
 
   /** The pinned row is appended first, so any record that carries the new boundary is recovered together with the row. */
@@ -183,21 +184,21 @@ export class JournaledEngine implements Engine {
     this.#journal.settled = before;
   }
 
-  #durable(): void {
+  #onDurable(): void {
     this.#callbacks.durable(this.#journal.durable);
-    // Whoever waited goes first.
-    if (!this.#failed) this.#behind.step();
-    this.#noteIdle();
+    // The callbacks ran first, so that write-behind does not add to their latency.
+    if (!this.#failed) this.#writeBehind.step();
+    this.#checkIdle();
   }
 
   #fail(cause: Error): void {
     if (this.#failed) return;
     this.#failed = true;
     this.#callbacks.fail(new StorageError("write_failed", "a write or its sync failed", cause));
-    this.#noteIdle();
+    this.#checkIdle();
   }
 
-  #noteIdle(): void {
+  #checkIdle(): void {
     const run = this.#onIdle;
     if (run === undefined || (!this.#failed && this.#journal.durable < this.#journal.head)) return;
     this.#onIdle = undefined;

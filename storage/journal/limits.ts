@@ -1,16 +1,16 @@
 const mebibyte = 2 ** 20;
 
-/** What bounds the journal, on the disk and in memory. */
+/** Limits of the journal's use of disk and memory. */
 export interface JournalLimits {
-  /** Of a file; one with a larger record outgrows it. The first files since an opening are smaller. */
+  /** Size of a file. A larger record makes its file grow. The first files after opening are smaller. */
   readonly fileBytes: number;
-  /** Of all files together: beyond it the oldest is given up. */
+  /** Total size of all files, beyond which the oldest is retired. */
   readonly journalBytes: number;
-  /** Pieces of memory that the end of the journal is kept in. */
+  /** Size of the memory chunks that hold the tail. */
   readonly chunkBytes: number;
-  /** Rows younger than this many bytes of journal stay out of the base: many are overwritten before. */
+  /** Rows in this many most recent journal bytes are not written to the base yet, because many are soon overwritten. */
   readonly lagBytes: number;
-  /** The same for states of groups: of a thousand groups each writes its own far less often than that. */
+  /** The same for group state rows. It is larger because each of a thousand groups overwrites its rows far less often. */
   readonly stateLagBytes: number;
 }
 

@@ -13,7 +13,7 @@ const bound = fc.oneof(
   fc.uint8Array({ maxLength: 20 }),
 );
 
-it("knows where each entry is, in order, and which deletions the base must hear of", () => {
+it("tracks the position of each entry in order, and which deletes must reach the base", () => {
   fc.assert(
     fc.property(
       fc.array(step, { maxLength: 200 }),
@@ -38,7 +38,7 @@ it("knows where each entry is, in order, and which deletions the base must hear 
           } else if (what === "move") {
             if (!journal.delete(key)) continue;
             base.add(key);
-            rows.inBase({ log, counter });
+            rows.markInBase({ log, counter });
           } else {
             journal.set(key, position);
             rows.put({ log, counter }, position);
@@ -63,7 +63,7 @@ it("knows where each entry is, in order, and which deletions the base must hear 
   );
 });
 
-it("leaves keys to others that are not a log's, or have numbers beyond any", () => {
+it("ignores keys that are not log keys or whose numbers are too large", () => {
   const key = writeLogKey({ log: 514, counter: 7 });
   expect(readLogKey(key, 0, key.length)).toEqual({ log: 514, counter: 7 });
   expect(readLogKey(key, 0, 9)).toBeUndefined();

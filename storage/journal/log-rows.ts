@@ -1,28 +1,28 @@
 /**
- * Rows of `raft` whose keys are `[group, 8 bytes][tag][counter, 8 bytes]`, big-endian: entries of logs. They come
- * in the order of their counters, are many, and most are deleted before anybody reads them: so they stay in the
- * journal, and here is only where.
+ * The index of Raft log entries: rows of `raft` with the big-endian key `[group, 8 bytes][tag][counter, 8 bytes]`.
+ * Entries are numerous, arrive in counter order, and are mostly deleted without being read. They therefore stay in the
+ * journal, and this index holds only their positions.
  * @module
  */
 import { ofWords, writeSorted } from "#proto";
 import type { Range } from "../engine.ts";
 
 const logKeyBytes = 17;
-/** Entries that went from the front of an array are cut off when there are so many, and more than are left. */
-const goneMin = 1024;
+/** Deleted entries are removed from the front of an array once there are this many and they outnumber the live ones. */
+const compactMin = 1024;
 
-/** Which log, and where in it: safe integers that sort as the keys' bytes do. */
+/** Identifies a log and an entry in it, as safe integers that sort like the key's bytes. */
 export interface LogKey {
   readonly log: number;
   readonly counter: number;
 }
 
 export interface LogRow extends LogKey {
-  /** In the journal. */
+  /** The position in the journal. */
   readonly position: number;
 }
 
-/** Undefined for any other key; one with numbers beyond those of logs is an ordinary row, too. */
+/** Returns undefined for any other key. A key whose numbers are too large for a log counts as an ordinary row. */
 export function readLogKey(bytes: Uint8Array, at: number, length: number): LogKey | undefined {
   if (length !== logKeyBytes) return undefined;
   const groupHigh = wordAt(bytes, at);
@@ -41,21 +41,21 @@ export function writeLogKey({ log, counter }: LogKey): Buffer {
 }
 
 /**
- * The lowest log key that is not below `bound`: what bounds a range of keys bounds one of log keys. Beyond all of
- * them the counter is infinite.
+ * Converts a bound of a key range to the lowest log key that is not below it. The counter is infinite if the bound lies
+ * beyond all entries of the log.
  */
 function logBound(bound: Uint8Array): LogKey {
   const bytes = Buffer.alloc(logKeyBytes);
   bytes.set(bound.subarray(0, logKeyBytes));
   const found = readLogKey(bytes, 0, logKeyBytes);
-  // A longer bound sorts behind the key that it begins with.
+  // A longer bound sorts after the key that is its prefix.
   if (found !== undefined)
     return bound.length > logKeyBytes ? { ...found, counter: found.counter + 1 } : found;
   const group = wordAt(bytes, 0) >= 2 ** 13 ? 2 ** 45 : wordAt(bytes, 0) * 2 ** 32 + wordAt(bytes, 4);
   return { log: group * 256 + (bytes[8] as number), counter: Number.POSITIVE_INFINITY };
 }
 
-/** Four bytes, big-endian. */
+/** Reads a big-endian u32. */
 function wordAt(bytes: Uint8Array, at: number): number {
   const low =
     ((bytes[at + 1] as number) << 16) | ((bytes[at + 2] as number) << 8) | (bytes[at + 3] as number);
@@ -64,7 +64,7 @@ function wordAt(bytes: Uint8Array, at: number): number {
 
 const beyond: LogKey = { log: Number.POSITIVE_INFINITY, counter: 0 };
 
-/** Index of the first of `sorted` that is not below `value`, from `low` on. */
+/** Binary search: the first index from `low` whose element is not below `value`. */
 function indexOf(sorted: readonly number[], value: number, low: number): number {
   let from = low;
   let to = sorted.length;
@@ -76,13 +76,13 @@ function indexOf(sorted: readonly number[], value: number, low: number): number 
   return from;
 }
 
-/** One log's rows: counters ascending, and the position of each. */
-class Series {
+/** The entries of one log: ascending counters, and the journal position of each. */
+class LogIndex {
   readonly counters: number[] = [];
   readonly positions: number[] = [];
-  /** Entries before it are gone. */
+  /** Array elements before this index are deleted. */
   head = 0;
-  /** The base has rows of the log at most from here to there. */
+  /** All entries of this log in the base lie between `baseFrom` and `baseTo`, inclusive. */
   baseFrom = Number.POSITIVE_INFINITY;
   baseTo = -1;
 
@@ -124,55 +124,55 @@ class Series {
       return;
     }
     this.head += 1;
-    if (this.head < goneMin || 2 * this.head < counters.length) return;
+    if (this.head < compactMin || 2 * this.head < counters.length) return;
     counters.splice(0, this.head);
     positions.splice(0, this.head);
     this.head = 0;
   }
 }
 
-/** Where the entries of all logs are: in the journal, or in the base. */
+/** Tracks whether each log entry is in the journal, and where, or may be in the base. */
 export class LogRows {
-  readonly #series: Map<number, Series> = new Map();
-  /** The logs in order. */
+  readonly #indexes: Map<number, LogIndex> = new Map();
+  /** The ids of all logs, sorted. */
   readonly #logs: number[] = [];
 
   put({ log, counter }: LogKey, position: number): void {
-    this.#of(log).put(counter, position);
+    this.#indexFor(log).put(counter, position);
   }
 
-  /** @returns whether the base may have a row of the key */
+  /** @returns true if the base may have this entry */
   delete({ log, counter }: LogKey): boolean {
-    const series = this.#series.get(log);
-    if (series === undefined) return false;
-    series.delete(counter);
-    const inBase = series.mayBeInBase(counter);
-    if (counter === series.baseFrom) series.baseFrom += 1;
-    if (series.isEmpty) this.#forget(log);
+    const index = this.#indexes.get(log);
+    if (index === undefined) return false;
+    index.delete(counter);
+    const inBase = index.mayBeInBase(counter);
+    if (counter === index.baseFrom) index.baseFrom += 1;
+    if (index.isEmpty) this.#forget(log);
     return inBase;
   }
 
-  /** Position in the journal; undefined where it has no row of the key. */
+  /** Returns the entry's position in the journal, or undefined if it is not there. */
   find({ log, counter }: LogKey): number | undefined {
-    const series = this.#series.get(log);
-    const at = series?.lowerBound(counter) ?? 0;
-    return series?.counters[at] === counter ? series.positions[at] : undefined;
+    const index = this.#indexes.get(log);
+    const at = index?.lowerBound(counter) ?? 0;
+    return index?.counters[at] === counter ? index.positions[at] : undefined;
   }
 
-  /** Whether the base may have a row that is not deleted. */
+  /** Whether the base may have a live row for this entry. */
   mayBeInBase({ log, counter }: LogKey): boolean {
-    return this.#series.get(log)?.mayBeInBase(counter) ?? false;
+    return this.#indexes.get(log)?.mayBeInBase(counter) ?? false;
   }
 
-  /** The base has the row now, or had it at the opening. */
-  inBase({ log, counter }: LogKey): void {
-    const series = this.#of(log);
-    series.delete(counter);
-    series.baseFrom = Math.min(series.baseFrom, counter);
-    series.baseTo = Math.max(series.baseTo, counter);
+  /** Records that the entry is in the base, because it was just moved or was found there at startup. */
+  markInBase({ log, counter }: LogKey): void {
+    const index = this.#indexFor(log);
+    index.delete(counter);
+    index.baseFrom = Math.min(index.baseFrom, counter);
+    index.baseTo = Math.max(index.baseTo, counter);
   }
 
-  /** Entries in the journal with keys in a range, in order or turned round. Valid until the next change. */
+  /** Yields the journal's entries in a key range, in forward or reverse order. Valid until the next change. */
   *rows(range: Range, reverse: boolean): Generator<LogRow> {
     const start = logBound(range.start);
     const end = range.end === undefined ? beyond : logBound(range.end);
@@ -181,19 +181,19 @@ export class LogRows {
     while (to < this.#logs.length && (this.#logs[to] as number) <= end.log) to++;
     for (let i = reverse ? to - 1 : from; reverse ? i >= from : i < to; i += reverse ? -1 : 1) {
       const log = this.#logs[i] as number;
-      const series = this.#series.get(log) as Series;
-      const low = log === start.log ? series.lowerBound(start.counter) : series.head;
-      const high = log === end.log ? series.lowerBound(end.counter) : series.counters.length;
+      const index = this.#indexes.get(log) as LogIndex;
+      const low = log === start.log ? index.lowerBound(start.counter) : index.head;
+      const high = log === end.log ? index.lowerBound(end.counter) : index.counters.length;
       for (let at = reverse ? high - 1 : low; reverse ? at >= low : at < high; at += reverse ? -1 : 1) {
-        yield { log, counter: series.counters[at] as number, position: series.positions[at] as number };
+        yield { log, counter: index.counters[at] as number, position: index.positions[at] as number };
       }
     }
   }
 
-  /** Rows that stand in the journal before `position`; there may be changes between them. */
+  /** Yields the entries before `position` in the journal. The index may change during the iteration. */
   *before(position: number): Generator<LogRow> {
     for (const log of [...this.#logs]) {
-      const { counters, positions, head } = this.#series.get(log) ?? new Series();
+      const { counters, positions, head } = this.#indexes.get(log) ?? new LogIndex();
       const found: LogRow[] = [];
       for (let at = head; at < positions.length; at++) {
         const row = positions[at] as number;
@@ -203,17 +203,17 @@ export class LogRows {
     }
   }
 
-  #of(log: number): Series {
-    const known = this.#series.get(log);
+  #indexFor(log: number): LogIndex {
+    const known = this.#indexes.get(log);
     if (known !== undefined) return known;
-    const series = new Series();
-    this.#series.set(log, series);
+    const index = new LogIndex();
+    this.#indexes.set(log, index);
     this.#logs.splice(indexOf(this.#logs, log, 0), 0, log);
-    return series;
+    return index;
   }
 
   #forget(log: number): void {
-    this.#series.delete(log);
+    this.#indexes.delete(log);
     this.#logs.splice(indexOf(this.#logs, log, 0), 1);
   }
 }

@@ -11,24 +11,24 @@ import { familyCode, familyOf, isDeletion, keyBytesAt, kindAt, rowHeaderBytes } 
 import { SortedRows } from "./sorted-rows.ts";
 import { isStateKey, mayHaveStates } from "./state-keys.ts";
 
-/** So many deletions are hurried to the base: whoever scans there walks over the rows they are of. */
+/** After this many deletes, write-behind is expedited: until then, scans of the base walk over the deleted rows. */
 export const deletionsMax = 256;
 
 /**
- * What is newer than the base: ordinary rows that are still to go there, and entries of logs, which stay in the
- * journal. The bytes are in the journal alone.
+ * Indexes everything that is newer than the base: ordinary rows that still have to be written there, and log entries,
+ * which stay in the journal. It stores only positions; the bytes are in the journal.
  */
 export class Memtable {
   readonly logs: LogRows;
-  /** Ordinary rows but for states. */
+  /** Ordinary rows, except group state rows. */
   readonly rows: RowTable;
-  /** Apart from the others, as they stay for longer: scans of those would have to pass them. */
+  /** Group state rows stay longer, so they have a separate table that scans of other rows need not traverse. */
   readonly states: RowTable;
   readonly reader: RowReader;
   readonly #sortedRows = new SortedRows();
   readonly #sortedStates = new SortedRows();
-  /** What stands before this position should go to the base without delay. */
-  hurriedTo = 0;
+  /** Rows before this position should be written to the base without the usual lag. */
+  expediteTo = 0;
   #deletions = 0;
 
   constructor(journal: Journal, logs: LogRows, hashBasis: number) {
@@ -38,13 +38,13 @@ export class Memtable {
     this.reader = new RowReader(journal);
   }
 
-  /** Where an ordinary row belongs whose key is `length` bytes from `at` on. */
+  /** Returns the table for the ordinary row whose key is the `length` bytes at `at`. */
   tableOf(family: Family, bytes: Uint8Array, at: number, length: number): RowTable {
     return isStateKey(family, bytes, at, length) ? this.states : this.rows;
   }
 
-  /** Takes in the row at `position` of the journal, which is `at` in `page`. */
-  note(page: Page, at: number, position: number): void {
+  /** Indexes the row at `position` in the journal, whose bytes are at `at` in `page`. */
+  add(page: Page, at: number, position: number): void {
     const kind = kindAt(page, at);
     const length = keyBytesAt(page, at);
     const family = familyOf(kind);
@@ -53,7 +53,7 @@ export class Memtable {
       const log = readLogKey(page.bytes, at + rowHeaderBytes, length);
       if (log !== undefined) {
         if (!deletes) return this.logs.put(log, position);
-        // Only a row that the base has must be deleted there.
+        // The delete must reach the base only if the base may have the entry.
         if (!this.logs.delete(log)) return;
       }
     }
@@ -63,10 +63,10 @@ export class Memtable {
     this.#deletions += 1;
     if (this.#deletions < deletionsMax) return;
     this.#deletions = 0;
-    this.hurriedTo = position;
+    this.expediteTo = position;
   }
 
-  /** The value of a key; null where it has none, undefined where the base has to be asked. */
+  /** Returns the value, null if the key is known to be absent, or undefined if the caller must read the base. */
   get(family: Family, key: Uint8Array): Uint8Array | null | undefined {
     const log = family === "raft" ? readLogKey(key, 0, key.length) : undefined;
     if (log !== undefined) {
@@ -80,8 +80,8 @@ export class Memtable {
   }
 
   /**
-   * What lies over the base's rows of a range, in the order of the walk; undefined where nothing does. Valid until the
-   * next write.
+   * Returns the changes that overlay the base in a range, in scan order, or undefined if there are none. Valid until
+   * the next write.
    */
   changes(range: Range, reverse: boolean): Iterable<Change> | undefined {
     const ordinary = this.ordinary(range);
@@ -94,7 +94,7 @@ export class Memtable {
     return overlaid(ordered, resumed(first.value, entries), reverse);
   }
 
-  /** Changes of ordinary rows, and deletions of entries that the base has; in no order. */
+  /** Returns the changes of ordinary rows and the deletes of log entries in the base, unordered. */
   ordinary(range: Range): Change[] {
     const rows = this.#ordinaryOf(this.rows, this.#sortedRows, range);
     return mayHaveStates(range)
@@ -133,7 +133,7 @@ function* resumed<T>(first: T, rest: Iterable<T>): Generator<T> {
   yield* rest;
 }
 
-/** A change whose bytes are read when somebody wants them. */
+/** A change whose key and value are read on demand. */
 class StoredChange implements Change {
   readonly text: string;
   readonly #read: () => Uint8Array | undefined;

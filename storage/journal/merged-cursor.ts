@@ -3,18 +3,18 @@ import type { Family, RangeCursor } from "../engine.ts";
 import { StorageError } from "../errors.ts";
 import { type Change, overlaid, type Row, rowsOf } from "../rows/merged-rows.ts";
 
-/** Read of the base at a time. */
+/** Limits of one page read from the base. */
 const pageRows = 256;
 const pageBytes = 64 * 1024;
 
-/** One range: the base's rows, and what lay over them when the cursor was opened. */
+/** One range: a cursor over the base, and the memtable's changes when the cursor was opened. */
 export interface MergedRange {
   readonly family: Family;
   readonly base: RangeCursor;
   readonly changes: readonly Change[];
 }
 
-/** Walks the base as of the opening with the changes as of then over it (R4). */
+/** Merges a snapshot of the base with the memtable's changes from the same moment (R4). */
 export class MergedCursor implements RangeCursor {
   readonly #ranges: readonly MergedRange[];
   readonly #parts: { readonly family: Family; readonly rows: Iterator<Change> }[];

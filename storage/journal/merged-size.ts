@@ -4,12 +4,12 @@ import { deletionsMax, type Memtable } from "./memtable.ts";
 import { rowEnd, rowHeaderBytes } from "./rows.ts";
 import { mayHaveStates } from "./state-keys.ts";
 
-/** A range is as large as the base says where that is so many times what may be newer. */
+/** The base's estimate is used uncorrected if it is this many times the write-behind backlog. */
 const negligibleTimes = 16;
-/** Where a range has more changes than these, what they replace is judged by so many of them. */
+/** With more changes than this, the rows that they replace are estimated from a sample of this size. */
 const comparedMax = 256;
-/** Entries that are looked at to know what all weigh. */
-const weighedMax = 16;
+/** Log entries sampled to estimate their average size. */
+const entrySamplesMax = 16;
 
 interface Size {
   readonly bytes: number;
@@ -17,8 +17,8 @@ interface Size {
 }
 
 /**
- * The size of a range, roughly: the base's guess, corrected by what is newer.
- * @param backlogBytes - what may not have reached the base weighs less, but for entries and states
+ * Estimates the size of a range: the base's estimate, corrected by the memtable.
+ * @param backlogBytes - an upper bound on the rows that have not reached the base, except log entries and state rows
  */
 export function mergedSize(
   engine: Engine,
@@ -27,28 +27,29 @@ export function mergedSize(
   range: Range,
   backlogBytes: number,
 ): Size {
-  const guess = base.approximateSize(range);
+  const estimate = base.approximateSize(range);
   const mayWaitLonger = range.family === "raft" || mayHaveStates(range);
-  if (!mayWaitLonger && guess.bytes >= negligibleTimes * backlogBytes) return guess;
+  if (!mayWaitLonger && estimate.bytes >= negligibleTimes * backlogBytes) return estimate;
   const entries = range.family === "raft" ? entriesSize(memtable, range) : { bytes: 0, keys: 0 };
   const changes = memtable.ordinary(range);
-  if (changes.length === 0) return { bytes: guess.bytes + entries.bytes, keys: guess.keys + entries.keys };
-  const compared = spread(changes, comparedMax);
-  const times = changes.length / compared.length;
+  if (changes.length === 0)
+    return { bytes: estimate.bytes + entries.bytes, keys: estimate.keys + entries.keys };
+  const compared = sample(changes, comparedMax);
+  const scale = changes.length / compared.length;
   const replaced = base.getMany(
     range.family,
     compared.map(({ key }) => key),
   );
-  let bytes = guess.bytes + entries.bytes;
-  let keys = guess.keys + entries.keys;
+  let bytes = estimate.bytes + entries.bytes;
+  let keys = estimate.keys + entries.keys;
   for (const [i, { text, value }] of compared.entries()) {
     const old = replaced[i];
-    bytes += times * (sizeOf(text, value) - sizeOf(text, old));
-    keys += times * ((value === undefined ? 0 : 1) - (old === undefined ? 0 : 1));
+    bytes += scale * (sizeOf(text, value) - sizeOf(text, old));
+    keys += scale * ((value === undefined ? 0 : 1) - (old === undefined ? 0 : 1));
   }
-  // What seems small, or much smaller than its changes, is counted. The count walks over the base's tombstones, so it
-  // is done only for as many deletions as are hurried to the base: an idle node has fewer.
-  const seemsSmall = times > 1 && keys < Math.max(countedRowsMax, changes.length / 8);
+  // Count a range that seems small, or much smaller than its changes. A count walks over the base's tombstones, so it
+  // runs only with more than `deletionsMax` pending deletes, which an idle node never has.
+  const seemsSmall = scale > 1 && keys < Math.max(countedRowsMax, changes.length / 8);
   if (seemsSmall && changes.filter(({ value }) => value === undefined).length > deletionsMax) {
     const { finished, ...counted } = countedSize(engine, range);
     if (finished) return counted;
@@ -58,18 +59,18 @@ export function mergedSize(
 
 function entriesSize({ logs, reader }: Memtable, range: Range): Size {
   const positions = [...logs.rows(range, false)].map(({ position }) => position);
-  const weighed = spread(positions, weighedMax);
+  const sampled = sample(positions, entrySamplesMax);
   let bytes = 0;
-  for (const position of weighed) {
+  for (const position of sampled) {
     const { page, at } = reader.find(position);
     bytes += rowEnd(page, at) - at - rowHeaderBytes;
   }
-  const times = positions.length / Math.max(1, weighed.length);
-  return { bytes: Math.round(times * bytes), keys: positions.length };
+  const scale = positions.length / Math.max(1, sampled.length);
+  return { bytes: Math.round(scale * bytes), keys: positions.length };
 }
 
-/** At most `max` of `all`, evenly spread. */
-function spread<T>(all: readonly T[], max: number): readonly T[] {
+/** Returns at most `max` evenly spaced elements. */
+function sample<T>(all: readonly T[], max: number): readonly T[] {
   const step = Math.ceil(all.length / max);
   return step <= 1 ? all : all.filter((_, at) => at % step === 0);
 }

@@ -2,29 +2,32 @@ import { close, fdatasync, fstatSync, openSync, readSync, write, writevSync } fr
 import { mkdir, open, readdir, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Done, JournalFile, JournalFiles } from "./files.ts";
-import { UnderWay } from "./in-flight.ts";
+import { InFlight } from "./in-flight.ts";
 
-/** Of a file that is being made: it gets its name when it is whole. */
-const unfinished = ".new";
+/** The suffix of a file that is being created. The file is renamed once it is complete. */
+const tempSuffix = ".new";
 /**
- * Up to here a write into the page cache costs less than to hand it to the thread pool, and the sync behind it need not
- * wait for the event loop to come round: with a busy one, half the time of a write.
+ * Writes up to this size are synchronous. Writing to the page cache is cheaper than a hand-off to the thread pool, and
+ * the sync can start without waiting for the event loop, which under load is about half of a write's latency.
  */
 const directBytesMax = 64 * 1024;
-/** Of the page cache, and a block of the usual file systems. */
+/** The page size of the page cache, and the block size of common file systems. */
 const pageBytes = 4096;
-/** Linux caches a file in pieces as large as they were written, and each write and sync walks through a whole one. */
+/**
+ * Kept small because Linux caches a file in folios as large as its writes, and each later write and sync walks a whole
+ * folio.
+ */
 const zeros: Buffer = Buffer.alloc(64 * 1024);
 
 /**
- * Opens the folder of a journal, making it where it is missing. What is there is synced first: a process that died may
- * have left more to see than the disk has.
+ * Opens the journal folder, creating it if necessary. Existing files are synced first, because a crashed process may
+ * have left data that is visible but not yet durable.
  */
 export async function openJournalFiles(dir: string): Promise<JournalFiles> {
   await mkdir(dir, { recursive: true });
   const names: string[] = [];
   for (const name of await readdir(dir)) {
-    if (name.endsWith(unfinished)) await rm(join(dir, name));
+    if (name.endsWith(tempSuffix)) await rm(join(dir, name));
     else {
       await syncPath(join(dir, name));
       names.push(name);
@@ -34,7 +37,7 @@ export async function openJournalFiles(dir: string): Promise<JournalFiles> {
   return new NodeFiles(dir, names);
 }
 
-/** Syncs a file, or the names in a folder. */
+/** Syncs a file, or the entries of a directory. */
 export async function syncPath(path: string): Promise<void> {
   const file = await open(path, "r");
   try {
@@ -47,7 +50,7 @@ export async function syncPath(path: string): Promise<void> {
 class NodeFiles implements JournalFiles {
   readonly #dir: string;
   readonly #names: readonly string[];
-  readonly #underWay: UnderWay = new UnderWay();
+  readonly #inFlight: InFlight = new InFlight();
   readonly #files: Map<string, NodeFile> = new Map();
 
   constructor(dir: string, names: readonly string[]) {
@@ -60,16 +63,16 @@ class NodeFiles implements JournalFiles {
   }
 
   open(name: string): JournalFile {
-    const file = new NodeFile(openSync(join(this.#dir, name), "r+"), this.#underWay);
+    const file = new NodeFile(openSync(join(this.#dir, name), "r+"), this.#inFlight);
     this.#files.set(name, file);
     return file;
   }
 
   create(name: string, bytes: number, done: (file: JournalFile | undefined, error?: Error) => void): void {
-    const told = this.#underWay.until(done);
+    const tracked = this.#inFlight.track(done);
     this.#fill(name, bytes).then(
-      () => told(this.open(name)),
-      (error: Error) => told(undefined, error),
+      () => tracked(this.open(name)),
+      (error: Error) => tracked(undefined, error),
     );
   }
 
@@ -85,7 +88,7 @@ class NodeFiles implements JournalFiles {
 
   remove(name: string, done: Done): void {
     this.#settle(rm(join(this.#dir, name)), (error) => {
-      // The disk keeps the blocks until then.
+      // The blocks are freed only when the file is closed.
       this.#files.get(name)?.close(() => {});
       this.#files.delete(name);
       done(error);
@@ -93,19 +96,19 @@ class NodeFiles implements JournalFiles {
   }
 
   close(done: () => void): void {
-    // Numbers of closed descriptors are given out again, and what is under way would reach another file.
-    this.#underWay.whenIdle(() => {
-      const all = new UnderWay();
-      for (const file of this.#files.values()) file.close(all.until(() => {}));
+    // Wait for I/O in flight: descriptor numbers are reused, so it could otherwise reach another file.
+    this.#inFlight.whenIdle(() => {
+      const all = new InFlight();
+      for (const file of this.#files.values()) file.close(all.track(() => {}));
       all.whenIdle(done);
     });
   }
 
-  /** Written zeros: blocks that are only reserved cost as much at the first sync as new ones. */
+  /** Writes real zeros, because the first sync of a merely reserved block costs as much as that of a new one. */
   async #fill(name: string, bytes: number): Promise<void> {
     const path = join(this.#dir, name);
     try {
-      const file = await open(`${path}${unfinished}`, "wx");
+      const file = await open(`${path}${tempSuffix}`, "wx");
       try {
         for (let at = 0; at < bytes; ) {
           at += (await file.write(zeros, 0, Math.min(zeros.length, bytes - at), at)).bytesWritten;
@@ -115,19 +118,19 @@ class NodeFiles implements JournalFiles {
         await file.close();
       }
     } catch (error) {
-      // On a full disk half a file is in the way of everybody.
-      await rm(`${path}${unfinished}`, { force: true });
+      // On a full disk, a partial file would waste space that other writes need.
+      await rm(`${path}${tempSuffix}`, { force: true });
       throw error;
     }
-    await rename(`${path}${unfinished}`, path);
+    await rename(`${path}${tempSuffix}`, path);
     await syncPath(this.#dir);
   }
 
   #settle(change: Promise<void>, done: Done): void {
-    const told = this.#underWay.until(done);
+    const tracked = this.#inFlight.track(done);
     change.then(
-      () => told(),
-      (error: Error) => told(error),
+      () => tracked(),
+      (error: Error) => tracked(error),
     );
   }
 }
@@ -135,12 +138,12 @@ class NodeFiles implements JournalFiles {
 class NodeFile implements JournalFile {
   #bytes: number;
   readonly #descriptor: number;
-  readonly #underWay: UnderWay;
+  readonly #inFlight: InFlight;
 
-  constructor(descriptor: number, underWay: UnderWay) {
+  constructor(descriptor: number, inFlight: InFlight) {
     this.#bytes = fstatSync(descriptor).size;
     this.#descriptor = descriptor;
-    this.#underWay = underWay;
+    this.#inFlight = inFlight;
   }
 
   get bytes(): number {
@@ -152,20 +155,21 @@ class NodeFile implements JournalFile {
     let at = 0;
     if (bytes.length <= directBytesMax) {
       try {
-        at = writevSync(this.#descriptor, [bytes, this.#restOfPage(position + bytes.length)], position);
+        at = writevSync(this.#descriptor, [bytes, this.#pagePadding(position + bytes.length)], position);
       } catch (error) {
         return done(error as Error);
       }
     }
     if (at >= bytes.length) done();
-    else this.#writeFrom(at, bytes, position, this.#underWay.until(done));
+    else this.#writeFrom(at, bytes, position, this.#inFlight.track(done));
   }
 
   /**
-   * To write a part of a page that it has not cached, the kernel reads it first, and this thread would wait for the disk.
-   * Not for writes in the thread pool: their zeros could land on a later record that has overtaken them.
+   * Zeros that pad a write to the end of its page. Before a partial write to an uncached page the kernel reads the
+   * page, which would block the main thread. Writes in the thread pool are not padded: their zeros could overwrite a
+   * later record that was written first.
    */
-  #restOfPage(end: number): Uint8Array {
+  #pagePadding(end: number): Uint8Array {
     return zeros.subarray(0, Math.min(this.#bytes, Math.ceil(end / pageBytes) * pageBytes) - end);
   }
 
@@ -178,8 +182,8 @@ class NodeFile implements JournalFile {
   }
 
   sync(done: Done): void {
-    const told = this.#underWay.until(done);
-    fdatasync(this.#descriptor, (error) => (error === null ? told() : told(error)));
+    const tracked = this.#inFlight.track(done);
+    fdatasync(this.#descriptor, (error) => (error === null ? tracked() : tracked(error)));
   }
 
   read(position: number, length: number): Uint8Array {

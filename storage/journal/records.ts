@@ -1,31 +1,31 @@
 import { crc32 } from "node:zlib";
 
 /**
- * A file of the journal holds records, each at a multiple of 8 bytes: `[content bytes, 4][CRC-32, 4][file number,
- * 4][mark, 4][oldest, 4][settled, 4]`, then the rows of whole batches; numbers are little-endian. The checksum is
- * over all behind it and begins at the file's salt, so that what stood in a reused file fails.
+ * A journal file is a sequence of records, each aligned to 8 bytes. A record is the little-endian header `[content
+ * bytes, 4][CRC-32, 4][file number, 4][mark, 4][oldest, 4][settled, 4]`, followed by the rows of whole batches. The
+ * checksum covers everything after it and is seeded with the file's salt, so stale records in a reused file fail it.
  * @module
  */
 export const headBytes = 24;
 
-/** What a record says of the journal beside its rows. */
-export interface RecordHead {
+/** The header of a record, which also describes the state of the journal. */
+export interface RecordHeader {
   readonly contentBytes: number;
   /**
-   * Up to where this file was synced when the record was written; in a file's first record, where the records
-   * of the file before it end.
+   * The offset up to which this file was synced when the record was written. In the first record of a file, it is
+   * instead the offset at which the records of the previous file end.
    */
   readonly mark: number;
   /** Number of the oldest file that is still needed. */
   readonly oldest: number;
-  /** From the file of this number on, rows may be missing in the base. */
+  /** The base has synced the ordinary rows of all files numbered below this. */
   readonly settled: number;
 }
 
-/** What tells a file from all others, in its name. */
+/** The identity of a file, which is encoded in its name. */
 export interface FileId {
   readonly number: number;
-  /** Drawn for each use of a file, so that nobody can make bytes that pass for a record. */
+  /** Random for each use of a file, so that a user's value cannot be crafted to look like a record. */
   readonly salt: number;
 }
 
@@ -43,7 +43,7 @@ export function align(at: number): number {
   return Math.ceil(at / 8) * 8;
 }
 
-/** Bytes with a view of the same. */
+/** A buffer and a `DataView` of the same bytes. */
 export interface Page {
   readonly bytes: Buffer;
   readonly view: DataView;
@@ -56,8 +56,8 @@ export function pageOf({ buffer, byteOffset, byteLength }: Uint8Array): Page {
   };
 }
 
-/** Completes the record whose rows stand behind the room left for its head at `at`. */
-export function writeHead({ bytes, view }: Page, at: number, id: FileId, head: RecordHead): void {
+/** Writes the header at `at`, including the checksum of the rows that already follow it. */
+export function writeHead({ bytes, view }: Page, at: number, id: FileId, head: RecordHeader): void {
   view.setUint32(at, head.contentBytes, true);
   view.setUint32(at + 8, id.number, true);
   view.setUint32(at + 12, head.mark, true);
@@ -66,13 +66,13 @@ export function writeHead({ bytes, view }: Page, at: number, id: FileId, head: R
   view.setUint32(at + 4, checksum(bytes, at, id, head.contentBytes), true);
 }
 
-/** Bytes of rows in a record that is known to stand at `at`. */
+/** The size of the rows in the record at `at`, without validating the record. */
 export function contentBytesAt({ view }: Page, at: number): number {
   return view.getUint32(at, true);
 }
 
-/** The record at `at`; undefined where none of this file stands there whole. */
-export function readHead({ bytes, view }: Page, at: number, id: FileId): RecordHead | undefined {
+/** Reads the header at `at`. Returns undefined unless a complete, valid record of this file is there. */
+export function readHead({ bytes, view }: Page, at: number, id: FileId): RecordHeader | undefined {
   if (at + headBytes > bytes.length || view.getUint32(at + 8, true) !== id.number) return undefined;
   const contentBytes = view.getUint32(at, true);
   if (at + headBytes + contentBytes > bytes.length) return undefined;

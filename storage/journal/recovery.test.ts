@@ -10,7 +10,7 @@ import { JournaledEngine } from "./journaled-engine.ts";
 import { readFileName } from "./records.ts";
 
 const mebibyte = 2 ** 20;
-/** Several files, and nothing reaches the base. */
+/** Limits that produce several files, and keep all rows out of the base. */
 const limits = {
   fileBytes: 1024,
   journalBytes: mebibyte,
@@ -34,7 +34,7 @@ function put(engine: Engine, key: string, sync = true): void {
   engine.write(batch, { sync }, () => {});
 }
 
-/** The numbers of the keys found, which were put in order: a prefix has no gaps. */
+/** Counts the recovered keys. They were written in order, so a prefix has no gaps. */
 function count(engine: Engine): number {
   const { rows } = engine.scan({ family: "data", start: Buffer.of() }, { limit: 1000 });
   const keys = rows.filter((_, at) => at % 2 === 0).map(String);
@@ -46,7 +46,7 @@ const name = (at: number): string => `key ${String(at).padStart(3, "0")}`;
 
 type Files = readonly (readonly [string, Buffer])[];
 
-/** The files of a journal with `puts` rows, oldest first, the process having died at once or after `idleMs`. */
+/** Returns the files, oldest first, of a journal whose process wrote `puts` rows and died after `idleMs`. */
 function journalOf(puts: number, idleMs = 0): Files {
   const disk = new MemoryDisk();
   const clock = new VirtualClock();
@@ -58,7 +58,7 @@ function journalOf(puts: number, idleMs = 0): Files {
     .sort(([a], [b]) => (readFileName(a)?.number ?? 0) - (readFileName(b)?.number ?? 0));
 }
 
-/** Opens a machine whose journal has these files: the rows found, or the error's code. */
+/** Opens a journal with these files. Returns the number of rows, or the error code. */
 function outcome(files: Files): number | string {
   const disk = new MemoryDisk();
   for (const [file, content] of files) {
@@ -89,7 +89,7 @@ function flipped(content: Buffer, at: number): Buffer {
   return content;
 }
 
-/** Index of the last file with records; one behind it is ready and empty. */
+/** Index of the last file with records. An empty spare file follows it. */
 function newestOf(files: Files): number {
   return files.findLastIndex(([, content]) => content.readUInt32LE() !== 0);
 }
@@ -98,15 +98,15 @@ describe("a journal of several files", () => {
   const files = journalOf(puts);
   const newest = newestOf(files);
 
-  it("is found whole after its process died", () => {
+  it("is recovered completely after a process crash", () => {
     expect(newest).toBeGreaterThan(3);
     expect(outcome(files)).toBe(puts);
   });
 
-  /** Behind the last record. */
+  /** The offset after the last record. */
   const end = (files[newest]?.[1].lastIndexOf(name(puts - 1)) ?? 0) + 40;
 
-  it("ends before a record that is not whole: cut at every byte", () => {
+  it("ends before an incomplete record, when truncated at any byte", () => {
     const found: (number | string)[] = [];
     for (let bytes = 0; bytes <= end; bytes++) {
       // A disk may leave zeros, or a shorter file.
@@ -119,18 +119,18 @@ describe("a journal of several files", () => {
     expect(found.at(-1)).toBe(puts);
   });
 
-  it("is refused where a later record says that what is damaged was synced (R7): a bit flipped in every byte", () => {
+  it("is rejected if a later record shows that the damaged one was synced, for a bit flip in any byte (R7)", () => {
     const outcomes = new Map<number | string, number>();
     for (let at = 0; at < end; at++) {
       const found = outcome(withFile(files, newest, (content) => flipped(content, at)));
       outcomes.set(found, (outcomes.get(found) ?? 0) + 1);
     }
-    // Of the last record nobody says it; between records nothing stands.
+    // No record marks the last one as synced, and the padding between records holds no data.
     expect([...outcomes.keys()].sort()).toEqual([puts - 1, puts, "truncated_recovery"]);
     expect(outcomes.get(puts - 1)).toBeLessThan(100);
   });
 
-  it("is refused where an earlier file is damaged or missing", () => {
+  it("is rejected if an earlier file is damaged or missing", () => {
     for (let file = 0; file < newest; file++) {
       expect(outcome(withFile(files, file, () => undefined)), `file ${file} missing`).toBe(
         "truncated_recovery",
@@ -143,7 +143,7 @@ describe("a journal of several files", () => {
   });
 });
 
-it("after a second of rest, the last record is guarded, too (R7)", () => {
+it("also guards the last record after one idle second (R7)", () => {
   const files = journalOf(puts, 1000);
   const newest = newestOf(files);
   const whole = files[newest]?.[1] ?? Buffer.of();

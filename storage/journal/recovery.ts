@@ -8,7 +8,7 @@ import {
   headBytes,
   type Page,
   pageOf,
-  type RecordHead,
+  type RecordHeader,
   readFileName,
   readHead,
 } from "./records.ts";
@@ -16,26 +16,26 @@ import { rowEnd } from "./rows.ts";
 
 interface FoundFile extends FreeFile {
   readonly id: FileId;
-  /** The head of its first record; undefined where it has none, as it was never used, or torn at once. */
-  readonly first: RecordHead | undefined;
+  /** The header of the first record. Undefined if the file was never used or its first record is torn. */
+  readonly first: RecordHeader | undefined;
 }
 
 interface Contents {
   readonly page: Page;
-  /** Where each record begins. */
+  /** The offset of each record. */
   readonly records: readonly number[];
-  readonly last: RecordHead;
-  /** Behind the last record, at a multiple of 8. */
+  readonly last: RecordHeader;
+  /** The aligned offset after the last record. */
   readonly end: number;
 }
 
-/** Takes a row: `at` in `page`, at `position` in the journal. */
+/** Receives a row, which is at `at` in `page` and at `position` in the journal. */
 export type Visit = (page: Page, at: number, position: number, inBase: boolean) => void;
 
 /**
- * Reads the journal and shows each row in the order of the writes. What was on its way at a crash may be torn: from
- * the first record on that is not whole all is dropped, unless a later one says that it was synced.
- * @throws StorageError `truncated_recovery` where something is missing that was synced (R7)
+ * Reads the journal and visits each row in write order. Records that were in flight at a crash may be torn, so
+ * everything from the first invalid record on is dropped, unless a later record shows that it had been synced.
+ * @throws StorageError `truncated_recovery` if synced data is missing (R7)
  */
 export function recoverJournal(files: JournalFiles, visit: Visit): Recovered {
   const found = files.list().flatMap((name) => find(files, name));
@@ -67,38 +67,41 @@ function find(files: JournalFiles, name: string): FoundFile[] {
   if (id === undefined) return [];
   const file = files.open(name);
   const first = readFirst(file, id);
-  if (first === undefined) demandUnsynced(pageOf(file.read(0, file.bytes)), 0, id, name);
+  if (first === undefined) assertUnsynced(pageOf(file.read(0, file.bytes)), 0, id, name);
   return [{ id, name, file, first }];
 }
 
-function readFirst(file: JournalFile, id: FileId): RecordHead | undefined {
+function readFirst(file: JournalFile, id: FileId): RecordHeader | undefined {
   const head = pageOf(file.read(0, headBytes));
   if (head.bytes.length < headBytes) return undefined;
-  // Any number may stand there when the file was another before.
+  // In a reused file, this length may be garbage.
   const bytes = headBytes + contentBytesAt(head, 0);
   return bytes > file.bytes ? undefined : readHead(pageOf(file.read(0, bytes)), 0, id);
 }
 
-/** @param end - where the records end, by the file that follows; undefined for the newest */
+/** @param end - the offset at which the records end, according to the next file; undefined for the newest file */
 function readContents(found: Omit<FoundFile, "first">, end: number | undefined): Contents {
   const { id, name, file } = found;
   const page = pageOf(file.read(0, end ?? file.bytes));
   const records: number[] = [];
-  let last: RecordHead | undefined;
+  let last: RecordHeader | undefined;
   let at = 0;
   for (let head = readHead(page, 0, id); head !== undefined; head = readHead(page, at, id)) {
     records.push(at);
     last = head;
     at = align(at + headBytes + head.contentBytes);
   }
-  if (end === undefined) demandUnsynced(page, at, id, name);
+  if (end === undefined) assertUnsynced(page, at, id, name);
   else if (at !== end) throw truncatedRecovery(`${name} is damaged at ${at}, before its end at ${end}`);
   if (last === undefined) throw truncatedRecovery(`${name} has no records`);
   return { page, records, last, end: at };
 }
 
-/** What does not follow from the records before may be dropped only if no record behind says that it was synced. */
-function demandUnsynced(page: Page, from: number, id: FileId, name: string): void {
+/**
+ * Throws if a record at or after `from` shows that the file was synced beyond `from`. Otherwise the rest may be
+ * dropped.
+ */
+function assertUnsynced(page: Page, from: number, id: FileId, name: string): void {
   for (let at = from; at + headBytes <= page.bytes.length; at += 8) {
     const head = readHead(page, at, id);
     if (head !== undefined && head.mark > from) {

@@ -9,9 +9,9 @@ import { familyOf, isDeletion, keyBytesAt, kindAt, rowEnd, rowHeaderBytes } from
 const batchBytesMax = 2 ** 20;
 
 /**
- * Reads the journal at an opening: ordinary rows that the base may lack go there, in their order, over whatever newer
- * ones it has; of entries of logs it is noted where they are.
- * @throws StorageError as `recoverJournal`, and `open_failed` where the base takes nothing
+ * Replays the journal at startup. Ordinary rows that the base may lack are written to it in order, even over newer
+ * values. Log entries are only indexed.
+ * @throws StorageError as `recoverJournal` does, and `open_failed` if the base rejects a write
  */
 export function replay(base: Engine, files: JournalFiles, logs: LogRows): Recovered {
   let batch = base.batch();
@@ -30,7 +30,7 @@ export function replay(base: Engine, files: JournalFiles, logs: LogRows): Recove
     const log = family === "raft" ? readLogKey(page.bytes, keyAt, keyBytes) : undefined;
     if (log !== undefined) {
       if (!isDeletion(kind)) return logs.put(log, position);
-      // What is in the base may have come there later than this: it is deleted again, and found in the journal.
+      // The base may hold a later version of this entry. Deleting it is safe, because the journal still has that one.
       if (!logs.delete(log)) return;
     } else if (inBase) return;
     const key = page.bytes.subarray(keyAt, keyAt + keyBytes);

@@ -3,7 +3,7 @@ import type { Journal } from "./journal.ts";
 import { type Page, pageOf } from "./records.ts";
 import { keyBytesAt, rowEnd, rowHeaderBytes } from "./rows.ts";
 
-/** Read of a file at once: the entries of one log stand near each other. */
+/** Read-ahead size. Entries of one log tend to be close to each other. */
 const windowBytes = 16 * 1024;
 
 /** A row within a page. */
@@ -12,10 +12,10 @@ export interface Found {
   readonly at: number;
 }
 
-/** Finds rows of the journal by position, in memory or in its files. */
+/** Reads rows by journal position, from the tail or from the files. */
 export class RowReader {
   readonly #journal: Journal;
-  /** What was read last, from `#start` on. */
+  /** The bytes of the last file read, which begin at position `#start`. */
   #window: Page = pageOf(new Uint8Array(0));
   #start = 0;
 
@@ -23,7 +23,7 @@ export class RowReader {
     this.#journal = journal;
   }
 
-  /** The row at `position`. Its page may change with the next call or write. @throws the disk's error */
+  /** Returns the row at `position`. The page is valid until the next call or write. @throws the I/O error */
   find(position: number): Found {
     const chunk = this.#journal.tail.find(position);
     if (chunk !== undefined) return { page: chunk, at: position - chunk.start };
@@ -33,7 +33,7 @@ export class RowReader {
     return { page: this.#window, at: position - this.#start };
   }
 
-  /** A copy of the value of the row at `position`. */
+  /** Returns a copy of the value of the row at `position`. */
   value(position: number): Uint8Array {
     const { page, at } = this.find(position);
     return copy(page.bytes, at + rowHeaderBytes + keyBytesAt(page, at), rowEnd(page, at));
@@ -51,7 +51,7 @@ export class RowReader {
   }
 }
 
-/** Bytes that stay as they are, whatever becomes of where they were read. */
+/** Copies bytes out of a page that may be reused. */
 export function copy(bytes: Uint8Array, from: number, to: number): Uint8Array {
   const copied = Buffer.allocUnsafe(to - from);
   copied.set(bytes.subarray(from, to));

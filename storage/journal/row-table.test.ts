@@ -11,7 +11,7 @@ const step = fc.record({
   deletes: fc.boolean(),
 });
 
-it("finds the newest row of each key, whatever came and went around it", () => {
+it("finds the newest row of each key under any inserts and deletes", () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 4000, size: "max" }), fc.integer(), (steps, basis) => {
       const tail = new Tail(2 ** 18);
@@ -31,7 +31,7 @@ it("finds the newest row of each key, whatever came and went around it", () => {
           model.delete(name);
           continue;
         }
-        const chunk = tail.room(head, head, 64);
+        const chunk = tail.reserve(head, head, 64);
         const at = head - chunk.start;
         const end = writeRow(chunk, at, family, bytes, undefined);
         table.set(

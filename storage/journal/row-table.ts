@@ -7,18 +7,18 @@ import type { Tail } from "./tail.ts";
 const slotsMin = 1 << 10;
 
 /**
- * Where in the tail the newest change of each key stands: a hash table with open addressing over two numbers a
- * slot. Strings and objects for each row would cost more than all else that a write does.
+ * Maps each key to the position of its newest change in the tail. It is an open-addressing hash table with two numbers
+ * per slot, because a string and an object per row would cost more than the rest of a write.
  */
 export class RowTable {
   readonly #tail: Tail;
-  /** Hashes begin here: drawn, so that nobody can choose keys that collide. */
+  /** A random hash seed, so that clients cannot choose keys that collide. */
   readonly #basis: number;
-  /** Hash and position in turns. Position 0: free. */
+  /** Alternating hash and position. Position 0 marks a free slot. */
   #slots: Float64Array = new Float64Array(2 * slotsMin);
   #mask = slotsMin - 1;
   #size = 0;
-  /** Grows with every change: what was made of the table holds for as long as it stays. */
+  /** Increases with every change, which invalidates anything derived from the table. */
   version = 0;
 
   constructor(tail: Tail, basis: number) {
@@ -30,19 +30,19 @@ export class RowTable {
     return this.#size;
   }
 
-  /** Of a key: `length` bytes from `at` on, with the family that a row's kind has. */
+  /** Hashes the key in the `length` bytes at `at`, together with the family in `kind`. */
   hash(kind: number, bytes: Uint8Array, at: number, length: number): number {
     const hash = hashOfKey(bytes, at, length, this.#basis);
-    // The family stands in the hash, so that equal keys of two families are told apart without their rows.
+    // The low two bits hold the family, so equal keys of different families differ without reading their rows.
     return (hash & ~3) | (kind & 3);
   }
 
-  /** Position of the row whose key is `length` bytes from `at` on; 0 where there is none. */
+  /** Returns the position of the row whose key is the `length` bytes at `at`, or 0 if there is none. */
   find(hash: number, bytes: Uint8Array, at: number, length: number): number {
     return this.#slots[2 * this.#slotFor(hash, bytes, at, length) + 1] as number;
   }
 
-  /** The row at `position`, which is `at` in `page`, is the newest of its key. */
+  /** Records the row at `position`, whose bytes are at `at` in `page`, as the newest of its key. */
   set(hash: number, page: Page, at: number, position: number): void {
     const slot = this.#slotFor(hash, page.bytes, at + rowHeaderBytes, keyBytesAt(page, at));
     const isNew = this.#slots[2 * slot + 1] === 0;
@@ -54,7 +54,7 @@ export class RowTable {
     if (2 * this.#size > this.#mask) this.#grow();
   }
 
-  /** Takes the row at `position` out; false where a newer one of its key has taken its place. */
+  /** Removes the row at `position`. Returns false if a newer row of its key has replaced it. */
   delete(hash: number, position: number): boolean {
     const slots = this.#slots;
     const mask = this.#mask;
@@ -63,7 +63,7 @@ export class RowTable {
       if (slots[2 * gap + 1] === 0) return false;
     this.#size -= 1;
     this.version += 1;
-    // What stands behind without a gap moves up, unless it would come before its own place.
+    // Backward-shift deletion: later entries of the probe sequence move into the gap, but never before their home slot.
     for (let slot = (gap + 1) & mask; slots[2 * slot + 1] !== 0; slot = (slot + 1) & mask) {
       const home = ((slots[2 * slot] as number) >>> 2) & mask;
       if (((slot - home) & mask) < ((slot - gap) & mask)) continue;
@@ -75,7 +75,7 @@ export class RowTable {
     return true;
   }
 
-  /** Positions of the rows with keys in a range, in no order. */
+  /** Returns the positions of the rows in a key range, unordered. */
   positions({ family, start, end }: Range): number[] {
     const found: number[] = [];
     const slots = this.#slots;
@@ -92,7 +92,7 @@ export class RowTable {
     return found;
   }
 
-  /** Where the key stands, or may be put. */
+  /** Returns the slot that holds the key, or the free slot where it belongs. */
   #slotFor(hash: number, bytes: Uint8Array, at: number, length: number): number {
     const slots = this.#slots;
     const mask = this.#mask;
@@ -126,7 +126,7 @@ export class RowTable {
   }
 }
 
-/** Compares the key of `length` bytes from `at` on with another, as keys sort. A call for each would cost more. */
+/** Compares the key in the `length` bytes at `at` with `other`. A native call per key would be slower than this loop. */
 function compareKey(bytes: Uint8Array, at: number, length: number, other: Uint8Array): number {
   const shared = Math.min(length, other.length);
   for (let i = 0; i < shared; i++) {

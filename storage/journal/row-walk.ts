@@ -6,22 +6,22 @@ import type { RowTable } from "./row-table.ts";
 import { familyOf, isDeletion, keyBytesAt, kindAt, rowEnd, rowHeaderBytes } from "./rows.ts";
 import type { Chunk, Tail } from "./tail.ts";
 
-/** Rows that were taken out of their table: where they stand in one chunk, ascending. */
+/** Rows that were removed from their table, as ascending offsets in one chunk. */
 export interface Slice {
   readonly chunk: Chunk;
   readonly rows: readonly number[];
 }
 
-/** Follows the journal, and takes out of one table of the memtable the rows that nothing has replaced. */
+/** Walks the journal in order, and removes from one memtable table the rows that have not been superseded. */
 export class RowWalk {
   readonly #tail: Tail;
   readonly #memtable: Memtable;
   readonly #table: RowTable;
   #position: number;
-  /** Where the record of the next row ends. */
+  /** The end of the record that contains the next row. */
   #recordEnd: number;
 
-  /** @param start - where a record begins */
+  /** @param start - the position of a record */
   constructor(tail: Tail, memtable: Memtable, table: RowTable, start: number) {
     this.#tail = tail;
     this.#memtable = memtable;
@@ -30,12 +30,12 @@ export class RowWalk {
     this.#recordEnd = start;
   }
 
-  /** Of the next row to look at: the table has none before it. */
+  /** The position of the next row to visit. The table has no row before it. */
   get position(): number {
     return this.#position;
   }
 
-  /** Looks through rows up to `upTo`, or the end of their chunk. */
+  /** Visits the rows up to `upTo` or the end of the current chunk, whichever comes first. */
   take(upTo: number): Slice {
     const chunk = this.#tail.at(this.#position);
     const rows: number[] = [];
@@ -53,12 +53,12 @@ export class RowWalk {
     return { chunk, rows };
   }
 
-  /** The base did not take them: reads go on, and have no other place to find them. */
+  /** Restores rows that the base rejected. Reads continue after a write error and could not find them elsewhere. */
   putBack({ chunk, rows }: Slice): void {
     for (const at of rows) this.#table.set(this.#hashOf(chunk, at), chunk, at, chunk.start + at);
   }
 
-  /** False for a row of another table, for an entry of a log, and where there is a newer change. */
+  /** Returns false for a row of another table, a log entry, or a superseded row. */
   #takeOut(chunk: Chunk, at: number): boolean {
     const kind = kindAt(chunk, at);
     const family = familyOf(kind);
@@ -75,8 +75,11 @@ export class RowWalk {
   }
 }
 
-/** The base may keep what it is given, and chunks are used again: so it gets a copy, one for all rows. */
-export function filled(batch: Batch, { chunk, rows }: Slice): Batch {
+/**
+ * Adds the rows of a slice to `batch`. They are copied, in one allocation, because the base may retain them and chunks
+ * are reused.
+ */
+export function fillBatch(batch: Batch, { chunk, rows }: Slice): Batch {
   const first = rows[0] ?? 0;
   const copied = Buffer.from(chunk.bytes.subarray(first, rowEnd(chunk, rows.at(-1) ?? first)));
   for (const at of rows) {

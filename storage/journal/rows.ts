@@ -3,8 +3,8 @@ import { type Family, families } from "../engine.ts";
 import type { Page } from "./records.ts";
 
 /**
- * A row in the journal: `[key bytes | kind << 29, 4][value bytes, 4][key][value]`, numbers little-endian. Kind:
- * two bits of family, and `deletion`.
+ * The layout of a row in the journal: `[key bytes | kind << 29, 4][value bytes, 4][key][value]`, little-endian. `kind`
+ * has two bits for the family and one for `deletion`.
  * @module
  */
 export const rowHeaderBytes = 8;
@@ -17,7 +17,7 @@ export function familyCode(family: Family): number {
   return codes[family];
 }
 
-/** Writes a row at `at`; an absent value deletes. @returns where the row ends */
+/** Writes a row at `at` and returns its end offset. An undefined value means a delete. */
 export function writeRow(
   { bytes, view }: Page,
   at: number,
@@ -30,7 +30,7 @@ export function writeRow(
   const kind = value === undefined ? codes[family] + deletion : codes[family];
   view.setUint32(at, keyBytes + kind * 2 ** 29, true);
   const keyAt = at + rowHeaderBytes;
-  // A call to copy so few bytes costs more than the loop.
+  // For short keys this loop is faster than a native copy.
   for (let i = 0; i < keyBytes; i++) bytes[keyAt + i] = key[i] as number;
   if (value === undefined) {
     view.setUint32(at + 4, 0, true);
@@ -41,7 +41,7 @@ export function writeRow(
   return keyAt + keyBytes + value.length;
 }
 
-/** Two bits of family, and whether the row deletes: see `isDeletion`. */
+/** Returns the row's kind; decode it with `familyOf` and `isDeletion`. */
 export function kindAt({ view }: Page, at: number): number {
   return view.getUint32(at, true) >>> 29;
 }

@@ -9,10 +9,10 @@ import { openMemory } from "../testing/memory-engine.ts";
 import { MemoryFiles } from "../testing/memory-files.ts";
 import { JournaledEngine } from "./journaled-engine.ts";
 
-/** Some rows are in the base, some in the journal alone. */
+/** Some rows reach the base, and others are only in the journal. */
 const limits = { fileBytes: 2048, journalBytes: 6144, chunkBytes: 1024, lagBytes: 256, stateLagBytes: 1536 };
 
-/** States, and other rows on both sides of them. */
+/** State rows, and other rows on both sides of them. */
 const tag = fc.constantFrom(
   ...[metaTags.hostApplied, metaTags.shardState].flatMap((tag) => [tag - 1, tag, tag + 1]),
 );
@@ -26,7 +26,7 @@ const turn = fc.record({
   scans: fc.array(range, { minLength: 6, maxLength: 12 }),
 });
 
-it("many scans between two writes find what one would, though the later ones go another way", () => {
+it("repeated scans between two writes return the same rows, although the later ones use the sorted cache", () => {
   fc.assert(
     fc.property(fc.array(turn, { maxLength: 12 }), (turns) => {
       const disk = new MemoryDisk();

@@ -2,12 +2,12 @@ import type { Family, Range } from "../engine.ts";
 import { keyText } from "../rows/key-text.ts";
 import type { Change } from "../rows/merged-rows.ts";
 
-/** So many scans through the hash table cost about as much as sorting it. */
+/** This many scans of the hash table cost about as much as sorting it. */
 const unsortedScans = 4;
 
 /**
- * The rows of a hash table in order, for as long as it does not change. A scan that merges many ranges looks into all of
- * them in one go: only then is sorting worth it.
+ * Caches the rows of a hash table in sorted order until the table changes. Sorting pays off only when many ranges are
+ * scanned between two writes, as in a scan that merges many slots.
  */
 export class SortedRows {
   #family: Family | undefined;
@@ -16,9 +16,9 @@ export class SortedRows {
   #changes: readonly Change[] | undefined;
 
   /**
-   * @param version - of the table
-   * @param all - the family's rows, in no order
-   * @returns those of the range; undefined while it is not worth it
+   * @param version - the table's version
+   * @param all - returns all rows of the family, unordered
+   * @returns the rows in the range, or undefined if sorting does not pay off yet
    */
   find({ family, start, end }: Range, version: number, all: () => Change[]): Change[] | undefined {
     if (family !== this.#family || version !== this.#version) {
@@ -33,7 +33,7 @@ export class SortedRows {
     return this.#changes.slice(this.#before(start), end === undefined ? undefined : this.#before(end));
   }
 
-  /** How many rows there are before `key`. */
+  /** The number of rows before `key`. */
   #before(key: Uint8Array): number {
     const changes = this.#changes ?? [];
     const text = keyText(key);

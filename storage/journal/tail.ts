@@ -1,37 +1,37 @@
 import { invariant } from "#runtime";
 import { type Page, pageOf } from "./records.ts";
 
-/** Bytes of the journal from `start` on. */
+/** A part of the journal that begins at position `start`. */
 export interface Chunk extends Page {
   readonly start: number;
 }
 
 /**
- * The end of the journal in memory: what is not written yet, and rows that the base does not have yet. Positions
- * count the bytes of the journal since the opening, whatever files they are in.
+ * The in-memory end of the journal: bytes that are not written yet, and rows that have not reached the base. A position
+ * is a byte offset in the journal, across all files; positions are assigned anew at each startup.
  */
 export class Tail {
   readonly #chunkBytes: number;
-  /** Oldest first; each reaches to the start of the next. */
+  /** Oldest first. Each chunk extends to the start of the next. */
   #chunks: Chunk[] = [];
-  /** The page of a chunk that was given back, for the next one: touching new memory costs more than the rows. */
+  /** The page of a released chunk, kept for reuse. Faulting in new memory costs more than writing the rows. */
   #spare: Page | undefined;
 
-  /** @param chunkBytes - of a chunk, but for one that must hold more in one piece */
+  /** @param chunkBytes - the size of a chunk, unless a larger record must fit into one */
   constructor(chunkBytes: number) {
     this.#chunkBytes = chunkBytes;
   }
 
   /**
-   * A chunk with room for `bytes` from `head` on, in one piece with what stands from `from` on; that moves into a
-   * new chunk where the last has no room.
+   * Returns a chunk with `bytes` free bytes at `head`, contiguous with the open record that starts at `from`. If the
+   * last chunk is too small, the record moves to a new one.
    */
-  room(from: number, head: number, bytes: number): Chunk {
+  reserve(from: number, head: number, bytes: number): Chunk {
     const last = this.#chunks.at(-1);
     if (last !== undefined && head + bytes <= last.start + last.bytes.length) return last;
     const kept = head - from;
     const needed = kept + bytes;
-    // An open record that outgrows its chunk has waited for a slow disk: doubled, it is seldom copied again.
+    // An open record outgrows its chunk when the disk is slow. Doubling the size avoids repeated copies.
     const page = this.#page(kept > 0 && needed > this.#chunkBytes ? 2 * needed : needed);
     if (last !== undefined && kept > 0) {
       page.bytes.set(last.bytes.subarray(from - last.start, head - last.start));
@@ -42,7 +42,7 @@ export class Tail {
     return chunk;
   }
 
-  /** The chunk that holds `position`; undefined where it was given back. */
+  /** Returns the chunk that holds `position`, or undefined if it was released. */
   find(position: number): Chunk | undefined {
     for (let at = this.#chunks.length - 1; at >= 0; at--) {
       const chunk = this.#chunks[at] as Chunk;
@@ -51,18 +51,18 @@ export class Tail {
     return undefined;
   }
 
-  /** As `find`, of a position that is known to be held. */
+  /** Like `find`, for a position that must still be in memory. */
   at(position: number): Chunk {
     const chunk = this.find(position);
     invariant(chunk !== undefined, "a row that is not yet in the base was released from memory");
     return chunk;
   }
 
-  /** Nobody needs what stands before `position` any more. */
+  /** Releases the chunks that end at or before `position`. */
   release(position: number): void {
     for (let next = this.#chunks[1]; next !== undefined && next.start <= position; next = this.#chunks[1]) {
-      const [gone] = this.#chunks.splice(0, 1);
-      if (gone?.bytes.length === this.#chunkBytes) this.#spare = gone;
+      const [released] = this.#chunks.splice(0, 1);
+      if (released?.bytes.length === this.#chunkBytes) this.#spare = released;
     }
   }
 

@@ -14,7 +14,7 @@ function open(): { readonly engine: Engine; readonly base: Engine } {
   return { base, engine: new JournaledEngine(base, options) };
 }
 
-/** A row of data and a state for each of so many groups, a hundred groups in a batch. */
+/** Writes a data row and a state row for each group, with a hundred groups per batch. */
 function writeRound(engine: Engine, groups: number, valueBytes: number): void {
   for (let first = 0; first < groups; first += 100) {
     const batch = engine.batch();
@@ -30,7 +30,7 @@ function rows(engine: Engine, family: Family): number {
   return engine.scan({ family, start: noBytes }, { limit: 100_000 }).rows.length / 2;
 }
 
-it("states of a thousand groups stay out of the base while they change, and go there when they rest", () => {
+it("state rows of a thousand groups stay out of the base while they change, and reach it afterwards", () => {
   const { engine, base } = open();
   for (let round = 0; round < 10; round++) writeRound(engine, 1_000, 500);
   expect([rows(base, "data"), rows(base, "meta"), rows(engine, "meta")]).toEqual([1_000, 0, 1_000]);
@@ -38,14 +38,14 @@ it("states of a thousand groups stay out of the base while they change, and go t
   expect([rows(base, "meta"), rows(engine, "meta")]).toEqual([900, 1_000]);
 });
 
-it("of very many groups only some thousand states wait", () => {
+it("with very many groups, only a few thousand state rows wait", () => {
   const { engine, base } = open();
   writeRound(engine, 30_000, 20);
   expect(rows(engine, "meta")).toBe(30_000);
   expect(rows(base, "meta")).toBeGreaterThan(21_000);
 });
 
-it("the size of a large range counts the states that wait", () => {
+it("the size of a large range includes the waiting state rows", () => {
   const { engine } = open();
   const mebibyte = 2 ** 20;
   for (let group = 0; group < 256; group++) {

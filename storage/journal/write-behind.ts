@@ -3,12 +3,12 @@ import type { Journal } from "./journal.ts";
 import type { JournalLimits } from "./limits.ts";
 import { type LogRow, writeLogKey } from "./log-rows.ts";
 import type { Memtable } from "./memtable.ts";
-import { filled, RowWalk } from "./row-walk.ts";
+import { fillBatch, RowWalk } from "./row-walk.ts";
 
-/** Entries moved to the base with each write, and one more for so many bytes written: faster than files fill. */
+/** Each step moves this many log entries, plus one per `bytesPerEntry` written. That is faster than the files fill. */
 const entriesMin = 64;
 const bytesPerEntry = 64;
-/** Of more states the oldest go sooner: a scan for one group's looks at all. */
+/** Beyond this many state rows, they get the shorter lag, because a scan for one group's state visits all of them. */
 const statesMax = 8192;
 
 export interface WriteBehindEvents {
@@ -18,12 +18,14 @@ export interface WriteBehindEvents {
 }
 
 /**
- * Brings rows from the journal to the base, a little with every write, and gives up files that nobody needs.
+ * Writes rows from the journal to the base, a little after each sync, and retires files that are no longer needed.
  *
- * Two things must never be. A row in the base that a crash takes from the journal: so only what is durable there
- * goes. And a file given up that a crash would need: a row can be missed when the base has it synced, or when the
- * journal has a newer change of its key. That change is there whenever the file is not: the record that gives the file
- * up comes behind it, and is found only with all before it.
+ * Two invariants make this crash-safe:
+ * - Only rows that are durable in the journal are written, so the base never has a row that a crash removes from the
+ *   journal.
+ * - A file is retired only if each of its rows is synced in the base or superseded in the journal. The superseding
+ *   change always survives the file: the record that retires the file comes after it, and recovery yields a prefix of
+ *   the records.
  */
 export class WriteBehind {
   readonly #journal: Journal;
@@ -34,11 +36,11 @@ export class WriteBehind {
   readonly #rows: RowWalk;
   readonly #states: RowWalk;
   #stopped = false;
-  /** As of the last step. */
+  /** The journal's durable position at the last step. */
   #durable: number;
-  /** Entries of the oldest file on their way to the base. */
+  /** The log entries of the oldest file that are being moved to the base. */
   #moving: Iterator<LogRow> | undefined;
-  /** The base syncs what it was given. */
+  /** True while a sync of the base is in flight. */
   #syncing = false;
 
   constructor(
@@ -58,54 +60,55 @@ export class WriteBehind {
     this.#states = new RowWalk(journal.tail, memtable, memtable.states, journal.head);
   }
 
-  /** Bytes of the journal in which rows other than states may wait. */
+  /** The journal bytes that may hold rows, other than state rows, that have not reached the base. */
   get backlogBytes(): number {
     return this.#journal.head - this.#rows.position;
   }
 
-  /** More of the journal is durable: does work that grows with how much. */
+  /** Runs after each journal sync, and does work in proportion to the newly durable bytes. */
   step(): void {
     const { durable, head } = this.#journal;
     const { lagBytes } = this.#limits;
-    const { hurriedTo, states } = this.#memtable;
+    const { expediteTo, states } = this.#memtable;
     const newBytes = durable - this.#durable;
     this.#durable = durable;
     const stateLagBytes = states.size > statesMax ? lagBytes : this.#limits.stateLagBytes;
     this.#advance(
       this.#rows,
-      Math.max(head - lagBytes, hurriedTo),
+      Math.max(head - lagBytes, expediteTo),
       newBytes,
-      hurriedTo > this.#rows.position,
+      expediteTo > this.#rows.position,
     );
     this.#advance(this.#states, head - stateLagBytes, newBytes, false);
     if (this.#stopped) return;
     this.#journal.tail.release(this.#inBaseTo);
-    if (this.#moving !== undefined) this.#move(entriesMin + newBytes / bytesPerEntry);
-    else if (!this.#syncing) this.#tend();
+    if (this.#moving !== undefined) this.#moveEntries(entriesMin + newBytes / bytesPerEntry);
+    else if (!this.#syncing) this.#settleOrRetire();
   }
 
-  /** Before this position every ordinary row is in the base, or replaced. */
+  /** Every ordinary row before this position is in the base or superseded. */
   get #inBaseTo(): number {
     return Math.min(this.#rows.position, this.#states.position);
   }
 
-  /** Brings rows before `wanted` to the base, faster than new ones came; in whole slices unless it is hurried. */
-  #advance(walk: RowWalk, wanted: number, newBytes: number, isHurried: boolean): void {
+  /** Writes rows before `target` to the base, faster than new rows arrive. Unless expedited, it waits for a full slice. */
+  #advance(walk: RowWalk, target: number, newBytes: number, isExpedited: boolean): void {
     const sliceBytes = Math.ceil(this.#limits.lagBytes / 4);
-    const upTo = Math.min(this.#durable, wanted);
-    const worth = isHurried ? 1 : sliceBytes;
-    const enough = walk.position + 2 * newBytes + sliceBytes;
-    while (!this.#stopped && walk.position < enough && upTo - walk.position >= worth) {
+    const upTo = Math.min(this.#durable, target);
+    const bytesMin = isExpedited ? 1 : sliceBytes;
+    const limit = walk.position + 2 * newBytes + sliceBytes;
+    while (!this.#stopped && walk.position < limit && upTo - walk.position >= bytesMin) {
       const slice = walk.take(Math.min(upTo, walk.position + sliceBytes));
-      const refused = slice.rows.length === 0 ? undefined : this.#write(filled(this.#base.batch(), slice));
-      if (refused === undefined) continue;
+      const rejection =
+        slice.rows.length === 0 ? undefined : this.#write(fillBatch(this.#base.batch(), slice));
+      if (rejection === undefined) continue;
       walk.putBack(slice);
-      this.#stop(refused);
+      this.#stop(rejection);
     }
   }
 
-  /** Settles files that the base has the rows of; gives up the oldest of too many. */
-  #tend(): void {
+  /** Settles the files whose rows are in the base, and starts to retire the oldest file if the journal is too large. */
+  #settleOrRetire(): void {
     const journal = this.#journal;
     const { live } = journal;
     const passed = live.findLast(({ end }) => end !== undefined && end <= this.#inBaseTo);
@@ -119,8 +122,11 @@ export class WriteBehind {
     if (bytes > this.#limits.journalBytes) this.#moving = this.#memtable.logs.before(oldest.end ?? 0);
   }
 
-  /** Brings entries of the oldest file to the base: a quiet group's, and what slow followers still need. */
-  #move(rowsMax: number): void {
+  /**
+   * Moves live log entries of the oldest file to the base: those of idle groups, and those that slow followers still
+   * need.
+   */
+  #moveEntries(rowsMax: number): void {
     const { logs, reader } = this.#memtable;
     const batch = this.#base.batch();
     const moved: LogRow[] = [];
@@ -133,18 +139,18 @@ export class WriteBehind {
       const row = next.value;
       if (logs.find(row) !== row.position) continue;
       batch.put("raft", writeLogKey(row), reader.value(row.position));
-      logs.inBase(row);
+      logs.markInBase(row);
       moved.push(row);
     }
-    const refused = this.#write(batch);
-    if (refused !== undefined) {
+    const rejection = this.#write(batch);
+    if (rejection !== undefined) {
       for (const row of moved) logs.put(row, row.position);
-      return this.#stop(refused);
+      return this.#stop(rejection);
     }
-    if (this.#moving === undefined) this.#whenSynced(() => this.#journal.giveUpOldest());
+    if (this.#moving === undefined) this.#whenSynced(() => this.#journal.retireOldest());
   }
 
-  /** Runs `run` when the base has synced what it was given. */
+  /** Syncs the base, then calls `run`. */
   #whenSynced(run: () => void): void {
     this.#syncing = true;
     this.#base.write(this.#base.batch(), { sync: true }, (error) => {
@@ -159,16 +165,16 @@ export class WriteBehind {
     this.#events.onError(error);
   }
 
-  /** @returns why the base did not take it */
+  /** @returns the error if the base rejected the batch synchronously */
   #write(batch: Batch): Error | undefined {
     if (batch.size === 0) return undefined;
-    let refused: Error | undefined;
-    let taken = false;
+    let rejection: Error | undefined;
+    let hasReturned = false;
     this.#base.write(batch, { sync: false }, (error) => {
-      if (taken && error !== undefined) this.#stop(error);
-      refused = error;
+      if (hasReturned && error !== undefined) this.#stop(error);
+      rejection = error;
     });
-    taken = true;
-    return refused;
+    hasReturned = true;
+    return rejection;
   }
 }

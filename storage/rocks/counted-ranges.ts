@@ -4,13 +4,13 @@ import { type CountedSize, countedBytesMax, countedRowsMax } from "./counted-siz
 
 /** A span that outgrows this is dropped: it has enough samples by then to be estimated. */
 const spanRowsMax = 4 * countedRowsMax;
-/** Rows of all spans. Each is a string that every full garbage collection visits. */
+/** Limit of rows over all spans. Each row is a string that every full garbage collection visits. */
 const rowsMax = 65_536;
 const spansMax = 16_384;
 /** Sorts after every key text, whose characters are bytes. */
 const openEnd = "\u0100";
 
-/** The keys [start, end) as texts, with the size of every row among them. */
+/** The range [start, end) in key texts, with the size of every row in it. */
 interface Span {
   readonly start: string;
   readonly end: string;
@@ -34,7 +34,7 @@ export class CountedRanges {
     this.#family = family;
   }
 
-  /** Like `countedSize`, but it may count beyond the limits where that needs no scan. */
+  /** Like `countedSize`, but it may count beyond the limits if that needs no scan. */
   count(range: Omit<Range, "family">): CountedSize {
     const [start, end] = [keyText(range.start), range.end === undefined ? openEnd : keyText(range.end)];
     let [bytes, keys] = [0, 0];
@@ -53,7 +53,7 @@ export class CountedRanges {
 
   /**
    * Must be called for every write to the family.
-   * @param bytes - of key and value; undefined for a deletion
+   * @param bytes - the size of key and value; undefined for a deletion
    */
   change(key: Uint8Array, bytes: number | undefined): void {
     if (this.#spans.length === 0) return;

@@ -2,7 +2,7 @@ import { expect, it, vi } from "vitest";
 import { silentLogger, VirtualClock } from "#runtime";
 import { openRocks } from "./load.ts";
 
-it("where the native library does not load, the error says for which systems there is one", async () => {
+it("if the native library fails to load, the error lists the supported platforms", async () => {
   vi.doMock("./rocks.ts", () => {
     throw new Error("No native build was found");
   });

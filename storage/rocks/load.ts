@@ -3,8 +3,9 @@ import { StorageError } from "../errors.ts";
 import type { RocksOptions } from "./rocks.ts";
 
 /**
- * `openRocks` of `rocks.ts`. The native library is loaded here, so that clusters in memory run where there is none.
- * @throws StorageError as that does, and `open_failed` where the library does not load
+ * Loads the native library on demand and calls `openRocks` of `rocks.ts`. In-memory clusters therefore run on platforms
+ * that have no native library.
+ * @throws StorageError as that function does, and `open_failed` if the library fails to load
  */
 export async function openRocks(dir: string, options: RocksOptions): Promise<Engine> {
   const rocks = await import("./rocks.ts").catch((error: unknown) => {

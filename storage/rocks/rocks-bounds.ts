@@ -1,12 +1,12 @@
 import type { Range } from "../engine.ts";
 
-/** A range as the binding takes it. */
+/** A range in the form that the binding expects. */
 export interface Bounds {
   readonly gte?: Uint8Array;
   readonly lt?: Uint8Array;
 }
 
-/** Undefined for a range that is empty by its bounds, which the binding must not be asked for. */
+/** Returns undefined if the bounds make the range empty. Such a range must not be passed to the binding. */
 export function boundsOf(range: Range): Bounds | undefined {
   const { start, end } = range;
   if (end !== undefined && Buffer.compare(start, end) >= 0) return undefined;

@@ -4,7 +4,7 @@ import type { Family, Range, RangeCursor } from "../engine.ts";
 import { StorageError } from "../errors.ts";
 import { boundsOf } from "./rocks-bounds.ts";
 
-/** Native pages at most; what a call does not want of one waits for the next call. */
+/** Limits of one native read. Rows that a call of `next` does not consume are kept for the following call. */
 const pageRowsMax = 512;
 const pageBytes = 64 * 1024;
 
@@ -19,15 +19,15 @@ interface RowsOf {
 }
 
 /**
- * One native iterator per range. All are opened in the constructor with no write between, as writes happen
- * on this very thread: together they are one snapshot (R4). An open one keeps old files, so close it soon.
+ * Holds one native iterator per range. The constructor opens them all, and writes run on the same thread, so together
+ * they form one snapshot (R4). An open iterator pins old files, so close the cursor promptly.
  */
 export class RocksCursor implements RangeCursor {
   readonly #ranges: OpenRange[] = [];
   readonly #onClose: (cursor: RocksCursor) => void;
   #page: readonly Buffer[] = [];
   #pageAt = 0;
-  /** The page is the last of the first range. */
+  /** True if `#page` is the last page of the current range. */
   #pageIsLast = false;
   #closed = false;
 
@@ -83,7 +83,7 @@ export class RocksCursor implements RangeCursor {
     this.#onClose(this);
   }
 
-  /** Whether the page has a row, after reading the next page where the present one is used up. */
+  /** Reads the next page if the current one is consumed. Returns whether a row is available. */
   #fill(iterator: Iterator, wantedRows: number): boolean {
     while (this.#pageAt === this.#page.length && !this.#pageIsLast) {
       try {

@@ -23,22 +23,22 @@ import type { SequenceFile } from "./sequence-file.ts";
 import { SizeSamples } from "./size-samples.ts";
 
 /**
- * A family of the adapter's own: the size of every sampled row, keyed by family and key, written in the
- * row's batch; so an opening reads these, not all rows, to know the sizes again.
+ * An internal column family with the size of every sampled row, keyed by family and key. A sample is written in the
+ * same batch as its row, so opening the store restores the size estimates without reading all rows.
  */
 export const samplesFamily = "samples";
 
-/** With fewer samples than this in a range, it is counted instead. */
+/** A range with fewer samples is counted instead of estimated. */
 const samplesMin = 8;
-/** Earlier builds sampled more rows: so many of those samples go with the first write after each opening. */
+/** Earlier builds sampled more rows. The first write after opening deletes up to this many of those samples. */
 const surplusSamplesMax = 100_000;
-/** A native batch keeps its largest size for ever; one that grew beyond this is made anew. */
+/** A native batch never shrinks, so one that has grown beyond this size is replaced. */
 const keptBatchBytesMax = 4 * 2 ** 20;
-/** The node stops vouching for itself beyond this (R8), so it is worth a line in the log. */
+/** A write that takes longer suppresses the node's heartbeats (R8), so it is logged. */
 const slowMs = 1000;
 const highWaterMarkMax = 2 ** 31 - 1;
 
-/** What `openRocks` hands over. */
+/** The resources that `openRocks` passes to the engine. */
 export interface Opened {
   readonly db: Database;
   readonly columns: Readonly<Record<string, Column>>;
@@ -52,8 +52,8 @@ export interface Opened {
 type Refs = Readonly<Record<Family, { readonly column: Column }>>;
 
 /**
- * The durable engine. Batches are written on this thread and synced in the thread pool: one sync serves all
- * writes before it.
+ * The RocksDB engine. Batches are written on the main thread and synced in the thread pool with group commit: one sync
+ * covers all earlier writes.
  */
 export class RocksEngine implements Engine {
   readonly #opened: Opened;
@@ -61,12 +61,12 @@ export class RocksEngine implements Engine {
   readonly #refs: Refs;
   readonly #samplesRef: { readonly column: Column };
   readonly #samples: SizeSamples = new SizeSamples();
-  /** Of users' rows, whose sizes every report asks for. */
+  /** Exact sizes of small ranges of user rows, which every placement report needs. */
   readonly #counted: CountedRanges = new CountedRanges(this, "data");
   readonly #cursors: Set<RocksCursor> = new Set();
   #native: WriteBatch = binding.batch_init();
   readonly #callbacks: WriteCallbacks = new WriteCallbacks();
-  /** Batches written since the opening. */
+  /** Batches written since the engine was opened. */
   #written = 0;
   #failed = false;
   #syncing: Promise<void> | undefined;
@@ -167,12 +167,12 @@ export class RocksEngine implements Engine {
 
   approximateSize(range: Range): { readonly bytes: number; readonly keys: number } {
     this.#mustNotBeClosed();
-    const { samples, largeBytes, ...guessed } = this.#samples.estimate(range.family, range.start, range.end);
-    if (samples >= samplesMin || largeBytes >= countedBytesMax) return guessed;
+    const { samples, largeBytes, ...estimate } = this.#samples.estimate(range.family, range.start, range.end);
+    if (samples >= samplesMin || largeBytes >= countedBytesMax) return estimate;
     const { finished, ...counted } =
       range.family === "data" ? this.#counted.count(range) : countedSize(this, range);
     if (finished) return counted;
-    return { bytes: Math.max(counted.bytes, guessed.bytes), keys: Math.max(counted.keys, guessed.keys) };
+    return { bytes: Math.max(counted.bytes, estimate.bytes), keys: Math.max(counted.keys, estimate.keys) };
   }
 
   diskSpace(): DiskSpace {
@@ -185,7 +185,7 @@ export class RocksEngine implements Engine {
   }
 
   async #close(): Promise<void> {
-    // An iterator touched after its database is gone would crash the process, so they go first.
+    // Close the iterators first: using one after its database is closed would crash the process.
     for (const cursor of this.#cursors) cursor.close();
     const { db, wal, sequence } = this.#opened;
     await this.#syncing;
@@ -203,7 +203,7 @@ export class RocksEngine implements Engine {
     if (this.#closing !== undefined) throw new StorageError("closed", "the engine is closed");
   }
 
-  /** Into the page cache: RocksDB writes its log before the call returns. */
+  /** Writes into the page cache: RocksDB appends to its WAL before the call returns. */
   #writeNow(changes: OpBatch): StorageError | undefined {
     const { db, clock, logger } = this.#opened;
     const startMs = clock.nowMs();
@@ -220,10 +220,10 @@ export class RocksEngine implements Engine {
     return undefined;
   }
 
-  /** One sync after the other, as long as writes wait; each serves all that were written before it began. */
+  /** Runs one sync after another while writes are waiting. Each covers all batches written before it started. */
   async #sync(): Promise<void> {
     const { db, wal, clock, logger, sequence } = this.#opened;
-    while (this.#callbacks.waits) {
+    while (this.#callbacks.hasWaiting) {
       const written = this.#written;
       const latest = binding.db_get_latest_sequence(db);
       const startMs = clock.nowMs();

@@ -2,16 +2,16 @@ import { type FileHandle, open, readdir } from "node:fs/promises";
 import { join } from "node:path";
 import { syncPath } from "../journal/node-files.ts";
 
-/** RocksDB numbers its log files upwards and writes to the newest alone. */
+/** RocksDB numbers its WAL files in ascending order and writes only to the newest. */
 const logName = /^(\d+)\.log$/;
 
 /**
- * Makes RocksDB's write-ahead log durable in the thread pool, so that no sync holds up this thread. As safe as
- * RocksDB's own: ADR 4 says why.
+ * Syncs RocksDB's write-ahead log in the thread pool, so that no sync blocks the main thread. ADR 4 explains why this
+ * is as safe as RocksDB's own sync.
  */
 export class RocksWal {
   readonly #dir: string;
-  /** The newest log file at the last sync; those before it were synced after their last write. */
+  /** The newest WAL file at the last sync. All older files were synced after their last write. */
   #newest = -1;
   #file: FileHandle | undefined;
 
@@ -21,8 +21,8 @@ export class RocksWal {
   }
 
   /**
-   * Resolves when everything written before the call is durable. One at a time.
-   * @throws the file system's error, after which what was written is in doubt for good: never try again (R8)
+   * Resolves when everything written before the call is durable. Calls must not overlap.
+   * @throws the file system's error. The state of the written data is then unknown, so never retry (R8)
    */
   async sync(): Promise<void> {
     const numbers = (await readdir(this.#dir))
@@ -30,7 +30,7 @@ export class RocksWal {
       .filter((number) => number >= 0 && number >= this.#newest)
       .sort((a, b) => a - b);
     for (const number of numbers) {
-      if (number !== this.#newest) await this.#turnTo(number);
+      if (number !== this.#newest) await this.#switchTo(number);
       await this.#file?.datasync();
     }
   }
@@ -40,13 +40,13 @@ export class RocksWal {
     this.#file = undefined;
   }
 
-  async #turnTo(number: number): Promise<void> {
+  async #switchTo(number: number): Promise<void> {
     await this.close();
     this.#newest = number;
     try {
       this.#file = await open(join(this.#dir, `${String(number).padStart(6, "0")}.log`), "r");
     } catch (error) {
-      // RocksDB removes a log file once all of it is in tables that it has synced.
+      // RocksDB deletes a WAL file once all its data is in synced tables.
       if ((error as NodeJS.ErrnoException).code === "ENOENT") return;
       throw error;
     }

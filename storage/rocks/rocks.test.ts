@@ -20,7 +20,7 @@ import binding from "@nxtedition/rocksdb/binding.js";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { type Logger, silentLogger, VirtualClock } from "#runtime";
 import { BallastedEngine, createBallast, spendBallast } from "../disk/ballast.ts";
-import { memtableBudgetBytes, memtableBudgetOn } from "../disk/free-space.ts";
+import { memtableBudgetBytes, memtableBudgetFor } from "../disk/free-space.ts";
 import type { Engine } from "../engine.ts";
 import { StorageError } from "../errors.ts";
 import { openRocks } from "./rocks.ts";
@@ -42,7 +42,7 @@ async function writeSynced(engine: Engine, from: number, to: number): Promise<vo
   await expect.poll(() => errors).toEqual(Array.from({ length: to - from }));
 }
 
-/** A logger that keeps its warnings. */
+/** A logger that records its warnings. */
 function warnings(): { logger: Logger; seen: string[] } {
   const seen: string[] = [];
   const logger: Logger = { ...silentLogger, warn: (_fields, message) => seen.push(message) };
@@ -50,7 +50,7 @@ function warnings(): { logger: Logger; seen: string[] } {
 }
 
 describe("a truncated recovery (R7)", () => {
-  /** A directory as a power loss leaves it after 100 synced writes and `waitMs`, and its WAL cut short. */
+  /** Returns a directory after 100 synced writes, a wait of `waitMs` and a power loss that truncated the WAL. */
   async function damaged(waitMs: number): Promise<string> {
     const clock = new VirtualClock();
     const [live, copy] = [join(root, "live"), join(root, "copy")];
@@ -67,7 +67,7 @@ describe("a truncated recovery (R7)", () => {
     return copy;
   }
 
-  it("is refused once a second passed since the synced write, each time again", async () => {
+  it("is rejected on every open once a second has passed since the synced write", async () => {
     const dir = await damaged(1000);
     for (let attempt = 0; attempt < 2; attempt++) {
       const error = await openRocks(dir, { logger: silentLogger, clock: new VirtualClock() }).catch(
@@ -78,7 +78,7 @@ describe("a truncated recovery (R7)", () => {
     }
   });
 
-  it("goes unnoticed within the last second: the gap ADR 1 owns up to", async () => {
+  it("goes unnoticed within the last second, the gap that ADR 1 documents", async () => {
     const { logger, seen } = warnings();
     const engine = await openRocks(await damaged(999), { logger, clock: new VirtualClock() });
     expect(engine.get("raft", Buffer.from("k0"))).toBeDefined();
@@ -91,7 +91,7 @@ describe("a truncated recovery (R7)", () => {
     { name: "missing", spoil: (path: string) => rmSync(path) },
     { name: "torn", spoil: (path: string) => truncateSync(path, statSync(path).size - 1) },
     { name: "half overwritten", spoil: (path: string) => writeFileSync(path, "100 10\n") },
-  ])("only warns of a $name sequence file", async ({ spoil }) => {
+  ])("only warns about a $name sequence file", async ({ spoil }) => {
     const dir = await damaged(1000);
     spoil(join(dir, "sequence"));
     const { logger, seen } = warnings();
@@ -100,7 +100,7 @@ describe("a truncated recovery (R7)", () => {
     await engine.close();
   });
 
-  it("is guarded against after a power loss too: the file is synced before it replaces the last one", async () => {
+  it("is also detected after a power loss: the file is synced before it replaces the previous one", async () => {
     const [path, next] = [join(root, "sequence"), join(root, "sequence.new")];
     const engine = await openRocks(root, { logger: silentLogger, clock: new VirtualClock() });
     await writeSynced(engine, 0, 10);
@@ -117,7 +117,7 @@ describe("a truncated recovery (R7)", () => {
     expect(order).toEqual(["before", "behind"]);
   });
 
-  it("lets a whole recovery pass, and a fresh directory without a word", async () => {
+  it("is not reported for a complete recovery or a new directory", async () => {
     const { logger, seen } = warnings();
     const clock = new VirtualClock();
     let engine = await openRocks(root, { logger, clock });
@@ -130,7 +130,7 @@ describe("a truncated recovery (R7)", () => {
     expect([seen, clock.pending]).toEqual([[], 0]);
   });
 
-  it("is also a database that vanished beside its sequence file (R1)", async () => {
+  it("is also reported if the database vanished but its sequence file remains (R1)", async () => {
     const engine = await openRocks(root, { logger: silentLogger, clock: new VirtualClock() });
     await writeSynced(engine, 0, 3);
     await engine.close();
@@ -142,7 +142,7 @@ describe("a truncated recovery (R7)", () => {
   });
 });
 
-it("says open_failed where the directory cannot be one", async () => {
+it("throws open_failed if the path cannot be a directory", async () => {
   writeFileSync(join(root, "file"), "");
   const error = await openRocks(join(root, "file"), {
     logger: silentLogger,
@@ -166,14 +166,14 @@ describe("syncs in the thread pool", () => {
     engine.write(batch, { sync }, (error) => told.push(StorageError.is(error) ? error.code : "durable"));
   }
 
-  it("one serves all writes before it, and those that come meanwhile wait for the next", async () => {
+  it("one sync covers all earlier writes, and writes during it wait for the next", async () => {
     for (let i = 0; i < 10; i++) write();
     expect(told).toEqual([]);
     await expect.poll(() => told.length).toBe(10);
     expect(engine.syncs).toBe(2);
   });
 
-  it("closing waits for what is under way", async () => {
+  it("closing waits for the sync in flight", async () => {
     for (let i = 0; i < 10; i++) write(i % 2 === 0);
     await engine.close();
     expect(told).toEqual(Array.from({ length: 10 }, () => "durable"));
@@ -200,7 +200,7 @@ describe("syncs in the thread pool", () => {
       const before = logs();
       expect(synced).toEqual(["rocksdb", ...before]);
       synced.length = 0;
-      // Fills write buffers of `history`, each of which begins another log file; the first stays for `data`.
+      // Each full write buffer of `history` starts a new WAL file. The first file is kept because `data` needs it.
       while (logs().length < 3) {
         const batch = engine.batch();
         for (let i = 0; i < 16; i++) batch.put("history", randomBytes(8), Buffer.alloc(64 * 1024));
@@ -224,7 +224,7 @@ describe("syncs in the thread pool", () => {
       .filter((name) => name.endsWith(".log"))
       .sort();
 
-  it("a refused write stops the engine for good (R8)", async () => {
+  it("a failed write stops the engine permanently (R8)", async () => {
     write();
     await expect.poll(() => told.length).toBe(1);
     const spy = vi.spyOn(binding, "batch_write").mockImplementationOnce(() => {
@@ -239,7 +239,7 @@ describe("syncs in the thread pool", () => {
     expect(engine.syncs).toBe(1);
   });
 
-  it("a failed sync stops the engine for good, and is never repeated (R8)", async () => {
+  it("a failed sync stops the engine permanently and is never retried (R8)", async () => {
     const spy = vi.spyOn(RocksWal.prototype, "sync").mockRejectedValue(new Error("EIO"));
     write();
     write(false);
@@ -260,7 +260,7 @@ describe("the ballast (R36)", () => {
     { where: "on this machine", script: undefined },
     { where: "where fallocate fails", script: "exit 1" },
     { where: "where fallocate makes a hole", script: 'dd of="$3" bs=1 seek="$2" count=0' },
-  ])("takes real blocks, and is made once, $where", async ({ script }) => {
+  ])("allocates real blocks and is created once, $where", async ({ script }) => {
     if (script !== undefined) {
       writeFileSync(join(root, "fallocate"), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
       vi.stubEnv("PATH", `${root}:${process.env["PATH"]}`);
@@ -275,7 +275,7 @@ describe("the ballast (R36)", () => {
     }
   });
 
-  it("is not written where the file system sets blocks aside", async ({ skip }) => {
+  it("is not written if the file system can preallocate blocks", async ({ skip }) => {
     const tried = join(root, "tried");
     const { status } = spawnSync("fallocate", ["-l", "4096", tried]);
     skip(status !== 0 || statSync(tried).blocks < 8, "this machine cannot");
@@ -283,7 +283,7 @@ describe("the ballast (R36)", () => {
     expect(readFileSync(join(root, "ballast"))).toEqual(Buffer.alloc(4096));
   });
 
-  it("is given up where less than that is free, and only there", async () => {
+  it("is deleted only if less than its size is free", async () => {
     const { logger, seen } = warnings();
     await createBallast(root, { logger, bytes: 4096 });
     expect(await spendBallast(root, { logger, bytes: 4096 })).toBe(false);
@@ -294,17 +294,17 @@ describe("the ballast (R36)", () => {
     expect(await spendBallast(root, { logger, bytes: 2 ** 50 })).toBe(false);
   });
 
-  it("is given up, too, where less is free than it has grown to", async () => {
+  it("is also deleted if less than its grown size is free", async () => {
     writeFileSync(join(root, "ballast"), "");
     const { bavail, bsize } = statfsSync(root);
     truncateSync(join(root, "ballast"), bavail * bsize + 2 ** 33);
     expect(await spendBallast(root, { logger: silentLogger, bytes: 4096 })).toBe(true);
   });
 
-  it("grows to what RocksDB may hold in memory, once much is written", async ({ skip }) => {
+  it("grows to RocksDB's memtable budget after enough writes", async ({ skip }) => {
     const sizeAfter = async (mebibytes: number): Promise<number> => {
       const rocks = await openRocks(root, { logger: silentLogger, clock: new VirtualClock() });
-      const isRoomy = memtableBudgetOn(rocks.diskSpace()) === memtableBudgetBytes.roomy;
+      const isRoomy = memtableBudgetFor(rocks.diskSpace()) === memtableBudgetBytes.large;
       const engine = new BallastedEngine(rocks, root, silentLogger);
       const batch = engine.batch();
       batch.put("data", Buffer.from("k"), Buffer.alloc(mebibytes * 2 ** 20));
@@ -316,14 +316,14 @@ describe("the ballast (R36)", () => {
     await createBallast(root, { logger: silentLogger, bytes: 4096 });
     expect(await sizeAfter(1)).toBe(4096);
     expect(await sizeAfter(33)).toBe(128 * 2 ** 20);
-    expect(await sizeAfter(257)).toBe(memtableBudgetBytes.roomy);
+    expect(await sizeAfter(257)).toBe(memtableBudgetBytes.large);
   });
 
-  it("need not grow where there is no room for that: RocksDB holds less there", () => {
-    expect(memtableBudgetOn({ freeBytes: 2 ** 33, totalBytes: 2 ** 40 })).toBe(memtableBudgetBytes.tight);
+  it("need not grow on a small disk, where RocksDB's memtable budget is smaller", () => {
+    expect(memtableBudgetFor({ freeBytes: 2 ** 33, totalBytes: 2 ** 40 })).toBe(memtableBudgetBytes.small);
   });
 
-  it("is skipped with a warning where little is free", async () => {
+  it("is skipped with a warning if little space is free", async () => {
     const { logger, seen } = warnings();
     expect(await createBallast(root, { logger, bytes: 2 ** 50 })).toBe("skipped");
     expect(seen.length).toBe(1);

@@ -2,7 +2,7 @@ import { mkdirSync, statfsSync } from "node:fs";
 import { join } from "node:path";
 import binding, { type Column, type ColumnOptions, type Database } from "@nxtedition/rocksdb/binding.js";
 import type { Clock, Logger } from "#runtime";
-import { type DiskSpace, memtableBudgetOn } from "../disk/free-space.ts";
+import { type DiskSpace, memtableBudgetFor } from "../disk/free-space.ts";
 import type { Engine, Family } from "../engine.ts";
 import { openFailed, StorageError } from "../errors.ts";
 import { RocksEngine, samplesFamily } from "./rocks-engine.ts";
@@ -12,14 +12,14 @@ import { SequenceFile } from "./sequence-file.ts";
 const mebibyte = 2 ** 20;
 
 /**
- * Write buffers are a quarter of the budget each. RocksDB lets the WAL grow to 24 times their sum before it
- * flushes a family for its age (the binding cannot set the limit itself), so here to about 3.5 GiB at most, which
- * bounds the time of a restart. Entries of logs seldom come here (ADR 5).
+ * Each write buffer is a quarter of its family's budget. RocksDB lets the WAL grow to 24 times their sum before it
+ * flushes the oldest family; the binding cannot set that limit directly. The WAL therefore stays below about 3.5 GiB,
+ * which bounds the restart time. The `raft` budget is small because log entries seldom reach RocksDB (ADR 5).
  */
 function columnOptions(space: DiskSpace): Readonly<Record<Family, ColumnOptions>> {
   return {
     raft: column(16, 16),
-    data: { ...column(memtableBudgetOn(space) / mebibyte, 64), blockSize: 16 * 1024 },
+    data: { ...column(memtableBudgetFor(space) / mebibyte, 64), blockSize: 16 * 1024 },
     history: column(16, 16),
     meta: column(16, 16),
   };
@@ -31,10 +31,10 @@ export interface RocksOptions {
 }
 
 /**
- * Opens the data directory `dir`, making it where it is missing: the database is in `dir/rocksdb`, the
- * guard against truncated recovery in `dir/sequence` (R7).
- * @throws StorageError `locked` where another engine has it open, `truncated_recovery` where the node must
- *   be replaced, `open_failed` for all else
+ * Opens RocksDB in `dir/rocksdb`, creating it if necessary. The guard against truncated recovery is `dir/sequence`
+ * (R7).
+ * @throws StorageError `locked` if another engine has it open, `truncated_recovery` if the node must be replaced, and
+ *   `open_failed` otherwise
  */
 export async function openRocks(dir: string, options: RocksOptions): Promise<Engine> {
   const { logger, clock } = options;
@@ -58,7 +58,7 @@ function spaceOf(path: string): DiskSpace {
   return { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
 }
 
-/** Closes iterators, syncs the WAL, lets the directory go. */
+/** Closes the iterators, syncs the WAL and releases the directory's lock. */
 function closeDatabase(db: Database): Promise<void> {
   return new Promise((resolve) => binding.db_close(db, () => resolve()));
 }
@@ -93,8 +93,8 @@ function isLocked(error: Error): boolean {
 }
 
 /**
- * With `level` all but the youngest files are compressed. What the binding calls `compression` has a dictionary trained
- * for each of them, too: with 1 GiB of data that took more of the processor than all else together.
+ * Level compaction already compresses all but the newest files. The binding's `compression` option additionally trains
+ * a dictionary for each file, which dominates CPU use from about 1 GiB of data, so it is off.
  */
 function column(memtableMebibytes: number, cacheMebibytes: number): ColumnOptions {
   return {

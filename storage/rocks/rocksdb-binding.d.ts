@@ -1,7 +1,7 @@
 /**
- * The calls of @nxtedition/rocksdb 12.2.12's native part that we use; it has no types and no documentation.
- * We call it without the abstract-level classes around it: their synchronous, cheap calls never detach the
- * iterators and batches they attach to the database, so that each batch would be kept for ever.
+ * Types for the native calls of @nxtedition/rocksdb 12.2.12 that we use; the package has neither types nor
+ * documentation for them. We bypass its abstract-level classes, because their synchronous calls attach iterators and
+ * batches to the database and never detach them, which leaks every batch.
  */
 declare module "@nxtedition/rocksdb/binding.js" {
   /** Opaque native objects; the garbage collector frees them. */
@@ -20,11 +20,11 @@ declare module "@nxtedition/rocksdb/binding.js" {
 
   export interface ColumnOptions {
     readonly compaction: "level" | "universal";
-    /** Two memtables of a quarter of it are merged into one file; at most six wait. Bytes. */
+    /** In bytes. Each memtable gets a quarter; two are merged into one file, and at most six exist. */
     readonly memtableMemoryBudget: number;
-    /** Bytes of the block cache. */
+    /** Size of the block cache in bytes. */
     readonly cacheSize: number;
-    /** Bytes that are read and compressed as one; default 4 KiB. */
+    /** The unit of reads and compression, in bytes. Defaults to 4 KiB. */
     readonly blockSize?: number;
     readonly compression: boolean;
   }
@@ -32,7 +32,7 @@ declare module "@nxtedition/rocksdb/binding.js" {
   export interface OpenOptions {
     readonly createIfMissing: boolean;
     readonly walCompression: boolean;
-    /** Every family of the directory must be named, `default` too. */
+    /** Must list every column family in the directory, including `default`. */
     readonly columns: Readonly<Record<string, ColumnOptions>>;
   }
 
@@ -45,7 +45,7 @@ declare module "@nxtedition/rocksdb/binding.js" {
     /** A page ends after the row that makes it larger than this. At most 2^31 - 1. */
     readonly highWaterMarkBytes?: number;
     readonly fillCache?: boolean;
-    /** Must be given: the native part leaves it uninitialised otherwise. */
+    /** Required: the native code leaves it uninitialised otherwise. */
     readonly keyEncoding: "buffer";
     readonly valueEncoding: "buffer";
   }
@@ -67,7 +67,7 @@ declare module "@nxtedition/rocksdb/binding.js" {
       options: OpenOptions,
       callback: (error: Error | null, columns: Readonly<Record<string, Column>>) => void,
     ): void;
-    /** Closes iterators, syncs the WAL, closes. */
+    /** Closes the iterators, syncs the WAL and closes the database. */
     db_close(db: Database, callback: (error: Error | null) => void): void;
     db_get_latest_sequence(db: Database): number;
     db_get_many_sync(db: Database, keys: readonly Uint8Array[], options: ColumnRef): (Buffer | undefined)[];

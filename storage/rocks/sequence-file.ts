@@ -9,11 +9,12 @@ const fileName = "sequence";
 const recordEveryMs = 1000;
 
 /**
- * Guards against truncated recovery (R7): RocksDB drops what follows a damaged WAL record without a word,
- * votes and acknowledged entries too. Within a second of a synced write the database's sequence number as
- * of that write goes to a file beside it; a recovery that ends below it has lost what was promised. The
- * file is synced before it takes the place of the last one: of a new name for unsynced bytes, some file systems
- * leave neither after a power loss. Nobody waits for it, so it only ever lags.
+ * Detects a truncated recovery (R7). RocksDB silently drops everything after a damaged WAL record, including votes and
+ * acknowledged entries. Within a second of a synced write, its sequence number is saved in a file next to the database.
+ * A recovery that ends below that number has lost acknowledged data.
+ *
+ * The new file is synced before it is renamed over the old one; otherwise some file systems keep neither after a power
+ * loss. No write waits for the file, so it may lag but is never ahead.
  */
 export class SequenceFile {
   readonly #path: string;
@@ -31,7 +32,7 @@ export class SequenceFile {
   }
 
   /**
-   * Compares what recovery found with what was recorded; a missing or torn file only warns.
+   * Compares the recovered sequence number with the recorded one. A missing or torn file only causes a warning.
    * @throws StorageError `truncated_recovery`
    */
   check(recovered: number): void {
@@ -53,7 +54,7 @@ export class SequenceFile {
     }
   }
 
-  /** Notes the sequence number as of a synced write; the file follows within a second. */
+  /** Reports the sequence number of a synced write. The file is updated within a second. */
   synced(sequence: number): void {
     this.#synced = sequence;
     this.#timer ??= this.#clock.after(recordEveryMs, () => {
@@ -62,7 +63,7 @@ export class SequenceFile {
     });
   }
 
-  /** Records the last synced sequence now and sets no more timers. */
+  /** Cancels the timer and records the last synced sequence number. */
   async close(): Promise<void> {
     this.#timer?.();
     this.#timer = undefined;
@@ -81,12 +82,12 @@ export class SequenceFile {
       await syncPath(dirname(this.#path));
       this.#recorded = synced;
     } catch (error) {
-      // The guard lags then, which is safe; the data itself was synced.
+      // The guard now lags, which is safe: the data itself was synced.
       this.#logger.warn({ path: this.#path, error }, "the sequence file cannot be written");
     }
   }
 
-  /** The number, written twice so that a torn file is known as such. */
+  /** The file holds the number twice, so that a torn write is detected. */
   #read(): number | undefined {
     try {
       const [, first, second] = /^(\d+) (\d+)\n$/.exec(readFileSync(this.#path, "latin1")) ?? [];

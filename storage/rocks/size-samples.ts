@@ -3,38 +3,38 @@ import { hashOfKey } from "../rows/key-hash.ts";
 import { keyText } from "../rows/key-text.ts";
 import { SortedMap } from "../rows/sorted-map.ts";
 
-/** Of small rows one in this many is sampled. On-disk format: samples already stored were chosen by it. */
+/** One in this many small rows is sampled. Part of the on-disk format, because it chose the stored samples. */
 const smallOneIn = 32;
-/** Rows of users of at least so many bytes are all sampled. On-disk format, too. */
+/** All user rows of at least this size are sampled. Also part of the on-disk format. */
 const largeBytes = 32 * 1024;
 
-/** What a range weighs, roughly. */
+/** The estimated size of a range. */
 export interface Estimate {
   readonly bytes: number;
   readonly keys: number;
-  /** Of the smaller rows: how many samples this rests on. */
+  /** The number of samples behind the estimate, not counting large rows. */
   readonly samples: number;
-  /** In large rows, which are known exactly. */
+  /** The size of the large rows, which is known exactly. */
   readonly largeBytes: number;
 }
 
-/** Sizes of the sampled rows, by key, among those of `bytesMin` and more that no stratum before it takes. */
+/** The sampled sizes, by key, of the rows that have at least `bytesMin` bytes and belong to no earlier stratum. */
 interface Stratum {
   readonly bytesMin: number;
-  /** A power of two. A hash of the key decides, so that overwriting and deleting a key finds its sample again. */
+  /** The sampling rate; a power of two. The key's hash decides, so that an overwrite or a delete finds the same sample. */
   readonly oneIn: number;
   readonly sizes: SortedMap<number>;
 }
 
 /**
- * The sampled keys of a store with the sizes of their rows, in memory: tells roughly how large any range
- * is without reading it. RocksDB's own estimate cannot be asked for through the binding.
+ * An in-memory sample of keys and row sizes, which estimates the size of any range without reading it. The binding does
+ * not expose RocksDB's own estimate.
  *
- * The larger a user's row, the likelier it is sampled, as in FoundationDB's byte sample: a few large ones weigh as much as
- * thousands of others, but each sample is a string that every full garbage collection has to visit.
+ * As in FoundationDB's byte sample, a larger user row is more likely to be sampled. A few large rows can outweigh
+ * thousands of small ones, while each sample costs a string that every full garbage collection visits.
  */
 export class SizeSamples {
-  /** The largest rows first. */
+  /** Ordered from the largest rows to the smallest. */
   readonly #strata: Readonly<Record<Family, readonly Stratum[]>> = {
     raft: [stratum(smallOneIn)],
     data: [1, 2, 4, 8, smallOneIn].map(stratum),
@@ -43,9 +43,9 @@ export class SizeSamples {
   };
 
   /**
-   * Takes note of a row.
-   * @param bytes - of key and value; undefined: it is deleted
-   * @returns what becomes of its stored sample
+   * Updates the sample for a written row.
+   * @param bytes - the size of key and value; undefined for a deletion
+   * @returns the change to make to the stored sample
    */
   change(family: Family, key: Uint8Array, bytes: number | undefined): "put" | "delete" | "none" {
     const hash = hashOfKey(key, 0, key.length);
@@ -67,7 +67,7 @@ export class SizeSamples {
     return before === undefined ? "none" : "delete";
   }
 
-  /** Of the rows in [start, end). */
+  /** Estimates the rows in [start, end). */
   estimate(family: Family, start: Uint8Array, end: Uint8Array | undefined): Estimate {
     const [from, to] = [keyText(start), end && keyText(end)];
     const sum = { bytes: 0, keys: 0, samples: 0, largeBytes: 0 };

@@ -1,13 +1,13 @@
 /**
- * A key as a string of one character per byte: strings compare natively, hash into a Map, and their order
- * by code unit is the keys' order by byte.
+ * Converts a key to a string with one character per byte. Such strings compare natively, work as `Map` keys, and sort
+ * in the same order as the bytes.
  */
 export function keyText(key: Uint8Array): string {
   const bytes = key instanceof Buffer ? key : Buffer.from(key.buffer, key.byteOffset, key.byteLength);
   return bytes.toString("latin1");
 }
 
-/** The bytes of a `keyText`. */
+/** The inverse of `keyText`. */
 export function keyBytes(text: string): Buffer {
   return Buffer.from(text, "latin1");
 }

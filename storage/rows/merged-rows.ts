@@ -2,11 +2,11 @@ import { keyBehind } from "#proto";
 import type { Engine, Range, Rows, ScanOptions } from "../engine.ts";
 import { keyText } from "./key-text.ts";
 
-/** A change of a key, with the key as text. */
+/** A put or delete of one key. `text` is the key as `keyText` returns it. */
 export interface Change {
   readonly text: string;
   readonly key: Uint8Array;
-  /** `undefined` deletes. */
+  /** Undefined for a delete. */
   readonly value: Uint8Array | undefined;
 }
 
@@ -14,42 +14,42 @@ export interface Row extends Change {
   readonly value: Uint8Array;
 }
 
-/** Bytes read of an engine at a time. */
+/** Bytes per page when reading from an engine. */
 export const pageBytes: number = 256 * 1024;
 
-/** Changes in the order of the walk, by a heap: sorted only as far as somebody reads on. */
+/** Yields the changes in scan order. A heap sorts them lazily, only as far as the caller reads. */
 export function* inOrder(changes: Change[], reverse: boolean): Generator<Change> {
-  for (let at = (changes.length >> 1) - 1; at >= 0; at--) sink(changes, at, reverse);
+  for (let at = (changes.length >> 1) - 1; at >= 0; at--) siftDown(changes, at, reverse);
   while (changes.length > 0) {
     const first = changes[0] as Change;
     const last = changes.pop() as Change;
     if (changes.length > 0) {
       changes[0] = last;
-      sink(changes, 0, reverse);
+      siftDown(changes, 0, reverse);
     }
     yield first;
   }
 }
 
-function sink(heap: Change[], from: number, reverse: boolean): void {
-  const sunk = heap[from] as Change;
+function siftDown(heap: Change[], from: number, reverse: boolean): void {
+  const item = heap[from] as Change;
   let at = from;
   for (let child = 2 * at + 1; child < heap.length; child = 2 * at + 1) {
     const right = heap[child + 1];
     if (right !== undefined && isBefore(right.text, (heap[child] as Change).text, reverse)) child += 1;
     const least = heap[child] as Change;
-    if (!isBefore(least.text, sunk.text, reverse)) break;
+    if (!isBefore(least.text, item.text, reverse)) break;
     heap[at] = least;
     at = child;
   }
-  heap[at] = sunk;
+  heap[at] = item;
 }
 
 function isBefore(a: string, b: string, reverse: boolean): boolean {
   return reverse ? a > b : a < b;
 }
 
-/** What is left of `range` behind a page of it; undefined where nothing is. */
+/** Returns the part of `range` that follows `page`, or undefined if the range is exhausted. */
 export function restOf(range: Range, page: Rows, reverse: boolean): Range | undefined {
   const last = page.rows.at(-2);
   if (page.finished || last === undefined) return undefined;
@@ -63,7 +63,7 @@ export function* rowsOf(page: Pick<Rows, "rows">): Generator<Row> {
   }
 }
 
-/** An engine's rows of a range, read page by page as far as they are wanted. */
+/** Lazily yields an engine's rows in a range, page by page. */
 export function* scannedRows(
   engine: Pick<Engine, "scan">,
   range: Range,
@@ -77,7 +77,7 @@ export function* scannedRows(
   }
 }
 
-/** Older rows or changes with newer ones over them, all in the order of the walk. */
+/** Merges two sequences that are in scan order. For equal keys the newer change wins. */
 export function* overlaid<Older extends Change>(
   older: Iterable<Older>,
   newer: Iterable<Change>,
@@ -95,7 +95,7 @@ export function* overlaid<Older extends Change>(
   for (; next.done !== true; next = rest.next()) yield next.value;
 }
 
-/** The first rows that are left, within the limits of a scan. */
+/** Collects rows up to the limits of a scan, skipping deletes. */
 export function pageOf(changes: Iterable<Change>, options: ScanOptions): Rows {
   const { limit, maxBytes = Number.POSITIVE_INFINITY } = options;
   const rows: Uint8Array[] = [];

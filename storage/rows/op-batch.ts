@@ -1,11 +1,11 @@
 import { invariant } from "#runtime";
 import type { Batch, Engine, Family } from "../engine.ts";
 
-/** The changes of a batch in the order they were added, in three arrays of one length. */
+/** A batch stored as three parallel arrays, in the order in which the changes were added. */
 export class OpBatch implements Batch {
   readonly families: Family[] = [];
   readonly keys: Uint8Array[] = [];
-  /** `undefined` deletes. */
+  /** Undefined for a delete. */
   readonly values: (Uint8Array | undefined)[] = [];
   #bytes = 0;
   #used = false;
@@ -32,17 +32,17 @@ export class OpBatch implements Batch {
     this.#bytes += key.length;
   }
 
-  /** Marks the batch as written; a second write of it would repeat old values over newer ones. */
-  use(): void {
+  /** Marks the batch as written. Writing it again would overwrite newer values with old ones. */
+  markWritten(): void {
     invariant(!this.#used, "a batch must be written only once");
     this.#used = true;
   }
 }
 
-/** The batch as the engines' own kind, to be written now. */
+/** Checks that `batch` is an unwritten `OpBatch`, and marks it as written. */
 export function useBatch(batch: Batch): OpBatch {
   invariant(batch instanceof OpBatch, "the batch was created by a different kind of engine");
-  batch.use();
+  batch.markWritten();
   return batch;
 }
 

@@ -13,7 +13,7 @@ function filled(...keys: string[]) {
   return engine;
 }
 
-it("reads its own changes first, the engine's rows else, family by family", () => {
+it("reads its own changes first and the engine's rows otherwise, per family", () => {
   const overlay = new OverlayBatch(filled("a", "b"));
   overlay.put("data", key("b"), key("new"));
   overlay.put("data", key("c"), key("new"));
@@ -24,7 +24,7 @@ it("reads its own changes first, the engine's rows else, family by family", () =
   expect(overlay.get("meta", key("x"))?.toString()).toBe("meta");
 });
 
-it("writes what it was given, in order, through its batch", () => {
+it("passes its changes to the underlying batch in order", () => {
   const engine = filled("a");
   const overlay = new OverlayBatch(engine);
   overlay.delete("data", key("a"));

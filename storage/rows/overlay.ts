@@ -5,14 +5,14 @@ import { type Change, inOrder, overlaid, pageOf, scannedRows } from "./merged-ro
 type Changes = Map<string, Change>;
 
 /**
- * A batch that reads its own changes: for code that applies several entries in one turn and must see what
- * the earlier ones did before anything is written. Valid until its batch is written; then make another.
+ * A batch with read-your-writes semantics. Code that applies several entries in one turn uses it to see the effects of
+ * the earlier ones before anything is written. It is valid until its batch is written.
  */
 export class OverlayBatch implements Batch {
-  /** The batch beneath; this is what is handed to `Engine.write`. */
+  /** The underlying batch, which is passed to `Engine.write`. */
   readonly batch: Batch;
   readonly #engine: Engine;
-  /** Not looked at yet: most batches are never read. */
+  /** Changes that are not indexed yet. Indexing is lazy because most batches are never read. */
   #families: Family[] = [];
   #keys: Uint8Array[] = [];
   #values: (Uint8Array | undefined)[] = [];
@@ -23,7 +23,7 @@ export class OverlayBatch implements Batch {
     meta: new Map(),
   };
 
-  /** @param batch - empty, or with changes this overlay need not see; by default a new one */
+  /** @param batch - the underlying batch, by default a new one; the overlay does not see changes that it already holds */
   constructor(engine: Engine, batch: Batch = engine.batch()) {
     this.#engine = engine;
     this.batch = batch;
@@ -39,21 +39,21 @@ export class OverlayBatch implements Batch {
 
   put(family: Family, key: Uint8Array, value: Uint8Array): void {
     this.batch.put(family, key, value);
-    this.#note(family, key, value);
+    this.#record(family, key, value);
   }
 
   delete(family: Family, key: Uint8Array): void {
     this.batch.delete(family, key);
-    this.#note(family, key, undefined);
+    this.#record(family, key, undefined);
   }
 
-  #note(family: Family, key: Uint8Array, value: Uint8Array | undefined): void {
+  #record(family: Family, key: Uint8Array, value: Uint8Array | undefined): void {
     this.#families.push(family);
     this.#keys.push(key);
     this.#values.push(value);
   }
 
-  /** Of one family, by key, the last change of each. */
+  /** Returns the last change of each key in a family. */
   #changesOf(family: Family): Changes {
     if (this.#keys.length > 0) {
       for (const [i, key] of this.#keys.entries()) {
@@ -73,7 +73,7 @@ export class OverlayBatch implements Batch {
     return change === undefined ? this.#engine.get(family, key) : change.value;
   }
 
-  /** As `Engine.scan`, with the batch's changes in it. Looks at each of them: not for each put. */
+  /** Like `Engine.scan`, including the batch's changes. It visits every change, so do not call it once per put. */
   scan(range: Range, options: ScanOptions): Rows {
     const { limit, reverse = false } = options;
     const changes = this.#changesIn(range);

@@ -1,26 +1,26 @@
-/** Entries of a full block; it splits above. Small enough that copying one on write costs little. */
+/** A block splits beyond this many entries. It is small so that copy-on-write is cheap. */
 const blockEntriesMax = 128;
 
 interface Block<V> {
   readonly keys: string[];
   readonly values: V[];
   weight: number;
-  /** The map's edition when the block was made; of an older edition, a snapshot may hold it. */
+  /** The map's edition when the block was created. A block of an older edition may be shared with a snapshot. */
   readonly edition: number;
 }
 
 type Blocks<V> = readonly Block<V>[];
 
-/** Looks at one entry; false ends the walk. */
+/** Visits one entry. Returning false stops the walk. */
 export type Visit<V> = (key: string, value: V) => boolean;
 
-/** How many entries a range has, and their summed weight. */
+/** The number of entries in a range, and their total weight. */
 export interface Measure {
   readonly count: number;
   readonly weight: number;
 }
 
-/** An unchanging view of a SortedMap. */
+/** An immutable snapshot of a `SortedMap`. */
 export class SortedView<V> {
   readonly #blocks: Blocks<V>;
 
@@ -35,20 +35,20 @@ export class SortedView<V> {
 }
 
 /**
- * A sorted map from strings in blocks of at most 128 entries, copied on write: a snapshot costs nothing
- * until the next change, and then only the blocks that change. Made for tens of thousands of entries; a
- * million works, slower at the list of blocks.
+ * A sorted map with string keys, stored in copy-on-write blocks of at most 128 entries. A snapshot is free, and later
+ * changes copy only the blocks that they touch. It is designed for tens of thousands of entries; with a million,
+ * operations on the block list become slower.
  */
 export class SortedMap<V> {
   #blocks: Block<V>[] = [];
   #edition = 0;
-  /** A snapshot holds the very array of blocks, so that it is copied before it changes. */
+  /** True if a snapshot shares the array of blocks, which must then be copied before it changes. */
   #listShared = false;
   #size = 0;
   #weight = 0;
   readonly #weigh: (key: string, value: V) => number;
 
-  /** @param weigh - what one entry adds to `weight`; must give the same for the same entry */
+  /** @param weigh - returns an entry's contribution to `weight`; it must be deterministic */
   constructor(weigh: (key: string, value: V) => number) {
     this.#weigh = weigh;
   }
@@ -68,7 +68,7 @@ export class SortedMap<V> {
     return block.keys[at] === key ? block.values[at] : undefined;
   }
 
-  /** Sets or replaces; returns the value there was. */
+  /** Sets a value and returns the previous one. */
   set(key: string, value: V): V | undefined {
     const blockAt = Math.max(0, floorBlock(this.#blocks, key));
     const block = this.#owned(blockAt);
@@ -93,7 +93,7 @@ export class SortedMap<V> {
     return undefined;
   }
 
-  /** Removes; returns the value there was. */
+  /** Removes a key and returns its value. */
   delete(key: string): V | undefined {
     const blockAt = floorBlock(this.#blocks, key);
     const found = this.#blocks[blockAt];
@@ -110,7 +110,7 @@ export class SortedMap<V> {
     return old;
   }
 
-  /** The map as it is now, whatever changes later. */
+  /** Returns a view that later changes do not affect. */
   snapshot(): SortedView<V> {
     this.#edition += 1;
     this.#listShared = true;
@@ -121,7 +121,7 @@ export class SortedMap<V> {
     walk(this.#blocks, start, end, reverse, visit);
   }
 
-  /** Count and weight of [start, end); blocks wholly inside are not looked into. */
+  /** Count and weight of [start, end). Blocks that lie entirely inside are not traversed. */
   measure(start: string, end: string | undefined): Measure {
     let count = 0;
     let weight = 0;
@@ -149,7 +149,7 @@ export class SortedMap<V> {
     this.#weight += weight;
   }
 
-  /** The block at `index`, copied first where a snapshot may hold it; made where there is none. */
+  /** Returns the block at `index` for writing: copies it if a snapshot may share it, and creates it if it is missing. */
   #owned(index: number): Block<V> {
     if (this.#listShared) {
       this.#blocks = this.#blocks.slice();
@@ -163,7 +163,7 @@ export class SortedMap<V> {
     return copy;
   }
 
-  /** Halves a block; one that grew at the end of all keeps all but its last, as appended keys leave it. */
+  /** Splits a block in half. After an append to the map only the last entry moves, so sequential keys leave full blocks. */
   #split(index: number, block: Block<V>): void {
     const atEnd = index === this.#blocks.length - 1;
     const from = atEnd ? block.keys.length - 1 : block.keys.length >> 1;
@@ -176,7 +176,7 @@ export class SortedMap<V> {
   }
 }
 
-/** Index of the last block that starts at or before `key`; -1 where all start behind it. */
+/** Index of the last block that starts at or before `key`, or -1 if there is none. */
 function floorBlock<V>(blocks: Blocks<V>, key: string): number {
   let low = 0;
   let high = blocks.length;

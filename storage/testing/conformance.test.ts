@@ -12,7 +12,7 @@ import { MemoryDisk } from "./memory-disk.ts";
 import { openMemory } from "./memory-engine.ts";
 import { MemoryFiles } from "./memory-files.ts";
 
-/** A subject whose engines are made by `open`. */
+/** A subject whose engines are created by `open`. */
 async function subjectOf(open: () => Promise<Engine>, remove: () => void) {
   const first = await open();
   let current = first;
@@ -36,7 +36,7 @@ engineConformance("MemoryEngine", () => {
   );
 });
 
-/** So small that rows pass through all that may become of them. */
+/** Small enough that rows pass through every stage. */
 const limits = {
   fileBytes: 16_384,
   journalBytes: 65_536,

@@ -4,20 +4,20 @@ import { type Engine, type Family, families, type Range } from "../engine.ts";
 import { StorageError } from "../errors.ts";
 import { OverlayBatch } from "../rows/overlay.ts";
 
-/** An engine under test, with the ways to open its store again. */
+/** An engine under test, and the means to reopen its store. */
 export interface Subject {
   readonly engine: Engine;
   /** Opens a second engine on the store that is open. */
   openSecond(): Promise<Engine>;
-  /** Closes the engine, and opens its store anew. */
+  /** Closes the engine and reopens its store. */
   reopen(): Promise<Engine>;
-  /** Removes what the store left behind. */
+  /** Deletes the store's files. */
   remove(): void;
 }
 
-/** The cases every engine must pass; `open` gives an empty store each time. */
+/** The tests that every engine must pass. `open` returns an empty store each time. */
 export function engineConformance(name: string, open: () => Promise<Subject>): void {
-  describe(`${name} keeps the engine's contract`, () => {
+  describe(`${name} satisfies the engine contract`, () => {
     let subject: Subject;
     let engine: Engine;
     beforeEach(async () => {
@@ -29,7 +29,7 @@ export function engineConformance(name: string, open: () => Promise<Subject>): v
       subject.remove();
     });
 
-    it("keeps the bytes of keys and values, empty ones too, in whatever kind of array they come", () => {
+    it("preserves the bytes of keys and values, including empty ones, from any kind of array", () => {
       put(engine, "data", bytes(0, 255, 7), bytes());
       put(engine, "data", bytes(), Buffer.from("value of the empty key"));
       put(engine, "data", new Uint8Array([9, 1, 2, 9]).subarray(1, 3), new Uint8Array([5, 6]).subarray(1));
@@ -51,7 +51,7 @@ export function engineConformance(name: string, open: () => Promise<Subject>): v
       ]);
     });
 
-    it("answers getMany in the order asked, with gaps and repeats", () => {
+    it("returns getMany results in request order, with missing and repeated keys", () => {
       put(engine, "meta", key("a"), key("1"));
       put(engine, "meta", key("b"), key("2"));
       const found = engine.getMany("meta", [key("b"), key("none"), key("a"), key("b")]);
@@ -59,7 +59,7 @@ export function engineConformance(name: string, open: () => Promise<Subject>): v
       expect(engine.getMany("meta", [])).toEqual([]);
     });
 
-    it("lets the last change of a key in a batch count", () => {
+    it("applies the last change of a key in a batch", () => {
       write(engine, (batch) => {
         batch.put("data", key("a"), key("1"));
         batch.delete("data", key("a"));
@@ -71,7 +71,7 @@ export function engineConformance(name: string, open: () => Promise<Subject>): v
       expect(dump(engine, all("data"))).toEqual(["b=2"]);
     });
 
-    it("shows nothing of a batch before it is written and all of it on return, unsynced too", () => {
+    it("shows none of a batch before it is written and all of it afterwards, even if unsynced", () => {
       const batch = engine.batch();
       for (const family of families) batch.put(family, key("k"), key("v"));
       expect(engine.get("data", key("k"))).toBeUndefined();
@@ -210,7 +210,7 @@ export function engineConformance(name: string, open: () => Promise<Subject>): v
     });
 
     describe("a cursor", () => {
-      it("sees all families as of its opening, whatever is written later (R4)", () => {
+      it("sees a snapshot of all families that later writes do not affect (R4)", () => {
         write(engine, (batch) => {
           for (let i = 0; i < 700; i++) batch.put("data", key(`k${String(i).padStart(4, "0")}`), key("old"));
           batch.put("meta", key("applied"), key("old"));
@@ -234,7 +234,7 @@ export function engineConformance(name: string, open: () => Promise<Subject>): v
         cursor.close();
       });
 
-      it("gives pages of its limits, never empty, never of two ranges", () => {
+      it("returns pages within its limits that are never empty and never span two ranges", () => {
         write(engine, (batch) => {
           for (const k of "abcde") batch.put("data", key(k), key("123456789"));
           batch.put("meta", key("m"), key("1"));
@@ -261,7 +261,7 @@ export function engineConformance(name: string, open: () => Promise<Subject>): v
         cursor.close();
       });
 
-      it("stays what it was while others are open and closed", () => {
+      it("is unaffected by opening and closing other cursors", () => {
         put(engine, "data", key("a"), key("1"));
         const first = engine.cursor([all("data")]);
         put(engine, "data", key("a"), key("2"));
@@ -273,7 +273,7 @@ export function engineConformance(name: string, open: () => Promise<Subject>): v
         first.close();
       });
 
-      it("throws once closed, so that a broken-off walk is not taken for a whole one", async () => {
+      it("throws once closed, so that an interrupted read is not mistaken for a complete one", async () => {
         put(engine, "data", key("a"), key("1"));
         const closed = engine.cursor([all("data")]);
         closed.close();
@@ -311,12 +311,12 @@ export function engineConformance(name: string, open: () => Promise<Subject>): v
       expect(engine.syncs).toBe(0);
     });
 
-    it("refuses a second engine on the same store", async () => {
+    it("rejects a second engine on the same store", async () => {
       const error = await subject.openSecond().catch((caught: unknown) => caught);
       expect(StorageError.is(error, "locked")).toBe(true);
     });
 
-    it("refuses everything once closed, and closes twice without harm", async () => {
+    it("rejects all calls once closed, and can be closed twice", async () => {
       const batch = engine.batch();
       await engine.close();
       await engine.close();
@@ -326,13 +326,13 @@ export function engineConformance(name: string, open: () => Promise<Subject>): v
       expect(codeOf(() => engine.write(batch, { sync: true }, () => {}))).toBe("closed");
     });
 
-    it("refuses to write a batch twice", () => {
+    it("rejects a batch that is written twice", () => {
       const batch = engine.batch();
       engine.write(batch, { sync: false }, () => {});
       expect(() => engine.write(batch, { sync: false }, () => {})).toThrow("once");
     });
 
-    it("tells the size of a small range exactly, of a large one within a third, over a reopening too", async () => {
+    it("reports the size of a small range exactly and of a large one within a third, also after reopening", async () => {
       const rowBytes = 6 + 200;
       for (let from = 0; from < 20_000; from += 1000) {
         write(
@@ -365,7 +365,7 @@ export function engineConformance(name: string, open: () => Promise<Subject>): v
       }
     });
 
-    it("knows what large rows weigh, however few they are and whatever becomes of them", async () => {
+    it("tracks the size of large rows, however few they are and however they change", async () => {
       const rowBytes = 8 + 50_000;
       const number = (i: number): Uint8Array => Buffer.from(`${i}`.padStart(8, "0"));
       write(
@@ -395,13 +395,13 @@ export function engineConformance(name: string, open: () => Promise<Subject>): v
       }
     });
 
-    it("tells the disk's space", () => {
+    it("reports the disk space", () => {
       const { freeBytes, totalBytes } = engine.diskSpace();
       expect(freeBytes).toBeGreaterThan(0);
       expect(totalBytes).toBeGreaterThanOrEqual(freeBytes);
     });
 
-    it("equals a sorted list under any changes, scans and cursors; the overlay does before writing too", () => {
+    it("equals a sorted list under any changes, scans and cursors, as does the overlay before it is written", () => {
       fc.assert(
         fc.property(
           fc.array(fc.array(change, { maxLength: 8 }), { maxLength: 12 }),

@@ -1,6 +1,6 @@
 /**
- * Run as a process of its own by the crash tests: writes synced batches over three families for ever (or
- * `count` of them), and says each one's number on standard output once it is durable.
+ * The child process of the crash tests. It writes `count` synced batches over three families, and prints the number of
+ * each batch on stdout once it is durable.
  * @module
  */
 import { writeSync } from "node:fs";
@@ -8,10 +8,10 @@ import { realClock, silentLogger } from "#runtime";
 import { openDataDirectory } from "../disk/data-directory.ts";
 import { openRocks } from "../rocks/rocks.ts";
 
-/** The families a batch of the child touches. */
+/** The families that each batch writes to. */
 export const crashFamilies = ["raft", "data", "meta"] as const;
 
-/** The engines that have a disk. */
+/** The engines that use a real disk. */
 export type Opener = "RocksEngine" | "JournaledEngine";
 export const openers: Readonly<Record<Opener, typeof openRocks>> = {
   RocksEngine: openRocks,

@@ -1,4 +1,7 @@
-/** Run by `startCrashChild` in a process of its own: the arguments are those of `writeUntilKilled`. @module */
+/**
+ * The entry point that `startCrashChild` runs. Its arguments are those of `writeUntilKilled`.
+ * @module
+ */
 import { type Opener, writeUntilKilled } from "./crash-child.ts";
 
 const [opener, dir = "", count] = process.argv.slice(1);

@@ -4,15 +4,15 @@ import type { Opener } from "./crash-child.ts";
 
 const main = fileURLToPath(new URL("./crash-main.ts", import.meta.url));
 
-/** Starts `writeUntilKilled(opener, dir, count)` in a process of its own, under `wrapper` where one is given. */
+/** Runs `writeUntilKilled(opener, dir, count)` in a child process, prefixed with the command `wrapper` if one is given. */
 export function startCrashChild(
   opener: Opener,
   dir: string,
   count: number,
   wrapper: readonly string[] = [],
 ): ChildProcess {
-  // Node 20 runs no TypeScript by itself; vite, which vitest brings along, loads it.
-  // The work is done while the module is loaded, as what it needs may be imported on the way.
+  // Node 20 cannot run TypeScript, so vite, a dependency of vitest, loads it. The work runs during the module's
+  // evaluation, because it may need dynamic imports.
   const script = `
     import { runnerImport } from "vite";
     const config = { configFile: false, environments: { inline: { resolve: { conditions: ["source", "node"] } } } };

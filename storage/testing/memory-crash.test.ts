@@ -8,7 +8,7 @@ import { openMemory } from "./memory-engine.ts";
 
 const everything = { family: "data", start: Buffer.of() } as const;
 
-/** Writes a batch of `changes` ("a=1" puts, "a" deletes); returns what `done` was given, in order. */
+/** Writes a batch of `changes` ("a=1" puts, "a" deletes). Returns the arguments of `done`, in order. */
 function write(
   engine: Engine,
   changes: readonly string[],
@@ -40,7 +40,7 @@ const batches = fc.array(fc.record({ changes: fc.array(change, { maxLength: 4 })
 });
 
 describe("a crashed MemoryDisk", () => {
-  it("holds all synced batches and a whole prefix of the others, any number of crashes over", () => {
+  it("keeps all synced batches and a prefix of the others, over any number of crashes", () => {
     fc.assert(
       fc.property(fc.array(batches, { minLength: 1, maxLength: 4 }), fc.nat(), (lives, seed) => {
         const disk = new MemoryDisk();
@@ -68,7 +68,7 @@ describe("a crashed MemoryDisk", () => {
     );
   });
 
-  it("takes every length of the unsynced suffix, over the seeds", () => {
+  it("keeps every possible number of unsynced batches, across the seeds", () => {
     const kept = new Set<number>();
     for (let seed = 0; seed < 200; seed++) {
       const disk = new MemoryDisk();
@@ -79,7 +79,7 @@ describe("a crashed MemoryDisk", () => {
     expect([...kept].sort()).toEqual([0, 1, 2, 3, 4]);
   });
 
-  it("keeps all when only the process dies, until power goes before anyone opened it", () => {
+  it("keeps everything after a process crash, unless power is lost before the next open", () => {
     const disk = new MemoryDisk();
     write(openMemory(disk), ["a=1"], false);
     expect(disk.crash(seededRandom(1), { keep: "all" })).toEqual({ kept: 1, lost: 0 });
@@ -87,7 +87,7 @@ describe("a crashed MemoryDisk", () => {
     expect(dump(openMemory(disk))).toEqual([]);
   });
 
-  it("leaves the engine that had it dead: no callback, no call, no cursor", () => {
+  it("kills its engine: no callback runs, and calls and cursors throw", () => {
     const clock = new VirtualClock();
     const disk = new MemoryDisk();
     disk.faults.syncDelayMs = () => 10;
@@ -121,7 +121,7 @@ describe("a MemoryDisk with faults", () => {
     return { clock, disk, engine, log, put };
   }
 
-  it("delays durability, one sync after the other, callbacks in order, reads at once", () => {
+  it("delays durability with serial syncs and ordered callbacks, while reads see writes at once", () => {
     const { clock, disk, engine, log, put } = slow(10, 5, 0);
     put("a", true);
     put("b", false);
@@ -147,7 +147,7 @@ describe("a MemoryDisk with faults", () => {
     expect(dump(openMemory(disk))).toEqual(["a=1"]);
   });
 
-  it("hangs with an endless sync", () => {
+  it("hangs on an infinite sync delay", () => {
     const { clock, log, put } = slow(Number.POSITIVE_INFINITY);
     put("a", true);
     clock.advance(1e9);
@@ -165,7 +165,7 @@ describe("a MemoryDisk with faults", () => {
     expect(log).toEqual(["a", "10 b durable", "10 c durable"]);
   });
 
-  it("stops for good after a failed write (R8)", () => {
+  it("stops permanently after a failed write (R8)", () => {
     const { disk, log, put } = slow();
     put("a", true);
     disk.faults.failWrites = true;
@@ -175,7 +175,7 @@ describe("a MemoryDisk with faults", () => {
     expect(log).toEqual(["0 a durable", "0 b write_failed", "0 c stopped"]);
   });
 
-  it("stops for good after a failed sync, those that wait too (R8)", () => {
+  it("stops permanently after a failed sync, and fails the waiting writes (R8)", () => {
     const { clock, disk, engine, log, put } = slow(10, 10);
     put("a", true);
     put("b", true);
@@ -188,7 +188,7 @@ describe("a MemoryDisk with faults", () => {
     expect(dump(openMemory(disk))).toEqual([]);
   });
 
-  it("refuses what does not fit, writing nothing of it", () => {
+  it("rejects a batch that does not fit, and writes none of it", () => {
     const disk = new MemoryDisk(100);
     const engine = openMemory(disk);
     const errors: (string | undefined)[] = [];

@@ -9,41 +9,39 @@ export interface Row {
   readonly value: Uint8Array;
 }
 
-/** What is wrong with the disk at the moment; a simulator changes the fields as it goes. */
+/** The current faults of the disk. The simulator changes the fields during a run. */
 export interface DiskFaults {
-  /** Asked at each sync: how long it takes, in ms on the engine's clock; Infinity hangs it. */
+  /** Called for each sync; returns its duration on the engine's clock. Infinity makes the sync hang. */
   syncDelayMs: () => number;
-  /** Writes fail with an input/output error. */
+  /** Writes fail with an I/O error. */
   failWrites: boolean;
   /** Syncs fail when they would complete. */
   failSyncs: boolean;
-  /** Bytes that something else takes up on the disk. */
+  /** Bytes that other files occupy on the disk. */
   occupiedBytes: number;
 }
 
 export interface CrashOptions {
-  /** `random` by default: of the batches that were accepted and not synced, a prefix. */
+  /** Defaults to `random`, which keeps a random prefix of the unsynced batches. */
   readonly keep?: Keep;
 }
 
 export interface CrashOutcome {
   /** Unsynced batches that survived. */
   readonly kept: number;
-  /** Unsynced batches that are gone, a torn one among them: it is dropped whole. */
+  /** Unsynced batches that were lost. A torn batch is dropped entirely and counts here. */
   readonly lost: number;
 }
 
-/** How to take back one batch: what stood there before, change by change. */
+/** The undo log of one batch: the previous row for each change. */
 export type Undo = { readonly family: Family; readonly text: string; readonly old: Row | undefined }[];
 
-/** What the disk tells the engine that has it open. */
+/** The engine that has the disk open. */
 export interface DiskUser {
   crashed(): void;
 }
 
-/**
- * A simulated disk. It outlives its engine: opening it anew after `crash` or `close` finds what was durable.
- */
+/** A simulated disk. It outlives its engine: an engine opened after `crash` or `close` finds the durable data. */
 export class MemoryDisk {
   readonly faults: DiskFaults = {
     syncDelayMs: () => 0,
@@ -59,15 +57,15 @@ export class MemoryDisk {
     history: newRows(),
     meta: newRows(),
   };
-  /** Files beside the rows: of a journal. */
+  /** The journal's files. */
   readonly folder: MemoryFolder = new MemoryFolder();
-  /** How often it crashed. */
+  /** The number of crashes so far. */
   crashes = 0;
   /** One per unsynced batch, oldest first. */
   readonly #unsynced: Undo[] = [];
   #user: DiskUser | undefined;
 
-  /** @param totalBytes - capacity; 1 TiB unless given */
+  /** @param totalBytes - the capacity; 1 TiB by default */
   constructor(totalBytes: number = 2 ** 40) {
     this.totalBytes = totalBytes;
   }
@@ -78,16 +76,15 @@ export class MemoryDisk {
     return Math.max(0, this.totalBytes - used);
   }
 
-  /** Batches that a power loss may take. */
+  /** The number of batches that a power loss may lose. */
   get unsyncedBatches(): number {
     return this.#unsynced.length;
   }
 
   /**
-   * The machine or its process dies: the engine that has the disk open is dead at once (none of its
-   * outstanding callbacks runs, its calls throw `closed`), and the disk holds what a restart finds: every
-   * synced batch, and of the others a prefix. A batch is there whole or not at all. Of what was written to files
-   * and not synced, any part may be there.
+   * Simulates a crash of the machine or the process. The engine dies at once: its pending callbacks never run, and its
+   * methods throw `closed`. The disk keeps every synced batch and a prefix of the others, each batch atomically. Any
+   * part of the unsynced file writes may survive.
    */
   crash(random: Random, options: CrashOptions = {}): CrashOutcome {
     this.#user?.crashed();
@@ -97,18 +94,18 @@ export class MemoryDisk {
     const keep = options.keep ?? "random";
     const kept = keep === "all" ? count : keep === "none" ? 0 : random.below(count + 1);
     while (this.#unsynced.length > kept) this.#undo(this.#unsynced.pop() ?? []);
-    // After power loss the survivors are on the disk; the page cache is only until the next recovery.
+    // After a power loss, the survivors are durable. After a process crash they stay unsynced until the next recovery.
     if (keep !== "all") this.#unsynced.length = 0;
     this.folder.crash(random, keep);
     return { kept, lost: count - kept };
   }
 
-  /** @internal Gives the disk to an engine. @throws StorageError `locked` while another has it */
+  /** @internal Locks the disk for an engine. @throws StorageError `locked` if another engine has it */
   attach(user: DiskUser): void {
     if (this.#user !== undefined)
       throw new StorageError("locked", "another engine has this simulated disk open");
     this.#user = user;
-    // Recovery writes what it replays into synced tables.
+    // Recovery flushes the replayed batches into synced tables.
     this.#unsynced.length = 0;
   }
 
@@ -117,7 +114,7 @@ export class MemoryDisk {
     this.#user = undefined;
   }
 
-  /** @internal Notes a batch that was applied to `rows` and is not durable yet. */
+  /** @internal Records a batch that was applied to `rows` and is not durable yet. */
   noteUnsynced(undo: Undo): void {
     this.#unsynced.push(undo);
   }

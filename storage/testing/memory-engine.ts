@@ -8,11 +8,11 @@ import { stopped } from "../write-callbacks.ts";
 import type { MemoryDisk, Row, Undo } from "./memory-disk.ts";
 
 export interface MemoryOptions {
-  /** Needed where the disk's `syncDelayMs` is ever above 0. */
+  /** Required if the disk's `syncDelayMs` can be above 0. */
   readonly clock?: Clock;
 }
 
-/** Opens a simulated disk. @throws StorageError `locked` while another engine has it open */
+/** Opens an engine on a simulated disk. @throws StorageError `locked` if another engine has it open */
 export function openMemory(disk: MemoryDisk, options: MemoryOptions = {}): Engine {
   return new MemoryEngine(disk, options.clock);
 }
@@ -21,13 +21,13 @@ export function openMemory(disk: MemoryDisk, options: MemoryOptions = {}): Engin
 interface Pending {
   readonly sync: boolean;
   readonly done: (error?: Error) => void;
-  /** Order number of the batch; a sync makes everything up to it durable. */
+  /** The batch's sequence number. A sync makes all batches up to it durable. */
   readonly upTo: number;
-  /** When its sync completes; of no meaning where `sync` is false. */
+  /** When the sync completes. Meaningless if `sync` is false. */
   readonly atMs: number;
 }
 
-/** The in-memory engine: fast, and as forgetful as a disk without syncs (see MemoryDisk). */
+/** The in-memory engine. Like a real one, it may lose unsynced writes in a crash (see `MemoryDisk`). */
 class MemoryEngine implements Engine {
   readonly #disk: MemoryDisk;
   readonly #clock: Clock | undefined;
@@ -35,7 +35,7 @@ class MemoryEngine implements Engine {
   /** Outstanding writes, oldest first; callbacks run in this order. */
   readonly #pending: Pending[] = [];
   #timer: Cancel | undefined;
-  /** When the sync under way ends, and the one that waits for it; 0: none waits. */
+  /** Completion times of the sync in flight and of the queued one; 0 if none is queued. */
   #syncEndMs = 0;
   #nextSyncEndMs = 0;
   #accepted = 0;
@@ -119,7 +119,7 @@ class MemoryEngine implements Engine {
     return { freeBytes: this.#disk.freeBytes, totalBytes: this.#disk.totalBytes };
   }
 
-  /** Syncs everything, runs the outstanding callbacks and gives the disk back. */
+  /** Syncs everything, runs the pending callbacks and releases the disk. */
   close(): Promise<void> {
     if (this.#state === "closed") return Promise.resolve();
     for (let next = this.#pending.shift(); next !== undefined; next = this.#pending.shift())
@@ -161,8 +161,8 @@ class MemoryEngine implements Engine {
   }
 
   /**
-   * When a write is done. One sync is under way at a time, and serves all writes that came before it began: those
-   * that come meanwhile share the next one. Without a sync a write still waits for those before it.
+   * Returns when a write completes, modelling group commit: one sync is in flight at a time, and the writes that arrive
+   * meanwhile share the next one. An unsynced write still waits for the writes before it.
    */
   #completionMs(sync: boolean, delayMs: number): number {
     if (this.#clock === undefined) {
@@ -191,7 +191,7 @@ class MemoryEngine implements Engine {
     });
   }
 
-  /** Completes the oldest, and those behind it that wait for nothing but it. */
+  /** Completes the pending writes that are due, in order. */
   #completeDue(): void {
     const nowMs = this.#clock?.nowMs() ?? 0;
     for (let next = this.#pending[0]; next !== undefined && next.atMs <= nowMs; next = this.#pending[0]) {
@@ -238,7 +238,7 @@ function textRange(range: Range): TextRange {
 
 interface Page extends Rows {
   readonly rows: Uint8Array[];
-  /** The last key of the page; undefined where the page is empty. */
+  /** The last key of the page; undefined if the page is empty. */
   readonly last: string | undefined;
 }
 
@@ -270,7 +270,7 @@ class MemoryCursor implements RangeCursor {
   readonly #views: RangeView[];
   readonly #mustBeOpen: () => void;
   #closed = false;
-  /** Where the first view goes on. */
+  /** The key at which the current view resumes. */
   #from: string | undefined;
 
   constructor(views: RangeView[], mustBeOpen: () => void) {

@@ -1,24 +1,24 @@
 import { type Clock, invariant } from "#runtime";
 import type { Done, JournalFile, JournalFiles } from "../journal/files.ts";
-import { UnderWay } from "../journal/in-flight.ts";
+import { InFlight } from "../journal/in-flight.ts";
 import type { MemoryDisk } from "./memory-disk.ts";
 import { MemoryFile } from "./memory-folder.ts";
 
 /**
- * A journal's folder on a simulated disk, with the disk's faults. Syncs run side by side, each for as long as the disk
- * says, so that a later one may be done first. A crash of the disk leaves it dead: no callback runs.
+ * A journal folder on a simulated disk, subject to the disk's faults. Syncs run concurrently, each with its own delay,
+ * so they may complete out of order. After a crash of the disk, no callback runs.
  */
 export class MemoryFiles implements JournalFiles {
   readonly #disk: MemoryDisk;
   readonly #clock: Clock | undefined;
-  readonly #life: number;
-  readonly #underWay: UnderWay = new UnderWay();
+  readonly #crashesAtOpen: number;
+  readonly #inFlight: InFlight = new InFlight();
 
-  /** @param clock - needed where the disk's `syncDelayMs` is ever above 0 */
+  /** @param clock - required if the disk's `syncDelayMs` can be above 0 */
   constructor(disk: MemoryDisk, clock?: Clock) {
     this.#disk = disk;
     this.#clock = clock;
-    this.#life = disk.crashes;
+    this.#crashesAtOpen = disk.crashes;
     for (const file of disk.folder.files.values()) file.sync(file.writes);
   }
 
@@ -34,7 +34,7 @@ export class MemoryFiles implements JournalFiles {
 
   create(name: string, bytes: number, done: (file: JournalFile | undefined, error?: Error) => void): void {
     const { faults, freeBytes, folder } = this.#disk;
-    const error = faults.failWrites ? broken() : bytes > freeBytes ? full() : undefined;
+    const error = faults.failWrites ? ioError() : bytes > freeBytes ? noSpaceError() : undefined;
     if (error !== undefined) return done(undefined, error);
     const file = new MemoryFile(bytes);
     this.#change(
@@ -57,7 +57,7 @@ export class MemoryFiles implements JournalFiles {
   }
 
   close(done: () => void): void {
-    this.#underWay.whenIdle(done);
+    this.#inFlight.whenIdle(done);
   }
 
   #handle(file: MemoryFile): JournalFile {
@@ -67,8 +67,8 @@ export class MemoryFiles implements JournalFiles {
       },
       write: (bytes, position, done) => {
         const missingBytes = position + bytes.length - file.content.length;
-        if (this.#disk.faults.failWrites) return done(broken());
-        if (missingBytes > 0 && missingBytes > this.#disk.freeBytes) return done(full());
+        if (this.#disk.faults.failWrites) return done(ioError());
+        if (missingBytes > 0 && missingBytes > this.#disk.freeBytes) return done(noSpaceError());
         file.write(position, bytes);
         done();
       },
@@ -80,15 +80,15 @@ export class MemoryFiles implements JournalFiles {
     };
   }
 
-  /** Changes names, which is durable only after a sync of the folder. */
+  /** Changes directory entries, which becomes durable only with a sync of the folder. */
   #change(apply: () => void, done: Done): void {
     this.#sync(this.#disk.folder.change(apply), done);
   }
 
   #sync(apply: () => void, done: Done): void {
     const { faults } = this.#disk;
-    const complete = this.#underWay.until(() => {
-      if (faults.failSyncs) return done(broken());
+    const complete = this.#inFlight.track(() => {
+      if (faults.failSyncs) return done(ioError());
       apply();
       done();
     });
@@ -97,15 +97,15 @@ export class MemoryFiles implements JournalFiles {
     invariant(this.#clock !== undefined, "a disk with slow syncs needs a clock");
     if (delayMs === Number.POSITIVE_INFINITY) return;
     this.#clock.after(delayMs, () => {
-      if (this.#disk.crashes === this.#life) complete();
+      if (this.#disk.crashes === this.#crashesAtOpen) complete();
     });
   }
 }
 
-function broken(): Error {
+function ioError(): Error {
   return new Error("input/output error");
 }
 
-function full(): Error {
+function noSpaceError(): Error {
   return new Error("no space left on device");
 }

@@ -1,12 +1,12 @@
 import type { Random } from "#runtime";
 
 /**
- * What a crash leaves of the unsynced. `random`: power loss. `none`: the unluckiest power loss. `all`: only the process
- * died, and the page cache with what it wrote lives on.
+ * How much unsynced data survives a crash. `random` is a power loss, and `none` is the worst-case power loss. With
+ * `all`, only the process died and the page cache survives.
  */
 export type Keep = "random" | "none" | "all";
 
-/** What a disk writes whole or not at all. */
+/** The unit that a disk writes atomically. */
 const sectorBytes = 512;
 
 interface Write {
@@ -15,7 +15,7 @@ interface Write {
   readonly bytes: Buffer;
 }
 
-/** A file on a simulated disk: as reads see it, and as a power loss leaves it. */
+/** A file on a simulated disk. It tracks both the visible content and the synced content. */
 export class MemoryFile {
   #content: Buffer;
   #synced: Buffer;
@@ -32,7 +32,7 @@ export class MemoryFile {
     return this.#content;
   }
 
-  /** Writes so far; `sync` takes this number. */
+  /** The number of writes so far, to be passed to `sync`. */
   get writes(): number {
     return this.#writes;
   }
@@ -52,7 +52,7 @@ export class MemoryFile {
     }
   }
 
-  /** After power loss each unsynced write is there, or not, or in part: a disk keeps no order. */
+  /** After a power loss, each unsynced write is independently kept, lost or torn, because a disk may reorder writes. */
   crash(random: Random, keep: Keep): void {
     if (keep === "all") return;
     for (const { position, bytes } of this.#unsynced.splice(0)) {
@@ -80,7 +80,7 @@ function written(content: Buffer, position: number, bytes: Buffer): Buffer {
 /** The files of a simulated disk, by name. */
 export class MemoryFolder {
   readonly files: Map<string, MemoryFile> = new Map();
-  /** Names that are changing: after power loss the change is there or not. */
+  /** Pending changes of directory entries. After a power loss, each has either happened or not. */
   readonly #changes: Set<() => void> = new Set();
 
   get bytes(): number {
@@ -89,7 +89,7 @@ export class MemoryFolder {
     return bytes;
   }
 
-  /** Begins a change of names; the function returned completes it, unless a crash did or undid it. */
+  /** Starts a change of directory entries. The returned function completes it, unless a crash has already decided it. */
   change(apply: () => void): () => void {
     this.#changes.add(apply);
     return () => {
