@@ -143,7 +143,7 @@ describe("R17: no vote within a lease", () => {
     cluster.elect(1);
     return cluster;
   }
-  const ask = { kind: "vote", from: 3, term: 2, index: 99, logTerm: 1 } as const;
+  const request = { kind: "vote", from: 3, term: 2, index: 99, logTerm: 1 } as const;
 
   it.each([
     { name: "right after contact with the leader", waitMs: 0, granted: false },
@@ -154,12 +154,12 @@ describe("R17: no vote within a lease", () => {
       const cluster = withLeader();
       cluster.step(2, { kind: "forgetLeader" });
       cluster.nowMs += waitMs;
-      cluster.receive(2, { ...ask, kind });
+      cluster.receive(2, { ...request, kind });
       cluster.process(2);
-      const answers = cluster.sent.filter(
+      const responses = cluster.sent.filter(
         ({ kind: of, from, term }) => of === `${kind}Response` && from === 2 && term === 2,
       );
-      expect(answers).toHaveLength(granted ? 1 : 0);
+      expect(responses).toHaveLength(granted ? 1 : 0);
     }
   });
 
@@ -174,7 +174,7 @@ describe("R17: no vote within a lease", () => {
     const cluster = withLeader();
     cluster.nowMs += afterLease;
     expect(cluster.step(2, { kind: "contact", nowMs: 0 })).toBe("ok");
-    cluster.receive(2, ask);
+    cluster.receive(2, request);
     expect(cluster.core(2).term).toBe(1);
     expect(cluster.core(1).leaseHeld(cluster.nowMs)).toBe(false);
     cluster.tick(2, 10);
@@ -186,14 +186,14 @@ describe("R17: no vote within a lease", () => {
 
   it("a vote that follows the leader's TimeoutNow is exempt", () => {
     const cluster = withLeader();
-    cluster.receive(2, { ...ask, transfer: true });
+    cluster.receive(2, { ...request, transfer: true });
     expect(cluster.core(2).status()).toMatchObject({ term: 2, vote: 3 });
   });
 
   it("a vote request does not depose a leader with healthy followers", () => {
     const cluster = withLeader();
     cluster.nowMs += 10 * L;
-    cluster.receive(1, ask);
+    cluster.receive(1, request);
     expect(cluster.core(1)).toMatchObject({ role: "leader", term: 1 });
   });
 
@@ -209,12 +209,12 @@ describe("R17: no vote within a lease", () => {
     cluster.elect(1);
     cluster.restart(2);
     cluster.nowMs = 1599;
-    cluster.receive(2, ask);
+    cluster.receive(2, request);
     expect(cluster.campaign(2)).toBe("ignored");
-    cluster.receive(2, { ...ask, term: 1 });
+    cluster.receive(2, { ...request, term: 1 });
     expect(cluster.core(2).status()).toMatchObject({ term: 1, vote: 1 });
     cluster.nowMs = 1600;
-    cluster.receive(2, ask);
+    cluster.receive(2, request);
     expect(cluster.core(2).status()).toMatchObject({ term: 2, vote: 3 });
   });
 

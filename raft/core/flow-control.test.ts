@@ -247,7 +247,7 @@ describe("sending", () => {
 });
 
 describe("snapshots to lagging followers (section 7)", () => {
-  function behind(): Cluster {
+  function lagging(): Cluster {
     const cluster = new Cluster({ voters: [1, 2, 3] });
     cluster.elect(1);
     cluster.isolate(3);
@@ -261,7 +261,7 @@ describe("snapshots to lagging followers (section 7)", () => {
   }
 
   it("replication waits for the snapshot and resumes after it", () => {
-    const cluster = behind();
+    const cluster = lagging();
     cluster.lose(({ kind }) => kind === "snapshot");
     cluster.tick(1);
     cluster.settle();
@@ -291,7 +291,7 @@ describe("snapshots to lagging followers (section 7)", () => {
     { ok: true, next: 7 },
     { ok: false, next: 1 },
   ])("reported ok $ok: probes from $next after a heartbeat", ({ ok, next }) => {
-    const cluster = behind();
+    const cluster = lagging();
     cluster.lose(({ kind }) => kind === "snapshot");
     cluster.tick(1);
     cluster.settle();
@@ -331,7 +331,7 @@ describe("snapshots to lagging followers (section 7)", () => {
   });
 
   it("no snapshot is sent while the log has the missing entries", () => {
-    const cluster = behind();
+    const cluster = lagging();
     cluster.tick(1);
     cluster.settle();
     expect(cluster.sentOf("snapshot").filter(({ to }) => to === 2)).toEqual([]);
@@ -400,11 +400,11 @@ describe("proposal handling", () => {
     expect(forwarding.propose(2, "x")).toBe("ok");
     forwarding.settle();
     expect(forwarding.texts(1)).toEqual(["x"]);
-    const refusing = new Cluster({ voters: [1, 2, 3], config: { forwardProposals: false } });
-    refusing.elect(1);
-    expect(refusing.propose(2, "x")).toBe("not_leader");
-    refusing.campaign(2);
-    expect(refusing.propose(2, "x")).toBe("no_leader");
+    const rejecting = new Cluster({ voters: [1, 2, 3], config: { forwardProposals: false } });
+    rejecting.elect(1);
+    expect(rejecting.propose(2, "x")).toBe("not_leader");
+    rejecting.campaign(2);
+    expect(rejecting.propose(2, "x")).toBe("no_leader");
   });
 
   it("after ok the leader's last index and term are the proposal's", () => {

@@ -48,63 +48,63 @@ describe("figure 2, RequestVote, receiver", () => {
     {
       name: "5.1: ignores a candidate of an older term",
       state: { term: 3 },
-      ask: { term: 2, ...upToDate },
+      request: { term: 2, ...upToDate },
       want: undefined,
     },
-    { name: "5.2: grants a first vote", state: { term: 2 }, ask: { term: 3, ...upToDate }, want: true },
+    { name: "5.2: grants a first vote", state: { term: 2 }, request: { term: 3, ...upToDate }, want: true },
     {
       name: "5.2: grants a first vote in the current term",
       state: { term: 3 },
-      ask: { term: 3, ...upToDate },
+      request: { term: 3, ...upToDate },
       want: true,
     },
     {
       name: "5.2: rejects a second candidate",
       state: { term: 3, vote: 3 },
-      ask: { term: 3, ...upToDate },
+      request: { term: 3, ...upToDate },
       want: false,
     },
     {
       name: "5.2: repeats its vote",
       state: { term: 3, vote: 2 },
-      ask: { term: 3, ...upToDate },
+      request: { term: 3, ...upToDate },
       want: true,
     },
     {
       name: "5.2: votes again in a new term",
       state: { term: 3, vote: 3 },
-      ask: { term: 4, ...upToDate },
+      request: { term: 4, ...upToDate },
       want: true,
     },
     {
       name: "5.4.1: rejects an older last term",
       state: { term: 2 },
-      ask: { term: 3, index: 9, logTerm: 1 },
+      request: { term: 3, index: 9, logTerm: 1 },
       want: false,
     },
     {
       name: "5.4.1: rejects a shorter log with the same last term",
       state: { term: 2 },
-      ask: { term: 3, index: 2, logTerm: 2 },
+      request: { term: 3, index: 2, logTerm: 2 },
       want: false,
     },
     {
       name: "5.4.1: accepts a longer log",
       state: { term: 2 },
-      ask: { term: 3, index: 4, logTerm: 2 },
+      request: { term: 3, index: 4, logTerm: 2 },
       want: true,
     },
     {
       name: "5.4.1: accepts a shorter log with a later last term",
       state: { term: 2 },
-      ask: { term: 4, index: 1, logTerm: 3 },
+      request: { term: 4, index: 1, logTerm: 3 },
       want: true,
     },
-  ])("$name", ({ state, ask, want }) => {
+  ])("$name", ({ state, request, want }) => {
     const { core, log } = replica([1, 1, 2], state);
-    receive(core, { kind: "vote", from: 2, ...ask });
-    const answer = flush(core, log).find(({ kind }) => kind === "voteResponse");
-    expect(answer === undefined ? undefined : answer.reject !== true).toBe(want);
+    receive(core, { kind: "vote", from: 2, ...request });
+    const response = flush(core, log).find(({ kind }) => kind === "voteResponse");
+    expect(response === undefined ? undefined : response.reject !== true).toBe(want);
     expect(log.initialState().hardState.vote).toBe(
       want === true ? 2 : core.term === state.term ? (state.vote ?? 0) : 0,
     );
@@ -166,11 +166,11 @@ describe("figure 2, AppendEntries, receiver", () => {
       (term, i): Entry => ({ index: index + 1 + i, term, kind: "normal", data: none }),
     );
     receive(core, { ...append, term: 3, index, logTerm, entries: sent });
-    const answer = flush(core, log).find(({ kind }) => kind === "appendResponse");
+    const response = flush(core, log).find(({ kind }) => kind === "appendResponse");
     expect(termsOf(log)).toEqual(want);
-    const refused = log.term(index) !== logTerm;
-    expect(answer?.reject === true).toBe(refused);
-    if (!refused) expect(answer?.index).toBe(index + entries.length);
+    const rejected = log.term(index) !== logTerm;
+    expect(response?.reject === true).toBe(rejected);
+    if (!rejected) expect(response?.index).toBe(index + entries.length);
   });
 
   it.each([
@@ -436,11 +436,11 @@ describe("figure 13, InstallSnapshot", () => {
   ])("$name", ({ terms, commit, want }) => {
     const { core, log } = replica(terms, { term: 2, commit });
     receive(core, { kind: "snapshot", from: 2, term: 2, snapshot });
-    const answer = flush(core, log).find(({ kind }) => kind === "appendResponse");
+    const response = flush(core, log).find(({ kind }) => kind === "appendResponse");
     expect(core.lastIndex).toBe(want.last);
     expect(core.commit).toBe(want.commit);
     expect(log.firstIndex()).toBe(want.installed ? 6 : 1);
-    expect(answer?.index).toBe(want.commit);
+    expect(response?.index).toBe(want.commit);
   });
 
   it("1: a snapshot of an older term changes nothing", () => {

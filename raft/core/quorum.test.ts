@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import { isQuorum, jointVote, majority, majorityValue, majorityVote, type VoteOutcome } from "./quorum.ts";
 
 const ids = fc.uniqueArray(fc.integer({ min: 1, max: 9 }), { maxLength: 7 });
-const answers = fc.dictionary(fc.integer({ min: 1, max: 9 }).map(String), fc.boolean());
+const responses = fc.dictionary(fc.integer({ min: 1, max: 9 }).map(String), fc.boolean());
 
 function subsets(voters: readonly number[]): number[][] {
   return voters.reduce<number[][]>((sets, id) => sets.concat(sets.map((set) => [...set, id])), [[]]);
@@ -58,7 +58,7 @@ describe("majorities (figure 2; thesis 3.4, 4.3)", () => {
 
   it("the vote outcome matches a brute-force search", () => {
     fc.assert(
-      fc.property(ids, answers, (voters, said) => {
+      fc.property(ids, responses, (voters, said) => {
         const of = (id: number) => said[String(id)];
         expect(majorityVote(voters, of)).toBe(bruteVote(voters, of));
       }),
@@ -67,7 +67,7 @@ describe("majorities (figure 2; thesis 3.4, 4.3)", () => {
 
   it("a joint vote needs both halves and is lost with either, by brute force", () => {
     fc.assert(
-      fc.property(ids, ids, answers, (incoming, outgoing, said) => {
+      fc.property(ids, ids, responses, (incoming, outgoing, said) => {
         const of = (id: number) => said[String(id)];
         const both = [bruteVote(incoming, of), bruteVote(outgoing, of)];
         const want = both.includes("lost") ? "lost" : both.includes("pending") ? "pending" : "won";

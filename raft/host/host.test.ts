@@ -30,7 +30,7 @@ describe("a group over three hosts", () => {
     for (const text of ["a", "b", "c"]) {
       leader.propose(1, Buffer.from(text), (o) => results.push(o.kind === "applied" ? o.result : o));
     }
-    h.until("three answers", () => results.length === 3);
+    h.until("three results", () => results.length === 3);
     expect(leader.stats.entriesAppended - before).toBe(1);
     expect(new Set(results.map((r) => String(r).split(".")[0])).size).toBe(1);
   });
@@ -153,7 +153,7 @@ describe("quiescing (R20)", () => {
     h.crash(away);
     h.run(2_000);
     expect(h.put(1, "missed")).toBe("applied");
-    h.until("sleep without it", () => h.host(leader).view(1)?.quiesced === true);
+    h.until("quiesced without it", () => h.host(leader).view(1)?.quiesced === true);
     h.boot(away);
     h.until("caught up", () => h.machine(away, 1).commands().includes("missed"));
   });

@@ -19,7 +19,7 @@ function compact(h: HostHarness, node: NodeId): boolean {
   h.host(node).compact(1, (compacted) => {
     result = compacted;
   });
-  h.until("an answer", () => result !== undefined);
+  h.until("the result", () => result !== undefined);
   return result === true;
 }
 

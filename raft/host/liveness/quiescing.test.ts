@@ -34,15 +34,15 @@ function quiescedGroup() {
   sent.length = 0;
   const leader = h.leaderOf(1) ?? 0;
   const follower = (leader % 3) + 1;
-  return { h, sent, faults, sleeps: allQuiesced, leader, follower };
+  return { h, sent, faults, allQuiesced, leader, follower };
 }
 
 describe("a group with occasional writes (R20)", () => {
   it("sends six messages per write, and quiesces again with everything applied", () => {
-    const { h, sent, sleeps } = quiescedGroup();
+    const { h, sent, allQuiesced } = quiescedGroup();
     h.put(1, "x");
     h.run(2 * tickMs);
-    expect(sleeps()).toBe(true);
+    expect(allQuiesced()).toBe(true);
     for (const node of nodes) expect(h.machine(node, 1).commands()).toEqual(["x"]);
     h.run(5_000);
     expect(sent).toEqual(["append", "append", "appendResponse", "appendResponse", "ask", "ask"]);
@@ -57,14 +57,14 @@ describe("a group with occasional writes (R20)", () => {
   });
 
   it("keeps its leader if the quiesce request is lost, and the follower learns the commit", () => {
-    const { h, faults, sleeps, follower } = quiescedGroup();
+    const { h, faults, allQuiesced, follower } = quiescedGroup();
     const term = h.host(follower).view(1)?.term;
     faults.dropsRequests = true;
     h.put(1, "x");
     h.run(2 * tickMs);
     expect(h.machine(follower, 1).commands()).toEqual([]);
     faults.dropsRequests = false;
-    h.until("all quiesce", sleeps);
+    h.until("all quiesce", allQuiesced);
     expect(h.machine(follower, 1).commands()).toEqual(["x"]);
     expect(h.host(follower).view(1)?.term).toBe(term);
   });

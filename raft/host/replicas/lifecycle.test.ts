@@ -81,7 +81,7 @@ describe("a destroyed replica", () => {
       h.createOne(1, node, node + 10, [node + 10], (outcome) => {
         result = outcome;
       });
-      h.until("answer", () => result !== undefined);
+      h.until("the result", () => result !== undefined);
       expect(result).toBe(record.state === "live" ? "exists" : "created");
       if (record.state === "live") continue;
       expect(h.host(node).view(1)?.replica).toBe(node + 10);
@@ -102,7 +102,7 @@ describe("a destroyed replica", () => {
     const results: string[] = [];
     h.createOne(1, node, node, three, (result) => results.push(result));
     h.createOne(1, node, node + 10, three, (result) => results.push(result));
-    h.until("answers", () => results.length === 2);
+    h.until("both results", () => results.length === 2);
     expect(results).toEqual(["tombstone", "created"]);
   });
 
@@ -141,7 +141,7 @@ describe("creation", () => {
     const results: string[] = [];
     h.createOne(1, 1, 1, [1], (result) => results.push(result));
     h.createOne(1, 1, 11, [11], (result) => results.push(result));
-    h.until("answers", () => results.length === 2);
+    h.until("both results", () => results.length === 2);
     expect(results).toEqual(["created", "exists"]);
     h.crash(1, "all");
     h.boot(1);
@@ -319,7 +319,7 @@ describe("reads", () => {
     });
     h.run(100);
     h.network.heal();
-    h.until("answered by a retry", () => late !== "");
+    h.until("a retry succeeds", () => late !== "");
     expect(outcomes).toHaveLength(1);
   });
 });

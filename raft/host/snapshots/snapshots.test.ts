@@ -82,7 +82,7 @@ describe("a snapshot", () => {
         });
         h.run(wait);
         if (h.hosts.has(node)) h.host(node).transferLeader(1, away);
-        h.until("answer", () => done);
+        h.until("the result", () => done);
       }
       h.network.heal();
       expectCaughtUp(h, away, want);
