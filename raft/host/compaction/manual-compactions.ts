@@ -14,28 +14,24 @@ interface PendingCompaction {
   readonly done: CompactDone[];
 }
 
+interface ManualCompactionsParts {
+  readonly limits: HostLimits;
+  readonly liveness: Liveness;
+  readonly scheduler: Scheduler;
+  readonly callbacks: CallbackQueue;
+}
+
 /**
  * Compactions requested through `Host.compact`, regardless of log size. Each log is compacted to the index that was
  * applied at the time of the request, as far as R9 allows, one slice per turn (R13). Only turns write to logs;
  * otherwise an older truncated-state row could overwrite a newer one.
  */
 export class ManualCompactions {
-  readonly #limits: HostLimits;
-  readonly #liveness: Liveness;
-  readonly #scheduler: Scheduler;
-  readonly #callbacks: CallbackQueue;
+  readonly #parts: ManualCompactionsParts;
   readonly #requests = new Map<Group, PendingCompaction>();
 
-  constructor(parts: {
-    readonly limits: HostLimits;
-    readonly liveness: Liveness;
-    readonly scheduler: Scheduler;
-    readonly callbacks: CallbackQueue;
-  }) {
-    this.#limits = parts.limits;
-    this.#liveness = parts.liveness;
-    this.#scheduler = parts.scheduler;
-    this.#callbacks = parts.callbacks;
+  constructor(parts: ManualCompactionsParts) {
+    this.#parts = parts;
   }
 
   get pending(): boolean {
@@ -47,7 +43,7 @@ export class ManualCompactions {
     request.to = group.log.applied.index;
     request.done.push(done);
     this.#requests.set(group, request);
-    this.#scheduler.schedule();
+    this.#parts.scheduler.schedule();
   }
 
   /** Adds one slice of each compaction to the turn's batch. Callbacks run after the engine has accepted the batch. */
@@ -58,8 +54,8 @@ export class ManualCompactions {
         this.#complete(done, false);
         continue;
       }
-      const target = clampTarget(group, to, this.#limits, this.#liveness);
-      if (group.log.compact(batch, target, this.#limits.sliceRows) < target) continue;
+      const target = clampTarget(group, to, this.#parts.limits, this.#parts.liveness);
+      if (group.log.compact(batch, target, this.#parts.limits.sliceRows) < target) continue;
       this.#requests.delete(group);
       this.#complete(done, true);
     }
@@ -72,6 +68,6 @@ export class ManualCompactions {
   }
 
   #complete(done: readonly CompactDone[], compacted: boolean): void {
-    for (const callback of done) this.#callbacks.add(() => callback(compacted));
+    for (const callback of done) this.#parts.callbacks.add(() => callback(compacted));
   }
 }

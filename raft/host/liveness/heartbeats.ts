@@ -7,64 +7,58 @@ import type { Failover } from "./failover.ts";
 import type { Health } from "./health.ts";
 import { encodeHeartbeat, type Liveness } from "./liveness.ts";
 
+interface HeartbeatsParts {
+  readonly nodeId: NodeId;
+  readonly clock: Clock;
+  readonly registry: Registry;
+  readonly liveness: Liveness;
+  readonly failover: Failover;
+  readonly health: Health;
+  readonly writer: Writer;
+  readonly failStop: FailStop;
+}
+
 /** Sends this node's heartbeats to every node that shares a group with it. */
 export class Heartbeats {
-  readonly #nodeId: NodeId;
-  readonly #clock: Clock;
-  readonly #registry: Registry;
-  readonly #liveness: Liveness;
-  readonly #failover: Failover;
-  readonly #health: Health;
-  readonly #writer: Writer;
-  readonly #failStop: FailStop;
+  readonly #parts: HeartbeatsParts;
 
-  constructor(parts: {
-    readonly nodeId: NodeId;
-    readonly clock: Clock;
-    readonly registry: Registry;
-    readonly liveness: Liveness;
-    readonly failover: Failover;
-    readonly health: Health;
-    readonly writer: Writer;
-    readonly failStop: FailStop;
-  }) {
-    this.#nodeId = parts.nodeId;
-    this.#clock = parts.clock;
-    this.#registry = parts.registry;
-    this.#liveness = parts.liveness;
-    this.#failover = parts.failover;
-    this.#health = parts.health;
-    this.#writer = parts.writer;
-    this.#failStop = parts.failStop;
+  constructor(parts: HeartbeatsParts) {
+    this.#parts = parts;
   }
 
   /** Runs on every tick. */
   refreshIfChanged(): void {
-    if (this.#registry.membersChanged) this.refresh();
+    if (this.#parts.registry.membersChanged) this.refresh();
   }
 
   /** Recomputes the set of peers and sends them a heartbeat immediately. */
   refresh(): void {
-    this.#registry.noteMembersRead();
+    this.#parts.registry.noteMembersRead();
     const peers = new Set<NodeId>();
-    for (const group of this.#registry.all()) {
+    for (const group of this.#parts.registry.all()) {
       for (const replica of group.members.all()) {
         const node = group.members.nodeOf(replica);
-        if (node !== undefined && node !== this.#nodeId) peers.add(node);
+        if (node !== undefined && node !== this.#parts.nodeId) peers.add(node);
       }
       // A new replica knows no members yet. Its leader sends a snapshot only once it knows that this node has free
       // space (ADR 12).
       if (!group.initialised && group.leaderNode !== undefined) peers.add(group.leaderNode);
     }
-    this.#liveness.setPeers(peers, () => this.#payload());
+    this.#parts.liveness.setPeers(peers, () => this.#payload());
   }
 
   /** A node with a stalled disk sends no heartbeat, so that other nodes take over (R8). */
   #payload(): Uint8Array | undefined {
-    if (this.#failStop.stopped || this.#writer.isSlow) return undefined;
-    const { sinceSyncMs } = this.#writer;
-    const { draining } = this.#failover;
-    const { ailment, syncMs } = this.#health;
-    return encodeHeartbeat({ wallMicros: this.#clock.wallMicros(), sinceSyncMs, draining, ailment, syncMs });
+    if (this.#parts.failStop.stopped || this.#parts.writer.isSlow) return undefined;
+    const { sinceSyncMs } = this.#parts.writer;
+    const { draining } = this.#parts.failover;
+    const { ailment, syncMs } = this.#parts.health;
+    return encodeHeartbeat({
+      wallMicros: this.#parts.clock.wallMicros(),
+      sinceSyncMs,
+      draining,
+      ailment,
+      syncMs,
+    });
   }
 }

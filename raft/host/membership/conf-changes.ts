@@ -15,31 +15,23 @@ const jointTimeoutMs = 5_000;
 
 const leave: ConfChange = { transition: "auto", changes: [], context: new Uint8Array(0) };
 
+interface ConfChangesParts {
+  readonly registry: Registry;
+  readonly scheduler: Scheduler;
+  readonly liveness: Liveness;
+  readonly logger: Logger;
+  readonly transfers: LeaderTransfer;
+  readonly removed: RemovedMembers;
+}
+
 /** Configuration changes: the leader validates and proposes them, and every replica applies them. */
 export class ConfChanges {
-  readonly #registry: Registry;
-  readonly #scheduler: Scheduler;
-  readonly #liveness: Liveness;
-  readonly #logger: Logger;
-  readonly #transfers: LeaderTransfer;
-  readonly #removed: RemovedMembers;
+  readonly #parts: ConfChangesParts;
   /** The monotonic time in ms at which each group was first seen in a joint configuration. */
   readonly #jointSinceMs: WeakMap<Group, number> = new WeakMap();
 
-  constructor(parts: {
-    readonly registry: Registry;
-    readonly scheduler: Scheduler;
-    readonly liveness: Liveness;
-    readonly logger: Logger;
-    readonly transfers: LeaderTransfer;
-    readonly removed: RemovedMembers;
-  }) {
-    this.#registry = parts.registry;
-    this.#scheduler = parts.scheduler;
-    this.#liveness = parts.liveness;
-    this.#logger = parts.logger;
-    this.#transfers = parts.transfers;
-    this.#removed = parts.removed;
+  constructor(parts: ConfChangesParts) {
+    this.#parts = parts;
   }
 
   /** Proposes the queued changes that R10 allows, and rejects the others. Runs once per turn. */
@@ -58,11 +50,11 @@ export class ConfChanges {
     if (group.core.role !== "leader") return undefined;
     const next = preview(group, change);
     if (next === undefined) return "conf_change_invalid";
-    const verdict = checkConfChange(group, next, this.#liveness);
+    const verdict = checkConfChange(group, next, this.#parts.liveness);
     if (verdict.kind === "ok") return undefined;
-    this.#logger.info({ group: group.group, ...verdict }, "membership change rejected");
+    this.#parts.logger.info({ group: group.group, ...verdict }, "membership change rejected");
     if (verdict.kind === "refused") return "conf_change_invalid";
-    if (group.core.transferTarget === 0) this.#transfers.toVoterOf(group, next);
+    if (group.core.transferTarget === 0) this.#parts.transfers.toVoterOf(group, next);
     return "transferring";
   }
 
@@ -73,15 +65,15 @@ export class ConfChanges {
   apply(group: Group, entry: Entry, tx: OverlayBatch): boolean {
     const change = decodeConfChange(entry.data);
     const next = preview(group, change);
-    const known = next === undefined ? undefined : this.#removed.before(group);
+    const known = next === undefined ? undefined : this.#parts.removed.before(group);
     const accepted = next !== undefined && group.machine.applyConfChange(entry, change, next, tx);
     if (accepted) {
       const before = group.conf;
       group.core.applyConfChange(change);
-      if (group.removalBarrier.begin(before)) this.#scheduler.enqueue(group);
-      if (known !== undefined) this.#removed.remember(group, known, entry.index);
+      if (group.removalBarrier.begin(before)) this.#parts.scheduler.enqueue(group);
+      if (known !== undefined) this.#parts.removed.remember(group, known, entry.index);
     }
-    this.#registry.noteMembersChanged();
+    this.#parts.registry.noteMembersChanged();
     return accepted;
   }
 
@@ -99,13 +91,13 @@ export class ConfChanges {
     const sinceMs = this.#jointSinceMs.get(group) ?? nowMs;
     this.#jointSinceMs.set(group, sinceMs);
     if (core.transferTarget !== 0) return;
-    if (!core.conf.voters.includes(group.replica)) return this.#transfers.toVoterOf(group, core.conf);
+    if (!core.conf.voters.includes(group.replica)) return this.#parts.transfers.toVoterOf(group, core.conf);
     if (core.conf.autoLeave || nowMs - sinceMs < jointTimeoutMs) return;
-    const verdict = checkConfChange(group, core.previewConfChange(leave), this.#liveness);
+    const verdict = checkConfChange(group, core.previewConfChange(leave), this.#parts.liveness);
     // The core rejects this while another change is unapplied. The next call retries.
     if (verdict.kind === "ok") core.step({ kind: "proposeConfChange", change: leave });
-    else this.#logger.info({ group: group.group, verdict }, "cannot leave the joint configuration yet");
-    this.#scheduler.enqueue(group);
+    else this.#parts.logger.info({ group: group.group, verdict }, "cannot leave the joint configuration yet");
+    this.#parts.scheduler.enqueue(group);
   }
 }
 

@@ -7,26 +7,20 @@ import type { Scheduler } from "../group/scheduler.ts";
 import type { Failover } from "../liveness/failover.ts";
 import { type Liveness, maxLeaderPenalty } from "../liveness/liveness.ts";
 
+interface LeaderTransferParts {
+  readonly registry: Registry;
+  readonly scheduler: Scheduler;
+  readonly liveness: Liveness;
+  readonly failover: Failover;
+  readonly clock: Clock;
+}
+
 /** Transfers leadership to other replicas (Raft thesis, section 3.10). */
 export class LeaderTransfer {
-  readonly #registry: Registry;
-  readonly #scheduler: Scheduler;
-  readonly #liveness: Liveness;
-  readonly #failover: Failover;
-  readonly #clock: Clock;
+  readonly #parts: LeaderTransferParts;
 
-  constructor(parts: {
-    readonly registry: Registry;
-    readonly scheduler: Scheduler;
-    readonly liveness: Liveness;
-    readonly failover: Failover;
-    readonly clock: Clock;
-  }) {
-    this.#registry = parts.registry;
-    this.#scheduler = parts.scheduler;
-    this.#liveness = parts.liveness;
-    this.#failover = parts.failover;
-    this.#clock = parts.clock;
+  constructor(parts: LeaderTransferParts) {
+    this.#parts = parts;
   }
 
   /**
@@ -36,18 +30,21 @@ export class LeaderTransfer {
    */
   transfer(group: Group, to: ReplicaId): void {
     const node = group.members.nodeOf(to);
-    const limit = Math.max(1, this.#failover.leaderPenalty);
-    if (node !== undefined && !(this.#liveness.isLive(node) && this.#liveness.leaderPenalty(node) < limit))
+    const limit = Math.max(1, this.#parts.failover.leaderPenalty);
+    if (
+      node !== undefined &&
+      !(this.#parts.liveness.isLive(node) && this.#parts.liveness.leaderPenalty(node) < limit)
+    )
       return;
     this.#start(group, to);
   }
 
   #start(group: Group, to: ReplicaId): void {
-    const nowMs = this.#clock.nowMs();
-    this.#scheduler.wake(group);
+    const nowMs = this.#parts.clock.nowMs();
+    this.#parts.scheduler.wake(group);
     group.quiescence.noteActivity(nowMs);
     group.core.step({ kind: "transferLeader", to, nowMs });
-    this.#scheduler.enqueue(group);
+    this.#parts.scheduler.enqueue(group);
   }
 
   /**
@@ -60,23 +57,23 @@ export class LeaderTransfer {
 
   /** Transfers every leadership for which a live voter has a lower leader penalty (R35, R39). */
   transferAll(): void {
-    for (const group of this.#registry.all()) {
-      const to = this.#successor(group, this.#failover.leaderPenalty);
+    for (const group of this.#parts.registry.all()) {
+      const to = this.#successor(group, this.#parts.failover.leaderPenalty);
       if (to === undefined || group.core.transferTarget !== 0 || group.installing) continue;
       this.#start(group, to);
-      this.#scheduler.schedule();
+      this.#parts.scheduler.schedule();
     }
   }
 
   /** Whether this replica leads and a live voter has a lower leader penalty. */
   hasSuccessor(group: Group): boolean {
-    return this.#successor(group, this.#failover.leaderPenalty) !== undefined;
+    return this.#successor(group, this.#parts.failover.leaderPenalty) !== undefined;
   }
 
   /** The number of groups whose leadership has yet to be transferred. */
   get remaining(): number {
     let count = 0;
-    for (const group of this.#registry.all()) if (this.hasSuccessor(group)) count += 1;
+    for (const group of this.#parts.registry.all()) if (this.hasSuccessor(group)) count += 1;
     return count;
   }
 
@@ -93,8 +90,8 @@ export class LeaderTransfer {
       if (id === group.replica || !(voters.includes(id) || outgoing.includes(id))) continue;
       if (among?.includes(id) === false) continue;
       const node = group.members.nodeOf(id);
-      if (node === undefined || !this.#liveness.isLive(node)) continue;
-      const leaderPenalty = this.#liveness.leaderPenalty(node);
+      if (node === undefined || !this.#parts.liveness.isLive(node)) continue;
+      const leaderPenalty = this.#parts.liveness.leaderPenalty(node);
       if (leaderPenalty >= limit) continue;
       const better =
         best === undefined ||

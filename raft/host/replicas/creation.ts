@@ -14,32 +14,24 @@ export interface Creation {
   readonly done: (result: "created" | "exists" | "tombstone") => void;
 }
 
+interface CreationsParts {
+  readonly engine: Engine;
+  readonly registry: Registry;
+  readonly opener: Opener;
+  readonly removals: Removals;
+  readonly scheduler: Scheduler;
+  readonly callbacks: CallbackQueue;
+}
+
 /** Creates the initial replicas of new groups at placement's request. Each is synced before it is acknowledged (R5). */
 export class Creations {
-  readonly #engine: Engine;
-  readonly #registry: Registry;
-  readonly #opener: Opener;
-  readonly #removals: Removals;
-  readonly #scheduler: Scheduler;
-  readonly #callbacks: CallbackQueue;
+  readonly #parts: CreationsParts;
   #unwritten: Creation[] = [];
   /** Groups that were requested but are not open yet, with the callbacks to run afterwards. */
   readonly #pending: Map<GroupId, (() => void)[]> = new Map();
 
-  constructor(parts: {
-    readonly engine: Engine;
-    readonly registry: Registry;
-    readonly opener: Opener;
-    readonly removals: Removals;
-    readonly scheduler: Scheduler;
-    readonly callbacks: CallbackQueue;
-  }) {
-    this.#engine = parts.engine;
-    this.#registry = parts.registry;
-    this.#opener = parts.opener;
-    this.#removals = parts.removals;
-    this.#scheduler = parts.scheduler;
-    this.#callbacks = parts.callbacks;
+  constructor(parts: CreationsParts) {
+    this.#parts = parts;
   }
 
   get anyUnwritten(): boolean {
@@ -64,9 +56,9 @@ export class Creations {
     }
     this.#pending.set(group, []);
     // Wait until a removed replica's rows are deleted, or the new replica would inherit its log and vote.
-    this.#removals.whenCleared(group, () => {
+    this.#parts.removals.whenCleared(group, () => {
       this.#unwritten.push(creation);
-      this.#scheduler.schedule();
+      this.#parts.scheduler.schedule();
     });
   }
 
@@ -79,22 +71,22 @@ export class Creations {
 
   #writeFirst({ init, done }: Creation, batch: Batch): boolean {
     const { group, replica } = init;
-    const record = blockingRecord(this.#engine, group, replica);
-    if (this.#registry.has(group) || record !== undefined) {
-      this.#callbacks.add(() => done(record?.state === "tombstone" ? "tombstone" : "exists"));
+    const record = blockingRecord(this.#parts.engine, group, replica);
+    if (this.#parts.registry.has(group) || record !== undefined) {
+      this.#parts.callbacks.add(() => done(record?.state === "tombstone" ? "tombstone" : "exists"));
       this.#end(group);
       return false;
     }
-    writeFirstReplica(this.#engine, batch, init);
+    writeFirstReplica(this.#parts.engine, batch, init);
     return true;
   }
 
   /** Opens the replicas once their initial states are durable. */
   written(creations: readonly Creation[]): void {
     for (const { init, done } of creations) {
-      const group = this.#opener.open(init.group, init.replica);
-      if (group !== undefined) this.#scheduler.enqueue(group);
-      this.#callbacks.add(() => done("created"));
+      const group = this.#parts.opener.open(init.group, init.replica);
+      if (group !== undefined) this.#parts.scheduler.enqueue(group);
+      this.#parts.callbacks.add(() => done("created"));
       this.#end(init.group);
     }
   }
@@ -102,12 +94,12 @@ export class Creations {
   #end(group: GroupId): void {
     const waiting = this.#pending.get(group) ?? [];
     this.#pending.delete(group);
-    for (const then of waiting) this.#callbacks.add(then);
+    for (const then of waiting) this.#parts.callbacks.add(then);
   }
 
   /** Called when the host stops. Placement requests the unwritten replicas again. */
   abandon(): void {
-    for (const { done } of this.#unwritten) this.#callbacks.add(() => done("exists"));
+    for (const { done } of this.#unwritten) this.#parts.callbacks.add(() => done("exists"));
     this.#unwritten = [];
   }
 }

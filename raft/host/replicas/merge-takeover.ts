@@ -10,48 +10,38 @@ import type { TakeOver } from "../types.ts";
 import type { Opener } from "./opener.ts";
 import type { Removals } from "./removal.ts";
 
+interface MergeTakeoverParts {
+  readonly registry: Registry;
+  readonly opener: Opener;
+  readonly removals: Removals;
+  readonly installs: Installs;
+  readonly callbacks: CallbackQueue;
+  readonly apply: (group: Group, entries: readonly Entry[], tx: OverlayBatch) => void;
+  /** Fails the pending requests of a closed replica and aborts its snapshots. */
+  readonly release: (group: Group) => void;
+}
+
 /**
  * Removes the replica of a group that is merged into another. This happens in the batch that applies the target group's
  * merge entry, or in the batch that starts installing a snapshot of the target group.
  */
 export class MergeTakeover {
-  readonly #registry: Registry;
-  readonly #opener: Opener;
-  readonly #removals: Removals;
-  readonly #installs: Installs;
-  readonly #callbacks: CallbackQueue;
-  readonly #apply: (group: Group, entries: readonly Entry[], tx: OverlayBatch) => void;
-  readonly #release: (group: Group) => void;
+  readonly #parts: MergeTakeoverParts;
 
-  constructor(parts: {
-    readonly registry: Registry;
-    readonly opener: Opener;
-    readonly removals: Removals;
-    readonly installs: Installs;
-    readonly callbacks: CallbackQueue;
-    readonly apply: (group: Group, entries: readonly Entry[], tx: OverlayBatch) => void;
-    /** Fails the pending requests of a closed replica and aborts its snapshots. */
-    readonly release: (group: Group) => void;
-  }) {
-    this.#registry = parts.registry;
-    this.#opener = parts.opener;
-    this.#removals = parts.removals;
-    this.#installs = parts.installs;
-    this.#callbacks = parts.callbacks;
-    this.#apply = parts.apply;
-    this.#release = parts.release;
+  constructor(parts: MergeTakeoverParts) {
+    this.#parts = parts;
   }
 
   /** Returns the `TakeOver` for entries that are applied to `tx`. */
   forBatch(tx: OverlayBatch): TakeOver {
     return (id, at, leftover) => {
-      const group = this.#registry.get(id);
+      const group = this.#parts.registry.get(id);
       invariant(group !== undefined, `group ${id} is being merged but has no local replica`);
-      if (group.installing) this.#installs.finish(group);
+      if (group.installing) this.#parts.installs.finish(group);
       this.#catchUp(group, at, tx);
-      this.#opener.close(group);
-      this.#removals.beginIn(tx, group, leftover);
-      this.#callbacks.add(() => this.#release(group));
+      this.#parts.opener.close(group);
+      this.#parts.removals.beginIn(tx, group, leftover);
+      this.#parts.callbacks.add(() => this.#parts.release(group));
     };
   }
 
@@ -65,7 +55,7 @@ export class MergeTakeover {
     invariant(log.lastIndex() >= index && log.term(index) === term, `group ${id}: entry ${index} is missing`);
     const entries = log.entries(from, index + 1, Number.MAX_SAFE_INTEGER);
     invariant(entries !== undefined, `group ${id}: entries from ${from} are missing`);
-    this.#apply(group, entries, tx);
+    this.#parts.apply(group, entries, tx);
   }
 
   /**
@@ -74,12 +64,12 @@ export class MergeTakeover {
    */
   forSnapshot(group: Group, takenOver: readonly GroupId[], ranges: readonly Range[]): void {
     for (const id of takenOver) {
-      const merged = this.#registry.get(id);
+      const merged = this.#parts.registry.get(id);
       // A replica that is installing its own snapshot covers other ranges. Placement removes it later.
       if (merged === undefined || merged === group || merged.installing) continue;
-      this.#opener.close(merged);
-      this.#removals.begin(merged, () => {}, ranges);
-      this.#callbacks.add(() => this.#release(merged));
+      this.#parts.opener.close(merged);
+      this.#parts.removals.begin(merged, () => {}, ranges);
+      this.#parts.callbacks.add(() => this.#parts.release(merged));
     }
   }
 }

@@ -8,29 +8,21 @@ import { deleteSlice, inSlices } from "../io/slices.ts";
 import type { Writer } from "../io/writer.ts";
 import { installedRanges } from "../snapshots/rows.ts";
 
+interface RangeCleanerParts {
+  readonly engine: Engine;
+  readonly clock: Clock;
+  readonly limits: HostLimits;
+  readonly registry: Registry;
+  readonly writer: Writer;
+  readonly failStop: FailStop;
+}
+
 /** Deletes unowned rows in slices (R13), skipping any range that a live local replica owns (R34). */
 export class RangeCleaner {
-  readonly #engine: Engine;
-  readonly #clock: Clock;
-  readonly #limits: HostLimits;
-  readonly #registry: Registry;
-  readonly #writer: Writer;
-  readonly #failStop: FailStop;
+  readonly #parts: RangeCleanerParts;
 
-  constructor(parts: {
-    readonly engine: Engine;
-    readonly clock: Clock;
-    readonly limits: HostLimits;
-    readonly registry: Registry;
-    readonly writer: Writer;
-    readonly failStop: FailStop;
-  }) {
-    this.#engine = parts.engine;
-    this.#clock = parts.clock;
-    this.#limits = parts.limits;
-    this.#registry = parts.registry;
-    this.#writer = parts.writer;
-    this.#failStop = parts.failStop;
+  constructor(parts: RangeCleanerParts) {
+    this.#parts = parts;
   }
 
   /**
@@ -39,19 +31,19 @@ export class RangeCleaner {
    * @param finish - records the completion in the last batch
    */
   run(ranges: Range[], finish: (batch: Batch) => void): void {
-    inSlices(this.#clock, this.#failStop, () => {
-      const batch = this.#engine.batch();
+    inSlices(this.#parts.clock, this.#parts.failStop, () => {
+      const batch = this.#parts.engine.batch();
       const more = ranges.length > 0;
       if (more) this.#clearSlice(ranges, batch);
       else finish(batch);
-      if (batch.size > 0) this.#writer.writeUnsynced(batch);
+      if (batch.size > 0) this.#parts.writer.writeUnsynced(batch);
       return more;
     });
   }
 
   /** Like `run`, but starts after the current batch, which records the ranges, has been written. */
   runSoon(ranges: Range[], finish: (batch: Batch) => void): void {
-    this.#clock.soon(() => this.#failStop.guarded(() => this.run(ranges, finish)));
+    this.#parts.clock.soon(() => this.#parts.failStop.guarded(() => this.run(ranges, finish)));
   }
 
   /** Deletes one slice of the first range, and removes the range from the list once it is empty. */
@@ -60,7 +52,7 @@ export class RangeCleaner {
     if (range === undefined) return;
     const [first, ...rest] = subtract(range, this.#liveRanges(range.family));
     if (first === undefined) return;
-    const left = deleteSlice(this.#engine, first, this.#limits.sliceRows, batch);
+    const left = deleteSlice(this.#parts.engine, first, this.#parts.limits.sliceRows, batch);
     ranges.unshift(...(left === undefined ? rest : [{ ...range, start: left.start }]));
   }
 
@@ -69,9 +61,9 @@ export class RangeCleaner {
     // The `raft` family is partitioned by group, not by key.
     if (family === "raft") return [];
     const ranges: Range[] = [];
-    for (const group of this.#registry.all()) {
+    for (const group of this.#parts.registry.all()) {
       // The state machine does not know the ranges of a snapshot that is still being installed.
-      const coming = group.installing ? installedRanges(this.#engine, group.group) : [];
+      const coming = group.installing ? installedRanges(this.#parts.engine, group.group) : [];
       for (const range of [...group.machine.snapshotRanges(), ...coming])
         if (range.family === family) ranges.push(range);
     }

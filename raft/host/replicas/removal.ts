@@ -28,29 +28,25 @@ export interface Removal {
   readonly waiting: (() => void)[];
 }
 
+interface RemovalsParts {
+  readonly engine: Engine;
+  readonly cleaner: RangeCleaner;
+  readonly scheduler: Scheduler;
+  readonly callbacks: CallbackQueue;
+}
+
 /**
  * Removes replicas permanently. The tombstone is written in a turn's synced batch, after all in-flight writes of the
  * replica. Only then are its rows deleted, in slices and skipping those of live replicas (R34, R13). Until the deletion
  * completes, no other replica of the group is created here, because it would inherit the log and vote.
  */
 export class Removals {
-  readonly #engine: Engine;
-  readonly #cleaner: RangeCleaner;
-  readonly #scheduler: Scheduler;
-  readonly #callbacks: CallbackQueue;
+  readonly #parts: RemovalsParts;
   readonly #pending: Map<GroupId, Removal> = new Map();
   #unwritten: Removal[] = [];
 
-  constructor(parts: {
-    readonly engine: Engine;
-    readonly cleaner: RangeCleaner;
-    readonly scheduler: Scheduler;
-    readonly callbacks: CallbackQueue;
-  }) {
-    this.#engine = parts.engine;
-    this.#cleaner = parts.cleaner;
-    this.#scheduler = parts.scheduler;
-    this.#callbacks = parts.callbacks;
+  constructor(parts: RemovalsParts) {
+    this.#parts = parts;
   }
 
   isPending(group: GroupId): boolean {
@@ -77,7 +73,7 @@ export class Removals {
     const removal: Removal = { group, replica, ranges, spared, waiting: [done] };
     this.#pending.set(group, removal);
     this.#unwritten.push(removal);
-    this.#scheduler.schedule();
+    this.#parts.scheduler.schedule();
   }
 
   /**
@@ -97,7 +93,7 @@ export class Removals {
     this.#unwritten = [];
     for (const { group, replica, ranges, spared } of removals) {
       // Read the install marker only now that all the replica's writes are in the engine.
-      const left = [...ranges, ...installedRanges(this.#engine, group), ...ownRanges(group)];
+      const left = [...ranges, ...installedRanges(this.#parts.engine, group), ...ownRanges(group)];
       ranges.splice(0, ranges.length, ...left.flatMap((range) => subtract(range, spared)));
       batch.put("meta", replicaRow(group), replicaValue({ replica, state: "tombstone", ranges }));
     }
@@ -107,7 +103,7 @@ export class Removals {
   /** Starts deleting rows once the tombstones are durable. */
   written(removals: readonly Removal[]): void {
     for (const removal of removals) {
-      this.#cleaner.run(removal.ranges, (batch) => this.#cleared(removal, batch));
+      this.#parts.cleaner.run(removal.ranges, (batch) => this.#cleared(removal, batch));
     }
   }
 
@@ -116,7 +112,7 @@ export class Removals {
     if (ranges === undefined) return;
     const removal: Removal = { group, replica, ranges: [...ranges], spared: [], waiting: [] };
     this.#pending.set(group, removal);
-    this.#cleaner.runSoon(removal.ranges, (batch) => this.#cleared(removal, batch));
+    this.#parts.cleaner.runSoon(removal.ranges, (batch) => this.#cleared(removal, batch));
   }
 
   /** The ranges of removed replicas that are not yet deleted. */
@@ -128,7 +124,7 @@ export class Removals {
   #cleared({ group, replica, waiting }: Removal, batch: Batch): void {
     batch.put("meta", replicaRow(group), replicaValue({ replica, state: "tombstone" }));
     this.#pending.delete(group);
-    for (const then of waiting) this.#callbacks.add(then);
-    this.#scheduler.schedule();
+    for (const then of waiting) this.#parts.callbacks.add(then);
+    this.#parts.scheduler.schedule();
   }
 }

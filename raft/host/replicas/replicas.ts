@@ -14,54 +14,38 @@ import type { OrphanedRanges } from "./orphaned-ranges.ts";
 import { blockingRecord, replicaRecords } from "./records.ts";
 import type { Removals } from "./removal.ts";
 
+interface ReplicasParts {
+  readonly engine: Engine;
+  readonly factory: StateMachineFactory;
+  readonly writer: Writer;
+  readonly stats: Pick<HostStats, "messagesToUnknown">;
+  readonly registry: Registry;
+  readonly opener: Opener;
+  readonly creations: Creations;
+  readonly removals: Removals;
+  readonly orphans: OrphanedRanges;
+  /** Fails the pending requests of a closed replica and aborts its snapshots. */
+  readonly release: (group: Group) => void;
+}
+
 /** Manages the set of local replicas: opens stored ones, creates them for leaders' messages, and removes them. */
 export class Replicas {
-  readonly #engine: Engine;
-  readonly #factory: StateMachineFactory;
-  readonly #writer: Writer;
-  readonly #stats: Pick<HostStats, "messagesToUnknown">;
-  readonly #registry: Registry;
-  readonly #opener: Opener;
-  readonly #creations: Creations;
-  readonly #removals: Removals;
-  readonly #orphans: OrphanedRanges;
-  readonly #release: (group: Group) => void;
+  readonly #parts: ReplicasParts;
 
-  constructor(parts: {
-    readonly engine: Engine;
-    readonly factory: StateMachineFactory;
-    readonly writer: Writer;
-    readonly stats: Pick<HostStats, "messagesToUnknown">;
-    readonly registry: Registry;
-    readonly opener: Opener;
-    readonly creations: Creations;
-    readonly removals: Removals;
-    readonly orphans: OrphanedRanges;
-    /** Fails the pending requests of a closed replica and aborts its snapshots. */
-    readonly release: (group: Group) => void;
-  }) {
-    this.#engine = parts.engine;
-    this.#factory = parts.factory;
-    this.#writer = parts.writer;
-    this.#stats = parts.stats;
-    this.#registry = parts.registry;
-    this.#opener = parts.opener;
-    this.#creations = parts.creations;
-    this.#removals = parts.removals;
-    this.#orphans = parts.orphans;
-    this.#release = parts.release;
+  constructor(parts: ReplicasParts) {
+    this.#parts = parts;
   }
 
   /** Opens the stored replicas at start-up, and resumes interrupted deletions. */
   openStored(): void {
-    const { rows } = this.#engine.scan(replicaRecords, { limit: Number.MAX_SAFE_INTEGER });
+    const { rows } = this.#parts.engine.scan(replicaRecords, { limit: Number.MAX_SAFE_INTEGER });
     for (let i = 0; i + 1 < rows.length; i += 2) {
       const record = readReplica(rows[i + 1] ?? new Uint8Array(0));
       const group = groupOfRow(rows[i] ?? new Uint8Array(0));
-      if (record.state === "live") this.#opener.open(group, record.replica);
-      else this.#removals.resume(group, record);
+      if (record.state === "live") this.#parts.opener.open(group, record.replica);
+      else this.#parts.removals.resume(group, record);
     }
-    this.#orphans.resume();
+    this.#parts.orphans.resume();
   }
 
   /**
@@ -75,24 +59,25 @@ export class Replicas {
     node: NodeId,
     kind: Message["kind"],
   ): Group | undefined {
-    const known = this.#registry.get(id);
+    const known = this.#parts.registry.get(id);
     if (known !== undefined) {
       if (known.replica !== to || !known.members.acceptsFrom(from, node)) return undefined;
       const isElection = kind === "vote" || kind === "preVote" || kind === "timeoutNow";
       return isElection && !known.initialised ? undefined : known;
     }
     const fromLeader = kind === "append" || kind === "heartbeat" || kind === "snapshot";
-    if (!fromLeader || this.#creations.isPending(id) || this.#removals.isPending(id)) return undefined;
-    if (blockingRecord(this.#engine, id, to) !== undefined) return undefined;
-    const isExpected = this.#factory.expects?.(id, to) ?? true;
-    const group = isExpected ? this.#opener.open(id, to) : undefined;
+    if (!fromLeader || this.#parts.creations.isPending(id) || this.#parts.removals.isPending(id))
+      return undefined;
+    if (blockingRecord(this.#parts.engine, id, to) !== undefined) return undefined;
+    const isExpected = this.#parts.factory.expects?.(id, to) ?? true;
+    const group = isExpected ? this.#parts.opener.open(id, to) : undefined;
     if (group === undefined) {
-      this.#stats.messagesToUnknown += 1;
+      this.#parts.stats.messagesToUnknown += 1;
       return undefined;
     }
-    const batch = this.#engine.batch();
+    const batch = this.#parts.engine.batch();
     batch.put("meta", replicaRow(id), replicaValue({ replica: to, state: "live" }));
-    this.#writer.writeUnsynced(batch);
+    this.#parts.writer.writeUnsynced(batch);
     group.members.acceptsFrom(from, node);
     return group;
   }
@@ -102,9 +87,9 @@ export class Replicas {
    * @param takenOver - groups that were merged into this one, whose rows it may replace
    */
   isTaken(id: GroupId, ranges: readonly Range[], takenOver: readonly GroupId[]): boolean {
-    if (anyOverlap(ranges, [...this.#removals.pendingRanges(), ...this.#orphans.pendingRanges()]))
+    if (anyOverlap(ranges, [...this.#parts.removals.pendingRanges(), ...this.#parts.orphans.pendingRanges()]))
       return true;
-    for (const group of this.#registry.all()) {
+    for (const group of this.#parts.registry.all()) {
       if (group.group === id || !anyOverlap(ranges, group.machine.snapshotRanges())) continue;
       // One install must not delete the rows that another is writing.
       if (group.installing || !takenOver.includes(group.group)) return true;
@@ -114,14 +99,14 @@ export class Replicas {
 
   /** Removes a replica permanently, after any pending creation. Calls `done` once its rows are deleted. */
   remove(id: GroupId, done: () => void): void {
-    if (this.#creations.isPending(id)) {
-      this.#creations.whenDone(id, () => this.remove(id, done));
+    if (this.#parts.creations.isPending(id)) {
+      this.#parts.creations.whenDone(id, () => this.remove(id, done));
       return;
     }
-    const group = this.#registry.get(id);
-    if (group === undefined) return this.#removals.whenCleared(id, done);
-    this.#opener.close(group);
-    this.#removals.begin(group, done);
-    this.#release(group);
+    const group = this.#parts.registry.get(id);
+    if (group === undefined) return this.#parts.removals.whenCleared(id, done);
+    this.#parts.opener.close(group);
+    this.#parts.removals.begin(group, done);
+    this.#parts.release(group);
   }
 }

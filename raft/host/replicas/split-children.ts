@@ -32,38 +32,28 @@ interface Unopened {
 /** Ticks at which a leaderless child campaigns. It retries because the other voters apply the split later. */
 const campaignTicks = [0, 1, 2, 4, 8] as const;
 
+interface SplitChildrenParts {
+  readonly logger: Logger;
+  readonly registry: Registry;
+  readonly opener: Opener;
+  readonly orphans: OrphanedRanges;
+  readonly scheduler: Scheduler;
+  readonly failover: Failover;
+  /** Called after a child is opened. */
+  readonly opened: (group: Group) => void;
+}
+
 /**
  * Creates the children of splits (R5). Their initial states share a batch with the parent's change, so a crash keeps
  * both or neither, and they open in the same turn. If this node must not have a replica of the child, the rows that the
  * parent gave up are deleted.
  */
 export class SplitChildren {
-  readonly #logger: Logger;
-  readonly #registry: Registry;
-  readonly #opener: Opener;
-  readonly #orphans: OrphanedRanges;
-  readonly #scheduler: Scheduler;
-  readonly #failover: Failover;
-  readonly #opened: (group: Group) => void;
+  readonly #parts: SplitChildrenParts;
   #unopened: Unopened[] = [];
 
-  constructor(parts: {
-    readonly logger: Logger;
-    readonly registry: Registry;
-    readonly opener: Opener;
-    readonly orphans: OrphanedRanges;
-    readonly scheduler: Scheduler;
-    readonly failover: Failover;
-    /** Called after a child is opened. */
-    readonly opened: (group: Group) => void;
-  }) {
-    this.#logger = parts.logger;
-    this.#registry = parts.registry;
-    this.#opener = parts.opener;
-    this.#orphans = parts.orphans;
-    this.#scheduler = parts.scheduler;
-    this.#failover = parts.failover;
-    this.#opened = parts.opened;
+  constructor(parts: SplitChildrenParts) {
+    this.#parts = parts;
   }
 
   /** Writes the children of the parent's entry that was just applied to `tx`. */
@@ -77,13 +67,13 @@ export class SplitChildren {
     const record = stored === undefined ? undefined : readReplica(stored);
     if (this.#hasState(group, tx)) {
       // The child already received a snapshot. It owns its rows, and its log continues from the snapshot.
-      this.#logger.warn({ group, replica, record }, "split child is already initialised");
+      this.#parts.logger.warn({ group, replica, record }, "split child is already initialised");
       return;
     }
     const higher = record !== undefined && (replica === undefined || record.replica > replica);
     if (replica === undefined || higher || record?.state === "tombstone") {
-      this.#logger.info({ group, replica, record }, "split child has no replica on this node");
-      this.#orphans.add(tx, group, ranges);
+      this.#parts.logger.info({ group, replica, record }, "split child has no replica on this node");
+      this.#parts.orphans.add(tx, group, ranges);
       return;
     }
     tx.put("meta", replicaRow(group), replicaValue({ replica, state: "live" }));
@@ -100,7 +90,7 @@ export class SplitChildren {
 
   /** Whether the local replica of `group` is initialised, or is about to be initialised by a snapshot. */
   #hasState(group: GroupId, tx: OverlayBatch): boolean {
-    const open = this.#registry.get(group);
+    const open = this.#parts.registry.get(group);
     if (open !== undefined && (open.initialised || open.installing || open.core.hasSnapshot)) return true;
     const isLive = open !== undefined || readLive(tx.get("meta", replicaRow(group)));
     return (
@@ -120,17 +110,17 @@ export class SplitChildren {
 
   #open({ group: id, replica, campaign }: Unopened): void {
     // Replace an uninitialised replica that a leader's message created. Its only state is its term, which is on disk.
-    const uninitialised = this.#registry.get(id);
-    if (uninitialised !== undefined) this.#opener.close(uninitialised);
-    const group = this.#opener.open(id, replica);
+    const uninitialised = this.#parts.registry.get(id);
+    if (uninitialised !== undefined) this.#parts.opener.close(uninitialised);
+    const group = this.#parts.opener.open(id, replica);
     if (uninitialised !== undefined) {
       uninitialised.abandon("no_replica");
       uninitialised.machine.closed();
     }
     if (group === undefined) return;
-    this.#scheduler.enqueue(group);
-    this.#opened(group);
-    if (campaign) for (const ticks of campaignTicks) this.#failover.campaignLater(group, ticks);
+    this.#parts.scheduler.enqueue(group);
+    this.#parts.opened(group);
+    if (campaign) for (const ticks of campaignTicks) this.#parts.failover.campaignLater(group, ticks);
   }
 }
 

@@ -11,32 +11,26 @@ import { appliedRow, appliedValue } from "../log/rows.ts";
 import { installMarkerRow, stagingRow } from "./rows.ts";
 import { decodeBlock, decodeEnd } from "./wire.ts";
 
+interface InstallsParts {
+  readonly engine: Engine;
+  readonly clock: Clock;
+  readonly limits: HostLimits;
+  readonly writer: Writer;
+  readonly failStop: FailStop;
+}
+
 /** Replaces a replica's state with a received snapshot, after the install marker has been synced (R4). */
 export class Installs {
-  readonly #engine: Engine;
-  readonly #clock: Clock;
-  readonly #limits: HostLimits;
-  readonly #writer: Writer;
-  readonly #failStop: FailStop;
+  readonly #parts: InstallsParts;
 
-  constructor(parts: {
-    readonly engine: Engine;
-    readonly clock: Clock;
-    readonly limits: HostLimits;
-    readonly writer: Writer;
-    readonly failStop: FailStop;
-  }) {
-    this.#engine = parts.engine;
-    this.#clock = parts.clock;
-    this.#limits = parts.limits;
-    this.#writer = parts.writer;
-    this.#failStop = parts.failStop;
+  constructor(parts: InstallsParts) {
+    this.#parts = parts;
   }
 
   /** Installs in slices, so that other groups keep running (R13), then calls `then`. The marker must be durable. */
   run(group: Group, then: () => void): void {
     const next = this.#begin(group.group);
-    inSlices(this.#clock, this.#failStop, () => {
+    inSlices(this.#parts.clock, this.#parts.failStop, () => {
       if (group.closed) return false;
       const more = next();
       if (!more) {
@@ -50,7 +44,7 @@ export class Installs {
   /** Completes an install synchronously. The remaining work needs only the marker and the staged chunks. */
   finish(group: Group): void {
     const next = this.#begin(group.group);
-    while (next()) if (this.#failStop.stopped) return;
+    while (next()) if (this.#parts.failStop.stopped) return;
     group.endInstall();
   }
 
@@ -61,23 +55,23 @@ export class Installs {
    */
   recover(): void {
     for (;;) {
-      const [row] = this.#engine.scan(tagRange(metaTags.hostInstalling), { limit: 1 }).rows;
+      const [row] = this.#parts.engine.scan(tagRange(metaTags.hostInstalling), { limit: 1 }).rows;
       if (row === undefined) break;
       const next = this.#begin(groupOfRow(row));
-      while (next()) if (this.#failStop.stopped) return;
-      if (this.#failStop.stopped) return;
+      while (next()) if (this.#parts.failStop.stopped) return;
+      if (this.#parts.failStop.stopped) return;
     }
     let staged: Range | undefined = tagRange(metaTags.hostStaging);
-    while (staged !== undefined && !this.#failStop.stopped) {
-      const batch = this.#engine.batch();
-      staged = deleteSlice(this.#engine, staged, this.#limits.sliceRows, batch);
-      if (batch.size > 0) this.#writer.writeUnsynced(batch);
+    while (staged !== undefined && !this.#parts.failStop.stopped) {
+      const batch = this.#parts.engine.batch();
+      staged = deleteSlice(this.#parts.engine, staged, this.#parts.limits.sliceRows, batch);
+      if (batch.size > 0) this.#parts.writer.writeUnsynced(batch);
     }
   }
 
   #begin(group: GroupId): () => boolean {
-    return installer(this.#engine, group, this.#limits.sliceRows, (batch) =>
-      this.#writer.writeUnsynced(batch),
+    return installer(this.#parts.engine, group, this.#parts.limits.sliceRows, (batch) =>
+      this.#parts.writer.writeUnsynced(batch),
     );
   }
 }

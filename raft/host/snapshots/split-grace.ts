@@ -10,33 +10,27 @@ import type { Outbox } from "../io/outbox.ts";
 const graceMs = 1_000;
 const probeEveryMs = 50;
 
+interface SplitGraceParts {
+  readonly outbox: Outbox;
+  readonly scheduler: Scheduler;
+  readonly clock: Clock;
+  readonly failStop: FailStop;
+  /** Called when the grace period expires, so that the core requests the snapshot again. */
+  readonly finished: (group: Group, to: ReplicaId) => void;
+}
+
 /**
  * Delays snapshots from the leader of a split's child to followers that have not applied the split yet. Applying it
  * gives them the same state, and until then they would reject the snapshot (R5). Meanwhile this class probes them at
  * the start of the log, because the core sends no appends to a follower that is waiting for a snapshot.
  */
 export class SplitGrace {
-  readonly #outbox: Outbox;
-  readonly #scheduler: Scheduler;
-  readonly #clock: Clock;
-  readonly #failStop: FailStop;
-  readonly #finished: (group: Group, to: ReplicaId) => void;
+  readonly #parts: SplitGraceParts;
   /** For each local child, its other initial members and the time at which the grace period of each started. */
   readonly #awaited: WeakMap<Group, Map<ReplicaId, number | undefined>> = new WeakMap();
 
-  constructor(parts: {
-    readonly outbox: Outbox;
-    readonly scheduler: Scheduler;
-    readonly clock: Clock;
-    readonly failStop: FailStop;
-    /** Called when the grace period expires, so that the core requests the snapshot again. */
-    readonly finished: (group: Group, to: ReplicaId) => void;
-  }) {
-    this.#outbox = parts.outbox;
-    this.#scheduler = parts.scheduler;
-    this.#clock = parts.clock;
-    this.#failStop = parts.failStop;
-    this.#finished = parts.finished;
+  constructor(parts: SplitGraceParts) {
+    this.#parts = parts;
   }
 
   /** Registers a child that a split created here. Its other members are expected to apply the same split. */
@@ -49,7 +43,7 @@ export class SplitGrace {
   delays(group: Group, node: NodeId, { to, term }: Message): boolean {
     const awaited = this.#awaited.get(group);
     if (awaited?.has(to) !== true || group.core.term !== term) return false;
-    const nowMs = this.#clock.nowMs();
+    const nowMs = this.#parts.clock.nowMs();
     const sinceMs = awaited.get(to) ?? nowMs;
     awaited.set(to, sinceMs);
     if (nowMs - sinceMs < graceMs) this.#probe(group, node, to, sinceMs + graceMs);
@@ -64,13 +58,14 @@ export class SplitGrace {
     const logTerm = log.term(index);
     if (logTerm === undefined) return;
     const head = { kind: "append", from: group.replica, to, term, index, logTerm } as const;
-    this.#outbox.add(node, group.group, { ...head, entries: [], commit: Math.min(index, core.commit) });
-    this.#scheduler.schedule();
-    this.#clock.after(probeEveryMs, () => {
-      if (this.#failStop.stopped || group.closed || core.role !== "leader" || core.term !== term) return;
+    this.#parts.outbox.add(node, group.group, { ...head, entries: [], commit: Math.min(index, core.commit) });
+    this.#parts.scheduler.schedule();
+    this.#parts.clock.after(probeEveryMs, () => {
+      if (this.#parts.failStop.stopped || group.closed || core.role !== "leader" || core.term !== term)
+        return;
       if (group.progress.get(to)?.state !== "Snapshot") return;
-      if (this.#clock.nowMs() < endMs) this.#probe(group, node, to, endMs);
-      else this.#finished(group, to);
+      if (this.#parts.clock.nowMs() < endMs) this.#probe(group, node, to, endMs);
+      else this.#parts.finished(group, to);
     });
   }
 }
