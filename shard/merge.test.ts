@@ -359,7 +359,7 @@ describe("a node that lags behind a merge", () => {
     expect(s.order(target, step).kind).toBe("done");
     s.cluster.network.heal();
     // The source has gone from the others: nobody can give it the rest.
-    expect(() => s.cluster.until("never", () => false, 3_000)).toThrow(/entry \d+ is not here/);
+    expect(() => s.cluster.until("never", () => false, 3_000)).toThrow(/entry \d+ is missing/);
   });
 });
 
