@@ -8,7 +8,7 @@ import { openMemory } from "../testing/memory-engine.ts";
 import { MemoryFiles } from "../testing/memory-files.ts";
 import { JournaledEngine } from "./journaled-engine.ts";
 
-/** So small that files are given up every few writes. */
+/** Small enough that files are retired every few writes. */
 const limits = { fileBytes: 2048, journalBytes: 6144, chunkBytes: 1024, lagBytes: 256, stateLagBytes: 1536 };
 
 function open(disk: MemoryDisk, clock: VirtualClock, random: Random): Engine {
@@ -34,7 +34,7 @@ function textOf(state: State): string {
   return JSON.stringify([...state].sort(([a], [b]) => (a < b ? -1 : 1)));
 }
 
-/** Keys that only one of them has, or with another value. */
+/** The keys that are missing from one state or have different values. */
 function differences(found: State, wanted: State): string[] {
   const keys = new Set([...found.keys(), ...wanted.keys()]);
   return [...keys].filter((key) => found.get(key) !== wanted.get(key)).map((key) => JSON.stringify(key));
@@ -43,7 +43,7 @@ function differences(found: State, wanted: State): string[] {
 interface Change {
   readonly family: Family;
   readonly key: Buffer;
-  /** `undefined` deletes. */
+  /** Undefined for a delete. */
   readonly value: Buffer | undefined;
 }
 
@@ -57,7 +57,7 @@ function entryKey(group: number, index: number): Buffer {
   return key;
 }
 
-/** What a node might write next: logs grow, are cut and compacted, and beside them rows of all kinds. */
+/** Generates a realistic batch: logs are appended to, truncated and compacted, along with rows of all kinds. */
 function nextChanges(state: State, random: Random): Change[] {
   const value = (): Buffer => Buffer.alloc(random.below(random.chance(0.1) ? 900 : 60), random.below(256));
   const changes: Change[] = [];
@@ -105,7 +105,9 @@ function changed(state: State, changes: readonly Change[]): State {
   return next;
 }
 
-const seeds = Array.from({ length: Number(process.env["CRASH_SEEDS"] ?? 100) }, (_, seed) => seed);
+const only = process.env["SEED"];
+const count = Number(process.env["SEEDS"] ?? 100);
+const seeds = only === undefined ? Array.from({ length: count }, (_, seed) => seed) : [Number(only)];
 
 describe("a journaled engine after crashes", () => {
   it.each(seeds)("has a prefix of all batches, no shorter than the last synced: seed %i", (seed) => {
