@@ -1,6 +1,6 @@
 /**
- * From a key to an answer: the route cache and the smart router. No clock, chance or network of its own, so
- * the simulator runs it as it is. Imports `#transport` (types), `#proto` and `#runtime` alone.
+ * Routes requests to shards: the route cache, retries and outcomes. The clock, randomness and network are injected, so
+ * the simulator runs this code unchanged. Imports only `#transport` (types), `#proto` and `#runtime`.
  * @module
  */
 export type { AdminOutcome } from "./calls/admin-call.ts";

@@ -9,13 +9,13 @@ import type {
   StoredValue,
 } from "#proto";
 
-/** Who answered, and how hard it was. */
+/** Which shard and node served a request, and how many attempts it took. */
 export interface Served {
-  /** Absent when no shard could be told. */
+  /** Absent if no shard is known for the key. */
   readonly shard?: GroupId | undefined;
-  /** The node whose answer this is; absent when none was reached. */
+  /** The node that responded. Absent if none was reached. */
   readonly servedBy?: NodeId | undefined;
-  /** Requests sent for it. */
+  /** The number of RPCs sent. */
   readonly attempts: number;
   /** The outcome is the recorded one of an earlier request with the same idempotency key. */
   readonly replayed?: boolean;
@@ -25,7 +25,7 @@ export interface Failure extends Served {
   readonly kind: "failed";
   readonly code: Code;
   readonly detail: string;
-  /** On writes (R24). */
+  /** For writes: whether the write may have been applied (R24). */
   readonly outcome?: Outcome;
   readonly retryAfterMs?: number;
 }
@@ -35,7 +35,7 @@ export type WriteOutcome =
   | (Served & { readonly kind: "deleted"; readonly deleted: boolean; readonly revision: number })
   | (Served & {
       readonly kind: "precondition_failed";
-      /** The present one, 0 when absent. */
+      /** The key's current revision, or 0 if the key is absent. */
       readonly revision: number;
     })
   | Failure;
@@ -46,36 +46,36 @@ export type ProgramOutcome =
   | Failure;
 
 export type ReadOutcome =
-  /** `stalenessMs` when a stale read was asked for: an upper bound, 0 when it was served as linearizable. */
+  /** `stalenessMs` is set for stale reads. It is an upper bound, and 0 if the read fell back to linearizable. */
   | (Served & { readonly kind: "found"; readonly stored: StoredValue; readonly stalenessMs?: number })
   | (Served & { readonly kind: "absent"; readonly stalenessMs?: number })
   | Failure;
 
-/** A page of one shard. */
+/** One page from one shard. */
 export type PageOutcome = (Served & ScanPage & Pick<ScanResponse, "clockMicros">) | Failure;
 
-/** Who had a part in an answer, each once. */
+/** The shards and nodes that contributed to a response, without duplicates. */
 export interface Contributors {
   readonly shards: readonly GroupId[];
   readonly nodes: readonly NodeId[];
 }
 
 export interface ScannedItem {
-  /** As the user has it. */
+  /** The user key, not encoded. */
   readonly key: Uint8Array;
   readonly stored: StoredValue;
 }
 
-/** A page over all shards. */
+/** One page, merged across shards. */
 export type ScanOutcome =
   | (Contributors & {
       readonly kind: "scanned";
       readonly items: readonly ScannedItem[];
-      /** Every change up to this revision is in it, of whichever shard; of later ones, some may be. */
+      /** The page reflects every change up to this revision, on every shard. It may also reflect later ones. */
       readonly clockMicros: number;
-      /** Where the next page begins, in reverse where it ends (users' keys); absent when this was the last one. */
+      /** The user key at which the next page starts (ends, in reverse). Absent on the last page. */
       readonly rest?: Uint8Array;
-      /** When a stale scan was asked for: an upper bound over all shards. */
+      /** For stale scans: an upper bound across all shards. */
       readonly stalenessMs?: number;
     })
   | Failure;
@@ -83,30 +83,31 @@ export type ScanOutcome =
 export type RangeDeleteOutcome =
   | (Contributors & {
       readonly kind: "range_deleted";
-      /** Keys that were there. */
+      /** The number of keys that existed and were deleted. */
       readonly deleted: number;
-      /** The time was over, or a shard could do nothing: from here on there may be keys. Absent: there are none. */
+      /** Set if time ran out or a shard failed: keys may remain from this key on. */
       readonly rest?: Uint8Array;
     })
   | Failure;
 
+/** Counters. The field names become metric names, so they must not change. */
 export interface RouterStats {
   writes: number;
   reads: number;
   scans: number;
   admin: number;
   watches: number;
-  /** Requests to shards, first ones included. */
+  /** RPCs to shards, first attempts included. */
   attempts: number;
-  /** Reads asked of a second replica since the first was silent. */
+  /** Reads sent to a second replica because the first did not respond in time. */
   hedges: number;
-  /** Writes tried on a replica that may not lead, to find the leader. */
+  /** Leader probes: writes sent to a replica that may not be the leader. */
   scouts: number;
-  /** Passed on to a leader for routers that do not reach it. */
+  /** Requests forwarded for routers that cannot reach the leader. */
   relayed: number;
   redirects: number;
   epochMismatches: number;
-  /** Proposed again with a new deadline, the shard's clock being ahead (R23). */
+  /** Writes proposed again with a new deadline because the shard's clock was ahead (R23). */
   deadlinesRenewed: number;
   staleFallbacks: number;
   tooBusy: number;
@@ -140,7 +141,7 @@ export function emptyRouterStats(): RouterStats {
   };
 }
 
-/** A failure, counted. */
+/** Creates a failure and counts it in `stats`. */
 export function failureOf(stats: RouterStats, code: Code, detail: string, served: Served): Failure {
   if (code === "timeout") stats.timeouts++;
   if (code === "unavailable") stats.unavailable++;

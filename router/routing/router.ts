@@ -3,15 +3,15 @@ import { type Clock, invariant, type Logger, type Random } from "#runtime";
 import type { RequestHandler, Rpc } from "#transport";
 import { AdminCall, type AdminOutcome } from "./calls/admin-call.ts";
 import type { Context } from "./calls/call.ts";
-import { defaultRouterLimits, Load, type RouterLimits } from "./calls/in-flight.ts";
+import { defaultRouterLimits, InFlight, type RouterLimits } from "./calls/in-flight.ts";
 import { Peers } from "./calls/peers.ts";
 import { ReadCall } from "./calls/read-call.ts";
 import { Relay } from "./calls/relay.ts";
 import type { ReadSpec } from "./calls/replica-read-call.ts";
-import { Budget } from "./calls/retry-budget.ts";
+import { RetryBudget } from "./calls/retry-budget.ts";
 import { CallsByShard } from "./calls/shard-calls.ts";
 import { TimerWheel } from "./calls/timer-wheel.ts";
-import { bytesOf, WriteCall } from "./calls/write-call.ts";
+import { payloadBytes, WriteCall } from "./calls/write-call.ts";
 import {
   emptyRouterStats,
   type Failure,
@@ -26,19 +26,18 @@ import {
 import type { RouteCache } from "./routes/route-cache.ts";
 import type { KeyspaceRoutes } from "./routes/route-map.ts";
 import { type KeyspaceAccess, RangeDelete, type RangeDeleteIntent } from "./scan/range-delete.ts";
-import { Scan, type ScanWish } from "./scan/scan.ts";
-import { ViewCall, type ViewOutcome } from "./scan/snapshot-call.ts";
+import { Scan, type ScanParams } from "./scan/scan.ts";
+import { SnapshotCall, type ViewOutcome } from "./scan/snapshot-call.ts";
 import { executeSteps, type StepOutcome } from "./steps.ts";
 import { type ProgramIntent, plainWriteOf, txnBytes, txnOperation } from "./txn.ts";
 import type { WatchListener } from "./watch/watch.ts";
 import { Watches, type WatchIntent } from "./watch/watches.ts";
 
-/** Everything of a command but key and value, roughly, bytes. */
+/** Approximate size of a command without its key and value. */
 const overheadBytes = 512;
-/** A keyspace that a fetch this recent did not have does not exist, ms. */
+/** A keyspace that is missing from a route table at most this old is assumed not to exist. */
 const knownAbsentMs = 500;
-/** Nobody was asked. */
-const nobody = { attempts: 0 };
+const noAttempts = { attempts: 0 };
 
 export interface RouterOptions {
   readonly clock: Clock;
@@ -49,7 +48,7 @@ export interface RouterOptions {
   /** This process's node; absent in a stateless router. */
   readonly self?: NodeId;
   readonly limits?: RouterLimits;
-  /** When anything came from a node last, monotonic ms: who is heard is slow at worst, not gone (R42). */
+  /** When the last packet from a node arrived, in monotonic ms. A node that still sends is slow, not down (R42). */
   readonly lastHeardMs: (node: NodeId) => number | undefined;
 }
 
@@ -67,23 +66,24 @@ export interface ReadIntent extends ReadSpec {
   readonly timeoutMs: number;
 }
 
-export interface ScanIntent extends ScanWish {
+export interface ScanIntent extends ScanParams {
   readonly keyspace: string;
   readonly timeoutMs: number;
 }
 
 export interface ViewIntent {
   readonly keyspace: string;
-  /** An encoded key: what comes before it in its shard is left out. */
+  /** An encoded key. The snapshot covers this key's shard, from this key to the end of the shard. */
   readonly start: Uint8Array;
   readonly timeoutMs: number;
 }
 
 /**
- * Carries users' requests to the shards that can answer them: route, leader, retries inside the deadline, and
- * an honest outcome (R24). The same code in a node, in a stateless router and in the simulator.
+ * Sends each request to the shard that owns its key. Finds the route and the leader, retries until the deadline, and
+ * reports whether a failed write may have been applied (R24). Nodes, stateless routers and the simulator all run this
+ * class.
  *
- * `done` is called exactly once per request; before `write` or `read` returns only when nothing was sent.
+ * `done` is called exactly once per request. It is called synchronously only if nothing was sent.
  */
 export class Router {
   readonly stats: RouterStats = emptyRouterStats();
@@ -104,10 +104,10 @@ export class Router {
       peers: new Peers(clock, options.lastHeardMs),
       wheel: new TimerWheel(clock),
       stats: this.stats,
-      load: new Load(options.limits ?? defaultRouterLimits),
+      inFlight: new InFlight(options.limits ?? defaultRouterLimits),
       shards: new CallsByShard(random),
-      hedges: new Budget(),
-      resends: new Budget(),
+      hedges: new RetryBudget(),
+      resends: new RetryBudget(),
       self: options.self,
     };
     this.#watches = new Watches(this.#context);
@@ -117,27 +117,27 @@ export class Router {
     cache.onChange(() => shards.prune((id) => cache.shard(id) !== undefined));
   }
 
-  /** Takes requests that other routers want passed on to a leader which they do not reach. */
+  /** Forwards a request on behalf of another router that cannot reach the leader. */
   relay(...request: Parameters<RequestHandler>): void {
     this.#relay.handle(...request);
   }
 
-  /** Requests under way. */
+  /** The number of requests in flight. */
   get inFlight(): number {
-    return this.#context.load.requests;
+    return this.#context.inFlight.requests;
   }
 
   get inFlightBytes(): number {
-    return this.#context.load.bytes;
+    return this.#context.inFlight.bytes;
   }
 
   get limits(): RouterLimits {
-    return this.#context.load.limits;
+    return this.#context.inFlight.limits;
   }
 
-  /** New limits, for requests to come. */
+  /** Sets the limits for future requests. */
   setLimits(limits: RouterLimits): void {
-    this.#context.load.limits = limits;
+    this.#context.inFlight.limits = limits;
   }
 
   write({ keyspace, key, operation, timeoutMs }: WriteIntent, done: (outcome: WriteOutcome) => void): void {
@@ -165,14 +165,15 @@ export class Router {
     const plain = plainWriteOf(intent);
     const key = plain?.key ?? programKeys(program)[0];
     invariant(key !== undefined, "a transaction has at least one key");
-    const bytes = overheadBytes + (plain === undefined ? txnBytes(program) : key.length + bytesOf(plain));
+    const bytes =
+      overheadBytes + (plain === undefined ? txnBytes(program) : key.length + payloadBytes(plain));
     this.#admit(
       intent,
       bytes,
       (failure) => done({ ...failure, outcome: "not_applied" }),
       (keyspace, timeoutMs) => {
         const operation = plain ?? txnOperation(intent, keyspace);
-        new WriteCall(this.#context, keyspace, key, program, operation, timeoutMs, bytes, done).look();
+        new WriteCall(this.#context, keyspace, key, program, operation, timeoutMs, bytes, done).advance();
       },
     );
   }
@@ -182,50 +183,50 @@ export class Router {
     const { key } = intent;
     const bytes = overheadBytes + key.length;
     this.#admit(intent, bytes, done, (keyspace, timeoutMs) => {
-      new ReadCall(this.#context, keyspace, key, intent, timeoutMs, bytes, done).look();
+      new ReadCall(this.#context, keyspace, key, intent, timeoutMs, bytes, done).advance();
     });
   }
 
   /**
-   * Reads a page of a range in the order of the users' keys, whatever shards they are in. What each shard tells of it is
-   * linearizable on its own. It may end early: `rest` says where to go on.
+   * Reads one page of a range in user-key order, across shards. Each shard's contribution is linearizable on its own.
+   * The page may end early; `rest` then says where to continue.
    */
   scan(intent: ScanIntent, done: (outcome: ScanOutcome) => void): void {
     this.stats.scans++;
     this.#admit(intent, overheadBytes, done, (keyspace, timeoutMs) => {
-      new Scan(this.#context, keyspace, intent, timeoutMs, overheadBytes, done).go();
+      new Scan(this.#context, keyspace, intent, timeoutMs, overheadBytes, done).advance();
     });
   }
 
-  /** Opens all that one shard holds, as of one moment. */
+  /** Opens a point-in-time snapshot of one shard. */
   view(intent: ViewIntent, done: (outcome: ViewOutcome) => void): void {
     this.stats.scans++;
     this.#admit(intent, overheadBytes, done, (keyspace, timeoutMs) => {
-      new ViewCall(this.#context, keyspace, intent.start, timeoutMs, overheadBytes, done).look();
+      new SnapshotCall(this.#context, keyspace, intent.start, timeoutMs, overheadBytes, done).advance();
     });
   }
 
-  /** Removes all keys of a range, in the order of the keys and not as one. It may end early: `rest` says where to go on. */
+  /** Deletes a range in key order, not atomically. It may stop early; `rest` then says where to continue. */
   deleteRange(intent: RangeDeleteIntent, done: (outcome: RangeDeleteOutcome) => void): void {
     const { keyspace } = intent;
     const access: KeyspaceAccess = {
-      scan: (wish, timeoutMs, found) => this.scan({ ...wish, keyspace, timeoutMs }, found),
-      execute: (program, timeoutMs, ran) => this.execute({ keyspace, program, timeoutMs }, ran),
+      scan: (params, timeoutMs, found) => this.scan({ ...params, keyspace, timeoutMs }, found),
+      execute: (program, timeoutMs, executed) => this.execute({ keyspace, program, timeoutMs }, executed),
     };
-    new RangeDelete(access, this.#context, intent, done).go();
+    new RangeDelete(access, this.#context, intent, done).advance();
   }
 
-  /** Tells what happens to keys, on and on, until the listener closes the watch or hears that it has ended. */
+  /** Streams changes to the listener until the listener closes the watch or the watch fails. */
   watch(intent: WatchIntent, listener: WatchListener): void {
     this.stats.watches++;
     const begin = (routes: KeyspaceRoutes, timeoutMs: number): void =>
-      this.#watches.begin(routes, { ...intent, timeoutMs }, listener);
+      this.#watches.start(routes, { ...intent, timeoutMs }, listener);
     const keyspace = this.#closed ? undefined : this.#context.cache.keyspace(intent.keyspace);
     if (keyspace !== undefined) begin(keyspace, intent.timeoutMs);
-    else this.#find(intent, begin, (code, detail) => listener.ended(code, detail));
+    else this.#resolveKeyspace(intent, begin, (code, detail) => listener.ended(code, detail));
   }
 
-  /** Asks placement's leader. Changes are applied at most once, however often they had to be sent. */
+  /** Sends a request to the placement leader. A mutation is applied at most once, however often it is retried. */
   admin(request: AdminRequest, timeoutMs: number, done: (outcome: AdminOutcome) => void): void {
     this.stats.admin++;
     if (this.#closed) {
@@ -240,7 +241,7 @@ export class Router {
     call.start();
   }
 
-  /** Gives all that is under way the outcome that is certain now; refuses what comes. */
+  /** Fails all requests in flight with the outcome known so far, and rejects new ones. */
   close(): void {
     this.#closed = true;
     for (const call of this.#context.shards.all()) call.expire("this node is shutting down");
@@ -249,59 +250,59 @@ export class Router {
     this.#context.wheel.close();
   }
 
-  /** Takes a request into the load and finds its keyspace; then `go`, which answers for both. */
+  /** Admits a request and resolves its keyspace. After `start` is called, the call must release the admitted bytes. */
   #admit(
     intent: { readonly keyspace: string; readonly timeoutMs: number },
     bytes: number,
-    refuse: (failure: Failure) => void,
-    go: (keyspace: KeyspaceRoutes, timeoutMs: number) => void,
+    reject: (failure: Failure) => void,
+    start: (keyspace: KeyspaceRoutes, timeoutMs: number) => void,
   ): void {
-    const { cache, load } = this.#context;
-    if (!load.enter(bytes)) {
-      refuse(
-        failureOf(this.stats, "too_busy", "this router has too many requests or bytes in flight", nobody),
+    const { cache, inFlight } = this.#context;
+    if (!inFlight.enter(bytes)) {
+      reject(
+        failureOf(this.stats, "too_busy", "this router has too many requests or bytes in flight", noAttempts),
       );
       return;
     }
     const keyspace = this.#closed ? undefined : cache.keyspace(intent.keyspace);
     if (keyspace !== undefined) {
-      go(keyspace, intent.timeoutMs);
+      start(keyspace, intent.timeoutMs);
       return;
     }
-    this.#find(intent, go, (code, detail) => {
-      load.leave(bytes);
-      refuse(failureOf(this.stats, code, detail, nobody));
+    this.#resolveKeyspace(intent, start, (code, detail) => {
+      inFlight.leave(bytes);
+      reject(failureOf(this.stats, code, detail, noAttempts));
     });
   }
 
-  /** A keyspace that is not known may be made all the same. */
-  #find(
+  /** Resolves a keyspace that is not in the cache. It may exist nevertheless, because the cache can lag. */
+  #resolveKeyspace(
     { keyspace: name, timeoutMs }: { readonly keyspace: string; readonly timeoutMs: number },
-    go: (keyspace: KeyspaceRoutes, timeoutMs: number) => void,
-    refuse: (code: Code, detail: string) => void,
+    start: (keyspace: KeyspaceRoutes, timeoutMs: number) => void,
+    reject: (code: Code, detail: string) => void,
   ): void {
     const { cache, clock } = this.#context;
     if (this.#closed) {
-      refuse("unavailable", "this node is shutting down");
+      reject("unavailable", "this node is shutting down");
     } else if (!cache.loaded) {
       cache.refresh();
-      refuse("unavailable", "this node has not loaded the route table yet");
+      reject("unavailable", "this node has not loaded the route table yet");
     } else if (name === "default") {
-      // It may have been made since, with the word of it lost on the way here.
+      // It may exist by now: the route delta that announced it can have been lost.
       if (cache.ageMs >= knownAbsentMs) cache.refresh();
-      refuse("unavailable", "the default keyspace does not exist yet: waiting for enough nodes to join");
+      reject("unavailable", "the default keyspace does not exist yet: waiting for enough nodes to join");
     } else if (cache.ageMs < knownAbsentMs) {
-      refuse("no_such_keyspace", `keyspace ${name} does not exist`);
+      reject("no_such_keyspace", `keyspace ${name} does not exist`);
     } else {
-      // It may have been made a moment ago, through another node.
+      // It may just have been created through another node.
       const startMs = clock.nowMs();
       cache.afterRefresh(() => {
-        const made = cache.keyspace(name);
+        const created = cache.keyspace(name);
         const leftMs = timeoutMs - (clock.nowMs() - startMs);
-        if (made === undefined) refuse("no_such_keyspace", `keyspace ${name} does not exist`);
+        if (created === undefined) reject("no_such_keyspace", `keyspace ${name} does not exist`);
         else if (this.#closed || leftMs <= 0)
-          refuse("unavailable", "the deadline passed while the keyspace was being looked up");
-        else go(made, leftMs);
+          reject("unavailable", "the deadline passed while the keyspace was being looked up");
+        else start(created, leftMs);
       });
     }
   }

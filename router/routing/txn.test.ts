@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { encodeProgramAnswer, type Program, type ProgramAnswer, type Step } from "#proto";
 import type { ProgramOutcome } from "./outcome.ts";
-import { answerWrite, Bench, commandOf } from "./testing/fixture.ts";
+import { commandOf, Fixture, respondToWrite } from "./testing/fixture.ts";
 
 const program: Program = {
   guards: [],
@@ -12,15 +12,20 @@ const program: Program = {
   otherwise: [],
 };
 
-/** What a caller is told when the shard answers so. */
-function told(answer: ProgramAnswer, replayed: boolean): ProgramOutcome | undefined {
-  const bench = new Bench();
+/** The outcome that the caller gets for this shard response. */
+function reported(answer: ProgramAnswer, replayed: boolean): ProgramOutcome | undefined {
+  const fixture = new Fixture();
   let outcome: ProgramOutcome | undefined;
-  bench.router.execute({ keyspace: "default", program, id: "x", timeoutMs: 1_000 }, (o) => {
+  fixture.router.execute({ keyspace: "default", program, id: "x", timeoutMs: 1_000 }, (o) => {
     outcome = o;
   });
-  expect(commandOf(bench.writes[0]!).operation).toMatchObject({ kind: "program", id: "x" });
-  answerWrite(bench.writes[0], { kind: "ran", revision: 1, answer: encodeProgramAnswer(answer), replayed });
+  expect(commandOf(fixture.writes[0]!).operation).toMatchObject({ kind: "program", id: "x" });
+  respondToWrite(fixture.writes[0], {
+    kind: "ran",
+    revision: 1,
+    answer: encodeProgramAnswer(answer),
+    replayed,
+  });
   return outcome;
 }
 
@@ -29,16 +34,16 @@ const failed = { kind: "failed", succeeded: true, step: 0, reason: "not_found", 
 it.each<[ProgramAnswer, Partial<ProgramOutcome>]>([
   [failed, { kind: "ran", answer: failed, replayed: true, shard: 7, servedBy: 2 }],
   [{ kind: "cross_shard" }, { code: "cross_shard", outcome: "not_applied", replayed: true }],
-])("a program answered from the record says so: $0.kind", (answer, expected) => {
-  expect(told(answer, true)).toMatchObject(expected);
+])("a replayed transaction is marked as replayed: $0.kind", (answer, expected) => {
+  expect(reported(answer, true)).toMatchObject(expected);
 });
 
 it.each([
   ["conflict", { code: "idempotency_conflict", outcome: "not_applied" }],
   ["expired", { code: "idempotency_expired", outcome: "unknown" }],
   ["ahead", { code: "bad_parameter", outcome: "not_applied" }],
-] as const)("an id that the shard refuses is a failure: %s", (reason, expected) => {
-  expect(told({ kind: "id_refused", reason }, false)).toMatchObject({ kind: "failed", ...expected });
+] as const)("a rejected idempotency key is a failure: %s", (reason, expected) => {
+  expect(reported({ kind: "id_refused", reason }, false)).toMatchObject({ kind: "failed", ...expected });
 });
 
 const key = Buffer.from("k");
@@ -54,9 +59,9 @@ it.each<[name: string, encoding: string, program: Program, id?: string]>([
   ["an increment", "program", independent({ kind: "increment", key, by: 1 })],
   ["an atomic transaction of one put", "program", { guards: [], steps: [put], otherwise: [] }],
 ])("%s is proposed in the encoding %s", (_name, encoding, program, id) => {
-  const bench = new Bench();
-  bench.router.execute({ keyspace: "default", program, id, timeoutMs: 1_000 }, () => {});
-  expect(bench.writes.map((call) => commandOf(call).operation.kind)).toEqual([encoding]);
+  const fixture = new Fixture();
+  fixture.router.execute({ keyspace: "default", program, id, timeoutMs: 1_000 }, () => {});
+  expect(fixture.writes.map((call) => commandOf(call).operation.kind)).toEqual([encoding]);
 });
 
 it.each([
@@ -69,15 +74,15 @@ it.each([
     { kind: "refused", reason: "precondition_failed", revision: 9 },
   ],
 ] as const)("both encodings give the same outcome: $0.kind", (plain, result) => {
-  const bench = new Bench();
+  const fixture = new Fixture();
   const outcomes: ProgramOutcome[] = [];
   for (const id of [undefined, "x"]) {
     const intent = { keyspace: "default", program: independent(put), id, timeoutMs: 1_000 };
-    bench.router.execute(intent, (outcome) => outcomes.push(outcome));
+    fixture.router.execute(intent, (outcome) => outcomes.push(outcome));
   }
   const answer: ProgramAnswer = { kind: "series", results: [result] };
-  answerWrite(bench.writes[0], plain);
-  answerWrite(bench.writes[1], {
+  respondToWrite(fixture.writes[0], plain);
+  respondToWrite(fixture.writes[1], {
     kind: "ran",
     revision: 42,
     answer: encodeProgramAnswer(answer),

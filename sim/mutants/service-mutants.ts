@@ -27,11 +27,11 @@ function skipsShards({ router }: NodeProcess): void {
 
 function withoutMarks(token: string): string {
   const content = decodeToken(token);
-  if (content === undefined || content.walk !== undefined) return token;
-  const { floor, marks } = content.standing;
+  if (content === undefined || content.iterator !== undefined) return token;
+  const { floor, marks } = content.position;
   return encodeToken(content.selection, {
     ...content,
-    standing: { floor: Math.max(floor, ...marks.values()), marks: new Map() },
+    position: { floor: Math.max(floor, ...marks.values()), marks: new Map() },
   });
 }
 

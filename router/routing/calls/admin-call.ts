@@ -14,41 +14,44 @@ import {
 import type { Cancel } from "#runtime";
 import type { RpcResult } from "#transport";
 import type { Context } from "./call.ts";
-import { callThrough } from "./relay.ts";
+import { callViaRelay } from "./relay.ts";
 
-/** How long one node has to answer, ms. */
+/** Timeout of one attempt. */
 const attemptMs = 1_500;
 const backoffMinMs = 20;
 const backoffMaxMs = 500;
 const attemptsMax = 50;
 
-/** `outcome`: on every failed change; `not_applied` only if it was not and never will be (R24). */
+/**
+ * Every failed mutation has an `outcome`. It is `not_applied` only if the mutation was not and never will be applied
+ * (R24).
+ */
 export type AdminOutcome = Exclude<AdminResponse, { kind: "not_leader" | "pending" }> & {
   readonly servedBy?: NodeId;
   readonly outcome?: Outcome;
 };
 
-/** A dry run looks only, whatever its operation would do. */
-function isReading({ operation, parameters }: AdminRequest): boolean {
+/** A dry run is read-only, whatever its operation. */
+function isReadOnly({ operation, parameters }: AdminRequest): boolean {
   return /\.(get|list|why)$|^locate$/.test(operation) || parameters["dry_run"] === true;
 }
 
 /**
- * One request to placement's leader. A node that is silent may have passed a change on all the same; what is
- * asked again carries the same idempotency key, so that placement applies it at most once.
+ * One request to the placement leader. A node that did not respond may still have proposed the mutation, so all retries
+ * carry the same idempotency key and placement applies it at most once.
  */
 export class AdminCall {
   readonly #context: Context;
   readonly #body: Uint8Array;
   readonly #deadlineMs: number;
   readonly #done: (outcome: AdminOutcome) => void;
-  readonly #changes: boolean;
+  readonly #isMutation: boolean;
   #attempts = 0;
   #rotation = 0;
-  #silent = false;
-  /** What placement said when it could not decide, for the answer at the deadline. */
+  #mayBeApplied = false;
+  /** Placement's reason for being unavailable. Reported at the deadline. */
   #undecided: string | undefined;
-  /** It is done, and waited for: until when, in words. */
+  /** Set when the mutation is committed but not yet in effect. Describes what it is waiting for. */
   #pending: string | undefined;
   #cancel: Cancel = () => {};
   #finished = false;
@@ -60,8 +63,8 @@ export class AdminCall {
     done: (outcome: AdminOutcome) => void,
   ) {
     this.#context = context;
-    this.#changes = !isReading(request);
-    this.#body = encodeAdminRequest(this.#changes ? keyed(request, context) : request);
+    this.#isMutation = !isReadOnly(request);
+    this.#body = encodeAdminRequest(this.#isMutation ? withIdempotencyKey(request, context) : request);
     this.#deadlineMs = context.clock.nowMs() + timeoutMs;
     this.#done = done;
   }
@@ -76,50 +79,49 @@ export class AdminCall {
     }
     if (to === undefined) {
       cache.refresh();
-      this.#later();
+      this.#retryLater();
       return;
     }
     this.#attempts += 1;
     const node = nodeOf(to);
     const sentAtMs = clock.nowMs();
-    this.#ask(to, Math.min(attemptMs, leftMs), (result) => {
+    this.#send(to, Math.min(attemptMs, leftMs), (result) => {
       if (this.#finished) return;
       if (!result.ok && node !== undefined) {
-        peers.noWay(node);
-        peers.silent(node, sentAtMs);
+        peers.clearRelay(node);
+        peers.recordTimeout(node, sentAtMs);
       }
       if (result.ok) {
-        this.#onAnswer(node, result.body);
+        this.#onResponse(node, result.body);
         return;
       }
-      if (result.reason === "timeout" || (this.#changes && result.sent)) this.#silent = true;
+      if (result.reason === "timeout" || (this.#isMutation && result.sent)) this.#mayBeApplied = true;
       if (result.reason === "too_large") {
         this.#finish({ kind: "error", code: "request_too_large", detail: "the request is too large" });
         return;
       }
-      this.#passOver(node);
+      this.#tryNextMember(node);
     });
   }
 
-  /** Through another node, where one reaches placement's leader and this one does not. */
-  #ask(to: Address, timeoutMs: number, done: (result: RpcResult) => void): void {
+  /** Uses a relay if another node can reach the placement leader and this one cannot. */
+  #send(to: Address, timeoutMs: number, done: (result: RpcResult) => void): void {
     const { peers, rpc } = this.#context;
     const node = nodeOf(to);
-    const way = node === undefined ? undefined : peers.wayTo(node);
-    if (node === undefined || way === undefined || way === node)
+    const hop = node === undefined ? undefined : peers.nextHop(node);
+    if (node === undefined || hop === undefined || hop === node)
       rpc.call(to, adminMethod, this.#body, timeoutMs, done);
-    else callThrough(rpc, way, { to: node, method: adminMethod, timeoutMs }, this.#body, done);
+    else callViaRelay(rpc, hop, { to: node, method: adminMethod, timeoutMs }, this.#body, done);
   }
 
-  /** Gives up. */
   expire(detail: string): void {
     if (this.#finished) return;
-    const isLate = this.#pending !== undefined || (this.#silent && this.#undecided === undefined);
-    const because = this.#pending ?? this.#undecided ?? detail;
-    this.#finish({ kind: "error", code: isLate ? "timeout" : "unavailable", detail: because });
+    const isLate = this.#pending !== undefined || (this.#mayBeApplied && this.#undecided === undefined);
+    const message = this.#pending ?? this.#undecided ?? detail;
+    this.#finish({ kind: "error", code: isLate ? "timeout" : "unavailable", detail: message });
   }
 
-  #onAnswer(node: NodeId | undefined, body: Uint8Array): void {
+  #onResponse(node: NodeId | undefined, body: Uint8Array): void {
     const { cache, logger, peers, self, stats } = this.#context;
     let response: AdminResponse;
     try {
@@ -128,21 +130,21 @@ export class AdminCall {
       if (!(error instanceof ProtocolError)) throw error;
       stats.malformed++;
       logger.warn({ node, err: error }, "malformed response from placement");
-      this.#passOver(node);
+      this.#tryNextMember(node);
       return;
     }
     if (response.kind === "error" && response.code === "unavailable") {
-      // A leader that just lost its office, or waits for the nodes' reports: a proposal of it may still live.
-      if (this.#changes) this.#silent = true;
+      // The leader just lost leadership, or is waiting for node reports. Its proposal may still commit.
+      if (this.#isMutation) this.#mayBeApplied = true;
       this.#undecided = response.detail;
-      this.#passOver(node);
+      this.#tryNextMember(node);
       return;
     }
     if (response.kind === "pending") {
-      this.#silent = true;
+      this.#mayBeApplied = true;
       this.#pending = response.detail;
       this.#attempts = 0;
-      this.#later();
+      this.#retryLater();
       return;
     }
     if (response.kind !== "not_leader") {
@@ -152,23 +154,23 @@ export class AdminCall {
     }
     stats.redirects++;
     if (response.leader === undefined || response.leader === node) {
-      this.#passOver(node);
+      this.#tryNextMember(node);
       return;
     }
-    if (node !== undefined && node !== self) peers.reaches(node, response.leader);
+    if (node !== undefined && node !== self) peers.recordRelay(node, response.leader);
     cache.setPlacementLeader(response.leader);
-    // Two nodes that name each other must not make a loop without a pause.
+    // Two nodes that redirect to each other must not cause a busy loop.
     if (this.#attempts <= 3) this.start();
-    else this.#later();
+    else this.#retryLater();
   }
 
-  #passOver(node: NodeId | undefined): void {
+  #tryNextMember(node: NodeId | undefined): void {
     if (node !== undefined) this.#context.cache.clearPlacementLeader(node);
     this.#rotation += 1;
-    this.#later();
+    this.#retryLater();
   }
 
-  #later(): void {
+  #retryLater(): void {
     const { clock, random } = this.#context;
     const stepMs = Math.min(backoffMaxMs, backoffMinMs * 2 ** Math.min(this.#attempts, 8));
     const leftMs = Math.max(0, this.#deadlineMs - clock.nowMs());
@@ -186,15 +188,15 @@ export class AdminCall {
   #finish(outcome: AdminOutcome): void {
     this.#finished = true;
     this.#cancel();
-    const tellsOutcome = this.#changes && outcome.kind === "error";
-    // A later refusal does not clear an earlier silence; placement's own "timeout" is one, too.
-    const unknown = this.#silent || (outcome.kind === "error" && outcome.code === "timeout");
-    this.#done(tellsOutcome ? { ...outcome, outcome: unknown ? "unknown" : "not_applied" } : outcome);
+    const hasOutcome = this.#isMutation && outcome.kind === "error";
+    // A later rejection does not clear an earlier lost attempt. Placement's own `timeout` is ambiguous too.
+    const unknown = this.#mayBeApplied || (outcome.kind === "error" && outcome.code === "timeout");
+    this.#done(hasOutcome ? { ...outcome, outcome: unknown ? "unknown" : "not_applied" } : outcome);
   }
 }
 
-/** The request with an idempotency key: the caller's, or one of its own. */
-function keyed({ operation, parameters }: AdminRequest, { random }: Context): AdminRequest {
+/** Adds a random idempotency key unless the caller supplied one. */
+function withIdempotencyKey({ operation, parameters }: AdminRequest, { random }: Context): AdminRequest {
   if (parameters["idempotency_key"] !== undefined) return { operation, parameters };
   return { operation, parameters: { ...parameters, idempotency_key: `router-${random.hex(16)}` } };
 }

@@ -13,24 +13,24 @@ import { Request, type Rpc, type RpcFailure } from "#transport";
 import type { RouterStats, Served } from "../outcome.ts";
 import type { RouteCache } from "../routes/route-cache.ts";
 import type { KeyspaceRoutes, RouteEntry } from "../routes/route-map.ts";
-import type { Load } from "./in-flight.ts";
+import type { InFlight } from "./in-flight.ts";
 import type { Peers } from "./peers.ts";
-import type { Budget } from "./retry-budget.ts";
-import { type CallsByShard, type ShardCalls, SiblingCall } from "./shard-calls.ts";
+import type { RetryBudget } from "./retry-budget.ts";
+import { type CallsByShard, ShardCall, type ShardCalls } from "./shard-calls.ts";
 import type { TimerWheel } from "./timer-wheel.ts";
 
-/** Silence after which more is done than to wait, ms; well below a failover's length (R21). */
-const silenceMs = 300;
-/** Spread over calls by their number, so that what was sent together is not sent again together, ms. */
-const silenceSpreadMs = 150;
-/** While no shard is known for a key, ms. */
+/** How long a call waits for a response before it hedges or probes. Well below the duration of a failover (R21). */
+const retryTimeoutMinMs = 300;
+/** Jitter on that timeout, so that requests sent together are not retried together. */
+const retrySpreadMs = 150;
+/** Poll interval while no route is known for the key. */
 const routeWaitMs = 50;
 const backoffMinMs = 10;
 const backoffMaxMs = 250;
-/** For one call; with the backoff that is beyond any deadline but the longest. */
+/** Attempts per call. With backoff, only the longest deadlines allow this many. */
 export const attemptsMax = 200;
 
-/** Everything a call needs. */
+/** The dependencies and state that all calls of a router share. */
 export interface Context {
   readonly clock: Clock;
   readonly random: Random;
@@ -40,30 +40,30 @@ export interface Context {
   readonly peers: Peers;
   readonly wheel: TimerWheel;
   readonly stats: RouterStats;
-  readonly load: Load;
+  readonly inFlight: InFlight;
   readonly shards: CallsByShard;
-  /** Reads asked of a second replica. */
-  readonly hedges: Budget;
-  /** Writes sent a second time to a leader that is slow. */
-  readonly resends: Budget;
+  /** Budget for reads sent to a second replica. */
+  readonly hedges: RetryBudget;
+  /** Budget for writes resent to a slow leader. */
+  readonly resends: RetryBudget;
   /** This process's node; undefined in a stateless router. */
   readonly self: NodeId | undefined;
 }
 
-/** One request under way to a node. */
+/** One RPC of a call. */
 export class Attempt extends Request {
   readonly call: Call;
-  /** Who is asked. */
+  /** The node that the RPC is sent to. */
   readonly node: NodeId;
-  /** Whom it is for: another one where `node` only passes it on. */
+  /** The final recipient. It differs from `node` if `node` is a relay. */
   readonly target: NodeId;
   readonly route: RouteEntry;
   readonly shard: GroupId;
   readonly version: number;
   readonly sentAtMs: number;
-  /** A write's; 0 for reads. */
+  /** The write's deadline on the shard's clock; 0 for reads. */
   readonly deadlineMicros: number;
-  /** The one of the same call that was sent before it and is open still. */
+  /** The previous attempt of the same call that is still in flight. */
   older: Attempt | undefined;
 
   constructor(
@@ -97,8 +97,8 @@ export class Attempt extends Request {
   }
 
   answered(message: Uint8Array, start: number, end: number): void {
-    if (!this.isRelayed) this.call.onAnswer(this, message, start, end);
-    else if (message[start] === relayed.answered) this.call.onAnswer(this, message, start + 1, end);
+    if (!this.isRelayed) this.call.onResponse(this, message, start, end);
+    else if (message[start] === relayed.answered) this.call.onResponse(this, message, start + 1, end);
     else this.call.onNotRelayed(this, message[start] !== relayed.refused);
   }
 
@@ -108,29 +108,29 @@ export class Attempt extends Request {
 }
 
 /**
- * A caller's request on its way to an answer: where its key lives now, its deadline, its open attempts. What
- * to do next is decided anew, from all that is known, each time something happens (`look`). Its timer is the
- * call itself.
+ * Base class of requests to a shard. Tracks the route, the deadline and the attempts in flight. Every event (a
+ * response, a timeout, a leader change) ends in `advance`, which derives the next action from the current state. The
+ * call is its own timer, which saves an allocation.
  */
-export abstract class Call extends SiblingCall {
+export abstract class Call extends ShardCall {
   protected readonly context: Context;
   protected readonly keyspace: KeyspaceRoutes;
   /** Encoded. */
   protected readonly key: Uint8Array;
   readonly deadlineMs: number;
-  /** What it weighs in the router's load. */
+  /** The bytes charged to the router's in-flight limit. */
   readonly #bytes: number;
-  /** The open attempts, the latest first, linked by `older`. */
+  /** The attempts in flight, newest first, linked by `older`. */
   protected latest: Attempt | undefined;
   protected attempts = 0;
   protected finished = false;
-  /** Why it is not through yet, for people. */
-  protected hindrance = "";
-  protected siblings: ShardCalls | undefined;
+  /** Why the call has not succeeded yet. Goes into the error message. */
+  protected lastError = "";
+  protected shardCalls: ShardCalls | undefined;
   #notBeforeMs = 0;
   #backoffs = 0;
-  /** Requests of this call that were sent and will never be answered. */
-  protected silences = 0;
+  /** Attempts that were sent and will never get a response. */
+  protected lostAttempts = 0;
 
   /** @param key - encoded */
   constructor(context: Context, keyspace: KeyspaceRoutes, key: Uint8Array, timeoutMs: number, bytes: number) {
@@ -142,41 +142,41 @@ export abstract class Call extends SiblingCall {
     this.#bytes = bytes;
   }
 
-  /** @internal Writes an attempt's request. */
+  /** @internal Serializes the request of an attempt. */
   abstract append(attempt: Attempt, to: ByteWriter): void;
 
+  /** Sends the next attempt or sets the timer. Called only before the deadline, with a route and no backoff pending. */
   protected abstract decide(route: RouteEntry, nowMs: number): void;
-  /** @throws ProtocolError when the answer cannot be read */
-  protected abstract take(attempt: Attempt, message: Uint8Array, start: number, end: number): void;
-  /** The answer could not be read. */
-  protected abstract malformed(attempt: Attempt): void;
-  protected abstract silent(attempt: Attempt, reason: RpcFailure, sent: boolean): void;
+  /** @throws ProtocolError if the response is malformed */
+  protected abstract handleResponse(attempt: Attempt, message: Uint8Array, start: number, end: number): void;
+  protected abstract onMalformed(attempt: Attempt): void;
+  protected abstract onNoResponse(attempt: Attempt, reason: RpcFailure, sent: boolean): void;
 
   override run(): void {
-    this.look();
+    this.advance();
   }
 
-  override look(): void {
+  override advance(): void {
     if (this.finished) return;
     const { cache, clock } = this.context;
     const nowMs = clock.nowMs();
     if (nowMs >= this.deadlineMs) {
       for (let open = this.latest; open !== undefined; open = open.older)
-        this.context.peers.silent(open.node, open.sentAtMs);
+        this.context.peers.recordTimeout(open.node, open.sentAtMs);
       this.expire("no response before the deadline");
       return;
     }
     const route = cache.lookup(this.keyspace, this.key);
     if (route === undefined) {
-      this.hindrance = "no shard is known for the key";
+      this.lastError = "no shard is known for the key";
       cache.refresh();
       this.wakeAt(nowMs + routeWaitMs);
       return;
     }
-    if (this.siblings?.shard !== route.shard.id) {
-      this.siblings?.leave(this);
-      this.siblings = this.context.shards.of(route.shard.id);
-      this.siblings.enter(this);
+    if (this.shardCalls?.shard !== route.shard.id) {
+      this.shardCalls?.leave(this);
+      this.shardCalls = this.context.shards.of(route.shard.id);
+      this.shardCalls.enter(this);
     }
     if (nowMs < this.#notBeforeMs) this.wakeAt(this.#notBeforeMs);
     else if (this.attempts >= attemptsMax) this.wakeAt(this.deadlineMs);
@@ -184,31 +184,31 @@ export abstract class Call extends SiblingCall {
   }
 
   /** @internal */
-  onAnswer(attempt: Attempt, message: Uint8Array, start: number, end: number): void {
+  onResponse(attempt: Attempt, message: Uint8Array, start: number, end: number): void {
     this.#close(attempt);
     try {
-      this.take(attempt, message, start, end);
+      this.handleResponse(attempt, message, start, end);
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
       const { logger, stats } = this.context;
       stats.malformed++;
       logger.warn({ node: attempt.node, err: error }, "malformed response from a shard");
-      this.malformed(attempt);
+      this.onMalformed(attempt);
     }
   }
 
   /** @internal */
   onFailure(attempt: Attempt, reason: RpcFailure, sent: boolean): void {
     this.#close(attempt);
-    if (reason === "unreachable") this.context.peers.gone(attempt.node);
-    this.silent(attempt, reason, sent);
+    if (reason === "unreachable") this.context.peers.recordUnreachable(attempt.node);
+    this.onNoResponse(attempt, reason, sent);
   }
 
-  /** @internal The node that was to pass it on does not reach its target either. */
+  /** @internal The relay could not reach the target either. */
   onNotRelayed(attempt: Attempt, sent: boolean): void {
     this.#close(attempt);
-    this.context.peers.noWay(attempt.target);
-    this.silent(attempt, "unreachable", sent);
+    this.context.peers.clearRelay(attempt.target);
+    this.onNoResponse(attempt, "unreachable", sent);
   }
 
   protected send(attempt: Attempt, bytes: number): void {
@@ -227,24 +227,24 @@ export abstract class Call extends SiblingCall {
     this.context.wheel.set(this, Math.min(atMs, this.deadlineMs));
   }
 
-  /** Nothing is sent for a while: longer each time, and never the same for two calls. */
+  /** Pauses the call, with exponential backoff and jitter. */
   protected backOff(): void {
     this.pause(Math.min(backoffMaxMs, backoffMinMs * 2 ** Math.min(this.#backoffs, 8)));
     this.#backoffs += 1;
   }
 
-  /** Nothing is sent for about so long. */
+  /** Sends nothing for `aboutMs`, ±50 %. */
   protected pause(aboutMs: number): void {
     const { clock, random } = this.context;
     this.#notBeforeMs = clock.nowMs() + aboutMs / 2 + random.below(aboutMs);
   }
 
-  /** The wait before silence counts, ms. */
-  protected get patienceMs(): number {
-    return silenceMs + ((this.context.stats.attempts * 37) % silenceSpreadMs);
+  /** How long to wait for a response before hedging or probing. */
+  protected get retryTimeoutMs(): number {
+    return retryTimeoutMinMs + ((this.context.stats.attempts * 37) % retrySpreadMs);
   }
 
-  /** What a node was asked of a shard that is no more, or no longer the key's, does not count. */
+  /** The newest attempt in flight to `node`. Ignores attempts for a shard that no longer owns the key. */
   protected latestTo(node: NodeId, { shard }: RouteEntry, target: NodeId = node): Attempt | undefined {
     let attempt = this.latest;
     while (
@@ -267,19 +267,22 @@ export abstract class Call extends SiblingCall {
     }
   }
 
-  /** A refusal named `hint` as leader, or nobody. */
+  /** Handles a `not_leader` response. `hint` is the leader that the replica named, if any. */
   protected redirected(attempt: Attempt, hint: NodeId | undefined): void {
     const { cache, peers, self, stats } = this.context;
     stats.redirects++;
     if (hint !== undefined && hint !== attempt.target) {
-      if (attempt.node !== self) peers.reaches(attempt.node, hint);
-      if (peers.wayTo(hint) !== undefined) cache.setLeader(attempt.shard, hint);
+      if (attempt.node !== self) peers.recordRelay(attempt.node, hint);
+      if (peers.nextHop(hint) !== undefined) cache.setLeader(attempt.shard, hint);
     }
     cache.clearLeader(attempt.shard, attempt.target);
   }
 
-  /** A replica's view of the shards around, in refusing: @returns true when the key's route changed. */
-  protected healed(attempt: Attempt, current: Parameters<RouteCache["heal"]>[0]): boolean {
+  /**
+   * Updates the route cache from the descriptors in an `epoch_mismatch` response.
+   * @returns true if the key's route changed
+   */
+  protected repairRoutes(attempt: Attempt, current: Parameters<RouteCache["heal"]>[0]): boolean {
     const { cache, stats } = this.context;
     stats.epochMismatches++;
     cache.heal(current);
@@ -288,15 +291,15 @@ export abstract class Call extends SiblingCall {
     return route.shard.id !== attempt.shard || route.shard.epoch.version !== attempt.version;
   }
 
-  /** The node has answered, and told the shard's clock (R23). */
-  protected heard({ node, route }: Attempt, clockMicros: number): void {
-    this.context.peers.answered(node);
+  /** Records that the node responded, and the shard clock that the response carried (R23). */
+  protected recordResponse({ node, route }: Attempt, clockMicros: number): void {
+    this.context.peers.recordResponse(node);
     if (clockMicros > route.clockMicros) route.clockMicros = clockMicros;
   }
 
-  /** Whose answer it is: `attempt`'s, where one was answered. */
+  /** @param attempt - the attempt that got the response, if any did */
   protected served(attempt?: Attempt): Served {
-    const shard = attempt?.shard ?? this.siblings?.shard;
+    const shard = attempt?.shard ?? this.shardCalls?.shard;
     return {
       attempts: this.attempts,
       ...(shard === undefined ? {} : { shard }),
@@ -304,12 +307,13 @@ export abstract class Call extends SiblingCall {
     };
   }
 
+  /** Releases the call's timer, RPCs and in-flight bytes. */
   protected end(): void {
-    const { load, rpc, wheel } = this.context;
+    const { inFlight, rpc, wheel } = this.context;
     this.finished = true;
     wheel.clear(this);
-    this.siblings?.leave(this);
+    this.shardCalls?.leave(this);
     for (let open = this.latest; open !== undefined; open = open.older) rpc.forget(open);
-    load.leave(this.#bytes);
+    inFlight.leave(this.#bytes);
   }
 }

@@ -1,14 +1,14 @@
 export interface RouterLimits {
-  /** Requests under way at once. */
+  /** Maximum number of requests in flight. */
   readonly requests: number;
-  /** Keys and values of requests under way, together (`max_inflight_bytes`). */
+  /** Maximum total size of the keys and values in flight (`max_inflight_bytes`). */
   readonly bytes: number;
 }
 
 export const defaultRouterLimits: RouterLimits = { requests: 20_000, bytes: 64 * 1024 * 1024 };
 
-/** What is under way in a router, and how much of it there may be. */
-export class Load {
+/** Admission control: counts the requests and bytes in flight in a router, and enforces their limits. */
+export class InFlight {
   limits: RouterLimits;
   requests = 0;
   bytes = 0;
@@ -17,7 +17,7 @@ export class Load {
     this.limits = limits;
   }
 
-  /** @returns false when there is no room. One larger than the whole limit may still come alone. */
+  /** @returns false if a limit is reached. An oversized request is admitted when nothing else is in flight. */
   enter(bytes: number): boolean {
     const { limits } = this;
     const fits = this.bytes + bytes <= limits.bytes || this.requests === 0;
@@ -27,12 +27,15 @@ export class Load {
     return true;
   }
 
-  /** A part of a request that was let in. */
+  /** Counts a sub-request of an admitted request. Never rejects. */
   join(): void {
     this.requests += 1;
   }
 
-  /** What comes to a request that weighs `own` bytes already. @returns false when there is no room for it */
+  /**
+   * Adds `bytes` to a request that already holds `own` bytes.
+   * @returns false if that would exceed the limit and other requests hold bytes too
+   */
   grow(bytes: number, own: number): boolean {
     if (this.bytes > own && this.bytes + bytes > this.limits.bytes) return false;
     this.bytes += bytes;

@@ -3,41 +3,41 @@ import { VirtualClock } from "#runtime";
 import { Peers } from "./peers.ts";
 
 describe("suspicion", () => {
-  it("begins when a node is gone, ends with its answer, or by itself", () => {
+  it("starts when a node is unreachable, and ends on its response or on expiry", () => {
     const clock = new VirtualClock();
     const peers = new Peers(clock, () => undefined);
     clock.advance(10);
     expect(peers.isSuspect(1)).toBe(false);
-    peers.gone(1);
+    peers.recordUnreachable(1);
     expect([peers.isSuspect(1), peers.isSuspect(2)]).toEqual([true, false]);
-    peers.answered(1);
+    peers.recordResponse(1);
     expect(peers.isSuspect(1)).toBe(false);
-    peers.gone(1);
+    peers.recordUnreachable(1);
     clock.advance(1_001);
     expect(peers.isSuspect(1)).toBe(false);
   });
 
-  it("silence counts only where nothing else was answered since", () => {
+  it("a timeout counts only if the node has sent no response since", () => {
     const clock = new VirtualClock();
     const peers = new Peers(clock, () => undefined);
     clock.advance(100);
-    peers.answered(1);
-    peers.silent(1, 50);
+    peers.recordResponse(1);
+    peers.recordTimeout(1, 50);
     expect(peers.isSuspect(1)).toBe(false);
-    peers.silent(1, 100);
+    peers.recordTimeout(1, 100);
     expect(peers.isSuspect(1)).toBe(true);
   });
 
-  it("ends as soon as anything is heard of the node", () => {
+  it("ends as soon as any packet arrives from the node", () => {
     const clock = new VirtualClock();
-    let heardMs: number | undefined;
-    const peers = new Peers(clock, () => heardMs);
+    let lastSeenAtMs: number | undefined;
+    const peers = new Peers(clock, () => lastSeenAtMs);
     clock.advance(100);
-    heardMs = 100;
-    peers.gone(1);
+    lastSeenAtMs = 100;
+    peers.recordUnreachable(1);
     expect(peers.isSuspect(1)).toBe(true);
     clock.advance(100);
-    heardMs = 200;
+    lastSeenAtMs = 200;
     expect(peers.isSuspect(1)).toBe(false);
   });
 });
@@ -46,8 +46,8 @@ it("the round trip is smoothed, and forgotten after a while", () => {
   const clock = new VirtualClock();
   const peers = new Peers(clock, () => undefined);
   clock.advance(20);
-  peers.measured(1, 10);
-  peers.measured(1, 0);
+  peers.recordRoundTrip(1, 10);
+  peers.recordRoundTrip(1, 0);
   expect(peers.roundTripMs(1)).toBe(12);
   clock.advance(10_001);
   expect(peers.roundTripMs(1)).toBe(0);

@@ -1,65 +1,67 @@
 import type { NodeId } from "#proto";
 import type { Clock } from "#runtime";
 
-/** For how long a node that was silent or gone is asked only when nobody else is left, ms. */
+/** How long an unresponsive or unreachable node is used only as a last resort. */
 const suspectMs = 1_000;
-/** For how long a measured round trip is believed; then the node is tried again, ms. */
+/** How long a round-trip measurement stays valid. After that, the node is tried again. */
 const roundTripFreshMs = 10_000;
 /**
- * Silent for this long a node is asked through another one that still names it as leader: after an election that would be
- * true no more, ms.
+ * A leader is contacted through a relay only after this long without a packet from it. Had it failed, an election would
+ * have replaced it by then, and its followers would no longer name it.
  */
 const lostMs = 1_500;
-/** For how long nobody tries whether a node is back that another one reaches, ms. */
+/** How long a relay is used before the direct path is tried again. */
 const relayedMs = 10_000;
 
 interface Peer {
-  lastAnswerMs: number;
-  /** Since when it has been suspect, and until when. */
+  lastResponseMs: number;
+  /** Start and end of the current suspicion. */
   suspectSinceMs: number;
   suspectUntilMs: number;
-  /** Since when nothing was heard of it, as far as suspicion tells. */
+  /** Start of the current run of suspicions with no packet in between. */
   lostSinceMs: number;
-  /** Who reaches it meanwhile. */
+  /** A node that can still reach this one. */
   relay: NodeId | undefined;
-  /** Smoothed, of reads that a single replica answers. */
+  /** Moving average over reads that a single replica serves. */
   roundTripMs: number;
   measuredAtMs: number;
 }
 
-/** What this router has seen of the nodes: who is silent, who is near. Hints, never a verdict. */
+/**
+ * Tracks which nodes are unresponsive and which are near. These are routing hints: correctness never depends on them.
+ */
 export class Peers {
   readonly #clock: Clock;
   readonly #lastHeardMs: (node: NodeId) => number | undefined;
   readonly #peers = new Map<NodeId, Peer>();
 
-  /** @param lastHeardMs - when anything at all came from a node */
+  /** @param lastHeardMs - when the last packet of any kind arrived from a node */
   constructor(clock: Clock, lastHeardMs: (node: NodeId) => number | undefined) {
     this.#clock = clock;
     this.#lastHeardMs = lastHeardMs;
   }
 
-  answered(node: NodeId): void {
+  recordResponse(node: NodeId): void {
     const peer = this.#peer(node);
-    peer.lastAnswerMs = this.#clock.nowMs();
+    peer.lastResponseMs = this.#clock.nowMs();
     peer.suspectUntilMs = 0;
   }
 
-  /** It has answered what was sent at `sentAtMs`, without asking anybody else. */
-  measured(node: NodeId, sentAtMs: number): void {
+  /** Records the round trip of a request that the node served without contacting other nodes. */
+  recordRoundTrip(node: NodeId, sentAtMs: number): void {
     const peer = this.#peer(node);
     const roundTripMs = this.#clock.nowMs() - sentAtMs;
     peer.roundTripMs = peer.measuredAtMs === 0 ? roundTripMs : peer.roundTripMs * 0.8 + roundTripMs * 0.2;
     peer.measuredAtMs = this.#clock.nowMs();
   }
 
-  /** Its process is gone, or our way to it. */
-  gone(node: NodeId): void {
+  /** The node's process is down, or there is no path to it. */
+  recordUnreachable(node: NodeId): void {
     this.#suspect(node, this.#peer(node));
   }
 
-  /** `relay` names `node` as a leader: it reaches a node that we may not. */
-  reaches(relay: NodeId, node: NodeId): void {
+  /** `relay` named `node` as a leader, so it can reach a node that this router perhaps cannot. */
+  recordRelay(relay: NodeId, node: NodeId): void {
     const peer = this.#peers.get(node);
     const nowMs = this.#clock.nowMs();
     if (peer === undefined || !this.isSuspect(node) || nowMs - peer.lostSinceMs < lostMs) return;
@@ -67,23 +69,24 @@ export class Peers {
     peer.suspectUntilMs = nowMs + relayedMs;
   }
 
-  /** Who was to pass things on to a node does not reach it either. */
-  noWay(node: NodeId): void {
+  /** The relay cannot reach `node` either. */
+  clearRelay(node: NodeId): void {
     const peer = this.#peers.get(node);
     if (peer !== undefined) peer.relay = undefined;
   }
 
-  /** Whom to ask for a node: itself, or while it is suspect one that reaches it, if any is known. */
-  wayTo(node: NodeId): NodeId | undefined {
+  /** The node itself or, while it is suspect, its relay. Undefined if it is suspect and has no usable relay. */
+  nextHop(node: NodeId): NodeId | undefined {
     if (!this.isSuspect(node)) return node;
     const relay = this.#peers.get(node)?.relay;
     return relay === undefined || this.isSuspect(relay) ? undefined : relay;
   }
 
-  /** A request sent at `sinceMs` has no answer: suspect, unless anything was heard of the node since (R42). */
-  silent(node: NodeId, sinceMs: number): void {
+  /** A request sent at `sinceMs` has no response. The node becomes suspect unless it has sent anything since (R42). */
+  recordTimeout(node: NodeId, sinceMs: number): void {
     const peer = this.#peer(node);
-    if (peer.lastAnswerMs <= sinceMs && (this.#lastHeardMs(node) ?? 0) <= sinceMs) this.#suspect(node, peer);
+    if (peer.lastResponseMs <= sinceMs && (this.#lastHeardMs(node) ?? 0) <= sinceMs)
+      this.#suspect(node, peer);
   }
 
   isSuspect(node: NodeId): boolean {
@@ -93,7 +96,7 @@ export class Peers {
     return (this.#lastHeardMs(node) ?? 0) <= peer.suspectSinceMs;
   }
 
-  /** Estimated round trip in ms; 0 for one not measured lately, so that it gets tried. */
+  /** The estimated round trip. 0 if there is no recent measurement, so that the node gets tried. */
   roundTripMs(node: NodeId): number {
     const peer = this.#peers.get(node);
     if (peer === undefined || this.#clock.nowMs() - peer.measuredAtMs > roundTripFreshMs) return 0;
@@ -102,8 +105,8 @@ export class Peers {
 
   #suspect(node: NodeId, peer: Peer): void {
     const nowMs = this.#clock.nowMs();
-    const heardMs = Math.max(peer.lastAnswerMs, this.#lastHeardMs(node) ?? 0);
-    if (heardMs >= peer.lostSinceMs) {
+    const lastSeenAtMs = Math.max(peer.lastResponseMs, this.#lastHeardMs(node) ?? 0);
+    if (lastSeenAtMs >= peer.lostSinceMs) {
       peer.lostSinceMs = nowMs;
       peer.relay = undefined;
     }
@@ -115,7 +118,7 @@ export class Peers {
     let peer = this.#peers.get(node);
     if (peer === undefined) {
       peer = {
-        lastAnswerMs: -1,
+        lastResponseMs: -1,
         suspectSinceMs: 0,
         suspectUntilMs: 0,
         lostSinceMs: 0,

@@ -2,13 +2,13 @@ import { appendReadRequest, type ByteWriter, kvMethods, readReadResponse } from 
 import type { Failure, ReadOutcome } from "../outcome.ts";
 import { encodedIn, type KeyspaceRoutes } from "../routes/route-map.ts";
 import type { Attempt, Context } from "./call.ts";
-import { ReadingCall, type ReadSpec } from "./replica-read-call.ts";
+import { type ReadSpec, ReplicaReadCall } from "./replica-read-call.ts";
 
-type Answer = Exclude<ReadOutcome, Failure>;
+type Success = Exclude<ReadOutcome, Failure>;
 type Mutable<T> = { -readonly [K in keyof T]: T[K] };
 
-/** One read of one key. */
-export class ReadCall extends ReadingCall {
+/** Reads one key. */
+export class ReadCall extends ReplicaReadCall {
   readonly method: number = kvMethods.read;
   readonly #done: (outcome: ReadOutcome) => void;
 
@@ -29,24 +29,24 @@ export class ReadCall extends ReadingCall {
     appendReadRequest(to, this.requestOf(attempt));
   }
 
-  protected override take(attempt: Attempt, message: Uint8Array, start: number, end: number): void {
+  protected override handleResponse(attempt: Attempt, message: Uint8Array, start: number, end: number): void {
     const { clockMicros, result } = readReadResponse(message, start, end);
-    this.heard(attempt, clockMicros);
-    if (result.kind !== "found" && result.kind !== "absent") return this.refused(attempt, result);
-    this.context.hedges.answered();
+    this.recordResponse(attempt, clockMicros);
+    if (result.kind !== "found" && result.kind !== "absent") return this.onRejection(attempt, result);
+    this.context.hedges.recordResponse();
     const { shard, node: servedBy } = attempt;
     const { attempts } = this;
-    const outcome: Mutable<Answer> =
+    const outcome: Mutable<Success> =
       result.kind === "found"
         ? { kind: "found", stored: result.stored, shard, servedBy, attempts }
         : { kind: "absent", shard, servedBy, attempts };
-    // A stale read that was served as linearizable is as fresh as can be.
+    // A stale read that fell back to linearizable has no staleness.
     if (this.spec.consistency === "stale") outcome.stalenessMs = result.stalenessMs ?? 0;
     this.end();
     this.#done(outcome);
   }
 
-  protected override failed(failure: Failure): void {
+  protected override onFailed(failure: Failure): void {
     this.#done(failure);
   }
 }

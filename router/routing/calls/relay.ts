@@ -15,40 +15,43 @@ import {
 import type { Logger } from "#runtime";
 import type { Asker, Rpc, RpcResult } from "#transport";
 import type { RouterStats } from "../outcome.ts";
-import type { Load } from "./in-flight.ts";
+import type { InFlight } from "./in-flight.ts";
 
-/** What is passed on: reads find a replica that reaches the leader by themselves. Not a relay's own, or two would play ball. */
-const passedOn: ReadonlySet<number> = new Set([kvMethods.write, adminMethod]);
+/**
+ * Reads need no relay: they find a replica that reaches the leader. Relay requests are excluded because they could
+ * loop.
+ */
+const relayedMethods: ReadonlySet<number> = new Set([kvMethods.write, adminMethod]);
 
-export interface RelayParts {
+export interface RelayOptions {
   readonly rpc: Pick<Rpc, "call">;
-  readonly load: Load;
+  readonly inFlight: InFlight;
   readonly stats: RouterStats;
   readonly logger: Logger;
 }
 
-/** Puts requests of routers that do not reach a leader to that leader, and gives them its answer. */
+/** Forwards requests to a leader for routers that cannot reach it, and returns the leader's responses. */
 export class Relay {
-  readonly #parts: RelayParts;
+  readonly #options: RelayOptions;
 
-  constructor(parts: RelayParts) {
-    this.#parts = parts;
+  constructor(options: RelayOptions) {
+    this.#options = options;
   }
 
-  handle(asker: Asker, number: number, message: Uint8Array, start: number, end: number): void {
-    const { load, rpc } = this.#parts;
-    const head = this.#headOf(asker, message, start, end);
+  handle(responder: Asker, number: number, message: Uint8Array, start: number, end: number): void {
+    const { inFlight, rpc } = this.#options;
+    const head = this.#headOf(responder, message, start, end);
     const bytes = end - start;
-    if (head === undefined || !passedOn.has(head.method) || !load.enter(bytes)) {
-      asker.answer(number, relayed.refused, appendState);
+    if (head === undefined || !relayedMethods.has(head.method) || !inFlight.enter(bytes)) {
+      responder.answer(number, relayed.refused, appendState);
       return;
     }
-    this.#parts.stats.relayed++;
+    this.#options.stats.relayed++;
     const body = message.slice(start + relayHeadBytes, end);
     rpc.call(addressOf(head.to), head.method, body, head.timeoutMs, (result) => {
-      load.leave(bytes);
-      if (result.ok) asker.answer(number, result.body, appendAnswer, result.body.length);
-      else asker.answer(number, result.sent ? relayed.lost : relayed.refused, appendState);
+      inFlight.leave(bytes);
+      if (result.ok) responder.answer(number, result.body, appendResponse, result.body.length);
+      else responder.answer(number, result.sent ? relayed.lost : relayed.refused, appendState);
     });
   }
 
@@ -57,15 +60,15 @@ export class Relay {
       return readRelayHead(message, start, end);
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
-      this.#parts.stats.malformed++;
-      this.#parts.logger.warn({ from: address, why: error.message }, "rejected a malformed relay request");
+      this.#options.stats.malformed++;
+      this.#options.logger.warn({ from: address, why: error.message }, "rejected a malformed relay request");
       return undefined;
     }
   }
 }
 
-/** `Rpc.call` through a node that passes the request on. */
-export function callThrough(
+/** Like `Rpc.call`, but through a relay node. */
+export function callViaRelay(
   rpc: Pick<Rpc, "call">,
   relay: NodeId,
   head: RelayHead,
@@ -87,7 +90,7 @@ function appendState(to: ByteWriter, state: number): void {
   to.u8(state);
 }
 
-function appendAnswer(to: ByteWriter, body: Uint8Array): void {
+function appendResponse(to: ByteWriter, body: Uint8Array): void {
   to.u8(relayed.answered);
   to.bytes(body);
 }

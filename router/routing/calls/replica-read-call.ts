@@ -5,7 +5,7 @@ import type { KeyspaceRoutes, RouteEntry } from "../routes/route-map.ts";
 import { Attempt, Call, type Context } from "./call.ts";
 import { chooseReplica } from "./replica-choice.ts";
 
-/** Refusals for load before the caller is told. */
+/** Overload rejections that are retried before the call fails. */
 const busyMax = 3;
 
 export interface ReadSpec {
@@ -15,16 +15,16 @@ export interface ReadSpec {
 }
 
 /**
- * Reads of the replica here where there is one (it asks the leader for the read index, R18), else of the leader, or
- * for stale reads of the nearest. A silent replica is hedged with another; the first answer wins. What is read is up to
- * the subclass.
+ * Base class of calls that read from a replica chosen by `chooseReplica`. A follower serves a linearizable read through
+ * ReadIndex (R18). If a replica does not respond in time, the read is hedged to another, and the first response wins.
+ * Subclasses define what is read.
  */
-export abstract class ReadingCall extends Call {
+export abstract class ReplicaReadCall extends Call {
   protected readonly spec: ReadSpec;
   #consistency: Consistency;
-  /** Replicas that refused, until all have. */
-  #refused: readonly NodeId[] = nobody;
-  #busy = 0;
+  /** Replicas that rejected the read. Reset when none is left to try. */
+  #rejectedBy: readonly NodeId[] = noNodes;
+  #busyRejections = 0;
 
   /** @param key - encoded */
   constructor(
@@ -40,17 +40,17 @@ export abstract class ReadingCall extends Call {
     this.#consistency = spec.consistency;
   }
 
-  protected abstract failed(failure: Failure): void;
+  protected abstract onFailed(failure: Failure): void;
 
   override expire(detail: string): void {
-    // Of the calls of a scan the first that fails ends the others.
+    // The first call of a scan to fail cancels the others.
     if (this.finished) return;
-    const because = this.hindrance === "" ? detail : `${detail}: ${this.hindrance}`;
-    const silent = this.latest !== undefined || this.silences > 0;
-    this.#fail(silent ? "timeout" : "unavailable", because);
+    const message = this.lastError === "" ? detail : `${detail}: ${this.lastError}`;
+    const silent = this.latest !== undefined || this.lostAttempts > 0;
+    this.#fail(silent ? "timeout" : "unavailable", message);
   }
 
-  /** On which terms the call's key, or what begins with it, is read. */
+  /** The request fields that all kinds of read share. */
   protected requestOf({ shard, version }: Attempt): ReadRequest {
     const stale = this.#consistency === "stale";
     const { maxStalenessMs, minRevision = 0 } = this.spec;
@@ -69,108 +69,107 @@ export abstract class ReadingCall extends Call {
   protected override decide(route: RouteEntry, nowMs: number): void {
     const { hedges, peers, stats } = this.context;
     const { latest } = this;
-    const patienceMs = this.patienceMs;
+    const retryTimeoutMs = this.retryTimeoutMs;
     if (latest !== undefined) {
-      if (nowMs - latest.sentAtMs < patienceMs) {
-        this.wakeAt(latest.sentAtMs + patienceMs);
+      if (nowMs - latest.sentAtMs < retryTimeoutMs) {
+        this.wakeAt(latest.sentAtMs + retryTimeoutMs);
         return;
       }
       for (let open: Attempt | undefined = latest; open !== undefined; open = open.older)
-        peers.silent(open.node, open.sentAtMs);
-      if (!peers.isSuspect(latest.node) && !hedges.take()) {
-        this.wakeAt(nowMs + patienceMs);
+        peers.recordTimeout(open.node, open.sentAtMs);
+      if (!peers.isSuspect(latest.node) && !hedges.tryAcquire()) {
+        this.wakeAt(nowMs + retryTimeoutMs);
         return;
       }
     }
     const isExcluded = (node: NodeId): boolean =>
-      this.#refused.includes(node) || this.latestTo(node, route) !== undefined;
+      this.#rejectedBy.includes(node) || this.latestTo(node, route) !== undefined;
     const node = chooseReplica(this.context, route, this.#consistency, isExcluded);
     if (node === undefined) {
-      this.#refused = nobody;
+      this.#rejectedBy = noNodes;
       this.backOff();
-      if (latest !== undefined) this.wakeAt(nowMs + patienceMs);
-      else this.look();
+      if (latest !== undefined) this.wakeAt(nowMs + retryTimeoutMs);
+      else this.advance();
       return;
     }
     if (latest !== undefined) stats.hedges++;
-    this.wakeAt(nowMs + patienceMs);
+    this.wakeAt(nowMs + retryTimeoutMs);
     this.send(new Attempt(this, node, route, nowMs, 0), 0);
   }
 
-  protected override malformed(attempt: Attempt): void {
-    this.#refuse(attempt, "a replica sent a malformed response");
+  protected override onMalformed(attempt: Attempt): void {
+    this.#tryAnother(attempt, "a replica sent a malformed response");
   }
 
-  protected override silent(attempt: Attempt, reason: RpcFailure, sent: boolean): void {
-    if (sent) this.silences += 1;
-    if (reason === "too_busy") this.#tooBusy(attempt, "the send queue to the replica is full");
-    else if (reason === "disconnected") this.#refuse(attempt, "this node is disconnected from NATS");
-    else this.#refuse(attempt, "the shard's replicas are not responding");
+  protected override onNoResponse(attempt: Attempt, reason: RpcFailure, sent: boolean): void {
+    if (sent) this.lostAttempts += 1;
+    if (reason === "too_busy") this.#onTooBusy(attempt, "the send queue to the replica is full");
+    else if (reason === "disconnected") this.#tryAnother(attempt, "this node is disconnected from NATS");
+    else this.#tryAnother(attempt, "the shard's replicas are not responding");
   }
 
-  protected override heard(attempt: Attempt, clockMicros: number): void {
-    super.heard(attempt, clockMicros);
-    if (this.#consistency === "stale") this.context.peers.measured(attempt.node, attempt.sentAtMs);
+  protected override recordResponse(attempt: Attempt, clockMicros: number): void {
+    super.recordResponse(attempt, clockMicros);
+    if (this.#consistency === "stale") this.context.peers.recordRoundTrip(attempt.node, attempt.sentAtMs);
   }
 
-  /** The attempt read nothing. */
-  protected refused(attempt: Attempt, result: ReadRefusal): void {
+  /** Handles a response that carries no data. */
+  protected onRejection(attempt: Attempt, result: ReadRefusal): void {
     const { cache, stats } = this.context;
     switch (result.kind) {
       case "too_stale":
         stats.staleFallbacks++;
         this.#consistency = "linearizable";
-        this.#refused = nobody;
+        this.#rejectedBy = noNodes;
         break;
       case "epoch_mismatch":
-        this.hindrance = "the shard is being split or merged";
-        if (!this.healed(attempt, result.current)) {
-          this.#refuse(attempt, this.hindrance);
+        this.lastError = "the shard is being split or merged";
+        if (!this.repairRoutes(attempt, result.current)) {
+          this.#tryAnother(attempt, this.lastError);
           return;
         }
         break;
       case "not_leader":
         this.redirected(attempt, result.leader);
-        this.#refuse(attempt, "the shard has no known leader");
+        this.#tryAnother(attempt, "the shard has no known leader");
         return;
       case "no_replica":
         cache.clearLeader(attempt.shard, attempt.node);
         cache.refresh();
-        this.#refuse(attempt, "the replica has moved");
+        this.#tryAnother(attempt, "the replica has moved");
         return;
       case "too_busy":
-        this.#tooBusy(attempt, result.detail);
+        this.#onTooBusy(attempt, result.detail);
         return;
       default:
-        this.silences += 1;
-        this.#refuse(attempt, "the shard's leader is not responding");
+        this.lostAttempts += 1;
+        this.#tryAnother(attempt, "the shard's leader is not responding");
         return;
     }
-    this.look();
+    this.advance();
   }
 
-  /** Another replica may do. */
-  #refuse(attempt: Attempt, why: string): void {
-    this.hindrance = why;
-    this.#refused = [...this.#refused, attempt.node];
-    this.look();
+  #tryAnother(attempt: Attempt, reason: string): void {
+    this.lastError = reason;
+    this.#rejectedBy = [...this.#rejectedBy, attempt.node];
+    this.advance();
   }
 
-  #tooBusy(attempt: Attempt, detail: string): void {
-    this.#busy += 1;
-    if (this.#busy > busyMax) {
+  #onTooBusy(attempt: Attempt, detail: string): void {
+    this.#busyRejections += 1;
+    if (this.#busyRejections > busyMax) {
       this.#fail("too_busy", detail);
       return;
     }
     this.backOff();
-    this.#refuse(attempt, detail);
+    this.#tryAnother(attempt, detail);
   }
 
   #fail(code: Code, detail: string): void {
     const failure = failureOf(this.context.stats, code, detail, this.served());
     this.end();
-    this.failed(failure);
+    this.onFailed(failure);
   }
 }
 
-const nobody: readonly NodeId[] = [];
+const noNodes: readonly NodeId[] = [];

@@ -1,14 +1,17 @@
 const tokensMax = 100;
 
-/** Asking twice is for silence, not for load: a tenth as often as answers come, and a few at once (R42). */
-export class Budget {
+/**
+ * Token bucket that limits hedged reads and write resends, so that retries cannot amplify an overload (R42). A response
+ * adds 0.1 token, up to 100. A retry costs one.
+ */
+export class RetryBudget {
   #tokens = tokensMax;
 
-  answered(): void {
+  recordResponse(): void {
     if (this.#tokens < tokensMax) this.#tokens += 0.1;
   }
 
-  take(): boolean {
+  tryAcquire(): boolean {
     if (this.#tokens < 1) return false;
     this.#tokens -= 1;
     return true;

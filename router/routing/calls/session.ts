@@ -1,27 +1,27 @@
 import type { Random } from "#runtime";
 
 /**
- * A router's session: the numbers by which shards know its retries (R23). A number is unanswered until its
- * caller has been told an outcome; after that the router never sends it again.
+ * Allocates the sequence numbers by which shards deduplicate a router's retries (R23). A number is unanswered until the
+ * caller has received an outcome. After that, the router never sends it again.
  */
 export class Session {
-  /** 16 hex digits, drawn at start. */
+  /** 16 random hex digits. */
   readonly id: string;
   #next = 1;
   #lowest = 1;
-  readonly #answered = new Set<number>();
+  readonly #completed = new Set<number>();
 
   constructor(random: Random) {
     this.id = random.hex(8);
   }
 
-  /** The lowest unanswered number; the next one when all are answered. Never goes back. */
+  /** Low watermark: the lowest unanswered number, or the next number if there is none. Never decreases. */
   get lowestUnanswered(): number {
     return this.#lowest;
   }
 
   get unanswered(): number {
-    return this.#next - this.#lowest - this.#answered.size;
+    return this.#next - this.#lowest - this.#completed.size;
   }
 
   open(): number {
@@ -30,10 +30,10 @@ export class Session {
 
   close(sequence: number): void {
     if (sequence !== this.#lowest) {
-      this.#answered.add(sequence);
+      this.#completed.add(sequence);
       return;
     }
     this.#lowest += 1;
-    while (this.#answered.delete(this.#lowest)) this.#lowest += 1;
+    while (this.#completed.delete(this.#lowest)) this.#lowest += 1;
   }
 }

@@ -3,33 +3,33 @@ import type { Random } from "#runtime";
 import { Session } from "./session.ts";
 import { WheelTimer } from "./timer-wheel.ts";
 
-/** Between two attempts to find a shard's leader, over all calls, ms. */
-const scoutMinMs = 20;
-const scoutMaxMs = 250;
+/** Bounds of the interval between leader probes, across all calls to a shard. */
+const probeMinMs = 20;
+const probeMaxMs = 250;
 
-/** What calls to a shard need to know of each other: they are a list through the calls themselves. */
-export abstract class SiblingCall extends WheelTimer {
+/** A call as a member of its shard's intrusive linked list. */
+export abstract class ShardCall extends WheelTimer {
   /** @internal */
-  nextSibling: SiblingCall | undefined;
+  nextSibling: ShardCall | undefined;
   /** @internal */
-  previousSibling: SiblingCall | undefined;
+  previousSibling: ShardCall | undefined;
 
-  /** Decides anew what to do. */
-  abstract look(): void;
-  /** Gives up now, with what is certain. */
+  /** Derives the next action from the current state. */
+  abstract advance(): void;
+  /** Fails the call now, with the outcome known so far. */
   abstract expire(detail: string): void;
 }
 
-/** The calls under way to one shard, their session there, and their common search for its leader. */
+/** The calls in flight to one shard, with their shared session and leader-probe state. */
 export class ShardCalls {
   readonly shard: GroupId;
   readonly #random: Random;
-  #first: SiblingCall | undefined;
+  #first: ShardCall | undefined;
   #session: Session | undefined;
-  #nextScoutMs = 0;
-  #lastScoutMs = 0;
-  #stepMs = scoutMinMs;
-  /** Where the next scout looks. */
+  #nextProbeMs = 0;
+  #lastProbeMs = 0;
+  #stepMs = probeMinMs;
+  /** Selects the replica for the next probe. */
   rotation = 0;
 
   constructor(shard: GroupId, random: Random) {
@@ -37,7 +37,9 @@ export class ShardCalls {
     this.#random = random;
   }
 
-  /** One for each shard, so that a write which is stuck in one does not hold up the marks of the others (R23). */
+  /**
+   * Each shard has its own session, so a write stuck in one shard does not hold back the others' low watermarks (R23).
+   */
   get session(): Session {
     this.#session ??= new Session(this.#random);
     return this.#session;
@@ -47,20 +49,20 @@ export class ShardCalls {
     return this.#first === undefined;
   }
 
-  get calls(): readonly SiblingCall[] {
-    const calls: SiblingCall[] = [];
+  get calls(): readonly ShardCall[] {
+    const calls: ShardCall[] = [];
     for (let call = this.#first; call !== undefined; call = call.nextSibling) calls.push(call);
     return calls;
   }
 
-  enter(call: SiblingCall): void {
+  enter(call: ShardCall): void {
     call.previousSibling = undefined;
     call.nextSibling = this.#first;
     if (this.#first !== undefined) this.#first.previousSibling = call;
     this.#first = call;
   }
 
-  leave(call: SiblingCall): void {
+  leave(call: ShardCall): void {
     if (call.previousSibling === undefined) this.#first = call.nextSibling;
     else call.previousSibling.nextSibling = call.nextSibling;
     if (call.nextSibling !== undefined) call.nextSibling.previousSibling = call.previousSibling;
@@ -68,22 +70,22 @@ export class ShardCalls {
     call.previousSibling = undefined;
   }
 
-  get nextScoutMs(): number {
-    return this.#nextScoutMs;
+  get nextProbeMs(): number {
+    return this.#nextProbeMs;
   }
 
-  scouted(nowMs: number): void {
-    // An old search says nothing about this one.
-    if (nowMs - this.#lastScoutMs > 4 * scoutMaxMs) this.#stepMs = scoutMinMs;
-    this.#lastScoutMs = nowMs;
-    this.#nextScoutMs = nowMs + this.#stepMs / 2 + this.#random.below(this.#stepMs);
-    this.#stepMs = Math.min(scoutMaxMs, this.#stepMs * 2);
+  recordProbe(nowMs: number): void {
+    // Reset the backoff if the last probe belongs to an earlier search.
+    if (nowMs - this.#lastProbeMs > 4 * probeMaxMs) this.#stepMs = probeMinMs;
+    this.#lastProbeMs = nowMs;
+    this.#nextProbeMs = nowMs + this.#stepMs / 2 + this.#random.below(this.#stepMs);
+    this.#stepMs = Math.min(probeMaxMs, this.#stepMs * 2);
     this.rotation += 1;
   }
 
-  /** The leader is known: the next search starts quickly again. */
+  /** Resets the probe backoff, because the leader is known. */
   found(): void {
-    this.#stepMs = scoutMinMs;
+    this.#stepMs = probeMinMs;
   }
 }
 
@@ -104,20 +106,20 @@ export class CallsByShard {
     return calls;
   }
 
-  /** All calls to `shard` look again. */
+  /** Advances all calls to `shard`, after a leader change. */
   wake(shard: GroupId): void {
     const calls = this.#shards.get(shard);
     if (calls === undefined) return;
     calls.found();
-    for (const call of calls.calls) call.look();
+    for (const call of calls.calls) call.advance();
   }
 
-  /** Shards that are gone. */
+  /** Drops the state of idle shards that no longer exist. */
   prune(exists: (shard: GroupId) => boolean): void {
     for (const [id, { isIdle }] of this.#shards) if (isIdle && !exists(id)) this.#shards.delete(id);
   }
 
-  all(): SiblingCall[] {
+  all(): ShardCall[] {
     return [...this.#shards.values()].flatMap(({ calls }) => calls);
   }
 }

@@ -44,7 +44,7 @@ it("runs every timer once, never early and at most a tick late, whatever was set
   );
 });
 
-it("a timer set again in its own run runs again; one that another clears does not", () => {
+it("a timer that resets itself fires again; one that another timer clears does not fire", () => {
   const clock = new VirtualClock();
   const wheel = new TimerWheel(clock);
   let runs = 0;
@@ -63,7 +63,7 @@ it("a timer set again in its own run runs again; one that another clears does no
   expect({ runs, victimRan }).toEqual({ runs: 3, victimRan: false });
 });
 
-it("a clock that stood still for longer than the wheel's turn loses no timer", () => {
+it("a stall longer than one revolution loses no timer", () => {
   const clock = new VirtualClock();
   const wheel = new TimerWheel(clock);
   const ran: number[] = [];

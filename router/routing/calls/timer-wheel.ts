@@ -1,10 +1,10 @@
 import type { Cancel, Clock } from "#runtime";
 
-/** Distance of two ticks, ms: timers run at most this much late. */
+/** The tick interval. Timers run at most this late. */
 const tickMs = 8;
 const slotCount = 1024;
 
-/** One timer of a wheel; set, cleared and set again without allocating. Owned by whoever made it. */
+/** A timer that can be set and cleared repeatedly without allocating. */
 export abstract class WheelTimer {
   /** @internal */
   dueTick = 0;
@@ -15,7 +15,7 @@ export abstract class WheelTimer {
   /** @internal */
   previous: WheelTimer | undefined;
 
-  /** Its time has come; it may set itself again. */
+  /** Called when the timer fires. It may set the timer again. */
   abstract run(): void;
 }
 
@@ -24,16 +24,16 @@ class Head extends WheelTimer {
 }
 
 /**
- * Very many timers on one timer of the clock: every request has a deadline and nearly all of them are
- * cleared long before it. A hashed wheel (Varghese and Lauck 1987, scheme 6): set and clear are O(1), a tick
- * looks at one slot. Timers beyond one turn of the wheel stay in their slot for the turns it takes.
+ * Hashed timing wheel (Varghese and Lauck 1987, scheme 6) that multiplexes many timers onto one clock timer. Every
+ * request has a deadline, and nearly all are cleared long before they fire. Set and clear are O(1), and a tick scans
+ * one slot. A timer that is more than one revolution away stays in its slot until it is due.
  */
 export class TimerWheel {
   readonly #clock: Clock;
   /** Each slot is the head of a doubly linked list. */
   readonly #slots: readonly WheelTimer[];
   #count = 0;
-  /** The last tick that was looked at. */
+  /** The last tick that was processed. */
   #tick = 0;
   #cancelTick: Cancel | undefined;
 
@@ -42,12 +42,12 @@ export class TimerWheel {
     this.#slots = Array.from({ length: slotCount }, () => new Head());
   }
 
-  /** Timers set at present. */
+  /** The number of timers that are set. */
   get size(): number {
     return this.#count;
   }
 
-  /** Runs `timer` once the clock is at or past `atMs`; takes the place of an earlier setting. */
+  /** Runs `timer` once the clock reaches `atMs`. Replaces any earlier setting. */
   set(timer: WheelTimer, atMs: number): void {
     this.clear(timer);
     if (this.#count === 0) this.#tick = Math.floor(this.#clock.nowMs() / tickMs);
@@ -73,7 +73,7 @@ export class TimerWheel {
     this.#count -= 1;
   }
 
-  /** Forgets all timers. */
+  /** Clears all timers. */
   close(): void {
     for (const head of this.#slots) while (head.next !== undefined) this.clear(head.next);
     this.#cancelTick?.();
@@ -85,7 +85,7 @@ export class TimerWheel {
     const untilNextMs = (this.#tick + 1) * tickMs - this.#clock.nowMs();
     this.#cancelTick = this.#clock.after(Math.max(0, untilNextMs), () => {
       this.#cancelTick = undefined;
-      // Answers that wait in the socket after a stall come before the verdict that there were none (R15).
+      // After a stall, responses waiting in the socket must be read before any timeout fires (R15).
       this.#clock.soon(() => this.#turn());
     });
   }
@@ -93,13 +93,13 @@ export class TimerWheel {
   #turn(): void {
     const nowTick = Math.floor(this.#clock.nowMs() / tickMs);
     const due: WheelTimer[] = [];
-    // After a stall of more than a turn each slot is looked at once.
+    // After a stall longer than one revolution, each slot is scanned once.
     const slots = Math.min(nowTick - this.#tick, slotCount);
     for (let i = 1; i <= slots; i++) this.#collect((this.#tick + i) % slotCount, nowTick, due);
     this.#tick = Math.max(this.#tick, nowTick);
     due.sort((a, b) => a.dueTick - b.dueTick);
     for (const timer of due) {
-      // One that ran before it may have cleared it or set it anew.
+      // An earlier timer may have cleared or reset this one.
       if (timer.slot === undefined || timer.dueTick > nowTick) continue;
       this.clear(timer);
       timer.run();
@@ -107,7 +107,7 @@ export class TimerWheel {
     this.#arm();
   }
 
-  /** The due ones of a slot, in the order they were set. */
+  /** Appends a slot's due timers to `due`, in the order in which they were set. */
   #collect(slot: number, nowTick: number, due: WheelTimer[]): void {
     const first = due.length;
     for (let timer = this.#slots[slot]?.next; timer !== undefined; timer = timer.next) {

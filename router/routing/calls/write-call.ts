@@ -19,25 +19,27 @@ import { txnRejection } from "../txn.ts";
 import { Attempt, Call, type Context } from "./call.ts";
 import type { Session } from "./session.ts";
 
-/** Silence after which the very same command is sent to the believed leader again, doubled each time, ms. */
+/** Time without a response after which the same command is resent to the presumed leader. Doubles each time. */
 const resendMs = 1_000;
-/** A leader that has too much to do is left alone for about so long, ms. */
+/** Approximate pause after the leader reports overload. */
 const busyPauseMs = 250;
-/** Of the time left: who has little of it looks most often whether the way is free, and so gets in before the others. */
+/** While the send queue is full, a call pauses for this share of its remaining time. Urgent calls thus get in first. */
 const fullPauseShare = 1 / 40;
 const fullPauseMsMin = 5;
-/** With less than this left nothing new is tried: cut short, it would turn a certain "no" into "unknown", ms. */
+/** No retry starts with less time left: if it timed out, a certain `not_applied` would become `unknown`. */
 const lastAttemptMs = 50;
-/** Shards keep the record of an unanswered attempt at least this long past its deadline (R23). */
-const recordKeptMicros = 600_000_000;
+/** Shards keep the record of an unacknowledged write for at least this long past its deadline (R23). */
+const recordRetentionMicros = 600_000_000;
 
 /**
- * One write. All its attempts carry one sequence number of one session, that of the shard it was first sent
- * to, so that it is applied at most once (R23); its outcome is never better known than its worst attempt (R24).
+ * One write. All attempts carry the same session and sequence number, so the write is applied at most once (R23). The
+ * session is that of the shard to which the write was first sent. If any attempt may have been applied, a failure's
+ * outcome is `unknown` (R24).
  *
- * Attempts that may be alive all carry one deadline. It is renewed only when a shard has refused it: that
- * shard's clock is past it, so the older attempts stay refused for ever. Two live deadlines would let the
- * record of the earlier one be dropped while an attempt with the later one is still on its way.
+ * All attempts that can still be applied carry the same deadline. The deadline is renewed only after a shard has
+ * rejected it: that shard's clock has passed it, so the older attempts are rejected permanently. With two live
+ * deadlines, the shard could drop the record of the earlier one while an attempt with the later one is still in
+ * transit.
  */
 export class WriteCall extends Call {
   readonly method: number = kvMethods.write;
@@ -45,7 +47,7 @@ export class WriteCall extends Call {
   /** The transaction in its log encoding. */
   readonly #operation: KvOperation;
   readonly #done: (outcome: ProgramOutcome) => void;
-  /** Undefined until something is sent. */
+  /** Undefined until the first attempt is sent. */
   #session: Session | undefined;
   #sequence = 0;
   #deadlineMicros = 0;
@@ -68,9 +70,9 @@ export class WriteCall extends Call {
   }
 
   override expire(detail: string): void {
-    const because = this.hindrance === "" ? detail : `${detail}: ${this.hindrance}`;
-    if (this.#outcome === "unknown") this.#fail("timeout", because);
-    else this.#fail(this.#lastCode, because);
+    const message = this.lastError === "" ? detail : `${detail}: ${this.lastError}`;
+    if (this.#outcome === "unknown") this.#fail("timeout", message);
+    else this.#fail(this.#lastCode, message);
   }
 
   override append(attempt: Attempt, to: ByteWriter): void {
@@ -97,55 +99,56 @@ export class WriteCall extends Call {
       this.wakeAt(this.deadlineMs);
       return;
     }
-    const door = leader === undefined ? undefined : peers.wayTo(leader);
-    if (leader === undefined || door === undefined) {
-      this.#scout(route, nowMs);
+    const hop = leader === undefined ? undefined : peers.nextHop(leader);
+    if (leader === undefined || hop === undefined) {
+      this.#probe(route, nowMs);
       return;
     }
-    const latest = this.latestTo(door, route, leader);
-    const patienceMs = this.patienceMs;
+    const latest = this.latestTo(hop, route, leader);
+    const retryTimeoutMs = this.retryTimeoutMs;
     if (latest === undefined) {
-      this.wakeAt(nowMs + patienceMs);
-      this.#send(route, door, nowMs, leader);
+      this.wakeAt(nowMs + retryTimeoutMs);
+      this.#send(route, hop, nowMs, leader);
       return;
     }
     const ageMs = nowMs - latest.sentAtMs;
-    if (ageMs < patienceMs) {
-      this.wakeAt(latest.sentAtMs + patienceMs);
+    if (ageMs < retryTimeoutMs) {
+      this.wakeAt(latest.sentAtMs + retryTimeoutMs);
       return;
     }
-    peers.silent(door, latest.sentAtMs);
-    // The request, or its answer, may have been lost.
-    if (ageMs >= resendMs * 2 ** (this.#openTo(door) - 1) && resends.take())
-      this.#send(route, door, nowMs, leader);
-    // A leader that is heard is slow, not gone: another replica could only say so, at the price of a write (R42).
-    if (peers.isSuspect(door)) this.#scout(route, nowMs);
-    else this.wakeAt(nowMs + patienceMs);
+    peers.recordTimeout(hop, latest.sentAtMs);
+    // The request or its response may have been lost.
+    if (ageMs >= resendMs * 2 ** (this.#inFlightTo(hop) - 1) && resends.tryAcquire())
+      this.#send(route, hop, nowMs, leader);
+    // A leader that still sends packets is slow, not down. A probe would cost a write and only confirm the leader
+    // (R42).
+    if (peers.isSuspect(hop)) this.#probe(route, nowMs);
+    else this.wakeAt(nowMs + retryTimeoutMs);
   }
 
-  #openTo(node: NodeId): number {
+  #inFlightTo(node: NodeId): number {
     let count = 0;
     for (let open = this.latest; open !== undefined; open = open.older) if (open.node === node) count += 1;
     return count;
   }
 
   /**
-   * Tries a replica that may lead by now. Over all calls to the shard only one does so at a time, with
-   * growing pauses: what it finds out wakes the others.
+   * Probes for the leader by sending the write to a replica that may lead by now. The calls to a shard share one probe
+   * at a time, with exponential backoff. When the leader is found, all of them wake up.
    */
-  #scout(route: RouteEntry, nowMs: number): void {
-    const calls = this.siblings;
+  #probe(route: RouteEntry, nowMs: number): void {
+    const calls = this.shardCalls;
     if (calls === undefined) return;
-    this.hindrance ||= "the shard's leader is unknown or not responding";
-    const node = nowMs >= calls.nextScoutMs ? this.#scoutTarget(route, calls.rotation, nowMs) : undefined;
-    if (node !== undefined) calls.scouted(nowMs);
-    this.wakeAt(Math.max(calls.nextScoutMs, nowMs + 10));
+    this.lastError ||= "the shard's leader is unknown or not responding";
+    const node = nowMs >= calls.nextProbeMs ? this.#probeTarget(route, calls.rotation, nowMs) : undefined;
+    if (node !== undefined) calls.recordProbe(nowMs);
+    this.wakeAt(Math.max(calls.nextProbeMs, nowMs + 10));
     if (node === undefined) return;
     this.context.stats.scouts++;
     this.#send(route, node, nowMs);
   }
 
-  #scoutTarget(route: RouteEntry, rotation: number, nowMs: number): NodeId | undefined {
+  #probeTarget(route: RouteEntry, rotation: number, nowMs: number): NodeId | undefined {
     const { peers, self } = this.context;
     const voters = route.shard.replicas.filter((r) => r.role !== "learner").map((r) => r.nodeId);
     const free = voters.filter((node) => {
@@ -153,19 +156,22 @@ export class WriteCall extends Call {
       return latest === undefined || nowMs - latest.sentAtMs >= resendMs;
     });
     const heard = free.filter((node) => !peers.isSuspect(node));
-    // The replica here knows first who leads.
+    // The local replica is the first to learn of a new leader.
     if (self !== undefined && rotation % voters.length === 0 && heard.includes(self)) return self;
     const among = heard.length > 0 ? heard : free;
     return among[rotation % Math.max(1, among.length)];
   }
 
   #send(route: RouteEntry, node: NodeId, nowMs: number, target: NodeId = node): void {
-    if (this.#session === undefined && this.siblings !== undefined) {
-      this.#session = this.siblings.session;
+    if (this.#session === undefined && this.shardCalls !== undefined) {
+      this.#session = this.shardCalls.session;
       this.#sequence = this.#session.open();
       this.#renewDeadline(route.clockMicros, this.deadlineMs - nowMs);
     }
-    this.send(new Attempt(this, node, route, nowMs, this.#deadlineMicros, target), bytesOf(this.#operation));
+    this.send(
+      new Attempt(this, node, route, nowMs, this.#deadlineMicros, target),
+      payloadBytes(this.#operation),
+    );
   }
 
   #renewDeadline(shardMicros: number, leftMs: number): void {
@@ -173,38 +179,38 @@ export class WriteCall extends Call {
     this.#deadlineMicros = nowMicros + Math.floor(leftMs * 1000);
   }
 
-  protected override malformed(attempt: Attempt): void {
-    this.#silent(attempt);
-    this.#lost("a replica sent a malformed response");
+  protected override onMalformed(attempt: Attempt): void {
+    this.#recordLost(attempt);
+    this.#retryAfterBackoff("a replica sent a malformed response");
   }
 
-  protected override silent(attempt: Attempt, reason: RpcFailure, sent: boolean): void {
-    if (sent) this.#silent(attempt);
+  protected override onNoResponse(attempt: Attempt, reason: RpcFailure, sent: boolean): void {
+    if (sent) this.#recordLost(attempt);
     switch (reason) {
       case "too_large":
         this.#fail("value_too_large", "the command exceeds the maximum message size between nodes");
         return;
       case "too_busy":
-        if (sent) this.#tooBusy("the shard's leader is overloaded");
-        else this.#wayFull();
+        if (sent) this.#onTooBusy("the shard's leader is overloaded");
+        else this.#onSendQueueFull();
         return;
       case "disconnected":
-        this.hindrance = "this node is disconnected from NATS";
+        this.lastError = "this node is disconnected from NATS";
         this.backOff();
         break;
       default:
-        this.hindrance = "the shard's leader is not responding";
+        this.lastError = "the shard's leader is not responding";
     }
-    this.look();
+    this.advance();
   }
 
-  protected override take(attempt: Attempt, message: Uint8Array, start: number, end: number): void {
+  protected override handleResponse(attempt: Attempt, message: Uint8Array, start: number, end: number): void {
     const response = readWriteResponse(message, start, end);
-    this.heard(attempt, response.clockMicros);
-    this.#onResponse(attempt, response);
+    this.recordResponse(attempt, response.clockMicros);
+    this.#handleResult(attempt, response);
   }
 
-  #onResponse(attempt: Attempt, { clockMicros, result }: WriteResponse): void {
+  #handleResult(attempt: Attempt, { clockMicros, result }: WriteResponse): void {
     this.#lastCode = "unavailable";
     const { cache } = this.context;
     switch (result.kind) {
@@ -230,42 +236,42 @@ export class WriteCall extends Call {
         this.#fail("bad_request", result.detail, attempt);
         return;
       case "too_busy":
-        this.#tooBusy(result.detail);
+        this.#onTooBusy(result.detail);
         return;
       case "unknown":
-        this.#silent(attempt);
+        this.#recordLost(attempt);
         cache.clearLeader(attempt.shard, attempt.target);
-        this.#lost("the shard's leader lost its leadership");
+        this.#retryAfterBackoff("the shard's leader lost its leadership");
         return;
       case "deadline":
         this.#onDeadline(attempt, clockMicros);
         return;
       case "epoch_mismatch":
-        this.hindrance = "the shard is being split or merged";
-        if (!this.healed(attempt, result.current)) this.backOff();
+        this.lastError = "the shard is being split or merged";
+        if (!this.repairRoutes(attempt, result.current)) this.backOff();
         break;
       case "not_leader":
-        this.hindrance = "the shard has no known leader";
+        this.lastError = "the shard has no known leader";
         this.redirected(attempt, result.leader);
         if (this.attempts > 3) this.backOff();
         break;
       case "no_replica":
-        this.hindrance = "the replica has moved";
+        this.lastError = "the replica has moved";
         cache.clearLeader(attempt.shard, attempt.target);
         cache.refresh();
         this.backOff();
         break;
       case "not_now":
-        this.hindrance = result.detail;
+        this.lastError = result.detail;
         cache.clearLeader(attempt.shard, attempt.target);
         this.backOff();
         break;
       default:
-        this.hindrance = "the shard's leader changed";
+        this.lastError = "the shard's leader changed";
         cache.clearLeader(attempt.shard, attempt.target);
         this.backOff();
     }
-    this.look();
+    this.advance();
   }
 
   /** Finishes with the result that the shard computed when it applied the command. */
@@ -282,23 +288,26 @@ export class WriteCall extends Call {
   }
 
   #succeeded({ route, shard, target: node }: Attempt): void {
-    this.context.resends.answered();
+    this.context.resends.recordResponse();
     if (route.leader !== node) this.context.cache.setLeader(shard, node);
   }
 
   /**
-   * The shard's clock was ahead of what was believed of it (R23). What is known of an attempt comes before the deadline (R22),
-   * so none of the attempts with this deadline was applied, and the clock only grows: none ever will be. Their
-   * silence is cleared by that, the only way there is (R24). But a record could have aged away: where a clock
-   * leaps, or a shard goes into one whose clock is far ahead. Then one that nobody answered may have been
-   * applied, and another after it would be a second time.
+   * Handles a `deadline` rejection: the shard's clock is further ahead than the router assumed (R23).
+   *
+   * The shard checks for a duplicate before it checks the deadline (R22), so no attempt with this deadline was applied.
+   * The clock only increases, so none ever will be. This is the only way in which a lost attempt becomes `not_applied`
+   * (R24).
+   *
+   * The exception is an expired record, after a clock jump or a merge into a shard whose clock is far ahead. A lost
+   * attempt may then have been applied, and a retry would apply the write twice.
    */
   #onDeadline(attempt: Attempt, clockMicros: number): void {
     const { clock, stats } = this.context;
     const pastMicros = clockMicros - this.#deadlineMicros;
-    // A late refusal of a deadline that is no longer in use says nothing about the present one.
+    // A late rejection of an earlier deadline says nothing about the current one.
     if (attempt.deadlineMicros === this.#deadlineMicros && pastMicros > 0) {
-      if (pastMicros >= recordKeptMicros && this.#outcome === "unknown") {
+      if (pastMicros >= recordRetentionMicros && this.#outcome === "unknown") {
         this.#fail(
           "timeout",
           "the shard's clock jumped forward, so the record of an earlier attempt may have expired",
@@ -307,45 +316,45 @@ export class WriteCall extends Call {
         return;
       }
       stats.deadlinesRenewed++;
-      this.silences = 0;
+      this.lostAttempts = 0;
       this.#renewDeadline(clockMicros, this.deadlineMs - clock.nowMs());
       if (this.attempts > 2) this.backOff();
     } else this.backOff();
-    this.look();
+    this.advance();
   }
 
-  /** An attempt that will never be answered. One whose deadline a shard has refused since is none. */
-  #silent(attempt: Attempt): void {
-    if (attempt.deadlineMicros === this.#deadlineMicros) this.silences += 1;
+  /** Counts an attempt that will never get a response, unless a shard has since rejected its deadline. */
+  #recordLost(attempt: Attempt): void {
+    if (attempt.deadlineMicros === this.#deadlineMicros) this.lostAttempts += 1;
   }
 
-  /** How long that may go on only the caller can say. */
-  #tooBusy(detail: string): void {
-    this.hindrance = detail;
+  /** Retries until the deadline: the caller decides how long to wait out an overload. */
+  #onTooBusy(detail: string): void {
+    this.lastError = detail;
     this.#lastCode = "too_busy";
     this.pause(busyPauseMs);
-    this.look();
+    this.advance();
   }
 
-  /** To wait here costs the others nothing. */
-  #wayFull(): void {
-    this.hindrance = "the send queue to the shard's leader is full";
+  /** Nothing was sent, so the attempt does not count, and retrying puts no load on other nodes. */
+  #onSendQueueFull(): void {
+    this.lastError = "the send queue to the shard's leader is full";
     this.#lastCode = "too_busy";
     this.attempts -= 1;
     const leftMs = this.deadlineMs - this.context.clock.nowMs();
     this.pause(Math.max(fullPauseMsMin, leftMs * fullPauseShare));
-    this.look();
+    this.advance();
   }
 
-  #lost(why: string): void {
-    this.hindrance = why;
+  #retryAfterBackoff(reason: string): void {
+    this.lastError = reason;
     this.backOff();
-    this.look();
+    this.advance();
   }
 
-  /** `not_applied` while every attempt was refused or never sent: one silence and it is unknown (R24). */
+  /** `not_applied` if every attempt was rejected or never sent; `unknown` if any is lost or in flight (R24). */
   get #outcome(): Outcome {
-    if (this.silences > 0) return "unknown";
+    if (this.lostAttempts > 0) return "unknown";
     for (let open = this.latest; open !== undefined; open = open.older)
       if (open.deadlineMicros === this.#deadlineMicros) return "unknown";
     return "not_applied";
@@ -365,8 +374,8 @@ export class WriteCall extends Call {
   }
 }
 
-/** Of what a command carries besides its key. */
-export function bytesOf(operation: KvOperation): number {
+/** The size of a command's value or encoded transaction. */
+export function payloadBytes(operation: KvOperation): number {
   if (operation.kind === "put") return operation.value.length;
   return operation.kind === "program" ? operation.program.length : 0;
 }

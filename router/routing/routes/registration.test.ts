@@ -9,13 +9,13 @@ import {
   type VersionedSettings,
 } from "#proto";
 import { seededRandom, silentLogger } from "#runtime";
-import { Bench, type SentCall } from "../testing/fixture.ts";
+import { Fixture, type SentCall } from "../testing/fixture.ts";
 import { Registration } from "./registration.ts";
 
-function start(): { bench: Bench; registration: Registration; settings: VersionedSettings[] } {
-  const bench = new Bench();
+function start(): { fixture: Fixture; registration: Registration; settings: VersionedSettings[] } {
+  const fixture = new Fixture();
   const settings: VersionedSettings[] = [];
-  const { clock, rpc, cache } = bench;
+  const { clock, rpc, cache } = fixture;
   const registration = new Registration({
     clock,
     rpc,
@@ -25,11 +25,11 @@ function start(): { bench: Bench; registration: Registration; settings: Versione
     onSettings: (given) => settings.push(given),
   });
   registration.start();
-  return { bench, registration, settings };
+  return { fixture, registration, settings };
 }
 
-function calls(bench: Bench): SentCall[] {
-  return bench.rpc.of(placementMethods.register);
+function calls(fixture: Fixture): SentCall[] {
+  return fixture.rpc.of(placementMethods.register);
 }
 
 function answer(call: SentCall | undefined, reply: RegisterReply): void {
@@ -37,66 +37,66 @@ function answer(call: SentCall | undefined, reply: RegisterReply): void {
 }
 
 describe("a stateless router's registration", () => {
-  it("tells placement's leader which routes it has, again and again", () => {
-    const { bench } = start();
-    bench.rpc.onCall = (call) => bench.clock.soon(() => answer(call, { kind: "ok", clusterVersion: 1 }));
-    answer(calls(bench)[0], { kind: "ok", clusterVersion: 1 });
-    bench.clock.advance(10_000);
-    expect(new Set(calls(bench).map((call) => call.node))).toEqual(new Set([1]));
-    expect(calls(bench).length).toBeGreaterThan(3);
-    expect(calls(bench).length).toBeLessThan(12);
-    const { routes } = decodeRegisterRequest(calls(bench)[0]!.body);
+  it("periodically reports its route version to the placement leader", () => {
+    const { fixture } = start();
+    fixture.rpc.onCall = (call) => fixture.clock.soon(() => answer(call, { kind: "ok", clusterVersion: 1 }));
+    answer(calls(fixture)[0], { kind: "ok", clusterVersion: 1 });
+    fixture.clock.advance(10_000);
+    expect(new Set(calls(fixture).map((call) => call.node))).toEqual(new Set([1]));
+    expect(calls(fixture).length).toBeGreaterThan(3);
+    expect(calls(fixture).length).toBeLessThan(12);
+    const { routes } = decodeRegisterRequest(calls(fixture)[0]!.body);
     expect(routes).toEqual({ term: 1, sequence: 1 });
   });
 
-  it("takes settings once per version and tells which it has", () => {
-    const { bench, settings } = start();
+  it("applies settings once per version, and reports that version", () => {
+    const { fixture, settings } = start();
     const given = { version: 9, values: defaultSettings };
-    answer(calls(bench)[0], { kind: "ok", settings: given, clusterVersion: 1 });
-    bench.clock.advance(4_000);
-    answer(calls(bench)[1], { kind: "ok", settings: given, clusterVersion: 1 });
+    answer(calls(fixture)[0], { kind: "ok", settings: given, clusterVersion: 1 });
+    fixture.clock.advance(4_000);
+    answer(calls(fixture)[1], { kind: "ok", settings: given, clusterVersion: 1 });
     expect(settings).toEqual([given]);
-    expect(decodeRegisterRequest(calls(bench)[1]!.body).settingsVersion).toBe(9);
+    expect(decodeRegisterRequest(calls(fixture)[1]!.body).settingsVersion).toBe(9);
   });
 
-  it("asks at once when placement has news, and once more when that comes while it asks", () => {
-    const { bench } = start();
+  it("registers at once when nudged, and again if nudged during a request", () => {
+    const { fixture } = start();
     const nudge = (): void =>
-      bench.rpc.served.get(placementMethods.nudge)?.({ address: "1", boot: "a" }, noBytes, () => {});
+      fixture.rpc.served.get(placementMethods.nudge)?.({ address: "1", boot: "a" }, noBytes, () => {});
     nudge();
-    expect(calls(bench).length).toBe(1);
-    answer(calls(bench)[0], { kind: "ok", clusterVersion: 1 });
-    bench.clock.advance(10);
-    expect(calls(bench).length).toBe(2);
-    answer(calls(bench)[1], { kind: "ok", clusterVersion: 1 });
-    bench.clock.advance(10);
-    expect(calls(bench).length).toBe(2);
+    expect(calls(fixture).length).toBe(1);
+    answer(calls(fixture)[0], { kind: "ok", clusterVersion: 1 });
+    fixture.clock.advance(10);
+    expect(calls(fixture).length).toBe(2);
+    answer(calls(fixture)[1], { kind: "ok", clusterVersion: 1 });
+    fixture.clock.advance(10);
+    expect(calls(fixture).length).toBe(2);
     nudge();
-    bench.clock.advance(10);
-    expect(calls(bench).length).toBe(3);
+    fixture.clock.advance(10);
+    expect(calls(fixture).length).toBe(3);
   });
 
-  it("follows a hint soon, and passes over a leader that is gone", () => {
-    const { bench } = start();
-    answer(calls(bench)[0], { kind: "not_leader", leader: 3 });
-    bench.clock.advance(400);
-    expect(calls(bench)[1]?.node).toBe(3);
+  it("follows a hint promptly, and skips a leader that is down", () => {
+    const { fixture } = start();
+    answer(calls(fixture)[0], { kind: "not_leader", leader: 3 });
+    fixture.clock.advance(400);
+    expect(calls(fixture)[1]?.node).toBe(3);
     for (let i = 0; i < 6; i++) {
-      calls(bench).at(-1)?.fail("unreachable", true);
-      bench.clock.advance(400);
+      calls(fixture).at(-1)?.fail("unreachable", true);
+      fixture.clock.advance(400);
     }
-    expect(new Set(calls(bench).map((call) => call.node))).toEqual(new Set([1, 2, 3]));
+    expect(new Set(calls(fixture).map((call) => call.node))).toEqual(new Set([1, 2, 3]));
   });
 
-  it("survives a malformed answer, and ends", () => {
-    const { bench, registration } = start();
-    calls(bench)[0]?.reply(Uint8Array.of(0xc1));
-    bench.clock.advance(400);
-    expect(calls(bench).length).toBe(2);
+  it("survives a malformed response, and stops when closed", () => {
+    const { fixture, registration } = start();
+    calls(fixture)[0]?.reply(Uint8Array.of(0xc1));
+    fixture.clock.advance(400);
+    expect(calls(fixture).length).toBe(2);
     registration.close();
-    bench.cache.close();
-    bench.clock.advance(20_000);
-    expect(calls(bench).length).toBe(2);
-    expect(bench.clock.pending).toBe(0);
+    fixture.cache.close();
+    fixture.clock.advance(20_000);
+    expect(calls(fixture).length).toBe(2);
+    expect(fixture.clock.pending).toBe(0);
   });
 });

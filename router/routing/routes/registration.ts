@@ -12,8 +12,8 @@ import type { Cancel, Clock, Logger, Random } from "#runtime";
 import type { Rpc } from "#transport";
 import type { RouteCache } from "./route-cache.ts";
 
-/** Repeated this often: placement forgets a router that it has not heard for a few of these, ms. */
-const everyMs = 2_000;
+/** Placement forgets a router that misses a few of these intervals. */
+const intervalMs = 2_000;
 const timeoutMs = 1_000;
 
 export interface RegistrationOptions {
@@ -22,24 +22,24 @@ export interface RegistrationOptions {
   readonly logger: Logger;
   readonly rpc: Pick<Rpc, "call" | "serve">;
   readonly cache: RouteCache;
-  /** Called when the cluster's settings are other than before. */
+  /** Called when the cluster settings change. */
   readonly onSettings: (settings: VersionedSettings) => void;
-  /** With each answer (R11). */
+  /** Called on every response (R11). */
   readonly onClusterVersion?: (version: number) => void;
   readonly settingsVersion?: number;
 }
 
 /**
- * A stateless router's standing word to placement's leader that it is there, so that it is sent route changes
- * and settings. Nodes need none: their reports say the same.
+ * Periodically registers a stateless router with the placement leader, so that it receives route deltas and settings.
+ * Nodes do not register: their reports serve the same purpose.
  */
 export class Registration {
   readonly #options: RegistrationOptions;
   #settingsVersion: number;
   #rotation = 0;
   #closed = false;
-  #isAsking = false;
-  /** Placement has news: ask once more right after the answer under way. */
+  #isInFlight = false;
+  /** Placement announced an update: register again as soon as the request in flight completes. */
   #again = false;
   #cancel: Cancel = () => {};
 
@@ -52,7 +52,7 @@ export class Registration {
     this.#options.rpc.serve(placementMethods.nudge, (_from, _body, reply) => {
       reply(noBytes);
       this.#again = true;
-      if (!this.#isAsking) this.#later(0);
+      if (!this.#isInFlight) this.#schedule(0);
     });
     this.#register();
   }
@@ -63,16 +63,16 @@ export class Registration {
     const { cache, rpc } = this.#options;
     const to = this.#target();
     if (to === undefined) {
-      this.#later(this.#passOver());
+      this.#schedule(this.#tryNextMember());
       return;
     }
     const request = encodeRegisterRequest({ routes: cache.version, settingsVersion: this.#settingsVersion });
-    this.#isAsking = true;
+    this.#isInFlight = true;
     rpc.call(to, placementMethods.register, request, timeoutMs, (result) => {
-      this.#isAsking = false;
+      this.#isInFlight = false;
       if (this.#closed) return;
-      const isTaken = result.ok && this.#take(result.body);
-      this.#later(isTaken ? (this.#again ? 0 : everyMs) : this.#passOver());
+      const isAccepted = result.ok && this.#handleResponse(result.body);
+      this.#schedule(isAccepted ? (this.#again ? 0 : intervalMs) : this.#tryNextMember());
     });
   }
 
@@ -81,8 +81,8 @@ export class Registration {
     this.#cancel();
   }
 
-  /** @returns whether placement's leader has taken the word */
-  #take(body: Uint8Array): boolean {
+  /** @returns whether the placement leader accepted the registration */
+  #handleResponse(body: Uint8Array): boolean {
     const { cache, logger, onSettings } = this.#options;
     try {
       const reply = decodeRegisterReply(body);
@@ -106,16 +106,18 @@ export class Registration {
     }
   }
 
-  /** Who leads placement, or who its members are, may be old news: other nodes know newer. */
-  #passOver(): number {
+  /**
+   * Also refreshes the routes, because the cached placement leader or members may be stale. @returns the delay in ms
+   */
+  #tryNextMember(): number {
     this.#rotation += 1;
     this.#options.cache.refresh();
-    return everyMs / 10;
+    return intervalMs / 10;
   }
 
   #target(): Address | undefined {
     const { cache } = this.#options;
-    // Every second try goes to a member, in case what is believed to be the leader is gone.
+    // Every other attempt goes to a member, in case the presumed leader is down.
     if (cache.placementLeader !== undefined && this.#rotation % 2 === 0) {
       return addressOf(cache.placementLeader);
     }
@@ -124,7 +126,7 @@ export class Registration {
     return node === undefined ? undefined : addressOf(node);
   }
 
-  #later(delayMs: number): void {
+  #schedule(delayMs: number): void {
     const { clock, random } = this.#options;
     this.#cancel();
     this.#cancel = clock.after(delayMs / 2 + random.below(delayMs + 1), () => this.#register());

@@ -9,14 +9,14 @@ import {
   routesMethod,
   type ShardDescriptor,
 } from "#proto";
-import { Bench, keyspace, serveRoutes, shard, table } from "../testing/fixture.ts";
+import { Fixture, keyspace, serveRoutes, shard, table } from "../testing/fixture.ts";
 import { isWhole } from "./route-cache.ts";
 import { RouteMap } from "./route-map.ts";
 
 const from = { address: "1", boot: "0".repeat(12) };
 
-function known(bench: Bench): string[] {
-  return bench.cache
+function known(fixture: Fixture): string[] {
+  return fixture.cache
     .table()
     .routes.map(
       ({ shard: s, leader }) => `${s.id}@${s.epoch.version}.${s.epoch.confVersion} by ${leader ?? "-"}`,
@@ -37,159 +37,159 @@ function delta(
 }
 
 describe("deltas", () => {
-  it("one that follows on what is known is applied, from the event channel", () => {
-    const bench = new Bench();
-    bench.cache.onEvent(from, encodeRouteDelta(delta(2, [{ shard: shard(7, 0, 256), leader: 3 }])));
-    expect(known(bench)).toEqual(["7@1.1 by 3"]);
-    expect(bench.cache.version).toEqual({ term: 1, sequence: 2 });
+  it("the next one in sequence is applied from the event channel", () => {
+    const fixture = new Fixture();
+    fixture.cache.onEvent(from, encodeRouteDelta(delta(2, [{ shard: shard(7, 0, 256), leader: 3 }])));
+    expect(known(fixture)).toEqual(["7@1.1 by 3"]);
+    expect(fixture.cache.version).toEqual({ term: 1, sequence: 2 });
   });
 
   it("one that was seen, or is older, changes nothing", () => {
-    const bench = new Bench();
-    bench.cache.applyDelta(delta(2, [{ shard: shard(7, 0, 256), leader: 3 }]));
-    bench.cache.applyDelta(delta(2, [{ shard: shard(7, 0, 256), leader: 1 }]));
-    bench.cache.applyDelta(delta(1, [{ shard: shard(7, 0, 256), leader: 1 }]));
-    expect(known(bench)).toEqual(["7@1.1 by 3"]);
-    expect(bench.rpc.of(routesMethod)).toHaveLength(0);
+    const fixture = new Fixture();
+    fixture.cache.applyDelta(delta(2, [{ shard: shard(7, 0, 256), leader: 3 }]));
+    fixture.cache.applyDelta(delta(2, [{ shard: shard(7, 0, 256), leader: 1 }]));
+    fixture.cache.applyDelta(delta(1, [{ shard: shard(7, 0, 256), leader: 1 }]));
+    expect(known(fixture)).toEqual(["7@1.1 by 3"]);
+    expect(fixture.rpc.of(routesMethod)).toHaveLength(0);
   });
 
-  it("on a gap the whole is fetched, and a node that is behind as well is passed over", () => {
-    const bench = new Bench();
+  it("a gap triggers a full fetch, which skips a node that also lags", () => {
+    const fixture = new Fixture();
     const newest = table(5, [{ shard: shard(7, 0, 256), leader: 3 }]);
-    serveRoutes(bench.rpc, (node) => (node === 1 ? table(3, []) : newest));
-    bench.cache.applyDelta(delta(5, []));
-    expect(bench.cache.stats.gaps).toBe(1);
-    bench.clock.advance(2_000);
-    expect(known(bench)).toEqual(["7@1.1 by 3"]);
-    expect(bench.cache.version.sequence).toBe(5);
+    serveRoutes(fixture.rpc, (node) => (node === 1 ? table(3, []) : newest));
+    fixture.cache.applyDelta(delta(5, []));
+    expect(fixture.cache.stats.gaps).toBe(1);
+    fixture.clock.advance(2_000);
+    expect(known(fixture)).toEqual(["7@1.1 by 3"]);
+    expect(fixture.cache.version.sequence).toBe(5);
   });
 
   it("a malformed one is counted and dropped", () => {
-    const bench = new Bench();
-    bench.cache.onEvent(from, Uint8Array.of(0xc1, 2, 3));
-    expect(bench.cache.stats.malformed).toBe(1);
+    const fixture = new Fixture();
+    fixture.cache.onEvent(from, Uint8Array.of(0xc1, 2, 3));
+    expect(fixture.cache.stats.malformed).toBe(1);
   });
 
-  it("removed shards and keyspaces go", () => {
-    const bench = new Bench([{ shard: shard(7, 0, 128) }, { shard: shard(8, 128, 256) }]);
-    bench.cache.applyDelta(
+  it("removed shards and keyspaces are dropped", () => {
+    const fixture = new Fixture([{ shard: shard(7, 0, 128) }, { shard: shard(8, 128, 256) }]);
+    fixture.cache.applyDelta(
       delta(2, [{ shard: shard(7, 0, 256, { epoch: { version: 2, confVersion: 1 } }) }], {}, [8]),
     );
-    expect(known(bench)).toEqual(["7@2.1 by -"]);
-    bench.cache.applyDelta(delta(3, [], { keyspaces: [] }));
-    expect(known(bench)).toEqual([]);
-    expect(bench.cache.keyspace("default")).toBeUndefined();
-    expect(bench.cache.shard(7)).toBeUndefined();
+    expect(known(fixture)).toEqual(["7@2.1 by -"]);
+    fixture.cache.applyDelta(delta(3, [], { keyspaces: [] }));
+    expect(known(fixture)).toEqual([]);
+    expect(fixture.cache.keyspace("default")).toBeUndefined();
+    expect(fixture.cache.shard(7)).toBeUndefined();
   });
 
   it("routes of another cluster are dropped (R1)", () => {
-    const bench = new Bench();
-    bench.cache.applyDelta(delta(2, [], { clusterId: "d".repeat(32), keyspaces: [] }));
-    expect(known(bench)).toEqual(["7@1.1 by 2"]);
+    const fixture = new Fixture();
+    fixture.cache.applyDelta(delta(2, [], { clusterId: "d".repeat(32), keyspaces: [] }));
+    expect(known(fixture)).toEqual(["7@1.1 by 2"]);
   });
 });
 
-describe("healing from replicas' refusals", () => {
+describe("updates from replicas' rejections", () => {
   it("children of a split take the parent's place, with its clock", () => {
-    const bench = new Bench();
-    const parent = bench.cache.shard(7);
+    const fixture = new Fixture();
+    const parent = fixture.cache.shard(7);
     if (parent !== undefined) parent.clockMicros = 99;
     const epoch = { version: 2, confVersion: 1 };
-    bench.cache.heal([shard(7, 0, 128, { epoch }), shard(9, 128, 256, { epoch })]);
-    expect(known(bench)).toEqual(["7@2.1 by 2", "9@2.1 by -"]);
-    expect(bench.cache.shard(9)?.clockMicros).toBe(99);
-    expect(bench.cache.heal([shard(7, 0, 128, { epoch })])).toBe(false);
+    fixture.cache.heal([shard(7, 0, 128, { epoch }), shard(9, 128, 256, { epoch })]);
+    expect(known(fixture)).toEqual(["7@2.1 by 2", "9@2.1 by -"]);
+    expect(fixture.cache.shard(9)?.clockMicros).toBe(99);
+    expect(fixture.cache.heal([shard(7, 0, 128, { epoch })])).toBe(false);
   });
 
   it("an older epoch never comes back, neither from a replica nor from placement's older table", () => {
-    const bench = new Bench();
+    const fixture = new Fixture();
     const epoch = { version: 2, confVersion: 4 };
-    bench.cache.heal([shard(7, 0, 128, { epoch }), shard(9, 128, 256, { epoch })]);
-    bench.cache.heal([shard(7, 0, 256)]);
-    bench.cache.applyTable(table(2, [{ shard: shard(7, 0, 256), leader: 2 }]));
-    expect(known(bench)).toEqual(["7@2.4 by 2", "9@2.4 by -"]);
+    fixture.cache.heal([shard(7, 0, 128, { epoch }), shard(9, 128, 256, { epoch })]);
+    fixture.cache.heal([shard(7, 0, 256)]);
+    fixture.cache.applyTable(table(2, [{ shard: shard(7, 0, 256), leader: 2 }]));
+    expect(known(fixture)).toEqual(["7@2.4 by 2", "9@2.4 by -"]);
   });
 
   it("a merged shard replaces both", () => {
-    const bench = new Bench([{ shard: shard(7, 0, 128) }, { shard: shard(8, 128, 256) }]);
-    bench.cache.heal([shard(8, 0, 256, { epoch: { version: 2, confVersion: 1 } })]);
-    expect(known(bench)).toEqual(["8@2.1 by -"]);
+    const fixture = new Fixture([{ shard: shard(7, 0, 128) }, { shard: shard(8, 128, 256) }]);
+    fixture.cache.heal([shard(8, 0, 256, { epoch: { version: 2, confVersion: 1 } })]);
+    expect(known(fixture)).toEqual(["8@2.1 by -"]);
   });
 
-  it("a shard of a keyspace nobody told of is ignored", () => {
-    const bench = new Bench();
-    expect(bench.cache.heal([shard(7, 0, 256, { keyspace: 5 })])).toBe(false);
+  it("a shard of an unknown keyspace is ignored", () => {
+    const fixture = new Fixture();
+    expect(fixture.cache.heal([shard(7, 0, 256, { keyspace: 5 })])).toBe(false);
   });
 });
 
 describe("leaders", () => {
-  it("a replica's word stands until placement's own view changes", () => {
-    const bench = new Bench();
-    bench.cache.setLeader(7, 3);
-    bench.cache.applyDelta(delta(2, [{ shard: shard(7, 0, 256), leader: 2 }]));
-    expect(known(bench)).toEqual(["7@1.1 by 3"]);
-    bench.cache.applyDelta(delta(3, [{ shard: shard(7, 0, 256), leader: 1 }]));
-    expect(known(bench)).toEqual(["7@1.1 by 1"]);
+  it("a replica's hint holds until placement reports a different leader", () => {
+    const fixture = new Fixture();
+    fixture.cache.setLeader(7, 3);
+    fixture.cache.applyDelta(delta(2, [{ shard: shard(7, 0, 256), leader: 2 }]));
+    expect(known(fixture)).toEqual(["7@1.1 by 3"]);
+    fixture.cache.applyDelta(delta(3, [{ shard: shard(7, 0, 256), leader: 1 }]));
+    expect(known(fixture)).toEqual(["7@1.1 by 1"]);
   });
 
-  it("a node without a replica is not believed, and listeners hear of real changes only", () => {
-    const bench = new Bench();
-    const heard: number[] = [];
-    bench.cache.onLeaderChange((id) => heard.push(id));
-    expect(bench.cache.setLeader(7, 9)).toBe(false);
-    expect(bench.cache.setLeader(7, 2)).toBe(false);
-    expect(bench.cache.setLeader(7, 1)).toBe(true);
-    expect(heard).toEqual([7]);
+  it("a node without a replica is ignored, and listeners are notified of real changes only", () => {
+    const fixture = new Fixture();
+    const received: number[] = [];
+    fixture.cache.onLeaderChange((id) => received.push(id));
+    expect(fixture.cache.setLeader(7, 9)).toBe(false);
+    expect(fixture.cache.setLeader(7, 2)).toBe(false);
+    expect(fixture.cache.setLeader(7, 1)).toBe(true);
+    expect(received).toEqual([7]);
   });
 
   it("one that loses its replica is forgotten", () => {
-    const bench = new Bench();
+    const fixture = new Fixture();
     const replicas = [1, 3, 4].map((node) => ({ replicaId: node, nodeId: node, role: "voter" as const }));
-    bench.cache.heal([shard(7, 0, 256, { epoch: { version: 1, confVersion: 2 }, replicas })]);
-    expect(known(bench)).toEqual(["7@1.2 by -"]);
+    fixture.cache.heal([shard(7, 0, 256, { epoch: { version: 1, confVersion: 2 }, replicas })]);
+    expect(known(fixture)).toEqual(["7@1.2 by -"]);
   });
 });
 
 describe("fetching", () => {
-  it("goes on until somebody has a table, then only now and then", () => {
-    const bench = new Bench([]);
-    const { cache } = bench;
+  it("repeats until a node has a table, then runs periodically", () => {
+    const fixture = new Fixture([]);
+    const { cache } = fixture;
     let answer: RouteTable | undefined;
-    serveRoutes(bench.rpc, () => answer);
+    serveRoutes(fixture.rpc, () => answer);
     cache.start();
-    bench.clock.advance(3_000);
+    fixture.clock.advance(3_000);
     expect(cache.loaded).toBe(false);
     cache.applyTable(table(1, [{ shard: shard(7, 0, 256), leader: 2 }]));
     answer = table(2, [{ shard: shard(7, 0, 256), leader: 3 }]);
-    bench.clock.advance(3_000);
+    fixture.clock.advance(3_000);
     expect(cache.version.sequence).toBe(2);
     const fetches = cache.stats.fetches;
-    bench.clock.advance(20_000);
+    fixture.clock.advance(20_000);
     expect(cache.stats.fetches).toBe(fetches);
-    bench.clock.advance(40_000);
+    fixture.clock.advance(40_000);
     expect(cache.stats.fetches).toBeGreaterThan(fetches);
     cache.close();
-    bench.clock.advance(60_000);
-    expect(bench.clock.pending).toBe(0);
+    fixture.clock.advance(60_000);
+    expect(fixture.clock.pending).toBe(0);
   });
 
-  it("many asking at once share one request, and hear when it is over", () => {
-    const bench = new Bench();
-    let heard = 0;
-    for (let i = 0; i < 10; i++) bench.cache.afterRefresh(() => heard++);
-    expect(bench.rpc.of(routesMethod)).toHaveLength(1);
-    bench.rpc.of(routesMethod)[0]?.reply(encodeRouteTable(table(2, [])));
-    expect(heard).toBe(10);
+  it("concurrent callers share one request, and are notified when it ends", () => {
+    const fixture = new Fixture();
+    let received = 0;
+    for (let i = 0; i < 10; i++) fixture.cache.afterRefresh(() => received++);
+    expect(fixture.rpc.of(routesMethod)).toHaveLength(1);
+    fixture.rpc.of(routesMethod)[0]?.reply(encodeRouteTable(table(2, [])));
+    expect(received).toBe(10);
   });
 
-  it("what is served to others is what is known", () => {
-    const bench = new Bench();
-    bench.cache.serve();
+  it("other processes are served the cached table", () => {
+    const fixture = new Fixture();
+    fixture.cache.serve();
     let reply: Uint8Array | undefined;
-    bench.rpc.served.get(routesMethod)?.(from, new Uint8Array(0), (body) => {
+    fixture.rpc.served.get(routesMethod)?.(from, new Uint8Array(0), (body) => {
       reply = body;
     });
-    expect(decodeRouteTable(reply!)).toEqual(bench.cache.table());
+    expect(decodeRouteTable(reply!)).toEqual(fixture.cache.table());
   });
 });
 
@@ -215,14 +215,16 @@ describe("lookup", () => {
     );
   });
 
-  it("whatever order a history of splits and merges is heard in, the newest of it is what stays", () => {
+  it("the newest state wins, in whatever order splits and merges arrive", () => {
     fc.assert(
       fc.property(fc.array(fc.nat(1_000), { maxLength: 25 }), fc.infiniteStream(fc.nat()), (steps, draws) => {
-        const heard = historyOf(steps);
-        const final = heard.at(-1)!;
-        const told = heard.flat();
-        // In any order, some of it twice; the last state of all is heard at some point.
-        const order = told.map((s) => ({ s, rank: draws.next().value ?? 0 })).sort((a, b) => a.rank - b.rank);
+        const received = historyOf(steps);
+        const final = received.at(-1)!;
+        const reported = received.flat();
+        // Deliver the states in any order, with duplicates. The final state always arrives at some point.
+        const order = reported
+          .map((s) => ({ s, rank: draws.next().value ?? 0 }))
+          .sort((a, b) => a.rank - b.rank);
         const map = new RouteMap();
         map.setKeyspaces([keyspace]);
         for (const { s } of order) map.learn([s]);

@@ -19,12 +19,12 @@ import type { Cancel, Clock, Logger, Random } from "#runtime";
 import type { Rpc, RpcResult, Sender } from "#transport";
 import { hasReplicaOn, type KeyspaceRoutes, type RouteEntry, RouteMap } from "./route-map.ts";
 
-/** How long one node has to answer a fetch, ms. */
+/** Timeout of one fetch. */
 const fetchTimeoutMs = 1_000;
-/** Between a failed fetch and the next, doubled each time, ms. */
+/** Bounds of the exponential backoff after a failed fetch. */
 const fetchBackoffMinMs = 50;
 const fetchBackoffMaxMs = 1_000;
-/** Deltas are sent once and may be lost, the last one before a quiet time too, ms. */
+/** Deltas are sent only once. If the last one before a quiet period is lost, only this periodic fetch notices. */
 const refreshEveryMs = 30_000;
 
 export interface RouteCacheOptions {
@@ -32,9 +32,9 @@ export interface RouteCacheOptions {
   readonly random: Random;
   readonly rpc: Pick<Rpc, "call" | "serve">;
   readonly logger: Logger;
-  /** Whom to ask while nothing is known yet: members met at joining. Asked again each time. */
+  /** Nodes to fetch from before any table is known: the members met while joining. Called before each fetch. */
   readonly seeds: () => readonly Address[];
-  /** Never asked: the own address. */
+  /** This process's own address, which is never fetched from. */
   readonly self: Address;
 }
 
@@ -43,18 +43,19 @@ export interface RouteStats {
   fetchFailures: number;
   tablesApplied: number;
   deltasApplied: number;
-  /** Deltas that did not follow on what is known. */
+  /** Deltas whose base version was not the cached version. */
   gaps: number;
   malformed: number;
-  /** Descriptors taken from a replica's refusal. */
+  /** Descriptors learned from replicas' rejections. */
   healed: number;
 }
 
 const noVersion: RouteVersion = { term: 0, sequence: 0 };
 
 /**
- * Where everything is, as far as this process knows: placement's table, its deltas, and what replicas said
- * since in refusing. It may be behind; replicas refuse what is meant for another epoch, and that heals it.
+ * This process's view of which nodes hold which shards. It combines placement's route table, its deltas, and the
+ * descriptors in replicas' rejections. The cache may be stale: a replica rejects a request for another epoch, and the
+ * rejection corrects the cache.
  */
 export class RouteCache {
   readonly stats: RouteStats = {
@@ -74,13 +75,13 @@ export class RouteCache {
   #members: readonly NodeId[] = [];
   #placementLeader: NodeId | undefined;
   #fetching = false;
-  /** Something asked for a fetch while one was under way. */
+  /** A refresh was requested while a fetch was in flight. */
   #again = false;
   #failures = 0;
   #rotation = 0;
   #lastFetchedMs = Number.NEGATIVE_INFINITY;
-  /** The highest version heard of: a table below it does not fill the gap. */
-  #heardOf: RouteVersion = noVersion;
+  /** The highest version seen in a delta. An older table does not close the gap. */
+  #latestVersion: RouteVersion = noVersion;
   #closed = false;
   #cancelFetch: Cancel = () => {};
   #cancelRefresh: Cancel = () => {};
@@ -92,7 +93,7 @@ export class RouteCache {
     this.#options = options;
   }
 
-  /** Fetches the table, until there is one, and again now and then. */
+  /** Fetches the table until that succeeds, and periodically afterwards. */
   start(): void {
     this.refresh();
     this.#refreshLater();
@@ -105,12 +106,12 @@ export class RouteCache {
     this.#releaseWaiting();
   }
 
-  /** Answers other nodes' fetches from here. */
+  /** Serves this cache's table to other processes. */
   serve(): void {
     this.#options.rpc.serve(routesMethod, (_from, _body, reply) => reply(encodeRouteTable(this.table())));
   }
 
-  /** True once a whole table came in. */
+  /** True once a complete table has arrived. */
   get loaded(): boolean {
     return this.#version.sequence > 0 || this.#version.term > 0;
   }
@@ -135,7 +136,7 @@ export class RouteCache {
     return [...this.#nodes.values()];
   }
 
-  /** Time since a whole table last came in, ms. */
+  /** Time since the last complete table arrived. */
   get ageMs(): number {
     return this.#options.clock.nowMs() - this.#lastFetchedMs;
   }
@@ -156,12 +157,12 @@ export class RouteCache {
     return this.#map.shard(id);
   }
 
-  /** The shard of an encoded key; undefined where none is known: then `refresh`. */
+  /** The shard of an encoded key. If none is known, the caller should `refresh`. */
   lookup(keyspace: KeyspaceRoutes, key: Uint8Array): RouteEntry | undefined {
     return this.#map.lookup(keyspace, key);
   }
 
-  /** All that is known, in a fixed order. */
+  /** The cache's contents, in a deterministic order. */
   table(): RouteTable {
     const keyspaces = this.keyspaces().sort((a, b) => a.descriptor.id - b.descriptor.id);
     return {
@@ -185,7 +186,7 @@ export class RouteCache {
     this.#leaderListeners.push(listener);
   }
 
-  /** A message of the transport's `event` channel: an encoded RouteDelta. */
+  /** Handles a message on the transport's `event` channel: an encoded `RouteDelta`. */
   onEvent(from: Sender, body: Uint8Array): void {
     try {
       this.applyDelta(decodeRouteDelta(body));
@@ -199,42 +200,43 @@ export class RouteCache {
   applyDelta(delta: RouteDelta): void {
     if (!this.#isOurs(delta.table)) return;
     if (compareVersions(delta.table.version, this.#version) <= 0) return;
-    if (compareVersions(delta.table.version, this.#heardOf) > 0) this.#heardOf = delta.table.version;
+    if (compareVersions(delta.table.version, this.#latestVersion) > 0)
+      this.#latestVersion = delta.table.version;
     if (compareVersions(delta.base, this.#version) !== 0) {
       this.stats.gaps++;
       this.refresh();
       return;
     }
     this.stats.deltasApplied++;
-    this.#take(delta.table);
+    this.#applyMetadata(delta.table);
     for (const shard of delta.removedShards) this.#map.forget(shard);
     this.#changed(this.#map.learnRoutes(delta.table.routes));
   }
 
-  /** Takes a whole table unless it is older than what is known. @returns whether it was taken */
+  /** Applies a complete table unless it is older than the cached one. @returns whether it was applied */
   applyTable(table: RouteTable): boolean {
     const order = compareVersions(table.version, this.#version);
     if (!this.#isOurs(table) || order < 0 || compareVersions(table.version, noVersion) === 0) return false;
     this.#lastFetchedMs = this.#options.clock.nowMs();
     this.stats.tablesApplied++;
-    this.#take(table);
+    this.#applyMetadata(table);
     this.#changed(this.#map.learnRoutes(table.routes));
     return true;
   }
 
-  /** What a replica said in refusing a command of another epoch. @returns true when it was news */
+  /** Applies the descriptors from a replica's epoch mismatch. @returns true if the cache changed */
   heal(shards: readonly ShardDescriptor[]): boolean {
-    const news = this.#map.learn(shards);
-    if (news) {
+    const changed = this.#map.learn(shards);
+    if (changed) {
       this.stats.healed += shards.length;
       this.#changed([]);
     }
-    return news;
+    return changed;
   }
 
   /**
-   * A replica's word, or this node's own knowledge, of who leads. A node without a replica is not believed.
-   * @returns true when it was news
+   * Records a leader that a replica named or that the local node knows. Ignores a node without a replica of the shard.
+   * @returns true if the leader changed
    */
   setLeader(shard: GroupId, leader: NodeId): boolean {
     const entry = this.#map.shard(shard);
@@ -244,7 +246,7 @@ export class RouteCache {
     return true;
   }
 
-  /** `node` says it does not lead, or cannot be reached: if it was believed to, nobody is now. */
+  /** Forgets the shard's leader if it is `node`, which denies being the leader or is unreachable. */
   clearLeader(shard: GroupId, node: NodeId): void {
     const entry = this.#map.shard(shard);
     if (entry?.leader === node) entry.leader = undefined;
@@ -258,7 +260,7 @@ export class RouteCache {
     if (this.#placementLeader === node) this.#placementLeader = undefined;
   }
 
-  /** Fetches the whole table soon; calls meanwhile share it. */
+  /** Fetches the complete table. Calls made during a fetch are coalesced into one further fetch. */
   refresh(): void {
     if (this.#fetching) {
       this.#again = true;
@@ -270,7 +272,7 @@ export class RouteCache {
     this.#fetch();
   }
 
-  /** Calls back after the next fetch, whether it brought anything or not. */
+  /** Calls `done` after the next fetch, whether or not it succeeds. */
   afterRefresh(done: () => void): void {
     this.#waiting.push(done);
     this.refresh();
@@ -288,7 +290,7 @@ export class RouteCache {
     const candidates = this.#candidates();
     const to = candidates[this.#rotation % Math.max(1, candidates.length)];
     if (to === undefined) {
-      // Alone, with what placement here has told; or nobody is known yet.
+      // Either this is the only node, and local placement supplies the routes, or no other node is known yet.
       if (this.loaded) this.#fetched();
       else this.#fetchAgain();
       return;
@@ -296,7 +298,7 @@ export class RouteCache {
     this.stats.fetches++;
     this.#options.rpc.call(to, routesMethod, new Uint8Array(0), fetchTimeoutMs, (result) => {
       if (this.#closed) return;
-      if (this.#takeFetched(to, result)) {
+      if (this.#applyFetched(to, result)) {
         this.#rotation = 0;
         this.#fetched();
         return;
@@ -319,12 +321,12 @@ export class RouteCache {
     this.#cancelFetch = clock.after(stepMs / 2 + random.below(stepMs), () => this.#fetch());
   }
 
-  #takeFetched(from: Address, result: RpcResult): boolean {
+  #applyFetched(from: Address, result: RpcResult): boolean {
     if (!result.ok) return false;
     try {
       const table = decodeRouteTable(result.body);
-      // One that is newer, but not new enough, is a step; the fetching goes on.
-      return this.applyTable(table) && compareVersions(table.version, this.#heardOf) >= 0;
+      // A table older than the latest delta seen is applied, but fetching continues.
+      return this.applyTable(table) && compareVersions(table.version, this.#latestVersion) >= 0;
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
       this.stats.malformed++;
@@ -338,7 +340,7 @@ export class RouteCache {
     this.#again = false;
     this.#failures = 0;
     this.#releaseWaiting();
-    // What was missing may be missing still: not in a tight loop.
+    // Whatever was missing may still be missing, so pause to avoid a busy loop.
     if (this.#fetching) this.#fetchLater(fetchBackoffMinMs);
   }
 
@@ -346,7 +348,7 @@ export class RouteCache {
     for (const done of this.#waiting.splice(0)) done();
   }
 
-  /** Placement's leader knows best, its members next; any node has a table. */
+  /** Nodes to fetch from, most current first: the placement leader, the placement members, then all others. */
   #candidates(): Address[] {
     const nodes = [...this.#members, ...this.#nodes.keys()].map(addressOf);
     const leader = this.#placementLeader === undefined ? [] : [addressOf(this.#placementLeader)];
@@ -362,7 +364,7 @@ export class RouteCache {
     return false;
   }
 
-  #take(table: RouteTable): void {
+  #applyMetadata(table: RouteTable): void {
     this.#clusterId = table.clusterId;
     this.#version = table.version;
     this.#members = table.placementMembers;
@@ -386,7 +388,7 @@ function compareVersions(a: RouteVersion, b: RouteVersion): number {
   return a.term - b.term || a.sequence - b.sequence;
 }
 
-/** Do the routes of a keyspace, as known, tile it? For readiness. */
+/** Whether the known shards cover the keyspace without a gap. */
 export function isWhole(keyspace: KeyspaceRoutes): boolean {
   let expected: Uint8Array = new Uint8Array(0);
   for (const [i, { shard }] of keyspace.sorted.entries()) {

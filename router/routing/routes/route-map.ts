@@ -11,20 +11,20 @@ import {
   type ShardDescriptor,
 } from "#proto";
 
-/** Keys from `start` up to, but without, `end`; an empty `end` is open. */
+/** The half-open range [`start`, `end`). An empty `end` means unbounded. */
 export interface KeyRange {
   readonly start: Uint8Array;
   readonly end: Uint8Array;
 }
 
-/** What is known of one shard. The same object stays for as long as the shard does. */
+/** The cached state of one shard. The object keeps its identity for as long as the shard exists. */
 export interface RouteEntry {
   shard: ShardDescriptor;
-  /** The best guess at the leader's node. */
+  /** The presumed leader's node. */
   leader: NodeId | undefined;
-  /** What placement last said; only a change of that overrules what replicas said since. */
+  /** The leader that placement last reported. Only a change of this value overrides what replicas have said since. */
   placementLeader: NodeId | undefined;
-  /** The largest reading of the shard's clock that an answer carried, µs; 0 before the first (R23). */
+  /** The highest shard clock seen in a response; 0 before the first (R23). */
   clockMicros: number;
 }
 
@@ -34,15 +34,15 @@ export interface KeyspaceRoutes {
   sorted: RouteEntry[];
 }
 
-/** A user's key as the keyspace's shards sort it. */
+/** Encodes a user key into the form by which the keyspace's shards are ordered. */
 export function encodedIn({ descriptor }: KeyspaceRoutes, key: Uint8Array): Uint8Array {
   return encodeKey(key, descriptor.partition, descriptor.slots);
 }
 
 /**
- * Which shard holds which keys: a sorted list per keyspace. Knowledge only moves forward: of one shard the
- * newer epoch stays, and of shards that overlap the higher version, since at every key splits and merges
- * only raise it (as TiKV's region cache).
+ * Maps keys to shards with one sorted list per keyspace. The map only moves forward, like TiKV's region cache. For one
+ * shard, the newer epoch wins. Between overlapping shards, the higher version wins, because splits and merges only
+ * raise the version at any key.
  */
 export class RouteMap {
   readonly #shards = new Map<GroupId, RouteEntry>();
@@ -76,7 +76,7 @@ export class RouteMap {
     return entry !== undefined && inRange(key, entry.shard.start, entry.shard.end) ? entry : undefined;
   }
 
-  /** Takes the list of keyspaces as it is now; the shards of one that is gone go with it. */
+  /** Replaces the list of keyspaces, and drops the shards of those that no longer exist. */
   setKeyspaces(descriptors: readonly KeyspaceDescriptor[]): void {
     const kept = new Set(descriptors.map((k) => k.id));
     for (const [id, { sorted }] of this.#byId) {
@@ -94,21 +94,23 @@ export class RouteMap {
   }
 
   /**
-   * Takes what replicas or placement say of shards, where nothing newer is known.
-   * @returns true when it changed anything
+   * Applies descriptors from replicas or placement, except where newer ones are known.
+   * @returns true if anything changed
    */
   learn(shards: readonly ShardDescriptor[]): boolean {
     let changed = false;
     for (const keyspace of this.#byId.values()) {
-      const told = shards.filter((shard) => shard.keyspace === keyspace.descriptor.id && this.#isNews(shard));
-      if (told.length > 0 && this.#merge(keyspace, told)) changed = true;
+      const updates = shards.filter(
+        (shard) => shard.keyspace === keyspace.descriptor.id && this.#isNewer(shard),
+      );
+      if (updates.length > 0 && this.#merge(keyspace, updates)) changed = true;
     }
     return changed;
   }
 
   /**
-   * Takes routes of placement's, their leaders too.
-   * @returns shards whose leader changed
+   * Applies placement's routes, including their leaders.
+   * @returns the shards whose leader changed
    */
   learnRoutes(routes: readonly Route[]): GroupId[] {
     this.learn(routes.map((route) => route.shard));
@@ -123,26 +125,26 @@ export class RouteMap {
     if (keyspace !== undefined) keyspace.sorted = keyspace.sorted.filter((other) => other !== entry);
   }
 
-  #isNews(shard: ShardDescriptor): boolean {
+  #isNewer(shard: ShardDescriptor): boolean {
     const present = this.#shards.get(shard.id);
     return present === undefined || isNewerEpoch(shard.epoch, present.shard.epoch);
   }
 
-  #merge(keyspace: KeyspaceRoutes, told: readonly ShardDescriptor[]): boolean {
+  #merge(keyspace: KeyspaceRoutes, updates: readonly ShardDescriptor[]): boolean {
     const before = keyspace.sorted.map(({ shard, clockMicros }) => ({ shard, clockMicros }));
     const newest = new Map(before.map(({ shard }) => [shard.id, shard]));
-    for (const shard of told) newest.set(shard.id, shard);
+    for (const shard of updates) newest.set(shard.id, shard);
     const descriptors = withoutOverlaps([...newest.values()]);
     const stay = new Set(descriptors.map((shard) => shard.id));
     for (const { shard } of before) if (!stay.has(shard.id)) this.#shards.delete(shard.id);
     keyspace.sorted = descriptors.map((shard) => this.#entryOf(shard, before));
-    return told.some((shard) => stay.has(shard.id));
+    return updates.some((shard) => stay.has(shard.id));
   }
 
   #entryOf(shard: ShardDescriptor, before: readonly Pick<RouteEntry, "shard" | "clockMicros">[]): RouteEntry {
     let entry = this.#shards.get(shard.id);
     if (entry === undefined) {
-      // A child's clock starts at its parent's, a merged shard's at the larger one.
+      // A child inherits its parent's clock, and a merged shard the higher of the two clocks.
       const clockMicros = before.reduce(
         (clock, old) => (overlap(old.shard, shard) ? Math.max(clock, old.clockMicros) : clock),
         0,
@@ -166,7 +168,7 @@ export class RouteMap {
   }
 }
 
-/** In key order; where two overlap, the one of the lower version is dropped. */
+/** Sorts shards by key. Of two that overlap, drops the one with the lower version. */
 function withoutOverlaps(shards: ShardDescriptor[]): ShardDescriptor[] {
   const kept: ShardDescriptor[] = [];
   shards.sort((a, b) => compareBytes(a.start, b.start));

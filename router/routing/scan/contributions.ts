@@ -1,7 +1,7 @@
 import type { GroupId, NodeId } from "#proto";
 import type { Contributors, Served } from "../outcome.ts";
 
-/** Gathers who had a part in an answer that takes several requests. */
+/** Collects the shards and nodes that contributed to a response made of several requests. */
 export class Contributions {
   readonly #shards = new Set<GroupId>();
   readonly #nodes = new Set<NodeId>();

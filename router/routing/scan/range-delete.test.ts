@@ -4,7 +4,7 @@ import { VirtualClock } from "#runtime";
 import type { Context } from "../calls/call.ts";
 import type { Failure, ProgramOutcome, RangeDeleteOutcome, ScanOutcome } from "../outcome.ts";
 import { type KeyspaceAccess, RangeDelete } from "./range-delete.ts";
-import type { ScanWish } from "./scan.ts";
+import type { ScanParams } from "./scan.ts";
 
 const served = { shard: 7, servedBy: 2, attempts: 1 };
 const failed = (code: Failure["code"], outcome: Failure["outcome"] & string): Failure => ({
@@ -15,11 +15,11 @@ const failed = (code: Failure["code"], outcome: Failure["outcome"] & string): Fa
   ...served,
 });
 
-/** A router over a list of keys: programs are done, unless `hinder` has something against it. */
+/** A fake router over a list of keys. Transactions succeed unless `intercept` returns an outcome. */
 class Keys implements KeyspaceAccess {
   readonly clock = new VirtualClock();
   readonly programs: string[][] = [];
-  hinder: (keys: readonly string[], run: number) => ProgramOutcome | undefined = () => undefined;
+  intercept: (keys: readonly string[], run: number) => ProgramOutcome | undefined = () => undefined;
   pageKeys = 4;
   pageMs = 0;
   left: string[];
@@ -28,7 +28,7 @@ class Keys implements KeyspaceAccess {
     this.left = keys;
   }
 
-  scan({ range }: ScanWish, _timeoutMs: number, done: (outcome: ScanOutcome) => void): void {
+  scan({ range }: ScanParams, _timeoutMs: number, done: (outcome: ScanOutcome) => void): void {
     this.clock.advance(this.pageMs);
     const found = this.left.filter((key) => key >= Buffer.from(range.start).toString());
     const next = found[this.pageKeys];
@@ -41,8 +41,8 @@ class Keys implements KeyspaceAccess {
   execute(program: Program, _timeoutMs: number, done: (outcome: ProgramOutcome) => void): void {
     const keys = program.steps.map(({ key }) => Buffer.from(key).toString());
     this.programs.push(keys);
-    const hindrance = this.hinder(keys, this.programs.length);
-    if (hindrance !== undefined) return done(hindrance);
+    const lastError = this.intercept(keys, this.programs.length);
+    if (lastError !== undefined) return done(lastError);
     const results = keys.map(
       (key) => ({ kind: "deleted", deleted: this.left.includes(key), revision: 9 }) as const,
     );
@@ -57,48 +57,48 @@ class Keys implements KeyspaceAccess {
     new RangeDelete(this, context, intent, (answer) => {
       expect(outcome).toBeUndefined();
       outcome = answer;
-    }).go();
+    }).advance();
     return outcome;
   }
 }
 
 describe("a range delete", () => {
-  it("goes on until nothing is left", () => {
+  it("continues until the range is empty", () => {
     const keys = new Keys(..."abcdefghij");
     expect(keys.deleteAll()).toEqual({ kind: "range_deleted", deleted: 10, shards: [7], nodes: [2] });
     expect(keys.left).toEqual([]);
     expect(new Keys().deleteAll()).toMatchObject({ deleted: 0, shards: [7], nodes: [2] });
   });
 
-  it("says where it came to when its time is over", () => {
+  it("reports where it stopped when time runs out", () => {
     const keys = new Keys(..."abcdefghijklmnop");
     keys.pageMs = 300;
     expect(keys.deleteAll()).toMatchObject({ deleted: 12, rest: Buffer.from("m") });
     expect(keys.left).toEqual([..."mnop"]);
   });
 
-  it("parts keys that a split has parted", () => {
+  it("divides a batch whose keys a split has separated", () => {
     const keys = new Keys(..."abcd");
     const parted = failed("cross_shard", "not_applied");
-    keys.hinder = (asked) => (asked.includes("b") && asked.includes("c") ? parted : undefined);
+    keys.intercept = (requested) => (requested.includes("b") && requested.includes("c") ? parted : undefined);
     expect(keys.deleteAll()).toMatchObject({ deleted: 4 });
     expect(keys.programs).toEqual([[..."abcd"], [..."ab"], [..."cd"]]);
   });
 
-  it("has failed where nothing was done, else says how much was (R24)", () => {
+  it("fails if nothing was deleted, and otherwise reports the partial count (R24)", () => {
     const refused = failed("unavailable", "not_applied");
     const first = new Keys(..."abcdef");
-    first.hinder = () => refused;
+    first.intercept = () => refused;
     expect(first.deleteAll()).toEqual(refused);
     const second = new Keys(..."abcdef");
-    second.hinder = (_, run) => (run === 2 ? refused : undefined);
+    second.intercept = (_, run) => (run === 2 ? refused : undefined);
     expect(second.deleteAll()).toMatchObject({ deleted: 4, rest: Buffer.from("e") });
   });
 
-  it("does not count what may have been done (R24)", () => {
+  it("reports no count if an outcome is unknown (R24)", () => {
     const keys = new Keys(..."abcdef");
     const unknown = failed("timeout", "unknown");
-    keys.hinder = (_, run) => (run === 2 ? unknown : undefined);
+    keys.intercept = (_, run) => (run === 2 ? unknown : undefined);
     expect(keys.deleteAll()).toEqual(unknown);
   });
 });

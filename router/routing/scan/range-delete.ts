@@ -4,9 +4,9 @@ import type { Failure, ProgramOutcome, RangeDeleteOutcome, ScanOutcome } from ".
 import type { KeyRange } from "../routes/route-map.ts";
 import { encodedIn } from "../routes/route-map.ts";
 import { Contributions } from "./contributions.ts";
-import type { ScanWish } from "./scan.ts";
+import type { ScanParams } from "./scan.ts";
 
-/** Keys that are looked for at a time, over all shards. */
+/** The scan that finds the keys of one round, across all shards. */
 const page = {
   consistency: "linearizable",
   keysOnly: true,
@@ -14,26 +14,26 @@ const page = {
   limit: 2_000,
   maxBytes: 2 * 1024 * 1024,
 } as const;
-/** Of one program: a shard does it in one go (R13). */
-const programKeysMax = 250;
-const programBytesMax = 256 * 1024;
-/** Behind this share of the time nothing is begun: what is under way is to be answered before it is over. */
+/** Limits of one transaction, which a shard applies without yielding (R13). */
+const txnKeysMax = 250;
+const txnBytesMax = 256 * 1024;
+/** No round starts after this share of the timeout, so that the round in flight can finish in time. */
 const workingShare = 0.8;
 
 export interface RangeDeleteIntent {
   readonly keyspace: string;
-  /** Users' keys. */
+  /** User keys, not encoded. */
   readonly range: KeyRange;
   readonly timeoutMs: number;
 }
 
-/** A router's ways to the keyspace. */
+/** The router's methods, bound to one keyspace. */
 export interface KeyspaceAccess {
-  scan(wish: ScanWish, timeoutMs: number, done: (outcome: ScanOutcome) => void): void;
+  scan(params: ScanParams, timeoutMs: number, done: (outcome: ScanOutcome) => void): void;
   execute(program: Program, timeoutMs: number, done: (outcome: ProgramOutcome) => void): void;
 }
 
-/** Looks for keys of the range, has their shards delete them, and so on, until there are none or the time is over. */
+/** Deletes a range in rounds: scans a page of keys and deletes them, until the range is empty or time runs out. */
 export class RangeDelete {
   readonly #access: KeyspaceAccess;
   readonly #context: Pick<Context, "clock" | "cache">;
@@ -43,9 +43,9 @@ export class RangeDelete {
   readonly #contributions = new Contributions();
   #range: KeyRange;
   #deleted = 0;
-  /** Of the programs under way, the worst. */
+  /** The worst failure of the current round. An `unknown` outcome takes precedence. */
   #failure: Failure | undefined;
-  #programs = 0;
+  #pendingTxns = 0;
 
   constructor(
     access: KeyspaceAccess,
@@ -61,11 +61,11 @@ export class RangeDelete {
     this.#range = intent.range;
   }
 
-  go(): void {
+  advance(): void {
     const { timeoutMs } = this.#intent;
     if (this.#leftMs < (1 - workingShare) * timeoutMs) return this.#finish(this.#range.start);
-    const wish = { ...page, range: this.#range };
-    this.#access.scan(wish, this.#leftMs, (outcome) => this.#deleteAll(outcome));
+    const params = { ...page, range: this.#range };
+    this.#access.scan(params, this.#leftMs, (outcome) => this.#deleteAll(outcome));
   }
 
   get #leftMs(): number {
@@ -79,32 +79,32 @@ export class RangeDelete {
       if (this.#failure !== undefined) return this.#fail(this.#failure);
       if (found.rest === undefined) return this.#finish(undefined);
       this.#range = { ...this.#range, start: found.rest };
-      this.go();
+      this.advance();
     };
-    const programs = this.#programsFor(found.items.map(({ key }) => key));
-    this.#programs = programs.length;
-    if (programs.length === 0) settled();
-    for (const keys of programs) this.#delete(keys, settled);
+    const batches = this.#batchByShard(found.items.map(({ key }) => key));
+    this.#pendingTxns = batches.length;
+    if (batches.length === 0) settled();
+    for (const keys of batches) this.#delete(keys, settled);
   }
 
-  /** Keys that share a shard, as far as is known, a program's worth each. */
-  #programsFor(keys: readonly Uint8Array[]): readonly (readonly Uint8Array[])[] {
+  /** Groups keys by their cached shard, into batches that each fit one transaction. */
+  #batchByShard(keys: readonly Uint8Array[]): readonly (readonly Uint8Array[])[] {
     const { cache } = this.#context;
     const routes = cache.keyspace(this.#intent.keyspace);
-    const programs: Uint8Array[][] = [];
+    const batches: Uint8Array[][] = [];
     const open = new Map<GroupId | undefined, { keys: Uint8Array[]; bytes: number }>();
     for (const key of keys) {
       const shard = routes && cache.lookup(routes, encodedIn(routes, key))?.shard.id;
       let last = open.get(shard);
-      if (last === undefined || last.keys.length === programKeysMax || last.bytes > programBytesMax) {
+      if (last === undefined || last.keys.length === txnKeysMax || last.bytes > txnBytesMax) {
         last = { keys: [], bytes: 0 };
         open.set(shard, last);
-        programs.push(last.keys);
+        batches.push(last.keys);
       }
       last.keys.push(key);
       last.bytes += key.length;
     }
-    return programs;
+    return batches;
   }
 
   #delete(keys: readonly Uint8Array[], settled: () => void): void {
@@ -112,19 +112,19 @@ export class RangeDelete {
     const program = { guards: [], steps, otherwise: [] };
     this.#access.execute(program, this.#leftMs, (outcome) => {
       if (outcome.kind === "failed" && outcome.code === "cross_shard" && keys.length > 1) {
-        // A split came between them.
-        this.#programs += 1;
+        // A split has separated the keys.
+        this.#pendingTxns += 1;
         const half = Math.ceil(keys.length / 2);
         for (const part of [keys.slice(0, half), keys.slice(half)]) this.#delete(part, settled);
         return;
       }
-      this.#note(outcome);
-      this.#programs -= 1;
-      if (this.#programs === 0) settled();
+      this.#record(outcome);
+      this.#pendingTxns -= 1;
+      if (this.#pendingTxns === 0) settled();
     });
   }
 
-  #note(outcome: ProgramOutcome): void {
+  #record(outcome: ProgramOutcome): void {
     this.#contributions.add(outcome);
     if (outcome.kind === "failed") {
       if (this.#failure?.outcome !== "unknown") this.#failure = outcome;
@@ -135,12 +135,12 @@ export class RangeDelete {
   }
 
   /**
-   * Where some was done and the rest surely was not, the caller hears how much, and meets the hindrance when it goes on;
-   * what may have been done can be counted by nobody (R24).
+   * If there was progress and the failed part was certainly not applied, reports a partial result; the caller meets the
+   * error when it continues. If the outcome is unknown, no count would be accurate, so the request fails (R24).
    */
   #fail(failure: Failure): void {
-    const isBegun = this.#deleted > 0 || this.#range !== this.#intent.range;
-    if (failure.outcome === "not_applied" && isBegun) this.#finish(this.#range.start);
+    const hasProgress = this.#deleted > 0 || this.#range !== this.#intent.range;
+    if (failure.outcome === "not_applied" && hasProgress) this.#finish(this.#range.start);
     else this.#done(failure);
   }
 

@@ -13,16 +13,16 @@ import {
 } from "#proto";
 import type { ScannedItem } from "../outcome.ts";
 import type { KeyRange } from "../routes/route-map.ts";
-import { type PageSize, type PageWish, ScanMerge } from "./scan-merge.ts";
+import { type PageParams, type PageSize, ScanMerge } from "./scan-merge.ts";
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString("hex");
 
-/** Shards as a scan meets them, over a sorted array: they split and merge at any time, and send what they like. */
+/** Model shards over a sorted array. They split and merge at any time, and return pages of any length. */
 class Shards {
   boundaries: readonly Uint8Array[];
   readonly #keys: readonly Uint8Array[];
   readonly #isHashed: boolean;
-  /** Draws how much shorter than asked for a page is. */
+  /** Draws how much shorter than requested a page is. */
   readonly #draw: () => number;
 
   constructor(
@@ -37,7 +37,7 @@ class Shards {
     this.#draw = draw;
   }
 
-  page({ start, end, keys, limit, maxBytes, strict }: PageWish, reverse: boolean): ScanPage {
+  page({ start, end, keys, limit, maxBytes, strict }: PageParams, reverse: boolean): ScanPage {
     const next = this.boundaries.find((boundary) => compareBytes(boundary, start) > 0);
     const upTo = next !== undefined && inRange(next, start, end) ? next : undefined;
     const sorted = (key: Uint8Array): Uint8Array => (this.#isHashed ? decodeKey(key, "hash") : key);
@@ -61,7 +61,7 @@ class Shards {
 /** Some keys have large values. */
 const valueFor = (key: Uint8Array): Uint8Array => Buffer.alloc((key[0] ?? 0) % 7 === 0 ? 40_000 : 10);
 
-interface Walk {
+interface KeyIterator {
   readonly shards: Shards;
   readonly keyspace: KeyspaceDescriptor;
   readonly range: KeyRange;
@@ -71,8 +71,8 @@ interface Walk {
   readonly change: () => void;
 }
 
-/** Page after page, as callers do, each over again from where the last one ended. */
-function walk({ shards, keyspace, range, reverse, size, change }: Walk): ScannedItem[][] {
+/** Reads page after page as callers do, with a new merge that starts where the last page ended. */
+function walk({ shards, keyspace, range, reverse, size, change }: KeyIterator): ScannedItem[][] {
   const pages: ScannedItem[][] = [];
   let { start, end } = range;
   for (;;) {
@@ -82,9 +82,9 @@ function walk({ shards, keyspace, range, reverse, size, change }: Walk): Scanned
       rounds += 1;
       if (rounds > 1_000) throw new Error("it does not come to an end");
       change();
-      const wanted = [...merge.wanted(size)];
+      const wanted = [...merge.nextRequests(size)];
       expect(wanted.length).toBeGreaterThan(0);
-      merge.take(new Map(wanted.map(([part, wish]) => [part, shards.page(wish, reverse)])));
+      merge.take(new Map(wanted.map(([part, params]) => [part, shards.page(params, reverse)])));
     }
     pages.push([...page.items]);
     if (page.rest === undefined) return pages;
@@ -102,7 +102,7 @@ const key = fc.oneof(
 const bound = fc.oneof(fc.constant(noBytes), key);
 const slots = 16;
 
-describe("pages over shards are the range, each key once, in order", () => {
+describe("merged pages contain each key of the range once, in order", () => {
   it.each<KeyspaceDescriptor["partition"]>(["hash", "range"])("in a %s keyspace", (partition) => {
     const keyspace: KeyspaceDescriptor = { id: 1, name: "k", partition, slots, replicas: 3 };
     const boundary = partition === "hash" ? fc.integer({ min: 1, max: slots - 1 }).map(slotBoundary) : key;
@@ -132,7 +132,7 @@ describe("pages over shards are the range, each key once, in order", () => {
           );
           for (const [i, page] of pages.entries()) {
             expect(page.length).toBeLessThanOrEqual(size.limit);
-            // Whoever hears that there is more finds some.
+            // If a page says that there is more, there is.
             if (i > 0) expect(page.length).toBeGreaterThan(0);
             const bytes = page.reduce((sum, { stored }) => sum + stored.value.length, 0);
             if (page.length > 1) expect(bytes).toBeLessThanOrEqual(size.maxBytes);
@@ -144,31 +144,31 @@ describe("pages over shards are the range, each key once, in order", () => {
   });
 });
 
-describe("shards are asked for their share", () => {
+describe("requests to shards", () => {
   const keyspace: KeyspaceDescriptor = { id: 1, name: "k", partition: "hash", slots: 256, replicas: 3 };
   const boundaries = [noBytes, ...[64, 128, 192].map(slotBoundary)];
   const size = { limit: 100, maxBytes: 2 ** 22 };
   const whole = { start: noBytes, end: noBytes };
 
-  it("all at once, where each has some of the keys", () => {
-    const wishes = [...new ScanMerge(keyspace, whole, false, boundaries).wanted(size).values()];
-    expect(wishes.map(({ limit }) => limit)).toEqual([41, 41, 41, 41]);
-    expect(wishes.map(({ strict }) => strict)).toEqual([false, true, true, true]);
+  it("go to all at once if each holds some of the keys", () => {
+    const requests = [...new ScanMerge(keyspace, whole, false, boundaries).nextRequests(size).values()];
+    expect(requests.map(({ limit }) => limit)).toEqual([41, 41, 41, 41]);
+    expect(requests.map(({ strict }) => strict)).toEqual([false, true, true, true]);
   });
 
-  it("one alone, where keys that share a {tag} are asked for", () => {
+  it("go to a single one for keys that share a {tag}", () => {
     const range = { start: Buffer.from("{user7}:"), end: Buffer.from("{user7};") };
-    const wishes = [...new ScanMerge(keyspace, range, false, boundaries).wanted(size).values()];
-    expect(wishes).toHaveLength(1);
-    expect(wishes[0]?.start).toEqual(encodeKey(range.start, "hash", 256).subarray(0, 2));
+    const requests = [...new ScanMerge(keyspace, range, false, boundaries).nextRequests(size).values()];
+    expect(requests).toHaveLength(1);
+    expect(requests[0]?.start).toEqual(encodeKey(range.start, "hash", 256).subarray(0, 2));
   });
 
-  it("one after the other, where their ranges follow each other", () => {
+  it("go to one at a time if their ranges are consecutive", () => {
     const ranged = { ...keyspace, partition: "range" } as const;
     for (const reverse of [false, true]) {
       const merge = new ScanMerge(ranged, whole, reverse, [noBytes, Buffer.from("m")]);
-      const wishes = [...merge.wanted(size).values()];
-      expect(wishes).toMatchObject([{ limit: 101, start: reverse ? Buffer.from("m") : noBytes }]);
+      const requests = [...merge.nextRequests(size).values()];
+      expect(requests).toMatchObject([{ limit: 101, start: reverse ? Buffer.from("m") : noBytes }]);
     }
   });
 });

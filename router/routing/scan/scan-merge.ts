@@ -11,26 +11,26 @@ import {
 import type { ScannedItem } from "../outcome.ts";
 import type { KeyRange } from "../routes/route-map.ts";
 
-/** Keys that are still to be read: at first a shard's share, then what its pages leave. */
+/** A key range that remains to be read: initially one shard's portion, later what its pages have left. */
 export interface Part {
   readonly keys: KeyRange;
-  /** In a hash keyspace: of which slots, as encoded boundaries. */
+  /** In a hash keyspace: the slots, as encoded boundaries. */
   readonly slots?: KeyRange;
-  /** How many have come of it. */
+  /** The number of pages read from it so far. */
   readonly pages: number;
-  /** Its next row is there, and too large for a share: it is sent when its turn has come. */
+  /** Its next row exceeds a share of the page. The row is fetched once this part comes first. */
   readonly isLarge: boolean;
 }
 
-/** What to ask for of a part. */
-export type PageWish = Pick<ScanRequest, "start" | "end" | "keys" | "limit" | "maxBytes" | "strict">;
+/** The bounds and size of a page request for one part. */
+export type PageParams = Pick<ScanRequest, "start" | "end" | "keys" | "limit" | "maxBytes" | "strict">;
 
-/** What comes first for certain, of all that is known. */
+/** The longest prefix of the rows read whose order is final. */
 export interface MergedPage {
   readonly items: readonly ScannedItem[];
-  /** Where the rest begins, and in reverse where it ends; undefined when nothing is left. */
+  /** Where the remainder starts (ends, in reverse). Undefined if nothing remains. */
   readonly rest: Uint8Array | undefined;
-  /** Asking on could not make it longer. */
+  /** Further requests could not extend the page. */
   readonly isFull: boolean;
 }
 
@@ -39,25 +39,25 @@ export interface PageSize {
   readonly maxBytes: number;
 }
 
-/** Less is not worth a request. */
+/** A smaller share is not worth a request. */
 const shareBytesMin = 16 * 1024;
-/** Of an item, besides its key and value. */
+/** Per-item size in addition to the key and value. */
 const itemOverheadBytes = 64;
 
 /**
- * Brings shards' pages into the order of the users' keys. In a range keyspace shards follow each other; in a hash
- * keyspace each has its share of any range. Either way a key is certain once no part can hold one before it, whichever
- * shards the parts are in by then.
+ * K-way merge of shards' pages into user-key order. In a range keyspace, shards are consecutive; in a hash keyspace,
+ * every shard holds some keys of any range. In both cases, a row is final once no part can contain an earlier key,
+ * whichever shards hold the parts by then.
  */
 export class ScanMerge {
   readonly #keyspace: KeyspaceDescriptor;
   readonly #reverse: boolean;
-  /** The next one first. */
+  /** Sorted in scan order. */
   #parts: Part[];
-  /** In order. */
+  /** Sorted in scan order. */
   readonly #found: ScannedItem[] = [];
 
-  /** @param boundaries - between shards, ascending, as far as they are known */
+  /** @param boundaries - the known shard boundaries, ascending */
   constructor(
     keyspace: KeyspaceDescriptor,
     range: KeyRange,
@@ -71,29 +71,29 @@ export class ScanMerge {
     this.#parts = parts.sort((a, b) => this.#compareParts(a, b));
   }
 
-  /** The parts without which a page of this size is not certain, the first one first. */
-  wanted(size: PageSize): Map<Part, PageWish> {
+  /** The requests needed to complete a page of this size, in scan order. */
+  nextRequests(size: PageSize): Map<Part, PageParams> {
     const fitting = this.#fitting(size);
     const last = fitting < this.#found.length ? this.#found[fitting - 1] : undefined;
-    const inTheWay = this.#parts.filter((part) => last === undefined || !this.#isBefore(last.key, part));
+    const blocking = this.#parts.filter((part) => last === undefined || !this.#isBefore(last.key, part));
     const isHashed = this.#keyspace.partition === "hash";
-    // Where one shard's keys come before the next one's, that one may not be needed.
-    const asked = inTheWay.filter((part, i) => i === 0 || (isHashed && !part.isLarge));
-    const share = Math.max(1, size.limit + 1 - this.#found.length) / asked.length;
-    // Hashes spread keys evenly, but for some: who holds more than its share is asked again, for ever more.
-    const spare = asked.length === 1 ? 0 : 3 * Math.sqrt(share);
+    // With consecutive shards, the first may fill the page, so the next is not read yet.
+    const selected = blocking.filter((part, i) => i === 0 || (isHashed && !part.isLarge));
+    const share = Math.max(1, size.limit + 1 - this.#found.length) / selected.length;
+    // Hashing spreads keys almost evenly. A part with more than its share is read again, with a doubled limit.
+    const spare = selected.length === 1 ? 0 : 3 * Math.sqrt(share);
     const growth = ({ pages }: Part): number => (isHashed ? 2 ** Math.min(pages, 10) : 1);
-    const maxBytes = Math.max(shareBytesMin, Math.ceil(size.maxBytes / asked.length));
+    const maxBytes = Math.max(shareBytesMin, Math.ceil(size.maxBytes / selected.length));
     return new Map(
-      asked.map((part, i) => {
+      selected.map((part, i) => {
         const limit = Math.ceil(share + spare) * growth(part);
-        // Of the others it may be enough to know where they go on.
+        // For all but the first part, learning the next key may be enough.
         return [part, { ...this.#boundsOf(part), limit, maxBytes, strict: i > 0 }];
       }),
     );
   }
 
-  /** Pages of parts have come. */
+  /** Merges the pages of one round. */
   take(pages: ReadonlyMap<Part, Pick<ScanPage, "rows" | "rest" | "upTo">>): void {
     const { partition } = this.#keyspace;
     const parts = this.#parts.filter((part) => !pages.has(part));
@@ -122,7 +122,7 @@ export class ScanMerge {
     return { items, rest: first && this.#boundOf(first), isFull: first === undefined };
   }
 
-  /** How many of the keys found have room in a page: one at least. */
+  /** How many of the rows found fit in a page. The first row always fits. */
   #fitting({ limit, maxBytes }: PageSize): number {
     let bytes = 0;
     for (const [i, { key, stored }] of this.#found.entries()) {
@@ -132,7 +132,7 @@ export class ScanMerge {
     return this.#found.length;
   }
 
-  /** Between this and the start of the walk nothing of the part is left. */
+  /** The part has no unread key before this bound, in scan order. */
   #boundOf({ keys }: Part): Uint8Array {
     return this.#reverse ? keys.end : keys.start;
   }
@@ -146,7 +146,7 @@ export class ScanMerge {
   #compareParts(a: Part, b: Part): number {
     const [x, y] = [this.#boundOf(a), this.#boundOf(b)];
     if (!this.#reverse) return compareBytes(x, y);
-    // An open end is beyond all others.
+    // An unbounded end sorts after all others.
     return x.length === 0 || y.length === 0 ? x.length - y.length : compareBytes(y, x);
   }
 
@@ -170,7 +170,7 @@ function partsOf(
     const end = slot + 1 < slots ? slotBoundary(slot + 1) : all.end;
     return [{ keys, slots: { start: slotBoundary(slot), end }, ...fresh }];
   }
-  // A shard says where it ends, and so where the next one begins, but not which one is before it.
+  // A response says where the next shard starts, but not the previous one. A reverse scan therefore splits up front.
   return reverse ? split({ keys, ...fresh }, boundaries) : [{ keys, ...fresh }];
 }
 
@@ -189,7 +189,7 @@ function split(whole: Part, boundaries: readonly Uint8Array[]): Part[] {
   return [...parts, rest];
 }
 
-/** What lies before an encoded boundary, and what beyond it. */
+/** Splits a part at an encoded boundary. */
 function cut(part: Part, at: Uint8Array): [before: Part, beyond: Part] {
   const { keys, slots } = part;
   return slots === undefined

@@ -2,14 +2,14 @@ import { describe, expect, it } from "vitest";
 import { encodeKey, encodeValueRow, noBytes } from "#proto";
 import type { ScanOutcome } from "../outcome.ts";
 import type { ScanIntent } from "../router.ts";
-import { answerScan, Bench, scanOf, shard } from "../testing/fixture.ts";
+import { Fixture, respondToScan, scanOf, shard } from "../testing/fixture.ts";
 
 const two = [
   { shard: shard(7, 0, 128), leader: 1 },
   { shard: shard(8, 128, 256), leader: 2 },
 ];
 
-function scan(bench: Bench, part: Partial<ScanIntent> = {}): ScanOutcome[] {
+function scan(fixture: Fixture, part: Partial<ScanIntent> = {}): ScanOutcome[] {
   const outcomes: ScanOutcome[] = [];
   const intent: ScanIntent = {
     keyspace: "default",
@@ -22,7 +22,7 @@ function scan(bench: Bench, part: Partial<ScanIntent> = {}): ScanOutcome[] {
     timeoutMs: 1_000,
     ...part,
   };
-  bench.router.scan(intent, (outcome) => outcomes.push(outcome));
+  fixture.router.scan(intent, (outcome) => outcomes.push(outcome));
   return outcomes;
 }
 
@@ -34,68 +34,68 @@ const keysOf = (outcome: ScanOutcome | undefined): string[] =>
   outcome?.kind === "scanned" ? outcome.items.map(({ key }) => Buffer.from(key).toString()) : [];
 
 describe("a scan", () => {
-  it("asks all shards of a hash keyspace, and is as stale as the stalest", () => {
-    const bench = new Bench(two);
-    const outcomes = scan(bench, { consistency: "stale" });
-    expect(bench.scans.map((call) => scanOf(call).shard)).toEqual([7, 8]);
-    answerScan(bench.scans[0], { rows: [...row("a"), ...row("c")], stalenessMs: 9 });
+  it("reads all shards of a hash keyspace, and is as stale as the stalest", () => {
+    const fixture = new Fixture(two);
+    const outcomes = scan(fixture, { consistency: "stale" });
+    expect(fixture.scans.map((call) => scanOf(call).shard)).toEqual([7, 8]);
+    respondToScan(fixture.scans[0], { rows: [...row("a"), ...row("c")], stalenessMs: 9 });
     expect(outcomes).toEqual([]);
-    answerScan(bench.scans[1], { rows: row("b"), stalenessMs: 4 });
+    respondToScan(fixture.scans[1], { rows: row("b"), stalenessMs: 4 });
     expect(keysOf(outcomes[0])).toEqual(["a", "b", "c"]);
     expect(outcomes).toMatchObject([{ shards: [7, 8], nodes: [1], stalenessMs: 9 }]);
-    expect([bench.router.inFlight, bench.router.inFlightBytes]).toEqual([0, 0]);
+    expect([fixture.router.inFlight, fixture.router.inFlightBytes]).toEqual([0, 0]);
   });
 
-  it("goes on where a shard has split meanwhile", () => {
-    const bench = new Bench();
-    const outcomes = scan(bench);
+  it("continues when a shard splits during the scan", () => {
+    const fixture = new Fixture();
+    const outcomes = scan(fixture);
     const epoch = { version: 2, confVersion: 1 };
     const [left, right] = [shard(7, 0, 128, { epoch }), shard(9, 128, 256, { epoch })];
-    answerScan(bench.scans[0], { refusal: { kind: "epoch_mismatch", current: [left, right] } });
-    expect(scanOf(bench.scans[1]!)).toMatchObject({ shard: 7, version: 2 });
-    answerScan(bench.scans[1], { rows: row("b"), upTo: left.end });
-    expect(scanOf(bench.scans[2]!)).toMatchObject({ shard: 9, start: new Uint8Array(right.start) });
-    answerScan(bench.scans[2], { rows: row("a") });
+    respondToScan(fixture.scans[0], { refusal: { kind: "epoch_mismatch", current: [left, right] } });
+    expect(scanOf(fixture.scans[1]!)).toMatchObject({ shard: 7, version: 2 });
+    respondToScan(fixture.scans[1], { rows: row("b"), upTo: left.end });
+    expect(scanOf(fixture.scans[2]!)).toMatchObject({ shard: 9, start: new Uint8Array(right.start) });
+    respondToScan(fixture.scans[2], { rows: row("a") });
     expect(keysOf(outcomes[0])).toEqual(["a", "b"]);
   });
 
-  it("fails as a read does where no shard answers for its first keys, and waits for no other", () => {
-    const bench = new Bench(two);
-    const outcomes = scan(bench);
-    answerScan(bench.scans[0], { rows: row("a") });
-    bench.clock.advance(1_100);
+  it("fails like a read if the shard of its first keys fails, without waiting for the others", () => {
+    const fixture = new Fixture(two);
+    const outcomes = scan(fixture);
+    respondToScan(fixture.scans[0], { rows: row("a") });
+    fixture.clock.advance(1_100);
     expect(outcomes).toMatchObject([{ kind: "failed", code: "timeout" }]);
-    expect([bench.router.inFlight, bench.router.inFlightBytes]).toEqual([0, 0]);
+    expect([fixture.router.inFlight, fixture.router.inFlightBytes]).toEqual([0, 0]);
   });
 
-  it("is answered once where the router closes under it", () => {
-    const bench = new Bench(two);
-    const outcomes = scan(bench);
-    bench.router.close();
+  it("completes exactly once if the router closes", () => {
+    const fixture = new Fixture(two);
+    const outcomes = scan(fixture);
+    fixture.router.close();
     expect(outcomes).toMatchObject([{ kind: "failed" }]);
-    expect(bench.router.inFlight).toBe(0);
+    expect(fixture.router.inFlight).toBe(0);
   });
 
-  it("ends early where a later shard does not answer, and says where", () => {
-    const bench = new Bench(two);
-    const outcomes = scan(bench);
-    answerScan(bench.scans[0], { rows: [...row("a"), ...row("c")] });
-    answerScan(bench.scans[1], { rows: row("b"), rest: Buffer.from("b1") });
-    expect(bench.scans).toHaveLength(3);
-    bench.clock.advance(1_100);
+  it("ends early if a later shard does not respond, and reports where", () => {
+    const fixture = new Fixture(two);
+    const outcomes = scan(fixture);
+    respondToScan(fixture.scans[0], { rows: [...row("a"), ...row("c")] });
+    respondToScan(fixture.scans[1], { rows: row("b"), rest: Buffer.from("b1") });
+    expect(fixture.scans).toHaveLength(3);
+    fixture.clock.advance(1_100);
     expect(keysOf(outcomes[0])).toEqual(["a", "b"]);
     expect(outcomes).toMatchObject([{ rest: new Uint8Array(Buffer.from("b1")) }]);
   });
 
-  it("takes room as rows come, and is refused where there is none (R41)", () => {
-    const bench = new Bench(two, { limits: { requests: 100, bytes: 4_000 } });
-    bench.router.read(
+  it("counts rows against the byte limit as they arrive, and is rejected above it (R41)", () => {
+    const fixture = new Fixture(two, { limits: { requests: 100, bytes: 4_000 } });
+    fixture.router.read(
       { keyspace: "default", key: Buffer.from("k"), consistency: "leader", timeoutMs: 900 },
       () => {},
     );
-    const outcomes = scan(bench);
-    answerScan(bench.scans[0], { rows: row("a", 5_000) });
+    const outcomes = scan(fixture);
+    respondToScan(fixture.scans[0], { rows: row("a", 5_000) });
     expect(outcomes).toMatchObject([{ kind: "failed", code: "too_busy" }]);
-    expect(bench.router.inFlight).toBe(1);
+    expect(fixture.router.inFlight).toBe(1);
   });
 });

@@ -6,94 +6,95 @@ import { Contributions } from "./contributions.ts";
 import { PageCall, type ScanSpec } from "./page-call.ts";
 import { type PageSize, type Part, ScanMerge } from "./scan-merge.ts";
 
-/** What to scan, and how much of it at once. */
-export interface ScanWish extends ScanSpec, PageSize {
-  /** Users' keys. */
+/** The range to scan and the size of a page. */
+export interface ScanParams extends ScanSpec, PageSize {
+  /** User keys, not encoded. */
   readonly range: KeyRange;
 }
 
 /**
- * One page over as many shards as it takes. In rounds: all parts that are in the way are asked side by side, each for
- * its share. A split, a move or a new leader on the way concerns one request, or makes two parts of one.
+ * Reads one page across shards by scatter-gather. Each round requests, in parallel, a share of the page from every part
+ * that could still contribute to it. A split, move or leader change affects only one request, or divides one part in
+ * two.
  */
 export class Scan {
   readonly #context: Context;
   readonly #keyspace: KeyspaceRoutes;
-  readonly #wish: ScanWish;
+  readonly #params: ScanParams;
   readonly #deadlineMs: number;
   readonly #done: (outcome: ScanOutcome) => void;
   readonly #merge: ScanMerge;
-  /** Of this round. */
+  /** The calls of the current round. */
   readonly #calls = new Set<PageCall>();
   readonly #pages = new Map<Part, ScanPage>();
   readonly #contributions = new Contributions();
   #attempts = 0;
   #stalenessMs = 0;
   #clockMicros = Number.MAX_SAFE_INTEGER;
-  /** What it weighs in the router's load. */
+  /** The bytes charged to the router's in-flight limit. */
   #bytes: number;
 
   constructor(
     context: Context,
     keyspace: KeyspaceRoutes,
-    wish: ScanWish,
+    params: ScanParams,
     timeoutMs: number,
     bytes: number,
     done: (outcome: ScanOutcome) => void,
   ) {
     this.#context = context;
     this.#keyspace = keyspace;
-    this.#wish = wish;
+    this.#params = params;
     this.#deadlineMs = context.clock.nowMs() + timeoutMs;
     this.#bytes = bytes;
     this.#done = done;
     const boundaries = keyspace.sorted.map(({ shard }) => shard.start);
-    this.#merge = new ScanMerge(keyspace.descriptor, wish.range, wish.reverse, boundaries);
+    this.#merge = new ScanMerge(keyspace.descriptor, params.range, params.reverse, boundaries);
   }
 
-  /** Begins the next round, unless the page is there. */
-  go(): void {
+  /** Starts the next round, or finishes if the page is complete. */
+  advance(): void {
     this.#merge.take(this.#pages);
     this.#pages.clear();
-    if (this.#merge.page(this.#wish).isFull) return this.#finish();
-    const { clock, load } = this.#context;
+    if (this.#merge.page(this.#params).isFull) return this.#finish();
+    const { clock, inFlight } = this.#context;
     const leftMs = this.#deadlineMs - clock.nowMs();
-    for (const [part, wish] of this.#merge.wanted(this.#wish)) {
-      const call = new PageCall(this.#context, this.#keyspace, this.#wish, wish, leftMs, (outcome) => {
+    for (const [part, params] of this.#merge.nextRequests(this.#params)) {
+      const call = new PageCall(this.#context, this.#keyspace, this.#params, params, leftMs, (outcome) => {
         this.#calls.delete(call);
         this.#attempts += outcome.attempts;
         if (outcome.kind === "failed") this.#fail(outcome);
         else this.#take(part, outcome);
       });
-      load.join();
+      inFlight.join();
       this.#calls.add(call);
     }
-    // One that fails at once ends the others.
-    for (const call of [...this.#calls]) if (this.#calls.has(call)) call.look();
+    // A call that fails synchronously cancels the others.
+    for (const call of [...this.#calls]) if (this.#calls.has(call)) call.advance();
   }
 
   #take(part: Part, page: Exclude<PageOutcome, Failure>): void {
-    const { load, stats } = this.#context;
+    const { inFlight, stats } = this.#context;
     const { rows, stalenessMs = 0 } = page;
     this.#contributions.add(page);
     this.#stalenessMs = Math.max(this.#stalenessMs, stalenessMs);
     this.#clockMicros = Math.min(this.#clockMicros, page.clockMicros);
     let bytes = 0;
     for (const { key, stored } of rows) bytes += key.length + stored.value.length;
-    if (!load.grow(bytes, this.#bytes)) {
+    if (!inFlight.grow(bytes, this.#bytes)) {
       const detail = "this router has too many bytes in flight";
       return this.#fail(failureOf(stats, "too_busy", detail, { attempts: this.#attempts }));
     }
     this.#bytes += bytes;
     this.#pages.set(part, page);
-    if (this.#calls.size === 0) this.go();
+    if (this.#calls.size === 0) this.advance();
   }
 
-  /** What is certain by now is a page too, where it brings the caller on. */
+  /** Returns the rows that are already final as a short page, provided that the caller makes progress with it. */
   #fail(failure: Failure): void {
     this.#merge.take(this.#pages);
-    const { range, reverse } = this.#wish;
-    const { rest } = this.#merge.page(this.#wish);
+    const { range, reverse } = this.#params;
+    const { rest } = this.#merge.page(this.#params);
     const isStuck = rest !== undefined && equalBytes(rest, reverse ? range.end : range.start);
     if (!isStuck) return this.#finish();
     this.#leave();
@@ -101,7 +102,7 @@ export class Scan {
   }
 
   #finish(): void {
-    const { items, rest } = this.#merge.page(this.#wish);
+    const { items, rest } = this.#merge.page(this.#params);
     this.#leave();
     this.#done({
       kind: "scanned",
@@ -109,13 +110,13 @@ export class Scan {
       clockMicros: this.#clockMicros,
       ...(rest === undefined ? {} : { rest }),
       ...this.#contributions.all,
-      ...(this.#wish.consistency === "stale" ? { stalenessMs: this.#stalenessMs } : {}),
+      ...(this.#params.consistency === "stale" ? { stalenessMs: this.#stalenessMs } : {}),
     });
   }
 
   #leave(): void {
     for (const call of this.#calls) call.cancel();
     this.#calls.clear();
-    this.#context.load.leave(this.#bytes);
+    this.#context.inFlight.leave(this.#bytes);
   }
 }

@@ -7,11 +7,11 @@ import { ShardView, type ViewPage } from "./shard-snapshot.ts";
 
 function opened(answer: (page: number | undefined) => RpcResult) {
   const clock = new VirtualClock();
-  const asked: (number | undefined)[] = [];
+  const requested: (number | undefined)[] = [];
   const rpc: Pick<Rpc, "call" | "send" | "forget"> = {
     call: (_to, _method, body, _timeoutMs, done) => {
       const { page } = decodeViewPageRequest(body);
-      asked.push(page);
+      requested.push(page);
       clock.after(1, () => done(answer(page)));
     },
     send: () => {},
@@ -26,7 +26,7 @@ function opened(answer: (page: number | undefined) => RpcResult) {
     clock.advance(60_000);
     return found;
   };
-  return { next, asked };
+  return { next, requested };
 }
 
 function pageOf(rest: Uint8Array | undefined): RpcResult {
@@ -35,17 +35,17 @@ function pageOf(rest: Uint8Array | undefined): RpcResult {
   return { ok: true, body: writer.take() };
 }
 
-it("asks for a page again whose answer was lost, and never skips one", () => {
+it("requests a page again if its response was lost, and never skips one", () => {
   let losses = 2;
-  const { next, asked } = opened(() =>
+  const { next, requested } = opened(() =>
     losses-- > 0 ? { ok: false, reason: "disconnected", sent: true } : pageOf(noBytes),
   );
   expect(next()).toMatchObject({ kind: "page", isLast: false });
   expect(next()).toMatchObject({ kind: "page", isLast: false });
-  expect(asked).toEqual([0, 0, 0, 1]);
+  expect(requested).toEqual([0, 0, 0, 1]);
 });
 
-it("gives up where the node is gone, instead of reading on elsewhere", () => {
+it("fails if the node is down, instead of continuing on another", () => {
   const { next } = opened(() => ({ ok: false, reason: "unreachable", sent: true }));
   expect(next()).toEqual({ kind: "gone", detail: "the replica stopped responding" });
 });

@@ -10,48 +10,48 @@ import {
 } from "#proto";
 import type { Context } from "../calls/call.ts";
 
-/** How long the node has to answer before it is asked for the same page again, ms. */
+/** Timeout after which the same page is requested again. */
 const attemptMs = 1_500;
 const pauseMs = 100;
 
-type ViewContext = Pick<Context, "clock" | "logger" | "rpc" | "stats">;
+type SnapshotContext = Pick<Context, "clock" | "logger" | "rpc" | "stats">;
 
 export type ViewPage =
   | { readonly kind: "page"; readonly rows: readonly ScannedRow[]; readonly isLast: boolean }
-  /** What was read is of no use alone: another view may show another state. */
+  /** The snapshot is lost. The pages read so far are useless, because a new snapshot may show a different state. */
   | { readonly kind: "gone"; readonly detail: string };
 
-/** What a shard held at one moment, as a node holds on to it: its rows in the order of their encoded keys. */
+/** Reads an open snapshot page by page, in encoded-key order, from the node that holds it. */
 export class ShardView {
-  readonly #context: ViewContext;
+  readonly #context: SnapshotContext;
   readonly #node: NodeId;
   readonly #view: number;
   #page = 0;
 
-  constructor(context: ViewContext, node: NodeId, view: number) {
+  constructor(context: SnapshotContext, node: NodeId, view: number) {
     this.#context = context;
     this.#node = node;
     this.#view = view;
   }
 
-  /** One at a time. `done` is called once, never before it returns. */
+  /** Reads the next page. Calls must not overlap. `done` is called once, and never synchronously. */
   next(done: (page: ViewPage) => void): void {
     const { clock, rpc } = this.#context;
     const body = encodeViewPageRequest({ view: this.#view, page: this.#page });
     const endMs = clock.nowMs() + viewIdleMs / 2;
-    const ask = (): void =>
-      rpc.call(addressOf(this.#node), viewMethods.next, body, attemptMs, (answer) => {
-        if (!answer.ok) {
+    const send = (): void =>
+      rpc.call(addressOf(this.#node), viewMethods.next, body, attemptMs, (response) => {
+        if (!response.ok) {
           if (clock.nowMs() >= endMs) done({ kind: "gone", detail: "the replica stopped responding" });
-          else clock.after(pauseMs, ask);
+          else clock.after(pauseMs, send);
           return;
         }
-        done(this.#read(answer.body));
+        done(this.#read(response.body));
       });
-    ask();
+    send();
   }
 
-  /** Nobody wants the rest. */
+  /** Releases the snapshot without reading the remaining pages. */
   close(): void {
     const body = encodeViewPageRequest({ view: this.#view });
     this.#context.rpc.call(addressOf(this.#node), viewMethods.next, body, attemptMs, () => {});

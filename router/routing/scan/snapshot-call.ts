@@ -6,7 +6,7 @@ import {
   viewMethods,
 } from "#proto";
 import type { Attempt, Context } from "../calls/call.ts";
-import { ReadingCall } from "../calls/replica-read-call.ts";
+import { ReplicaReadCall } from "../calls/replica-read-call.ts";
 import type { Failure, Served } from "../outcome.ts";
 import { originOf } from "../routes/origin.ts";
 import type { KeyspaceRoutes } from "../routes/route-map.ts";
@@ -16,18 +16,18 @@ export type ViewOutcome =
   | (Served & {
       readonly kind: "opened";
       readonly keyspace: KeyspaceDescriptor;
-      /** The history that the view belongs to: see `originOf`. */
+      /** The history that the snapshot belongs to: see `originOf`. */
       readonly origin: number;
-      /** The shard's clock then: what has come with a later revision is not in it, and all before is. */
+      /** The shard's clock at the snapshot, which contains exactly the changes up to this revision. */
       readonly revision: number;
-      /** Where the shard ended, encoded; empty: with the keyspace. */
+      /** The shard's encoded end key. Empty at the end of the keyspace. */
       readonly end: Uint8Array;
       readonly view: Pick<ShardView, "next" | "close">;
     })
   | Failure;
 
-/** Has a replica hold on to what a shard holds now, from an encoded key on. */
-export class ViewCall extends ReadingCall {
+/** Opens a snapshot on one replica of a shard, starting at an encoded key. */
+export class SnapshotCall extends ReplicaReadCall {
   readonly method: number = viewMethods.open;
   readonly #done: (outcome: ViewOutcome) => void;
 
@@ -47,24 +47,24 @@ export class ViewCall extends ReadingCall {
     appendReadRequest(to, this.requestOf(attempt));
   }
 
-  protected override take(attempt: Attempt, message: Uint8Array, start: number, end: number): void {
-    const answer = readOpenedView(message, start, end);
-    this.heard(attempt, answer.clockMicros);
-    if ("result" in answer) return this.refused(attempt, answer.result);
-    this.context.hedges.answered();
+  protected override handleResponse(attempt: Attempt, message: Uint8Array, start: number, end: number): void {
+    const response = readOpenedView(message, start, end);
+    this.recordResponse(attempt, response.clockMicros);
+    if ("result" in response) return this.onRejection(attempt, response.result);
+    this.context.hedges.recordResponse();
     this.end();
     this.#done({
       kind: "opened",
       keyspace: this.keyspace.descriptor,
       origin: originOf(this.context.cache.clusterId, this.keyspace.descriptor),
-      revision: answer.clockMicros,
-      end: answer.end,
-      view: new ShardView(this.context, attempt.node, answer.view),
+      revision: response.clockMicros,
+      end: response.end,
+      view: new ShardView(this.context, attempt.node, response.view),
       ...this.served(attempt),
     });
   }
 
-  protected override failed(failure: Failure): void {
+  protected override onFailed(failure: Failure): void {
     this.#done(failure);
   }
 }

@@ -34,7 +34,7 @@ import type { Request, Rpc, RpcHandler, RpcResult } from "#transport";
 import { Router, type RouterOptions } from "../router.ts";
 import { RouteCache } from "../routes/route-cache.ts";
 
-/** For the tests of this room: requests that wait for the test to answer them, and a small route table. */
+/** A request that waits for the test to respond. */
 export interface SentCall {
   readonly to: Address;
   readonly node: NodeId;
@@ -46,13 +46,13 @@ export interface SentCall {
   reply(body: Uint8Array): void;
 }
 
-/** Stands in for `Rpc`: nothing is delivered, the test answers. */
+/** A fake `Rpc` that delivers nothing. The test supplies the responses. */
 class ScriptedRpc implements Pick<Rpc, "call" | "serve" | "send" | "forget"> {
   readonly sent: SentCall[] = [];
   readonly served: Map<number, RpcHandler> = new Map();
-  /** When anything came from a node last, ms. */
-  readonly heardMs: Map<NodeId, number> = new Map();
-  /** Told of each request as it is sent. */
+  /** When each node last responded. */
+  readonly lastSeenAtMs: Map<NodeId, number> = new Map();
+  /** Called for each request as it is sent. */
   onCall: (call: SentCall) => void = () => {};
   readonly #clock: VirtualClock;
   readonly #forgotten = new Set<Request>();
@@ -92,7 +92,7 @@ class ScriptedRpc implements Pick<Rpc, "call" | "serve" | "send" | "forget"> {
     const answer = (result: RpcResult): void => {
       if (call.answered) return;
       call.answered = true;
-      if (result.ok) this.heardMs.set(call.node, this.#clock.nowMs());
+      if (result.ok) this.lastSeenAtMs.set(call.node, this.#clock.nowMs());
       done(result);
     };
     const call: SentCall = {
@@ -160,8 +160,8 @@ export function table(
   };
 }
 
-/** A router with one shard (7) on nodes 1, 2 and 3, led by 2, unless said otherwise. */
-export class Bench {
+/** A router on a virtual clock. By default it knows one shard (7) on nodes 1, 2 and 3, led by 2. */
+export class Fixture {
   readonly clock: VirtualClock = new VirtualClock();
   readonly rpc: ScriptedRpc;
   readonly cache: RouteCache;
@@ -177,7 +177,7 @@ export class Bench {
     const common = { clock, random, logger: silentLogger, rpc: this.rpc };
     this.cache = new RouteCache({ ...common, seeds: () => [], self: "x1" });
     if (routes.length > 0) this.cache.applyTable(table(1, routes));
-    const lastHeardMs = (node: NodeId): number | undefined => this.rpc.heardMs.get(node);
+    const lastHeardMs = (node: NodeId): number | undefined => this.rpc.lastSeenAtMs.get(node);
     this.router = new Router({ ...common, cache: this.cache, lastHeardMs, ...options });
   }
 
@@ -210,15 +210,15 @@ export function readOf(call: SentCall): ReadRequest {
   return readReadRequest(call.body, 0, call.body.length);
 }
 
-export function answerWrite(call: SentCall | undefined, result: WriteResult, clockMicros = 0): void {
-  invariant(call !== undefined, "there is such a request");
+export function respondToWrite(call: SentCall | undefined, result: WriteResult, clockMicros = 0): void {
+  invariant(call !== undefined, "the request was sent");
   const answer = new ByteWriter();
   appendWriteResponse(answer, { clockMicros, result });
   call.reply(new Uint8Array(answer.take()));
 }
 
-export function answerRead(call: SentCall | undefined, result: ReadResult, clockMicros = 0): void {
-  invariant(call !== undefined, "there is such a request");
+export function respondToRead(call: SentCall | undefined, result: ReadResult, clockMicros = 0): void {
+  invariant(call !== undefined, "the request was sent");
   const answer = new ByteWriter();
   if (result.kind === "found" || result.kind === "absent") {
     const row = result.kind === "found" ? encodeValueRow(result.stored) : undefined;
@@ -227,12 +227,12 @@ export function answerRead(call: SentCall | undefined, result: ReadResult, clock
   call.reply(new Uint8Array(answer.take()));
 }
 
-/** @param page - flat: encoded keys and values' rows in turns */
-export function answerScan(
+/** @param page - `rows` alternates encoded keys and value rows */
+export function respondToScan(
   call: SentCall | undefined,
   page: Partial<RawPage> | { readonly refusal: ReadRefusal },
 ): void {
-  invariant(call !== undefined, "there is such a request");
+  invariant(call !== undefined, "the request was sent");
   const answer = new ByteWriter();
   if ("refusal" in page) appendReadRefusal(answer, { clockMicros: 0, result: page.refusal });
   else {
@@ -242,7 +242,7 @@ export function answerScan(
   call.reply(new Uint8Array(answer.take()));
 }
 
-/** Answers fetches of routes from here on with what `current` gives. */
+/** Responds to future route fetches with the table that `current` returns. */
 export function serveRoutes(rpc: ScriptedRpc, current: (from: NodeId) => RouteTable | undefined): void {
   rpc.onCall = (call) => {
     if (call.method !== routesMethod) return;

@@ -29,19 +29,19 @@ import { RouteCache } from "../routes/route-cache.ts";
 import type { KeyRange } from "../routes/route-map.ts";
 import { isInside } from "../watch/selection.ts";
 import type { WatchEvent } from "../watch/watch.ts";
-import { Bench, type SentCall, table } from "./fixture.ts";
+import { Fixture, type SentCall, table } from "./fixture.ts";
 
-/** One shard's history, as proto/changes.ts promises it, kept whole. */
+/** A model of one shard's history, never compacted, that follows the contract of `ChangesRequest`. */
 class ModelShard {
   descriptor: ShardDescriptor;
   clock: number;
   readonly changes: Change[] = [];
-  /** What it has held, from which revision on. */
+  /** The ranges that it has owned, each with its first revision. */
   readonly spans: (KeyRange & { readonly from: number })[];
   readonly origin: { readonly group: GroupId; readonly at: number } | undefined;
-  /** Shards that have ended in this one. */
+  /** Shards that were merged into this one. */
   readonly joined: { readonly group: GroupId; readonly last: number; readonly at: number }[] = [];
-  /** It is to end in another one, and tells all who follow how far they are. */
+  /** Frozen for a merge: polls return at once, with the shard's final revision. */
   isFrozen = false;
 
   constructor(descriptor: ShardDescriptor, clock: number, origin?: ModelShard["origin"]) {
@@ -52,22 +52,22 @@ class ModelShard {
   }
 }
 
-/** For this folder's tests: a router before shards that keep the contract of proto/changes.ts and nothing else. */
-export class WatchBench extends Bench {
+/** A router in front of model shards that implement the contract of `ChangesRequest` and nothing more. */
+export class WatchFixture extends Fixture {
   readonly shards: Map<GroupId, ModelShard> = new Map();
   readonly keyspace: KeyspaceDescriptor;
   readonly #random: Random;
   readonly #waiting = new Map<GroupId, Set<() => boolean>>();
-  /** What placement has said so far, the latest last. */
+  /** The route tables published so far, oldest first. */
   readonly #tables: RouteTable[] = [];
   #front: Router = this.router;
   #sequence = 1;
-  /** All changes there ever were. */
+  /** Every change, across all shards. */
   readonly changes: Change[] = [];
-  /** Entries that moved an idle shard's clock on. */
+  /** The number of no-op entries requested. */
   floors = 0;
 
-  /** @param boundaries - between the shards, as keys of a range keyspace */
+  /** @param boundaries - the shard boundaries, as keys of a range keyspace */
   constructor(random: Random, boundaries: readonly string[] = []) {
     super([]);
     this.#random = random;
@@ -78,7 +78,7 @@ export class WatchBench extends Bench {
       this.shards.set(i + 1, new ModelShard(this.#describe(i + 1, start, end, 1), this.clock.wallMicros()));
     }
     this.rpc.onCall = (call) => {
-      // Each answer takes a while of its own, so that they overtake each other.
+      // Random latencies reorder the responses.
       if (call.method === changesMethod) this.clock.after(1 + random.below(5), () => this.#answer(call));
       if (call.method === kvMethods.scan) this.clock.after(1 + random.below(5), () => this.#scan(call));
       if (call.method === routesMethod)
@@ -92,8 +92,8 @@ export class WatchBench extends Bench {
     return this.#front;
   }
 
-  /** Clients use another router from now on, which has not heard of the last `news` changes of the routes. */
-  goElsewhere(news: number): void {
+  /** Switches clients to a new router that has missed the last `news` route changes. */
+  switchRouter(news: number): void {
     const { clock, rpc } = this;
     const common = { clock, rpc, random: this.#random, logger: silentLogger };
     const cache = new RouteCache({ ...common, seeds: () => [], self: "x2" });
@@ -118,8 +118,8 @@ export class WatchBench extends Bench {
     this.#wake(shard.descriptor.id);
   }
 
-  /** @param told - whether the router hears of it at once, and not only from shards that it asks */
-  split(at: string, told: boolean): void {
+  /** @param reported - whether the router learns of the split at once, rather than from a shard's response */
+  split(at: string, reported: boolean): void {
     const key = Buffer.from(at);
     const parent = [...this.shards.values()].find(({ descriptor: { start, end } }) =>
       inRange(key, start, end),
@@ -133,11 +133,11 @@ export class WatchBench extends Bench {
     parent.descriptor = this.#describe(id, start, key, version);
     parent.spans.push({ from: clock, start, end: key });
     const table = this.#table();
-    if (told) this.cache.applyTable(table);
+    if (reported) this.cache.applyTable(table);
     this.#wake(id);
   }
 
-  /** Takes no changes from now on, as it is to end in its neighbour. */
+  /** Freezes a shard in preparation for a merge. */
   freeze(id: GroupId): void {
     const shard = this.#shard(id);
     this.#stamp(shard);
@@ -145,7 +145,7 @@ export class WatchBench extends Bench {
     this.#wake(id);
   }
 
-  /** `source`, which is frozen, ends in the shard before it. */
+  /** Merges the frozen `source` into `target`, its left neighbour. */
   merge(source: GroupId, target: GroupId): void {
     const [ended, shard] = [this.#shard(source), this.#shard(target)];
     const { start, epoch } = shard.descriptor;
@@ -160,7 +160,7 @@ export class WatchBench extends Bench {
     this.#wake(target);
   }
 
-  /** Placement's latest is heard of here. */
+  /** Gives the router the latest route table. */
   tell(): void {
     this.cache.applyTable(this.#table());
   }
@@ -184,7 +184,7 @@ export class WatchBench extends Bench {
     return current;
   }
 
-  /** Clocks of different leaders differ. */
+  /** Simulates clock skew between leaders. */
   #stamp(shard: ModelShard): number {
     const skew = 1_000 * (shard.descriptor.id % 7);
     shard.clock = Math.max(this.clock.wallMicros() + skew, shard.clock + 1);
@@ -199,10 +199,10 @@ export class WatchBench extends Bench {
 
   #wake(shard: GroupId): void {
     const waiting = this.#waitingFor(shard);
-    for (const look of [...waiting]) if (look()) waiting.delete(look);
+    for (const advance of [...waiting]) if (advance()) waiting.delete(advance);
   }
 
-  /** Keys as they are, a few at a time. */
+  /** Serves a scan, a few rows at a time. */
   #scan(call: SentCall): void {
     const { shard: id, version, start, end } = decodeScanRequest(call.body);
     const shard = this.shards.get(id);
@@ -235,7 +235,7 @@ export class WatchBench extends Bench {
 
   #answer(call: SentCall): void {
     const request = decodeChangesRequest(call.body);
-    const look = (): boolean => {
+    const advance = (): boolean => {
       const result = this.#resultOf(request);
       const isEmpty = result.kind === "changes" && result.changes.length === 0;
       const isEnd = this.shards.get(request.shard)?.isFrozen;
@@ -244,13 +244,13 @@ export class WatchBench extends Bench {
       return true;
     };
     const endMs = this.clock.nowMs() + request.waitMs;
-    if (look()) return;
+    if (advance()) return;
     const waiting = this.#waitingFor(request.shard);
-    waiting.add(look);
-    this.clock.after(request.waitMs, () => waiting.delete(look) && look());
+    waiting.add(advance);
+    this.clock.after(request.waitMs, () => waiting.delete(advance) && advance());
   }
 
-  /** Whose the keys of a shard that has ended are now. */
+  /** Names the shards that now own the keys of a merged shard. */
   #holder(request: ChangesRequest): ChangesResult {
     const current = [...this.shards.values()].filter(({ descriptor }) => isInside(request, descriptor));
     return { kind: "epoch_mismatch", current: current.map(({ descriptor }) => descriptor) };
@@ -267,7 +267,7 @@ export class WatchBench extends Bench {
     const news = request.version === descriptor.epoch.version ? {} : { shard: descriptor };
     const after = request.after === undefined ? clock : placeOf(request.after, shard);
     if (origin !== undefined && after < origin.at) return { kind: "before", ...origin };
-    // Of a range that was given away it tells all from before.
+    // A shard still serves the earlier history of a range that it has split off.
     const held = shard.spans.findLast(({ from }) => from <= after);
     if (held === undefined || !isInside(request, held)) {
       if (isInside(request, descriptor)) return { kind: "compacted", since: clock };
@@ -295,21 +295,21 @@ function placeOf({ revision, of }: Position, { descriptor, joined, origin }: Mod
     : Math.min(revision, origin.at);
 }
 
-export interface Heard {
+export interface Received {
   readonly event: WatchEvent;
   readonly token: string;
 }
 
-/** A client that writes down what it hears. */
-export class Listening {
-  readonly heard: Heard[] = [];
+/** A watch client that records its events. */
+export class TestWatcher {
+  readonly received: Received[] = [];
   ended: string | undefined;
-  /** Events that it takes before it says that it is full. */
+  /** The number of events that it accepts before it applies backpressure. */
   room: number = Number.POSITIVE_INFINITY;
   #watch: { resume(): void; close(): void } | undefined;
 
-  constructor(bench: WatchBench, ranges: readonly KeyRange[], from?: string, initial = false) {
-    bench.front.watch(
+  constructor(fixture: WatchFixture, ranges: readonly KeyRange[], from?: string, initial = false) {
+    fixture.front.watch(
       {
         keyspace: "default",
         ranges,
@@ -323,7 +323,7 @@ export class Listening {
           this.#watch = watch;
         },
         event: (event, token) => {
-          this.heard.push({ event, token });
+          this.received.push({ event, token });
           this.room -= 1;
           return this.room > 0;
         },
@@ -335,7 +335,7 @@ export class Listening {
   }
 
   get changes(): Change[] {
-    return this.heard.flatMap(({ event }) => (event.kind === "change" ? [event.change] : []));
+    return this.received.flatMap(({ event }) => (event.kind === "change" ? [event.change] : []));
   }
 
   resume(room: number): void {

@@ -17,51 +17,57 @@ import { chooseReplica } from "../calls/replica-choice.ts";
 import { WheelTimer } from "../calls/timer-wheel.ts";
 import type { KeyRange } from "../routes/route-map.ts";
 
-/** An answer may be so much later than the question lets it wait, ms. */
+/** How long past the poll's wait time a response may arrive. */
 const graceMs = 1_000;
-/** Between two rounds through a shard's replicas, ms: longer each time. */
+/** Bounds of the exponential backoff between rounds through a shard's replicas. */
 const pauseMinMs = 10;
 const pauseMaxMs = 500;
-/** So long no replica may answer before whoever asks is told, ms. */
-const patienceMs = 30_000;
+/** The poll fails if no replica has served it for this long. */
+const unavailableAfterMs = 30_000;
 
-/** What is wanted of a range, whichever shard has it. */
-export interface Wish extends Omit<ChangesRequest, "shard" | "version" | "keyspace" | "start" | "end"> {
+/** The fields of a poll that do not depend on the shard. */
+export interface PollParams extends Omit<ChangesRequest, "shard" | "version" | "keyspace" | "start" | "end"> {
   readonly range: KeyRange;
 }
 
-export type Told =
+export type PollResult =
   | Extract<ChangesResult, { kind: "changes" | "before" | "compacted" }>
-  /** The range is not this shard's, or not all of it: the routes say so by now. */
+  /** The shard no longer owns the whole range. The route cache has been updated. */
   | { readonly kind: "moved" }
   | { readonly kind: "unavailable"; readonly detail: string };
 
 /**
- * Asks for changes, one replica after the other, until one answers: the one here first, since all have the same
- * history. `done` is called once, unless the question is cancelled.
+ * One long poll for a shard's changes. Tries one replica after another, starting with the local one. `done` is called
+ * once, unless the poll is cancelled.
  */
-export class Question extends WheelTimer {
+export class ChangesPoll extends WheelTimer {
   readonly #context: Context;
   readonly #keyspace: number;
   readonly #shard: GroupId;
-  readonly #wish: Wish;
-  readonly #done: (told: Told) => void;
+  readonly #params: PollParams;
+  readonly #done: (result: PollResult) => void;
   readonly #sinceMs: number;
-  #attempt: Attempt | undefined;
-  /** Replicas that could not answer, until none is left. */
-  #refused: NodeId[] = [];
+  #attempt: PollAttempt | undefined;
+  /** Replicas that failed the poll. Reset when none is left to try. */
+  #rejectedBy: NodeId[] = [];
   #pauses = 0;
-  #hindrance = "";
+  #lastError = "";
 
-  constructor(context: Context, keyspace: number, shard: GroupId, wish: Wish, done: (told: Told) => void) {
+  constructor(
+    context: Context,
+    keyspace: number,
+    shard: GroupId,
+    params: PollParams,
+    done: (result: PollResult) => void,
+  ) {
     super();
     this.#context = context;
     this.#keyspace = keyspace;
     this.#shard = shard;
-    this.#wish = wish;
+    this.#params = params;
     this.#done = done;
     this.#sinceMs = context.clock.nowMs();
-    this.#ask();
+    this.#send();
   }
 
   cancel(): void {
@@ -74,67 +80,67 @@ export class Question extends WheelTimer {
   override run(): void {
     const silent = this.#attempt;
     if (silent === undefined) {
-      this.#ask();
+      this.#send();
       return;
     }
     this.#context.rpc.forget(silent);
-    this.#context.peers.silent(silent.node, silent.sentAtMs);
-    this.#refuse(silent.node, "the shard's replicas are not responding");
+    this.#context.peers.recordTimeout(silent.node, silent.sentAtMs);
+    this.#tryAnother(silent.node, "the shard's replicas are not responding");
   }
 
-  #ask(): void {
+  #send(): void {
     const { cache, clock, rpc, stats, wheel } = this.#context;
     const nowMs = clock.nowMs();
     const route = cache.shard(this.#shard);
     // Any voter has the history, but only the leader can append a no-op entry.
-    const consistency = this.#wish.floor ? "leader" : "linearizable";
+    const consistency = this.#params.floor ? "leader" : "linearizable";
     const node =
-      route && chooseReplica(this.#context, route, consistency, (node) => this.#refused.includes(node));
+      route && chooseReplica(this.#context, route, consistency, (node) => this.#rejectedBy.includes(node));
     if (route === undefined || node === undefined) {
       this.#pause(nowMs);
       return;
     }
-    const { range, ...rest } = this.#wish;
+    const { range, ...rest } = this.#params;
     const { version } = route.shard.epoch;
     const of = { shard: this.#shard, version, keyspace: this.#keyspace };
     const body = encodeChangesRequest({ ...of, ...range, ...rest });
-    const attempt = new Attempt(this, node, version, nowMs, body);
+    const attempt = new PollAttempt(this, node, version, nowMs, body);
     this.#attempt = attempt;
     stats.attempts++;
-    wheel.set(this, nowMs + this.#wish.waitMs + graceMs);
+    wheel.set(this, nowMs + this.#params.waitMs + graceMs);
     rpc.send(addressOf(node), changesMethod, attempt, body.length);
   }
 
   #pause(nowMs: number): void {
     const { cache, random, wheel } = this.#context;
-    if (nowMs - this.#sinceMs >= patienceMs) {
-      this.#done({ kind: "unavailable", detail: this.#hindrance });
+    if (nowMs - this.#sinceMs >= unavailableAfterMs) {
+      this.#done({ kind: "unavailable", detail: this.#lastError });
       return;
     }
-    this.#refused = [];
+    this.#rejectedBy = [];
     cache.refresh();
     const stepMs = Math.min(pauseMaxMs, pauseMinMs * 2 ** Math.min(this.#pauses, 8));
     this.#pauses += 1;
     wheel.set(this, nowMs + stepMs / 2 + random.below(stepMs));
   }
 
-  #refuse(node: NodeId, why: string): void {
+  #tryAnother(node: NodeId, reason: string): void {
     this.#attempt = undefined;
-    this.#hindrance = why;
-    this.#refused.push(node);
-    this.#ask();
+    this.#lastError = reason;
+    this.#rejectedBy.push(node);
+    this.#send();
   }
 
   /** @internal */
-  onFailure(attempt: Attempt, reason: RpcFailure): void {
-    if (reason === "unreachable") this.#context.peers.gone(attempt.node);
-    this.#refuse(attempt.node, `the request to a replica failed: ${reason}`);
+  onFailure(attempt: PollAttempt, reason: RpcFailure): void {
+    if (reason === "unreachable") this.#context.peers.recordUnreachable(attempt.node);
+    this.#tryAnother(attempt.node, `the request to a replica failed: ${reason}`);
   }
 
   /** @internal */
-  onAnswer(attempt: Attempt, body: Uint8Array): void {
+  onResponse(attempt: PollAttempt, body: Uint8Array): void {
     const { logger, peers, stats } = this.#context;
-    peers.answered(attempt.node);
+    peers.recordResponse(attempt.node);
     let result: ChangesResult;
     try {
       result = decodeChangesResult(body);
@@ -142,13 +148,13 @@ export class Question extends WheelTimer {
       if (!(error instanceof ProtocolError)) throw error;
       stats.malformed++;
       logger.warn({ node: attempt.node, err: error }, "malformed response from a shard");
-      this.#refuse(attempt.node, "a replica sent a malformed response");
+      this.#tryAnother(attempt.node, "a replica sent a malformed response");
       return;
     }
     this.#take(attempt, result);
   }
 
-  #take(attempt: Attempt, result: ChangesResult): void {
+  #take(attempt: PollAttempt, result: ChangesResult): void {
     const { cache } = this.#context;
     switch (result.kind) {
       case "epoch_mismatch":
@@ -156,49 +162,49 @@ export class Question extends WheelTimer {
         return;
       case "not_now":
         if (result.leader !== undefined) cache.setLeader(this.#shard, result.leader);
-        this.#refuse(attempt.node, result.detail);
+        this.#tryAnother(attempt.node, result.detail);
         return;
       case "no_replica":
         cache.refresh();
-        this.#refuse(attempt.node, "the replica has moved");
+        this.#tryAnother(attempt.node, "the replica has moved");
         return;
       default:
         this.#finish(result);
-        // What was told is true of the range that was asked for; only then may others take its place.
+        // The result is valid for the requested range, so deliver it before a route update replaces the cursors.
         if (result.kind === "changes" && result.shard !== undefined) cache.heal([result.shard]);
     }
   }
 
-  /** A replica may also be behind what the routes say: then another one is asked. */
-  #moved({ node, version }: Attempt, current: readonly ShardDescriptor[]): void {
+  /** The mismatch may also mean that the replica lags behind the routes. Another replica is tried then. */
+  #moved({ node, version }: PollAttempt, current: readonly ShardDescriptor[]): void {
     const { cache, stats } = this.#context;
     stats.epochMismatches++;
-    // Whoever asks may hear of the new routes at once, and cancel.
+    // The route update notifies the caller synchronously, and the caller may cancel this poll.
     const attempt = this.#attempt;
     cache.heal(current);
     if (this.#attempt !== attempt) return;
     if (cache.shard(this.#shard)?.shard.epoch.version !== version) this.#finish({ kind: "moved" });
-    else this.#refuse(node, "the shard is being split or merged");
+    else this.#tryAnother(node, "the shard is being split or merged");
   }
 
-  #finish(told: Told): void {
+  #finish(result: PollResult): void {
     this.#context.wheel.clear(this);
     this.#attempt = undefined;
-    this.#done(told);
+    this.#done(result);
   }
 }
 
-class Attempt extends Request {
+class PollAttempt extends Request {
   readonly node: NodeId;
-  /** Of the shard's epoch, as it was asked. */
+  /** The epoch version that the request carried. */
   readonly version: number;
   readonly sentAtMs: number;
-  readonly #question: Question;
+  readonly #poll: ChangesPoll;
   readonly #body: Uint8Array;
 
-  constructor(question: Question, node: NodeId, version: number, sentAtMs: number, body: Uint8Array) {
+  constructor(question: ChangesPoll, node: NodeId, version: number, sentAtMs: number, body: Uint8Array) {
     super();
-    this.#question = question;
+    this.#poll = question;
     this.node = node;
     this.version = version;
     this.sentAtMs = sentAtMs;
@@ -210,10 +216,10 @@ class Attempt extends Request {
   }
 
   answered(message: Uint8Array, start: number, end: number): void {
-    this.#question.onAnswer(this, message.subarray(start, end));
+    this.#poll.onResponse(this, message.subarray(start, end));
   }
 
   failed(reason: RpcFailure): void {
-    this.#question.onFailure(this, reason);
+    this.#poll.onFailure(this, reason);
   }
 }

@@ -2,47 +2,47 @@ import type { Change, GroupId } from "#proto";
 import type { Context } from "../calls/call.ts";
 import { WheelTimer } from "../calls/timer-wheel.ts";
 import type { KeyRange } from "../routes/route-map.ts";
-import { Question, type Told } from "./changes-poll.ts";
+import { ChangesPoll, type PollResult } from "./changes-poll.ts";
 import { hullOf, isInside } from "./selection.ts";
 
-/** A replica may wait so long for a change, ms: short enough to notice soon when it hears of none any more. */
+/** How long a replica may hold a poll. Short enough to notice soon if the replica has stopped receiving changes. */
 const waitMs = 3_000;
-const answerBytesMax = 1024 * 1024;
-/** Between two questions, ms. */
-const paceMs = 10;
-/** Idle shards are asked to move on at most so often, ms: each time is an entry in their logs. */
+const responseBytesMax = 1024 * 1024;
+/** Minimum interval between polls. */
+const pollIntervalMs = 10;
+/** Minimum interval between clock bumps. Each one appends a no-op entry to the shard's log. */
 const floorEveryMs = 250;
 
-/** One watch's part of a shard, level with the shard's history. */
-export interface Follower {
+/** A watch's cursor that has caught up with the shard's history. */
+export interface Subscriber {
   readonly range: KeyRange;
   readonly values: boolean;
   /**
-   * All changes of the feed's range behind its last revision have come.
-   * @param before - that revision
+   * Receives all changes in the feed's range that follow the feed's previous revision.
+   * @param before - that previous revision
    */
   take(changes: readonly Change[], before: number): void;
-  /** The feed has ended; whoever follows goes on by itself. */
+  /** The feed has ended. The subscriber must continue by polling on its own. */
   dropped(): void;
 }
 
 /**
- * Follows the head of a shard's history for all watches of this process that are level with it: one question at a
- * time, however many follow.
+ * Tails a shard's history on behalf of all caught-up watches in this process, with one poll at a time, however many
+ * subscribe.
  */
 export class Feed extends WheelTimer {
   readonly #context: Context;
   readonly #keyspace: number;
   readonly #shard: GroupId;
   readonly #ended: () => void;
-  readonly #followers = new Set<Follower>();
+  readonly #subscribers = new Set<Subscriber>();
   #upTo: number;
-  #question: Question | undefined;
-  /** What the question is about. */
+  #poll: ChangesPoll | undefined;
+  /** The range of the current poll. */
   #range: KeyRange | undefined;
   #values = false;
-  #askedAtMs = Number.NEGATIVE_INFINITY;
-  /** When the shard is to be asked to move on; undefined when it need not. */
+  #sentAtMs = Number.NEGATIVE_INFINITY;
+  /** When to request a no-op entry. Undefined if none is needed. */
   #floorAtMs: number | undefined;
   #lastFloorMs = Number.NEGATIVE_INFINITY;
 
@@ -55,98 +55,98 @@ export class Feed extends WheelTimer {
     this.#ended = ended;
   }
 
-  /** All changes up to this revision have been handed on. */
+  /** Every change up to this revision has been passed to the subscribers. */
   get upTo(): number {
     return this.#upTo;
   }
 
-  /** @param follower - has all changes up to this feed's last revision, or more */
-  join(follower: Follower): void {
-    this.#followers.add(follower);
-    const isCovered = this.#range !== undefined && isInside(follower.range, this.#range);
-    if (!isCovered || (follower.values && !this.#values)) this.#ask();
+  /** @param subscriber - must already have every change up to `upTo` */
+  join(subscriber: Subscriber): void {
+    this.#subscribers.add(subscriber);
+    const isCovered = this.#range !== undefined && isInside(subscriber.range, this.#range);
+    if (!isCovered || (subscriber.values && !this.#values)) this.#send();
   }
 
-  leave(follower: Follower): void {
-    this.#followers.delete(follower);
-    if (this.#followers.size === 0) this.#end();
+  leave(subscriber: Subscriber): void {
+    this.#subscribers.delete(subscriber);
+    if (this.#subscribers.size === 0) this.#end();
   }
 
-  /** Has an idle shard's revisions move on to now. */
-  raise(): void {
+  /** Advances an idle shard's clock to the present, by requesting a no-op entry. */
+  bumpClock(): void {
     if (this.#floorAtMs !== undefined) return;
     const { clock, wheel } = this.#context;
     this.#floorAtMs = Math.max(clock.nowMs(), this.#lastFloorMs + floorEveryMs);
-    // Without a question the next one is due soon, and sees to it.
-    if (this.#question !== undefined) wheel.set(this, this.#floorAtMs);
+    // If no poll is in flight, the next one is due soon and will make the request.
+    if (this.#poll !== undefined) wheel.set(this, this.#floorAtMs);
   }
 
   override run(): void {
-    this.#ask();
+    this.#send();
   }
 
-  /** Anew, whatever is being asked: questions change nothing. */
-  #ask(): void {
-    this.#question?.cancel();
+  /** Starts a new poll. Cancelling the current one is safe, because polls do not change any key. */
+  #send(): void {
+    this.#poll?.cancel();
     const { clock, wheel } = this.#context;
     const nowMs = clock.nowMs();
     const floor = this.#floorAtMs !== undefined && this.#floorAtMs <= nowMs;
     if (floor) this.#lastFloorMs = nowMs;
     else if (this.#floorAtMs !== undefined) wheel.set(this, this.#floorAtMs);
-    const followers = [...this.#followers];
-    this.#range = followers.map((follower) => follower.range).reduce(hullOf);
-    this.#values = followers.some((follower) => follower.values);
-    this.#askedAtMs = nowMs;
-    const wish = {
+    const subscribers = [...this.#subscribers];
+    this.#range = subscribers.map((subscriber) => subscriber.range).reduce(hullOf);
+    this.#values = subscribers.some((subscriber) => subscriber.values);
+    this.#sentAtMs = nowMs;
+    const params = {
       range: this.#range,
       after: { revision: this.#upTo, of: this.#shard },
       values: this.#values,
       floor,
       waitMs: floor ? 0 : waitMs,
-      maxBytes: answerBytesMax,
+      maxBytes: responseBytesMax,
     };
-    this.#question = new Question(this.#context, this.#keyspace, this.#shard, wish, (told) => {
+    this.#poll = new ChangesPoll(this.#context, this.#keyspace, this.#shard, params, (result) => {
       if (floor) this.#floorAtMs = undefined;
-      this.#take(told);
+      this.#take(result);
     });
   }
 
-  #take(told: Told): void {
-    this.#question = undefined;
-    if (told.kind !== "changes") {
-      const followers = [...this.#followers];
-      this.#followers.clear();
+  #take(result: PollResult): void {
+    this.#poll = undefined;
+    if (result.kind !== "changes") {
+      const subscribers = [...this.#subscribers];
+      this.#subscribers.clear();
       this.#end();
-      for (const follower of followers) follower.dropped();
+      for (const subscriber of subscribers) subscriber.dropped();
       return;
     }
     const before = this.#upTo;
-    this.#upTo = Math.max(before, told.upTo);
-    for (const follower of [...this.#followers])
-      if (this.#followers.has(follower)) follower.take(told.changes, before);
-    if (this.#question === undefined && this.#followers.size > 0) this.#askSoon();
+    this.#upTo = Math.max(before, result.upTo);
+    for (const subscriber of [...this.#subscribers])
+      if (this.#subscribers.has(subscriber)) subscriber.take(result.changes, before);
+    if (this.#poll === undefined && this.#subscribers.size > 0) this.#sendSoon();
   }
 
-  /** A busy shard has more to tell at once after a moment. */
-  #askSoon(): void {
+  /** Pacing lets a busy shard return more changes per response. */
+  #sendSoon(): void {
     const { clock, wheel } = this.#context;
-    const atMs = this.#askedAtMs + paceMs;
+    const atMs = this.#sentAtMs + pollIntervalMs;
     if (clock.nowMs() < atMs) wheel.set(this, atMs);
-    else this.#ask();
+    else this.#send();
   }
 
   #end(): void {
-    this.#question?.cancel();
-    this.#question = undefined;
+    this.#poll?.cancel();
+    this.#poll = undefined;
     this.#context.wheel.clear(this);
     this.#ended();
   }
 }
 
-/** Nobody who has heard all from some replica is so far behind a feed, µs. */
+/** A cursor that has caught up with any replica is never this far behind a feed, in µs. */
 const aheadMax = 10_000_000;
 
-/** The feeds of this process: one for each shard that somebody watches. */
+/** This process's feeds: one for each watched shard. */
 export class Feeds {
   readonly #context: Context;
   readonly #feeds = new Map<GroupId, Feed>();
@@ -156,21 +156,21 @@ export class Feeds {
   }
 
   /**
-   * Has `follower` hear of all changes behind `upTo`.
-   * @returns undefined when the shard's feed is further on already
+   * Subscribes to all changes after `upTo`.
+   * @returns undefined if the shard's feed is already past that revision
    */
-  join(keyspace: number, shard: GroupId, upTo: number, follower: Follower): Feed | undefined {
+  join(keyspace: number, shard: GroupId, upTo: number, subscriber: Subscriber): Feed | undefined {
     let feed = this.#feeds.get(shard);
-    // A token may name any revision. Who has come from one that no shard has reached must not hold up the others.
+    // A token can name any revision. A feed that started from a future revision must not block other watches.
     if (feed === undefined || feed.upTo > upTo + aheadMax) {
-      const made = new Feed(this.#context, keyspace, shard, upTo, () => {
-        if (this.#feeds.get(shard) === made) this.#feeds.delete(shard);
+      const created = new Feed(this.#context, keyspace, shard, upTo, () => {
+        if (this.#feeds.get(shard) === created) this.#feeds.delete(shard);
       });
-      this.#feeds.set(shard, made);
-      feed = made;
+      this.#feeds.set(shard, created);
+      feed = created;
     }
     if (feed.upTo > upTo) return undefined;
-    feed.join(follower);
+    feed.join(subscriber);
     return feed;
   }
 }

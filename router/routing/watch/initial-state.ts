@@ -3,125 +3,123 @@ import type { Context } from "../calls/call.ts";
 import type { Failure, PageOutcome } from "../outcome.ts";
 import type { KeyspaceRoutes } from "../routes/route-map.ts";
 import { PageCall } from "../scan/page-call.ts";
-import type { PageWish } from "../scan/scan-merge.ts";
-import type { Walk, WalkPage } from "./key-iterator.ts";
-import type { Part } from "./shard-cursor.ts";
+import type { PageParams } from "../scan/scan-merge.ts";
+import type { KeyIterator, KeyPage } from "./key-iterator.ts";
+import type { ShardCursor } from "./shard-cursor.ts";
 
-/** For a page, ms. */
 const pageTimeoutMs = 10_000;
 
-/** What it has of its watch. */
-export interface Surroundings {
+/** What the initial state needs from its watch. */
+export interface InitialStateOwner {
   readonly context: Context;
   readonly routes: KeyspaceRoutes;
   readonly values: boolean;
-  readonly parts: readonly Part[];
-  look(): void;
+  readonly cursors: readonly ShardCursor[];
+  advance(): void;
   fail(code: Code, detail: string): void;
 }
 
-interface Page extends WalkPage {
-  /** It is the shard's state there. */
+interface Page extends KeyPage {
+  /** The page is the shard's state at this revision. */
   readonly revision: number;
 }
 
 /**
- * Tells the selected keys as they are, a page at a time, while changes go on. A page is its shard's state at one
- * revision. So that nothing is missed or told twice, the shard's part waits while it is read; then the part tells what
- * has changed up to that revision of keys that were told before, and behind that come the page's.
+ * Delivers the current values of the selected keys, page by page, while changes continue. A page is its shard's state
+ * at one revision. To avoid gaps and duplicates, the shard's cursor is paused while the page is read. The cursor then
+ * delivers the changes up to that revision for keys of earlier pages, and the page's rows follow.
  */
 export class InitialState {
-  readonly walk: Walk;
-  readonly #around: Surroundings;
+  readonly iterator: KeyIterator;
+  readonly #owner: InitialStateOwner;
   #call: PageCall | undefined;
-  /** The one that waits. */
-  #part: Part | undefined;
+  /** The paused cursor. */
+  #cursor: ShardCursor | undefined;
   #page: Page | undefined;
-  /** Rows of the page that have been told. */
-  #told = 0;
+  #deliveredRows = 0;
 
-  constructor(around: Surroundings, walk: Walk) {
-    this.#around = around;
-    this.walk = walk;
+  constructor(owner: InitialStateOwner, iterator: KeyIterator) {
+    this.#owner = owner;
+    this.iterator = iterator;
   }
 
-  /** The page's part, once its rows may be told. */
-  get ready(): { readonly part: Part; readonly revision: number } | undefined {
-    const [part, page] = [this.#part, this.#page];
-    if (part === undefined || page === undefined || !this.#around.parts.includes(part)) return undefined;
+  /** The page's cursor and revision, once the page's rows can be delivered. */
+  get ready(): { readonly cursor: ShardCursor; readonly revision: number } | undefined {
+    const [cursor, page] = [this.#cursor, this.#page];
+    if (cursor === undefined || page === undefined || !this.#owner.cursors.includes(cursor)) return undefined;
     const { revision } = page;
-    return part.next === undefined && part.upTo >= revision ? { part, revision } : undefined;
+    return cursor.next === undefined && cursor.upTo >= revision ? { cursor, revision } : undefined;
   }
 
-  /** Of the page that is ready: its next row is told; undefined: there are no more. */
+  /** Takes the next row of the ready page. Returns undefined at the end of the page. */
   shift(): ScannedRow | undefined {
     const page = this.#page;
-    const row = page?.rows[this.#told];
+    const row = page?.rows[this.#deliveredRows];
     if (page === undefined || row === undefined) {
-      this.walk.position = page?.behind ?? this.walk.position;
-      this.letGo();
+      this.iterator.position = page?.after ?? this.iterator.position;
+      this.discard();
       return undefined;
     }
-    this.#told += 1;
-    this.#part?.note(page.revision);
-    this.walk.position = { ...this.walk.position, next: keyBehind(row.key) };
+    this.#deliveredRows += 1;
+    this.#cursor?.recordDelivered(page.revision);
+    this.iterator.position = { ...this.iterator.position, next: keyBehind(row.key) };
     return row;
   }
 
-  /** Asks for the next page, unless there is one. */
-  readOn(): void {
-    const { parts } = this.#around;
-    if (this.#part !== undefined && !parts.includes(this.#part)) {
-      // Its shard has changed its range: what was read may be of two by now.
-      this.letGo();
-      this.#part = undefined;
+  /** Requests the next page, unless one is buffered or in flight. */
+  readNext(): void {
+    const { cursors } = this.#owner;
+    if (this.#cursor !== undefined && !cursors.includes(this.#cursor)) {
+      // The shard's range has changed, so the page may now span two shards.
+      this.discard();
+      this.#cursor = undefined;
     }
-    if (this.#call !== undefined || this.#page !== undefined || this.walk.isOver) return;
-    const wish = this.walk.wish();
-    const part = parts.find(({ range }) => inRange(wish.start, range.start, range.end));
-    if (part === undefined) return;
-    if (part !== this.#part) this.#part?.holdAt(Number.POSITIVE_INFINITY);
-    this.#part = part;
-    part.holdAt(part.upTo);
-    this.#ask(part, wish);
+    if (this.#call !== undefined || this.#page !== undefined || this.iterator.isExhausted) return;
+    const params = this.iterator.params();
+    const cursor = cursors.find(({ range }) => inRange(params.start, range.start, range.end));
+    if (cursor === undefined) return;
+    if (cursor !== this.#cursor) this.#cursor?.limitTo(Number.POSITIVE_INFINITY);
+    this.#cursor = cursor;
+    cursor.limitTo(cursor.upTo);
+    this.#send(cursor, params);
   }
 
-  /** Lets go of what was not told: it can be read again. */
-  letGo(): void {
+  /** Discards undelivered rows. They can be read again. */
+  discard(): void {
     this.#call?.cancel();
     this.#call = undefined;
     this.#page = undefined;
-    this.#told = 0;
+    this.#deliveredRows = 0;
   }
 
-  /** The last key has been told. */
+  /** Unpauses the cursor after the last key has been delivered. */
   end(): void {
-    this.letGo();
-    this.#part?.holdAt(Number.POSITIVE_INFINITY);
+    this.discard();
+    this.#cursor?.limitTo(Number.POSITIVE_INFINITY);
   }
 
-  #ask(part: Part, wish: PageWish): void {
-    const { context, routes, values } = this.#around;
+  #send(cursor: ShardCursor, params: PageParams): void {
+    const { context, routes, values } = this.#owner;
     const scan = { consistency: "linearizable", reverse: false, keysOnly: !values } as const;
-    const call = new PageCall(context, routes, scan, wish, pageTimeoutMs, (outcome) => {
+    const call = new PageCall(context, routes, scan, params, pageTimeoutMs, (outcome) => {
       this.#call = undefined;
-      if (outcome.kind === "failed") this.#around.fail("unavailable", outcome.detail);
+      if (outcome.kind === "failed") this.#owner.fail("unavailable", outcome.detail);
       else {
-        this.#take(part, wish, outcome);
-        this.#around.look();
+        this.#take(cursor, params, outcome);
+        this.#owner.advance();
       }
     });
     this.#call = call;
-    context.load.join();
-    call.look();
+    context.inFlight.join();
+    call.advance();
   }
 
-  #take(part: Part, wish: PageWish, outcome: Exclude<PageOutcome, Failure>): void {
-    const page = this.walk.read(wish, outcome);
+  #take(cursor: ShardCursor, params: PageParams, outcome: Exclude<PageOutcome, Failure>): void {
+    const page = this.iterator.read(params, outcome);
     const revision = outcome.clockMicros;
-    // Of another shard, or of a replica that had not heard of all that was told: it is read again.
-    if (page === undefined || outcome.shard !== part.shard || revision < part.upTo) return;
-    part.holdAt(revision);
+    // Read the page again if it came from another shard, or from a replica that lags behind the cursor.
+    if (page === undefined || outcome.shard !== cursor.shard || revision < cursor.upTo) return;
+    cursor.limitTo(revision);
     this.#page = { ...page, revision };
   }
 }

@@ -11,8 +11,8 @@ import {
   slotBoundary,
 } from "#proto";
 import type { KeyRange } from "../routes/route-map.ts";
-import type { PageWish } from "../scan/scan-merge.ts";
-import { Walk } from "./key-iterator.ts";
+import type { PageParams } from "../scan/scan-merge.ts";
+import { KeyIterator } from "./key-iterator.ts";
 import { Selection } from "./selection.ts";
 
 const letter = fc.constantFrom("a", "b", "{", "}", "\0", "\xff");
@@ -30,15 +30,17 @@ const range: fc.Arbitrary<KeyRange> = fc.oneof(
     .map(([a, b]) => (compareBytes(a, b) < 0 ? { start: a, end: b } : { start: b, end: a })),
 );
 
-/** As a shard answers; see shard/scan-page.ts. @param pageMax - rows that it sends at most */
-function answer(rows: readonly Uint8Array[], wish: PageWish, boundary: Uint8Array, pageMax: number) {
+/** Models a shard's response to a scan. @param pageMax - the most rows that it returns */
+function answer(rows: readonly Uint8Array[], params: PageParams, boundary: Uint8Array, pageMax: number) {
   const isCut =
-    compareBytes(wish.start, boundary) < 0 && (wish.end.length === 0 || compareBytes(boundary, wish.end) < 0);
-  const end = isCut ? boundary : wish.end;
-  const { keys } = wish;
+    compareBytes(params.start, boundary) < 0 &&
+    (params.end.length === 0 || compareBytes(boundary, params.end) < 0);
+  const end = isCut ? boundary : params.end;
+  const { keys } = params;
   const found = rows.filter(
     (row) =>
-      inRange(row, wish.start, end) && (keys === undefined || inRange(row.subarray(2), keys.start, keys.end)),
+      inRange(row, params.start, end) &&
+      (keys === undefined || inRange(row.subarray(2), keys.start, keys.end)),
   );
   const sorted =
     keys === undefined ? found : found.sort((a, b) => compareBytes(a.subarray(2), b.subarray(2)));
@@ -54,7 +56,7 @@ function answer(rows: readonly Uint8Array[], wish: PageWish, boundary: Uint8Arra
 }
 
 it.each(["hash", "range"] as const)(
-  "%s: comes by every selected key once, and knows which it has passed",
+  "%s: visits every selected key once, and knows which it has passed",
   (partition) => {
     const slots = partition === "hash" ? 8 : 0;
     const keyspace: KeyspaceDescriptor = { id: 1, name: "default", partition, slots, replicas: 3 };
@@ -71,23 +73,23 @@ it.each(["hash", "range"] as const)(
             .sort(compareBytes);
           const selected = rows.filter((row) => selection.rangeOf(row) >= 0);
           const passed: Uint8Array[] = [];
-          const walk = new Walk(selection, keyspace);
-          for (let i = 0; !walk.isOver; i++) {
+          const iterator = new KeyIterator(selection, keyspace);
+          for (let i = 0; !iterator.isExhausted; i++) {
             expect(i).toBeLessThan(2_000);
-            // Shards are others each time.
+            // The shard boundaries change before every request.
             const [key, slot] = boundaries[i % boundaries.length] ?? [noBytes, 0];
-            const wish = walk.wish();
+            const params = iterator.params();
             const boundary = partition === "hash" ? slotBoundary(slot) : key;
-            const page = walk.read(wish, answer(rows, wish, boundary, pageMax));
+            const page = iterator.read(params, answer(rows, params, boundary, pageMax));
             if (page === undefined) continue;
             for (const row of page.rows) {
-              expect(walk.hasPassed(row.key)).toBe(false);
+              expect(iterator.hasPassed(row.key)).toBe(false);
               passed.push(row.key);
-              walk.position = { ...walk.position, next: keyBehind(row.key) };
-              for (const one of selected) expect(walk.hasPassed(one)).toBe(passed.includes(one));
+              iterator.position = { ...iterator.position, next: keyBehind(row.key) };
+              for (const one of selected) expect(iterator.hasPassed(one)).toBe(passed.includes(one));
             }
-            walk.position = page.behind;
-            for (const one of selected) expect(walk.hasPassed(one)).toBe(passed.includes(one));
+            iterator.position = page.after;
+            for (const one of selected) expect(iterator.hasPassed(one)).toBe(passed.includes(one));
           }
           expect([...passed].sort(compareBytes)).toEqual(selected);
         },

@@ -8,58 +8,57 @@ import {
   slotBoundary,
 } from "#proto";
 import type { KeyRange } from "../routes/route-map.ts";
-import type { PageWish } from "../scan/scan-merge.ts";
-import { boundaryBehind, inSlot, type Selection } from "./selection.ts";
+import type { PageParams } from "../scan/scan-merge.ts";
+import { boundaryAfter, inSlot, type Selection } from "./selection.ts";
 
 const pageRows = 1_000;
 const pageBytes = 256 * 1024;
 
-/** How far the initial state has been told: all selected keys of earlier ranges, and of this one those before `next`. */
-export interface WalkPosition {
+/** Progress through the initial state: all earlier ranges are delivered, and in this range the keys before `next`. */
+export interface KeyPosition {
   readonly range: number;
   /** Encoded. */
   readonly next: Uint8Array;
 }
 
-/** Some of the keys on the way. */
-export interface WalkPage {
-  /** In the way's order. */
+export interface KeyPage {
+  /** In iteration order. */
   readonly rows: readonly ScannedRow[];
-  /** Where it goes on behind them. */
-  readonly behind: WalkPosition;
+  /** The position after these rows. */
+  readonly after: KeyPosition;
 }
 
 /**
- * The way through all selected keys: range by range, each in the order of encoded keys, so that one of these says how
- * far it has come, whatever becomes of shards.
+ * Iterates over the selected keys range by range, each in encoded-key order. A single key therefore records the
+ * progress, however shards split or merge.
  */
-export class Walk {
-  position: WalkPosition;
+export class KeyIterator {
+  position: KeyPosition;
   readonly #selection: Selection;
   readonly #keyspace: KeyspaceDescriptor;
-  /** So many slots are read at once where few of their keys are selected. */
+  /** How many slots one request reads when few of their keys are selected. Adapts to the page size. */
   #slotsAtOnce: number;
 
-  constructor(selection: Selection, keyspace: KeyspaceDescriptor, position?: WalkPosition) {
+  constructor(selection: Selection, keyspace: KeyspaceDescriptor, position?: KeyPosition) {
     this.#selection = selection;
     this.#keyspace = keyspace;
     this.#slotsAtOnce = keyspace.slots;
-    this.position = position ?? this.#beginningOf(0);
+    this.position = position ?? this.#startOf(0);
   }
 
-  get isOver(): boolean {
+  get isExhausted(): boolean {
     return this.position.range >= this.#selection.ranges.length;
   }
 
-  /** Whether `key`, encoded, lies behind: then its changes are to be told. */
+  /** Whether the iterator has passed an encoded key. Only changes to such keys are delivered. */
   hasPassed(key: Uint8Array): boolean {
     const { range, next } = this.position;
     const own = this.#selection.rangeOf(key);
     return own >= 0 && (own < range || (own === range && compareBytes(key, next) < 0));
   }
 
-  /** What to read next. */
-  wish(): PageWish {
+  /** The next page request. */
+  params(): PageParams {
     const { range, next } = this.position;
     const { slots } = this.#keyspace;
     const keys = this.#selection.ranges[range] ?? everything;
@@ -69,21 +68,24 @@ export class Walk {
     const slot = slotAt(next);
     if (next.length > slotBoundary(slot).length || this.#slotsAtOnce === 1)
       return { ...size, ...from(next, inSlot(slot, keys, slots)) };
-    const end = boundaryBehind(slot + this.#slotsAtOnce - 1, slots);
+    const end = boundaryAfter(slot + this.#slotsAtOnce - 1, slots);
     return { ...size, start: slotBoundary(slot), end, keys: { ...keys, slots } };
   }
 
   /**
-   * @param page - the answer to `wish`
-   * @returns undefined where it does not hold all of its slots: the next wish is for fewer
+   * @param page - the response to `params`
+   * @returns undefined if the page does not cover all requested slots; the next request then covers fewer
    */
-  read(wish: PageWish, { rows, rest, upTo }: Pick<ScanPage, "rows" | "rest" | "upTo">): WalkPage | undefined {
+  read(
+    params: PageParams,
+    { rows, rest, upTo }: Pick<ScanPage, "rows" | "rest" | "upTo">,
+  ): KeyPage | undefined {
     const { slots } = this.#keyspace;
-    if (wish.keys === undefined) {
+    if (params.keys === undefined) {
       const end = this.#isInAllSlots(this.position.range)
-        ? boundaryBehind(slotAt(wish.start), slots)
-        : wish.end;
-      return { rows, behind: this.#behind(rest ?? upTo ?? end) };
+        ? boundaryAfter(slotAt(params.start), slots)
+        : params.end;
+      return { rows, after: this.#positionAfter(rest ?? upTo ?? end) };
     }
     if (rest !== undefined) {
       this.#slotsAtOnce = Math.max(1, Math.floor(this.#slotsAtOnce / 4));
@@ -91,10 +93,10 @@ export class Walk {
     }
     this.#slotsAtOnce = Math.min(2 * this.#slotsAtOnce, slots);
     const sorted = [...rows].sort((a, b) => compareBytes(a.key, b.key));
-    return { rows: sorted, behind: this.#behind(upTo ?? wish.end) };
+    return { rows: sorted, after: this.#positionAfter(upTo ?? params.end) };
   }
 
-  /** The range's keys lie between others in each slot. */
+  /** Whether the range's keys are interleaved with unselected keys in every slot. */
   #isInAllSlots(range: number): boolean {
     const [keys = everything, span = everything] = [
       this.#selection.ranges[range],
@@ -103,15 +105,15 @@ export class Walk {
     return this.#keyspace.partition === "hash" && isEverything(span) && !isEverything(keys);
   }
 
-  /** @param end - encoded; empty: there is no more of the range */
-  #behind(end: Uint8Array): WalkPosition {
+  /** @param end - encoded; empty if the range is exhausted */
+  #positionAfter(end: Uint8Array): KeyPosition {
     const { range } = this.position;
     const last = this.#selection.spans[range]?.end ?? noBytes;
-    const isThrough = end.length === 0 || (last.length > 0 && compareBytes(end, last) >= 0);
-    return isThrough ? this.#beginningOf(range + 1) : { range, next: end };
+    const isDone = end.length === 0 || (last.length > 0 && compareBytes(end, last) >= 0);
+    return isDone ? this.#startOf(range + 1) : { range, next: end };
   }
 
-  #beginningOf(range: number): WalkPosition {
+  #startOf(range: number): KeyPosition {
     return { range, next: this.#selection.spans[range]?.start ?? noBytes };
   }
 }

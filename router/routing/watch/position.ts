@@ -1,63 +1,75 @@
 import type { GroupId } from "#proto";
 
-/** A token names at most this many shards, besides its floor and its origin (R27). */
+/** A token names at most this many shards, in addition to its low watermark and its origin (R27). */
 export const marksMax = 63;
 
-/** How far a watch is with all its keys: what a token says. */
-export interface Standing {
-  /** All changes up to this revision have been told, of whichever shard; and none behind it but for `marks`. */
+/** The resume position of a watch across all its shards. A watch token encodes it. */
+export interface WatchPosition {
+  /**
+   * Low watermark: every change with revision <= `floor` has been delivered, on every shard. Later changes have been
+   * delivered only as recorded in `marks`.
+   */
   readonly floor: number;
   /**
-   * Of these shards all changes up to their revisions have been told, and none behind those. So it is with shards that
-   * have split off from one behind its revision, unless they have a mark themselves.
+   * For each of these shards, exactly the changes up to its revision have been delivered. A mark also applies to shards
+   * that split off after that revision, unless they have a mark of their own.
    */
   readonly marks: Marks;
 }
 
 export type Marks = ReadonlyMap<GroupId, number>;
 
-/** How far a watch is with the keys of one shard. */
-export interface Place {
+/** The position of a watch in one shard. */
+export interface ShardPosition {
   readonly shard: GroupId;
-  /** All changes up to this revision have been told. */
+  /** Every change up to this revision has been delivered. */
   readonly upTo: number;
-  /** Revision of the last change that was told from this place; 0 where there was none. */
-  readonly told: number;
-  /** What comes next may stand in the history of a shard from which this one has split off. */
-  readonly isYoung: boolean;
+  /** The revision of the last change delivered from here, or 0 if there was none. */
+  readonly lastDelivered: number;
+  /** The next changes may be in the history of a shard from which this one split off. */
+  readonly mayReadParent: boolean;
 }
 
 /**
- * What a token says of these places. Where there is room, it names them all. Where there is not, only those of which
- * more was told than of the others: `mayTell` sees to it that these are few.
- * @param former - marks of the token with which these places began, or of the places that were there before them
+ * Combines shard positions into a watch position. If all shards fit in a token, each gets a mark. Otherwise only those
+ * that have delivered changes above the low watermark do, and `canDeliver` keeps their number small enough.
+ * @param previous - the marks of the resume token, or of the cursors that these ones replaced
  */
-export function standingOf(places: readonly Place[], former: Marks): Standing {
-  const floor = floorOf(places);
+export function positionOf(positions: readonly ShardPosition[], previous: Marks): WatchPosition {
+  const floor = floorOf(positions);
   const marks = new Map<GroupId, number>();
-  if (places.length <= marksMax) {
-    for (const { shard, upTo } of places) marks.set(shard, Math.min(upTo, marks.get(shard) ?? upTo));
+  if (positions.length <= marksMax) {
+    for (const { shard, upTo } of positions) marks.set(shard, Math.min(upTo, marks.get(shard) ?? upTo));
   } else {
-    for (const [shard, revision] of former) if (revision > floor) marks.set(shard, revision);
-    for (const { shard, told } of places) if (told > floor) marks.set(shard, told);
+    for (const [shard, revision] of previous) if (revision > floor) marks.set(shard, revision);
+    for (const { shard, lastDelivered } of positions)
+      if (lastDelivered > floor) marks.set(shard, lastDelivered);
   }
   return { floor, marks };
 }
 
-/** Whether a token can say that `place` has told the change of that revision; else the others must move on first. */
-export function mayTell(places: readonly Place[], former: Marks, place: Place, revision: number): boolean {
-  const others = places.filter((other) => other !== place);
-  // Two of one shard have one mark between them.
-  if (others.some(({ shard, upTo }) => shard === place.shard && upTo < revision)) return false;
-  // In the order of revisions it is the floor alone that moves.
-  if (places.length <= marksMax || others.every(({ upTo }) => upTo >= revision - 1)) return true;
-  const floor = floorOf(places);
-  if ([...former.values()].some((mark) => mark > floor)) return false;
-  // The mark holds for shards that split off behind it, too.
-  if (others.some(({ isYoung, upTo }) => isYoung && upTo < revision)) return false;
-  return others.filter(({ told }) => told > floor).length < marksMax;
+/**
+ * Whether a token could represent the position after `shardPosition` delivers `revision`. If not, the other shards must
+ * advance first.
+ */
+export function canDeliver(
+  positions: readonly ShardPosition[],
+  previous: Marks,
+  shardPosition: ShardPosition,
+  revision: number,
+): boolean {
+  const others = positions.filter((other) => other !== shardPosition);
+  // Two cursors on the same shard share one mark.
+  if (others.some(({ shard, upTo }) => shard === shardPosition.shard && upTo < revision)) return false;
+  // Delivery in revision order moves only the low watermark, and needs no mark.
+  if (positions.length <= marksMax || others.every(({ upTo }) => upTo >= revision - 1)) return true;
+  const floor = floorOf(positions);
+  if ([...previous.values()].some((mark) => mark > floor)) return false;
+  // The new mark would also apply to shards that split off after it.
+  if (others.some(({ mayReadParent, upTo }) => mayReadParent && upTo < revision)) return false;
+  return others.filter(({ lastDelivered }) => lastDelivered > floor).length < marksMax;
 }
 
-function floorOf(places: readonly Place[]): number {
-  return places.reduce((floor, { upTo }) => Math.min(floor, upTo), Number.MAX_SAFE_INTEGER);
+function floorOf(positions: readonly ShardPosition[]): number {
+  return positions.reduce((floor, { upTo }) => Math.min(floor, upTo), Number.MAX_SAFE_INTEGER);
 }

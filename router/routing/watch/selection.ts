@@ -17,41 +17,40 @@ import {
 } from "#proto";
 import type { KeyRange } from "../routes/route-map.ts";
 
-/** Bytes of a selection's mark. */
-export const markBytes = 8;
+export const fingerprintBytes = 8;
 
-/** What a watch is of: which keys, and between which encoded ones they lie. */
+/** The keys that a watch selects, and the encoded ranges that contain them. */
 export class Selection {
-  /** Tells selections apart: tokens carry it, so that none goes on with another one's. */
-  readonly mark: Uint8Array;
-  /** Of the users' keys, in their order; no two of them meet. */
+  /** Identifies the selection. Tokens carry it, so that a watch cannot resume from a token for other keys. */
+  readonly fingerprint: Uint8Array;
+  /** Ranges of user keys, sorted. No two overlap or touch. */
   readonly ranges: readonly KeyRange[];
-  /** Of each range: the least one of encoded keys that holds it. */
+  /** For each range, the smallest range of encoded keys that contains it. */
   readonly spans: readonly KeyRange[];
   readonly #partition: KeyspaceDescriptor["partition"];
 
-  /** @param ranges - of keys as the user has them; one at least */
+  /** @param ranges - of user keys; at least one */
   constructor(keyspace: KeyspaceDescriptor, ranges: readonly KeyRange[]) {
     this.#partition = keyspace.partition;
     this.ranges = joined(ranges);
     this.spans = this.ranges.map((range) => spanOf(range, keyspace));
-    this.mark = markOf(keyspace.id, this.ranges);
+    this.fingerprint = fingerprintOf(keyspace.id, this.ranges);
   }
 
-  /** In which of its ranges `key` lies, which is encoded; -1: in none. */
+  /** The index of the range that contains an encoded key, or -1. */
   rangeOf(key: Uint8Array): number {
     const own = decodeKey(key, this.#partition);
     return this.ranges.findIndex(({ start, end }) => inRange(own, start, end));
   }
 
-  /** The least part of `range` with all of its selected keys; undefined where it has none. */
+  /** The smallest subrange of `range` that contains all its selected keys. Undefined if it has none. */
   within(range: KeyRange): KeyRange | undefined {
-    const parts = this.spans.flatMap((span) => commonRange(range, span) ?? []);
-    return parts.length === 0 ? undefined : parts.reduce(hullOf);
+    const cursors = this.spans.flatMap((span) => commonRange(range, span) ?? []);
+    return cursors.length === 0 ? undefined : cursors.reduce(hullOf);
   }
 }
 
-/** The least range that holds both. */
+/** The smallest range that contains both. */
 export function hullOf(a: KeyRange, b: KeyRange): KeyRange {
   return {
     start: compareBytes(a.start, b.start) < 0 ? a.start : b.start,
@@ -59,7 +58,7 @@ export function hullOf(a: KeyRange, b: KeyRange): KeyRange {
   };
 }
 
-/** What lies in both; undefined where nothing does. */
+/** The intersection, or undefined if it is empty. */
 export function commonRange(a: KeyRange, b: KeyRange): KeyRange | undefined {
   if (!rangesOverlap(a.start, a.end, b.start, b.end)) return undefined;
   return {
@@ -68,17 +67,17 @@ export function commonRange(a: KeyRange, b: KeyRange): KeyRange | undefined {
   };
 }
 
-export function isInside(part: KeyRange, whole: KeyRange): boolean {
-  return compareBytes(part.start, whole.start) >= 0 && compareEnds(part.end, whole.end) <= 0;
+export function isInside(cursor: KeyRange, whole: KeyRange): boolean {
+  return compareBytes(cursor.start, whole.start) >= 0 && compareEnds(cursor.end, whole.end) <= 0;
 }
 
-/** An empty end is behind all others. */
+/** An empty end sorts after all others. */
 function compareEnds(a: Uint8Array, b: Uint8Array): number {
   if (a.length === 0 || b.length === 0) return b.length - a.length;
   return compareBytes(a, b);
 }
 
-/** In order; those that overlap or meet are one. */
+/** Sorts ranges, and merges those that overlap or touch. */
 function joined(ranges: readonly KeyRange[]): readonly KeyRange[] {
   const found: KeyRange[] = [];
   for (const range of [...ranges].sort((a, b) => compareBytes(a.start, b.start))) {
@@ -90,7 +89,7 @@ function joined(ranges: readonly KeyRange[]): readonly KeyRange[] {
   return found;
 }
 
-/** In a hash keyspace keys of a range lie in all slots, unless they must have the same. */
+/** In a hash keyspace, a range spans all slots unless all its keys must hash to the same one. */
 function spanOf(range: KeyRange, { partition, slots }: KeyspaceDescriptor): KeyRange {
   if (partition === "range") return range;
   const { start, end } = range;
@@ -99,20 +98,20 @@ function spanOf(range: KeyRange, { partition, slots }: KeyspaceDescriptor): KeyR
   return slot === undefined ? { start: noBytes, end: noBytes } : inSlot(slot, range, slots);
 }
 
-/** A range of the users' keys as it lies in a slot. */
+/** Encodes a range of user keys within one slot. */
 export function inSlot(slot: number, { start, end }: KeyRange, slots: number): KeyRange {
   return {
     start: concatBytes(slotBoundary(slot), start),
-    end: end.length > 0 ? concatBytes(slotBoundary(slot), end) : boundaryBehind(slot, slots),
+    end: end.length > 0 ? concatBytes(slotBoundary(slot), end) : boundaryAfter(slot, slots),
   };
 }
 
-/** Where the next slot begins; empty behind the last one. */
-export function boundaryBehind(slot: number, slots: number): Uint8Array {
+/** The start of the next slot. Empty after the last slot. */
+export function boundaryAfter(slot: number, slots: number): Uint8Array {
   return slot + 1 < slots ? slotBoundary(slot + 1) : noBytes;
 }
 
-function markOf(keyspace: number, ranges: readonly KeyRange[]): Uint8Array {
+function fingerprintOf(keyspace: number, ranges: readonly KeyRange[]): Uint8Array {
   const bytes = encode([keyspace, ranges.map(({ start, end }) => [start, end])]);
-  return createHash("sha256").update(bytes).digest().subarray(0, markBytes);
+  return createHash("sha256").update(bytes).digest().subarray(0, fingerprintBytes);
 }

@@ -1,110 +1,112 @@
 import { type Change, type Code, type GroupId, inRange, type Position } from "#proto";
 import type { Context } from "../calls/call.ts";
 import type { KeyRange } from "../routes/route-map.ts";
-import { Question, type Told } from "./changes-poll.ts";
-import type { Feed, Feeds, Follower } from "./feed.ts";
-import type { Place } from "./position.ts";
+import { ChangesPoll, type PollResult } from "./changes-poll.ts";
+import type { Feed, Feeds, Subscriber } from "./feed.ts";
+import type { ShardPosition } from "./position.ts";
 
-/** Of an answer to a part that reads by itself. */
-const answerBytesMax = 64 * 1024;
-/** A replica that had nothing new is given so long, ms. */
+/** Size limit of a response to a cursor's own poll. */
+const responseBytesMax = 64 * 1024;
+/** How long the next poll waits if the last one made no progress. */
 const waitMs = 100;
 
-/** What a part has of its watch. */
-export interface PartOwner {
+/** What a cursor needs from its watch. */
+export interface CursorOwner {
   readonly context: Context;
   readonly feeds: Feeds;
-  /** Its id. */
+  /** The keyspace id. */
   readonly keyspace: number;
   readonly values: boolean;
-  /** The client takes nothing at present. */
+  /** Backpressure: the client accepts no events at present. */
   readonly isFull: boolean;
-  /** Something waits until other shards have moved on. */
-  readonly isHeld: boolean;
+  /** An event is waiting for other shards' revisions to advance. */
+  readonly isBlocked: boolean;
   /** @param key - encoded */
   wants(key: Uint8Array): boolean;
-  /** How far the token that the watch goes on from was in a shard's history; undefined where it does not say. */
+  /** The revision that the watch's resume token records for a shard, if any. */
   resumedAt(shard: GroupId): number | undefined;
-  /** Something is to be told, or to be asked for. */
-  look(): void;
+  /** Called when there may be something to deliver or to request. */
+  advance(): void;
   fail(code: Code, detail: string): void;
 }
 
-/** Where a part begins. */
-export interface Beginning {
+/** Where a cursor starts. */
+export interface CursorStart {
   readonly after: Position;
-  /** The token from which the watch goes on does not name the shard, but perhaps one from which that has split off. */
+  /**
+   * The position is the token's low watermark: the token has no mark for this shard, but may have one for an ancestor.
+   */
   readonly isFloor: boolean;
 }
 
 /**
- * What a watch is told of one shard. It reads the shard's history by itself until it is level, then follows the feed;
- * when it cannot take what comes, it leaves the feed and reads by itself again, from where it was.
+ * A watch's position in one shard's history. The cursor polls on its own until it has caught up, then subscribes to the
+ * shard's shared feed. If it cannot keep up, it unsubscribes and polls again from where it stopped.
  */
-export class Part implements Place, Follower {
+export class ShardCursor implements ShardPosition, Subscriber {
   readonly shard: GroupId;
   readonly range: KeyRange;
-  readonly #owner: PartOwner;
+  readonly #owner: CursorOwner;
   #upTo: number;
-  /** The shard whose revision that is, where it has ended in this one. */
+  /** The shard that `#upTo` refers to, if that shard was merged into this one. */
   #of: GroupId | undefined;
   #isFloor: boolean;
-  #told = 0;
-  /** None up to this revision is to be told. */
+  #lastDelivered = 0;
+  /** Changes up to this revision are not delivered. */
   #skipped = 0;
-  /** Its shard has said that it can tell all from there on. */
-  #hasBegun = false;
-  /** It has heard from its own shard, and not only from one before that. */
+  /** The shard has confirmed that its history reaches back to the cursor's start. */
+  #hasStarted = false;
+  /** The last response came from the cursor's own shard, not from an ancestor. */
   #isOwn = false;
-  /** Where now is has still to be asked. */
+  /** The cursor starts at the present, and has not yet learned that revision. */
   #isFromNow: boolean;
-  /** To be told, from `#at` on; then all up to `#afterwards` has been. */
+  /** Buffered changes. Those from `#at` on are undelivered; after them, the cursor is at `#bufferEnd`. */
   #changes: readonly Change[] = [];
   #at = 0;
-  #afterwards = 0;
+  #bufferEnd = 0;
   #feed: Feed | undefined;
-  #question: Question | undefined;
-  /** There was no more when it last read by itself. */
+  #poll: ChangesPoll | undefined;
+  /** The last poll reached the head of the history. */
   #mayFollow = false;
   #waitMs = 0;
-  /** It tells nothing behind this revision. */
+  /** No change after this revision is delivered. */
   #limit = Number.POSITIVE_INFINITY;
-  /** What comes next stands in the history of the shard from which this one split off, up to there. */
+  /** Set while the next changes are in the history of a parent shard, up to the split at revision `at`. */
   #before: { readonly group: GroupId; readonly at: number } | undefined;
 
-  /** @param beginning - absent: from now on */
-  constructor(owner: PartOwner, shard: GroupId, range: KeyRange, beginning?: Beginning) {
+  /** @param start - absent to start at the present */
+  constructor(owner: CursorOwner, shard: GroupId, range: KeyRange, start?: CursorStart) {
     this.shard = shard;
     this.range = range;
     this.#owner = owner;
-    this.#isFromNow = beginning === undefined;
-    this.#upTo = beginning?.after.revision ?? 0;
-    this.#of = beginning?.after.of;
-    this.#isFloor = beginning?.isFloor ?? false;
+    this.#isFromNow = start === undefined;
+    this.#upTo = start?.after.revision ?? 0;
+    this.#of = start?.after.of;
+    this.#isFloor = start?.isFloor ?? false;
   }
 
   get values(): boolean {
     return this.#owner.values;
   }
 
-  get hasBegun(): boolean {
-    return this.#hasBegun;
+  get hasStarted(): boolean {
+    return this.#hasStarted;
   }
 
   get upTo(): number {
-    return this.isLevel ? Math.max(this.#upTo, this.#feed?.upTo ?? 0) : this.#upTo;
+    return this.isCaughtUp ? Math.max(this.#upTo, this.#feed?.upTo ?? 0) : this.#upTo;
   }
 
-  get told(): number {
-    return this.#told;
+  get lastDelivered(): number {
+    return this.#lastDelivered;
   }
 
-  get isYoung(): boolean {
+  get mayReadParent(): boolean {
     return !this.#isOwn;
   }
 
-  /** Where another part would go on in its place; undefined: from now on. */
-  get rest(): Beginning | undefined {
+  /** Where a replacement cursor would start. Undefined means at the present. */
+  get rest(): CursorStart | undefined {
     return this.#isFromNow ? undefined : { after: this.#position, isFloor: this.#isFloor };
   }
 
@@ -113,63 +115,63 @@ export class Part implements Place, Follower {
     return this.#of === undefined ? { revision } : { revision, of: this.#of };
   }
 
-  /** Changes up to `revision` came before the watch began. */
+  /** Skips changes up to `revision`, which precede the start of the watch. */
   skip(revision: number): void {
     this.#skipped = revision;
   }
 
-  /** What is to be told next. */
+  /** The next change to deliver. */
   get next(): Change | undefined {
     return this.#changes[this.#at];
   }
 
-  /** `next` has been told. */
+  /** Marks `next` as delivered. */
   shift(): void {
     const change = this.next;
     if (change === undefined) return;
     this.#at += 1;
-    this.#told = change.revision;
-    this.#reach();
+    this.#lastDelivered = change.revision;
+    this.#updateUpTo();
   }
 
-  /** Neither hears of anything, nor has anything to tell, though it could. */
-  get isResting(): boolean {
-    const isBusy = this.#feed !== undefined || this.#question !== undefined || this.next !== undefined;
+  /** The cursor is below its limit, but has no subscription, no poll and no buffered change. */
+  get isIdle(): boolean {
+    const isBusy = this.#feed !== undefined || this.#poll !== undefined || this.next !== undefined;
     return !isBusy && this.#upTo < this.#limit;
   }
 
-  get isAsking(): boolean {
-    return this.#question !== undefined;
+  get isPolling(): boolean {
+    return this.#poll !== undefined;
   }
 
-  /** It follows its shard's feed, and has told all. */
-  get isLevel(): boolean {
+  /** The cursor is subscribed to the feed and has nothing left to deliver. */
+  get isCaughtUp(): boolean {
     return this.#feed !== undefined && this.next === undefined;
   }
 
-  /** Has, or will have, an answer of its own in memory. */
+  /** The cursor holds a response of its own in memory, or is waiting for one. */
   get isReading(): boolean {
-    return this.#question !== undefined || (this.#feed === undefined && this.next !== undefined);
+    return this.#poll !== undefined || (this.#feed === undefined && this.next !== undefined);
   }
 
-  /** From now on it tells nothing behind that revision, which is no earlier than where it is. */
-  holdAt(revision: number): void {
+  /** Delivers nothing after `revision`, which must not be below `upTo`. */
+  limitTo(revision: number): void {
     const mayFollow = this.#mayFollow;
     this.#upTo = this.upTo;
-    this.#question?.cancel();
-    this.#question = undefined;
+    this.#poll?.cancel();
+    this.#poll = undefined;
     this.#leave();
     this.#limit = revision;
     this.#waitMs = 0;
     this.#mayFollow = mayFollow;
   }
 
-  /** Keys have been told as they were at `revision`, where it is held. */
-  note(revision: number): void {
-    this.#told = revision;
+  /** Records that initial-state rows were delivered as of `revision`, the cursor's limit. */
+  recordDelivered(revision: number): void {
+    this.#lastDelivered = revision;
   }
 
-  /** Goes on with the feed, if it is level with that. */
+  /** Subscribes to the feed if the cursor has caught up with it. */
   follow(): void {
     if (!this.#mayFollow || this.#limit < Number.POSITIVE_INFINITY) return;
     const { feeds, keyspace } = this.#owner;
@@ -177,36 +179,36 @@ export class Part implements Place, Follower {
     this.#mayFollow = this.#feed !== undefined;
   }
 
-  /** Reads on by itself. */
+  /** Starts a poll of its own. */
   read(): void {
     const { context, keyspace, values } = this.#owner;
     const before = this.#before;
     const until = before?.at ?? this.#limit;
-    const wish = {
+    const params = {
       range: this.range,
       ...(this.#isFromNow ? {} : { after: this.#position }),
       ...(until === Number.POSITIVE_INFINITY ? {} : { until }),
       values,
       floor: false,
       waitMs: this.#waitMs,
-      maxBytes: answerBytesMax,
+      maxBytes: responseBytesMax,
     };
-    this.#question = new Question(context, keyspace, before?.group ?? this.shard, wish, (told) => {
-      this.#question = undefined;
-      this.#onAnswer(told);
-      this.#owner.look();
+    this.#poll = new ChangesPoll(context, keyspace, before?.group ?? this.shard, params, (result) => {
+      this.#poll = undefined;
+      this.#onResponse(result);
+      this.#owner.advance();
     });
   }
 
-  /** Has an idle shard's revisions move on. */
-  raise(): void {
-    this.#feed?.raise();
+  /** Advances the clock of an idle shard. */
+  bumpClock(): void {
+    this.#feed?.bumpClock();
   }
 
-  /** Lets go of what was not told: it can be read again. */
-  letGo(): void {
-    this.#question?.cancel();
-    this.#question = undefined;
+  /** Discards undelivered changes. They can be read again. */
+  discard(): void {
+    this.#poll?.cancel();
+    this.#poll = undefined;
     if (this.next === undefined) return;
     this.#changes = noChanges;
     this.#at = 0;
@@ -214,8 +216,8 @@ export class Part implements Place, Follower {
   }
 
   close(): void {
-    this.#question?.cancel();
-    this.#question = undefined;
+    this.#poll?.cancel();
+    this.#poll = undefined;
     this.#leave();
   }
 
@@ -223,18 +225,18 @@ export class Part implements Place, Follower {
     const { next } = this;
     const upTo = this.#feed?.upTo ?? before;
     if (next === undefined) this.#upTo = Math.max(this.#upTo, before);
-    const news = changes.filter((change) => this.#isNews(change));
-    if (news.length === 0) this.#afterwards = upTo;
+    const undelivered = changes.filter((change) => this.#isUndelivered(change));
+    if (undelivered.length === 0) this.#bufferEnd = upTo;
     else if (next !== undefined || this.#owner.isFull) this.#leave();
-    else this.#hold(news, upTo);
-    if (news.length > 0 || this.#owner.isHeld) this.#owner.look();
+    else this.#buffer(undelivered, upTo);
+    if (undelivered.length > 0 || this.#owner.isBlocked) this.#owner.advance();
   }
 
   dropped(): void {
     this.#upTo = this.upTo;
     this.#feed = undefined;
     this.#mayFollow = false;
-    this.#owner.look();
+    this.#owner.advance();
   }
 
   #leave(): void {
@@ -243,28 +245,28 @@ export class Part implements Place, Follower {
     this.#mayFollow = false;
   }
 
-  #onAnswer(told: Told): void {
-    switch (told.kind) {
+  #onResponse(result: PollResult): void {
+    switch (result.kind) {
       case "changes":
-        this.#takeOwn(told);
+        this.#onChanges(result);
         return;
       case "before":
-        this.#goBack(told);
+        this.#readParent(result);
         return;
       case "compacted":
         this.#owner.fail("compacted", `shard ${this.shard} no longer retains the requested changes`);
         return;
       case "unavailable":
-        this.#owner.fail("unavailable", `shard ${this.shard}: ${told.detail}`);
+        this.#owner.fail("unavailable", `shard ${this.shard}: ${result.detail}`);
         return;
       default:
-      // Routes have changed, and the watch with them, or will soon: the question is asked again.
+      // The routes have changed. The watch has replaced this cursor or soon will; until then the poll is repeated.
     }
   }
 
-  #takeOwn({ changes, upTo, more }: Extract<Told, { kind: "changes" }>): void {
+  #onChanges({ changes, upTo, more }: Extract<PollResult, { kind: "changes" }>): void {
     const before = this.#before;
-    this.#hasBegun = true;
+    this.#hasStarted = true;
     this.#isOwn = before === undefined;
     this.#isFloor = false;
     this.#of = undefined;
@@ -274,17 +276,17 @@ export class Part implements Place, Follower {
       this.#upTo = upTo;
       return;
     }
-    const isThrough = before !== undefined && upTo >= before.at;
+    const isDone = before !== undefined && upTo >= before.at;
     const reached = Math.max(this.#upTo, Math.min(upTo, before?.at ?? this.#limit));
-    this.#waitMs = more || isThrough || reached > this.#upTo ? 0 : waitMs;
+    this.#waitMs = more || isDone || reached > this.#upTo ? 0 : waitMs;
     this.#mayFollow = before === undefined && !more;
-    if (isThrough) this.#before = undefined;
-    const news = changes.filter((change) => this.#isNews(change));
-    this.#hold(news, reached);
+    if (isDone) this.#before = undefined;
+    const undelivered = changes.filter((change) => this.#isUndelivered(change));
+    this.#buffer(undelivered, reached);
   }
 
-  /** Whoever was told of the other shard when this one had not split off, was told of these keys too. */
-  #goBack({ group, at }: Extract<Told, { kind: "before" }>): void {
+  /** A mark that the parent had before the split also covers this shard's keys. */
+  #readParent({ group, at }: Extract<PollResult, { kind: "before" }>): void {
     const known = this.#isFloor ? this.#owner.resumedAt(group) : undefined;
     if (known !== undefined && known <= at) {
       this.#isFloor = false;
@@ -293,19 +295,19 @@ export class Part implements Place, Follower {
     this.#before = this.#upTo < at ? { group, at } : undefined;
   }
 
-  #hold(changes: readonly Change[], afterwards: number): void {
+  #buffer(changes: readonly Change[], afterwards: number): void {
     this.#changes = changes;
     this.#at = 0;
-    this.#afterwards = afterwards;
-    this.#reach();
+    this.#bufferEnd = afterwards;
+    this.#updateUpTo();
   }
 
-  /** Nothing is missing before what comes next. */
-  #reach(): void {
-    this.#upTo = Math.max(this.#upTo, this.next === undefined ? this.#afterwards : this.next.revision - 1);
+  /** Moves `#upTo` to just before the next undelivered change. */
+  #updateUpTo(): void {
+    this.#upTo = Math.max(this.#upTo, this.next === undefined ? this.#bufferEnd : this.next.revision - 1);
   }
 
-  #isNews({ key, revision }: Change): boolean {
+  #isUndelivered({ key, revision }: Change): boolean {
     if (revision <= Math.max(this.#upTo, this.#skipped)) return false;
     return inRange(key, this.range.start, this.range.end) && this.#owner.wants(key);
   }

@@ -1,37 +1,38 @@
 import { ByteReader, ByteWriter, type GroupId, ProtocolError } from "#proto";
 import { originMin } from "../routes/origin.ts";
-import type { WalkPosition } from "./key-iterator.ts";
-import type { Standing } from "./position.ts";
-import { markBytes } from "./selection.ts";
+import type { KeyPosition } from "./key-iterator.ts";
+import type { WatchPosition } from "./position.ts";
+import { fingerprintBytes } from "./selection.ts";
 
-/** Characters of a token. */
 export const tokenCharsMax = 2_048;
 const bytesMax = (tokenCharsMax / 4) * 3;
 /** Pairs of shard id and revision in a token. Builds of cluster version 4 reject a token that has more. */
 const pairsMax = 64;
 
-/** Where a watch goes on. */
+/** The state from which a watch resumes. */
 export interface TokenContent {
-  readonly standing: Standing;
+  readonly position: WatchPosition;
   /** See `originOf`. Absent in tokens issued by builds of cluster version 4. */
   readonly origin?: number;
-  /** While the initial state is being told: how far that is. */
-  readonly walk?: WalkPosition;
+  /** Progress through the initial state, while that is being delivered. */
+  readonly iterator?: KeyPosition;
 }
 
-const forms = { changes: 1, initial: 2 } as const;
+const formats = { changes: 1, initial: 2 } as const;
 
 /**
- * Form, the selection's mark, the floor, the marks in numbers of 7 bits a byte, and in the initial form the range and the
- * next key: of a very long one only as much as there is room for, so that a few rows may come again.
+ * Encodes a token: the format byte, the selection's fingerprint, the low watermark, and the marks as varints. The
+ * initial format adds the range index and the next key. A very long key is truncated to fit, so a few rows may be
+ * delivered again.
  *
- * The origin is written as the mark of a shard that does not exist. Builds of cluster version 4 skip such a mark, so they
- * can resume from the token. A watch resumed from one of their tokens may need all pairs for a moment, and omits the origin.
+ * The origin is written as the mark of a shard that does not exist. Builds of cluster version 4 skip such a mark, so
+ * they can resume from the token. A watch resumed from one of their tokens may briefly need all pairs, and then omits
+ * the origin.
  */
-export function encodeToken(selection: Uint8Array, { standing, origin, walk }: TokenContent): string {
-  const { floor, marks } = standing;
+export function encodeToken(selection: Uint8Array, { position, origin, iterator }: TokenContent): string {
+  const { floor, marks } = position;
   const hasOrigin = origin !== undefined && marks.size < pairsMax;
-  writer.u8(walk === undefined ? forms.changes : forms.initial);
+  writer.u8(iterator === undefined ? formats.changes : formats.initial);
   writer.bytes(selection);
   writer.u64(floor);
   writer.u8(marks.size + (hasOrigin ? 1 : 0));
@@ -43,16 +44,16 @@ export function encodeToken(selection: Uint8Array, { standing, origin, walk }: T
     writeNumber(shard);
     writeNumber(revision - floor);
   }
-  if (walk !== undefined) {
-    writer.u8(walk.range);
-    writer.bytes(walk.next.subarray(0, bytesMax - writer.length));
+  if (iterator !== undefined) {
+    writer.u8(iterator.range);
+    writer.bytes(iterator.next.subarray(0, bytesMax - writer.length));
   }
   const { buffer, byteOffset, length } = writer.take();
   return Buffer.from(buffer, byteOffset, length).toString("base64url");
 }
 
 export interface DecodedToken extends TokenContent {
-  /** The mark of the selection that the token was issued for. */
+  /** The fingerprint of the selection that the token was issued for. */
   readonly selection: Uint8Array;
 }
 
@@ -68,9 +69,9 @@ export function decodeToken(token: string): DecodedToken | undefined {
 }
 
 function read(bytes: ByteReader): DecodedToken | undefined {
-  const form = bytes.u8();
-  if (form !== forms.changes && form !== forms.initial) return undefined;
-  const selection = bytes.bytes(markBytes);
+  const format = bytes.u8();
+  if (format !== formats.changes && format !== formats.initial) return undefined;
+  const selection = bytes.bytes(fingerprintBytes);
   const floor = bytes.u64();
   const count = bytes.u8();
   if (count > pairsMax) return undefined;
@@ -80,14 +81,14 @@ function read(bytes: ByteReader): DecodedToken | undefined {
   if (!isExact || marks.size < count) return undefined;
   const origin = [...marks.keys()].find((shard) => shard >= originMin);
   if (origin !== undefined) marks.delete(origin);
-  const content = { selection, standing: { floor, marks }, ...(origin === undefined ? {} : { origin }) };
-  if (form === forms.changes) return bytes.left === 0 ? content : undefined;
-  return { ...content, walk: { range: bytes.u8(), next: bytes.bytes(bytes.left) } };
+  const content = { selection, position: { floor, marks }, ...(origin === undefined ? {} : { origin }) };
+  if (format === formats.changes) return bytes.left === 0 ? content : undefined;
+  return { ...content, iterator: { range: bytes.u8(), next: bytes.bytes(bytes.left) } };
 }
 
 const writer = new ByteWriter();
 
-/** A safe integer takes 8 bytes at most. */
+/** Writes a varint. A safe integer takes at most 8 bytes. */
 function writeNumber(value: number): void {
   let rest = value;
   for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) writer.u8((rest % 0x80) + 0x80);

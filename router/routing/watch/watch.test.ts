@@ -3,62 +3,62 @@ import { describe, expect, it, vi } from "vitest";
 import type { Change } from "#proto";
 import { seededRandom } from "#runtime";
 import { table } from "../testing/fixture.ts";
-import { everything, Listening, WatchBench } from "../testing/watch-fixture.ts";
+import { everything, TestWatcher, WatchFixture } from "../testing/watch-fixture.ts";
 import { decodeToken, encodeToken, tokenCharsMax } from "./token.ts";
 
 const name = ({ key, revision }: Change): string => `${Buffer.from(key)}@${revision}`;
 const many = Array.from({ length: 75 }, (_, i) => `k${String(i).padStart(2, "0")}`);
 
 describe("a watch", () => {
-  it("says first that it goes on, then what changes", () => {
-    const b = new WatchBench(seededRandom(1), ["m"]);
+  it("delivers a progress event first, then the changes", () => {
+    const b = new WatchFixture(seededRandom(1), ["m"]);
     b.put("a");
-    const client = new Listening(b, everything);
+    const client = new TestWatcher(b, everything);
     b.clock.advance(100);
-    expect(client.heard.map(({ event }) => event)).toEqual([{ kind: "progress", ready: false }]);
+    expect(client.received.map(({ event }) => event)).toEqual([{ kind: "progress", ready: false }]);
     b.put("a");
     b.put("z", "delete");
     b.clock.advance(100);
     expect(client.changes.map(name)).toEqual(b.changes.slice(1).map(name));
     b.clock.advance(5_000);
-    expect(client.heard.filter(({ event }) => event.kind === "progress").length).toBeGreaterThan(1);
+    expect(client.received.filter(({ event }) => event.kind === "progress").length).toBeGreaterThan(1);
   });
 
-  it("goes on behind a token, though what it was told of has split off since", () => {
-    const b = new WatchBench(seededRandom(1), ["m"]);
-    const first = new Listening(b, everything);
+  it("resumes after a token although its keys have since split off", () => {
+    const b = new WatchFixture(seededRandom(1), ["m"]);
+    const first = new TestWatcher(b, everything);
     b.clock.advance(100);
     b.put("d");
     b.clock.advance(100);
     first.close();
     b.split("c", true);
     b.put("e");
-    const second = new Listening(b, everything, first.heard.at(-1)?.token);
+    const second = new TestWatcher(b, everything, first.received.at(-1)?.token);
     b.clock.advance(3_000);
     expect(second.changes.map(name)).toEqual(b.changes.slice(1).map(name));
   });
 
-  it("tells nothing twice through a router that has not heard of the split before the token", () => {
-    const b = new WatchBench(seededRandom(1), ["m"]);
-    const first = new Listening(b, everything);
+  it("delivers no duplicate through a router that missed a split older than the token", () => {
+    const b = new WatchFixture(seededRandom(1), ["m"]);
+    const first = new TestWatcher(b, everything);
     b.clock.advance(100);
     b.split("c", true);
     b.put("d");
     b.clock.advance(100);
     first.close();
-    b.goElsewhere(1);
+    b.switchRouter(1);
     b.put("e");
-    const second = new Listening(b, everything, first.heard.at(-1)?.token);
+    const second = new TestWatcher(b, everything, first.received.at(-1)?.token);
     b.clock.advance(3_000);
     expect(second.changes.map(name)).toEqual(b.changes.slice(1).map(name));
   });
 
   it.each(Array.from({ length: 20 }, (_, seed) => seed))(
-    "misses nothing of a shard that has taken over another (seed %i)",
+    "misses no change across a merge (seed %i)",
     (seed) => {
       const random = seededRandom(seed);
-      const b = new WatchBench(random, ["m"]);
-      const client = new Listening(b, everything);
+      const b = new WatchFixture(random, ["m"]);
+      const client = new TestWatcher(b, everything);
       b.clock.advance(500);
       b.freeze(2);
       b.clock.advance(100);
@@ -74,9 +74,9 @@ describe("a watch", () => {
     },
   );
 
-  it("ends with its keyspace, also where another one has its name by then", () => {
-    const b = new WatchBench(seededRandom(1));
-    const client = new Listening(b, everything);
+  it("ends when its keyspace is deleted, even if the name is reused", () => {
+    const b = new WatchFixture(seededRandom(1));
+    const client = new TestWatcher(b, everything);
     b.clock.advance(100);
     expect(client.ended).toBeUndefined();
     b.cache.applyTable(table(100, [], { keyspaces: [{ ...b.keyspace, id: 2 }] }));
@@ -85,28 +85,28 @@ describe("a watch", () => {
 });
 
 describe("a token of another history (R27, R43)", () => {
-  /** Has a watch of all keys issue a token. */
-  function issue(b: WatchBench): string {
-    const client = new Listening(b, everything);
+  /** Returns a token from a watch on all keys. */
+  function issue(b: WatchFixture): string {
+    const client = new TestWatcher(b, everything);
     b.clock.advance(1_000);
     client.close();
-    return client.heard.at(-1)?.token ?? "";
+    return client.received.at(-1)?.token ?? "";
   }
 
   /** The token as a build of cluster version 4 issues it. */
   function withoutOrigin(token: string): string {
-    const { selection, standing } = decodeToken(token) ?? expect.unreachable();
-    return encodeToken(selection, { standing });
+    const { selection, position } = decodeToken(token) ?? expect.unreachable();
+    return encodeToken(selection, { position });
   }
 
-  function resume(b: WatchBench, token: string, ranges = everything): string | undefined {
-    const client = new Listening(b, ranges, token);
+  function resume(b: WatchFixture, token: string, ranges = everything): string | undefined {
+    const client = new TestWatcher(b, ranges, token);
     b.clock.advance(1_000);
-    return client.heard.length > 0 ? "resumed" : client.ended;
+    return client.received.length > 0 ? "resumed" : client.ended;
   }
 
   it.each([1, 63, 64, 65])("is compacted in another cluster with the same %i shards", (shards) => {
-    const b = new WatchBench(seededRandom(1), many.slice(0, shards - 1));
+    const b = new WatchFixture(seededRandom(1), many.slice(0, shards - 1));
     const token = issue(b);
     expect(resume(b, token)).toBe("resumed");
     vi.spyOn(b.cache, "clusterId", "get").mockReturnValue("another");
@@ -114,7 +114,7 @@ describe("a token of another history (R27, R43)", () => {
   });
 
   it("is compacted once its keyspace is re-created, and a bad parameter while that keyspace exists", () => {
-    const b = new WatchBench(seededRandom(1));
+    const b = new WatchFixture(seededRandom(1));
     const token = issue(b);
     expect(resume(b, token, [{ start: Buffer.from("a"), end: Buffer.from("b") }])).toBe("bad_parameter");
     const recreated = { ...b.keyspace, id: 2 };
@@ -125,10 +125,10 @@ describe("a token of another history (R27, R43)", () => {
   });
 
   it("without an origin resumes, unless the keyspace has been recovered", () => {
-    const b = new WatchBench(seededRandom(1), ["m"]);
+    const b = new WatchFixture(seededRandom(1), ["m"]);
     const token = withoutOrigin(issue(b));
     b.put("a");
-    const client = new Listening(b, everything, token);
+    const client = new TestWatcher(b, everything, token);
     b.clock.advance(1_000);
     expect(client.changes.map(name)).toEqual(b.changes.map(name));
     b.cache.applyTable(table(100, [], { keyspaces: [{ ...b.keyspace, recoveredMicros: 1 }] }));
@@ -136,13 +136,13 @@ describe("a token of another history (R27, R43)", () => {
   });
 
   it("without an origin resumes with all of its 64 shards named", () => {
-    const b = new WatchBench(seededRandom(1), many.slice(0, 63));
+    const b = new WatchFixture(seededRandom(1), many.slice(0, 63));
     const { selection } = decodeToken(issue(b)) ?? expect.unreachable();
     for (const key of many) b.put(key);
     const marks = new Map([...b.shards].map(([id, { clock }]) => [id, clock]));
-    const token = encodeToken(selection, { standing: { floor: Math.min(...marks.values()), marks } });
+    const token = encodeToken(selection, { position: { floor: Math.min(...marks.values()), marks } });
     for (const key of many) b.put(key);
-    const client = new Listening(b, everything, token);
+    const client = new TestWatcher(b, everything, token);
     b.clock.advance(10_000);
     expect(revisionsOf(client.changes)).toEqual(revisionsOf(b.changes.slice(many.length)));
   });
@@ -152,7 +152,7 @@ const keys = ["a", "b", "c", "d", "e", "f", "g", "h"];
 
 type Step =
   | { readonly kind: "put"; readonly key: string }
-  | { readonly kind: "split"; readonly key: string; readonly told: boolean }
+  | { readonly kind: "split"; readonly key: string; readonly reported: boolean }
   | { readonly kind: "wait"; readonly ms: number }
   | { readonly kind: "again"; readonly back: number; readonly elsewhere: number | undefined }
   | { readonly kind: "slow"; readonly room: number };
@@ -160,7 +160,7 @@ type Step =
 const stepOn = (key: fc.Arbitrary<string>): fc.Arbitrary<Step> =>
   fc.oneof(
     { weight: 6, arbitrary: fc.record({ kind: fc.constant("put" as const), key }) },
-    { weight: 2, arbitrary: fc.record({ kind: fc.constant("split" as const), key, told: fc.boolean() }) },
+    { weight: 2, arbitrary: fc.record({ kind: fc.constant("split" as const), key, reported: fc.boolean() }) },
     { weight: 2, arbitrary: fc.record({ kind: fc.constant("wait" as const), ms: fc.nat(40) }) },
     {
       weight: 2,
@@ -182,29 +182,29 @@ interface Course {
   readonly seed: number;
 }
 
-/** Keys change, shards split, and clients come and go. @returns what was told, and all there was */
-function follow(b: WatchBench, steps: readonly Step[], initial: boolean): readonly Change[] {
-  let client = new Listening(b, everything, undefined, initial);
+/** Runs writes, splits and reconnects. @returns the changes that were delivered */
+function follow(b: WatchFixture, steps: readonly Step[], initial: boolean): readonly Change[] {
+  let client = new TestWatcher(b, everything, undefined, initial);
   b.clock.advance(400);
-  expect(client.heard.length).toBeGreaterThan(0);
-  const told: Change[] = [];
+  expect(client.received.length).toBeGreaterThan(0);
+  const reported: Change[] = [];
   for (const s of steps) {
     if (s.kind === "put") b.put(s.key);
-    else if (s.kind === "split") b.split(s.key, s.told);
+    else if (s.kind === "split") b.split(s.key, s.reported);
     else if (s.kind === "wait") b.clock.advance(s.ms);
     else if (s.kind === "slow") client.resume(s.room);
     else {
-      // The client saw all up to one of its last events, and lost the rest.
-      const upTo = Math.max(client.heard.length - s.back, 1);
-      const { token } = client.heard[upTo - 1] ?? { token: "" };
+      // The client received everything up to a recent event, and lost the rest.
+      const upTo = Math.max(client.received.length - s.back, 1);
+      const { token } = client.received[upTo - 1] ?? { token: "" };
       expect(token.length).toBeLessThanOrEqual(tokenCharsMax);
-      client.heard.length = upTo;
-      told.push(...client.changes);
+      client.received.length = upTo;
+      reported.push(...client.changes);
       client.close();
-      if (s.elsewhere !== undefined) b.goElsewhere(s.elsewhere);
-      client = new Listening(b, everything, token);
+      if (s.elsewhere !== undefined) b.switchRouter(s.elsewhere);
+      client = new TestWatcher(b, everything, token);
       b.clock.advance(s.back);
-      if (client.heard.length === 0) b.clock.advance(2_000);
+      if (client.received.length === 0) b.clock.advance(2_000);
       expect(client.ended).toBeUndefined();
     }
   }
@@ -212,12 +212,12 @@ function follow(b: WatchBench, steps: readonly Step[], initial: boolean): readon
   b.clock.advance(10_000);
   if (initial)
     expect(
-      client.heard.some(({ event }) => event.kind === "progress" && event.ready) || told.length > 0,
+      client.received.some(({ event }) => event.kind === "progress" && event.ready) || reported.length > 0,
     ).toBe(true);
-  return [...told, ...client.changes];
+  return [...reported, ...client.changes];
 }
 
-/** In the order in which they came. */
+/** Each key's revisions, in delivery order. */
 function revisionsOf(changes: readonly Change[]): Map<string, number[]> {
   const found = new Map<string, number[]>();
   for (const { key, revision } of changes) {
@@ -236,24 +236,24 @@ const courses = (keys: readonly string[], shards: number, length: number): fc.Ar
 
 describe.each([
   { name: "few shards", course: courses(keys, 0, 80), numRuns: 150 },
-  { name: "more shards than a token has room for", course: courses(many, 62, 200), numRuns: 12 },
+  { name: "more shards than fit in a token", course: courses(many, 62, 200), numRuns: 12 },
 ])("$name, over splits and reconnects", ({ course, numRuns }) => {
-  it("every change is told once, in the order of its key", () => {
+  it("every change is delivered once, in order per key", () => {
     const property = fc.property(course, ({ boundaries, steps, seed }) => {
-      const b = new WatchBench(seededRandom(seed), boundaries);
-      const told = revisionsOf(follow(b, steps, false));
-      expect(told).toEqual(revisionsOf(b.changes));
+      const b = new WatchFixture(seededRandom(seed), boundaries);
+      const reported = revisionsOf(follow(b, steps, false));
+      expect(reported).toEqual(revisionsOf(b.changes));
     });
     fc.assert(property, { numRuns });
   });
 
-  it("with the initial state: each key as it was once, then all that became of it", () => {
+  it("with the initial state: one version of each key, then all its later changes", () => {
     const property = fc.property(course, ({ boundaries, steps, seed }) => {
-      const b = new WatchBench(seededRandom(seed), boundaries);
+      const b = new WatchFixture(seededRandom(seed), boundaries);
       for (const key of ["a", "c", "d", "f", "k01", "k20", "k21", "k50"]) b.put(key);
-      const told = revisionsOf(follow(b, steps, true));
+      const reported = revisionsOf(follow(b, steps, true));
       for (const [key, all] of revisionsOf(b.changes)) {
-        const known = told.get(key) ?? [];
+        const known = reported.get(key) ?? [];
         expect(known.length).toBeGreaterThan(0);
         expect(known).toEqual(all.slice(-known.length));
       }

@@ -5,32 +5,32 @@ import { isWhole } from "../routes/route-cache.ts";
 import type { KeyspaceRoutes } from "../routes/route-map.ts";
 import type { Feeds } from "./feed.ts";
 import { InitialState } from "./initial-state.ts";
-import { Walk } from "./key-iterator.ts";
-import { type Marks, marksMax, mayTell, standingOf } from "./position.ts";
+import { KeyIterator } from "./key-iterator.ts";
+import { canDeliver, type Marks, marksMax, positionOf } from "./position.ts";
 import { commonRange, type Selection } from "./selection.ts";
-import { type Beginning, Part, type PartOwner } from "./shard-cursor.ts";
+import { type CursorOwner, type CursorStart, ShardCursor } from "./shard-cursor.ts";
 import { encodeToken, type TokenContent } from "./token.ts";
 
-/** A sign of life comes at least so often, ms: the API promises 5 s. */
+/** Maximum interval between progress events. The API promises 5 s. */
 const progressEveryMs = 4_000;
-/** Parts that read by themselves at once: what they bring waits in memory. */
+/** Maximum number of cursors that poll on their own at once, because their responses are buffered in memory. */
 const readsMax = 4;
-/** Where a token cannot name all shards, idle ones are moved on before it points so far back, µs. */
+/** If a token cannot name all shards, idle shards' clocks are bumped before its low watermark is this old, in µs. */
 const floorAgeMax = 30_000_000;
 
 export type WatchEvent =
-  /** `key`: as the user has it. */
+  /** `key` is the user key, not encoded. */
   | { readonly kind: "change"; readonly change: Change; readonly key: Uint8Array }
-  /** `ready`: the initial state has been told. */
+  /** `ready` marks the end of the initial state. */
   | { readonly kind: "progress"; readonly ready: boolean };
 
-/** Hears a `progress` first; `ended` comes once, and last. */
+/** Receives a watch's events. The first event is a `progress`. `ended` is called at most once, and last. */
 export interface WatchListener {
-  /** Comes before all else. */
+  /** Called before any event. */
   begun(watch: Pick<Watch, "resume" | "close" | "shards">): void;
   /**
-   * @param token - goes on behind this event
-   * @returns false: nothing more may come until `Watch.resume`
+   * @param token - resumes the watch after this event
+   * @returns false to pause delivery until `Watch.resume` (backpressure)
    */
   event(event: WatchEvent, token: string): boolean;
   ended(code: Code, detail: string): void;
@@ -41,42 +41,42 @@ export interface WatchSpec {
   /** Goes into every token: see `originOf`. */
   readonly origin: number;
   readonly values: boolean;
-  /** Where it goes on; absent: from now on. */
+  /** Where to resume. If absent, the watch starts at the present. */
   readonly from?: TokenContent;
-  /** First the keys as they are, unless it goes on from somewhere. */
+  /** Deliver the current values first. Ignored when resuming. */
   readonly initial: boolean;
-  /** For its first event. */
+  /** Timeout for the first event. */
   readonly timeoutMs: number;
 }
 
 /**
- * One client's watch: a part for each shard that has keys of it. Whatever happens ends in `look()`, which tells what may
- * be told and has resting parts go on.
+ * One client's watch, with a cursor for each shard that holds selected keys. Every event ends in `advance`, which
+ * delivers what it can and restarts idle cursors.
  */
-export class Watch extends WheelTimer implements PartOwner {
+export class Watch extends WheelTimer implements CursorOwner {
   readonly context: Context;
   readonly feeds: Feeds;
   readonly values: boolean;
   isFull = false;
-  isHeld = false;
+  isBlocked = false;
   readonly routes: KeyspaceRoutes;
   readonly #spec: WatchSpec;
   readonly #listener: WatchListener;
   readonly #closed: (watch: Watch) => void;
-  parts: readonly Part[] = [];
-  /** Of the token from which it goes on, or of the parts before these. */
+  cursors: readonly ShardCursor[] = [];
+  /** The marks of the resume token, or of the cursors that the current ones replaced. */
   #marks: Marks;
-  /** What came up to this revision came before the watch began. */
+  /** Changes up to this revision precede the start of the watch. */
   #start = 0;
   #isOpen = false;
   #isClosed = false;
   #isProgressDue = true;
   /**
-   * The token names a shard that the routes lack: it has split off lately, or has ended in another one. Till each shard
-   * has said that it holds its keys still, and none is missing then, parts only ask where now is.
+   * The token names a shard that is not in the routes: it split off recently, or was merged away. Cursors only ask for
+   * the current revision until every shard has confirmed its range, which proves that the routes are complete.
    */
-  #isUnsure: boolean;
-  /** Undefined once it has been told, or where it is not wanted. */
+  #areRoutesStale: boolean;
+  /** Undefined if the initial state was not requested or has been delivered. */
   #initial: InitialState | undefined;
 
   constructor(
@@ -95,11 +95,11 @@ export class Watch extends WheelTimer implements PartOwner {
     this.#spec = spec;
     this.#listener = listener;
     this.#closed = closed;
-    this.#marks = spec.from?.standing.marks ?? new Map();
-    this.#isUnsure = [...this.#marks.keys()].some((shard) => context.cache.shard(shard) === undefined);
+    this.#marks = spec.from?.position.marks ?? new Map();
+    this.#areRoutesStale = [...this.#marks.keys()].some((shard) => context.cache.shard(shard) === undefined);
     const { selection, from, initial } = spec;
-    if (from === undefined ? initial : from.walk !== undefined)
-      this.#initial = new InitialState(this, new Walk(selection, routes.descriptor, from?.walk));
+    if (from === undefined ? initial : from.iterator !== undefined)
+      this.#initial = new InitialState(this, new KeyIterator(selection, routes.descriptor, from?.iterator));
     this.#setTimer(spec.timeoutMs);
   }
 
@@ -107,21 +107,21 @@ export class Watch extends WheelTimer implements PartOwner {
     return this.routes.descriptor.id;
   }
 
-  /** Those that have keys of it, in the keys' order. */
+  /** The shards that hold selected keys, in key order. */
   get shards(): readonly GroupId[] {
-    return this.parts.map((part) => part.shard);
+    return this.cursors.map((cursor) => cursor.shard);
   }
 
   wants(key: Uint8Array): boolean {
-    if (this.#initial !== undefined) return this.#initial.walk.hasPassed(key);
+    if (this.#initial !== undefined) return this.#initial.iterator.hasPassed(key);
     return this.#spec.selection.rangeOf(key) >= 0;
   }
 
   resumedAt(shard: GroupId): number | undefined {
-    return this.#spec.from?.standing.marks.get(shard);
+    return this.#spec.from?.position.marks.get(shard);
   }
 
-  /** Has its parts fit the shards as they are now. */
+  /** Rebuilds the cursors to match the current shards. */
   followRoutes(): void {
     if (this.#isClosed) return;
     const { cache } = this.context;
@@ -133,122 +133,125 @@ export class Watch extends WheelTimer implements PartOwner {
       cache.refresh();
       return;
     }
-    const parts = this.routes.sorted.flatMap(({ shard }) => this.#partsIn(shard));
-    const before = this.parts;
-    if (parts.length === before.length && parts.every((part, i) => part === before[i])) return;
-    if (before.length > 0) this.#marks = standingOf(before, this.#marks).marks;
-    this.parts = parts;
-    for (const part of before) if (!parts.includes(part)) part.close();
-    this.look();
+    const cursors = this.routes.sorted.flatMap(({ shard }) => this.#cursorsIn(shard));
+    const before = this.cursors;
+    if (cursors.length === before.length && cursors.every((cursor, i) => cursor === before[i])) return;
+    if (before.length > 0) this.#marks = positionOf(before, this.#marks).marks;
+    this.cursors = cursors;
+    for (const cursor of before) if (!cursors.includes(cursor)) cursor.close();
+    this.advance();
   }
 
-  /** One, but for a shard that has taken over another: till all are level. */
-  #partsIn(shard: ShardDescriptor): Part[] {
+  /** The cursors of one shard. Normally there is one; after a merge there are several until all have caught up. */
+  #cursorsIn(shard: ShardDescriptor): ShardCursor[] {
     const range = this.#spec.selection.within(shard);
     if (range === undefined) return [];
-    if (this.parts.length === 0) return [new Part(this, shard.id, range, this.#beginningOf(shard.id))];
-    const parts = this.parts.flatMap((part) => {
-      const common = commonRange(part.range, range);
+    if (this.cursors.length === 0) return [new ShardCursor(this, shard.id, range, this.#startOf(shard.id))];
+    const cursors = this.cursors.flatMap((cursor) => {
+      const common = commonRange(cursor.range, range);
       if (common === undefined) return [];
-      const stays = part.shard === shard.id && isSameRange(part.range, common);
-      return [stays ? part : new Part(this, shard.id, common, this.#restOf(part))];
+      const stays = cursor.shard === shard.id && isSameRange(cursor.range, common);
+      return [stays ? cursor : new ShardCursor(this, shard.id, common, this.#resumePointOf(cursor))];
     });
-    const [first] = parts;
-    // One that joined the feed from further on has told what the others have still to hear.
-    const areLevel = parts.length > 1 && parts.every((part) => part.isLevel && part.upTo === first?.upTo);
-    return areLevel && first !== undefined ? [new Part(this, shard.id, range, first.rest)] : parts;
+    const [first] = cursors;
+    // A cursor that subscribed at a later revision has delivered changes that the others have yet to receive.
+    const areCaughtUp =
+      cursors.length > 1 && cursors.every((cursor) => cursor.isCaughtUp && cursor.upTo === first?.upTo);
+    return areCaughtUp && first !== undefined
+      ? [new ShardCursor(this, shard.id, range, first.rest)]
+      : cursors;
   }
 
-  /** A shard that is no more has ended in another one, whose revisions are not those. */
-  #restOf({ rest, shard }: Part): Beginning | undefined {
+  /** A shard that no longer exists was merged into another, whose revisions are not comparable with its own. */
+  #resumePointOf({ rest, shard }: ShardCursor): CursorStart | undefined {
     if (rest === undefined || this.context.cache.shard(shard) !== undefined) return rest;
     return { after: { of: shard, ...rest.after }, isFloor: false };
   }
 
-  #beginningOf(shard: GroupId): Beginning | undefined {
+  #startOf(shard: GroupId): CursorStart | undefined {
     const { from } = this.#spec;
-    if (from === undefined || this.#isUnsure) return undefined;
-    const revision = from.standing.marks.get(shard);
-    return { after: { revision: revision ?? from.standing.floor }, isFloor: revision === undefined };
+    if (from === undefined || this.#areRoutesStale) return undefined;
+    const revision = from.position.marks.get(shard);
+    return { after: { revision: revision ?? from.position.floor }, isFloor: revision === undefined };
   }
 
-  look(): void {
+  advance(): void {
     if (this.#isClosed || this.isFull) return;
-    if (this.#isUnsure && this.parts.every((part) => part.hasBegun)) {
-      this.#beginAnew();
+    if (this.#areRoutesStale && this.cursors.every((cursor) => cursor.hasStarted)) {
+      this.#restartFromToken();
       return;
     }
     if (this.#isOpen || this.#mayOpen()) {
-      this.isHeld = !this.#tell();
-      if (this.isHeld) this.#raise();
+      this.isBlocked = !this.#deliver();
+      if (this.isBlocked) this.#bumpClocks();
     }
-    this.#readOn();
+    this.#readNext();
   }
 
-  /** The routes are no older than the token: now its marks say where to begin. */
-  #beginAnew(): void {
-    this.#isUnsure = false;
-    this.#marks = this.#spec.from?.standing.marks ?? new Map();
-    for (const part of this.parts) part.close();
-    this.parts = [];
+  /** The routes are now at least as new as the token, so its marks can position the cursors. */
+  #restartFromToken(): void {
+    this.#areRoutesStale = false;
+    this.#marks = this.#spec.from?.position.marks ?? new Map();
+    for (const cursor of this.cursors) cursor.close();
+    this.cursors = [];
     this.followRoutes();
   }
 
-  /** Every shard has said that it can tell all from where it is to begin. */
+  /** Whether every shard has confirmed that its history reaches back to the watch's start. */
   #mayOpen(): boolean {
-    if (this.#isUnsure || !this.parts.every((part) => part.hasBegun)) return false;
-    if (this.#spec.from !== undefined || this.parts.length <= marksMax) return true;
-    // Now is at another revision in each shard, and a token has no room for them all: it begins where the last one is.
+    if (this.#areRoutesStale || !this.cursors.every((cursor) => cursor.hasStarted)) return false;
+    if (this.#spec.from !== undefined || this.cursors.length <= marksMax) return true;
+    // Each shard is at a different revision, and a token cannot hold them all. The watch starts at the highest.
     if (this.#start === 0) {
-      this.#start = newest(this.parts);
-      for (const part of this.parts) part.skip(this.#start);
+      this.#start = newest(this.cursors);
+      for (const cursor of this.cursors) cursor.skip(this.#start);
     }
-    this.isHeld = this.parts.some((part) => part.upTo < this.#start);
-    if (this.isHeld) this.#raise();
-    return !this.isHeld;
+    this.isBlocked = this.cursors.some((cursor) => cursor.upTo < this.#start);
+    if (this.isBlocked) this.#bumpClocks();
+    return !this.isBlocked;
   }
 
-  /** Has idle shards come to where the others are. */
-  #raise(): void {
-    const wanted = newest(this.parts);
-    for (const part of this.parts) if (part.upTo < wanted) part.raise();
+  /** Bumps the clocks of the shards that are behind the newest one. */
+  #bumpClocks(): void {
+    const wanted = newest(this.cursors);
+    for (const cursor of this.cursors) if (cursor.upTo < wanted) cursor.bumpClock();
   }
 
-  /** @returns false when what comes next must wait until other shards have moved on */
-  #tell(): boolean {
+  /** @returns false if the next event must wait for other shards to advance */
+  #deliver(): boolean {
     while (!this.#isClosed && !this.isFull) {
       if (this.#isProgressDue) {
         this.#isProgressDue = false;
         this.#send({ kind: "progress", ready: false });
         continue;
       }
-      const part = this.parts.reduce(earlier, undefined);
-      const change = part?.next;
+      const cursor = this.cursors.reduce(earlier, undefined);
+      const change = cursor?.next;
       const page = this.#initial?.ready;
       if (page !== undefined && (change === undefined || page.revision < change.revision)) {
-        if (!mayTell(this.parts, this.#marks, page.part, page.revision)) return false;
-        this.#tellOfPage();
-      } else if (part !== undefined && change !== undefined) {
-        if (!mayTell(this.parts, this.#marks, part, change.revision)) return false;
-        part.shift();
+        if (!canDeliver(this.cursors, this.#marks, page.cursor, page.revision)) return false;
+        this.#deliverFromPage();
+      } else if (cursor !== undefined && change !== undefined) {
+        if (!canDeliver(this.cursors, this.#marks, cursor, change.revision)) return false;
+        cursor.shift();
         this.#sendChange(change);
       } else return true;
     }
     return true;
   }
 
-  /** One key as it is, or that there are no more. */
-  #tellOfPage(): void {
+  /** Delivers one row of the initial state, or the event that marks its end. */
+  #deliverFromPage(): void {
     const initial = this.#initial;
     const row = initial?.shift();
     if (row !== undefined) {
       const { value, ...head } = row.stored;
       this.#sendChange({ kind: "put", key: row.key, ...head, ...(this.values ? { value } : {}) });
-    } else if (initial?.walk.isOver) {
+    } else if (initial?.iterator.isExhausted) {
       initial.end();
       this.#initial = undefined;
       this.#send({ kind: "progress", ready: true });
-    } else initial?.readOn();
+    } else initial?.readNext();
   }
 
   #sendChange(change: Change): void {
@@ -257,13 +260,14 @@ export class Watch extends WheelTimer implements PartOwner {
 
   #send(event: WatchEvent): void {
     if (!this.#isOpen) this.#open();
-    const standing = standingOf(this.parts, this.#marks);
-    const walk = this.#initial === undefined ? {} : { walk: this.#initial.walk.position };
+    const position = positionOf(this.cursors, this.#marks);
+    const iterator = this.#initial === undefined ? {} : { iterator: this.#initial.iterator.position };
     const { selection, origin } = this.#spec;
-    if (this.#listener.event(event, encodeToken(selection.mark, { standing, origin, ...walk }))) return;
+    if (this.#listener.event(event, encodeToken(selection.fingerprint, { position, origin, ...iterator })))
+      return;
     this.isFull = true;
-    this.#initial?.letGo();
-    for (const part of this.parts) part.letGo();
+    this.#initial?.discard();
+    for (const cursor of this.cursors) cursor.discard();
   }
 
   #open(): void {
@@ -271,27 +275,27 @@ export class Watch extends WheelTimer implements PartOwner {
     this.#setTimer(progressEveryMs);
   }
 
-  /** Has resting parts follow their feeds, or read by themselves, the ones that are furthest behind first. */
-  #readOn(): void {
+  /** Subscribes idle cursors to their feeds, or starts their polls, beginning with those furthest behind. */
+  #readNext(): void {
     if (this.#isClosed || this.isFull) return;
-    for (const part of this.parts) if (part.isResting) part.follow();
-    let busy = this.parts.filter((part) => part.isReading).length;
-    let asking = this.parts.filter((part) => part.isAsking).length;
-    const resting = this.parts.filter((part) => part.isResting);
-    for (const part of resting.sort((a, b) => a.upTo - b.upTo)) {
-      // Those that wait for others must not keep these from coming.
-      if (part.rest !== undefined && busy >= readsMax && asking > 0) continue;
-      part.read();
+    for (const cursor of this.cursors) if (cursor.isIdle) cursor.follow();
+    let busy = this.cursors.filter((cursor) => cursor.isReading).length;
+    let polling = this.cursors.filter((cursor) => cursor.isPolling).length;
+    const idle = this.cursors.filter((cursor) => cursor.isIdle);
+    for (const cursor of idle.sort((a, b) => a.upTo - b.upTo)) {
+      // Always allow one poll: buffered cursors may be waiting for this one, and would otherwise deadlock.
+      if (cursor.rest !== undefined && busy >= readsMax && polling > 0) continue;
+      cursor.read();
       busy += 1;
-      asking += 1;
+      polling += 1;
     }
-    if (this.#isOpen) this.#initial?.readOn();
+    if (this.#isOpen) this.#initial?.readNext();
   }
 
-  /** There is room again. */
+  /** Resumes delivery after backpressure. */
   resume(): void {
     this.isFull = false;
-    this.look();
+    this.advance();
   }
 
   override run(): void {
@@ -300,15 +304,15 @@ export class Watch extends WheelTimer implements PartOwner {
       return;
     }
     this.#isProgressDue = true;
-    this.#raiseIdle();
+    this.#bumpIdleClocks();
     this.#setTimer(progressEveryMs);
-    this.look();
+    this.advance();
   }
 
-  #raiseIdle(): void {
-    if (this.parts.length <= marksMax) return;
-    const oldest = newest(this.parts) - floorAgeMax;
-    for (const part of this.parts) if (part.upTo < oldest) part.raise();
+  #bumpIdleClocks(): void {
+    if (this.cursors.length <= marksMax) return;
+    const oldest = newest(this.cursors) - floorAgeMax;
+    for (const cursor of this.cursors) if (cursor.upTo < oldest) cursor.bumpClock();
   }
 
   #setTimer(ms: number): void {
@@ -322,23 +326,23 @@ export class Watch extends WheelTimer implements PartOwner {
     this.#listener.ended(code, detail);
   }
 
-  /** Nothing more comes. */
+  /** Ends the watch without notifying the listener. */
   close(): void {
     this.#isClosed = true;
     this.context.wheel.clear(this);
-    for (const part of this.parts) part.close();
-    this.#initial?.letGo();
+    for (const cursor of this.cursors) cursor.close();
+    this.#initial?.discard();
     this.#closed(this);
   }
 }
 
-/** The last revision that is known of: told, or to be told next. */
-function newest(parts: readonly Part[]): number {
-  return parts.reduce((max, { next, upTo }) => Math.max(max, next?.revision ?? upTo), 0);
+/** The highest revision that any cursor has reached or will deliver next. */
+function newest(cursors: readonly ShardCursor[]): number {
+  return cursors.reduce((max, { next, upTo }) => Math.max(max, next?.revision ?? upTo), 0);
 }
 
-/** Whose next change has the lower revision. */
-function earlier(a: Part | undefined, b: Part): Part | undefined {
+/** The cursor whose next change has the lower revision. */
+function earlier(a: ShardCursor | undefined, b: ShardCursor): ShardCursor | undefined {
   if (b.next === undefined) return a;
   return a?.next === undefined || b.next.revision < a.next.revision ? b : a;
 }

@@ -9,17 +9,17 @@ import { Watch, type WatchListener } from "./watch.ts";
 
 export interface WatchIntent {
   readonly keyspace: string;
-  /** Of keys as the user has them; one at least. */
+  /** Ranges of user keys; at least one. */
   readonly ranges: readonly KeyRange[];
-  /** Whether puts are told with their values. */
+  /** Whether put events carry their values. */
   readonly values: boolean;
-  /** A token: goes on behind its event. Absent: all that is acknowledged after the first event. */
+  /** A token to resume after. Without one, the watch sees every write acknowledged after its first event. */
   readonly from?: string;
-  /** In the place of a token: goes on behind this revision, of whichever shard. */
+  /** An alternative to `from`: resumes after this revision, on every shard. */
   readonly after?: number;
-  /** First the keys as they are; a token wins over it. */
+  /** Deliver the current values first. Ignored when resuming. */
   readonly initial: boolean;
-  /** For the first event. */
+  /** Timeout for the first event. */
   readonly timeoutMs: number;
 }
 
@@ -51,10 +51,10 @@ export class Watches {
     });
   }
 
-  begin(routes: KeyspaceRoutes, intent: WatchIntent, listener: WatchListener): void {
+  start(routes: KeyspaceRoutes, intent: WatchIntent, listener: WatchListener): void {
     const selection = new Selection(routes.descriptor, intent.ranges);
     const from =
-      intent.from === undefined ? behind(intent.after) : this.#read(intent.from, routes, selection);
+      intent.from === undefined ? positionAfter(intent.after) : this.#read(intent.from, routes, selection);
     if (from !== undefined && "code" in from) {
       listener.ended(from.code, from.detail);
       return;
@@ -71,8 +71,8 @@ export class Watches {
   }
 
   /**
-   * A token of another history is `compacted`, not a bad parameter: its holder did nothing wrong, and clients react to that
-   * code by reading the current state (R27, R43).
+   * A token from another history is `compacted`, not a bad parameter: the client did nothing wrong, and clients react
+   * to that code by reading the current state (R27, R43).
    */
   #read(text: string, { descriptor }: KeyspaceRoutes, selection: Selection): TokenContent | Rejection {
     const token = decodeToken(text);
@@ -83,7 +83,7 @@ export class Watches {
       originOf(cache.clusterId, keyspace) === origin;
     if (origin !== undefined && !isOrigin(descriptor))
       return cache.keyspaces().some((other) => isOrigin(other.descriptor)) ? badToken : otherHistory;
-    if (!equalBytes(token.selection, selection.mark)) return badToken;
+    if (!equalBytes(token.selection, selection.fingerprint)) return badToken;
     // Its revisions prove nothing: nodes that the recovery left behind may have issued later ones.
     return origin === undefined && descriptor.recoveredMicros !== undefined ? otherHistory : token;
   }
@@ -93,6 +93,6 @@ export class Watches {
   }
 }
 
-function behind(revision: number | undefined): TokenContent | undefined {
-  return revision === undefined ? undefined : { standing: { floor: revision, marks: new Map() } };
+function positionAfter(revision: number | undefined): TokenContent | undefined {
+  return revision === undefined ? undefined : { position: { floor: revision, marks: new Map() } };
 }
