@@ -144,7 +144,7 @@ describe("a node that goes", () => {
     const { items } = h.ask<{ items: { kind: string; reason: string; state: string }[] }>("operations.list");
     const transfers = items.filter((operation) => operation.kind === "transfer_leader");
     expect(transfers.length).toBeGreaterThan(0);
-    expect(transfers.every((t) => t.state === "done" && /uneven/.test(t.reason))).toBe(true);
+    expect(transfers.every((t) => t.state === "done" && /unbalanced/.test(t.reason))).toBe(true);
     const events = h.ask<{ items: { kind: string }[] }>("events.list").items.map((event) => event.kind);
     expect(events).toContain("node_suspect");
     expect(events).toContain("leader_change");

@@ -525,7 +525,7 @@ describe("the number of replicas", () => {
     h.run(3_000);
     expect(h.ask("cluster.get")).toMatchObject({ shards: { under_replicated: 4 } });
     const plan = h.ask<PlanBody>("rebalance", { dry_run: true });
-    expect(plan.blockers.map((b) => b.reason).join()).toMatch(/asks for 5 replicas.* start 2 more/);
+    expect(plan.blockers.map((b) => b.reason).join()).toMatch(/needs 5 replicas.* start 2 more/);
     expect(h.ask<{ items: { kind: string }[] }>("operations.list", { state: "running" }).items).toEqual([]);
     h.join("n4");
     h.join("n5");

@@ -53,7 +53,7 @@ describe("three nodes assembled from their rooms", () => {
 
     cluster.start("n4", { nodeId: 2 });
     cluster.until("refusal", () => cluster.refusals.has("n4"));
-    expect(cluster.refusals.get("n4")).toMatch(/can be node 4/);
+    expect(cluster.refusals.get("n4")).toMatch(/can join with id 4/);
     cluster.crash("n3");
     cluster.start("n3", { nodeId: 5 });
     expect(cluster.refusals.get("n3")).toMatch(/of node 3, not 5/);

@@ -21,7 +21,7 @@ describe("bodies", () => {
       placement: { leader: "n1", term: expect.any(Number), members: ["n1", "n2", "n3"] },
       nodes: { up: 3, suspect: 0, down: 0, draining: 0, sick: 0 },
       shards: { total: 16, healthy: 16, under_replicated: 0, leaderless: 0 },
-      can_lose: { nodes: 1, reason: expect.stringMatching(/3 of the 3 voters/) },
+      can_lose: { nodes: 1, reason: expect.stringMatching(/3 of 3 voters up/) },
       config: { replicas: 3, suspect_after_ms: 2_000 },
     });
   });
@@ -160,6 +160,6 @@ describe("can_lose says what is so", () => {
     h.bootstrap("n1");
     h.until("leads", () => h.leader() !== undefined);
     const alone = h.ask<{ can_lose: { nodes: number; reason: string } }>("cluster.get").can_lose;
-    expect(alone).toEqual({ nodes: 0, reason: expect.stringMatching(/1 of the 1 voter of placement/) });
+    expect(alone).toEqual({ nodes: 0, reason: expect.stringMatching(/placement has 1 of 1 voter up/) });
   });
 });

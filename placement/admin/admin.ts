@@ -49,7 +49,7 @@ export function answerAdmin(
 ): void {
   const handler = handlers.get(operation);
   if (handler === undefined) {
-    return answer({ kind: "error", code: "no_such_route", detail: `no admin operation ${operation}` });
+    return answer({ kind: "error", code: "no_such_route", detail: `unknown admin operation ${operation}` });
   }
   try {
     const { idempotency_key: given, ...asked } = parameters;
@@ -150,7 +150,7 @@ const handlers: ReadonlyMap<string, Handler> = new Map(
       const operation = id === undefined ? undefined : model.state.operations.get(id);
       if (operation !== undefined) return operationView(model, operation);
       const job = id === undefined ? undefined : model.state.jobs.get(id);
-      if (job === undefined) throw new Refusal("not_found", `there is no operation ${id}`);
+      if (job === undefined) throw new Refusal("not_found", `operation ${id} not found`);
       return jobView(model, job, { steps: true });
     }),
     "operations.cancel": cancelOperation,
@@ -159,7 +159,7 @@ const handlers: ReadonlyMap<string, Handler> = new Map(
       const shard = parameters.whole("shard", 1);
       parameters.end();
       if (shard !== undefined && shard >= model.state.counters.shard) {
-        throw new Refusal("not_found", `there never was a shard ${shard}`);
+        throw new Refusal("not_found", `shard ${shard} has never existed`);
       }
       const found = events.after(since).filter((event) => shard === undefined || event.shard === shard);
       return list(found.map((event) => eventView(model, event)));

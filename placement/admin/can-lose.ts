@@ -14,15 +14,15 @@ export function canLose(model: Model): CanLose {
       if (worst === undefined || quorum.margin < worst.margin) worst = { ...quorum, group };
     }
   }
-  if (worst === undefined) return { nodes: 0, reason: "there is no group yet" };
+  if (worst === undefined) return { nodes: 0, reason: "no groups exist yet" };
   const { margin, group, live, voters } = worst;
   const name = group.id === 0 ? "placement" : `shard ${group.id}`;
-  const count = `${live} of the ${voters} ${voters === 1 ? "voter" : "voters"} of ${name} up`;
-  if (margin < 0) return { nodes: 0, reason: `${count}: no quorum now` };
+  const count = `${name} has ${live} of ${voters} ${voters === 1 ? "voter" : "voters"} up`;
+  if (margin < 0) return { nodes: 0, reason: `${count} and has lost its quorum` };
   if (margin === 0) {
     const needed = group.descriptor.replicas.filter((r) => group.working.has(r.replicaId));
     const names = needed.map((r) => nameOf(model, r.nodeId)).join(", ");
-    return { nodes: 0, reason: `${count}: it needs each of ${names}` };
+    return { nodes: 0, reason: `${count}; its quorum needs ${names}` };
   }
-  return { nodes: margin, reason: `${count}: the fewest to spare of all groups` };
+  return { nodes: margin, reason: `${count}; no group has a smaller quorum margin` };
 }

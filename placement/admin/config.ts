@@ -12,7 +12,7 @@ export function whenTold({ waitFor }: AdminContext, _asked: Asked, answer: Answe
       ({ liveness, heard }) =>
         liveness === "up" && heard !== undefined && heard.settingsVersion < state.settingsVersion,
     );
-    return behind.length === 0 ? undefined : `${behind.length} nodes have yet to hear of it`;
+    return behind.length === 0 ? undefined : `${behind.length} nodes have not received the new settings yet`;
   };
   return (response) => {
     if (response.kind === "ok") waitFor(missing, () => answer(response));
@@ -25,7 +25,7 @@ export function setConfig(context: AdminContext, parameters: Parameters, answer:
   const changes = parameters.take("changes");
   parameters.end();
   if (typeof changes !== "object" || changes === null || Array.isArray(changes)) {
-    throw new Refusal("bad_request", "the settings to change must be an object");
+    throw new Refusal("bad_request", "the settings must be a JSON object");
   }
   const wanted = changes as Readonly<Record<string, unknown>>;
   const settings = changeSettings(context.model.settings, wanted);

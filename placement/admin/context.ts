@@ -79,7 +79,7 @@ export function unwritten(why: "never" | "unknown"): AdminResponse {
   return {
     kind: "error",
     code: "timeout",
-    detail: "placement's leader changed while this was being written",
+    detail: "the placement leader changed before the request committed; its outcome is unknown",
   };
 }
 
@@ -94,7 +94,7 @@ function bodyOf(body: unknown, value: number): unknown {
 export function takeNode(model: Model, parameters: Parameters, name = "name"): NodeModel {
   const wanted = parameters.need(name);
   const node = [...model.nodes.values()].find(({ row }) => row.name === wanted);
-  if (node === undefined) throw new Refusal("not_found", `there is no node ${wanted}`);
+  if (node === undefined) throw new Refusal("not_found", `node ${wanted} not found`);
   return node;
 }
 
@@ -102,13 +102,13 @@ export function takeNode(model: Model, parameters: Parameters, name = "name"): N
 export function takeShard(model: Model, parameters: Parameters): GroupModel {
   const id = parameters.whole("id", 0);
   const shard = id === undefined ? undefined : model.shards.get(id);
-  if (shard === undefined) throw new Refusal("not_found", `there is no shard ${id}`);
+  if (shard === undefined) throw new Refusal("not_found", `shard ${id} not found`);
   return shard;
 }
 
 /** @throws Refusal no_such_keyspace */
 export function demandKeyspace(model: Model, name: string): NonNullable<ReturnType<typeof findKeyspace>> {
   const keyspace = findKeyspace(model.state, name);
-  if (keyspace === undefined) throw new Refusal("no_such_keyspace", `there is no keyspace ${name}`);
+  if (keyspace === undefined) throw new Refusal("no_such_keyspace", `keyspace ${name} not found`);
   return keyspace;
 }

@@ -32,12 +32,12 @@ export function createKeyspace(context: AdminContext, parameters: Parameters, an
   if (replicas % 2 === 0) throw new Refusal("bad_parameter", "replicas: must be one of 1, 3, 5");
   const slots = slotsOf(partition, asked, shards);
   if (findKeyspace(model.state, keyspace) !== undefined) {
-    throw new Refusal("conflict", `keyspace ${keyspace} exists`);
+    throw new Refusal("conflict", `keyspace ${keyspace} already exists`);
   }
   const wanted = { keyspace, partition, shards, slots, replicas };
   const command = planKeyspace(model, own === undefined ? wanted : { ...wanted, ownReplicas: true });
   if (typeof command === "string") {
-    const reason = `${command}: start more nodes, or ask for fewer replicas`;
+    const reason = `${command}: start more nodes or request fewer replicas`;
     throw new Refusal("blocked", reason, { blockers: [{ reason }] });
   }
   const hash = partition === "hash" ? { slots } : {};
@@ -61,12 +61,13 @@ export function whenBorn({ waitFor }: AdminContext, { name }: Asked, answer: Ans
 
 function slotsOf(partition: "hash" | "range", asked: number | undefined, shards: number): number {
   if (partition === "range") {
-    if (asked !== undefined) throw new Refusal("bad_parameter", "slots: a range keyspace has none");
+    if (asked !== undefined) throw new Refusal("bad_parameter", "slots: not allowed for a range keyspace");
     return 0;
   }
   const slots = asked ?? defaultSlots(shards);
   if ((slots & (slots - 1)) !== 0) throw new Refusal("bad_parameter", "slots: must be a power of two");
-  if (shards > slots) throw new Refusal("bad_parameter", `shards: more than the ${slots} slots`);
+  if (shards > slots)
+    throw new Refusal("bad_parameter", `shards: must not exceed the number of slots (${slots})`);
   return slots;
 }
 
@@ -77,14 +78,11 @@ export function deleteKeyspace(context: AdminContext, parameters: Parameters, an
   parameters.end();
   const { id } = demandKeyspace(model, name);
   if (name === defaultKeyspace) {
-    throw new Refusal(
-      "conflict",
-      "the default keyspace is what every client takes when it names none: it stays",
-    );
+    throw new Refusal("conflict", "the default keyspace cannot be deleted");
   }
   const shards = [...model.shards.values()].filter((shard) => shard.descriptor.keyspace === id);
   const total = shards.reduce((sum, shard) => sum + shard.present.size, 0);
-  const reason = `keyspace ${name} is deleted with its ${shards.length} shards`;
+  const reason = `delete keyspace ${name} and its ${shards.length} shards`;
   const command = { name: "keyspace.delete", id, total, reason } as const;
   carryOut(context, { command, status: 202, body: {}, isOperation: true }, answer);
 }

@@ -17,7 +17,7 @@ export function listShards({ model }: AdminContext, parameters: Parameters): unk
   const cursor = parameters.whole("cursor", 0) ?? 0;
   parameters.end();
   if (node !== undefined && ![...model.nodes.values()].some(({ row }) => row.name === node)) {
-    throw new Refusal("not_found", `there is no node ${node}`);
+    throw new Refusal("not_found", `node ${node} not found`);
   }
   if (keyspace !== undefined) demandKeyspace(model, keyspace);
   const found = [...model.shards.values()]

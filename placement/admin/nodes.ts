@@ -17,7 +17,7 @@ export function patchNode(context: AdminContext, parameters: Parameters, answer:
   const weight = readWeight(parameters.take("weight"));
   parameters.end();
   if (labels === undefined && weight === undefined) {
-    throw new Refusal("bad_request", "nothing to change: labels or weight");
+    throw new Refusal("bad_request", "specify labels or weight");
   }
   const command = {
     name: "node.update",
@@ -35,12 +35,13 @@ function readLabels(value: unknown): Record<string, string> | undefined {
   };
   if (typeof value !== "object" || value === null || Array.isArray(value)) return wrong("must be an object");
   const entries = Object.entries(value);
-  if (entries.length > labelsMax) return wrong(`at most ${labelsMax}`);
+  if (entries.length > labelsMax) return wrong(`at most ${labelsMax} are allowed`);
   const labels: Record<string, string> = {};
   for (const [name, text] of entries) {
     if (!/^[A-Za-z0-9][A-Za-z0-9._/-]{0,62}$/.test(name))
-      return wrong(`${JSON.stringify(name)} is no label's name`);
-    if (typeof text !== "string" || text.length > labelTextMax) return wrong(`${name} must be a short text`);
+      return wrong(`invalid label name ${JSON.stringify(name)}`);
+    if (typeof text !== "string" || text.length > labelTextMax)
+      return wrong(`${name} must be a string of at most ${labelTextMax} characters`);
     labels[name] = text;
   }
   return labels;
@@ -49,7 +50,7 @@ function readLabels(value: unknown): Record<string, string> | undefined {
 function readWeight(value: unknown): number | undefined {
   if (value === undefined) return undefined;
   if (typeof value === "number" && value > 0 && value <= weightMax) return value;
-  throw new Refusal("bad_parameter", `weight: must be a number above 0, at most ${weightMax}`);
+  throw new Refusal("bad_parameter", `weight: must be a number greater than 0 and at most ${weightMax}`);
 }
 
 /** `{name, for?}`: leaders leave, replicas stay; until `for` is over its being down starts no repair. */
@@ -68,8 +69,8 @@ export function drainNode(context: AdminContext, parameters: Parameters, answer:
       blockers: blockersView(model, blockers),
     });
   }
-  const until = forMs === undefined ? "" : `, and its being down starts no repair for ${forMs / 1000} s`;
-  const reason = `${name} is drained: its leaders leave${until}`;
+  const until = forMs === undefined ? "" : ` and suspend repair for ${forMs / 1000} s`;
+  const reason = `drain ${name}: transfer its leaders${until}`;
   const total = leadersToGive(model, id);
   const command = {
     name: "node.membership",
@@ -99,7 +100,7 @@ function drainBlockers(model: Model, { row }: NodeModel): { shard?: number; node
   if (first === undefined) return [];
   const what = first.id === 0 ? "placement" : `shard ${first.id}`;
   const more = short.length === 1 ? "" : ` and ${short.length - 1} more`;
-  const reason = `${what}${more} would have too few voters on nodes that neither drain nor are down: undrain another node, or start those that are down`;
+  const reason = `${what}${more} would have no quorum without the nodes that are draining or down: undrain another node or start the nodes that are down`;
   return [{ ...(first.id === 0 ? {} : { shard: first.id }), node: row.id, reason }];
 }
 
@@ -110,7 +111,7 @@ export function undrainNode(context: AdminContext, parameters: Parameters, answe
   if (row.membership !== "active" && row.membership !== "draining") {
     throw new Refusal("conflict", `${row.name} is ${row.membership}`);
   }
-  activate(context, row.id, "undrain", `${row.name} may lead again`, answer);
+  activate(context, row.id, "undrain", `undrain ${row.name}: it can be a leader again`, answer);
 }
 
 /** `{name}`: it may have replicas again; those that have left come back as the balance asks for. */
@@ -120,7 +121,7 @@ export function recommissionNode(context: AdminContext, parameters: Parameters, 
   if (row.membership !== "decommissioning" && row.membership !== "decommissioned") {
     throw new Refusal("conflict", `${row.name} is ${row.membership}`);
   }
-  activate(context, row.id, "recommission", `${row.name} may have replicas again`, answer);
+  activate(context, row.id, "recommission", `recommission ${row.name}: it can hold replicas again`, answer);
 }
 
 function activate(
@@ -153,7 +154,7 @@ export function decommissionNode(context: AdminContext, parameters: Parameters, 
   if (plan.blockers.length > 0) throw new Refusal("blocked", plan.reason, body);
   const tasks = tasksOf(plan.steps);
   const total = groupsOn(model.state, row.id).length;
-  const reason = `${row.name} is decommissioned: its ${total} replicas leave`;
+  const reason = `decommission ${row.name}: move its ${total} replicas`;
   const command = {
     name: "node.membership",
     id: row.id,
@@ -173,17 +174,17 @@ export function deleteNode(context: AdminContext, parameters: Parameters, answer
   const isEmpty = row.membership === "decommissioned" && replicas === 0;
   const isLost = force && liveness === "down" && row.downSinceMicros !== undefined;
   if (!isEmpty && !isLost) {
-    const how = force ? "only a node that is down can be deleted by force" : "decommission it first";
+    const how = force ? "force only deletes a node that is down" : "decommission it first";
     throw new Refusal(
       "conflict",
-      `${row.name} is ${row.membership}, ${liveness}, with ${replicas} replicas: ${how}`,
+      `${row.name} is ${row.membership} and ${liveness}, and holds ${replicas} replicas: ${how}`,
     );
   }
   const reason = isEmpty
-    ? `${row.name} was deleted after its decommissioning`
+    ? `${row.name} was deleted after being decommissioned`
     : replicas === 0
-      ? `${row.name} was deleted while down: its replicas had been made again elsewhere`
-      : `${row.name} was deleted while down: its ${replicas} replicas are made again elsewhere`;
+      ? `${row.name} was deleted while down: its replicas had already been rebuilt on other nodes`
+      : `${row.name} was deleted while down: its ${replicas} replicas will be rebuilt on other nodes`;
   const command = { name: "node.delete", id: row.id, force, reason } as const;
   const body = { name: row.name, id: row.id, deleted: true };
   carryOut(context, { command, status: 200, body, isOperation: false }, answer);

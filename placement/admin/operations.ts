@@ -18,9 +18,9 @@ export function cancelOperation(context: AdminContext, parameters: Parameters, a
   const id = parameters.whole("id", 1) ?? 0;
   parameters.end();
   const row = state.operations.get(id) ?? state.jobs.get(id);
-  if (row === undefined) throw new Refusal("not_found", `there is no operation ${id}`);
+  if (row === undefined) throw new Refusal("not_found", `operation ${id} not found`);
   if (row.state !== "running") throw new Refusal("conflict", `operation ${id} is ${row.state}`);
-  if ("rollback" in row) throw new Refusal("conflict", `operation ${id} is being taken back`);
+  if ("rollback" in row) throw new Refusal("conflict", `operation ${id} is being rolled back`);
   const detail = "cancelled by an operator";
   const end = { state: "cancelled", finishedMicros: context.model.wallMicros, detail } as const;
   const isJob = "tasks" in row;

@@ -31,7 +31,7 @@ export class Parameters {
   text(name: string): string | undefined {
     const value = this.take(name);
     if (value === undefined || typeof value === "string") return value;
-    throw new Refusal("bad_parameter", `${name}: must be text`);
+    throw new Refusal("bad_parameter", `${name}: must be a string`);
   }
 
   /** A whole number of at least `min`, as such or in decimal. */
@@ -42,7 +42,7 @@ export class Parameters {
     if (typeof number === "number" && Number.isSafeInteger(number) && number >= min && number <= max) {
       return number;
     }
-    throw new Refusal("bad_parameter", `${name}: must be a whole number of at least ${min}`);
+    throw new Refusal("bad_parameter", `${name}: must be an integer of at least ${min}`);
   }
 
   choice<T extends string>(name: string, choices: readonly T[]): T | undefined {
@@ -72,7 +72,7 @@ export class Parameters {
     if (value === undefined) return undefined;
     const ms = parseDurationMs(value) ?? 0;
     if (ms > 0 && ms <= durationMsMax) return ms;
-    throw new Refusal("bad_parameter", `${name}: must be a time such as 30s, 30m or 12h, at most 365d`);
+    throw new Refusal("bad_parameter", `${name}: must be a duration such as 30s, 30m or 12h, at most 365d`);
   }
 
   /** A user's key: text, bytes, or bytes as JSON has them. */
@@ -82,7 +82,11 @@ export class Parameters {
     const bytes = keyBytes(value);
     if (bytes === undefined) throw new Refusal("bad_parameter", `${name}: must be a key`);
     if (bytes.length === 0) throw new Refusal("key_empty", "the key is empty");
-    if (bytes.length > keyBytesMax) throw new Refusal("key_too_large", `the key has ${bytes.length} bytes`);
+    if (bytes.length > keyBytesMax)
+      throw new Refusal(
+        "key_too_large",
+        `the key is ${bytes.length} bytes long; the limit is ${keyBytesMax}`,
+      );
     return bytes;
   }
 

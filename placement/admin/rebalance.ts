@@ -18,7 +18,8 @@ export function rebalance(context: AdminContext, parameters: Parameters, answer:
   const running = [...model.state.jobs.values()].find(
     (job) => job.kind === "rebalance" && job.state === "running",
   );
-  if (running !== undefined) throw new Refusal("conflict", `operation ${running.id} rebalances already`);
+  if (running !== undefined)
+    throw new Refusal("conflict", `a rebalance is already running (operation ${running.id})`);
   const tasks = tasksOf(plan.steps);
   const { reason } = plan;
   const job = { kind: "rebalance", reason, shards: [], total: tasks.length, tasks, plan: planId } as const;
@@ -34,7 +35,7 @@ export function takePlan(context: AdminContext, id: string, kind: Plan["kind"], 
   const found = context.plans.find(id, context.model);
   if (found.kind === "changed") throw new Refusal("conflict", found.detail);
   if (found.kind === "unknown" || found.plan.kind !== kind || found.plan.node !== node) {
-    throw new Refusal("not_found", `there is no such plan ${id}`);
+    throw new Refusal("not_found", `plan ${id} not found`);
   }
   return found.plan;
 }

@@ -15,7 +15,7 @@ const waysMax = 64;
 /** Only one operation at a time works on a shard; what evens out leaders gives way. @throws Refusal */
 function demandFree({ id, operation, birth }: GroupModel): void {
   if (operation !== undefined && operation.background !== true) {
-    throw new Refusal("conflict", `operation ${operation.id} is at work on shard ${id}: ${operation.reason}`);
+    throw new Refusal("conflict", `operation ${operation.id} is running on shard ${id}: ${operation.reason}`);
   }
   if (birth !== undefined) throw new Refusal("conflict", `shard ${id} is being created`);
 }
@@ -32,11 +32,11 @@ export function moveReplica(context: AdminContext, parameters: Parameters, answe
     throw new Refusal("conflict", `${from.row.name} has no replica of shard ${shard.id}`);
   }
   if (held.some((r) => r.nodeId === to.row.id)) {
-    throw new Refusal("conflict", `${to.row.name} has a replica of shard ${shard.id} already`);
+    throw new Refusal("conflict", `${to.row.name} already has a replica of shard ${shard.id}`);
   }
   demandFree(shard);
   demandTarget(model, shard, to);
-  const reason = `an operator moves shard ${shard.id} from ${from.row.name} to ${to.row.name}`;
+  const reason = `operator request: move shard ${shard.id} from ${from.row.name} to ${to.row.name}`;
   const move = { from: from.row.id, to: to.row.id };
   const command = beginMove(shard, move, { kind: "move_replica", reason, turn: true });
   carryOut(context, { command, status: 202, body: {}, isOperation: true }, answer);
@@ -48,12 +48,12 @@ function demandTarget(model: Model, shard: GroupModel, { row, usable, liveness }
   };
   if (!usable) {
     const state = row.membership === "active" ? liveness : row.membership;
-    return blocked(`${row.name} is ${state} and takes no replicas`);
+    return blocked(`${row.name} is ${state} and cannot accept replicas`);
   }
   const draft = draftOf(model, { background: false });
   const piece = draft.shards.get(shard.id);
   if (piece !== undefined && !draft.fits(piece, row.id)) {
-    blocked(`${row.name} has no room for the ${piece.bytes} bytes of shard ${shard.id}`);
+    blocked(`${row.name} has too little disk space for shard ${shard.id} (${piece.bytes} bytes)`);
   }
 }
 
@@ -65,19 +65,19 @@ export function transferLeader(context: AdminContext, parameters: Parameters, an
   parameters.end();
   const { id: nodeId, name } = to.row;
   demandFree(shard);
-  const reason = `an operator lets ${name} lead shard ${shard.id}`;
+  const reason = `operator request: transfer the leader of shard ${shard.id} to ${name}`;
   const command = beginTransfer(shard, nodeId, { reason });
-  if (command === undefined) throw new Refusal("conflict", `${name} has no voter of shard ${shard.id}`);
+  if (command === undefined) throw new Refusal("conflict", `${name} is not a voter of shard ${shard.id}`);
   const target = shard.descriptor.replicas.find((r) => r.nodeId === nodeId);
   const blocked = (why: string): never => {
     const blockers = [{ shard: shard.id, node: name, reason: why }];
     throw new Refusal("blocked", why, { blockers });
   };
-  if (to.row.membership === "draining") blocked(`${name} is draining: it may not lead`);
+  if (to.row.membership === "draining") blocked(`${name} is draining and cannot become leader`);
   if (to.liveness !== "up") blocked(`${name} is ${to.liveness}`);
   if (shard.leader === undefined) blocked(`shard ${shard.id} has no leader`);
   if (target !== undefined && !isCaughtUp(shard, target.replicaId))
-    blocked(`the replica on ${name} is behind`);
+    blocked(`the replica on ${name} has not caught up`);
   carryOut(context, { command, status: 202, body: {}, isOperation: true }, answer);
 }
 
@@ -90,8 +90,8 @@ export function scatterShard(context: AdminContext, parameters: Parameters, answ
   const tasks = tasksOf(planScatter(model, shard));
   const reason =
     tasks.length === 0
-      ? `shard ${shard.id} is where a scattering would put it`
-      : `an operator scatters shard ${shard.id}: ${tasks.length} steps`;
+      ? `shard ${shard.id} is already on the least loaded nodes`
+      : `operator request: scatter shard ${shard.id} in ${tasks.length} steps`;
   const job = { kind: "scatter", reason, shards: [shard.id], total: tasks.length, tasks } as const;
   const command = { name: "job.begin", job } as const;
   carryOut(context, { command, status: 202, body: {}, isOperation: true }, answer);
@@ -105,18 +105,18 @@ export function splitShard(context: AdminContext, parameters: Parameters, answer
   const ways = parameters.whole("ways", 2, waysMax);
   parameters.end();
   if (at !== undefined && ways !== undefined)
-    throw new Refusal("bad_parameter", "ways: not together with at");
+    throw new Refusal("bad_parameter", "ways: cannot be combined with at");
   demandFree(shard);
   if (isOneSlot(shard)) {
-    const reason = `shard ${shard.id} is one slot already`;
+    const reason = `shard ${shard.id} covers a single slot and cannot be split`;
     throw new Refusal("blocked", reason, { blockers: [{ shard: shard.id, reason }] });
   }
   const step: Step =
     at === undefined
       ? { kind: "suggest", by: "size", ways: ways ?? 2 }
       : splitAt(shard, [boundaryAt(shard, at)]);
-  const how = at === undefined ? `in ${ways ?? 2}` : "at a key";
-  const command = beginSplit(shard, `an operator splits shard ${shard.id} ${how}`, step);
+  const how = at === undefined ? `into ${ways ?? 2} shards` : "at a key";
+  const command = beginSplit(shard, `operator request: split shard ${shard.id} ${how}`, step);
   carryOut(context, { command, status: 202, body: {}, isOperation: true }, answer);
 }
 
@@ -127,13 +127,13 @@ export function mergeShards(context: AdminContext, parameters: Parameters, answe
   const other = parameters.whole("with", 1) ?? 0;
   parameters.end();
   const source = model.shards.get(other);
-  if (source === undefined) throw new Refusal("not_found", `there is no shard ${other}`);
+  if (source === undefined) throw new Refusal("not_found", `shard ${other} not found`);
   if (!areNeighbours(source.descriptor, target.descriptor))
-    throw new Refusal("conflict", `shard ${other} is not a neighbour of shard ${target.id}`);
+    throw new Refusal("conflict", `shard ${other} is not adjacent to shard ${target.id}`);
   demandFree(source);
   demandFree(target);
   for (const shard of [source, target]) demandWhole(shard);
-  const reason = `an operator merges shard ${source.id} into shard ${target.id}`;
+  const reason = `operator request: merge shard ${source.id} into shard ${target.id}`;
   const command = beginMerge(source, target, reason);
   carryOut(context, { command, status: 202, body: {}, isOperation: true }, answer);
 }
@@ -142,7 +142,7 @@ export function mergeShards(context: AdminContext, parameters: Parameters, answe
 function demandWhole({ id, health, descriptor }: GroupModel): void {
   const whole = health === "healthy" && descriptor.replicas.every((r) => r.role === "voter");
   if (whole) return;
-  const reason = `shard ${id} has not all its replicas: a merge needs every one of both shards`;
+  const reason = `shard ${id} is not fully replicated: a merge needs all replicas of both shards`;
   throw new Refusal("blocked", reason, { blockers: [{ shard: id, reason }] });
 }
 
@@ -159,7 +159,7 @@ function boundaryAt(shard: GroupModel, key: Uint8Array): Uint8Array {
     return boundaryNear(slotOf(key, slots), descriptor, slots) ?? encoded;
   }
   if (Buffer.compare(encoded, descriptor.start) === 0) {
-    throw new Refusal("bad_parameter", `at: shard ${shard.id} begins with that key`);
+    throw new Refusal("bad_parameter", `at: shard ${shard.id} already starts at that key`);
   }
   return encoded;
 }

@@ -10,12 +10,12 @@ export function takeSnapshots(context: AdminContext, parameters: Parameters, ans
   const shard = parameters.whole("shard", 1);
   parameters.end();
   if (shard !== undefined && !model.shards.has(shard)) {
-    throw new Refusal("not_found", `there is no shard ${shard}`);
+    throw new Refusal("not_found", `shard ${shard} not found`);
   }
   const shards = shard === undefined ? [...model.shards.keys()] : [shard];
   context.compact(shards, (snapshots) => {
     const what = shard === undefined ? "all shards" : `shard ${shard}`;
-    const reason = `an operator had the logs of ${snapshots} replicas of ${what} compacted behind snapshots`;
+    const reason = `operator request: compacted the logs of ${snapshots} replicas of ${what}`;
     const command = {
       name: "logs.compacted",
       count: snapshots,

@@ -201,22 +201,21 @@ function blockedOn(model: Model, row: OperationRow): string | undefined {
   const group = groupOf(model, row);
   if (group?.leader === undefined) return "the group has no leader";
   const step = row.steps[row.at];
-  if (row.rollback !== undefined) return `is taken back: ${row.rollback.detail}`;
+  if (row.rollback !== undefined) return `rolling back: ${row.rollback.detail}`;
   if (row.target !== undefined && model.shards.get(row.target)?.leader === undefined)
     return `shard ${row.target} has no leader`;
-  if (step?.kind === "freeze") return "waits until every replica of both shards is level and stands still";
+  if (step?.kind === "freeze")
+    return "waiting for all replicas of both shards to catch up and for the source to freeze";
   if (step?.kind === "turn" && row.move !== undefined) {
     const full = new MoveRoom(model).full(row.move).map((node) => nameOf(model, node));
-    return full.length === 0
-      ? undefined
-      : `${full.join(" and ")} have as many moves under way as they may (max_concurrent_moves)`;
+    return full.length === 0 ? undefined : `max_concurrent_moves is reached on ${full.join(" and ")}`;
   }
   if (step?.kind !== "caughtUp") return undefined;
   const behind = step.replicas.flatMap((id) => {
     const replica = group.descriptor.replicas.find((r) => r.replicaId === id);
     return replica === undefined ? [] : [nameOf(model, replica.nodeId)];
   });
-  return `waits until ${behind.join(", ")} have the leader's log`;
+  return `waiting for ${behind.join(", ")} to catch up`;
 }
 
 /** Work on many groups; with `steps` each of them too. */

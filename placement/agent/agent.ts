@@ -224,7 +224,7 @@ export class Agent {
       return decodeReportReply(body);
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
-      this.#parts.logger.warn({ from, err: error }, "dropped a malformed answer to a report");
+      this.#parts.logger.warn({ from, err: error }, "dropped a malformed report reply");
       return undefined;
     }
   }
@@ -282,7 +282,7 @@ export class Agent {
         const change = { transition, changes, context: encodeConfContext(context) } as const;
         host.proposeConfChange(order.group, change, (outcome) => {
           const { group } = order;
-          this.#parts.logger.info({ group, changes, outcome: outcome.kind }, "membership change ordered");
+          this.#parts.logger.info({ group, changes, outcome: outcome.kind }, "proposed a membership change");
           this.#watch.touch(group);
           this.soon();
         });
@@ -297,7 +297,7 @@ export class Agent {
       case "split":
         this.#parts.orders.split(order.group, order.split, (outcome) => {
           const { group } = order;
-          this.#parts.logger.info({ group, outcome }, "split ordered");
+          this.#parts.logger.info({ group, outcome }, "proposed a split");
           for (const child of order.split.children) this.#watch.touch(child.id);
           this.#watch.touch(group);
           this.soon();
@@ -306,7 +306,7 @@ export class Agent {
       case "merge":
         this.#parts.orders.merge(order.group, order.step, (outcome) => {
           const { group, step } = order;
-          this.#parts.logger.info({ group, step: step.kind, outcome }, "step of a merge ordered");
+          this.#parts.logger.info({ group, step: step.kind, outcome }, "proposed a merge step");
           this.#tellFreeze(group, 0);
         });
         return;
@@ -365,7 +365,7 @@ export class Agent {
         rows: this.#parts.orders.initialRows(shard, keyspace),
       },
       (result) => {
-        this.#parts.logger.debug({ group: shard.id, replicaId, result }, "first replica");
+        this.#parts.logger.debug({ group: shard.id, replicaId, result }, "created an initial replica");
         this.#watch.touch(shard.id);
         this.soon();
         if (result === "created" && campaign) this.#campaign(shard.id, 0);

@@ -57,8 +57,8 @@ describe("a move that somebody else has begun", () => {
   });
 
   it.each([
-    { on: [1, 2], detail: "n3 has no replica of it any more" },
-    { on: [1, 3, 4], detail: "n4 has a replica of it already" },
+    { on: [1, 2], detail: "n3 no longer has a replica of the shard" },
+    { on: [1, 3, 4], detail: "n4 already has a replica of the shard" },
   ])("fails when the shard is on $on", ({ on, detail }) => {
     expect(checkJobs(toMove(on))).toMatchObject([{ name: "job.task", state: "failed", detail }]);
   });
@@ -70,7 +70,12 @@ it("a rebalancing that failed says why", () => {
   const failed = { ...task, state: "failed", detail: "n3 is down" } as const;
   if (job !== undefined) model.state.jobs.set(7, { ...job, tasks: [failed] });
   expect(checkJobs(model)).toEqual([
-    { name: "job.end", id: 7, state: "failed", detail: "1 of 1 steps failed, such as shard 1: n3 is down" },
+    {
+      name: "job.end",
+      id: 7,
+      state: "failed",
+      detail: "1 of 1 steps failed, for example shard 1: n3 is down",
+    },
   ]);
 });
 

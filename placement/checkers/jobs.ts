@@ -35,7 +35,7 @@ function progress(model: Model, job: JobRow, room: MoveRoom): Command[] {
   const failures = job.tasks.filter((task) => task.state === "failed");
   const [first] = failures;
   if (first === undefined) return [over];
-  const why = first.detail === undefined ? "" : `, such as shard ${first.shard}: ${first.detail}`;
+  const why = first.detail === undefined ? "" : `, for example shard ${first.shard}: ${first.detail}`;
   const detail = `${failures.length} of ${job.tasks.length} steps failed${why}`;
   return [{ name: "job.end", id, state: "failed", detail }];
 }
@@ -116,22 +116,22 @@ function settle(
   { action, shard: id, from, to }: Task,
 ): { readonly state: "done" | "failed"; readonly detail: string } | undefined {
   const shard = model.shards.get(id);
-  if (shard === undefined) return { state: "failed", detail: "the shard is no more" };
+  if (shard === undefined) return { state: "failed", detail: "the shard no longer exists" };
   const held = shard.descriptor.replicas.map((r) => r.nodeId);
   const target = model.nodes.get(to);
   // What is under way there may be what the plan counted with, or the very same by other hands: its end tells.
   const idle = isIdle(shard);
   if (action === "transfer_leader") {
     if (shard.leader?.nodeId === to) return { state: "done", detail: "" };
-    if (idle && !held.includes(to)) return failed(`${nameOf(model, to)} has no replica of it`);
+    if (idle && !held.includes(to)) return failed(`${nameOf(model, to)} has no replica of the shard`);
   } else if (idle && !held.includes(from)) {
     if (held.includes(to)) return { state: "done", detail: "" };
-    return failed(`${nameOf(model, from)} has no replica of it any more`);
+    return failed(`${nameOf(model, from)} no longer has a replica of the shard`);
   } else if (idle && held.includes(to)) {
-    return failed(`${nameOf(model, to)} has a replica of it already`);
+    return failed(`${nameOf(model, to)} already has a replica of the shard`);
   }
   if (target === undefined || target.liveness === "down" || !isStaying(target.row.membership)) {
-    return failed(`${nameOf(model, to)} is ${target === undefined ? "no more" : target.row.membership}`);
+    return failed(`${nameOf(model, to)} is ${target === undefined ? "deleted" : target.row.membership}`);
   }
   return undefined;
 }
@@ -146,19 +146,21 @@ export function waitsFor(model: Model, task: Task, room: MoveRoom): string | und
   if (shard === undefined) return undefined;
   if (shard.leader === undefined) return `shard ${task.shard} has no leader`;
   if (shard.operation !== undefined)
-    return `operation ${shard.operation.id} is at work on shard ${task.shard}`;
+    return `operation ${shard.operation.id} is running on shard ${task.shard}`;
   if (!isIdle(shard)) return `the membership of shard ${task.shard} is changing`;
   const target = model.nodes.get(task.to);
-  if (target?.usable !== true) return `${nameOf(model, task.to)} is ${target?.liveness ?? "gone"}`;
+  if (target?.usable !== true) return `${nameOf(model, task.to)} is ${target?.liveness ?? "deleted"}`;
   const ailment = target.heard?.ailment;
-  if (ailment !== undefined) return `${nameOf(model, task.to)} has a sick disk (${ailment})`;
+  if (ailment !== undefined) return `${nameOf(model, task.to)} has an unhealthy disk (${ailment})`;
   if (task.action === "move") {
     const full = room.full(task).map((node) => nameOf(model, node));
-    return full.length === 0 ? undefined : `${full.join(" and ")} have as many moves under way as they may`;
+    return full.length === 0 ? undefined : `max_concurrent_moves is reached on ${full.join(" and ")}`;
   }
   const replica = shard.descriptor.replicas.find((r) => r.nodeId === task.to);
   const level = replica !== undefined && isCaughtUp(shard, replica.replicaId);
-  return level ? undefined : `the replica of shard ${task.shard} on ${nameOf(model, task.to)} is behind`;
+  return level
+    ? undefined
+    : `the replica of shard ${task.shard} on ${nameOf(model, task.to)} has not caught up`;
 }
 
 /** What is left when all steps of a decommissioning are over, because some failed or shards were added. */

@@ -56,13 +56,13 @@ export function planKeyspace(
   const sites = usableSites(model, wish.replicas);
   const placements = spreadShards(sites, wish.shards, wish.replicas);
   if (placements === undefined) {
-    return `${sites.length} nodes are up, a shard of ${wish.keyspace} needs ${wish.replicas}`;
+    return `keyspace ${wish.keyspace} needs ${wish.replicas} nodes, but only ${sites.length} are available`;
   }
   const { keyspace, partition, slots, replicas } = wish;
   // Nobody knows a range keyspace's keys before they come: even over their first two bytes, then splits.
   const bounds = evenBoundaries(partition === "hash" ? slots : prefixes, wish.shards);
   const names = sites.map((site) => nameOf(model, site.id)).join(", ");
-  const reason = `keyspace ${keyspace}: ${wish.shards} shards of ${replicas} replicas over ${names}`;
+  const reason = `keyspace ${keyspace}: ${wish.shards} shards with ${replicas} replicas each on ${names}`;
   const own = wish.ownReplicas === true ? ({ ownReplicas: true } as const) : {};
   const command = { keyspace, partition, slots, replicas, bounds, placements, reason, ...own };
   return { name: "keyspace.create", ...command };

@@ -23,7 +23,7 @@ export const checkJoint: Checker = (model) => {
       name: "operation.begin",
       kind: "leave_joint",
       group: group.id,
-      reason: "a membership change was begun and nobody is finishing it",
+      reason: "an interrupted membership change left the group in a joint configuration",
       steps: [leave],
     });
   }
@@ -85,7 +85,7 @@ export const checkLearners: Checker = (model) => {
       name: "operation.begin",
       kind: "remove_learner",
       group: group.id,
-      reason: `the replica on ${names} was left by a move that did not end well`,
+      reason: `a failed or cancelled move left a learner on ${names}`,
       steps: [
         ...learners.map((r): Step => {
           const changes = [{ kind: "remove" as const, id: r.replicaId }];
@@ -117,7 +117,7 @@ export const checkPlacementVoters: Checker = (model) => {
   const steps = stepsTo(placement, target);
   if (steps.length === 0) return [];
   const names = [...target].map((node) => nameOf(model, node)).join(", ");
-  const reason = `placement has ${voters.length} voters; with these nodes there it should have ${target.size}: ${names}`;
+  const reason = `placement has ${voters.length} voters and should have ${target.size}: ${names}`;
   return [{ name: "operation.begin", kind: "placement_voters", group: 0, reason, steps }];
 };
 

@@ -70,7 +70,7 @@ export const checkMerges: Checker = (model) => {
       const rate = rateOf(model, first) + rateOf(model, second);
       if (bytes >= Math.min(bytesMax, calm * split_bytes) || rate >= calm * split_qps) continue;
       const [source, target] = bytesOf(first) < bytesOf(second) ? [first, second] : [second, first];
-      const together = `together ${bytes} bytes and ${Math.round(rate)} requests/s`;
+      const together = `${bytes} bytes and ${Math.round(rate)} requests/s combined`;
       const reason = `shards ${source.id} and ${target.id} of keyspace ${keyspace} are small: ${together}`;
       return [beginMerge(source, target, reason)];
     }

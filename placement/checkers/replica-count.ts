@@ -47,7 +47,7 @@ function grow(model: Model, draft: Draft, shard: GroupModel, room: MoveRoom): Co
   if (!moves.every((move) => room.has(move))) return undefined;
   for (const move of moves) room.take(move);
   const names = `${nameOf(model, first)} and ${nameOf(model, second)}`;
-  const reason = `shard ${shard.id} has ${held.length} of ${shard.keyspace?.replicas} replicas: ${names} get one`;
+  const reason = `shard ${shard.id} has ${held.length} of ${shard.keyspace?.replicas} replicas: add replicas on ${names}`;
   const begun = beginMove(shard, { to: first }, { kind: "replica_count", reason });
   return { ...begun, steps: stepsTo(shard, new Set([...held, first, second])) };
 }
@@ -62,7 +62,7 @@ function shrink(model: Model, draft: Draft, shard: GroupModel, room: MoveRoom): 
   if (first === undefined || going.length < 2 || !room.has({ from: first, bytes: 0 })) return undefined;
   room.take({ from: first, bytes: 0 });
   const names = going.map((node) => nameOf(model, node)).join(" and ");
-  const reason = `shard ${shard.id} has ${held.length} replicas, ${shard.keyspace?.replicas} are asked for: those on ${names} go`;
+  const reason = `shard ${shard.id} has ${held.length} replicas and needs ${shard.keyspace?.replicas}: remove the replicas on ${names}`;
   const begun = beginMove(shard, { from: first }, { kind: "replica_count", reason });
   return { ...begun, steps: stepsTo(shard, new Set(kept)) };
 }
@@ -109,6 +109,6 @@ export function tooFewNodes(model: Model): string[] {
     .filter(({ replicas }) => replicas > nodes)
     .map(
       ({ name, replicas }) =>
-        `keyspace ${name} asks for ${replicas} replicas, and only ${nodes} nodes may have them: start ${replicas - nodes} more, or set replicas to fewer`,
+        `keyspace ${name} needs ${replicas} replicas, but only ${nodes} nodes can hold them: start ${replicas - nodes} more or lower the replicas setting`,
     );
 }

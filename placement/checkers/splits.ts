@@ -57,10 +57,10 @@ export const checkSplits: Checker = (model) => {
     if (lead === undefined || !isIdle(shard) || staysWhole(shard) || couldNot(model, shard)) continue;
     const rate = loadOf(model, shard)?.sustainedPerSecond ?? 0;
     if (lead.bytes > bytesMax) {
-      const reason = `shard ${shard.id} has ${lead.bytes} bytes, split_bytes is ${bytesMax}`;
+      const reason = `shard ${shard.id} has ${lead.bytes} bytes, more than split_bytes (${bytesMax})`;
       commands.push(beginSplit(shard, reason, { kind: "suggest", by: "size", ways: 2 }));
     } else if (rate > rateMax) {
-      const reason = `shard ${shard.id} serves ${Math.round(rate)} requests/s, split_qps is ${rateMax}`;
+      const reason = `shard ${shard.id} serves ${Math.round(rate)} requests/s, more than split_qps (${rateMax})`;
       commands.push(beginSplit(shard, reason, { kind: "suggest", by: "load", ways: 2 }));
     }
   }

@@ -74,7 +74,7 @@ function holders(model: Model, shards: readonly GroupId[]): Map<NodeId, GroupId[
 /** What cannot be read counts for nothing. */
 function readCount(body: Uint8Array): number {
   try {
-    return FieldReader.of(body, "answer to a compaction").integer();
+    return FieldReader.of(body, "compaction response").integer();
   } catch (error) {
     if (!(error instanceof ProtocolError)) throw error;
     return 0;

@@ -137,7 +137,7 @@ export class Leader {
     const { clock, nodeId, logger } = this.#parts;
     this.#active = true;
     this.#termStartMs = clock.nowMs();
-    logger.info({ term: this.term }, "leading placement");
+    logger.info({ term: this.term }, "became placement leader");
     for (const node of this.#machine.state.nodes.keys()) if (node !== nodeId) this.#nudge(addressOf(node));
     this.#tick();
     this.#changed();
@@ -259,7 +259,7 @@ export class Leader {
       if (this.#stopped) return done?.(result ?? (outcome.kind === "unknown" ? "unknown" : "never"));
       if (result?.ok !== true) {
         const why = result?.ok === false ? result.detail : outcome.kind;
-        this.#parts.logger.info({ command: command.name, why }, "a placement command was not taken");
+        this.#parts.logger.info({ command: command.name, why }, "placement command was not applied");
       }
       this.#dirty = true;
       if (result?.ok === true) this.#changed();
@@ -285,7 +285,7 @@ export class Leader {
     const { state } = this.#machine;
     const row = state.nodes.get(node);
     if (row === undefined)
-      return { kind: "not_a_member", detail: `there is no node ${node} in this cluster` };
+      return { kind: "not_a_member", detail: `node ${node} is not a member of this cluster` };
     const { supports } = report.info ?? this.#book.get(node)?.info ?? row;
     const tooOld = whyTooOld(supports, this.#clusterVersion);
     if (tooOld !== undefined) return { kind: "not_a_member", detail: tooOld };
@@ -438,8 +438,8 @@ export class Leader {
       if (before === undefined && liveness === "up") continue;
       const silentMs = Math.round(model.nowMs - (heard?.lastHeardMs ?? this.#termStartMs));
       const isCut = silentMs < model.settings.suspect_after_ms;
-      const silence = isCut ? "is not connected any more" : `has been silent for ${silentMs} ms`;
-      const reason = `${row.name} ${liveness === "up" ? "reports" : silence}`;
+      const silence = isCut ? "has disconnected" : `has not reported for ${silentMs} ms`;
+      const reason = `${row.name} ${liveness === "up" ? "is reporting again" : silence}`;
       this.#ring.add({ atMicros: model.wallMicros, kind: `node_${liveness}`, reason, node: id });
     }
     for (const [id, { leader }] of model.shards) {
@@ -448,7 +448,7 @@ export class Leader {
       if (before === leader.nodeId) continue;
       this.#leaders.set(id, leader.nodeId);
       if (before === undefined) continue;
-      const reason = `${nameOf(model, leader.nodeId)} leads after ${nameOf(model, before)}, in term ${leader.term}`;
+      const reason = `the leader changed from ${nameOf(model, before)} to ${nameOf(model, leader.nodeId)} in term ${leader.term}`;
       this.#ring.add({
         atMicros: model.wallMicros,
         kind: "leader_change",
@@ -482,5 +482,5 @@ function orderKey(node: NodeId, order: Order): string {
 }
 
 function takenId(wanted: NodeId, next: NodeId): string {
-  return `the id ${wanted} was given to another node, and none is given twice: this one can be node ${next}`;
+  return `node id ${wanted} was assigned to another node and ids are never reused: this node can join with id ${next}`;
 }

@@ -333,7 +333,7 @@ describe("the steps of a merge, from what leaders report", () => {
       kind: "destroy",
       group: 9,
       replicaId: 91,
-      reason: "shard 9 is no more",
+      reason: "shard 9 no longer exists",
       into: { group: 2, version: 7 },
     });
   });

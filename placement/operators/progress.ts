@@ -46,7 +46,7 @@ function progress(model: Model, operation: OperationRow, room: MoveRoom): Comman
   const { id, at, steps, move } = operation;
   const group = groupOf(model, operation);
   if (group === undefined) {
-    return { name: "operation.end", id, state: "cancelled", detail: "the shard is no more" };
+    return { name: "operation.end", id, state: "cancelled", detail: "the shard no longer exists" };
   }
   const step = steps[at];
   const next: Command = { name: "operation.advance", id, at: at + 1 };
@@ -133,7 +133,7 @@ function whyFailed(model: Model, group: GroupModel, operation: OperationRow, ste
   if (lost !== undefined) return lost;
   const limitMs = stepTimeoutMs[step.kind] + (step.kind === "caughtUp" ? patienceMs(model, operation) : 0);
   const limit = `${Math.round(limitMs / 1000)} s`;
-  return ageMs > limitMs ? `step ${operation.at + 1} was not done within ${limit}` : undefined;
+  return ageMs > limitMs ? `step ${operation.at + 1} did not finish within ${limit}` : undefined;
 }
 
 /** Streams that give way to users are waited for; what they have is shared with others. */
@@ -148,7 +148,7 @@ function whyLost(model: Model, group: GroupModel, step: Step, ageMs: number): st
   const replicaOf = (id: ReplicaId) => group.descriptor.replicas.find((r) => r.replicaId === id);
   if (step.kind === "transfer") {
     const target = replicaOf(step.to);
-    if (target === undefined || target.role === "learner") return "the target is no voter any more";
+    if (target === undefined || target.role === "learner") return "the target is no longer a voter";
     const liveness = model.nodes.get(target.nodeId)?.liveness ?? "down";
     // One that is silent for a moment, on a machine that was busy, is waited for.
     const isLost = liveness === "down" || ageMs >= model.settings.suspect_after_ms;
@@ -157,7 +157,7 @@ function whyLost(model: Model, group: GroupModel, step: Step, ageMs: number): st
   if (step.kind === "caughtUp") {
     for (const id of step.replicas) {
       const replica = replicaOf(id);
-      if (replica === undefined) return "the new replica is no member any more";
+      if (replica === undefined) return "the new replica is no longer a member";
       const node = model.nodes.get(replica.nodeId);
       if (node === undefined || node.liveness === "down") return `${nameOf(model, replica.nodeId)} is down`;
       // Its leader keeps all from it while that lasts (ADR 12).

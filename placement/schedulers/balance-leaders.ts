@@ -37,7 +37,7 @@ export const balanceLeaders: Checker = (model) => {
   return moves.flatMap(({ group, from, to, most, fewest }): Command[] => {
     const target = model.shards.get(group)?.descriptor.replicas.find((r) => r.nodeId === to);
     if (target === undefined) return [];
-    const reason = `leaders are uneven: some node has ${most}, another ${fewest}; from ${nameOf(model, from)} to ${nameOf(model, to)}`;
+    const reason = `leaders are unbalanced (${most} on one node, ${fewest} on another): transfer from ${nameOf(model, from)} to ${nameOf(model, to)}`;
     const steps = [{ kind: "transfer", to: target.replicaId } as const];
     const background = true;
     return [{ name: "operation.begin", kind: "transfer_leader", group, reason, steps, background }];

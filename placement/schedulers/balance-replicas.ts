@@ -28,7 +28,7 @@ export const checkRepair: Checker = (model) => {
       node === undefined
         ? `${nameOf(model, from)} was deleted`
         : `${node.row.name} has been down for longer than ${model.settings.down_after_ms} ms`;
-    return `${why}: its replica of shard ${shard} is made again on ${nameOf(model, to)}`;
+    return `${why}: rebuild its replica of shard ${shard} on ${nameOf(model, to)}`;
   });
 };
 
@@ -74,7 +74,7 @@ function anyLabels(model: Model): boolean {
 }
 
 export function partingReason(model: Model, { shard, from, to }: ReplicaMove): string {
-  return `replicas of shard ${shard} would fail together: from ${nameOf(model, from)} to ${nameOf(model, to)}, which shares less with the others`;
+  return `replicas of shard ${shard} share a zone or host: move one from ${nameOf(model, from)} to ${nameOf(model, to)}`;
 }
 
 /** After a replica left a full disk the next one waits, ms: its room is free only once the disk's tables are rewritten. */
@@ -99,7 +99,7 @@ export const relieveDisks: Checker = (model) => {
     first,
     "move_replica",
     ({ shard, from, to }) =>
-      `${nameOf(model, from)} has hardly any disk space left: its replica of shard ${shard} goes to ${nameOf(model, to)}`,
+      `${nameOf(model, from)} is low on disk space: move its replica of shard ${shard} to ${nameOf(model, to)}`,
   );
 };
 
@@ -121,5 +121,5 @@ export function evenReason(
   loads: ReadonlyMap<number, number>,
 ): string {
   const load = (node: number): string => (loads.get(node) ?? 0).toFixed(1);
-  return `replicas are uneven: ${nameOf(model, from)} has a load of ${load(from)}, ${nameOf(model, to)} of ${load(to)}`;
+  return `replicas are unbalanced: the load is ${load(from)} on ${nameOf(model, from)} and ${load(to)} on ${nameOf(model, to)}`;
 }

@@ -85,15 +85,15 @@ function commandsOf(
   fromLoad: number,
   toLoad: number,
 ): Command[] {
-  const rates = `${nameOf(model, from)} serves ${Math.round(fromLoad)} requests/s, ${nameOf(model, to)} ${Math.round(toLoad)}`;
-  const reason = `${rates}: shard ${hot.id} with ${Math.round(loadOf(hot))} goes over`;
+  const rates = `${nameOf(model, from)} serves ${Math.round(fromLoad)} requests/s and ${nameOf(model, to)} serves ${Math.round(toLoad)}`;
+  const reason = `${rates}: transfer the leader of hot shard ${hot.id} (${Math.round(loadOf(hot))} requests/s)`;
   const background = true;
   const away = beginTransfer(hot, to, { reason, background });
   const back =
     cold === undefined
       ? undefined
       : beginTransfer(cold, from, {
-          reason: `${rates}: quiet shard ${cold.id} for busy shard ${hot.id}`,
+          reason: `${rates}: transfer the leader of shard ${cold.id} in exchange for hot shard ${hot.id}`,
           background,
         });
   return [away, back].filter((command) => command !== undefined);

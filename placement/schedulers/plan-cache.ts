@@ -75,11 +75,11 @@ export class PlanBook {
     if (entry !== undefined) {
       return sightOf(model, entry.plan) === entry.sight
         ? { kind: "plan", plan: entry.plan }
-        : { kind: "changed", detail: "the cluster has changed since the plan was made" };
+        : { kind: "changed", detail: "the cluster has changed since the plan was created" };
     }
     const [name = "", seal] = /^(p\d+-\d+)-([0-9a-f]+)$/.exec(id)?.slice(1) ?? [];
     if (seal === undefined || seal !== this.#seal(name)) return { kind: "unknown" };
-    return { kind: "changed", detail: "the plan was made by an earlier placement leader, or long ago" };
+    return { kind: "changed", detail: "the plan has expired or was created by a previous placement leader" };
   }
 }
 

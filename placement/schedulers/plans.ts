@@ -41,8 +41,8 @@ export function planRebalance(model: Model): Plan {
     etaMs: etaOf(model, steps),
     reason:
       steps.length === 0
-        ? `nothing to do: replicas and leaders are as even over ${draft.nodes.size} nodes as they can be`
-        : `${parted.length + evened.length} replicas and ${transfers.length} leaders move to even out the nodes`,
+        ? `nothing to do: replicas and leaders are balanced across ${draft.nodes.size} nodes`
+        : `move ${parted.length + evened.length} replicas and transfer ${transfers.length} leaders to balance the nodes`,
   };
 }
 
@@ -95,7 +95,7 @@ function transferSteps(model: Model, draft: Draft, seats: readonly Seat[]): Plan
     shard: group,
     from,
     to,
-    reason: `leaders are uneven: some node has ${most}, another ${fewest}; from ${nameOf(model, from)} to ${nameOf(model, to)}`,
+    reason: `leaders are unbalanced (${most} on one node, ${fewest} on another): transfer from ${nameOf(model, from)} to ${nameOf(model, to)}`,
     bytes: 0,
     etaMs: transferEtaMs,
   }));
@@ -110,11 +110,11 @@ function rebalanceBlockers(model: Model): Blocker[] {
       row.membership === "draining"
         ? "draining"
         : clockBad
-          ? "off with its clock"
+          ? "affected by clock skew"
           : usable
-            ? `sick (${ailment})`
+            ? `unhealthy (${ailment})`
             : liveness;
-    blockers.push({ node: row.id, reason: `${row.name} is ${why}: nothing goes there until it is not` });
+    blockers.push({ node: row.id, reason: `${row.name} is ${why} and cannot accept replicas or leaders` });
   }
   blockers.push(...tooFewNodes(model).map((reason) => ({ reason })));
   return [...blockers, ...leaderless(model, [...model.shards.values()])];
@@ -126,7 +126,7 @@ function leaderless(model: Model, shards: readonly GroupModel[]): Blocker[] {
     .filter((shard) => !isLedSoon(model, shard))
     .map(({ id }) => ({
       shard: id,
-      reason: `shard ${id} has no leader: it moves once most of its voters are up again`,
+      reason: `shard ${id} has no leader: it can move after a majority of its voters are up`,
     }));
 }
 
@@ -138,7 +138,7 @@ export function planDecommission(model: Model, node: NodeId): Plan {
   const evacuation = evacuate(draft, new Set([node]));
   const name = nameOf(model, node);
   const steps = evacuation.moves.map((move) =>
-    moveStep(model, move, `${name} is decommissioned: shard ${move.shard} goes to ${nameOf(model, move.to)}`),
+    moveStep(model, move, `decommission ${name}: move shard ${move.shard} to ${nameOf(model, move.to)}`),
   );
   const blockers = decommissionBlockers(model, node, evacuation);
   return {
@@ -152,8 +152,8 @@ export function planDecommission(model: Model, node: NodeId): Plan {
       blockers.length > 0
         ? `${name} cannot be decommissioned now`
         : steps.length === 0
-          ? `${name} has no replicas of shards`
-          : `${steps.length} replicas leave ${name}`,
+          ? `${name} holds no shard replicas`
+          : `move ${steps.length} replicas off ${name}`,
   };
 }
 
@@ -166,7 +166,7 @@ function decommissionBlockers(model: Model, node: NodeId, { stuck }: Evacuation)
     const size = Math.max(...short.map(({ shard }) => shard.on.length));
     blockers.push({
       node,
-      reason: `${short.length} shards on ${name} have ${size} replicas, and only ${others} other nodes could hold them: start another node`,
+      reason: `${short.length} shards on ${name} have ${size} replicas, but only ${others} other nodes can hold them: start another node`,
     });
   }
   for (const { shard } of stuck) {
@@ -174,7 +174,7 @@ function decommissionBlockers(model: Model, node: NodeId, { stuck }: Evacuation)
     if (group === undefined || short.some((s) => s.shard === shard)) continue;
     if (!isLedSoon(model, group)) blockers.push(...leaderless(model, [group]));
     else {
-      const reason = `shard ${shard.id} has ${shard.bytes} bytes, and no node that could take it has room: free disk space or start another node`;
+      const reason = `shard ${shard.id} has ${shard.bytes} bytes, and no eligible node has enough free space: free disk space or start another node`;
       blockers.push({ shard: shard.id, reason });
     }
   }
@@ -183,7 +183,7 @@ function decommissionBlockers(model: Model, node: NodeId, { stuck }: Evacuation)
     const voters = model.placement.descriptor.replicas.filter(isVoter).length;
     blockers.push({
       node,
-      reason: `placement has ${voters} voters, ${name} is one, and no other node could take its place: start another node, or set placement_replicas to fewer`,
+      reason: `${name} is one of the ${voters} placement voters and no other node can replace it: start another node or lower placement_replicas`,
     });
   }
   return blockers;
@@ -234,7 +234,7 @@ export function planScatter(model: Model, shard: GroupModel): PlannedStep[] {
     const lighter = draft.load(to) + draft.share(piece, to) < draft.load(from);
     const safer = draft.conflictsAfter(shard.id, from, to) - draft.conflicts(draft.on(shard.id));
     if (safer > 0 || (safer === 0 && !lighter)) continue;
-    const reason = `shard ${shard.id} is scattered: from ${nameOf(model, from)} to ${nameOf(model, to)}, which has less`;
+    const reason = `scatter shard ${shard.id}: move a replica from ${nameOf(model, from)} to ${nameOf(model, to)}`;
     steps.push(moveStep(model, draft.move({ shard: shard.id, from, to }), reason));
   }
   const counts = (node: NodeId): number =>
@@ -242,7 +242,7 @@ export function planScatter(model: Model, shard: GroupModel): PlannedStep[] {
   const from = shard.leader?.nodeId;
   const [to] = [...draft.on(shard.id)].sort((a, b) => counts(a) - counts(b) || a - b);
   if (to !== undefined && from !== undefined && to !== from && counts(to) < counts(from)) {
-    const reason = `shard ${shard.id} is scattered: ${nameOf(model, to)} leads the fewest`;
+    const reason = `scatter shard ${shard.id}: transfer its leader to ${nameOf(model, to)}, which has the fewest leaders`;
     steps.push({
       action: "transfer_leader",
       shard: shard.id,

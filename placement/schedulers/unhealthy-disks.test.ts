@@ -78,7 +78,7 @@ describe("a node with a sick disk (R39)", () => {
     const task = { action: "move", shard: 1, from: 1, to: 4, bytes: 0, reason: "", ...newTask } as const;
     const wait = (model: Model): string | undefined => waitsFor(model, task, new MoveRoom(model));
     expect(wait(clusterOf({ shards }))).toBeUndefined();
-    expect(wait(clusterOf({ shards, sick: { 4: "no_space" } }))).toBe("n4 has a sick disk (no_space)");
+    expect(wait(clusterOf({ shards, sick: { 4: "no_space" } }))).toBe("n4 has an unhealthy disk (no_space)");
   });
 });
 

@@ -40,5 +40,5 @@ export function whyNotYet(command: Command, clusterVersion: number): string | un
   if (command.name === "once") return whyNotYet(command.command, clusterVersion);
   const needed = since[command.name];
   if (needed <= clusterVersion) return undefined;
-  return `${command.name} needs cluster version ${needed}, the cluster is at ${clusterVersion}: some node has an older build`;
+  return `${command.name} needs cluster version ${needed}, but the cluster is at version ${clusterVersion}: upgrade every node first`;
 }

@@ -122,7 +122,7 @@ function decodeEntry(data: Uint8Array): {
 } {
   const f = FieldReader.of(data, "placement entry");
   const format = f.integer();
-  if (format !== entryFormat) throw new ProtocolError(`placement entry of an unknown format ${format}`);
+  if (format !== entryFormat) throw new ProtocolError(`placement entry has unknown format ${format}`);
   const leaderMicros = f.integer();
   const commands = f.list((element) =>
     decodeCommand(new FieldReader([element], "placement command").bytes()),
@@ -141,14 +141,14 @@ export function isOrphan(
   replica: ReplicaId,
   confVersion: number,
 ): string | undefined {
-  if (state.retired.has(group)) return `shard ${group} is no more`;
+  if (state.retired.has(group)) return `shard ${group} no longer exists`;
   const descriptor = group === placementGroup ? state.own : state.shards.get(group)?.descriptor;
   if (descriptor === undefined) return undefined;
   if (descriptor.replicas.some((r) => r.replicaId === replica)) return undefined;
   if (confVersion === 0) return isAbandoned(state, group, replica);
   // At its own membership's number it has applied its removal itself; below, the removal came after.
   return descriptor.epoch.confVersion >= confVersion
-    ? `membership ${descriptor.epoch.confVersion} of group ${group} is without replica ${replica}`
+    ? `configuration ${descriptor.epoch.confVersion} of group ${group} does not include replica ${replica}`
     : undefined;
 }
 
@@ -165,7 +165,7 @@ function isAbandoned(state: PlacementState, group: GroupId, replica: ReplicaId):
     );
     if (isComing) return undefined;
   }
-  return `replica ${replica} was taken out of group ${group} before it had data`;
+  return `replica ${replica} was removed from group ${group} before it had data`;
 }
 
 export interface BootstrapNode {

@@ -89,7 +89,7 @@ export function recoverPlacement(
   const tables = new Tables(loadState(engine), batch);
   const { state } = tables;
   const { cluster } = state;
-  if (cluster === undefined) throw new Error("placement has no state here");
+  if (cluster === undefined) throw new Error("this node has no placement state");
   const { clusterId: id, secret, recoveredMicros } = recovery;
   tables.putCluster({ ...cluster, id, secret, version: supportedClusterVersion });
   tables.putCounters(recovery.counters);
@@ -117,7 +117,7 @@ function putNode(tables: Tables, node: PlacementRecovery["left"][number], wallMi
 }
 
 function deletionOf(id: NodeId): readonly Command[] {
-  const reason = "lost for good: the cluster was recovered without it";
+  const reason = "permanently lost: the cluster was recovered without it";
   return [
     { name: "node.liveness", id, down: true },
     { name: "node.delete", id, force: true, reason },

@@ -321,7 +321,7 @@ function readRow(state: PlacementState, key: Uint8Array, value: Uint8Array): voi
       return;
     }
     default:
-      throw new ProtocolError(`placement row of an unknown table ${key[1]}`);
+      throw new ProtocolError(`placement row belongs to unknown table ${key[1]}`);
   }
 }
 

@@ -175,7 +175,7 @@ it("one of four nodes killed for good under load: a dry run says where its repli
   // Three nodes for three replicas: none of them can be spared, and that is said before anything is begun.
   const [first] = survivors;
   const dry = await operator.ask<PlanView>("POST", `nodes/${first!.name}/decommission?dry_run=true`);
-  expect(dry.blockers.map(({ reason }) => reason).join()).toMatch(/only 2 other nodes could hold them/);
+  expect(dry.blockers.map(({ reason }) => reason).join()).toMatch(/only 2 other nodes can hold them/);
   const refused = await operator.send("POST", `nodes/${first!.name}/decommission`);
   expect([refused.status, problemOf(refused)?.code]).toEqual([409, "blocked"]);
   expect(JSON.parse(textOf(refused)).blockers).toEqual(dry.blockers);

@@ -139,7 +139,7 @@ it("the placement API, over HTTP through any node and a router: forms, waiting, 
     const { json } = await ask(asker, "GET", "cluster");
     return (json["can_lose"] as { nodes: number }).nodes === 0 && json;
   });
-  expect((lost["can_lose"] as { reason: string }).reason).toMatch(/it needs each of/);
+  expect((lost["can_lose"] as { reason: string }).reason).toMatch(/its quorum needs/);
   cluster.member(next).start();
   await cluster.member(next).untilReady();
   await until("whole again", () => isHealthy(asker));

@@ -124,15 +124,15 @@ describe("orphans (R34)", () => {
       name: "shards.report",
       descriptors: [{ ...held, replicas: rest, epoch: { version: 1, confVersion: 3 } }],
     });
-    expect(isOrphan(r.machine.state, 1, id, 1)).toMatch(/without replica/);
-    expect(isOrphan(r.machine.state, 1, id, 3)).toMatch(/without replica/);
+    expect(isOrphan(r.machine.state, 1, id, 1)).toMatch(/does not include replica/);
+    expect(isOrphan(r.machine.state, 1, id, 3)).toMatch(/does not include replica/);
     expect(isOrphan(r.machine.state, 1, id, 4)).toBeUndefined();
     // A split's child may have been waiting for its rows when the membership went on without it.
     expect(isOrphan(r.machine.state, 1, id, 0)).toMatch(/before it had data/);
     expect(isOrphan(r.machine.state, 77, 5, 1)).toBeUndefined();
     expect(isOrphan(r.machine.state, 77, 5, 0)).toBeUndefined();
     r.one({ name: "shards.retire", ids: [1], reason: "merged" });
-    expect(isOrphan(r.machine.state, 1, rest[0]?.replicaId ?? 0, 9)).toMatch(/no more/);
+    expect(isOrphan(r.machine.state, 1, rest[0]?.replicaId ?? 0, 9)).toMatch(/no longer exists/);
   });
 });
 

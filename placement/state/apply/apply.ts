@@ -133,7 +133,7 @@ function once(tables: Tables, c: CommandOf<"once">, stampMicros: number): Applie
 }
 
 export function mismatchDetail(key: string): string {
-  return `the idempotency key ${JSON.stringify(key)} belongs to another request`;
+  return `the idempotency key ${JSON.stringify(key)} was used for a different request`;
 }
 
 function setConfig(tables: Tables, c: CommandOf<"config.set">, stampMicros: number): Applied {

@@ -77,7 +77,7 @@ export function endJob(tables: Tables, c: CommandOf<"job.end">, stampMicros: num
   if (job?.state !== "running") return refused(`operation ${c.id} is not running`);
   const node = job.node === undefined ? undefined : state.nodes.get(job.node);
   if (job.kind === "decommission" && c.state === "done" && node !== undefined) {
-    if (groupsOn(state, node.id).length > 0) return refused(`${node.name} has replicas still`);
+    if (groupsOn(state, node.id).length > 0) return refused(`${node.name} still holds replicas`);
     if (node.membership === "decommissioning") tables.putNode({ ...node, membership: "decommissioned" });
   }
   const isLeaving = node?.membership === "decommissioning" || node?.membership === "draining";
@@ -92,7 +92,7 @@ export function endJob(tables: Tables, c: CommandOf<"job.end">, stampMicros: num
 export function settleTask(tables: Tables, c: CommandOf<"job.task">, stampMicros: number): Applied {
   const job = tables.state.jobs.get(c.id);
   const task = job?.tasks[c.task];
-  if (job?.state !== "running" || task?.state !== "waiting") return refused(`task ${c.task} does not wait`);
+  if (job?.state !== "running" || task?.state !== "waiting") return refused(`task ${c.task} is not waiting`);
   putTask(tables, job, c.task, { ...task, state: c.state, ...(c.detail === "" ? {} : { detail: c.detail }) });
   if (c.state === "done") return done(c.id);
   const reason = `shard ${task.shard}: ${c.detail}`;
@@ -108,7 +108,7 @@ export function taskBegun(tables: Tables, c: CommandOf<"operation.begin">, id: n
   if (c.job === undefined || c.task === undefined) return undefined;
   const job = tables.state.jobs.get(c.job);
   const task = job?.tasks[c.task];
-  if (job?.state !== "running" || task?.state !== "waiting") return `task ${c.task} does not wait`;
+  if (job?.state !== "running" || task?.state !== "waiting") return `task ${c.task} is not waiting`;
   putTask(tables, job, c.task, { ...task, state: "running", attempts: task.attempts + 1, operation: id });
   return undefined;
 }

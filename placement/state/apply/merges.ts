@@ -10,11 +10,11 @@ export function decideMerge(tables: Tables, c: CommandOf<"operation.merge">, sta
   const row = state.operations.get(c.id);
   const target = row?.target === undefined ? undefined : state.shards.get(row.target)?.descriptor;
   if (row?.state !== "running" || row.steps[row.at]?.kind !== "freeze" || target === undefined)
-    return refused(`operation ${c.id} does not wait for a shard to stand still`);
+    return refused(`operation ${c.id} is not waiting for a freeze`);
   const step: Step = { kind: "merge", expected: target.epoch, source: c.source, frozen: c.frozen };
   const steps = [...row.steps.slice(0, row.at + 1), step];
   tables.putOperation({ ...row, steps, at: row.at + 1, stepStartedMicros: stampMicros });
-  const reason = `shard ${row.group} stands still for shard ${target.id}: ${row.reason}`;
+  const reason = `shard ${row.group} is frozen for a merge into shard ${target.id}: ${row.reason}`;
   return done(row.id, { atMicros: stampMicros, kind: "merge_progress", reason, shard: row.group });
 }
 
@@ -31,7 +31,7 @@ export function rollBack(
   const under = row.steps[row.at];
   const source = tables.state.shards.get(row.group)?.descriptor;
   if (row.kind !== "merge" || source === undefined || under === undefined) return undefined;
-  if (row.rollback !== undefined) return refused(`operation ${row.id} is being taken back`);
+  if (row.rollback !== undefined) return refused(`operation ${row.id} is being rolled back`);
   if (under.kind !== "freeze" && under.kind !== "merge") return undefined;
   // Without a merge's step nothing can stand in the target's log.
   const seal: Step[] = under.kind === "merge" ? [{ kind: "seal", version: under.expected.version }] : [];
@@ -42,6 +42,6 @@ export function rollBack(
   ];
   const rollback = { state: state === "cancelled" ? "cancelled" : "failed", detail } as const;
   tables.putOperation({ ...row, steps, at: row.at + 1, stepStartedMicros: stampMicros, rollback });
-  const reason = `the merge is taken back: ${detail}`;
+  const reason = `rolling back the merge: ${detail}`;
   return done(row.id, { atMicros: stampMicros, kind: "merge_rollback", reason, shard: row.group });
 }

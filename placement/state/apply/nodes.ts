@@ -12,15 +12,17 @@ export function join(tables: Tables, c: CommandOf<"node.join">, stampMicros: num
   if (tooOld !== undefined) return refused(tooOld);
   const known = [...state.nodes.values()].find((node) => node.nonce === c.nonce);
   if (known !== undefined) {
-    return known.name === c.node ? done(known.id) : refused(`this directory joined as ${known.name}`);
+    return known.name === c.node
+      ? done(known.id)
+      : refused(`this data directory already joined as ${known.name}`);
   }
-  if (!isName(c.node)) return refused(`${JSON.stringify(c.node)} is not a name: ${nameRule}`);
+  if (!isName(c.node)) return refused(`invalid node name ${JSON.stringify(c.node)}: must be ${nameRule}`);
   const holder = findNode(state, c.node);
   if (holder !== undefined) {
     // R1: with its disk it lost its votes; under its old id it could vote twice in a term.
     return refused(
-      `the name ${c.node} belongs to node ${holder.id}, whose data this directory does not have: ` +
-        `remove that node first, or join under another name`,
+      `the name ${c.node} belongs to node ${holder.id}, whose data is not in this directory: ` +
+        `delete that node first or join under another name`,
     );
   }
   const id = state.counters.node;
@@ -38,13 +40,13 @@ export function join(tables: Tables, c: CommandOf<"node.join">, stampMicros: num
     version: c.version,
     supports: c.supports,
   });
-  const reason = `${c.node} joined with an empty directory`;
+  const reason = `${c.node} joined with an empty data directory`;
   return done(id, { atMicros: stampMicros, kind: "node_joined", reason, node: id });
 }
 
 export function refresh(tables: Tables, c: CommandOf<"node.refresh">): Applied {
   const row = tables.state.nodes.get(c.id);
-  if (row === undefined) return refused(`there is no node ${c.id}`);
+  if (row === undefined) return refused(`node ${c.id} not found`);
   const labels = sameLabels(row.startLabels, c.labels) ? row.labels : c.labels;
   const { http, version, supports } = c;
   tables.putNode({ ...row, http, version, supports, labels, startLabels: c.labels });
@@ -55,11 +57,11 @@ export function refresh(tables: Tables, c: CommandOf<"node.refresh">): Applied {
 export function raiseVersion(tables: Tables, c: CommandOf<"cluster.raise">, stampMicros: number): Applied {
   const { cluster, nodes } = tables.state;
   if (cluster === undefined || c.version <= cluster.version)
-    return refused(`the cluster is at ${cluster?.version}`);
+    return refused(`the cluster version is already ${cluster?.version}`);
   const behind = [...nodes.values()].find((row) => row.supports < c.version);
-  if (behind !== undefined) return refused(`${behind.name} supports cluster version ${behind.supports}`);
+  if (behind !== undefined) return refused(`${behind.name} only supports cluster version ${behind.supports}`);
   tables.putCluster({ ...cluster, version: c.version });
-  const reason = `all nodes support cluster version ${c.version}; it was ${cluster.version}`;
+  const reason = `cluster version raised from ${cluster.version} to ${c.version}, which all nodes support`;
   return done(c.version, { atMicros: stampMicros, kind: "cluster_version_raised", reason });
 }
 
@@ -73,7 +75,7 @@ export function sameLabels(
 
 export function liveness(tables: Tables, c: CommandOf<"node.liveness">, stampMicros: number): Applied {
   const row = tables.state.nodes.get(c.id);
-  if (row === undefined) return refused(`there is no node ${c.id}`);
+  if (row === undefined) return refused(`node ${c.id} not found`);
   const { downSinceMicros, ...rest } = row;
   tables.putNode(c.down ? { ...rest, downSinceMicros: downSinceMicros ?? stampMicros } : rest);
   return done();
@@ -81,7 +83,7 @@ export function liveness(tables: Tables, c: CommandOf<"node.liveness">, stampMic
 
 export function update(tables: Tables, c: CommandOf<"node.update">, stampMicros: number): Applied {
   const row = tables.state.nodes.get(c.id);
-  if (row === undefined) return refused(`there is no node ${c.id}`);
+  if (row === undefined) return refused(`node ${c.id} not found`);
   const labels = c.labels ?? row.labels;
   const weight = c.weight ?? row.weight;
   tables.putNode({ ...row, labels, weight });
@@ -106,11 +108,11 @@ export function changeMembership(
   stampMicros: number,
 ): Applied {
   const row = tables.state.nodes.get(c.id);
-  if (row === undefined) return refused(`there is no node ${c.id}`);
+  if (row === undefined) return refused(`node ${c.id} not found`);
   if (!before[c.membership].includes(row.membership)) {
     return refused(`${row.name} is ${row.membership}`);
   }
-  const cancelled = cancelJobOf(tables, row.id, `another order: ${c.job.reason}`, stampMicros);
+  const cancelled = cancelJobOf(tables, row.id, `superseded by: ${c.job.reason}`, stampMicros);
   const { drainUntilMicros: _, ...rest } = row;
   const until = c.untilMicros === undefined ? {} : { drainUntilMicros: c.untilMicros };
   tables.putNode({ ...rest, membership: c.membership, ...until });
@@ -121,11 +123,11 @@ export function changeMembership(
 export function deleteNode(tables: Tables, c: CommandOf<"node.delete">, stampMicros: number): Applied {
   const { state } = tables;
   const row = state.nodes.get(c.id);
-  if (row === undefined) return refused(`there is no node ${c.id}`);
+  if (row === undefined) return refused(`node ${c.id} not found`);
   const left = groupsOn(state, c.id).length;
   const empty = row.membership === "decommissioned" && left === 0;
   if (!empty && !(c.force && row.downSinceMicros !== undefined)) {
-    return refused(`${row.name} is ${row.membership} with ${left} replicas`);
+    return refused(`${row.name} is ${row.membership} and holds ${left} replicas`);
   }
   const cancelled = cancelJobOf(tables, row.id, "the node was deleted", stampMicros);
   tables.deleteNode(row);

@@ -24,21 +24,21 @@ export function beginOperation(
   stampMicros: number,
 ): Applied {
   const { state } = tables;
-  if (c.group !== 0 && !state.shards.has(c.group)) return refused(`there is no shard ${c.group}`);
+  if (c.group !== 0 && !state.shards.has(c.group)) return refused(`shard ${c.group} not found`);
   const running = operationOf(state, c.group);
   const givesWay = running?.background === true && c.background !== true;
   if (running !== undefined && !givesWay) {
-    return refused(`operation ${running.id} is at work on the same group`);
+    return refused(`operation ${running.id} is running on the same group`);
   }
   if (c.target !== undefined) {
-    if (!state.shards.has(c.target)) return refused(`there is no shard ${c.target}`);
+    if (!state.shards.has(c.target)) return refused(`shard ${c.target} not found`);
     const other = operationOf(state, c.target);
-    if (other !== undefined) return refused(`operation ${other.id} is at work on shard ${c.target}`);
+    if (other !== undefined) return refused(`operation ${other.id} is running on shard ${c.target}`);
   }
   const id = state.counters.operation;
   const wrong = taskBegun(tables, c, id);
   if (wrong !== undefined) return refused(wrong);
-  const why = "what was asked for goes first";
+  const why = "preempted by a higher-priority operation";
   const ended = running === undefined ? [] : finish(tables, running, "cancelled", why, stampMicros).events;
   const steps = giveIds(tables, c.group, c.steps);
   tables.putCounters({ ...state.counters, operation: id + 1 });
@@ -118,7 +118,8 @@ export function advanceOperation(
   stampMicros: number,
 ): Applied {
   const row = tables.state.operations.get(c.id);
-  if (row?.state !== "running" || row.at + 1 !== c.at) return refused(`operation ${c.id} is not there`);
+  if (row?.state !== "running" || row.at + 1 !== c.at)
+    return refused(`operation ${c.id} is not at the expected step`);
   if (c.at >= row.steps.length) {
     const { state, detail } = row.rollback ?? { state: "done", detail: "" };
     return finish(tables, row, state, detail, stampMicros);
@@ -134,11 +135,11 @@ export function decideSplit(tables: Tables, c: CommandOf<"operation.split">, sta
   const row = state.operations.get(c.id);
   const parent = row === undefined ? undefined : state.shards.get(row.group)?.descriptor;
   if (row?.state !== "running" || row.steps[row.at]?.kind !== "suggest" || parent === undefined) {
-    return refused(`operation ${c.id} does not wait for boundaries`);
+    return refused(`operation ${c.id} is not waiting for split boundaries`);
   }
   const split = { kind: "split", expected: parent.epoch, boundaries: c.boundaries, children: [] } as const;
   const [step] = giveIds(tables, row.group, [split]);
-  if (step === undefined) return refused("no split");
+  if (step === undefined) return refused("the split step is missing");
   const steps = row.steps.map((other, at) => (at === row.at ? step : other));
   tables.putOperation({ ...row, steps, stepStartedMicros: stampMicros });
   return done(row.id);

@@ -17,4 +17,4 @@ export function refused(detail: string): Applied {
   return { result: { ok: false, detail }, events: [] };
 }
 
-export const nameRule = "1 to 63 of a-z 0-9 _ -, the first a letter or digit";
+export const nameRule = "1 to 63 characters from a-z, 0-9, _ and -, starting with a letter or digit";

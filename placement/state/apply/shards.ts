@@ -23,8 +23,9 @@ export function createKeyspace(
   stampMicros: number,
 ): Applied {
   const { state } = tables;
-  if (!isName(c.keyspace)) return refused(`${JSON.stringify(c.keyspace)} is not a name: ${nameRule}`);
-  if (findKeyspace(state, c.keyspace) !== undefined) return refused(`keyspace ${c.keyspace} exists`);
+  if (!isName(c.keyspace))
+    return refused(`invalid keyspace name ${JSON.stringify(c.keyspace)}: must be ${nameRule}`);
+  if (findKeyspace(state, c.keyspace) !== undefined) return refused(`keyspace ${c.keyspace} already exists`);
   const wrong = badPlacement(tables, c);
   if (wrong !== undefined) return refused(wrong);
   const id = state.counters.keyspace;
@@ -52,7 +53,7 @@ export function createKeyspace(
     };
     tables.putShard({ descriptor, birth: { descriptor, leader: replica } });
     const names = nodes.map((node) => state.nodes.get(node)?.name ?? node).join(", ");
-    const reason = `first replicas of shard ${shard} on ${names}: the nodes with the fewest`;
+    const reason = `shard ${shard} was created on ${names}, the nodes with the fewest replicas`;
     tables.noteDecision(shard, { atMicros: stampMicros, kind: "shard_created", reason });
     events.push({ atMicros: stampMicros, kind: "shard_created", reason, shard });
   }
@@ -66,14 +67,14 @@ function badPlacement(tables: Tables, c: CommandOf<"keyspace.create">): string |
   }
   for (let i = 1; i + 1 < c.bounds.length; i++) {
     if (compareBytes(c.bounds[i - 1] ?? noBytes, c.bounds[i] ?? noBytes) >= 0)
-      return "boundaries do not rise";
+      return "boundaries are not in ascending order";
   }
   for (const on of c.placements) {
     if (on.length !== c.replicas || new Set(on).size !== on.length) {
       return `each shard needs ${c.replicas} different nodes`;
     }
     const gone = on.find((node) => nodes.get(node)?.membership !== "active");
-    if (gone !== undefined) return `node ${gone} is not there any more`;
+    if (gone !== undefined) return `node ${gone} is no longer active`;
   }
   return undefined;
 }
@@ -85,12 +86,12 @@ export function deleteKeyspace(
 ): Applied {
   const { state } = tables;
   const keyspace = state.keyspaces.get(c.id);
-  if (keyspace === undefined) return refused(`there is no keyspace ${c.id}`);
+  if (keyspace === undefined) return refused(`keyspace ${c.id} not found`);
   const merge = [...state.operations.values()].find(
     (row) => row.kind === "merge" && row.state === "running" && isOf(tables, row.group, c.id),
   );
   // Its target's replicas need the source's until they have taken it over.
-  if (merge !== undefined) return refused(`operation ${merge.id} merges shards of it`);
+  if (merge !== undefined) return refused(`operation ${merge.id} is merging shards of this keyspace`);
   const shards = [...state.shards.values()]
     .map((row) => row.descriptor)
     .filter((shard) => shard.keyspace === c.id)
@@ -163,10 +164,10 @@ export function splitShard(tables: Tables, c: CommandOf<"shards.split">, stampMi
   const step = operation?.steps.find((s) => s.kind === "split");
   const row = operation === undefined ? undefined : state.shards.get(operation.group);
   if (operation === undefined || step === undefined || row === undefined) {
-    return refused(`there is no split ${c.id}`);
+    return refused(`split ${c.id} not found`);
   }
   const { descriptor: parent } = row;
-  if (parent.epoch.version !== step.expected.version) return refused(`split ${c.id} is recorded already`);
+  if (parent.epoch.version !== step.expected.version) return refused(`split ${c.id} is already recorded`);
   const split = splitDescriptors(step, parent);
   tables.putShard({ ...row, descriptor: split.parent });
   const events: NewEvent[] = [];
@@ -187,7 +188,7 @@ export function mergeShards(tables: Tables, c: CommandOf<"shards.merge">, stampM
   const target = row?.target === undefined ? undefined : state.shards.get(row.target);
   const source = row === undefined ? undefined : state.shards.get(row.group)?.descriptor;
   if (row?.state !== "running" || step === undefined || target === undefined || source === undefined)
-    return refused(`there is no merge ${c.id}`);
+    return refused(`merge ${c.id} not found`);
   // Newer than what the step expected of both; later reports may have moved the record on.
   const descriptor = mergedDescriptor(
     { ...source, epoch: step.source.epoch },
@@ -195,7 +196,7 @@ export function mergeShards(tables: Tables, c: CommandOf<"shards.merge">, stampM
   );
   tables.putShard({ ...target, descriptor });
   tables.retireShard(source.id, { group: descriptor.id, version: descriptor.epoch.version });
-  const reason = `shard ${source.id} has become a part of shard ${descriptor.id}: ${row.reason}`;
+  const reason = `shard ${source.id} was merged into shard ${descriptor.id}: ${row.reason}`;
   tables.noteDecision(descriptor.id, { atMicros: stampMicros, kind: "merge", reason });
   const ended = finish(tables, row, "done", "", stampMicros);
   const events = [
