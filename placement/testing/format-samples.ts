@@ -1,0 +1,228 @@
+import {
+  type JoinReply,
+  type JoinRequest,
+  type NodeReport,
+  type Order,
+  type RegisterReply,
+  type ReportReply,
+  type Settings,
+} from "#proto";
+import type { Command } from "../state/commands.ts";
+import type { Step } from "../state/state.ts";
+import type { Tables } from "../state/tables.ts";
+
+/**
+ * A sample of every message, command and row, with and without its optional fields. `formats.jsonl` holds their
+ * bytes. Neighbouring fields have different values, so that swapping two fields changes the bytes.
+ * @module
+ */
+
+const boundaries = [Uint8Array.of(0, 32), Uint8Array.of(0, 48)];
+const expected = { version: 6, confVersion: 2 };
+const replicas = [{ replicaId: 9, nodeId: 2, role: "voter" }] as const;
+const shard = {
+  id: 4,
+  keyspace: 1,
+  start: Uint8Array.of(0, 16),
+  end: new Uint8Array(0),
+  epoch: expected,
+  replicas,
+};
+const keyspace = { id: 1, name: "default", partition: "hash", slots: 256, replicas: 3 } as const;
+const frozen = { operation: 5, target: 2, index: 20, term: 6, clockMicros: 99 };
+const children = [{ id: 5, replicas: [{ parent: 9, child: 10 }] }];
+const build = { http: "h:1", labels: { zone: "a" }, version: "1.2.3", supports: 2 };
+const routes = { term: 2, sequence: 9 };
+// One setting only, so that adding a setting does not change these bytes. Decoding fills in the defaults.
+const settings = { version: 3, values: { replicas: 5 } as Settings };
+const context = { expectedConfVersion: 2, replicas: [{ replicaId: 12, nodeId: 5 }] };
+
+const peers = [{ replicaId: 2, lag: 5, active: true, state: "Probe" }] as const;
+const load = { bytes: 10, keys: 2, writesPerSecond: 1.5, readsPerSecond: 7 };
+const lead = { descriptor: shard, peers, ...load, rooted: false };
+const splitHint = { by: "load", ways: 3, version: 6, boundaries, blocked: "why" } as const;
+const replica = { group: 4, replicaId: 9, term: 6, state: "leader", confVersion: 2 } as const;
+const disk = { diskFreeBytes: 1e9, diskTotalBytes: 2e9, bytes: 3, fsyncP99Ms: 0.5 };
+const head = { sequence: 8, baseTerm: 7, baseSequence: 6, wallMicros: 1.7e15, routes, settingsVersion: 4 };
+const report = { ...head, ...disk, absent: [3], replicas: [], removed: [8] };
+
+export const nodeReports: readonly NodeReport[] = [
+  report,
+  {
+    ...report,
+    info: { name: "n2", ...build, pid: 7, startedAtMs: 5 },
+    ailment: "low_space",
+    replicas: [
+      { ...replica, state: "leaderless" },
+      { ...replica, lead },
+      { ...replica, lead: { ...lead, splitHint, frozen: { ...frozen, everywhere: true }, rooted: true } },
+    ],
+  },
+];
+
+const orders: readonly Order[] = [
+  { kind: "create", shard, keyspace, replicaId: 9, index: 10, term: 5, campaign: true },
+  { kind: "transfer", group: 4, to: 9 },
+  { kind: "conf", group: 4, change: { changes: [{ kind: "learner", id: 12 }], joint: false, context } },
+  { kind: "suggest", group: 4, by: "load", ways: 3, partition: "hash", slots: 256 },
+  {
+    kind: "split",
+    group: 4,
+    split: { expected, partition: "range", boundaries: [Uint8Array.of(7)], children },
+  },
+  { kind: "merge", group: 4, step: { kind: "freeze", operation: 5, target: 2, expected } },
+  { kind: "destroy", group: 4, replicaId: 9, reason: "r" },
+  { kind: "destroy", group: 4, replicaId: 9, reason: "r", into: { group: 2, version: 7 } },
+];
+const standing = { membership: "draining", clockBad: true } as const;
+const accepted = { kind: "ok", term: 7, wantFull: false, standing, clusterVersion: 2 } as const;
+
+export const reportReplies: readonly ReportReply[] = [
+  { kind: "not_leader" },
+  { kind: "not_leader", leader: 3 },
+  { kind: "not_a_member", detail: "d" },
+  { ...accepted, ask: [], members: [1], orders: [] },
+  { ...accepted, settings, ask: [4], members: [1, 2, 3], orders },
+];
+
+export const registerReplies: readonly RegisterReply[] = [
+  { kind: "ok", clusterVersion: 1 },
+  { kind: "ok", settings, clusterVersion: 2 },
+  { kind: "not_leader" },
+  { kind: "not_leader", leader: 3 },
+];
+
+export const joinRequests: readonly JoinRequest[] = [
+  { kind: "probe" },
+  { kind: "router" },
+  { kind: "node", nonce: "abc", name: "n1", ...build },
+];
+
+const nodes = [{ id: 1, name: "n1", http: "h:1" }];
+const table = { clusterId: "c", version: routes, placementMembers: [1], nodes, keyspaces: [keyspace] };
+
+export const joinReplies: readonly JoinReply[] = [
+  { kind: "member", clusterId: "c" },
+  { kind: "member", clusterId: "c", leader: 2 },
+  { kind: "joined", clusterId: "c", nodeId: 5, members: [1] },
+  { kind: "refused", clusterId: "c", detail: "d" },
+  { kind: "router", clusterId: "c", members: [1, 2], settings },
+  {
+    kind: "router",
+    clusterId: "c",
+    members: [],
+    settings,
+    routes: { ...table, routes: [{ shard, leader: 2 }] },
+  },
+];
+
+const steps: readonly Step[] = [
+  { kind: "turn" },
+  { kind: "transfer", to: -3 },
+  { kind: "handOver", from: [9] },
+  { kind: "conf", changes: [{ kind: "voter", id: -3 }], joint: true, added: [{ replicaId: -3, nodeId: 3 }] },
+  { kind: "caughtUp", replicas: [-3] },
+  { kind: "gone", replicas: [{ replicaId: 9, nodeId: 2 }] },
+  { kind: "suggest", by: "size", ways: 3 },
+  { kind: "split", expected, boundaries, children },
+  { kind: "freeze" },
+  { kind: "merge", expected, source: shard, frozen },
+  { kind: "seal", version: 6 },
+  { kind: "thaw", version: 7 },
+];
+const task = {
+  action: "move",
+  shard: 4,
+  from: 1,
+  to: 2,
+  reason: "r",
+  bytes: 5,
+  state: "waiting",
+  attempts: 3,
+} as const;
+const tasks = [task, { ...task, operation: 8, detail: "d" }];
+const job = { kind: "drain", reason: "r", shards: [4], total: 6, tasks: [] } as const;
+const fullJob = { ...job, node: 2, tasks, plan: "p" };
+const operation = { kind: "merge", group: 4, reason: "r", steps: [] } as const;
+const details = { steps, move: { from: 1, to: 2, bytes: 5 }, job: 7, background: true, target: 3 } as const;
+const layout = {
+  partition: "range",
+  slots: 0,
+  replicas: 3,
+  bounds: boundaries,
+  placements: [[1, 2]],
+} as const;
+const request = { key: "k", fingerprint: "f", status: 202, body: { operation: null } };
+
+export const commands: readonly Command[] = [
+  { name: "node.join", nonce: "abc", node: "n1", ...build },
+  { name: "node.refresh", id: 3, ...build },
+  { name: "node.liveness", id: 3, down: true },
+  { name: "node.update", id: 3 },
+  { name: "node.update", id: 3, labels: { zone: "a" }, weight: 0.5 },
+  { name: "node.membership", id: 3, membership: "active", job },
+  { name: "node.membership", id: 3, membership: "draining", untilMicros: 1.7e15, job: fullJob },
+  { name: "node.delete", id: 3, force: true, reason: "r" },
+  { name: "keyspace.create", keyspace: "k", ...layout, reason: "r" },
+  { name: "keyspace.create", keyspace: "k", ...layout, reason: "r", ownReplicas: true },
+  { name: "keyspace.delete", id: 3, total: 9, reason: "r" },
+  { name: "shards.report", descriptors: [shard] },
+  { name: "shards.born", ids: [4, 5] },
+  { name: "shards.retire", ids: [4], reason: "r" },
+  { name: "shards.split", id: 3 },
+  { name: "shards.merge", id: 3 },
+  { name: "cluster.raise", version: 2 },
+  { name: "cluster.recovered", reason: "r" },
+  { name: "cluster.recovered", reason: "r", shard: 4 },
+  { name: "logs.compacted", count: 3, reason: "r" },
+  { name: "logs.compacted", count: 3, reason: "r", shard: 4 },
+  { name: "config.set", changes: { replicas: 5 } },
+  { name: "operation.begin", ...operation },
+  { name: "operation.begin", ...operation, move: { bytes: 5 } },
+  { name: "operation.begin", ...operation, ...details, task: 0 },
+  { name: "operation.split", id: 3, boundaries },
+  { name: "operation.merge", id: 3, source: shard, frozen },
+  { name: "operation.advance", id: 3, at: 2 },
+  { name: "operation.end", id: 3, state: "failed", detail: "d" },
+  { name: "job.begin", job: fullJob },
+  { name: "job.extend", id: 3, tasks },
+  { name: "job.task", id: 3, task: 1, state: "done", detail: "d" },
+  { name: "job.end", id: 3, state: "cancelled", detail: "d" },
+  { name: "once", ...request, command: { name: "job.begin", job } },
+];
+
+const identity = { id: 3, name: "n3", nonce: "abc", joinedMicros: 11 };
+const node = { ...identity, ...build, startLabels: {}, weight: 0.5, membership: "active" } as const;
+const running = { id: 6, state: "running", startedMicros: 11 } as const;
+const finished = { ...running, state: "failed", finishedMicros: 13, detail: "d" } as const;
+const progress = { at: 1, stepStartedMicros: 12 };
+const rollback = { state: "cancelled", detail: "e" } as const;
+const wish = { shards: 16, replicas: 3, partition: "hash" } as const;
+
+export const rows: Readonly<Record<string, (tables: Tables) => void>> = {
+  cluster: (t) => t.putCluster({ id: "c", name: "n", createdMicros: 11, version: 2, wish, secret: "s" }),
+  counters: (t) => t.putCounters({ node: 2, keyspace: 3, shard: 4, replica: 5, operation: 6 }),
+  clock: (t) => t.putClock(1.7e15),
+  settings: (t) => t.putSettings(settings.values, 3),
+  own: (t) => t.putOwn(shard),
+  node: (t) => t.putNode(node),
+  "node, down": (t) => t.putNode({ ...node, downSinceMicros: 12, drainUntilMicros: 13 }),
+  "node, deleted": (t) => t.deleteNode(node),
+  keyspace: (t) => t.putKeyspace(keyspace),
+  "keyspace, recovered": (t) => t.putKeyspace({ ...keyspace, ownReplicas: true, recoveredMicros: 12 }),
+  shard: (t) => t.putShard({ descriptor: shard }),
+  "shard, new": (t) =>
+    t.putShard({ descriptor: shard, birth: { descriptor: { ...shard, id: 5 }, leader: 9 } }),
+  "shard, retired": (t) => t.retireShard(4),
+  "shard, merged": (t) => t.retireShard(4, { group: 2, version: 7 }),
+  operation: (t) => t.putOperation({ ...operation, ...progress, ...running }),
+  "operation, finished": (t) =>
+    t.putOperation({ ...operation, ...details, ...progress, ...finished, rollback }),
+  job: (t) => t.putJob({ ...job, ...running }),
+  "job, finished": (t) => t.putJob({ ...fullJob, ...finished }),
+  decisions: (t) => {
+    t.putShard({ descriptor: shard });
+    t.noteDecision(4, { atMicros: 11, kind: "split", reason: "r" });
+  },
+  once: (t) => t.putOnce({ ...request, sequence: 2, atMicros: 11, value: 6 }),
+};
