@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import type { OperationRow } from "./state/state.ts";
+import type { OperationRow } from "./state/records.ts";
 import { PlacementHarness } from "./testing/harness.ts";
 
 const dayMicros = 86_400_000_000;

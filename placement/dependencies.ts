@@ -9,6 +9,7 @@ import type {
   MergeStep,
   NodeId,
   NodeInfo,
+  NodeStatus,
   Partition,
   RouteTable,
   RouteVersion,
@@ -16,7 +17,6 @@ import type {
   ShardDescriptor,
   ShardRates,
   SplitCommand,
-  Standing,
 } from "#proto";
 import type { GroupHost, ReplicaInit } from "#raft/host";
 import type { Clock, Logger } from "#runtime";
@@ -88,7 +88,7 @@ export interface RouteSink {
 /** What a node hears from placement. */
 export interface PlacementEvents {
   onSettings(settings: Settings): void;
-  onStanding(standing: Standing): void;
+  onStanding(standing: NodeStatus): void;
   /** It rose. To be kept: a start with an older build must be refused. */
   onClusterVersion(version: number): void;
   /** Its id is no member's, or its build is too old: the node must stop. */

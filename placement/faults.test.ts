@@ -25,7 +25,7 @@ function isHealed(h: PlacementHarness): boolean {
   if (model === undefined || model.shards.size !== 16 || h.nodes.size !== names.length) return false;
   const groups = [model.placement, ...model.shards.values()];
   const quiet = [...model.state.operations.values()].every((row) => row.state !== "running");
-  return quiet && groups.every((group) => group.health === "healthy" && group.birth === undefined);
+  return quiet && groups.every((group) => group.health === "healthy" && group.creation === undefined);
 }
 
 it.each([1, 2, 3, 4, 5, 6, 7, 8])(

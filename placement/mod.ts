@@ -27,6 +27,7 @@ export type {
 export { Placement } from "./placement.ts";
 export type { PlacementEvent } from "./state/events.ts";
 export { type BootstrapNode, bootstrapReplica } from "./state/machine.ts";
+export type { Counters, KeyspaceSpec } from "./state/records.ts";
 export {
   type PlacementRecovery,
   recoverPlacement,
@@ -34,4 +35,3 @@ export {
   type StoredPlacement,
   storedPlacement,
 } from "./state/recovery.ts";
-export type { Counters, KeyspaceWish } from "./state/state.ts";

@@ -9,6 +9,7 @@ import {
   encodeRegisterReply,
   encodeReportReply,
   type NodeId,
+  type NodeStatus,
   nodeOf,
   placementGroup,
   placementMethods,
@@ -16,7 +17,6 @@ import {
   type RouteNode,
   type RouteTable,
   type Settings,
-  type Standing,
 } from "#proto";
 import type { GroupView, StateMachine } from "#raft/host";
 import type { Sender } from "#transport";
@@ -119,7 +119,7 @@ export class Placement {
   }
 
   /** How placement sees this node; `clockBad` is R25's. */
-  get standing(): Standing {
+  get standing(): NodeStatus {
     return this.#agent.standing;
   }
 

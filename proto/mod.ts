@@ -42,7 +42,7 @@ export {
   type Position,
   readChange,
 } from "./changes.ts";
-export { readClusterVersion, supportedClusterVersion, whyTooOld } from "./cluster-version.ts";
+export { supportedClusterVersion, whyTooOld } from "./cluster-version.ts";
 export { decode, decodeRaw, encode, FieldReader, ProtocolError } from "./codec.ts";
 export {
   type Attempt,
@@ -153,45 +153,50 @@ export {
 } from "./merge.ts";
 export { ofWords, readU16, readU32, readU64, writeSorted } from "./numbers.ts";
 export {
+  type Membership,
+  type PlacementTypes,
+  placementMethods,
+  placementTypes,
+  type VersionedSettings,
+} from "./placement/common.ts";
+export {
   type ConfContext,
-  type ConfOrder,
-  type ConfSets,
   decodeConfContext,
+  encodeConfContext,
+  replicasOfConf,
+} from "./placement/conf-change.ts";
+export {
   decodeJoinReply,
   decodeJoinRequest,
-  decodeNodeReport,
   decodeRegisterReply,
   decodeRegisterRequest,
-  decodeReportReply,
-  encodeConfContext,
   encodeJoinReply,
   encodeJoinRequest,
-  encodeNodeReport,
   encodeRegisterReply,
   encodeRegisterRequest,
-  encodeReportReply,
   type JoinReply,
   type JoinRequest,
-  type LeadReport,
-  type LoadReport,
-  type Membership,
-  memberships,
-  type NodeInfo,
-  type NodeReport,
-  type Order,
-  type PeerReport,
-  placementMethods,
   type RegisterReply,
   type RegisterRequest,
+} from "./placement/join.ts";
+export {
+  decodeNodeReport,
+  decodeReportReply,
+  encodeNodeReport,
+  encodeReportReply,
+  type LeadReport,
+  type LoadReport,
+  type NodeInfo,
+  type NodeReport,
+  type NodeStatus,
+  type Order,
+  type PeerReport,
   type ReplicaReport,
-  type ReplicaSite,
   type ReportReply,
-  replicasOfConf,
   type ShardRates,
   type SplitHint,
-  type Standing,
-  type VersionedSettings,
-} from "./placement.ts";
+} from "./placement/reports.ts";
+export { type Codec, codecOf, type TypeOf } from "./placement/schema.ts";
 export {
   dateMsMax,
   decodeProgram,

@@ -1,6 +1,6 @@
 import type { AdminResponse } from "#proto";
 import { mismatchDetail } from "../state/apply/apply.ts";
-import { operationStates } from "../state/state.ts";
+import { stateSchema } from "../state/records.ts";
 import { setConfig, whenTold } from "./config.ts";
 import {
   type AdminContext,
@@ -137,7 +137,7 @@ const handlers: ReadonlyMap<string, Handler> = new Map(
     }),
     "config.set": setConfig,
     "operations.list": viewing(({ model }, parameters) => {
-      const state = parameters.choice("state", operationStates);
+      const state = parameters.choice("state", stateSchema.OperationState);
       parameters.end();
       const { operations, jobs } = model.state;
       const rows = [...operations.values(), ...jobs.values()].sort((a, b) => a.id - b.id);

@@ -1,7 +1,7 @@
 import type { AdminResponse, GroupId } from "#proto";
 import type { GroupModel, Model, NodeModel } from "../model/model.ts";
 import type { PlanBook } from "../schedulers/plan-cache.ts";
-import type { Command, Written } from "../state/commands.ts";
+import type { Command, ProposalOutcome } from "../state/commands.ts";
 import type { EventRing } from "../state/events.ts";
 import { findKeyspace } from "../state/state.ts";
 import { type Parameters, Refusal } from "./parameters.ts";
@@ -11,7 +11,7 @@ export interface AdminContext {
   readonly events: EventRing;
   /** Plans that were shown and may be asked for. */
   readonly plans: PlanBook;
-  readonly command: (command: Command, done: (result: Written) => void) => void;
+  readonly command: (command: Command, done: (result: ProposalOutcome) => void) => void;
   /** Compacts the logs of these shards' replicas; `done` with how many did. */
   readonly compact: (shards: readonly GroupId[], done: (count: number) => void) => void;
   /** Waits a while until nothing is missing; `done` with what still is. */

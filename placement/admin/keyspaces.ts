@@ -19,7 +19,7 @@ const shardsMax = 65_536;
 /** `{name, partition?, slots?, shards?, replicas?}`; what is left out is as at the bootstrap. */
 export function createKeyspace(context: AdminContext, parameters: Parameters, answer: Answer): void {
   const { model } = context;
-  const wish = model.state.cluster?.wish;
+  const wish = model.state.cluster?.defaultKeyspace;
   const keyspace = parameters.need("name");
   const partition = parameters.choice("partition", ["hash", "range"] as const) ?? wish?.partition ?? "hash";
   const asked = parameters.whole("slots", 1, slotsMax);
@@ -50,7 +50,7 @@ export function whenBorn({ waitFor }: AdminContext, { name }: Asked, answer: Ans
   const missing: Missing = ({ state }) => {
     const keyspace = typeof name === "string" ? findKeyspace(state, name) : undefined;
     const shards = [...state.shards.values()].filter((row) => row.descriptor.keyspace === keyspace?.id);
-    const coming = shards.filter((row) => row.birth !== undefined).length;
+    const coming = shards.filter((row) => row.creation !== undefined).length;
     return coming === 0 ? undefined : `${coming} of ${shards.length} shards of ${name} are being created`;
   };
   return (response) => {

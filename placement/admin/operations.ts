@@ -1,4 +1,4 @@
-import type { OperationRow } from "../state/state.ts";
+import type { OperationRow } from "../state/records.ts";
 import { type AdminContext, type Answer, carryOut } from "./context.ts";
 import { type Parameters, Refusal } from "./parameters.ts";
 import { jobView, operationView } from "./views.ts";

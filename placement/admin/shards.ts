@@ -5,7 +5,7 @@ import { type GroupModel, isCaughtUp, isVoter, type Model, type NodeModel } from
 import { beginMove, beginTransfer } from "../operators/create.ts";
 import { draftOf } from "../planner/from-model.ts";
 import { planScatter, tasksOf } from "../schedulers/plans.ts";
-import type { Step } from "../state/state.ts";
+import type { Step } from "../state/records.ts";
 import { type AdminContext, type Answer, carryOut, takeNode, takeShard } from "./context.ts";
 import { type Parameters, Refusal } from "./parameters.ts";
 
@@ -13,11 +13,11 @@ import { type Parameters, Refusal } from "./parameters.ts";
 const waysMax = 64;
 
 /** Only one operation at a time works on a shard; what evens out leaders gives way. @throws Refusal */
-function demandFree({ id, operation, birth }: GroupModel): void {
+function demandFree({ id, operation, creation }: GroupModel): void {
   if (operation !== undefined && operation.background !== true) {
     throw new Refusal("conflict", `operation ${operation.id} is running on shard ${id}: ${operation.reason}`);
   }
-  if (birth !== undefined) throw new Refusal("conflict", `shard ${id} is being created`);
+  if (creation !== undefined) throw new Refusal("conflict", `shard ${id} is being created`);
 }
 
 /** `{id, from, to}` */

@@ -6,7 +6,7 @@ import { MoveRoom } from "../operators/move-limiter.ts";
 import { groupOf } from "../operators/progress.ts";
 import { etaOf, planDecommission } from "../schedulers/plans.ts";
 import type { PlacementEvent } from "../state/events.ts";
-import type { JobRow, OperationRow, Step, Task } from "../state/state.ts";
+import type { JobRow, OperationRow, Step, Task } from "../state/records.ts";
 import { canLose } from "./can-lose.ts";
 import { isoOf } from "./iso.ts";
 
@@ -115,7 +115,7 @@ function replicaState(
   leads: boolean,
   progress: string | undefined,
 ): ApiType<"Replica">["state"] {
-  if (!shard.present.has(replica.replicaId)) return shard.birth === undefined ? "missing" : "creating";
+  if (!shard.present.has(replica.replicaId)) return shard.creation === undefined ? "missing" : "creating";
   if (leads) return "leader";
   if (replica.role === "incoming") return "joining";
   if (replica.role === "outgoing") return "leaving";

@@ -7,6 +7,7 @@ import {
   type GroupId,
   type MergedInto,
   type NodeId,
+  type NodeStatus,
   nodeOf,
   type Order,
   ProtocolError,
@@ -15,7 +16,6 @@ import {
   type ReplicaReport,
   type ReportReply,
   type Settings,
-  type Standing,
 } from "#proto";
 import type { GroupView } from "#raft/host";
 import type { Cancel } from "#runtime";
@@ -65,7 +65,7 @@ export class Agent {
   #asked: readonly NodeId[] = [];
   #settings: Settings = defaultSettings;
   #settingsVersion = 0;
-  #standing: Standing = { membership: "active", clockBad: false };
+  #standing: NodeStatus = { membership: "active", clockBad: false };
   #clusterVersion: number;
 
   /** @param machine - group 0's state machine here, where there is one */
@@ -96,7 +96,7 @@ export class Agent {
   }
 
   /** How placement sees this node (R25: whether its clock is off). */
-  get standing(): Standing {
+  get standing(): NodeStatus {
     return this.#standing;
   }
 
@@ -149,13 +149,15 @@ export class Agent {
     this.#sequence += 1;
     const sequence = this.#sequence;
     const { replicas, removed } = this.#watch.look(base === undefined);
+    const { ailment, ...disk } = capacity();
     const body = encodeNodeReport({
       sequence,
       baseTerm: base?.term ?? 0,
       baseSequence: base?.sequence ?? 0,
       ...(base === undefined ? { info } : {}),
       wallMicros: clock.wallMicros(),
-      ...capacity(),
+      ...disk,
+      ...(ailment === undefined ? {} : { ailment }),
       routes: routes.version(),
       settingsVersion: this.#settingsVersion,
       absent: this.#asked.filter((node) => host().suspected(node)),

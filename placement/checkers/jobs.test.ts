@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import type { Model } from "../model/model.ts";
-import type { Task } from "../state/state.ts";
+import type { Task } from "../state/records.ts";
 import { modelOf, operationOf } from "../testing/model-fixture.ts";
 import { checkJobs, newTask } from "./jobs.ts";
 

@@ -6,7 +6,8 @@ import { MoveRoom } from "../operators/move-limiter.ts";
 import { draftOf, isIdle } from "../planner/from-model.ts";
 import { evacuate } from "../planner/replica-moves.ts";
 import type { Command } from "../state/commands.ts";
-import { groupsOn, type JobRow, type Task } from "../state/state.ts";
+import type { JobRow, Task } from "../state/records.ts";
+import { groupsOn } from "../state/state.ts";
 
 /** Leader transfers of jobs under way at once. */
 const transfersMax = 8;

@@ -27,7 +27,7 @@ export const checkDefaultKeyspace: Checker = (model) => {
   const { cluster } = model.state;
   if (cluster === undefined || findKeyspace(model.state, defaultKeyspace) !== undefined) return [];
   if (isStillComing(model)) return [];
-  const { partition, shards } = cluster.wish;
+  const { partition, shards } = cluster.defaultKeyspace;
   const plan = planKeyspace(model, {
     keyspace: defaultKeyspace,
     partition,
@@ -87,7 +87,7 @@ function usableSites(model: Model, replicas: number): Site[] {
 export const checkBirths: Checker = (model) => {
   const ids: number[] = [];
   for (const shard of model.shards.values()) {
-    if (shard.birth !== undefined && shard.leader !== undefined && waitedFor(shard).length === 0) {
+    if (shard.creation !== undefined && shard.leader !== undefined && waitedFor(shard).length === 0) {
       ids.push(shard.id);
     }
   }
@@ -98,8 +98,8 @@ type Shard = Model["shards"] extends ReadonlyMap<number, infer S> ? S : never;
 
 /** First replicas that were not seen yet. */
 export function waitedFor(shard: Shard): readonly { replicaId: number; nodeId: number }[] {
-  const { birth, descriptor, present } = shard;
-  if (birth === undefined) return [];
+  const { creation, descriptor, present } = shard;
+  if (creation === undefined) return [];
   const still = new Set(descriptor.replicas.map((r) => r.replicaId));
-  return birth.descriptor.replicas.filter((r) => still.has(r.replicaId) && !present.has(r.replicaId));
+  return creation.descriptor.replicas.filter((r) => still.has(r.replicaId) && !present.has(r.replicaId));
 }

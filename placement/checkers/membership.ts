@@ -10,7 +10,7 @@ import {
 } from "../model/model.ts";
 import type { Checker } from "../operators/checker.ts";
 import type { Command } from "../state/commands.ts";
-import type { MemberStep, Step } from "../state/state.ts";
+import type { MemberStep, Step } from "../state/records.ts";
 
 const leave: Step = { kind: "conf", changes: [], joint: false, added: [] };
 

@@ -4,7 +4,7 @@ import { ageOf, type GroupModel, isVoter, type Model } from "../model/model.ts";
 import type { Checker } from "../operators/checker.ts";
 import { bytesOf, isIdle } from "../planner/from-model.ts";
 import type { Command } from "../state/commands.ts";
-import type { Step } from "../state/state.ts";
+import type { Step } from "../state/records.ts";
 import { stepsTo } from "./membership.ts";
 
 /** A shard that was split or merged is left as it is for this long, ms: what made it so may come again. */

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { checkRepair } from "../schedulers/balance-replicas.ts";
-import type { OperationRow } from "../state/state.ts";
+import type { OperationRow } from "../state/records.ts";
 import { modelOf, operationOf } from "../testing/model-fixture.ts";
 
 const failed = (agoMs: number, parts: Partial<OperationRow>): OperationRow =>
@@ -29,8 +29,8 @@ describe("a replica on a node that is no more", () => {
     for (const node of model.nodes.values())
       Object.assign(node, { heard: { diskFreeBytes: 1e12, diskTotalBytes: 1e12, replicas: new Map() } });
     const shard = model.shards.get(1)!;
-    const birth = { descriptor: shard.descriptor, leader: 11 };
-    Object.assign(shard, { birth, present: new Set(seen) });
+    const creation = { descriptor: shard.descriptor, leader: 11 };
+    Object.assign(shard, { creation, present: new Set(seen) });
     expect(checkRepair(model)).toHaveLength(want);
   });
 });

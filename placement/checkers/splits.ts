@@ -4,7 +4,7 @@ import { ageOf, type GroupModel, type Model } from "../model/model.ts";
 import type { Checker } from "../operators/checker.ts";
 import { isIdle } from "../planner/from-model.ts";
 import type { Command } from "../state/commands.ts";
-import type { OperationRow, Step } from "../state/state.ts";
+import type { OperationRow, Step } from "../state/records.ts";
 
 /** Shards that split by themselves at once: each costs every node that has it an opening. */
 const splitsMax = 4;

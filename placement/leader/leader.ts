@@ -29,7 +29,7 @@ import { ReportBook } from "../model/reports.ts";
 import { planOrders } from "../operators/orders.ts";
 import { PlanBook } from "../schedulers/plan-cache.ts";
 import { whyNotYet } from "../state/command-versions.ts";
-import { type Command, type CommandResult, encodeCommand, type Written } from "../state/commands.ts";
+import { type Command, type CommandResult, encodeCommand, type ProposalOutcome } from "../state/commands.ts";
 import type { EventRing } from "../state/events.ts";
 import type { PlacementMachine } from "../state/machine.ts";
 import { compactEverywhere } from "./compaction.ts";
@@ -249,7 +249,7 @@ export class Leader {
     return this.#machine.state.cluster?.version ?? 1;
   }
 
-  #propose(command: Command, done?: (result: Written) => void): void {
+  #propose(command: Command, done?: (result: ProposalOutcome) => void): void {
     const notYet = whyNotYet(command, this.#clusterVersion);
     if (notYet !== undefined) return done?.({ ok: false, detail: notYet });
     this.#outstanding += 1;
@@ -269,7 +269,7 @@ export class Leader {
   }
 
   /** Writes one command for somebody who waits for it. */
-  command(command: Command, done: (result: Written) => void): void {
+  command(command: Command, done: (result: ProposalOutcome) => void): void {
     this.#propose(command, done);
   }
 

@@ -1,4 +1,5 @@
-import type { OperationRow, PlacementState } from "../state/state.ts";
+import type { OperationRow } from "../state/records.ts";
+import type { PlacementState } from "../state/state.ts";
 
 /** How long things have been as they are, in ms, as far as this leader of placement has seen it. */
 export interface Ages {

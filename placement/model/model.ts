@@ -9,7 +9,8 @@ import type {
   Settings,
   ShardDescriptor,
 } from "#proto";
-import type { Birth, NodeRow, OperationRow, PlacementState } from "../state/state.ts";
+import type { NodeRow, OperationRow, ShardCreation } from "../state/records.ts";
+import type { PlacementState } from "../state/state.ts";
 import type { Ages } from "./ages.ts";
 import { type Liveness, livenessOf } from "./liveness.ts";
 import { clockOffset, clocksOff, type HeardNode, type ReportBook } from "./reports.ts";
@@ -43,7 +44,7 @@ export interface GroupModel {
   readonly id: GroupId;
   readonly descriptor: ShardDescriptor;
   readonly keyspace?: KeyspaceDescriptor;
-  readonly birth?: Birth;
+  readonly creation?: ShardCreation;
   /** Undefined when none is known on a node that is up. */
   readonly leader?: LeaderModel;
   /** What that leader says. */
@@ -100,7 +101,7 @@ export function buildModel(input: ModelInput & { readonly ages: Ages }): Model {
   for (const row of state.shards.values()) {
     const { id, keyspace } = row.descriptor;
     const parts = {
-      birth: row.birth,
+      creation: row.creation,
       keyspace: state.keyspaces.get(keyspace),
       operation: operations.get(id),
     };
@@ -215,14 +216,14 @@ function gather(nodes: ReadonlyMap<NodeId, NodeModel>): Map<GroupId, Seen> {
 function buildGroup(
   descriptor: ShardDescriptor,
   parts: {
-    readonly birth?: Birth | undefined;
+    readonly creation?: ShardCreation | undefined;
     readonly keyspace?: KeyspaceDescriptor | undefined;
     readonly operation?: OperationRow | undefined;
   },
   seen: Seen | undefined,
   nodes: ReadonlyMap<NodeId, NodeModel>,
 ): GroupModel {
-  const { birth, keyspace, operation } = parts;
+  const { creation, keyspace, operation } = parts;
   const present = new Set(
     descriptor.replicas.filter((r) => seen?.on.get(r.nodeId) === r.replicaId).map((r) => r.replicaId),
   );
@@ -236,7 +237,7 @@ function buildGroup(
   const wanted = keyspace?.replicas ?? 0;
   const voters = descriptor.replicas.filter(isVoter);
   const living = voters.filter((r) => working.has(r.replicaId) && nodes.get(r.nodeId)?.liveness === "up");
-  const short = birth !== undefined || living.length < voters.length || living.length < wanted;
+  const short = creation !== undefined || living.length < voters.length || living.length < wanted;
   return {
     id: descriptor.id,
     descriptor,
@@ -244,7 +245,7 @@ function buildGroup(
     working,
     health: leader === undefined ? "leaderless" : short ? "under_replicated" : "healthy",
     ...(keyspace === undefined ? {} : { keyspace }),
-    ...(birth === undefined ? {} : { birth }),
+    ...(creation === undefined ? {} : { creation }),
     ...(leader === undefined ? {} : { leader }),
     ...(leader === undefined || seen?.lead === undefined ? {} : { lead: seen.lead }),
     ...(operation === undefined ? {} : { operation }),

@@ -3,7 +3,7 @@ import { stepsTo } from "../checkers/membership.ts";
 import { type GroupModel, isVoter } from "../model/model.ts";
 import { bytesOf } from "../planner/from-model.ts";
 import type { Command } from "../state/commands.ts";
-import type { MoveInfo, OperationKind, Step } from "../state/state.ts";
+import type { MoveInfo, OperationKind, Step } from "../state/records.ts";
 
 /** The voters' nodes with `from` replaced by `to`. */
 function targetOf({ descriptor }: GroupModel, { from, to }: Omit<MoveInfo, "bytes">): Set<NodeId> {

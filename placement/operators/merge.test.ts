@@ -4,7 +4,7 @@ import { beginMerge, checkMerges } from "../checkers/merges.ts";
 import { recordSplits } from "../checkers/splits.ts";
 import type { GroupModel, Model } from "../model/model.ts";
 import type { Command, CommandResult } from "../state/commands.ts";
-import type { OperationRow, Step } from "../state/state.ts";
+import type { OperationRow, Step } from "../state/records.ts";
 import { loadState } from "../state/tables.ts";
 import { ReplicaRig } from "../testing/machine-fixture.ts";
 import { modelOf, type ShardWish } from "../testing/model-fixture.ts";

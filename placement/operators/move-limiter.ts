@@ -1,6 +1,6 @@
 import type { NodeId } from "#proto";
 import type { Model } from "../model/model.ts";
-import type { MoveInfo } from "../state/state.ts";
+import type { MoveInfo } from "../state/records.ts";
 
 /**
  * Counts moves under way by node, and says whether another may begin: `max_concurrent_moves` binds each node

@@ -13,17 +13,17 @@ export function planOrders(model: Model): Map<NodeId, Order[]> {
     else list.push(order);
   };
   for (const shard of model.shards.values()) {
-    const { birth, keyspace } = shard;
-    if (birth === undefined || keyspace === undefined) continue;
+    const { creation, keyspace } = shard;
+    if (creation === undefined || keyspace === undefined) continue;
     for (const { nodeId, replicaId } of waitedFor(shard)) {
       give(nodeId, {
         kind: "create",
-        shard: birth.descriptor,
+        shard: creation.descriptor,
         keyspace,
         replicaId,
         index: firstIndex,
         term: firstTerm,
-        campaign: replicaId === birth.leader,
+        campaign: replicaId === creation.leader,
       });
     }
   }

@@ -3,7 +3,7 @@ import { slowestStreamShare } from "#raft/host";
 import { busiestReplica } from "../model/load.ts";
 import { ageOf, type GroupModel, isCaughtUp, isVoter, type Model, nameOf } from "../model/model.ts";
 import type { Command } from "../state/commands.ts";
-import type { OperationRow, Step } from "../state/state.ts";
+import type { OperationRow, Step } from "../state/records.ts";
 import type { Checker } from "./checker.ts";
 import { isSealed, isThawed, mergeOf, mergeOrder } from "./merge.ts";
 import { MoveRoom } from "./move-limiter.ts";

@@ -11,7 +11,7 @@ import {
   type Model,
   type NodeModel,
 } from "../model/model.ts";
-import type { OperationRow } from "../state/state.ts";
+import type { OperationRow } from "../state/records.ts";
 import { Draft, type DraftNode, type DraftShard } from "./cluster-model.ts";
 
 /** A shard of which a move failed is left alone by background work for this long, ms. */
@@ -73,7 +73,7 @@ export function bytesOf(shard: GroupModel): number {
 
 /** Nothing is under way there, and something could be. */
 export function isIdle(group: GroupModel): boolean {
-  return group.birth === undefined && isQuiet(group);
+  return group.creation === undefined && isQuiet(group);
 }
 
 /** As `isIdle`, or all it waits for are first replicas that never come: the nodes they belong on are dead. */

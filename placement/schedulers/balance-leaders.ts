@@ -26,7 +26,7 @@ export const balanceLeaders: Checker = (model) => {
   for (const shard of model.shards.values()) {
     if (shard.leader === undefined) continue;
     const leader = shard.leader.nodeId;
-    const still = shard.operation !== undefined || resting.has(shard.id) || shard.birth !== undefined;
+    const still = shard.operation !== undefined || resting.has(shard.id) || shard.creation !== undefined;
     const candidates = shard.descriptor.replicas
       .filter((r) => r.role === "voter" && r.nodeId !== leader && shard.present.has(r.replicaId))
       .filter((r) => isCaughtUp(shard, r.replicaId))

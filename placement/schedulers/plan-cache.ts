@@ -1,9 +1,9 @@
 import type { GroupId, NodeId } from "#proto";
 import type { Model } from "../model/model.ts";
-import type { TaskAction } from "../state/state.ts";
+import type { Task } from "../state/records.ts";
 
 export interface PlannedStep {
-  readonly action: TaskAction;
+  readonly action: Task["action"];
   readonly shard: GroupId;
   readonly from: NodeId;
   readonly to: NodeId;

@@ -7,7 +7,7 @@ import { Draft, type ReplicaMove, spread } from "../planner/cluster-model.ts";
 import { draftOf } from "../planner/from-model.ts";
 import { leaderMoves, type Seat } from "../planner/leader-moves.ts";
 import { type Evacuation, evacuate, evenReplicas, partReplicas } from "../planner/replica-moves.ts";
-import type { Task } from "../state/state.ts";
+import type { Task } from "../state/records.ts";
 import { evenReason, partingReason } from "./balance-replicas.ts";
 import type { Blocker, Plan, PlannedStep } from "./plan-cache.ts";
 

@@ -5,7 +5,7 @@ import { planKeyspace } from "../checkers/keyspaces.ts";
 import type { Model } from "../model/model.ts";
 import { MoveRoom } from "../operators/move-limiter.ts";
 import type { Command } from "../state/commands.ts";
-import type { OperationRow } from "../state/state.ts";
+import type { OperationRow } from "../state/records.ts";
 import { modelOf, operationOf, type ShardWish } from "../testing/model-fixture.ts";
 import { balanceLeaders } from "./balance-leaders.ts";
 import { balanceReplicas, checkRepair, relieveDisks } from "./balance-replicas.ts";

@@ -48,7 +48,14 @@ describe("the cluster's version (R11)", () => {
   ])("is planned from what nodes last said: $name", ({ said, want }) => {
     const model = modelOf(3, []);
     const wish = { shards: 1, replicas: 1, partition: "hash" } as const;
-    model.state.cluster = { id: "c", name: "test", createdMicros: 0, version: 1, wish, secret: "" };
+    model.state.cluster = {
+      id: "c",
+      name: "test",
+      createdMicros: 0,
+      version: 1,
+      defaultKeyspace: wish,
+      secret: "",
+    };
     for (const [i, supports] of said.entries()) {
       const node = model.nodes.get(i + 1);
       Object.assign(node ?? {}, { liveness: i === 1 ? "down" : "up", row: { ...node?.row, supports } });

@@ -16,7 +16,8 @@ import type { Engine, OverlayBatch, Range } from "#storage";
 import { applyCommand } from "./apply/apply.ts";
 import { type Command, type CommandResult, decodeCommand } from "./commands.ts";
 import type { NewEvent } from "./events.ts";
-import { emptyState, type KeyspaceWish, ownDescriptor, type PlacementState } from "./state.ts";
+import type { KeyspaceSpec } from "./records.ts";
+import { emptyState, ownDescriptor, type PlacementState } from "./state.ts";
 import { loadState, placementRange, Tables } from "./tables.ts";
 
 /** Version of an entry's data: `[format, stamp µs, [command…]]`. */
@@ -184,7 +185,7 @@ export const bootstrapNodeId: NodeId = 1;
 export function bootstrapReplica(options: {
   readonly clusterId: string;
   readonly clusterName: string;
-  readonly wish: KeyspaceWish;
+  readonly wish: KeyspaceSpec;
   readonly node: BootstrapNode;
   readonly wallMicros: number;
 }): ReplicaInit {
@@ -211,7 +212,7 @@ function writeBootstrapRows(
     name: options.clusterName,
     createdMicros: wallMicros,
     version: node.supports,
-    wish: options.wish,
+    defaultKeyspace: options.wish,
     secret: node.nonce,
   });
   tables.putCounters({ node: nodeId + 1, keyspace: 1, shard: 1, replica: replicaId + 1, operation: 1 });

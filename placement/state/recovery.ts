@@ -9,7 +9,7 @@ import {
 import type { Batch, Engine } from "#storage";
 import { type Command, encodeCommand } from "./commands.ts";
 import { encodeEntry } from "./machine.ts";
-import type { Counters } from "./state.ts";
+import type { Counters } from "./records.ts";
 import { loadState, Tables } from "./tables.ts";
 
 /**

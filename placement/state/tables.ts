@@ -1,65 +1,61 @@
 import {
-  decode,
-  descriptorFields,
+  type Codec,
+  codecOf,
   encode,
   FieldReader,
   type GroupId,
-  heldSettings,
   type KeyspaceDescriptor,
-  keyspaceFields,
   type MergedInto,
-  memberships,
   metaTags,
   ProtocolError,
-  readClusterVersion,
-  readDescriptor,
-  readKeyspace,
   writeSorted,
 } from "#proto";
 import type { Engine, Family, Range } from "#storage";
 import {
-  jobFields,
-  onceFields,
-  operationFields,
-  readDecisions,
-  readJob,
-  readOnce,
-  readOperation,
-} from "./rows.ts";
-import {
-  type Birth,
   type ClusterRow,
   type Counters,
   type Decision,
-  emptyState,
+  type IdempotencyRow,
   type JobRow,
   type NodeRow,
-  type OnceRow,
   type OperationRow,
-  type PlacementState,
   type ShardRow,
-} from "./state.ts";
+  stateSchema,
+} from "./records.ts";
+import { emptyState, type PlacementState } from "./state.ts";
+
+const mergedInto = codecOf(stateSchema, "MergedInto");
+
+/** The row of a retired shard is an empty array, unless the shard was merged into another. */
+const retiredCodec: Codec<MergedInto | undefined> = {
+  encode: (into) => (into === undefined ? encode([]) : mergedInto.encode(into)),
+  decode: (bytes) => FieldReader.of(bytes, "retired shard").optional(() => mergedInto.decode(bytes)),
+};
 
 /**
  * Placement's rows in the `meta` family: `[metaTags.placement][table][id, 8 bytes big-endian]`, one object
  * each, so that all of the state is one range and a command writes only what it changes.
  */
 const tables = {
-  cluster: 1,
-  counters: 2,
-  clock: 3,
-  settings: 4,
-  own: 5,
-  node: 6,
-  keyspace: 7,
-  shard: 8,
-  retired: 9,
-  operation: 10,
-  job: 11,
-  decisions: 12,
-  once: 13,
-  formerNode: 14,
-} as const;
+  cluster: { tag: 1, ...codecOf(stateSchema, "ClusterRow") },
+  counters: { tag: 2, ...codecOf(stateSchema, "Counters") },
+  clock: { tag: 3, ...codecOf(stateSchema, "ClockRow") },
+  settings: { tag: 4, ...codecOf(stateSchema, "VersionedSettings") },
+  own: { tag: 5, ...codecOf(stateSchema, "ShardDescriptor") },
+  node: { tag: 6, ...codecOf(stateSchema, "NodeRow") },
+  keyspace: { tag: 7, ...codecOf(stateSchema, "KeyspaceDescriptor") },
+  shard: { tag: 8, ...codecOf(stateSchema, "ShardRow") },
+  retired: { tag: 9, ...retiredCodec },
+  operation: { tag: 10, ...codecOf(stateSchema, "OperationRow") },
+  job: { tag: 11, ...codecOf(stateSchema, "JobRow") },
+  decisions: { tag: 12, ...codecOf(stateSchema, "Decision[]") },
+  once: { tag: 13, ...codecOf(stateSchema, "IdempotencyRow") },
+  formerNode: { tag: 14, ...codecOf(stateSchema, "DeletedNodeRow") },
+};
+
+interface Table<T> extends Codec<T> {
+  readonly tag: number;
+}
 
 /** Reasons kept of each shard. */
 const decisionsMax = 16;
@@ -96,70 +92,46 @@ export class Tables {
 
   putCluster(row: ClusterRow): void {
     this.state.cluster = row;
-    const w = row.wish;
-    this.#put(tables.cluster, 0, [
-      row.id,
-      row.name,
-      row.createdMicros,
-      row.version,
-      w.shards,
-      w.replicas,
-      w.partition,
-      row.secret,
-    ]);
+    this.#put(tables.cluster, 0, row);
   }
 
   putCounters(row: Counters): void {
     this.state.counters = row;
-    this.#put(tables.counters, 0, [row.node, row.keyspace, row.shard, row.replica, row.operation]);
+    this.#put(tables.counters, 0, row);
   }
 
   putClock(micros: number): void {
     this.state.clockMicros = micros;
-    this.#put(tables.clock, 0, [micros]);
+    this.#put(tables.clock, 0, { micros });
   }
 
   putSettings(settings: PlacementState["settings"], version: number): void {
     this.state.settings = settings;
     this.state.settingsVersion = version;
-    this.#put(tables.settings, 0, [version, settings]);
+    this.#put(tables.settings, 0, { version, values: settings });
   }
 
   putOwn(descriptor: PlacementState["own"]): void {
     this.state.own = descriptor;
-    this.#put(tables.own, 0, descriptorFields(descriptor));
+    this.#put(tables.own, 0, descriptor);
   }
 
   putNode(row: NodeRow): void {
     this.state.nodes.set(row.id, row);
-    this.#put(tables.node, row.id, [
-      row.id,
-      row.name,
-      row.http,
-      row.labels,
-      row.startLabels,
-      row.weight,
-      row.membership,
-      row.nonce,
-      row.joinedMicros,
-      row.version,
-      row.downSinceMicros ?? null,
-      row.drainUntilMicros ?? null,
-      row.supports,
-    ]);
+    this.#put(tables.node, row.id, row);
   }
 
   /** Its name stays known. */
   deleteNode({ id, name }: NodeRow): void {
     this.state.formerNodes.set(id, name);
-    this.#put(tables.formerNode, id, [name]);
+    this.#put(tables.formerNode, id, { name });
     this.state.nodes.delete(id);
     this.#delete(tables.node, id);
   }
 
   putKeyspace(row: KeyspaceDescriptor): void {
     this.state.keyspaces.set(row.id, row);
-    this.#put(tables.keyspace, row.id, keyspaceFields(row));
+    this.#put(tables.keyspace, row.id, row);
   }
 
   deleteKeyspace(id: number): void {
@@ -168,12 +140,8 @@ export class Tables {
   }
 
   putShard(row: ShardRow): void {
-    const { descriptor, birth } = row;
-    this.state.shards.set(descriptor.id, row);
-    this.#put(tables.shard, descriptor.id, [
-      descriptorFields(descriptor),
-      birth === undefined ? null : [descriptorFields(birth.descriptor), birth.leader],
-    ]);
+    this.state.shards.set(row.descriptor.id, row);
+    this.#put(tables.shard, row.descriptor.id, row);
   }
 
   retireShard(id: number, into?: MergedInto): void {
@@ -181,13 +149,13 @@ export class Tables {
     this.state.retired.add(id);
     if (into !== undefined) this.state.merged.set(id, into);
     this.#delete(tables.shard, id);
-    this.#put(tables.retired, id, into === undefined ? [] : [into.group, into.version]);
+    this.#put(tables.retired, id, into);
     if (this.state.decisions.delete(id)) this.#delete(tables.decisions, id);
   }
 
   putOperation(row: OperationRow): void {
     this.state.operations.set(row.id, row);
-    this.#put(tables.operation, row.id, operationFields(row));
+    this.#put(tables.operation, row.id, row);
   }
 
   deleteOperation(id: number): void {
@@ -197,7 +165,7 @@ export class Tables {
 
   putJob(row: JobRow): void {
     this.state.jobs.set(row.id, row);
-    this.#put(tables.job, row.id, jobFields(row));
+    this.#put(tables.job, row.id, row);
   }
 
   deleteJob(id: number): void {
@@ -210,29 +178,25 @@ export class Tables {
     if (!this.state.shards.has(shard)) return;
     const kept = [...(this.state.decisions.get(shard) ?? []), decision].slice(-decisionsMax);
     this.state.decisions.set(shard, kept);
-    this.#put(
-      tables.decisions,
-      shard,
-      kept.map((d) => [d.atMicros, d.kind, d.reason]),
-    );
+    this.#put(tables.decisions, shard, kept);
   }
 
-  putOnce(row: OnceRow): void {
+  putOnce(row: IdempotencyRow): void {
     this.state.once.set(row.key, row);
-    this.#put(tables.once, row.sequence, onceFields(row));
+    this.#put(tables.once, row.sequence, row);
   }
 
-  deleteOnce(row: OnceRow): void {
+  deleteOnce(row: IdempotencyRow): void {
     this.state.once.delete(row.key);
     this.#delete(tables.once, row.sequence);
   }
 
-  #put(table: number, id: number, fields: unknown): void {
-    this.#tx.put("meta", rowKey(table, id), encode(fields));
+  #put<T>(table: Table<T>, id: number, row: NoInfer<T>): void {
+    this.#tx.put("meta", rowKey(table.tag, id), table.encode(row));
   }
 
-  #delete(table: number, id: number): void {
-    this.#tx.delete("meta", rowKey(table, id));
+  #delete(table: { readonly tag: number }, id: number): void {
+    this.#tx.delete("meta", rowKey(table.tag, id));
   }
 }
 
@@ -257,66 +221,49 @@ export function loadState(engine: Engine): PlacementState {
 }
 
 function readRow(state: PlacementState, key: Uint8Array, value: Uint8Array): void {
-  const fields = decode(value);
-  const f = new FieldReader(fields, "placement row");
   switch (key[1]) {
-    case tables.cluster:
-      state.cluster = readCluster(f);
+    case tables.cluster.tag:
+      state.cluster = tables.cluster.decode(value);
       return;
-    case tables.counters:
-      state.counters = {
-        node: f.integer(1),
-        keyspace: f.integer(1),
-        shard: f.integer(1),
-        replica: f.integer(1),
-        operation: f.integer(1),
-      };
+    case tables.counters.tag:
+      state.counters = tables.counters.decode(value);
       return;
-    case tables.clock:
-      state.clockMicros = f.integer();
+    case tables.clock.tag:
+      state.clockMicros = tables.clock.decode(value).micros;
       return;
-    case tables.settings:
-      readSettingsRow(state, f);
+    case tables.settings.tag:
+      ({ version: state.settingsVersion, values: state.settings } = tables.settings.decode(value));
       return;
-    case tables.own:
-      state.own = readDescriptor(fields);
+    case tables.own.tag:
+      state.own = tables.own.decode(value);
       return;
-    case tables.node: {
-      const row = readNode(f);
-      state.nodes.set(row.id, row);
+    case tables.node.tag:
+      return setById(state.nodes, tables.node.decode(value));
+    case tables.formerNode.tag:
+      state.formerNodes.set(idOf(key), tables.formerNode.decode(value).name);
       return;
-    }
-    case tables.formerNode:
-      state.formerNodes.set(idOf(key), f.text());
-      return;
-    case tables.keyspace: {
-      const row = readKeyspace(fields);
-      state.keyspaces.set(row.id, row);
-      return;
-    }
-    case tables.shard: {
-      const row = readShard(f);
+    case tables.keyspace.tag:
+      return setById(state.keyspaces, tables.keyspace.decode(value));
+    case tables.shard.tag: {
+      const row = tables.shard.decode(value);
       state.shards.set(row.descriptor.id, row);
       return;
     }
-    case tables.retired:
-      readRetired(state, idOf(key), f);
-      return;
-    case tables.operation: {
-      const row = readOperation(f);
-      state.operations.set(row.id, row);
+    case tables.retired.tag: {
+      const into = tables.retired.decode(value);
+      state.retired.add(idOf(key));
+      if (into !== undefined) state.merged.set(idOf(key), into);
       return;
     }
-    case tables.job: {
-      const row = readJob(f);
-      state.jobs.set(row.id, row);
+    case tables.operation.tag:
+      return setById(state.operations, tables.operation.decode(value));
+    case tables.job.tag:
+      return setById(state.jobs, tables.job.decode(value));
+    case tables.decisions.tag:
+      state.decisions.set(idOf(key), tables.decisions.decode(value));
       return;
-    }
-    case tables.decisions:
-      state.decisions.set(idOf(key), readDecisions(fields));
-      return;
-    case tables.once: {
-      const row = readOnce(f);
+    case tables.once.tag: {
+      const row = tables.once.decode(value);
       state.once.set(row.key, row);
       return;
     }
@@ -325,64 +272,10 @@ function readRow(state: PlacementState, key: Uint8Array, value: Uint8Array): voi
   }
 }
 
-function readRetired(state: PlacementState, id: GroupId, f: FieldReader): void {
-  state.retired.add(id);
-  const group = f.optional((r) => r.integer(1));
-  if (group !== undefined) state.merged.set(id, { group, version: f.integer() });
+function setById<T extends { readonly id: number }>(rows: Map<number, T>, row: T): void {
+  rows.set(row.id, row);
 }
 
 function idOf(key: Uint8Array): number {
   return Number(Buffer.from(key.buffer, key.byteOffset, key.byteLength).readBigUInt64BE(2));
-}
-
-function readCluster(f: FieldReader): ClusterRow {
-  return {
-    id: f.text(),
-    name: f.text(),
-    createdMicros: f.integer(),
-    version: f.integer(1),
-    wish: {
-      shards: f.integer(1),
-      replicas: f.integer(1),
-      partition: f.choice(["hash", "range"] as const),
-    },
-    secret: f.optional((r) => r.text()) ?? "",
-  };
-}
-
-function readSettingsRow(state: PlacementState, f: FieldReader): void {
-  state.settingsVersion = f.integer();
-  state.settings = heldSettings(f.record());
-}
-
-function readNode(f: FieldReader): NodeRow {
-  const row = {
-    id: f.integer(1),
-    name: f.text(),
-    http: f.text(),
-    labels: f.record() as Record<string, string>,
-    startLabels: f.record() as Record<string, string>,
-    weight: f.number(),
-    membership: f.choice(memberships),
-    nonce: f.text(),
-    joinedMicros: f.integer(),
-    version: f.text(),
-  };
-  const downSinceMicros = f.optional((r) => r.integer());
-  const drainUntilMicros = f.optional((r) => r.integer());
-  return {
-    ...row,
-    supports: readClusterVersion(f),
-    ...(downSinceMicros === undefined ? {} : { downSinceMicros }),
-    ...(drainUntilMicros === undefined ? {} : { drainUntilMicros }),
-  };
-}
-
-function readShard(f: FieldReader): ShardRow {
-  const descriptor = readDescriptor(f.any());
-  const birth = f.optional((r): Birth => {
-    const b = new FieldReader(r.any(), "birth");
-    return { descriptor: readDescriptor(b.any()), leader: b.integer(1) };
-  });
-  return { descriptor, ...(birth === undefined ? {} : { birth }) };
 }

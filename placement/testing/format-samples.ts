@@ -1,14 +1,6 @@
-import {
-  type JoinReply,
-  type JoinRequest,
-  type NodeReport,
-  type Order,
-  type RegisterReply,
-  type ReportReply,
-  type Settings,
-} from "#proto";
+import type { JoinReply, JoinRequest, NodeReport, Order, RegisterReply, ReportReply, Settings } from "#proto";
 import type { Command } from "../state/commands.ts";
-import type { Step } from "../state/state.ts";
+import type { Step } from "../state/records.ts";
 import type { Tables } from "../state/tables.ts";
 
 /**
@@ -39,6 +31,7 @@ const context = { expectedConfVersion: 2, replicas: [{ replicaId: 12, nodeId: 5 
 
 const peers = [{ replicaId: 2, lag: 5, active: true, state: "Probe" }] as const;
 const load = { bytes: 10, keys: 2, writesPerSecond: 1.5, readsPerSecond: 7 };
+const rates = { version: 6, writesPerSecond: 1.5, readsPerSecond: 7, sustainedPerSecond: 0.5 };
 const lead = { descriptor: shard, peers, ...load, rooted: false };
 const splitHint = { by: "load", ways: 3, version: 6, boundaries, blocked: "why" } as const;
 const replica = { group: 4, replicaId: 9, term: 6, state: "leader", confVersion: 2 } as const;
@@ -54,7 +47,8 @@ export const nodeReports: readonly NodeReport[] = [
     ailment: "low_space",
     replicas: [
       { ...replica, state: "leaderless" },
-      { ...replica, lead },
+      { ...replica, lead, load: rates },
+      { ...replica, load: { ...rates, splitHint } },
       { ...replica, lead: { ...lead, splitHint, frozen: { ...frozen, everywhere: true }, rooted: true } },
     ],
   },
@@ -200,7 +194,8 @@ const rollback = { state: "cancelled", detail: "e" } as const;
 const wish = { shards: 16, replicas: 3, partition: "hash" } as const;
 
 export const rows: Readonly<Record<string, (tables: Tables) => void>> = {
-  cluster: (t) => t.putCluster({ id: "c", name: "n", createdMicros: 11, version: 2, wish, secret: "s" }),
+  cluster: (t) =>
+    t.putCluster({ id: "c", name: "n", createdMicros: 11, version: 2, defaultKeyspace: wish, secret: "s" }),
   counters: (t) => t.putCounters({ node: 2, keyspace: 3, shard: 4, replica: 5, operation: 6 }),
   clock: (t) => t.putClock(1.7e15),
   settings: (t) => t.putSettings(settings.values, 3),
@@ -212,7 +207,7 @@ export const rows: Readonly<Record<string, (tables: Tables) => void>> = {
   "keyspace, recovered": (t) => t.putKeyspace({ ...keyspace, ownReplicas: true, recoveredMicros: 12 }),
   shard: (t) => t.putShard({ descriptor: shard }),
   "shard, new": (t) =>
-    t.putShard({ descriptor: shard, birth: { descriptor: { ...shard, id: 5 }, leader: 9 } }),
+    t.putShard({ descriptor: shard, creation: { descriptor: { ...shard, id: 5 }, leader: 9 } }),
   "shard, retired": (t) => t.retireShard(4),
   "shard, merged": (t) => t.retireShard(4, { group: 2, version: 7 }),
   operation: (t) => t.putOperation({ ...operation, ...progress, ...running }),

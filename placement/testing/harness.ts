@@ -34,7 +34,7 @@ import { askToJoin, type JoinOutcome } from "../agent/join.ts";
 import type { PlacementParts } from "../dependencies.ts";
 import { Placement } from "../placement.ts";
 import { bootstrapNodeId, bootstrapReplica } from "../state/machine.ts";
-import type { KeyspaceWish } from "../state/state.ts";
+import type { KeyspaceSpec } from "../state/records.ts";
 
 /**
  * Several nodes with real hosts, transports and placement in one process under a virtual clock, for this
@@ -205,10 +205,10 @@ export class PlacementHarness {
   readonly fatal: Error[] = [];
   readonly #random: ReturnType<typeof seededRandom>;
   readonly #logger: Logger;
-  readonly #wish: KeyspaceWish;
+  readonly #wish: KeyspaceSpec;
   #boots = 0;
 
-  constructor(options: { seed?: number; wish?: Partial<KeyspaceWish>; logger?: Logger } = {}) {
+  constructor(options: { seed?: number; wish?: Partial<KeyspaceSpec>; logger?: Logger } = {}) {
     this.#random = seededRandom(options.seed ?? 1);
     this.#wish = { shards: 16, replicas: 3, partition: "hash", ...options.wish };
     this.#logger = options.logger ?? silentLogger;
@@ -378,7 +378,7 @@ export class PlacementHarness {
       const voters = Math.min(3, names.length);
       const settled = model.placement.descriptor.replicas.filter((r) => r.role === "voter").length >= voters;
       return (
-        settled && [...model.shards.values()].every((shard) => shard.health === "healthy" && !shard.birth)
+        settled && [...model.shards.values()].every((shard) => shard.health === "healthy" && !shard.creation)
       );
     });
   }
@@ -437,7 +437,7 @@ export class PlacementHarness {
     return [model.placement, ...model.shards.values()].every(
       (group) =>
         group.health === "healthy" &&
-        group.birth === undefined &&
+        group.creation === undefined &&
         group.descriptor.replicas.every((r) => r.role === "voter"),
     );
   }

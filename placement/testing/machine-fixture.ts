@@ -5,7 +5,7 @@ import { type Engine, OverlayBatch } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
 import { type Command, type CommandResult, encodeCommand } from "../state/commands.ts";
 import { bootstrapReplica, PlacementMachine } from "../state/machine.ts";
-import type { KeyspaceWish } from "../state/state.ts";
+import type { KeyspaceSpec } from "../state/records.ts";
 import { placementRange } from "../state/tables.ts";
 
 const nothing = (): void => {};
@@ -18,7 +18,7 @@ export class ReplicaRig {
   readonly events: string[] = [];
   #index = 10;
 
-  constructor(wish: KeyspaceWish) {
+  constructor(wish: KeyspaceSpec) {
     const init = bootstrapReplica({
       clusterId: "c".repeat(32),
       clusterName: "test",

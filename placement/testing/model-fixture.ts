@@ -1,7 +1,8 @@
 import { defaultSettings, type GroupId, type LeadReport, type NodeId, noBytes, type Settings } from "#proto";
 import { changedMicros } from "../model/ages.ts";
 import type { GroupModel, Model, NodeModel } from "../model/model.ts";
-import { emptyState, type NodeRow, type OperationRow } from "../state/state.ts";
+import type { NodeRow, OperationRow } from "../state/records.ts";
+import { emptyState } from "../state/state.ts";
 
 /** Models made by hand, for tables of what checkers say. @module */
 

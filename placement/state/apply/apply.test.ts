@@ -4,7 +4,8 @@ import { encode } from "#proto";
 import { ReplicaRig } from "../../testing/machine-fixture.ts";
 import type { Command, CommandResult } from "../commands.ts";
 import { isOrphan } from "../machine.ts";
-import { emptyState, type Step } from "../state.ts";
+import type { Step } from "../records.ts";
+import { emptyState } from "../state.ts";
 import { loadState, Tables } from "../tables.ts";
 import { onceMax } from "./apply.ts";
 
@@ -71,7 +72,7 @@ describe("making a keyspace", () => {
     ).toEqual({ ok: true, value: 1 });
     const [first, second] = [...r.machine.state.shards.values()];
     expect(first?.descriptor.epoch).toEqual({ version: 1, confVersion: 1 });
-    expect(first?.birth?.leader).toBe(first?.descriptor.replicas[0]?.replicaId);
+    expect(first?.creation?.leader).toBe(first?.descriptor.replicas[0]?.replicaId);
     expect(first?.descriptor.replicas.map((x) => x.nodeId)).toEqual([2, 1, 3]);
     const ids = [first, second].flatMap((s) => s?.descriptor.replicas.map((x) => x.replicaId) ?? []);
     expect(new Set(ids).size).toBe(6);

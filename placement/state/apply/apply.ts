@@ -1,12 +1,12 @@
 import { changeSettings, knownSettings } from "#proto";
-import type { Command } from "../commands.ts";
+import type { Command, CommandOf } from "../commands.ts";
 import type { NewEvent } from "../events.ts";
 import type { Tables } from "../tables.ts";
 import { beginJob, endJob, extendJob, settleTask } from "./jobs.ts";
 import { decideMerge } from "./merges.ts";
 import { changeMembership, deleteNode, join, liveness, raiseVersion, refresh, update } from "./nodes.ts";
 import { advanceOperation, beginOperation, decideSplit, endOperation, finish } from "./operations.ts";
-import { type Applied, type CommandOf, done, refused } from "./result.ts";
+import { type Applied, done, refused } from "./result.ts";
 import {
   bearShards,
   createKeyspace,

@@ -1,9 +1,10 @@
 import type { NodeId } from "#proto";
-import type { NewJob } from "../commands.ts";
+import type { CommandOf, NewJob } from "../commands.ts";
 import type { NewEvent } from "../events.ts";
-import { groupsOn, type JobRow, jobOf, type OperationRow, type OperationState, type Task } from "../state.ts";
+import type { JobRow, OperationRow, OperationState, Task } from "../records.ts";
+import { groupsOn, jobOf } from "../state.ts";
 import type { Tables } from "../tables.ts";
-import { type Applied, type CommandOf, done, refused } from "./result.ts";
+import { type Applied, done, refused } from "./result.ts";
 
 /** Commands about jobs: work on many groups. @module */
 

@@ -1,6 +1,7 @@
-import type { OperationRow, Step } from "../state.ts";
+import type { CommandOf } from "../commands.ts";
+import type { OperationRow, Step } from "../records.ts";
 import type { Tables } from "../tables.ts";
-import { type Applied, type CommandOf, done, refused } from "./result.ts";
+import { type Applied, done, refused } from "./result.ts";
 
 /** Commands about merges. @module */
 

@@ -1,8 +1,9 @@
 import { isName, type Membership, whyTooOld } from "#proto";
+import type { CommandOf } from "../commands.ts";
 import { findNode, groupsOn } from "../state.ts";
 import type { Tables } from "../tables.ts";
 import { beginJob, cancelJobOf } from "./jobs.ts";
-import { type Applied, type CommandOf, done, nameRule, refused } from "./result.ts";
+import { type Applied, done, nameRule, refused } from "./result.ts";
 
 /** Commands about nodes. @module */
 

@@ -6,12 +6,14 @@ import {
   type ShardDescriptor,
   type SplitChild,
 } from "#proto";
+import type { CommandOf } from "../commands.ts";
 import type { NewEvent } from "../events.ts";
-import { type OperationRow, operationOf, type PlacementState, type Step } from "../state.ts";
+import type { OperationRow, Step } from "../records.ts";
+import { operationOf, type PlacementState } from "../state.ts";
 import type { Tables } from "../tables.ts";
 import { taskBegun, taskEnded } from "./jobs.ts";
 import { rollBack } from "./merges.ts";
-import { type Applied, type CommandOf, done, refused } from "./result.ts";
+import { type Applied, done, refused } from "./result.ts";
 
 /** Commands about operations: work on one group. @module */
 

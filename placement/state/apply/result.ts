@@ -1,7 +1,5 @@
-import type { Command, CommandResult } from "../commands.ts";
+import type { CommandResult } from "../commands.ts";
 import type { NewEvent } from "../events.ts";
-
-export type CommandOf<N extends Command["name"]> = Extract<Command, { readonly name: N }>;
 
 /** What came of one command. */
 export interface Applied {

@@ -8,12 +8,13 @@ import {
   type ShardDescriptor,
   splitDescriptors,
 } from "#proto";
+import type { CommandOf } from "../commands.ts";
 import type { NewEvent } from "../events.ts";
 import { findKeyspace } from "../state.ts";
 import type { Tables } from "../tables.ts";
 import { beginJob } from "./jobs.ts";
 import { finish } from "./operations.ts";
-import { type Applied, type CommandOf, done, nameRule, refused } from "./result.ts";
+import { type Applied, done, nameRule, refused } from "./result.ts";
 
 /** Commands about keyspaces and shards. @module */
 
@@ -51,7 +52,7 @@ export function createKeyspace(
       epoch: { version: 1, confVersion: 1 },
       replicas,
     };
-    tables.putShard({ descriptor, birth: { descriptor, leader: replica } });
+    tables.putShard({ descriptor, creation: { descriptor, leader: replica } });
     const names = nodes.map((node) => state.nodes.get(node)?.name ?? node).join(", ");
     const reason = `shard ${shard} was created on ${names}, the nodes with the fewest replicas`;
     tables.noteDecision(shard, { atMicros: stampMicros, kind: "shard_created", reason });
@@ -139,7 +140,7 @@ export function isNewsOf(reported: ShardDescriptor, known: ShardDescriptor): boo
 export function bearShards(tables: Tables, c: CommandOf<"shards.born">): Applied {
   for (const id of c.ids) {
     const row = tables.state.shards.get(id);
-    if (row?.birth !== undefined) tables.putShard({ descriptor: row.descriptor });
+    if (row?.creation !== undefined) tables.putShard({ descriptor: row.descriptor });
   }
   return done();
 }

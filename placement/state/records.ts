@@ -1,0 +1,221 @@
+import { type PlacementTypes, placementTypes, type TypeOf } from "#proto";
+
+/**
+ * The rows of placement's replicated state, and the records that rows and commands share. The order of the fields and
+ * all enum values and variant names are stored on disk; see `proto/placement/schema.ts` for the notation.
+ * @module
+ */
+
+const records = {
+  /** The default keyspace as requested at bootstrap. It is created after enough nodes have joined (R31). */
+  KeyspaceSpec: { shards: "positive", replicas: "positive", partition: "Partition" },
+  ClusterRow: {
+    id: "string",
+    name: "string",
+    createdMicros: "uint",
+    /** The cluster version, which every node supports. It never decreases, and nothing newer is proposed (R11). */
+    version: "positive",
+    defaultKeyspace: "...KeyspaceSpec",
+    /** Cluster ids are derived from it (R43). It never leaves the members' disks. Empty in older clusters. */
+    secret: "StringOrEmpty",
+  },
+  /** The next ids to assign. Ids are never reused. */
+  Counters: {
+    node: "positive",
+    keyspace: "positive",
+    shard: "positive",
+    replica: "positive",
+    operation: "positive",
+  },
+  ClockRow: { micros: "uint" },
+  NodeRow: {
+    id: "positive",
+    name: "string",
+    http: "string",
+    labels: "StoredLabels",
+    /** The labels of the node's last start. A restart overwrites `labels` only if these change. */
+    startLabels: "StoredLabels",
+    weight: "number",
+    membership: "Membership",
+    /** The nonce of its join request. A retry with the same nonce gets the same id. */
+    nonce: "string",
+    joinedMicros: "uint",
+    version: "string",
+    /** Present while the node is down. It is replicated so that a new placement leader knows at once. */
+    downSinceMicros: "uint?",
+    /** A draining node is not repaired before this time, even if it is down. */
+    drainUntilMicros: "uint?",
+    /** The highest cluster version that its build supports, as last reported. */
+    supports: "ClusterVersion",
+  },
+  DeletedNodeRow: { name: "string" },
+  /** The initial membership of a shard, from which its `create` orders are built (R5, R32). */
+  ShardCreation: { descriptor: "ShardDescriptor", leader: "positive" },
+  ShardRow: {
+    /** The initial descriptor, or the newest one that a leader has reported. */
+    descriptor: "ShardDescriptor",
+    /** Present until all initial replicas have been reported. */
+    creation: "ShardCreation?",
+  },
+
+  // In a command, a new replica has the negated id of its node as a placeholder. Apply assigns the real id.
+  MemberStep: { kind: "MemberChangeKind", id: "int" },
+  StepReplica: { replicaId: "int", nodeId: "positive" },
+  SplitReplica: { parent: "positive", child: "positive" },
+  SplitChild: { id: "positive", replicas: "SplitReplica[]" },
+  /** One step of an operation. The group's leader executes it, unless the step only waits. */
+  Step: {
+    tag: "kind",
+    variants: {
+      /** Waits until `max_concurrent_moves` admits the move. */
+      turn: {},
+      transfer: { to: "int" },
+      /** Transfers leadership away from these replicas, if another voter can lead. */
+      handOver: { from: "int[]" },
+      /** Changes the membership. Without changes, it leaves the joint configuration. */
+      conf: { changes: "MemberStep[]", joint: "boolean", added: "StepReplica[]" },
+      /** Waits until these replicas have caught up. */
+      caughtUp: { replicas: "int[]" },
+      /** Waits until these replicas have been destroyed. */
+      gone: { replicas: "StepReplica[]" },
+      /** Requests split keys from a replica. A `split` step then replaces this step. */
+      suggest: { by: "SplitBy", ways: "SplitWays" },
+      /** A child starts at each boundary; the parent keeps the keys before the first. A no-op at another epoch (R6). */
+      split: { expected: "...Epoch", boundaries: "bytes[]", children: "SplitChild[]" },
+      /** Freezes the source of a merge. A `merge` step is appended after the freeze is in every replica's log. */
+      freeze: {},
+      /** The target takes over the source's range. A no-op at another epoch of the target (R6). */
+      merge: { expected: "...Epoch", source: "ShardDescriptor", frozen: "Frozen" },
+      /** The first step of a rollback: raises the target's version above `version`, so the merge can no longer apply. */
+      seal: { version: "uint" },
+      /** The last step of a rollback: the source resumes, at a version above `version`. */
+      thaw: { version: "uint" },
+    },
+  },
+  OperationKind: [
+    "transfer_leader",
+    "placement_voters",
+    "leave_joint",
+    "move_replica",
+    "repair",
+    "remove_learner",
+    "replica_count",
+    "merge",
+    "split",
+  ],
+  OperationState: ["running", "done", "failed", "cancelled"],
+  /** The replica that an operation moves, for concurrency limits and for display. */
+  MoveInfo: {
+    /** Absent if a replica is only added. */
+    from: "positive?",
+    /** Absent if a replica is only removed. */
+    to: "positive?",
+    /** The estimate at planning time. */
+    bytes: "uint",
+  },
+  Rollback: { state: ["failed", "cancelled"], detail: "string" },
+  /** A change to one group. All its steps and ids are in the log before any order is sent (R32). */
+  OperationRow: {
+    id: "positive",
+    kind: "OperationKind",
+    group: "uint",
+    reason: "string",
+    steps: "Step[]",
+    /** The index of the current step. */
+    at: "uint",
+    stepStartedMicros: "uint",
+    state: "OperationState",
+    startedMicros: "uint",
+    finishedMicros: "uint?",
+    /** Why the operation failed or was cancelled. */
+    detail: "string?",
+    move: "MoveInfo?",
+    /** The job that the operation belongs to. */
+    job: "positive?",
+    /** Any foreground operation preempts it. Only for operations that leave nothing to clean up when they stop. */
+    background: "flag",
+    /** In a merge, the shard that takes over the range of `group`. No other operation may run on it either. */
+    target: "positive?",
+    /** Present while a merge is rolled back: its final state, and the reason. */
+    rollback: "Rollback?",
+  },
+
+  /** One planned step of a job. It becomes an operation when it can start. */
+  Task: {
+    action: ["move", "transfer_leader"],
+    shard: "positive",
+    from: "positive",
+    to: "positive",
+    reason: "string",
+    bytes: "uint",
+    state: ["waiting", "running", "done", "failed"],
+    attempts: "uint",
+    /** The operation of the latest attempt. */
+    operation: "positive?",
+    /** Why the latest failed attempt failed. */
+    detail: "string?",
+  },
+  JobKind: [
+    "update_node",
+    "drain",
+    "undrain",
+    "decommission",
+    "recommission",
+    "rebalance",
+    "scatter",
+    "delete_keyspace",
+  ],
+  /** A change to many groups: a `NewJob` with its id and state. Jobs and operations share one sequence of ids. */
+  JobRow: {
+    id: "positive",
+    kind: "JobKind",
+    reason: "string",
+    node: "positive?",
+    /** The shards of a deleted keyspace, or the shard to scatter. */
+    shards: "positive[]",
+    /** The initial amount of work: leaders to transfer, or replicas to move or destroy. */
+    total: "uint",
+    tasks: "Task[]",
+    /** The id of the plan that the job executes. */
+    plan: "string?",
+    state: "OperationState",
+    startedMicros: "uint",
+    finishedMicros: "uint?",
+    detail: "string?",
+  },
+
+  /** The reason for a change to a shard. */
+  Decision: { atMicros: "uint", kind: "string", reason: "string" },
+  /** The response to an admin request that had an idempotency key. */
+  IdempotencyRow: {
+    key: "string",
+    /** The order of insertion. */
+    sequence: "uint",
+    atMicros: "uint",
+    fingerprint: "string",
+    status: "uint",
+    body: "unknown",
+    /** The command's result, such as an operation id. */
+    value: "uint",
+  },
+} as const;
+
+export type StateSchema = PlacementTypes & typeof records;
+export const stateSchema: StateSchema = { ...placementTypes, ...records };
+
+export type KeyspaceSpec = TypeOf<StateSchema, "KeyspaceSpec">;
+export type ClusterRow = TypeOf<StateSchema, "ClusterRow">;
+export type Counters = TypeOf<StateSchema, "Counters">;
+export type NodeRow = TypeOf<StateSchema, "NodeRow">;
+export type ShardCreation = TypeOf<StateSchema, "ShardCreation">;
+export type ShardRow = TypeOf<StateSchema, "ShardRow">;
+export type MemberStep = TypeOf<StateSchema, "MemberStep">;
+export type Step = TypeOf<StateSchema, "Step">;
+export type OperationKind = TypeOf<StateSchema, "OperationKind">;
+export type OperationState = TypeOf<StateSchema, "OperationState">;
+export type MoveInfo = TypeOf<StateSchema, "MoveInfo">;
+export type OperationRow = TypeOf<StateSchema, "OperationRow">;
+export type Task = TypeOf<StateSchema, "Task">;
+export type JobRow = TypeOf<StateSchema, "JobRow">;
+export type Decision = TypeOf<StateSchema, "Decision">;
+export type IdempotencyRow = TypeOf<StateSchema, "IdempotencyRow">;

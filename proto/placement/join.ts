@@ -1,0 +1,81 @@
+import { decodeRouteTable, encodeRouteTable, type RouteTable } from "../routes.ts";
+import { type PlacementTypes, placementTypes } from "./common.ts";
+import { type Codec, codecOf, type Field, type TypeOf } from "./schema.ts";
+
+/** The messages with which nodes and stateless routers enter a cluster. @module */
+
+const records = {
+  /** Broadcast to all nodes under a cluster name. */
+  JoinRequest: {
+    tag: "kind",
+    variants: {
+      /** Checks before a bootstrap whether the cluster already exists (R30). */
+      probe: {},
+      /** Requests a node id for an empty data directory. A retry with the same nonce gets the same id. */
+      node: {
+        nonce: "string",
+        name: "string",
+        http: "string",
+        labels: "Labels",
+        version: "string",
+        /** The highest cluster version that its build supports. */
+        supports: "ClusterVersion",
+      },
+      router: {},
+    },
+  },
+  JoinReply: {
+    tag: "kind",
+    variants: {
+      /** The cluster exists. The reply to a probe, and to a node from any member but the placement leader. */
+      member: { clusterId: "string", leader: "positive?" },
+      joined: { clusterId: "string", nodeId: "positive", members: "uint[]" },
+      refused: { clusterId: "string", detail: "string" },
+      router: {
+        clusterId: "string",
+        members: "uint[]",
+        /** Absent if the responding node has no route table yet. */
+        routes: "RouteTable?",
+        settings: "VersionedSettings",
+      },
+    },
+  },
+  /** Subscribes a stateless router to route changes. The router repeats it to stay subscribed. */
+  RegisterRequest: { routes: "...RouteVersion", settingsVersion: "uint" },
+  RegisterReply: {
+    tag: "kind",
+    variants: {
+      ok: { settings: "VersionedSettings?", clusterVersion: "ClusterVersion" },
+      not_leader: { leader: "positive?" },
+    },
+  },
+} as const;
+
+type Schema = PlacementTypes & typeof records & { readonly RouteTable: Field<RouteTable> };
+
+const schema: Schema = {
+  ...placementTypes,
+  ...records,
+  RouteTable: { write: encodeRouteTable, read: (r) => decodeRouteTable(r.bytes()) },
+};
+
+export type JoinRequest = TypeOf<Schema, "JoinRequest">;
+export type JoinReply = TypeOf<Schema, "JoinReply">;
+export type RegisterRequest = TypeOf<Schema, "RegisterRequest">;
+export type RegisterReply = TypeOf<Schema, "RegisterReply">;
+
+const joinRequest = codecOf(schema, "JoinRequest");
+export const encodeJoinRequest: Codec<JoinRequest>["encode"] = joinRequest.encode;
+export const decodeJoinRequest: Codec<JoinRequest>["decode"] = joinRequest.decode;
+
+const joinReply = codecOf(schema, "JoinReply");
+export const encodeJoinReply: Codec<JoinReply>["encode"] = joinReply.encode;
+export const decodeJoinReply: Codec<JoinReply>["decode"] = joinReply.decode;
+
+const registerRequest = codecOf(schema, "RegisterRequest");
+export const encodeRegisterRequest: Codec<RegisterRequest>["encode"] = registerRequest.encode;
+export const decodeRegisterRequest: Codec<RegisterRequest>["decode"] = registerRequest.decode;
+
+const registerReply = codecOf(schema, "RegisterReply");
+export const encodeRegisterReply: Codec<RegisterReply>["encode"] = registerReply.encode;
+export const decodeRegisterReply: Codec<RegisterReply>["decode"] = registerReply.decode;

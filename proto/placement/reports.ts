@@ -1,0 +1,223 @@
+import {
+  decodeMergeStep,
+  encodeMergeStep,
+  type Frozen,
+  frozenFields,
+  type MergeStep,
+  readFrozen,
+} from "../merge.ts";
+import { decodeSplit, encodeSplit, type SplitCommand } from "../split.ts";
+import { type PlacementTypes, placementTypes } from "./common.ts";
+import { type ConfContext, decodeConfContext, encodeConfContext } from "./conf-change.ts";
+import { type Codec, codecOf, type Field, type TypeOf } from "./schema.ts";
+
+/** The periodic report of a node, and the placement leader's reply with its orders for that node. @module */
+
+const records = {
+  /** The state of a follower, as its leader tracks it. */
+  PeerReport: {
+    replicaId: "positive",
+    /** The number of entries that the follower lacks. */
+    lag: "uint",
+    /** Its node is live, and it is not stalled. */
+    active: "boolean",
+    state: ["Probe", "Replicate", "Snapshot"],
+  },
+  /** The split keys that a replica proposes in response to a `suggest` order. */
+  SplitHint: {
+    by: "SplitBy",
+    ways: "SplitWays",
+    /** The range version that the hint is valid for. */
+    version: "uint",
+    /** Empty if the shard cannot be split. */
+    boundaries: "bytes[]",
+    /** Why the shard cannot be split; otherwise empty. */
+    blocked: "string",
+  },
+  /** The part of a report that only the leader of a group sends. */
+  LeadReport: {
+    descriptor: "ShardDescriptor",
+    peers: "PeerReport[]",
+    bytes: "number",
+    keys: "number",
+    writesPerSecond: "number",
+    readsPerSecond: "number",
+    splitHint: "SplitHint?",
+    /** Present while the shard is frozen for a merge. */
+    frozen: "FrozenReport?",
+    /** Every replica has acknowledged an entry, so each has its initial state durably and awaits no split (R5). */
+    rooted: "BooleanOrFalse",
+  },
+  /** The requests that one replica serves, whether it is the leader or not. */
+  LoadReport: {
+    /** The range version in which they were counted. */
+    version: "uint",
+    /** Averages over ten seconds. */
+    writesPerSecond: "number",
+    readsPerSecond: "number",
+    /** The request rate that was sustained throughout the last six seconds. A burst does not raise it. */
+    sustainedPerSecond: "number",
+    splitHint: "SplitHint?",
+  },
+  ReplicaReport: {
+    group: "uint",
+    replicaId: "positive",
+    term: "uint",
+    /** `leaderless`: the replica knows no leader (R33). */
+    state: ["leader", "follower", "leaderless"],
+    /** The version of the replica's own configuration. Placement uses it to detect orphans (R34). */
+    confVersion: "uint",
+    lead: "LeadReport?",
+    /** Absent without load. Builds before cluster version 5 neither send nor read it. */
+    load: "LoadReport?",
+  },
+  /** Properties of a node that rarely change. */
+  NodeInfo: {
+    name: "string",
+    /** The host:port of its HTTP listener. */
+    http: "string",
+    labels: "Labels",
+    pid: "uint",
+    version: "string",
+    /** Wall clock time, ms since 1970. */
+    startedAtMs: "uint",
+    /** The highest cluster version that its build supports. */
+    supports: "ClusterVersion",
+  },
+  /**
+   * A full report has `info` and all replicas. A delta has the replicas that changed since the last acknowledged report.
+   * Both are built from memory and wake no quiesced group (R33).
+   */
+  NodeReport: {
+    /** Increases with each report of a process. */
+    sequence: "positive",
+    /** In a delta, the placement term in which the base report was acknowledged; 0 in a full report. */
+    baseTerm: "uint",
+    /** In a delta, the sequence of the base report. */
+    baseSequence: "uint",
+    info: "NodeInfo?",
+    wallMicros: "uint",
+    diskFreeBytes: "number",
+    diskTotalBytes: "number",
+    bytes: "number",
+    fsyncP99Ms: "number",
+    /** The version of the node's route table. */
+    routes: "...RouteVersion",
+    settingsVersion: "uint",
+    /** The nodes in the last reply's `ask` that this node cannot reach either (R32). */
+    absent: "uint[]",
+    replicas: "ReplicaReport[]",
+    /** Groups that no longer have a replica on this node. */
+    removed: "uint[]",
+    ailment: "Ailment?",
+  },
+
+  MemberChange: { kind: "MemberChangeKind", id: "positive" },
+  ConfOrder: {
+    changes: "MemberChange[]",
+    /** Enter a joint configuration, which a later order without changes leaves. */
+    joint: "boolean",
+    context: "ConfContext",
+  },
+  /** An action for a node to execute. The step behind it is in placement's log before it is sent (R32). */
+  Order: {
+    tag: "kind",
+    variants: {
+      /** Creates an initial replica of a new shard (R5). */
+      create: {
+        shard: "ShardDescriptor",
+        keyspace: "KeyspaceDescriptor",
+        replicaId: "positive",
+        index: "positive",
+        term: "positive",
+        /** Set for the designated first leader, which campaigns at once. */
+        campaign: "boolean",
+      },
+      transfer: { group: "uint", to: "positive" },
+      conf: { group: "uint", change: "...ConfOrder" },
+      /** Requests a `SplitHint` in the next report. */
+      suggest: { group: "positive", by: "SplitBy", ways: "SplitWays", partition: "Partition", slots: "uint" },
+      split: { group: "positive", split: "SplitCommand" },
+      /** Proposes one step of a merge to a shard that the node leads. */
+      merge: { group: "positive", step: "MergeStep" },
+      /**
+       * Destroys an orphaned replica (R34). With `into`, the node keeps the replica until its own replica of the merge
+       * target has applied the merge.
+       */
+      destroy: { group: "uint", replicaId: "positive", reason: "string", into: "MergedInto?" },
+    },
+  },
+  /** The status of the reporting node, as placement sees it. */
+  NodeStatus: {
+    membership: "Membership",
+    /** The node's clock is skewed against most others, so it must give up leadership (R25). */
+    clockBad: "boolean",
+  },
+  ReportReply: {
+    tag: "kind",
+    variants: {
+      ok: {
+        term: "positive",
+        /** The leader lacks the base of the delta. The next report must be full. */
+        wantFull: "boolean",
+        standing: "...NodeStatus",
+        clusterVersion: "uint",
+        /** Present if the report had a different settings version. */
+        settings: "VersionedSettings?",
+        /** Nodes that have stopped reporting. The next report lists those that this node cannot reach either. */
+        ask: "uint[]",
+        /** The nodes of the placement group. */
+        members: "uint[]",
+        orders: "Order[]",
+      },
+      not_leader: { leader: "positive?" },
+      /** The node must stop: its id was deleted or never assigned, or its build is too old for the cluster. */
+      not_a_member: { detail: "string" },
+    },
+  },
+} as const;
+
+type CustomFields = {
+  readonly ConfContext: Field<ConfContext>;
+  readonly SplitCommand: Field<SplitCommand>;
+  readonly MergeStep: Field<MergeStep>;
+  /** `everywhere`: the freeze is durable in the log of every replica. */
+  readonly FrozenReport: Field<Frozen & { readonly everywhere: boolean }>;
+};
+
+type Schema = PlacementTypes & CustomFields & typeof records;
+
+const schema: Schema = {
+  ...placementTypes,
+  ...records,
+  ConfContext: { write: encodeConfContext, read: (r) => decodeConfContext(r.bytes()) },
+  SplitCommand: { write: encodeSplit, read: (r) => decodeSplit(r.bytes()) },
+  MergeStep: { write: encodeMergeStep, read: (r) => decodeMergeStep(r.bytes()) },
+  FrozenReport: {
+    write: (frozen) => [...frozenFields(frozen), frozen.everywhere],
+    read: (r) => {
+      const fields = r.list((field) => field);
+      return { ...readFrozen(fields), everywhere: fields.at(-1) === true };
+    },
+  },
+};
+
+export type PeerReport = TypeOf<Schema, "PeerReport">;
+export type SplitHint = TypeOf<Schema, "SplitHint">;
+export type LeadReport = TypeOf<Schema, "LeadReport">;
+export type LoadReport = TypeOf<Schema, "LoadReport">;
+export type ShardRates = Omit<LoadReport, "splitHint">;
+export type ReplicaReport = TypeOf<Schema, "ReplicaReport">;
+export type NodeInfo = TypeOf<Schema, "NodeInfo">;
+export type NodeReport = TypeOf<Schema, "NodeReport">;
+export type Order = TypeOf<Schema, "Order">;
+export type NodeStatus = TypeOf<Schema, "NodeStatus">;
+export type ReportReply = TypeOf<Schema, "ReportReply">;
+
+const nodeReport = codecOf(schema, "NodeReport");
+export const encodeNodeReport: Codec<NodeReport>["encode"] = nodeReport.encode;
+export const decodeNodeReport: Codec<NodeReport>["decode"] = nodeReport.decode;
+
+const reportReply = codecOf(schema, "ReportReply");
+export const encodeReportReply: Codec<ReportReply>["encode"] = reportReply.encode;
+export const decodeReportReply: Codec<ReportReply>["decode"] = reportReply.decode;
