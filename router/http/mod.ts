@@ -3,6 +3,9 @@
  * fastify and prom-client alone.
  * @module
  */
+
+export { openApi } from "./api/openapi.ts";
+export { Problem } from "./api/problem.ts";
 export {
   type AccessLevel,
   authorise,
@@ -13,39 +16,37 @@ export {
   parseTokenFile,
   ruleOfToken,
   type TokenRule,
-} from "./access.ts";
-export { base64OfBytes, bufferOf, jsonOfBytes, textIn } from "./byte-values.ts";
-export { sandboxHead } from "./data.ts";
-export { checkKey, defaultContentType, readContentType } from "./data-request.ts";
-export { decodeBytes, decodeText } from "./escapes.ts";
-export { fieldValue } from "./exchange.ts";
-export { type NodeName, nodeNames, problemOf, servedHead } from "./failures.ts";
-export { backlog, connectionsMax, type HttpLimits, type Service } from "./http-listener.ts";
-export { parseJson } from "./json-body.ts";
-export { answerMethods } from "./methods.ts";
-export { counterSamples, gauge, type Sample } from "./metrics.ts";
-export { openApi } from "./openapi.ts";
-export { checkStep } from "./operations.ts";
-export type { Readiness } from "./pages.ts";
-export { Problem } from "./problem.ts";
-export { badParameter, Query } from "./query.ts";
-export { firstReadWindow, nextReadWindow } from "./read-window.ts";
-export { splitUrl, type Target } from "./routes.ts";
-export { readsMaxOf, Sequence, type Task } from "./sequence.ts";
-export { type Behind, HttpServer, type HttpServerOptions } from "./server.ts";
-export type { ServerExchange } from "./server-exchange.ts";
+} from "./auth/access.ts";
+export { type NodeName, nodeNames, problemOf, servedHead } from "./handlers/failures.ts";
+export { sandboxHead } from "./handlers/key.ts";
+export type { Readiness } from "./handlers/pages.ts";
+export { readsMaxOf, Sequence, type Task } from "./handlers/sequence.ts";
 export {
   outcomeOfStep,
   perform,
   type StepOutcome,
   type StepsRequest,
   stepFailureTexts,
-} from "./step-outcome.ts";
-export { renewIdentity, secureOptions, type TlsIdentity } from "./tls.ts";
+} from "./handlers/step-outcome.ts";
+export { base64OfBytes, bufferOf, jsonOfBytes, textIn } from "./request/byte-values.ts";
+export { checkKey, defaultContentType, readContentType } from "./request/data-request.ts";
+export { decodeBytes, decodeText } from "./request/escapes.ts";
+export { parseJson } from "./request/json-body.ts";
+export { checkStep } from "./request/operations.ts";
+export { badParameter, Query } from "./request/query.ts";
+export { splitUrl, type Target } from "./request/target.ts";
+export { fieldValue } from "./server/exchange.ts";
+export { backlog, connectionsMax, type HttpLimits, type Service } from "./server/listener.ts";
+export { answerMethods } from "./server/methods.ts";
+export { counterSamples, gauge, type Sample } from "./server/metrics.ts";
+export { firstReadWindow, nextReadWindow } from "./server/read-window.ts";
+export { type Behind, HttpServer, type HttpServerOptions } from "./server/server.ts";
+export type { ServerExchange } from "./server/server-exchange.ts";
+export { renewIdentity, secureOptions, type TlsIdentity } from "./server/tls.ts";
 export {
   countedBytesMin,
   stalledMs,
   tooMuchUnreadText,
   UnreadAnswers,
   unreadBytesSoftMax,
-} from "./unread.ts";
+} from "./server/unread.ts";

@@ -1,0 +1,130 @@
+import { apiSchemas, defaultSettings, errorCodes, type SchemaName } from "#proto";
+import type { AnswerBody } from "./operation.ts";
+import {
+  answerHeaders,
+  pathKinds,
+  type QueryKind,
+  type QueryName,
+  queryKinds,
+  repeatsMax,
+  requestHeaders,
+} from "./parameters.ts";
+
+export type Json = Readonly<Record<string, unknown>>;
+
+/** What operations refer to, but for `responses`: those are known when all operations are described. */
+export function components(): Json {
+  return {
+    securitySchemes: { token: { type: "http", scheme: "bearer" } },
+    parameters: {
+      ...mapped(queryKinds, queryParameter),
+      ...mapped(requestHeaders, (description, name) => ({ name, in: "header", description, schema: text })),
+      ...Object.fromEntries(
+        Object.entries(pathKinds).map(([name, { type, ...more }]) => [
+          `path.${name}`,
+          { name, in: "path", required: true, ...more, schema: { type } },
+        ]),
+      ),
+    },
+    headers: mapped(answerHeaders, (description) => ({ description, schema: text })),
+    schemas: { ...apiSchemas, Settings: settings(), Problem: problem() },
+  };
+}
+
+const text: Json = { type: "string" };
+
+function queryParameter(wanted: QueryKind, name: string): Json {
+  const { description, example } = wanted;
+  const needed = example === undefined ? {} : { required: true, example };
+  return { name, in: "query", description, ...needed, schema: schemaOfKind(wanted) };
+}
+
+/** One that may be given several times. */
+export function repeatedParameter(name: QueryName): Json {
+  const kind = queryKinds[name];
+  const schema = { type: "array", maxItems: repeatsMax, items: schemaOfKind(kind) };
+  return { name, in: "query", description: kind.description, schema };
+}
+
+function schemaOfKind(wanted: QueryKind): Json {
+  switch (wanted.kind) {
+    case "choice":
+      return { type: "string", enum: wanted.choices };
+    case "whole":
+      return { type: "integer", minimum: wanted.min, maximum: wanted.max };
+    case "truth":
+      return { type: "boolean", default: false };
+    case "duration":
+      return { type: "string", pattern: "^\\d+(ms|s|m|h|d)$" };
+    default:
+      return text;
+  }
+}
+
+/** Those of this build, with their defaults. */
+function settings(): Json {
+  const properties = mapped(defaultSettings, (value: number | boolean) => ({
+    type: typeof value === "boolean" ? "boolean" : "integer",
+    default: value,
+  }));
+  return { ...apiSchemas.Settings, properties };
+}
+
+function problem(): Json {
+  const { properties, ...rest } = apiSchemas.Problem;
+  return {
+    ...rest,
+    properties: { ...properties, code: { ...properties.code, enum: Object.keys(errorCodes) } },
+  };
+}
+
+/** Bodies by media type. @param formats - of JSON bodies */
+export function contentOf(
+  bodies: readonly AnswerBody[],
+  formats: readonly string[] = ["application/json"],
+): Json {
+  const found: Record<string, { schema: Json }> = {};
+  for (const body of bodies) {
+    const schema = apiSchemas[itemOf(body)];
+    for (const type of "contentMediaType" in schema ? typesOf(schema.contentMediaType) : formats) {
+      const other = found[type];
+      found[type] = {
+        schema: other === undefined ? schemaOf(body) : { anyOf: [other.schema, schemaOf(body)] },
+      };
+    }
+  }
+  return found;
+}
+
+/** Pages that send requests offer a field for text only where it is named. */
+function typesOf(type: string): readonly string[] {
+  return type === "*/*" ? ["text/plain", type] : [type];
+}
+
+function schemaOf(body: AnswerBody): Json {
+  if (!isList(body)) return ref("schemas", body);
+  return {
+    type: "object",
+    required: ["items", "cursor"],
+    properties: {
+      items: { type: "array", items: ref("schemas", itemOf(body)) },
+      cursor: { description: "Of the next page; null: there is none", type: ["string", "null"] },
+    },
+  };
+}
+
+export function isList(body: AnswerBody): boolean {
+  return body.endsWith("[]");
+}
+
+export function itemOf(body: AnswerBody): SchemaName {
+  return body.replace("[]", "") as SchemaName;
+}
+
+export function ref(kind: "parameters" | "headers" | "responses" | "schemas", name: string): Json {
+  return { $ref: `#/components/${kind}/${name}` };
+}
+
+function mapped<Value>(table: object, make: (value: Value, name: string) => Json): Json {
+  return Object.fromEntries(Object.entries(table).map(([name, value]) => [name, make(value, name)]));
+}

@@ -1,0 +1,78 @@
+import { readFileSync } from "node:fs";
+import { Ajv } from "ajv";
+import { describe, expect, it } from "vitest";
+import { apiSchemas, type Code, errorCodes, ttlMsMax } from "#proto";
+import { findTarget } from "../request/target.ts";
+import { errorsMarkdown, errorsPage, errorTexts } from "./error-texts.ts";
+import { openApi } from "./openapi.ts";
+import { queryKinds } from "./parameters.ts";
+import { resourceNames } from "./resources.ts";
+
+const document = openApi("1.2.3");
+const text = JSON.stringify(document);
+const codes = Object.keys(errorCodes) as Code[];
+
+/** That all of it is so on a running node is shown by test/integration/openapi.test.ts. */
+describe("the OpenAPI document", () => {
+  it("has every resource of the server", () => {
+    const urls = Object.keys(document["paths"] as object).map((path) => path.replaceAll(/\{\w+\}/g, "7"));
+    const names = new Set(urls.map((url) => findTarget(url).name));
+    expect([...names].sort()).toEqual([...resourceNames].sort());
+  });
+
+  it("refers only to what it has", () => {
+    const find = (at: unknown, name: string): unknown => (at as Record<string, unknown> | undefined)?.[name];
+    for (const [, pointer = ""] of text.matchAll(/"\$ref":"#\/([^"]+)"/g)) {
+      expect(pointer.split("/").reduce(find, document as unknown), pointer).toBeDefined();
+    }
+  });
+
+  it("has an id of its own for each operation", () => {
+    const ids = [...text.matchAll(/"operationId":"(\w+)"/g)].map(([, id]) => id);
+    expect(ids.length).toBeGreaterThan(80);
+    expect(new Set(ids).size).toBe(ids.length);
+  });
+
+  it("lists every code, and nothing else", () => {
+    const { schemas } = document["components"] as { schemas: { Problem: { properties: { code: object } } } };
+    expect(schemas.Problem.properties.code).toMatchObject({ enum: codes });
+  });
+
+  it("is small enough to be read at once", () => {
+    expect(text.length).toBeLessThan(200_000);
+    expect(document["info"]).toMatchObject({ version: "1.2.3" });
+  });
+});
+
+it("a TTL in the query has the limit of all TTLs", () => {
+  expect(queryKinds.ttl.maxMs).toBe(ttlMsMax);
+});
+
+describe("schemas", () => {
+  it("their examples fit them", () => {
+    const ajv = new Ajv({ strict: false, validateFormats: false });
+    ajv.addSchema({ $id: "api", components: { schemas: apiSchemas } });
+    for (const [name, schema] of Object.entries(apiSchemas)) {
+      for (const example of "examples" in schema ? schema.examples : []) {
+        const fits = ajv.validate({ $ref: `api#/components/schemas/${name}` }, example);
+        expect(fits, `${name}: ${ajv.errorsText()}`).toBe(true);
+      }
+    }
+  });
+});
+
+describe("error codes", () => {
+  it("docs/errors.md is what the code says", async () => {
+    await expect(errorsMarkdown()).toMatchFileSnapshot("../../../docs/errors.md");
+  });
+
+  it("docs/errors.md has one section a code, both ways", () => {
+    const text = readFileSync(new URL("../../../docs/errors.md", import.meta.url), "utf8");
+    expect([...text.matchAll(/^## (\w+)$/gm)].map((m) => m[1])).toEqual(codes);
+  });
+
+  it("every code has its text, and an anchor on the page that problems link to", () => {
+    expect(Object.keys(errorTexts).sort()).toEqual([...codes].sort());
+    for (const code of codes) expect(errorsPage()).toContain(`id="${code}"`);
+  });
+});

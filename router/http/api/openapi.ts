@@ -1,0 +1,103 @@
+import { apiSchemas } from "#proto";
+import { codesOf } from "./codes.ts";
+import { components, contentOf, type Json, ref, repeatedParameter } from "./openapi-parts.ts";
+import { Responses } from "./openapi-responses.ts";
+import type { Operation } from "./operation.ts";
+import { operationOf, type Registered, resources } from "./resources.ts";
+
+/** The HTTP API as an OpenAPI 3.1 document, made of the tables that the server itself works by. */
+export function openApi(version: string): Json {
+  const responses = new Responses();
+  const paths = Object.values(resources).flatMap((resource) =>
+    formsOf(resource).map((form) => [form.path, describePath(form, responses)]),
+  );
+  return {
+    openapi: "3.1.0",
+    info: {
+      title: "Kvorum",
+      version,
+      summary: "A sharded, replicated key-value store",
+      description:
+        "The same on every node and stateless router. Errors are `application/problem+json`: [what each code means](/docs/errors).",
+      license: { name: "Apache-2.0", identifier: "Apache-2.0" },
+    },
+    security: [{}, { token: [] }],
+    tags: [
+      { name: "key", description: "One key and its value" },
+      { name: "data", description: "Many keys at once" },
+      { name: "keyspace", description: "The same in a keyspace other than `default`" },
+      { name: "admin", description: "What placement knows, and changes of the cluster" },
+      { name: "page", description: "For operators" },
+    ],
+    paths: Object.fromEntries(paths),
+    components: { ...components(), responses: responses.all },
+  };
+}
+
+/** A resource under one of its paths. */
+interface Form extends Registered {
+  /** Makes an operation's id this path's own. */
+  readonly suffix: string;
+  readonly tag: string;
+}
+
+/** Data there is for each keyspace, and a key may stand in the query. */
+function formsOf(resource: Registered): readonly Form[] {
+  const { path, kind } = resource;
+  const forms = [{ ...resource, suffix: "", tag: kind }];
+  if (kind === "key") {
+    forms.push({ ...resource, path: path.slice(0, -"/{key}".length), suffix: "ByQuery", tag: kind });
+  }
+  if (kind !== "key" && kind !== "data") return forms;
+  const ofKeyspaces = forms.map((form) => ({
+    ...form,
+    path: form.path.replace("/v1/", "/v1/ks/{keyspace}/"),
+    suffix: `${form.suffix}InKeyspace`,
+    tag: "keyspace",
+  }));
+  return [...forms, ...ofKeyspaces];
+}
+
+function describePath(form: Form, responses: Responses): Json {
+  const inPath = [...form.path.matchAll(/\{(\w+)\}/g)].map(([, name]) => `path.${name}`);
+  const common = [...inPath, ...(isByQuery(form) ? ["key"] : []), "X-Request-Id", "Kvorum-Trace"];
+  const operations = form.methods.flatMap((method) => {
+    const operation = operationOf(form, method);
+    return operation === undefined
+      ? []
+      : [[method.toLowerCase(), describe(form, method, operation, responses)]];
+  });
+  return {
+    parameters: common.map((name) => ref("parameters", name)),
+    ...Object.fromEntries(operations),
+  };
+}
+
+function isByQuery({ suffix }: Form): boolean {
+  return suffix.startsWith("ByQuery");
+}
+
+function describe(form: Form, method: string, operation: Operation, responses: Responses): Json {
+  const { id, summary, query = [], repeats = [], headers = [], body, formats, answers } = operation;
+  const single = query.filter((name) => !repeats.includes(name));
+  const once = form.kind === "admin" && !["GET", "HEAD"].includes(method) ? ["Idempotency-Key"] : [];
+  const good = Object.entries(answers).map(([status, bodies]) => [status, responses.answer(bodies, formats)]);
+  const notes = [
+    ...(method === "HEAD" ? ["the headers alone"] : []),
+    ...(isByQuery(form) ? ["key in the query"] : []),
+  ];
+  return {
+    operationId: `${id}${method === "HEAD" ? "Head" : ""}${form.suffix}`,
+    tags: [form.tag],
+    summary: notes.length === 0 ? summary : `${summary} (${notes.join(", ")})`,
+    ...(form.isOpen === true ? { security: [] } : {}),
+    parameters: [
+      ...repeats.map(repeatedParameter),
+      ...[...single, ...headers, ...once].map((name) => ref("parameters", name)),
+    ],
+    ...(body === undefined
+      ? {}
+      : { requestBody: { required: "required" in apiSchemas[body], content: contentOf([body], formats) } }),
+    responses: { ...Object.fromEntries(good), ...responses.refusals(codesOf(form, method, operation)) },
+  };
+}

@@ -1,0 +1,649 @@
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { type AddressInfo, connect, createServer as createNetServer, type Socket } from "node:net";
+import { Duplex } from "node:stream";
+import { setTimeout as pause } from "node:timers/promises";
+import { connect as connectSecurely } from "node:tls";
+import { fileURLToPath } from "node:url";
+import fc from "fast-check";
+import { afterEach, beforeEach, describe, expect, it, onTestFinished } from "vitest";
+import { realClock } from "#runtime";
+import { fullGrant, parseTokenFile, type TokenRule } from "../auth/access.ts";
+import { BodyBudget } from "../request/body.ts";
+import { HttpMetrics } from "../server/metrics.ts";
+import { stalledMs, UnreadAnswers } from "../server/unread.ts";
+import { benches, type HttpBench } from "../testing/fixture.ts";
+import { DirectConnection, type DirectService } from "./connection.ts";
+import { DirectHead } from "./head-parser.ts";
+
+const bench = benches(onTestFinished);
+
+const pem = (name: string): string =>
+  readFileSync(fileURLToPath(new URL(`../../../transport/testing/${name}.pem`, import.meta.url)), "utf8");
+const ca = pem("authority");
+const ways = [
+  { over: "TCP", way: {} },
+  { over: "TLS", way: { tls: { cert: pem("certificate"), key: pem("key") } } },
+];
+
+async function serve(
+  ...args: ConstructorParameters<typeof HttpBench>
+): Promise<{ made: HttpBench; port: number; dial: () => Socket; talk: Talk }> {
+  const made = bench(...args);
+  const { port } = await made.server.listen("127.0.0.1", 0);
+  const options = { host: "127.0.0.1", port, allowHalfOpen: true };
+  const dial = (): Socket =>
+    args[0]?.tls === undefined ? connect(options) : connectSecurely({ ...options, ca });
+  return { made, port, dial, talk: (pieces, ends) => talkOver(dial().setNoDelay(), pieces, ends) };
+}
+
+/** Requests that node:http has read since the test's beginning. */
+let readByNode = 0;
+const count = (): void => {
+  readByNode += 1;
+};
+beforeEach(() => {
+  readByNode = 0;
+  subscribe("http.server.request.start", count);
+});
+afterEach(() => unsubscribe("http.server.request.start", count));
+
+const served = { shard: 7, servedBy: 2, attempts: 1 };
+const host = "Host: localhost\r\n";
+const get = `GET /v1/kv/k HTTP/1.1\r\n${host}\r\n`;
+/** Its answer shows that all before it have come. */
+const last = `GET /v1/kv/last HTTP/1.1\r\n${host}X-Request-Id: last\r\n\r\n`;
+
+/** Sends the pieces one after the other, and the end if told to. @returns all that comes until the answer to `last` or the end */
+type Talk = (pieces: readonly (string | Buffer)[], ends?: boolean) => Promise<string>;
+
+async function talkOver(socket: Socket, pieces: readonly (string | Buffer)[], ends = false): Promise<string> {
+  const chunks: Buffer[] = [];
+  const done = new Promise<void>((resolve, reject) => {
+    socket.on("data", (chunk) => {
+      chunks.push(chunk);
+      if (/Request-Id: last\r\n.*\r\n\r\n/s.test(Buffer.concat(chunks).toString("latin1"))) resolve();
+    });
+    socket.once("end", resolve).once("error", reject);
+  });
+  for (const [i, piece] of pieces.entries()) {
+    if (i > 0) await pause(1);
+    socket.write(piece);
+  }
+  if (ends) socket.end();
+  await done;
+  socket.destroy();
+  return Buffer.concat(chunks).toString("latin1");
+}
+
+interface Answer {
+  readonly line: string;
+  readonly fields: readonly string[];
+  readonly body: string;
+}
+
+/** Answers one after the other, each with its fields in alphabetical order, without what differs each time. */
+function answersOf(text: string): Answer[] {
+  const answers: Answer[] = [];
+  for (let rest = text; rest !== ""; ) {
+    const blank = rest.indexOf("\r\n\r\n");
+    const [line = "", ...fields] = rest.slice(0, blank).split("\r\n");
+    const own = /^Kvorum-Request-Id: ([0-9a-f]{8}-\w+)$/m.exec(rest.slice(0, blank))?.[1] ?? "none";
+    const isBodiless =
+      / (1\d\d|204|304) /.test(line) || /^Kvorum-Request-Id: head/m.test(rest.slice(0, blank));
+    const length = Number(/^Content-Length: (\d+)/m.exec(rest.slice(0, blank))?.[1] ?? 0);
+    const end = blank + 4 + (isBodiless ? 0 : length);
+    answers.push({
+      line,
+      fields: fields
+        .map((field) => field.replace(own, "OWN"))
+        .map((field) => field.replace(/^Date: \w{3}, \d\d \w{3} \d{4} \d\d:\d\d:\d\d GMT$/, "Date"))
+        .map((field) => field.replace(/dur=[\d.]+/, "dur"))
+        .sort(),
+      body: rest.slice(blank + 4, end).replace(own, "OWN"),
+    });
+    rest = rest.slice(end);
+  }
+  return answers;
+}
+
+interface Row {
+  readonly name: string;
+  readonly text: string | Buffer;
+  /** To node:http, with its connection. */
+  readonly left?: true;
+  readonly absent?: true;
+}
+
+const large = "x".repeat(20_000);
+const rows: readonly Row[] = [
+  { name: "a value", text: get },
+  { name: "an absent key", text: get, absent: true },
+  { name: "HEAD", text: `HEAD /v1/kv/k HTTP/1.1\r\n${host}X-Request-Id: head-1\r\n\r\n` },
+  {
+    name: "HEAD of an absent key",
+    text: `HEAD /v1/kv/k HTTP/1.1\r\n${host}X-Request-Id: head-1\r\n\r\n`,
+    absent: true,
+  },
+  { name: "a large value", text: `GET /v1/kv/large HTTP/1.1\r\n${host}\r\n` },
+  { name: "an empty value", text: `GET /v1/kv/empty HTTP/1.1\r\n${host}\r\n` },
+  { name: "a value of any bytes", text: `GET /v1/kv/bytes HTTP/1.1\r\n${host}\r\n` },
+  {
+    name: "a value that has not changed",
+    text: `GET /v1/kv/k HTTP/1.1\r\n${host}If-None-Match: "42"\r\n\r\n`,
+  },
+  { name: "a condition that does not hold", text: `GET /v1/kv/k HTTP/1.1\r\n${host}If-Match: "4"\r\n\r\n` },
+  { name: "another keyspace", text: `GET /v1/ks/other/kv/a/b HTTP/1.1\r\n${host}\r\n` },
+  { name: "a key in the query", text: `GET /v1/kv?key=a+b&consistency=stale HTTP/1.1\r\n${host}\r\n` },
+  { name: "a traced request", text: `GET /v1/kv/k HTTP/1.1\r\n${host}Kvorum-Trace: 1\r\n\r\n` },
+  {
+    name: "a page of an allowed origin",
+    text: `GET /v1/kv/k HTTP/1.1\r\n${host}Origin: https://app.example\r\n\r\n`,
+  },
+  { name: "an unknown parameter", text: `GET /v1/kv/k?x=%C3%A9 HTTP/1.1\r\n${host}\r\n` },
+  { name: "no key", text: `GET /v1/kv/ HTTP/1.1\r\n${host}\r\n` },
+  { name: "a keyspace that is no name", text: `GET /v1/ks/%C3%A9%e2%82%ac/kv/k HTTP/1.1\r\n${host}\r\n` },
+  {
+    name: "a body where none is read",
+    text: `GET /v1/kv/k HTTP/1.1\r\n${host}Content-Length: 3\r\n\r\nabc`,
+    left: true,
+  },
+  { name: "PUT", text: `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Length: 3\r\nContent-Type: a/b\r\n\r\nabc` },
+  { name: "PUT of nothing", text: `PUT /v1/kv/k HTTP/1.1\r\n${host}\r\n` },
+  {
+    name: "PUT with a type that is none",
+    text: `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Type: x\r\nContent-Length: 1\r\n\r\na`,
+  },
+  {
+    name: "PUT of a large value",
+    text: `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Length: 20000\r\n\r\n${large}`,
+  },
+  {
+    name: "PUT, encoded",
+    text: `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Encoding: gzip\r\nContent-Length: 1\r\n\r\na`,
+  },
+  {
+    name: "PUT of a part",
+    text: `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Range: bytes 0-0/1\r\nContent-Length: 1\r\n\r\na`,
+  },
+  { name: "DELETE", text: `DELETE /v1/kv/k HTTP/1.1\r\n${host}\r\n` },
+  {
+    name: "DELETE with a body",
+    text: `DELETE /v1/kv/k HTTP/1.1\r\n${host}Content-Length: 3\r\n\r\nabc`,
+    left: true,
+  },
+  {
+    name: "names and blanks as some write them",
+    text: "GET /v1/kv/k HTTP/1.1\r\nHOST:localhost\t \r\nx-request-id:  me \r\nX:\r\n\r\n",
+  },
+  { name: "a fragment", text: `GET /v1/kv/k#x?y HTTP/1.1\r\n${host}\r\n` },
+  // From here on node:http is left to judge.
+  { name: "an escape that is none", text: `GET /v1/kv/%zz HTTP/1.1\r\n${host}\r\n` },
+  {
+    name: "a chunked body",
+    left: true,
+    text: `PUT /v1/kv/k HTTP/1.1\r\n${host}Transfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n`,
+  },
+  {
+    name: "a client that asks whether to go on",
+    left: true,
+    text: `PUT /v1/kv/k HTTP/1.1\r\n${host}Expect: 100-continue\r\nContent-Length: 3\r\n\r\nabc`,
+  },
+  { name: "another resource", left: true, text: `GET /healthz HTTP/1.1\r\n${host}\r\n` },
+  {
+    name: "another method",
+    left: true,
+    text: `POST /v1/kv/k HTTP/1.1\r\n${host}Content-Length: 3\r\n\r\nabc`,
+  },
+  {
+    name: "a preflight",
+    left: true,
+    text: `OPTIONS /v1/kv/k HTTP/1.1\r\n${host}Origin: https://app.example\r\n\r\n`,
+  },
+  { name: "the absolute form", left: true, text: `GET http://localhost/v1/kv/k HTTP/1.1\r\n${host}\r\n` },
+  { name: "an empty line first", left: true, text: `\r\n${get}` },
+  { name: "a foreign host", left: true, text: "GET /v1/kv/k HTTP/1.1\r\nHost: evil.example\r\n\r\n" },
+  {
+    name: "a foreign page",
+    left: true,
+    text: `GET /v1/kv/k HTTP/1.1\r\n${host}Origin: https://evil.example\r\n\r\n`,
+  },
+  { name: "no host", left: true, text: "GET /v1/kv/k HTTP/1.1\r\n\r\n" },
+  { name: "HTTP/1.0", left: true, text: `GET /v1/kv/k HTTP/1.0\r\n${host}\r\n` },
+  {
+    name: "HTTP/1.0 that goes on",
+    left: true,
+    text: `GET /v1/kv/k HTTP/1.0\r\n${host}Connection: keep-alive\r\n\r\n`,
+  },
+  {
+    name: "a connection's last request",
+    left: true,
+    text: `GET /v1/kv/k HTTP/1.1\r\n${host}Connection: close\r\n\r\n`,
+  },
+  {
+    name: "the same condition twice",
+    left: true,
+    text: `GET /v1/kv/k HTTP/1.1\r\n${host}If-None-Match: "1"\r\nIf-None-Match: "42"\r\n\r\n`,
+  },
+  {
+    name: "many header fields",
+    left: true,
+    text: `GET /v1/kv/k HTTP/1.1\r\n${host}${"X-Y: z\r\n".repeat(2_000)}\r\n`,
+  },
+  {
+    name: "two lengths",
+    left: true,
+    text: `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Length: 1\r\nContent-Length: 2\r\n\r\na`,
+  },
+  {
+    name: "a length that is none",
+    left: true,
+    text: `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Length: +1\r\n\r\na`,
+  },
+  {
+    name: "a tab behind the length",
+    left: true,
+    text: `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Length: 1\t\r\n\r\na`,
+  },
+  { name: "a folded field", left: true, text: `GET /v1/kv/k HTTP/1.1\r\n${host}X: a\r\n b\r\n\r\n` },
+  { name: "lines without CR", left: true, text: "GET /v1/kv/k HTTP/1.1\nHost: localhost\n\n" },
+  {
+    name: "LF within a line",
+    left: true,
+    text: `GET /v1/kv/k HTTP/1.1\r\n${host}X: a\nContent-Length: 5\r\n\r\n`,
+  },
+  {
+    name: "a blank before the colon",
+    left: true,
+    text: `GET /v1/kv/k HTTP/1.1\r\n${host}Content-Length : 5\r\n\r\n`,
+  },
+  { name: "a tab in the request line", left: true, text: `GET\t/v1/kv/k HTTP/1.1\r\n${host}\r\n` },
+  {
+    name: "bytes above ASCII in the URL",
+    left: true,
+    text: Buffer.from(`GET /v1/kv/\xe9 HTTP/1.1\r\n${host}\r\n`, "latin1"),
+  },
+  { name: "no HTTP", left: true, text: "hello\r\n\r\n" },
+  { name: "TLS", left: true, text: Buffer.from("160301020001000001fc0303", "hex") },
+];
+
+function answering({ made, absent }: { made: HttpBench; absent: boolean }): void {
+  made.onRead = ({ key }) => {
+    if (absent) return { kind: "absent", stalenessMs: 0, ...served };
+    const name = Buffer.from(key).toString();
+    const text = { large, empty: "", bytes: "\0\r\n\xff\x80é€" }[name] ?? "value";
+    const value = new Uint8Array(Buffer.from(text));
+    const expiresMs = name === "bytes" ? { expiresMs: 1_700_000_000_000 } : {};
+    return { kind: "found", stored: { revision: 42, contentType: "text/é", value, ...expiresMs }, ...served };
+  };
+}
+
+describe.each(ways)(
+  "what is answered directly over $over is answered as node:http and fastify do",
+  ({ way }) => {
+    it.each(rows)("$name", async ({ text, left = false, absent = false }) => {
+      const { made, talk } = await serve({ corsOrigins: ["https://app.example"], ...way });
+      answering({ made, absent });
+      const direct = answersOf(await talk([text, last]));
+      if (!left) expect(readByNode).toBe(0);
+      const asked = [...made.reads.splice(0), ...made.writes.splice(0)];
+      const [first, ...others] = answersOf(await talk([`GET /healthz HTTP/1.1\r\n${host}\r\n`, text, last]));
+      expect(first?.line).toBe("HTTP/1.1 200 OK");
+      expect(direct).toEqual(others);
+      expect(asked).toEqual([...made.reads, ...made.writes]);
+    });
+  },
+);
+
+// node:http forgets what came in one piece with such a request, so that it cannot say how the next one is answered.
+it("an offer to go on in HTTP/2 is passed over", async () => {
+  const { made, talk } = await serve();
+  const offer = "Connection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABkAAQ\r\n";
+  const answers = answersOf(await talk([`GET /v1/kv/k HTTP/1.1\r\n${host}${offer}\r\n`, last]));
+  expect(answers.map(({ line }) => line)).toEqual(["HTTP/1.1 200 OK", "HTTP/1.1 200 OK"]);
+  expect([readByNode, made.reads.length]).toEqual([0, 2]);
+});
+
+describe.each(ways)("on one connection over $over", ({ way }) => {
+  const requests = [
+    get,
+    `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Length: 3\r\nX-Request-Id: b\r\n\r\nabc`,
+    `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Length: 3000\r\nX-Request-Id: c\r\n\r\n${"y".repeat(3_000)}`,
+    `GET /v1/kv/large HTTP/1.1\r\n${host}X-Request-Id: d\r\n\r\n`,
+    `GET /v1/admin/nodes HTTP/1.1\r\n${host}X-Request-Id: e\r\n\r\n`,
+    `DELETE /v1/kv/k HTTP/1.1\r\n${host}X-Request-Id: f\r\n\r\n`,
+    last,
+  ];
+
+  it("answers come in the order of the requests, however those arrive", async () => {
+    const { made, talk } = await serve(way);
+    answering({ made, absent: false });
+    const text = requests.join("");
+    const want = answersOf(await talk([text]));
+    const ids = want.map(({ fields }) => /Request-Id: (\w+)/.exec(fields.join("\n"))?.[1]);
+    expect(ids).toEqual(["OWN", "b", "c", "d", "e", "f", "last"]);
+    await fc.assert(
+      fc.asyncProperty(fc.uniqueArray(fc.nat(text.length - 1), { maxLength: 6 }), async (cuts) => {
+        const at = [0, ...cuts.sort((a, b) => a - b), text.length];
+        const pieces = at.slice(1).map((end, i) => text.slice(at[i], end));
+        expect(answersOf(await talk(pieces))).toEqual(want);
+      }),
+      { numRuns: 25 },
+    );
+  });
+
+  it("a quick answer waits for the slow one before it", async () => {
+    const { made, talk } = await serve(way);
+    made.onRead = ({ key }) =>
+      Buffer.from(key).toString() === "k" ? undefined : { kind: "absent", ...served };
+    // The first response opens the connection's read window.
+    const talking = talk([get.replace("/k ", "/first ") + get + last]);
+    await expect.poll(() => made.reads.length).toBe(3);
+    made.answerRead({
+      kind: "found",
+      stored: { revision: 1, contentType: "a/b", value: new Uint8Array(1) },
+      ...served,
+    });
+    expect(answersOf(await talking).map(({ line }) => line)).toEqual([
+      "HTTP/1.1 404 Not Found",
+      "HTTP/1.1 200 OK",
+      "HTTP/1.1 404 Not Found",
+    ]);
+  });
+
+  it("a write is done after all before it, and before all behind it", async () => {
+    const { made, talk } = await serve(way);
+    const open: string[] = [];
+    const begun: string[] = [];
+    const begin = (what: string): void => {
+      begun.push([...open, what].join(" beside "));
+      open.push(what);
+      setImmediate(() => open.splice(open.indexOf(what), 1));
+    };
+    made.onWrite = () => {
+      begin("a write");
+      return { kind: "put", revision: 1, ...served };
+    };
+    made.onRead = () => {
+      begin("a read");
+      return { kind: "absent", ...served };
+    };
+    const put = `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Length: 3\r\n\r\nabc`;
+    await talk([get + put + put + get + last]);
+    expect(begun.slice(0, 4)).toEqual(["a read", "a write", "a write", "a read"]);
+    expect(readByNode).toBe(0);
+  });
+
+  it.each([
+    { name: "directly", first: "" },
+    { name: "through node:http", first: `GET /healthz HTTP/1.1\r\n${host}\r\n` },
+  ])("what is damaged behind a good request has an answer of its own, $name", async ({ first }) => {
+    const { made, talk } = await serve(way);
+    const put = `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Length: 3\r\n\r\nabc`;
+    const answers = answersOf(await talk([`${first}${put}damaged\r\n\r\n`]));
+    expect(answers.slice(first === "" ? 0 : 1).map(({ line }) => line)).toEqual([
+      "HTTP/1.1 200 OK",
+      "HTTP/1.1 400 Bad Request",
+    ]);
+    expect(made.writes).toHaveLength(1);
+  });
+
+  it("a request that ends too early is told so", async () => {
+    const { talk } = await serve(way);
+    for (const part of [get.slice(0, 30), `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Length: 3\r\n\r\nab`]) {
+      expect(answersOf(await talk([part], true)).map(({ line }) => line)).toEqual([
+        "HTTP/1.1 400 Bad Request",
+      ]);
+    }
+    expect(readByNode).toBe(0);
+  });
+
+  const put = `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Length: 1\r\n\r\na`;
+  const scan = `GET /v1/scan?prefix=a HTTP/1.1\r\n${host}\r\n`;
+  const rejected = `GET /v1/kv/k?nonsense=1 HTTP/1.1\r\n${host}\r\n`;
+  it.each([
+    { name: "a write", parts: [put], statuses: [200] },
+    { name: "a pipeline", parts: [put, rejected, get, put, get], statuses: [200, 400, 200, 200, 200] },
+    { name: "a request for node:http", parts: [scan], statuses: [200] },
+    { name: "a pipeline for node:http", parts: [scan, put, get], statuses: [200, 200, 200] },
+    {
+      name: "a pipeline that node:http takes over",
+      parts: [put, put, scan, put],
+      statuses: [200, 200, 200, 200],
+    },
+    { name: "a write and half a request", parts: [put, put.slice(0, -1)], statuses: [200, 400] },
+    { name: "the same for node:http", parts: [scan, put, get.slice(0, 30)], statuses: [200, 200, 400] },
+  ])("a client that half-closes after $name gets every response", async ({ parts, statuses }) => {
+    const { made, talk } = await serve(way);
+    // The client's FIN arrives before the first response is ready.
+    made.delayMs = 10;
+    const answers = answersOf(await talk([parts.join("")], true));
+    expect(answers.map(({ line }) => Number(line.split(" ")[1]))).toEqual(statuses);
+  });
+
+  it("a watch whose client half-closes ends with the reason, and frees its slot", async () => {
+    const { made, talk } = await serve(way);
+    let isClosed = false;
+    made.onWatch = (listener) => {
+      const close = (): void => {
+        isClosed = true;
+      };
+      listener.begun({ shards: [7], resume: () => {}, close });
+      listener.event({ kind: "progress", ready: false }, "token");
+    };
+    const text = await talk([`GET /v1/watch?prefix=a HTTP/1.1\r\n${host}\r\n`], true);
+    expect(text).toMatch(/^HTTP\/1.1 200 .*progress.*closed its side.*\r\n0\r\n\r\n$/s);
+    expect(isClosed).toBe(true);
+  });
+
+  it("each request has the rights of its own token", async () => {
+    const tokens = parseTokenFile("reader read\nwriter write\n") as TokenRule[];
+    const { talk } = await serve({ ...way, tokens });
+    const put = (token: string) =>
+      `PUT /v1/kv/k HTTP/1.1\r\n${host}Authorization: Bearer ${token}\r\nContent-Length: 1\r\n\r\na`;
+    const text = [put("writer"), put("reader"), put("writer"), put("nobody"), put("writer"), last].join("");
+    const answers = answersOf(await talk([text]));
+    expect(answers.map(({ line }) => line.split(" ")[1])).toEqual(["200", "403", "200", "401", "200", "401"]);
+  });
+
+  it("a client that reads nothing is not read from for ever (R41)", async () => {
+    const { made, dial } = await serve(way);
+    answering({ made, absent: false });
+    const socket = dial().pause();
+    const asking = `GET /v1/kv/large HTTP/1.1\r\n${host}\r\n`.repeat(3_000);
+    socket.write(asking);
+    let before = -1;
+    await expect
+      .poll(
+        () => {
+          const stands = made.reads.length > 0 && made.reads.length === before;
+          before = made.reads.length;
+          return stands;
+        },
+        { interval: 100 },
+      )
+      .toBe(true);
+    expect(made.reads.length).toBeLessThan(2_000);
+    socket.resume();
+    await expect.poll(() => made.reads.length, { timeout: 10_000 }).toBe(3_000);
+    socket.destroy();
+  });
+});
+
+describe("connections that do nothing", () => {
+  it("hold no room for what they have announced (R41)", async () => {
+    const { port, talk } = await serve();
+    const announced = `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Length: 1000000\r\n\r\n`;
+    const sockets = Array.from({ length: 8 }, (_, i) => {
+      const socket = connect({ host: "127.0.0.1", port });
+      // Half of them are node:http's.
+      socket.write(i % 2 === 0 ? announced : `GET /healthz HTTP/1.1\r\n${host}\r\n${announced}`);
+      return socket;
+    });
+    await expect.poll(() => readByNode).toBe(8);
+    const put = `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Length: 900000\r\n\r\n${"x".repeat(900_000)}`;
+    expect(answersOf(await talk([put, last])).map(({ line }) => line)).toEqual([
+      "HTTP/1.1 200 OK",
+      "HTTP/1.1 200 OK",
+    ]);
+    for (const socket of sockets) socket.destroy();
+  });
+
+  it("are closed with the server, at once", async () => {
+    const { made, port } = await serve();
+    const socket = connect({ host: "127.0.0.1", port });
+    socket.write(get);
+    await once(socket, "data");
+    const closed = once(socket, "close");
+    await made.server.close(60_000);
+    await closed;
+  });
+
+  /** A connection whose requests get no answer. */
+  async function connection(): Promise<{
+    client: Socket;
+    socket: Socket;
+    direct: DirectConnection;
+    left: Buffer[];
+  }> {
+    const clock = realClock();
+    const [metrics, budget, unread] = [
+      new HttpMetrics(),
+      new BodyBudget(clock),
+      new UnreadAnswers(realClock()),
+    ];
+    const shared = {
+      ownName: "n1",
+      clock,
+      metrics,
+      budget,
+      unread,
+      streams: new Set<never>(),
+      closing: false,
+    };
+    const left: Buffer[] = [];
+    const service: DirectService = {
+      shared,
+      limits: () => ({ bodyBytes: 1_000, inflightBytes: 1_000 }),
+      requestId: () => "id",
+      admit: () => ({ grant: fullGrant, allowedOrigin: undefined }),
+      serve: () => {},
+      cutShort: () => {},
+    };
+    const listener = createNetServer().listen(0, "127.0.0.1");
+    await once(listener, "listening");
+    const client = connect((listener.address() as AddressInfo).port, "127.0.0.1");
+    const [socket]: [Socket] = (await once(listener, "connection")) as [Socket];
+    listener.close();
+    return { client, socket, left, direct: new DirectConnection(socket, service, (rest) => left.push(rest)) };
+  }
+
+  it("are closed after a while, but not while a request is under way", async () => {
+    const idle = await connection();
+    const busy = await connection();
+    busy.client.write(get);
+    await expect.poll(() => busy.direct.isIdle).toBe(false);
+    for (let i = 0; i < 4; i++) for (const { direct } of [idle, busy]) direct.look(3, 1);
+    await once(idle.client.resume(), "close");
+    expect(busy.client.destroyed).toBe(false);
+    busy.client.destroy();
+  });
+
+  it("are cut when they read nothing of what they asked for (R41)", async () => {
+    const { client, direct, socket } = await connection();
+    client.pause();
+    direct.look(3, 1);
+    expect(socket.timeout).toBeFalsy();
+    while (socket.write(Buffer.alloc(2 ** 20)));
+    direct.look(3, 1);
+    expect(socket.timeout).toBe(stalledMs);
+    client.resume();
+    await once(socket, "drain");
+    expect(socket.timeout).toBe(0);
+    client.pause();
+    while (socket.write(Buffer.alloc(2 ** 20)));
+    direct.look(3, 1);
+    socket.emit("timeout");
+    expect(socket.destroyed).toBe(true);
+    client.destroy();
+  });
+
+  it("are left to node:http's limits in the middle of a request", async () => {
+    const { client, direct, left } = await connection();
+    const start = `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Length: 3\r\n\r\na`;
+    client.write(start);
+    await expect.poll(() => direct.isIdle).toBe(false);
+    direct.look(3, 1);
+    expect(left).toEqual([]);
+    direct.look(3, 1);
+    await expect.poll(() => left.map(String)).toEqual([start]);
+    client.destroy();
+  });
+});
+
+describe("DirectHead", () => {
+  const server = createServer({ requireHostHeader: false });
+
+  /** What node:http makes of the bytes. */
+  function readByNodeHttp(bytes: Buffer): Promise<unknown> {
+    return new Promise((resolve) => {
+      const duplex = new Duplex({ read() {}, write: (_chunk, _encoding, done) => done() });
+      server.removeAllListeners("request").removeAllListeners("clientError");
+      server.once("clientError", (error) => resolve(error.message));
+      server.once("request", (request) => {
+        const body: Buffer[] = [];
+        request.on("data", (chunk) => body.push(chunk));
+        request.once("end", () => {
+          const { method, url, headers } = request;
+          resolve({ method, url, headers: { ...headers }, body: Buffer.concat(body).toString("latin1") });
+        });
+      });
+      server.emit("connection", duplex);
+      duplex.push(bytes);
+      duplex.push(null);
+    });
+  }
+
+  it("what it takes for a plain request is the same request to node:http", async () => {
+    const plain = `PUT /v1/kv/a%20b?timeout=1s HTTP/1.1\r\nHost: localhost\r\nContent-Length: 4\r\nX-Y: z\r\nIf-Match: "1"\r\n\r\nabcd`;
+    const bytes = [
+      ...'\r\n\t :;,"#%?/0159Aaz-_\0\x7f\x80\xa0\xff',
+      "\r\n",
+      "\r\n\r\n",
+      "Content-Length: 2\r\n",
+      "chunked",
+    ];
+    const edit = fc.record({
+      at: fc.nat(plain.length),
+      cut: fc.integer({ min: 0, max: 3 }),
+      put: fc.constantFrom("", ...bytes),
+    });
+    let taken = 0;
+    await fc.assert(
+      fc.asyncProperty(fc.array(edit, { maxLength: 4 }), async (edits) => {
+        const text = edits.reduce(
+          (now, { at, cut, put }) => now.slice(0, at) + put + now.slice(at + cut),
+          plain,
+        );
+        const request = Buffer.from(`${text}${" ".repeat(20)}`, "latin1");
+        const head = new DirectHead();
+        if (head.read(request, 0) !== "whole" || head.end + head.fields.contentLength > request.length)
+          return;
+        taken += 1;
+        const { method, url, fields } = head;
+        const end = head.end + fields.contentLength;
+        const body = request.toString("latin1", head.end, end);
+        expect(await readByNodeHttp(request.subarray(0, end))).toEqual({
+          method,
+          url,
+          headers: { ...fields.headers },
+          body,
+        });
+      }),
+      { numRuns: 3_000 },
+    );
+    expect(taken).toBeGreaterThan(200);
+  });
+});

@@ -1,0 +1,87 @@
+import { createHash } from "node:crypto";
+import { expect, it, onTestFinished } from "vitest";
+import type { ScannedRow } from "#proto";
+import type { ViewPage } from "#router/routing";
+import { parseTokenFile, type TokenRule } from "../auth/access.ts";
+import { benches, type HttpBench } from "../testing/fixture.ts";
+
+const bench = benches(onTestFinished);
+
+function ask(made: HttpBench, url: string, headers: object = {}) {
+  return made.server.inject({ method: "GET", url, headers: { host: "localhost", ...headers } });
+}
+
+const row = (key: string, value: string | Uint8Array, expiresMs?: number): ScannedRow => ({
+  key: Buffer.from(`\0\u0007${key}`),
+  stored: {
+    revision: 5,
+    contentType: "text/plain",
+    value: Buffer.from(value),
+    ...(expiresMs === undefined ? {} : { expiresMs }),
+  },
+});
+
+function answering(made: HttpBench, pages: ViewPage[]): { closed: number } {
+  const seen = { closed: 0 };
+  made.onView = () => ({
+    kind: "opened",
+    keyspace: { id: 1, name: "default", partition: "hash", slots: 256, replicas: 3 },
+    origin: 77,
+    revision: 1_795_251_623_667_083,
+    end: Uint8Array.of(0, 128),
+    view: {
+      next: (done) => void setImmediate(() => done(pages.shift() ?? { kind: "gone", detail: "too many" })),
+      close: () => {
+        seen.closed += 1;
+      },
+    },
+    ...{ shard: 7, servedBy: 2, attempts: 1 },
+  });
+  return seen;
+}
+
+it("gives a shard as lines: what it is, its keys with all that is theirs, and what all before adds up to", async () => {
+  const made = bench();
+  const seen = answering(made, [
+    { kind: "page", rows: [row("a", "1", 1_900_000_000_000)], isLast: false },
+    { kind: "page", rows: [row("b", Uint8Array.of(0xff))], isLast: true },
+  ]);
+  const { body, headers } = await ask(made, "/v1/ks/default/backup?part=0040");
+  expect(made.views).toMatchObject([{ keyspace: "default", start: Buffer.from([0, 64]) }]);
+  expect(headers).toMatchObject({ "content-type": "application/x-ndjson", "kvorum-shard": "7" });
+  const lines = body.split("\n");
+  expect(lines.slice(0, 3).map((line) => JSON.parse(line))).toEqual([
+    {
+      ...{ backup: 1, keyspace: "default", partition: "hash", slots: 256, start: "0040", end: "0080" },
+      ...{ origin: 77, revision: 1_795_251_623_667_083, at: expect.stringMatching(/^\d{4}-.*Z$/) },
+    },
+    {
+      ...{ key: "a", value: "1", revision: 5, content_type: "text/plain" },
+      expires: "2030-03-17T17:46:40.000Z",
+    },
+    { key: "b", value: { base64: "/w==" }, revision: 5, content_type: "text/plain" },
+  ]);
+  const before = `${lines.slice(0, 3).join("\n")}\n`;
+  const sha256 = createHash("sha256").update(before).digest("hex");
+  expect(lines.slice(3)).toEqual([JSON.stringify({ keys: 2, sha256 }), ""]);
+  expect(seen.closed).toBe(1);
+});
+
+it("ends with the error where the state is gone on the way: nobody takes it for whole", async () => {
+  const made = bench();
+  answering(made, [{ kind: "gone", detail: "the replica does not answer any more" }]);
+  const { body } = await ask(made, "/v1/backup");
+  expect(made.views).toMatchObject([{ start: Uint8Array.of(0) }]);
+  expect(JSON.parse(body.trim().split("\n").at(-1) ?? "")).toMatchObject({
+    error: { code: "unavailable", detail: "the replica does not answer any more" },
+  });
+});
+
+it("is for tokens of all keys alone, and names a bad part", async () => {
+  const made = bench({ tokens: parseTokenFile("all read\nsome admin users/") as TokenRule[] });
+  expect((await ask(made, "/v1/backup", { authorization: "Bearer some" })).statusCode).toBe(403);
+  const bad = await ask(made, "/v1/backup?part=xyz", { authorization: "Bearer all" });
+  expect(bad.json()).toMatchObject({ status: 400, code: "bad_parameter" });
+  expect(bad.json().detail).toContain("part");
+  expect(made.views).toEqual([]);
+});

@@ -1,0 +1,407 @@
+import { connect } from "node:net";
+import { describe, expect, it, onTestFinished } from "vitest";
+import { decode, encode } from "#proto";
+import type { Failure } from "#router/routing";
+import { parseTokenFile, type TokenRule } from "../auth/access.ts";
+import { benches, type HttpBench } from "../testing/fixture.ts";
+
+const bench = benches(onTestFinished);
+
+const served = { shard: 7, servedBy: 2, attempts: 1 };
+const local = { host: "localhost", "content-type": "application/json" };
+
+function post(made: HttpBench, payload: object | string | Buffer, headers: object = {}, url = "/v1/batch") {
+  return made.server.inject({ method: "POST", url, headers: { ...local, ...headers }, payload });
+}
+
+describe("a batch", () => {
+  it("has each operation done, in its way, and answers in their order", async () => {
+    const made = bench();
+    made.onRun = ({ program }) => {
+      const [step] = program.steps;
+      const result =
+        step?.kind === "touch"
+          ? ({ kind: "touched", revision: 3, expiresMs: 0 } as const)
+          : ({ kind: "counted", value: 8, revision: 4 } as const);
+      return {
+        kind: "ran",
+        replayed: false,
+        answer: { kind: "series", results: [result] },
+        ...served,
+        shard: 9,
+      };
+    };
+    made.onWrite = ({ operation }) =>
+      operation.kind === "put"
+        ? { kind: "put", revision: 1, ...served }
+        : { kind: "deleted", deleted: true, revision: 2, ...served, servedBy: 1 };
+    const ops = [
+      { put: { key: "a", value: "1" } },
+      { get: { key: "b" } },
+      { delete: { key: "c", if_revision: 5 } },
+      { touch: { key: "d", ttl: "1s" } },
+      { increment: { key: "e", by: 8 } },
+    ];
+    const answer = await post(made, { ops }, {}, "/v1/ks/other/batch?timeout=2s");
+    expect(answer.statusCode).toBe(200);
+    expect(answer.json()).toEqual({
+      results: [
+        { revision: 1 },
+        { value: "value", revision: 42, content_type: "text/plain" },
+        { deleted: true, revision: 2 },
+        { revision: 3, expires: "1970-01-01T00:00:00.000Z" },
+        { value: 8, revision: 4 },
+      ],
+    });
+    expect(answer.headers).toMatchObject({ "kvorum-shard": "7, 9", "kvorum-served-by": "n1, n2" });
+    for (const { keyspace, timeoutMs } of [...made.writes, ...made.reads, ...made.programs]) {
+      expect(keyspace).toBe("other");
+      expect(timeoutMs).toBeGreaterThan(1_000);
+      expect(timeoutMs).toBeLessThanOrEqual(2_000);
+    }
+    expect([made.writes.length, made.reads.length, made.programs.length]).toEqual([2, 1, 2]);
+  });
+
+  it("reads as fresh as it is asked to", async () => {
+    const made = bench();
+    await post(made, { ops: [{ get: { key: "a" } }] }, {}, "/v1/batch?max_staleness=500ms");
+    await post(made, { ops: [{ get: { key: "a" } }] });
+    expect(made.reads).toMatchObject([
+      { consistency: "stale", maxStalenessMs: 500 },
+      { consistency: "linearizable" },
+    ]);
+  });
+
+  it("what fails fails alone, with a problem of its own", async () => {
+    const made = bench({ tokens: parseTokenFile("writer write u/\n") as TokenRule[] });
+    made.onWrite = ({ key }) => {
+      const name = Buffer.from(key).toString();
+      if (name === "u/412") return { kind: "precondition_failed", revision: 9, ...served };
+      if (name === "u/504")
+        return { kind: "failed", code: "timeout", detail: "d", outcome: "unknown", attempts: 1 };
+      return { kind: "put", revision: 1, ...served };
+    };
+    made.onRun = () => ({
+      kind: "ran",
+      replayed: false,
+      answer: { kind: "series", results: [{ kind: "refused", reason: "not_a_number", revision: 5 }] },
+      ...served,
+    });
+    made.onRead = () => ({ kind: "absent", ...served });
+    const ops = [
+      { put: { key: "u/good", value: "" } },
+      { put: { key: "", value: "" } },
+      { put: { key: "u/k", value: "", ttl: "5" } },
+      { put: { key: "u/k", value: "x".repeat(1024 * 1024 + 1) } },
+      { put: { key: "foreign", value: "" } },
+      { put: { key: "u/412", value: "" } },
+      { put: { key: "u/504", value: "" } },
+      { increment: { key: "u/text", by: 1 } },
+      { get: { key: "u/absent" } },
+      { get: { key: "foreign" } },
+    ];
+    const headers = { authorization: "Bearer writer", "x-request-id": "me-1" };
+    const answer = await post(made, { ops }, headers);
+    const { results } = answer.json() as { results: { error?: { code: string; outcome?: string } }[] };
+    expect(answer.statusCode).toBe(200);
+    expect(results.map(({ error }) => `${error?.code} ${error?.outcome}`)).toEqual([
+      "undefined undefined",
+      "key_empty not_applied",
+      "bad_parameter not_applied",
+      "value_too_large not_applied",
+      "forbidden not_applied",
+      "precondition_failed not_applied",
+      "timeout unknown",
+      "not_a_number not_applied",
+      "undefined undefined",
+      "forbidden undefined",
+    ]);
+    expect(results[5]?.error).toMatchObject({
+      status: 412,
+      revision: 9,
+      retryable: false,
+      request_id: "me-1",
+    });
+    expect(results[8]).toEqual({ value: null, revision: 0 });
+  });
+
+  it("operations on one key wait for each other, others do not", async () => {
+    const made = bench();
+    const begun: string[] = [];
+    made.onWrite = ({ key, operation }) => {
+      begun.push(`${operation.kind} ${Buffer.from(key)}`);
+      return { kind: "put", revision: begun.length, ...served };
+    };
+    made.onRead = ({ key }) => {
+      begun.push(`get ${Buffer.from(key)}`);
+      return undefined;
+    };
+    const ops = [{ get: { key: "a" } }, { put: { key: "a", value: "" } }, { put: { key: "b", value: "" } }];
+    const answer = post(made, { ops });
+    await expect.poll(() => begun).toEqual(["put b", "get a"]);
+    made.answerRead({ kind: "absent", ...served });
+    expect((await answer).json().results).toEqual([
+      { value: null, revision: 0 },
+      { revision: 3 },
+      { revision: 1 },
+    ]);
+  });
+
+  it("writes of one key that stand behind each other are one request to its shard", async () => {
+    const made = bench();
+    made.onRun = () => ({
+      kind: "ran",
+      replayed: false,
+      answer: {
+        kind: "series",
+        results: [
+          { kind: "put", revision: 1 },
+          { kind: "refused", reason: "precondition_failed", revision: 1 },
+          { kind: "deleted", deleted: true, revision: 2 },
+        ],
+      },
+      ...served,
+    });
+    const ops = [
+      { put: { key: "a", value: "" } },
+      { put: { key: "b", value: "" } },
+      { put: { key: "a", value: "", if_revision: 9 } },
+      { delete: { key: "a" } },
+      { get: { key: "a" } },
+    ];
+    const { results } = (await post(made, { ops })).json();
+    expect(results).toMatchObject([
+      { revision: 1 },
+      { revision: 42 },
+      { error: { code: "precondition_failed", revision: 1 } },
+      { deleted: true, revision: 2 },
+      { value: "value" },
+    ]);
+    expect([made.programs.length, made.writes.length, made.reads.length]).toEqual([1, 1, 1]);
+    expect(made.programs[0]?.program).toMatchObject({ isSeries: true, steps: [{}, {}, {}] });
+  });
+
+  it("under an Idempotency-Key each write has its own, by its place; gets are read anew", async () => {
+    const made = bench();
+    made.onRun = ({ id }) => ({
+      kind: "ran",
+      replayed: id === "x 3",
+      answer: { kind: "series", results: [{ kind: "put", revision: 1 }] },
+      ...served,
+    });
+    const put = { put: { key: "a", value: "" } };
+    const answer = await post(
+      made,
+      { ops: [put, { get: { key: "a" } }, put, put] },
+      { "idempotency-key": "x" },
+    );
+    expect(made.programs.map(({ id }) => id)).toEqual(["x 0", "x 2", "x 3"]);
+    expect(answer.headers["idempotent-replay"]).toBe("true");
+    expect(answer.json().results).toHaveLength(4);
+    const bad = await post(made, { ops: [put] }, { "idempotency-key": "x y" });
+    expect(bad.json()).toMatchObject({ status: 400, code: "bad_parameter" });
+  });
+
+  it("gets beyond 16 MiB of answer fail, each of them; the others do not", async () => {
+    const made = bench({ limits: () => ({ maxValueBytes: 8 * 2 ** 20, maxInflightBytes: 64 * 2 ** 20 }) });
+    const value = Buffer.alloc(6 * 2 ** 20, "x");
+    made.onRead = ({ key }) => ({
+      kind: "found",
+      stored: { revision: 1, contentType: "a/b", value: key[0] === 0x73 ? Buffer.of(0x78) : value },
+      ...served,
+    });
+    const ops = ["1", "2", "3", "4", "small"].map((key) => ({ get: { key } }));
+    const { results } = (await post(made, { ops })).json() as { results: { error?: object }[] };
+    expect(results.map(({ error }) => error === undefined)).toEqual([true, true, false, false, true]);
+    expect(results[2]?.error).toMatchObject({ code: "request_too_large", status: 413 });
+    expect(results[2]?.error).not.toHaveProperty("outcome");
+  });
+
+  it("values that are read count as bytes in flight", async () => {
+    const made = bench({ limits: () => ({ maxValueBytes: 3_000, maxInflightBytes: 8_000 }) });
+    const stored = { revision: 1, contentType: "a/b", value: Buffer.alloc(1_000, "x") };
+    made.onRead = () => ({ kind: "found", stored, ...served });
+    made.onWrite = () => undefined;
+    const ops = Array.from({ length: 8 }, (_, i) => ({ get: { key: String(i) } }));
+    const { port } = await made.server.listen("127.0.0.1", 0);
+    const put = `PUT /v1/kv/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 3000\r\n\r\n${"x".repeat(3_000)}`;
+    const other = connect({ host: "127.0.0.1", port }, () => other.write(put));
+    await expect.poll(() => made.writes.length).toBe(1);
+    const { results } = (await post(made, { ops })).json() as { results: { error?: { code: string } }[] };
+    expect(results.filter(({ error }) => error === undefined)).toHaveLength(4);
+    expect(results.at(-1)?.error).toMatchObject({ code: "too_busy", retryable: true, retry_after_ms: 200 });
+    // What was held is free again with the answer.
+    expect((await post(made, { ops: ops.slice(0, 4) })).json().results[3]).not.toHaveProperty("error");
+    other.destroy();
+  });
+
+  it.each<{ failure: Failure; status: number }>([
+    {
+      failure: {
+        kind: "failed",
+        code: "unavailable",
+        detail: "d",
+        outcome: "not_applied",
+        attempts: 0,
+        retryAfterMs: 1_000,
+      },
+      status: 503,
+    },
+    {
+      failure: { kind: "failed", code: "no_such_keyspace", detail: "d", outcome: "not_applied", attempts: 0 },
+      status: 404,
+    },
+  ])("fails as a whole where no shard was asked: $failure.code", async ({ failure, status }) => {
+    const made = bench();
+    made.onWrite = () => failure;
+    const answer = await post(made, { ops: [{ delete: { key: "a" } }, { delete: { key: "b" } }] });
+    expect(answer.statusCode).toBe(status);
+    expect(answer.json()).toMatchObject({ code: failure.code, outcome: "not_applied" });
+    expect(answer.headers["retry-after"]).toBe(failure.retryAfterMs === undefined ? undefined : "1");
+  });
+
+  it("nothing to do is done", async () => {
+    const answer = await post(bench(), { ops: [] });
+    expect([answer.statusCode, answer.json()]).toEqual([200, { results: [] }]);
+  });
+
+  it("speaks MessagePack, both ways, and whatever Accept prefers", async () => {
+    const made = bench();
+    made.onRead = () => ({
+      kind: "found",
+      stored: { revision: 2 ** 50, contentType: "a/b", value: Buffer.of(0xff) },
+      ...served,
+    });
+    const ops = [
+      { put: { key: Buffer.of(0xff, 0), value: "text" } },
+      { get: { key: "k" } },
+      { get: { key: Buffer.alloc(0) } },
+    ];
+    const type = "application/msgpack";
+    const payload = Buffer.from(encode({ ops }));
+    const answer = await post(made, payload, { "content-type": type });
+    expect(answer.headers["content-type"]).toBe(type);
+    expect(decode(answer.rawPayload)).toEqual({
+      results: [
+        { revision: 42 },
+        { value: new Uint8Array([0xff]), revision: 2 ** 50, content_type: "a/b" },
+        { error: expect.objectContaining({ code: "key_empty" }) },
+      ],
+    });
+    expect([...made.writes[0]!.key]).toEqual([0xff, 0]);
+    const asJson = await post(made, payload, { "content-type": type, accept: "application/json" });
+    expect(asJson.json().results[1]).toEqual({
+      value: { base64: "/w==" },
+      revision: 2 ** 50,
+      content_type: "a/b",
+    });
+  });
+});
+
+it("texts in MessagePack are kept byte for byte, be they UTF-8 or not", async () => {
+  const made = bench();
+  const value = Buffer.from(`\ufeff${"é".repeat(200)}`);
+  const put = { key: "k", value: value.toString(), content_type: "a/b", ttl: "5s" };
+  const ops = [{ put }, { delete: { key: "~" } }, { delete: { key: { base64: "/w==" } } }];
+  const payload = Buffer.from(encode({ ops }));
+  payload[payload.indexOf("~")] = 0xff;
+  await post(made, payload, { "content-type": "application/msgpack" });
+  const [[step] = [], deletions] = made.programs.map(({ program }) => program.steps);
+  expect(step).toMatchObject({ kind: "put", contentType: "a/b", ttlMs: 5_000 });
+  expect(step?.kind === "put" && value.equals(step.value)).toBe(true);
+  expect(deletions?.map(({ key }) => [...key])).toEqual([[0xff], [0xff]]);
+});
+
+describe("a batch that is refused as a whole", () => {
+  const many = { ops: Array.from({ length: 1_001 }, () => ({ get: { key: "k" } })) };
+  const json = "application/json";
+  it.each([
+    { name: "no body", payload: "", status: 400, code: "bad_request" },
+    { name: "no JSON", payload: "{", status: 400, code: "bad_request" },
+    { name: "no UTF-8", payload: Buffer.of(0x22, 0xff, 0x22), status: 400, code: "bad_request" },
+    { name: "a list", payload: "[]", status: 400, code: "bad_request" },
+    { name: "no operations", payload: "{}", status: 400, code: "bad_request" },
+    { name: "more besides them", payload: '{"ops":[],"more":1}', status: 400, code: "bad_request" },
+    {
+      name: "an unknown one",
+      payload: '{"ops":[{"get":{"key":"k"}},{"cas":{}}]}',
+      status: 400,
+      code: "bad_request",
+    },
+    { name: "too many", payload: JSON.stringify(many), status: 400, code: "bad_request" },
+    { name: "very deep", payload: "[".repeat(2_000_000), status: 400, code: "bad_request" },
+    {
+      name: "very deep, and JSON",
+      payload: `{"ops":[${"[".repeat(1_000_000)}${"]".repeat(1_000_000)}]}`,
+      status: 400,
+      code: "bad_request",
+    },
+    { name: "more than 4 MiB", payload: " ".repeat(4 * 2 ** 20 + 1), status: 413, code: "request_too_large" },
+    { name: "no type", type: "", payload: "{}", status: 415, code: "unsupported_media_type" },
+    { name: "another type", type: "text/plain", payload: "{}", status: 415, code: "unsupported_media_type" },
+    {
+      name: "another charset",
+      type: `${json}; charset=latin1`,
+      payload: "{}",
+      status: 415,
+      code: "unsupported_media_type",
+    },
+    { name: "compressed", encoding: "gzip", payload: "{}", status: 415, code: "unsupported_media_type" },
+    {
+      name: "no answer that fits",
+      accept: "text/html",
+      payload: '{"ops":[]}',
+      status: 406,
+      code: "not_acceptable",
+    },
+    {
+      name: "no MessagePack",
+      type: "application/msgpack",
+      payload: Buffer.of(0xdd, 255, 255, 255, 255),
+      status: 400,
+      code: "bad_request",
+    },
+    {
+      name: "an unknown parameter",
+      url: "/v1/batch?ttl=1s",
+      payload: '{"ops":[]}',
+      status: 400,
+      code: "bad_parameter",
+    },
+    {
+      name: "a keyspace that cannot be",
+      url: "/v1/ks/A/batch",
+      payload: '{"ops":[]}',
+      status: 404,
+      code: "no_such_keyspace",
+    },
+  ])("$name: $status $code", async ({ payload, type = json, encoding, accept, url, status, code }) => {
+    const made = bench();
+    const headers = {
+      "content-type": type,
+      ...(encoding === undefined ? {} : { "content-encoding": encoding }),
+      ...(accept === undefined ? {} : { accept }),
+    };
+    const answer = await post(made, payload, headers, url);
+    expect({ status: answer.statusCode, ...answer.json() }).toMatchObject({
+      status,
+      code,
+      outcome: "not_applied",
+    });
+    expect([...made.reads, ...made.writes]).toEqual([]);
+  });
+
+  it("takes no conditions in headers, which a client could count on", async () => {
+    const made = bench();
+    for (const url of ["/v1/batch", "/v1/txn"]) {
+      const answer = await post(made, { then: [{ delete: { key: "k" } }] }, { "if-match": "*" }, url);
+      expect(answer.json()).toMatchObject({ status: 400, code: "bad_parameter" });
+    }
+    expect(made.programs).toEqual([]);
+  });
+
+  it("only POST is there", async () => {
+    const answer = await bench().server.inject({ method: "GET", url: "/v1/batch", headers: local });
+    expect([answer.statusCode, answer.headers["allow"]]).toEqual([405, "POST, OPTIONS"]);
+  });
+});

@@ -1,0 +1,194 @@
+import { idInBatch, type StepResult } from "#proto";
+import type { Failure, ReadSpec, Router } from "#router/routing";
+import type { Clock } from "#runtime";
+import { Problem, problemFields } from "../api/problem.ts";
+import { noRoom } from "../request/body.ts";
+import { readFreshness } from "../request/data-request.ts";
+import type { Format } from "../request/formats.ts";
+import { idempotencyKey } from "../request/idempotency-key.ts";
+import { isObject } from "../request/operation-fields.ts";
+import { type Operation, readOperation, readOperationsRequest } from "../request/operations.ts";
+import type { Exchange } from "../server/exchange.ts";
+import { type NodeName, preconditionFailed, problemOf, ServedByMany } from "./failures.ts";
+import { resultFields } from "./results.ts";
+import { readsMaxOf, Sequence, type Task } from "./sequence.ts";
+import { perform, type StepOutcome } from "./step-outcome.ts";
+
+const operationsMax = 1_000;
+/** What gets of one batch may bring together, as the answer has it. */
+const readBytesMax = 16 * 1024 * 1024;
+
+export interface BatchOptions {
+  readonly router: Pick<Router, "read" | "write" | "run">;
+  readonly nodeName: NodeName;
+  readonly clock: Clock;
+  readonly limits: () => { readonly maxValueBytes: number; readonly maxInflightBytes: number };
+}
+
+/** `POST /v1/batch`: many operations in one request, each on its own. */
+export class BatchHandler {
+  readonly #options: BatchOptions;
+
+  constructor(options: BatchOptions) {
+    this.#options = options;
+  }
+
+  /** @throws Problem for what is wrong with the request as a whole */
+  serve(exchange: Exchange, body: Uint8Array): void {
+    const { maxValueBytes } = this.#options.limits();
+    const { keyspace, query, timeoutMs, format, rules, parse } = readOperationsRequest(
+      exchange,
+      body,
+      maxValueBytes,
+    );
+    const id = idempotencyKey(exchange);
+    const freshness = readFreshness(query);
+    const operations = listOf(parse()).map((value, i) => readOperation(value, `ops[${i}]`, rules));
+    if (operations.every(({ name }) => name === "get"))
+      exchange.serveAgain = () => this.serve(exchange, body);
+    new Batch(this.#options, { exchange, format, operations, keyspace, timeoutMs, id, freshness }).start();
+  }
+}
+
+/** @throws Problem */
+function listOf(value: unknown): readonly unknown[] {
+  const ops = isObject(value) && Object.keys(value).length === 1 ? value["ops"] : undefined;
+  if (!Array.isArray(ops)) throw new Problem("bad_request", 'the body must be {"ops":[…]}');
+  if (ops.length <= operationsMax) return ops;
+  throw new Problem("bad_request", `a batch has at most ${operationsMax} operations, not ${ops.length}`);
+}
+
+interface BatchRequest {
+  readonly exchange: Exchange;
+  readonly format: Format;
+  readonly operations: readonly Operation[];
+  readonly keyspace: string;
+  readonly timeoutMs: number;
+  readonly id: string | undefined;
+  readonly freshness: ReadSpec;
+}
+
+/** One on its way to its answer. */
+class Batch {
+  readonly #options: BatchOptions;
+  readonly #request: BatchRequest;
+  readonly #deadlineMs: number;
+  readonly #sequence: Sequence<number>;
+  /** Written as the answer has them. */
+  readonly #results: (string | Uint8Array)[];
+  readonly #served = new ServedByMany();
+  #failure: Failure | undefined;
+  #open: number;
+  #readBytes = 0;
+  /** There is no room for the response. Another `Batch` serves the request later. */
+  #isDeferred = false;
+
+  constructor(options: BatchOptions, request: BatchRequest) {
+    this.#options = options;
+    this.#request = request;
+    this.#deadlineMs = options.clock.nowMs() + request.timeoutMs;
+    this.#results = new Array(request.operations.length);
+    this.#open = request.operations.length;
+    this.#sequence = new Sequence({
+      readsMax: readsMaxOf(options.limits()),
+      // What comes under an id has a record of its own, so that a repeat may find some done and others not.
+      joins: (task, { kind }) => request.id === undefined && !task.isRead && kind !== "get",
+      begin: (task) => this.#begin(task),
+    });
+  }
+
+  start(): void {
+    const { operations } = this.#request;
+    for (const [place, { step }] of operations.entries()) {
+      if (step instanceof Problem) this.#fail(place, step);
+      else this.#sequence.add(step, place);
+    }
+    this.#sequence.go();
+    if (operations.length === 0) this.#answer();
+  }
+
+  #begin(task: Task<number>): void {
+    if (this.#isDeferred) return;
+    const { router, clock } = this.#options;
+    const { keyspace, id: whole, freshness } = this.#request;
+    const timeoutMs = Math.floor(this.#deadlineMs - clock.nowMs());
+    const { steps, places } = task;
+    let open = steps.length;
+    const done = (outcome: StepOutcome, index: number): void => {
+      this.#take(places[index] ?? 0, outcome);
+      open -= 1;
+      if (open === 0) this.#sequence.finished(task);
+    };
+    const id = whole === undefined ? undefined : idInBatch(whole, places[0] ?? 0);
+    if (timeoutMs >= 1) perform(router, { keyspace, steps, timeoutMs, id, freshness }, done);
+    else for (const index of steps.keys()) done(noTimeLeft, index);
+  }
+
+  #take(index: number, outcome: StepOutcome): void {
+    // The results so far count as well, since they reach the socket only with the last one.
+    if (outcome.kind === "found" && !this.#isDeferred)
+      this.#isDeferred = !this.#request.exchange.admitRead(this.#readBytes + outcome.stored.value.length);
+    if (this.#isDeferred) {
+      this.#results.length = 0;
+      return;
+    }
+    this.#served.add(outcome);
+    if (outcome.kind === "failed") this.#failure ??= outcome;
+    if (outcome.kind === "precondition_failed") this.#fail(index, preconditionFailed(outcome.revision, ""));
+    else if (outcome.kind === "failed") this.#fail(index, problemOf(outcome, ""));
+    else this.#succeed(index, outcome);
+  }
+
+  #succeed(index: number, result: StepResult): void {
+    const { exchange, format } = this.#request;
+    const written = format.write(resultFields(result, format.bytes));
+    if (result.kind === "found") {
+      const { limits } = this.#options;
+      this.#readBytes += written.length;
+      if (this.#readBytes > readBytesMax) {
+        this.#readBytes -= written.length;
+        this.#fail(
+          index,
+          new Problem("request_too_large", `the values read have over ${readBytesMax} bytes`),
+        );
+        return;
+      }
+      if (!exchange.reserve(written.length, limits().maxInflightBytes)) {
+        this.#fail(index, noRoom());
+        return;
+      }
+    }
+    this.#finish(index, written);
+  }
+
+  #fail(index: number, problem: Problem): void {
+    const { exchange, format, operations } = this.#request;
+    const isRead = operations[index]?.name === "get";
+    const outcome = isRead ? undefined : (problem.more.outcome ?? "not_applied");
+    this.#finish(index, format.write({ error: problemFields(problem, exchange.requestId, outcome) }));
+  }
+
+  #finish(index: number, written: string | Uint8Array): void {
+    this.#results[index] = written;
+    this.#open -= 1;
+    if (this.#open === 0) this.#answer();
+  }
+
+  #answer(): void {
+    const { exchange, format } = this.#request;
+    const head = this.#served.head(this.#options.nodeName);
+    // Where no shard was asked, it is the request that failed: a keyspace that does not exist, a node that stops.
+    if (this.#failure !== undefined && this.#served.attempts === 0)
+      exchange.fail(problemOf(this.#failure, head));
+    else exchange.answer(200, `${head}Content-Type: ${format.type}\r\n`, format.results(this.#results));
+  }
+}
+
+/** Those before it on its key took it all. */
+const noTimeLeft: StepOutcome = {
+  kind: "failed",
+  code: "unavailable",
+  detail: "no time was left for it",
+  outcome: "not_applied",
+  attempts: 0,
+};

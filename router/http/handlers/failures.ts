@@ -1,0 +1,91 @@
+import type { NodeId } from "#proto";
+import {
+  Contributions,
+  type Contributors,
+  type Failure,
+  type RouteCache,
+  type Served,
+} from "#router/routing";
+import { Problem } from "../api/problem.ts";
+
+/** Undefined: this one, for answers that no shard's node gave. */
+export type NodeName = (node: NodeId | undefined) => string;
+
+export function nodeNames(ownName: string, cache: Pick<RouteCache, "node">): NodeName {
+  return (node) => (node === undefined ? ownName : (cache.node(node)?.name ?? String(node)));
+}
+
+export interface Replay {
+  /** The answer is that of an earlier request under the same id. */
+  readonly replayed?: boolean;
+}
+
+export function servedHead({ shard, servedBy, replayed }: Served & Replay, nodeName: NodeName): string {
+  const shardField = shard === undefined ? "" : `Kvorum-Shard: ${shard}\r\n`;
+  return `Kvorum-Served-By: ${nodeName(servedBy)}\r\n${shardField}${replayed === true ? replayHead : ""}`;
+}
+
+const replayHead = "Idempotent-Replay: true\r\n";
+
+/** Who had a part in an answer that several shards may have given. */
+export class ServedByMany {
+  readonly #contributions = new Contributions();
+  /** Requests sent for it, all together. */
+  attempts = 0;
+  #isReplayed = false;
+
+  add(served: Served & Replay): void {
+    if (served.replayed === true) this.#isReplayed = true;
+    this.#contributions.add(served);
+    this.attempts += served.attempts;
+  }
+
+  head(nodeName: NodeName): string {
+    const head = headOfMany(this.#contributions.all, nodeName);
+    return this.#isReplayed ? head + replayHead : head;
+  }
+}
+
+export function headOfMany({ shards, nodes }: Contributors, nodeName: NodeName): string {
+  const names = nodes.length === 0 ? [nodeName(undefined)] : [...nodes].sort(byNumber).map(nodeName);
+  return listField("Kvorum-Served-By", names) + shardsHead([...shards].sort(byNumber));
+}
+
+/** `Kvorum-Shard`, and `Kvorum-Shard-Count` if the list is truncated. */
+export function shardsHead(shards: readonly number[]): string {
+  const count = shards.join(", ").length > listBytesMax ? `Kvorum-Shard-Count: ${shards.length}\r\n` : "";
+  return listField("Kvorum-Shard", shards) + count;
+}
+
+/** Limit of a header that lists shards or nodes. By default nginx rejects a response whose head exceeds 4 KiB. */
+const listBytesMax = 512;
+
+/** A header with as many leading items as fit into `listBytesMax`; no header for an empty list. */
+function listField(name: string, items: readonly (string | number)[]): string {
+  if (items.length === 0) return "";
+  const list = items.join(", ");
+  const end = list.length > listBytesMax ? list.lastIndexOf(", ", listBytesMax) : list.length;
+  return `${name}: ${list.slice(0, end)}\r\n`;
+}
+
+function byNumber(a: number, b: number): number {
+  return a - b;
+}
+
+/** @param revision - the key's present one, 0 when absent */
+export function preconditionFailed(revision: number, head: string): Problem {
+  const fields = { revision };
+  if (revision === 0) return new Problem("precondition_failed", "the key does not exist", { head, fields });
+  return new Problem("precondition_failed", `the key is at revision ${revision}`, {
+    head: `${head}ETag: "${revision}"\r\n`,
+    fields,
+  });
+}
+
+export function problemOf({ code, detail, outcome, retryAfterMs }: Failure, head: string): Problem {
+  return new Problem(code, detail, {
+    head,
+    ...(outcome === undefined ? {} : { outcome }),
+    ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
+  });
+}

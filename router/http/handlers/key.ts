@@ -1,0 +1,173 @@
+import { type Condition, noBytes, type Step } from "#proto";
+import type { ReadOutcome, Router } from "#router/routing";
+import { Problem } from "../api/problem.ts";
+import { authorise } from "../auth/access.ts";
+import { jsonOfBytes } from "../request/byte-values.ts";
+import { matches, parseConditions } from "../request/conditions.ts";
+import { type KeyedRequest, readContentType, readFreshness, readKeyed } from "../request/data-request.ts";
+import { idempotencyKey } from "../request/idempotency-key.ts";
+import { type Exchange, fieldValue } from "../server/exchange.ts";
+import { announcesBody } from "../server/linger.ts";
+import { type NodeName, preconditionFailed, problemOf, servedHead } from "./failures.ts";
+import { resultFields } from "./results.ts";
+import { perform, type StepOutcome } from "./step-outcome.ts";
+
+export interface DataOptions {
+  readonly router: Pick<Router, "read" | "write" | "run">;
+  readonly nodeName: NodeName;
+}
+
+/** One key: `GET`, `HEAD`, `PUT`, `DELETE`, and `POST` for what changes it where it is. */
+export class DataHandlers {
+  readonly #options: DataOptions;
+
+  constructor(options: DataOptions) {
+    this.#options = options;
+  }
+
+  /** @throws Problem for what is wrong with the request itself */
+  serve(exchange: Exchange, body: Uint8Array): void {
+    if (exchange.method === "PUT") this.#put(exchange, body);
+    else if (exchange.method === "DELETE") this.#delete(exchange);
+    else if (exchange.method === "POST") this.#post(exchange);
+    else this.#get(exchange);
+  }
+
+  #get(exchange: Exchange): void {
+    const { keyspace, grant, key, query, timeoutMs } = readKeyed(exchange);
+    authorise(grant, "read", key);
+    const condition = parseConditions(exchange.headers);
+    const { consistency, maxStalenessMs, minRevision } = readFreshness(query);
+    const intent = { keyspace, key, timeoutMs, consistency, maxStalenessMs, minRevision };
+    this.#options.router.read(intent, (outcome) => this.#answerRead(exchange, condition, outcome));
+  }
+
+  #put(exchange: Exchange, value: Uint8Array): void {
+    const request = readKeyed(exchange);
+    const { grant, key, query } = request;
+    authorise(grant, "write", key);
+    const contentType = readContentType(exchange);
+    const ttlMs = query.take("ttl");
+    if (query.take("keep_ttl") === true) {
+      if (ttlMs !== undefined)
+        throw new Problem("bad_parameter", "a PUT takes ttl or keep_ttl=true, not both");
+      const step = { kind: "replace", key, value, contentType, lifetime: { kind: "kept" } } as const;
+      this.#perform(exchange, request, { ...step, ...conditionField(exchange) });
+      return;
+    }
+    this.#perform(exchange, request, {
+      kind: "put",
+      key,
+      value,
+      contentType,
+      ...(ttlMs === undefined ? {} : { ttlMs }),
+      ...conditionField(exchange),
+    });
+  }
+
+  #delete(exchange: Exchange): void {
+    const request = readKeyed(exchange);
+    const { grant, key } = request;
+    authorise(grant, "write", key);
+    this.#perform(exchange, request, { kind: "delete", key, ...conditionField(exchange) });
+  }
+
+  #post(exchange: Exchange): void {
+    const request = readKeyed(exchange);
+    authorise(request.grant, "write", request.key);
+    if (announcesBody(exchange.headers)) {
+      throw new Problem("bad_request", "a POST to a key has no body; PUT writes a value");
+    }
+    this.#perform(exchange, request, readChange(request, exchange));
+  }
+
+  #perform(exchange: Exchange, { keyspace, timeoutMs }: KeyedRequest, step: Step): void {
+    const id = idempotencyKey(exchange);
+    perform(this.#options.router, { keyspace, steps: [step], timeoutMs, id }, (outcome) =>
+      this.#answerWrite(exchange, outcome),
+    );
+  }
+
+  #answerWrite(exchange: Exchange, outcome: StepOutcome): void {
+    const head = servedHead(outcome, this.#options.nodeName);
+    switch (outcome.kind) {
+      case "put": {
+        const { revision } = outcome;
+        exchange.answer(200, `${head}ETag: "${revision}"\r\n${jsonHead}`, `{"revision":${revision}}`);
+        return;
+      }
+      case "deleted": {
+        const { deleted, revision } = outcome;
+        exchange.answer(200, head + jsonHead, `{"deleted":${deleted},"revision":${revision}}`);
+        return;
+      }
+      case "precondition_failed":
+        exchange.fail(preconditionFailed(outcome.revision, head));
+        return;
+      case "failed":
+        exchange.fail(problemOf(outcome, head));
+        return;
+      case "counted":
+      case "touched":
+        exchange.json(200, `${head}ETag: "${outcome.revision}"\r\n`, resultFields(outcome, jsonOfBytes));
+        return;
+      default:
+        exchange.fail(new Problem("internal", "a write was answered as a read", { head }));
+    }
+  }
+
+  #answerRead(exchange: Exchange, condition: Condition | undefined, outcome: ReadOutcome): void {
+    let head = servedHead(outcome, this.#options.nodeName);
+    if (outcome.kind === "failed") {
+      exchange.fail(problemOf(outcome, head));
+      return;
+    }
+    if (outcome.stalenessMs !== undefined) {
+      head += `Kvorum-Staleness-Ms: ${Math.ceil(outcome.stalenessMs)}\r\n`;
+    }
+    // Preconditions are ignored where the response without them would be an error (RFC 9110, 13.2.1).
+    if (outcome.kind === "absent") {
+      exchange.fail(new Problem("not_found", "the key does not exist", { head }));
+      return;
+    }
+    const { revision, contentType, expiresMs, value } = outcome.stored;
+    if (condition?.match !== undefined && !matches(condition.match, revision)) {
+      exchange.fail(preconditionFailed(revision, head));
+      return;
+    }
+    head += `ETag: "${revision}"\r\nCache-Control: no-cache\r\n`;
+    if (expiresMs !== undefined) head += `Kvorum-Expires: ${new Date(expiresMs).toISOString()}\r\n`;
+    if (condition?.noneMatch !== undefined && matches(condition.noneMatch, revision)) {
+      exchange.answer(304, head, noBytes);
+      return;
+    }
+    exchange.answer(200, `${head}${sandboxHead}Content-Type: ${fieldValue(contentType)}\r\n`, value);
+  }
+}
+
+const jsonHead = "Content-Type: application/json\r\n";
+/** The value is whatever somebody wrote: a browser must not take it for a page of ours. */
+export const sandboxHead: string =
+  "X-Content-Type-Options: nosniff\r\nContent-Security-Policy: sandbox; default-src 'none'\r\n";
+
+/** What a `POST` asks for. @throws Problem */
+function readChange({ key, query }: KeyedRequest, exchange: Exchange): Step {
+  const by = query.take("increment");
+  const ttlMs = query.take("ttl");
+  const touches = query.take("touch") === true;
+  if ((by !== undefined) === touches) {
+    throw new Problem("bad_parameter", "a POST to a key has either increment=N or touch=true&ttl=…");
+  }
+  const { condition } = conditionField(exchange);
+  if (by !== undefined) {
+    if (condition !== undefined) throw new Problem("bad_request", "an increment takes no condition");
+    return { kind: "increment", key, by, ...(ttlMs === undefined ? {} : { ttlMs }) };
+  }
+  if (ttlMs === undefined) throw new Problem("bad_parameter", 'parameter "ttl": a touch needs one');
+  return { kind: "touch", key, ttlMs, ...(condition === undefined ? {} : { condition }) };
+}
+
+function conditionField({ headers }: Exchange): { condition?: Condition } {
+  const condition = parseConditions(headers);
+  return condition === undefined ? {} : { condition };
+}

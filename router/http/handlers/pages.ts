@@ -1,0 +1,141 @@
+import { readFile } from "node:fs/promises";
+import { createRequire } from "node:module";
+import type { ApiType } from "#proto";
+import type { RouteCache, Router } from "#router/routing";
+import { errorsPage } from "../api/error-texts.ts";
+import { openApi } from "../api/openapi.ts";
+import { Problem } from "../api/problem.ts";
+import { authorise } from "../auth/access.ts";
+import type { Exchange } from "../server/exchange.ts";
+import { counterSamples, gauge, type HttpMetrics, type Sample } from "../server/metrics.ts";
+import { demandJson } from "./admin.ts";
+
+export interface Readiness {
+  readonly ready: boolean;
+  /** What it waits for; empty when ready. */
+  readonly reasons: readonly string[];
+}
+
+export interface PagesOptions {
+  readonly version: string;
+  readonly router: Pick<Router, "stats" | "inFlight" | "inFlightBytes">;
+  readonly cache: Pick<RouteCache, "stats">;
+  readonly readiness: () => Readiness;
+  /** Undefined for a router without data, which knows nothing by itself. */
+  readonly localView: () => ApiType<"LocalView"> | undefined;
+  /** Further values for `/metrics`. */
+  readonly collect: () => readonly Sample[];
+}
+
+/** What this room knows itself, for `/metrics`. */
+export interface OwnCounts {
+  readonly metrics: HttpMetrics;
+  readonly streams: () => number;
+  readonly bodyBytes: () => number;
+  readonly unreadBytes: () => number;
+}
+
+/** What operators and readers of the documentation ask for. All throw Problem. */
+export class Pages {
+  readonly #options: PagesOptions;
+  readonly #own: OwnCounts;
+
+  constructor(options: PagesOptions, own: OwnCounts) {
+    this.#options = options;
+    this.#own = own;
+  }
+
+  /** Browsers go on to the documentation; whoever does not reads where it is. */
+  start(exchange: Exchange): void {
+    exchange.query();
+    const text = `Kvorum ${this.#options.version}: see /docs, or /openapi.json for programs\n`;
+    exchange.answer(307, `Location: /docs\r\nContent-Type: text/plain; charset=utf-8\r\n${noStore}`, text);
+  }
+
+  healthz(exchange: Exchange): void {
+    exchange.query();
+    exchange.json(200, noStore, { status: "ok" });
+  }
+
+  readyz(exchange: Exchange): void {
+    exchange.query();
+    const { ready, reasons } = this.#options.readiness();
+    if (!ready)
+      throw new Problem("unavailable", reasons.join("; "), { fields: { reasons }, retryAfterMs: 1_000 });
+    exchange.json(200, noStore, { status: "ready" });
+  }
+
+  local(exchange: Exchange): void {
+    authorise(exchange.grant, "read");
+    exchange.query();
+    const view = this.#options.localView();
+    if (view === undefined) throw new Problem("not_found", "a router knows nothing by itself: ask a node");
+    exchange.json(200, noStore, view);
+  }
+
+  /** @param fail - what went wrong after the call had returned */
+  metrics(exchange: Exchange, fail: (error: unknown) => void): void {
+    authorise(exchange.grant, "read");
+    exchange.query();
+    const { router, cache, collect } = this.#options;
+    const { metrics, streams, bodyBytes, unreadBytes } = this.#own;
+    const samples = [
+      ...counterSamples("router", router.stats),
+      ...counterSamples("routes", cache.stats),
+      gauge("kvorum_router_inflight_requests", "Requests under way in the router", router.inFlight),
+      gauge("kvorum_router_inflight_bytes", "Keys and values of requests under way", router.inFlightBytes),
+      gauge("kvorum_http_event_stream_requests", "Event streams that are open", streams()),
+      gauge("kvorum_http_body_bytes", "Bodies being read or carried out", bodyBytes()),
+      gauge("kvorum_http_unread_bytes", "Large answers that clients have not read yet", unreadBytes()),
+      ...collect(),
+    ];
+    const head = `Content-Type: text/plain; version=0.0.4; charset=utf-8\r\n${noStore}`;
+    metrics.page(samples).then((text) => exchange.answer(200, head, text), fail);
+  }
+
+  openapi(exchange: Exchange): void {
+    exchange.query();
+    demandJson(exchange);
+    exchange.json(200, "Cache-Control: no-cache\r\n", openApi(this.#options.version));
+  }
+
+  docs(exchange: Exchange): void {
+    page(exchange, reference, referencePolicy);
+  }
+
+  /** Read when somebody asks for it. @param fail - what went wrong after the call had returned */
+  docsScript(exchange: Exchange, fail: (error: unknown) => void): void {
+    exchange.query();
+    demandJson(exchange, "text/javascript");
+    const head = "Content-Type: text/javascript; charset=utf-8\r\nCache-Control: max-age=86400\r\n";
+    const path = createRequire(import.meta.url).resolve("rapidoc");
+    readFile(path).then((script) => exchange.answer(200, head, script), fail);
+  }
+
+  docsErrors(exchange: Exchange): void {
+    page(exchange, errorsPage(), "default-src 'none'; style-src 'unsafe-inline'");
+  }
+}
+
+const noStore = "Cache-Control: no-store\r\n";
+
+/** RapiDoc makes it of /openapi.json, in the reader's browser. */
+const reference = `<!doctype html><html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width">
+<title>Kvorum: HTTP API</title><script type="module" src="/docs/rapidoc.js"></script>
+<rapi-doc spec-url="/openapi.json" color-scheme="system" render-style="focused" show-header="false"
+  show-method-in-nav-bar="as-colored-text" sort-endpoints-by="none" allow-spec-file-download="true"></rapi-doc></html>
+`;
+const referencePolicy =
+  "default-src 'none'; script-src 'self'; connect-src 'self'; img-src data:; style-src 'self'; style-src-attr 'unsafe-inline'";
+
+function page(exchange: Exchange, html: string, policy: string): void {
+  exchange.query();
+  demandJson(exchange, "text/html");
+  const head = [
+    "Content-Type: text/html; charset=utf-8",
+    `Content-Security-Policy: ${policy}`,
+    "X-Content-Type-Options: nosniff",
+    "",
+  ];
+  exchange.answer(200, head.join("\r\n"), html);
+}

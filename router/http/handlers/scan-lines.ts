@@ -1,0 +1,90 @@
+import type { Router, ScanIntent, ScannedItem, ScanOutcome } from "#router/routing";
+import { Problem, problemFields } from "../api/problem.ts";
+import { cursorOf } from "../request/key-range.ts";
+import type { ServerExchange } from "../server/server-exchange.ts";
+import { headOfMany, type NodeName, problemOf, servedHead } from "./failures.ts";
+
+/** What is read, written and taken at a time. */
+const portion = { limit: 1_000, maxBytes: 1024 * 1024 };
+
+/** What of a scan is the same for all of its lines. */
+export type ScanTerms = Omit<ScanIntent, "limit" | "maxBytes">;
+
+export interface LinesOptions {
+  readonly router: Pick<Router, "scan">;
+  readonly nodeName: NodeName;
+  readonly isClosing: () => boolean;
+  /** As a line, without its end. */
+  readonly write: (item: ScannedItem) => string;
+}
+
+/** A scan as lines. Nothing is read before the client has taken what was: between two portions it keeps only a key. */
+export class ScanLines {
+  readonly #options: LinesOptions;
+  readonly #exchange: ServerExchange;
+  #terms: ScanTerms;
+  #left: number;
+  #isOpen = false;
+
+  /** @param limit - of lines */
+  constructor(options: LinesOptions, exchange: ServerExchange, terms: ScanTerms, limit: number) {
+    this.#options = options;
+    this.#exchange = exchange;
+    this.#terms = terms;
+    this.#left = limit;
+  }
+
+  next(): void {
+    if (this.#exchange.response.destroyed) return;
+    if (this.#options.isClosing())
+      return this.#fail(new Problem("unavailable", "this node is shutting down"));
+    const limit = Math.min(this.#left, portion.limit);
+    this.#options.router.scan({ ...this.#terms, ...portion, limit }, (outcome) => this.#take(outcome));
+  }
+
+  #take(outcome: ScanOutcome): void {
+    const { nodeName, write } = this.#options;
+    if (outcome.kind === "failed") return this.#fail(problemOf(outcome, servedHead(outcome, nodeName)));
+    const { items, rest } = outcome;
+    if (!this.#isOpen && !this.#exchange.admitRead(bytesOfItems(items))) return;
+    const text = items.map((item) => `${write(item)}\n`).join("");
+    if (!this.#isOpen && !this.#open(outcome)) return;
+    const { method, response } = this.#exchange;
+    this.#left -= items.length;
+    if (rest === undefined || this.#left === 0 || method === "HEAD") {
+      this.#exchange.write(text, () => {});
+      response.end();
+      return;
+    }
+    const { range, reverse } = this.#terms;
+    this.#terms = { ...this.#terms, range: reverse ? { ...range, end: rest } : { ...range, start: rest } };
+    this.#exchange.write(text, () => this.next());
+  }
+
+  #open(outcome: Exclude<ScanOutcome, { kind: "failed" }>): boolean {
+    const head = scannedHead(outcome, this.#options.nodeName);
+    this.#isOpen = this.#exchange.open(200, `${head}Content-Type: application/x-ndjson\r\n`);
+    return this.#isOpen;
+  }
+
+  /** Before the first line it is an answer like any other. */
+  #fail(problem: Problem): void {
+    const { requestId, response } = this.#exchange;
+    if (!this.#isOpen) return this.#exchange.fail(problem);
+    const { range, reverse } = this.#terms;
+    const error = problemFields(problem, requestId, undefined);
+    response.end(`${JSON.stringify({ error, cursor: cursorOf(reverse ? range.end : range.start) })}\n`);
+  }
+}
+
+/** The size of the items' keys and values. */
+export function bytesOfItems(items: readonly ScannedItem[]): number {
+  return items.reduce((sum, { key, stored }) => sum + key.length + stored.value.length, 0);
+}
+
+/** Of answers to scans, all but their type. */
+export function scannedHead(outcome: Exclude<ScanOutcome, { kind: "failed" }>, nodeName: NodeName): string {
+  const { stalenessMs } = outcome;
+  const staleness = stalenessMs === undefined ? "" : `Kvorum-Staleness-Ms: ${Math.ceil(stalenessMs)}\r\n`;
+  return `${headOfMany(outcome, nodeName)}${staleness}Cache-Control: no-cache\r\n`;
+}

@@ -1,0 +1,340 @@
+import { connect } from "node:net";
+import { describe, expect, it, onTestFinished } from "vitest";
+import { noBytes } from "#proto";
+import type { Failure, ScanIntent, ScannedItem } from "#router/routing";
+import { parseTokenFile, type TokenRule } from "../auth/access.ts";
+import { cursorOf } from "../request/key-range.ts";
+import { benches, type HttpBench } from "../testing/fixture.ts";
+
+const bench = benches(onTestFinished);
+
+type Method = "GET" | "HEAD" | "DELETE" | "POST";
+
+function ask(made: HttpBench, url: string, headers: object = {}, method: Method = "GET") {
+  return made.server.inject({ method, url, headers: { host: "localhost", ...headers } });
+}
+
+const item = (
+  key: string | Uint8Array,
+  value: string | Uint8Array = "v",
+  expiresMs?: number,
+): ScannedItem => ({
+  key: Buffer.from(key),
+  stored: {
+    revision: 5,
+    contentType: "text/plain",
+    value: Buffer.from(value),
+    ...(expiresMs === undefined ? {} : { expiresMs }),
+  },
+});
+
+/** Answers with these items, and another page behind them where `rest` is given. */
+function answering(made: HttpBench, items: readonly ScannedItem[], rest?: Uint8Array): void {
+  const more = rest === undefined ? {} : { rest };
+  made.onScan = () => ({ kind: "scanned", items, clockMicros: 99, ...more, shards: [8, 7], nodes: [2, 1] });
+}
+
+const text = (bytes: Uint8Array | undefined): string => Buffer.from(bytes ?? noBytes).toString("latin1");
+const boundsOf = ({ range }: { range: ScanIntent["range"] }): string[] => [
+  text(range.start),
+  text(range.end),
+];
+const unavailable: Failure = {
+  kind: "failed",
+  code: "unavailable",
+  detail: "no leader",
+  retryAfterMs: 1_000,
+  attempts: 3,
+};
+
+describe("GET /v1/scan", () => {
+  it("gives items in JSON, with who had a part in them", async () => {
+    const made = bench();
+    answering(made, [item("a", "1"), item("b", Buffer.from([255, 0]), 0)]);
+    const answer = await ask(made, "/v1/scan");
+    expect(answer.statusCode).toBe(200);
+    expect(answer.json()).toEqual({
+      items: [
+        { key: "a", value: "1", revision: 5, content_type: "text/plain" },
+        {
+          key: "b",
+          value: { base64: "/wA=" },
+          revision: 5,
+          content_type: "text/plain",
+          expires: "1970-01-01T00:00:00.000Z",
+        },
+      ],
+      cursor: null,
+    });
+    expect(answer.headers).toMatchObject({
+      "content-type": "application/json",
+      "kvorum-shard": "7, 8",
+      "kvorum-served-by": "n1, n2",
+    });
+    expect(made.scans).toMatchObject([
+      {
+        keyspace: "default",
+        limit: 100,
+        maxBytes: 4 * 1024 * 1024,
+        reverse: false,
+        keysOnly: false,
+        consistency: "linearizable",
+        timeoutMs: 5_000,
+      },
+    ]);
+  });
+
+  it.each<{ query: string; want: Partial<ScanIntent>; bounds?: [string, string] }>([
+    { query: "prefix=a%ff", want: {}, bounds: ["a\xff", "b"] },
+    { query: "prefix=%ff", want: {}, bounds: ["\xff", ""] },
+    { query: "prefix=", want: {}, bounds: ["", ""] },
+    { query: "start=a+b&end=%00", want: {}, bounds: ["a b", "\0"] },
+    { query: "start=a", want: {}, bounds: ["a", ""] },
+    { query: "end=b", want: {}, bounds: ["", "b"] },
+    { query: "limit=10000&reverse=true", want: { limit: 10_000, reverse: true } },
+    { query: "keys_only=true&timeout=2s", want: { keysOnly: true, timeoutMs: 2_000 } },
+    { query: "max_staleness=1s", want: { consistency: "stale", maxStalenessMs: 1_000 } },
+    { query: "min_revision=7&consistency=leader", want: { consistency: "leader", minRevision: 7 } },
+  ])("hands on what is asked for: $query", async ({ query, want, bounds }) => {
+    const made = bench();
+    expect((await ask(made, `/v1/ks/other/scan?${query}`)).statusCode).toBe(200);
+    expect(made.scans).toMatchObject([{ keyspace: "other", ...want }]);
+    if (bounds !== undefined) expect(boundsOf(made.scans[0]!)).toEqual(bounds);
+  });
+
+  it.each([
+    { query: "limit=0", names: "limit" },
+    { query: "limit=10001", names: "limit" },
+    { query: "reverse=yes", names: "reverse" },
+    { query: "encoding=hex", names: "encoding" },
+    { query: "prefix=a&start=b", names: "prefix" },
+    { query: "prefix=a&prefix=b", names: "prefix" },
+    { query: "all=true", names: "all" },
+    { query: "cursor=nonsense", names: "cursor" },
+    { query: "cursor=", names: "cursor" },
+    { query: `cursor=${cursorOf(Buffer.from("key"))?.slice(0, -2)}`, names: "cursor" },
+    { query: `cursor=${cursorOf(Buffer.from("key"))}=`, names: "cursor" },
+  ])("refuses $query", async ({ query, names }) => {
+    const made = bench();
+    const answer = await ask(made, `/v1/scan?${query}`);
+    expect(answer.json()).toMatchObject({ status: 400, code: "bad_parameter" });
+    expect(answer.json().detail).toContain(names);
+    expect(made.scans).toEqual([]);
+  });
+
+  it("goes on at the cursor, in either direction, inside what is selected", async () => {
+    const made = bench();
+    answering(made, [item("k")], Buffer.from("k\xff\0", "latin1"));
+    const { cursor } = (await ask(made, "/v1/scan?prefix=k")).json();
+    for (const url of [
+      `/v1/scan?prefix=k&cursor=${cursor}`,
+      `/v1/scan?prefix=k&reverse=true&cursor=${cursor}`,
+      `/v1/scan?start=m&cursor=${cursor}`,
+      `/v1/scan?end=b&reverse=true&cursor=${cursor}`,
+    ])
+      expect((await ask(made, url)).statusCode).toBe(200);
+    expect(made.scans.slice(1).map(boundsOf)).toEqual([
+      ["k\xff\0", "l"],
+      ["k", "k\xff\0"],
+      ["m", ""],
+      ["", "b"],
+    ]);
+  });
+
+  it("has values left out, and all bytes in base64, where it is asked for", async () => {
+    const made = bench();
+    answering(made, [item("ä")]);
+    const { items } = (await ask(made, "/v1/scan?keys_only=true&encoding=base64")).json();
+    expect(items).toEqual([{ key: { base64: "w6Q=" }, revision: 5, content_type: "text/plain" }]);
+  });
+
+  it("tells how stale it may be, and failures as reads do", async () => {
+    const made = bench();
+    made.onScan = () => ({
+      kind: "scanned",
+      items: [],
+      clockMicros: 99,
+      stalenessMs: 1.5,
+      shards: [7],
+      nodes: [2],
+    });
+    expect((await ask(made, "/v1/scan?consistency=stale")).headers["kvorum-staleness-ms"]).toBe("2");
+    made.onScan = () => unavailable;
+    const failed = await ask(made, "/v1/scan");
+    expect(failed.json()).toMatchObject({ status: 503, code: "unavailable", retry_after_ms: 1_000 });
+    expect(failed.json().outcome).toBeUndefined();
+  });
+
+  it("HEAD has the headers alone; other methods and types are refused", async () => {
+    const made = bench();
+    const head = await ask(made, "/v1/scan", {}, "HEAD");
+    expect([head.statusCode, head.payload, head.headers["kvorum-shard"]]).toEqual([200, "", "7, 8"]);
+    const post = await ask(made, "/v1/scan", {}, "POST");
+    expect([post.statusCode, post.headers["allow"]]).toEqual([405, "GET, HEAD, DELETE, OPTIONS"]);
+    expect((await ask(made, "/v1/scan", { accept: "text/html" })).json().code).toBe("not_acceptable");
+    const lines = { accept: "application/x-ndjson" };
+    expect((await ask(made, "/v1/scan?prefix=a", lines, "DELETE")).json().code).toBe("not_acceptable");
+  });
+});
+
+describe("a token for a prefix", () => {
+  const tokens = parseTokenFile("secret write a/\n") as TokenRule[];
+  const headers = { authorization: "Bearer secret" };
+
+  it.each([
+    { query: "prefix=a/", allowed: true },
+    { query: "prefix=a/b", allowed: true },
+    { query: "start=a/x&end=a/z", allowed: true },
+    { query: "start=a/&end=a0", allowed: true },
+    { query: "start=a/&end=a1", allowed: false },
+    { query: "start=a/", allowed: false },
+    { query: "prefix=a", allowed: false },
+    { query: "", allowed: false },
+  ])("may scan and delete inside it only: $query", async ({ query, allowed }) => {
+    const made = bench({ tokens });
+    const answer = await ask(made, `/v1/scan?${query}`, headers);
+    expect(answer.statusCode).toBe(allowed ? 200 : 403);
+    const deleted = await ask(made, `/v1/scan?${query}`, headers, "DELETE");
+    expect(deleted.statusCode).toBe(allowed ? 200 : query === "" ? 400 : 403);
+  });
+});
+
+describe("lines", () => {
+  const lines = { accept: "application/x-ndjson" };
+  /** Keys 0, 1, 2 … without an end, as many as asked for at a time. */
+  const endless = ({ range, limit }: ScanIntent) => {
+    const first = Number(text(range.start) || "0");
+    const items = Array.from({ length: limit }, (_, i) => item(String(first + i), "x".repeat(1_000)));
+    return {
+      kind: "scanned",
+      clockMicros: 99,
+      items,
+      rest: Buffer.from(String(first + limit)),
+      shards: [7],
+      nodes: [2],
+    } as const;
+  };
+
+  it("give one item each, without a limit unless there is one", async () => {
+    const made = bench();
+    made.onScan = (intent) => {
+      const { rest, ...page } = endless(intent);
+      return made.scans.length === 3 ? page : { ...page, rest };
+    };
+    const answer = await ask(made, "/v1/scan", lines);
+    expect(answer.headers).toMatchObject({ "content-type": "application/x-ndjson", "kvorum-shard": "7" });
+    const rows = answer.payload.trimEnd().split("\n");
+    expect(rows.map((row) => JSON.parse(row).key)).toEqual(
+      Array.from({ length: 3_000 }, (_, i) => String(i)),
+    );
+    const some = bench();
+    some.onScan = endless;
+    expect((await ask(some, "/v1/scan?limit=1500", lines)).payload.trimEnd().split("\n")).toHaveLength(1_500);
+    expect((await ask(some, "/v1/scan", lines, "HEAD")).payload).toBe("");
+  });
+
+  it("end with the error and where it met it; before the first one it is an answer", async () => {
+    const made = bench();
+    made.onScan = (intent) => (made.scans.length === 2 ? unavailable : endless(intent));
+    const rows = (await ask(made, "/v1/scan", lines)).payload.trimEnd().split("\n");
+    const last = JSON.parse(rows.at(-1) ?? "");
+    expect(last).toMatchObject({ error: { code: "unavailable", status: 503, retryable: true } });
+    expect(Object.keys(last)).toEqual(["error", "cursor"]);
+    await ask(made, `/v1/scan?cursor=${last.cursor}&limit=1`);
+    expect(text(made.scans.at(-1)?.range.start)).toBe("1000");
+    made.onScan = () => unavailable;
+    expect((await ask(made, "/v1/scan", lines)).statusCode).toBe(503);
+  });
+
+  it("wait for a client that does not read, and end with it (R41)", async () => {
+    const made = bench();
+    made.onScan = endless;
+    const { port } = await made.server.listen("127.0.0.1", 0);
+    const socket = connect(port, "127.0.0.1");
+    socket.pause().on("error", () => {});
+    socket.write("GET /v1/scan HTTP/1.1\r\nHost: localhost\r\nAccept: application/x-ndjson\r\n\r\n");
+    const settled = async (): Promise<number> => {
+      for (let before = -1; ; await new Promise((resolve) => setTimeout(resolve, 300))) {
+        if (before === made.scans.length && before > 0) return before;
+        before = made.scans.length;
+      }
+    };
+    const unread = await settled();
+    expect(unread).toBeLessThan(40);
+    await new Promise((resolve) => {
+      socket.on("data", () => made.scans.length > unread + 20 && resolve(undefined)).resume();
+    });
+    socket.destroy();
+    await settled();
+  });
+
+  it("end when the node does, and say where to go on", async () => {
+    const made = bench();
+    made.onScan = (intent) => {
+      if (made.scans.length === 2) made.server.drain();
+      return endless(intent);
+    };
+    const rows = (await ask(made, "/v1/scan", lines)).payload.trimEnd().split("\n");
+    expect(rows).toHaveLength(2_001);
+    expect(JSON.parse(rows.at(-1) ?? "")).toMatchObject({ error: { code: "unavailable" } });
+  });
+});
+
+describe("DELETE /v1/scan", () => {
+  const remove = (made: HttpBench, query: string, headers: object = {}) =>
+    ask(made, `/v1/scan?${query}`, headers, "DELETE");
+
+  it("says how many keys are gone, and where to go on", async () => {
+    const made = bench();
+    const done = await remove(made, "prefix=a&timeout=1s");
+    expect(done.json()).toEqual({ deleted: 3, cursor: null });
+    expect(done.headers).toMatchObject({ "kvorum-shard": "7, 8", "kvorum-served-by": "n2" });
+    made.onRangeDelete = () => ({
+      kind: "range_deleted",
+      deleted: 9,
+      rest: Buffer.from("ab"),
+      shards: [],
+      nodes: [],
+    });
+    const { cursor } = (await remove(made, "prefix=a")).json();
+    await remove(made, `prefix=a&cursor=${cursor}`);
+    expect(made.rangeDeletes.map(boundsOf)).toEqual([
+      ["a", "b"],
+      ["a", "b"],
+      ["ab", "b"],
+    ]);
+    expect(made.rangeDeletes[0]).toMatchObject({ keyspace: "default", timeoutMs: 1_000 });
+  });
+
+  it.each([
+    { query: "", names: "prefix" },
+    { query: "all=true", names: "prefix" },
+    { query: "prefix=", names: "all" },
+    { query: "start=&end=", names: "all" },
+    { query: "prefix=&all=false", names: "all" },
+    { query: "prefix=a&limit=5", names: "limit" },
+    { query: "prefix=a&all=maybe", names: "all" },
+  ])("does not delete everything by mistake: $query", async ({ query, names }) => {
+    const made = bench();
+    const answer = await remove(made, query);
+    expect(answer.json()).toMatchObject({ status: 400, code: "bad_parameter", outcome: "not_applied" });
+    expect(answer.json().detail).toContain(names);
+    expect(made.rangeDeletes).toEqual([]);
+    expect((await remove(made, "prefix=&all=true")).statusCode).toBe(200);
+  });
+
+  it.each(["if-match", "if-none-match", "idempotency-key"])(
+    "takes no %s: it is for one key",
+    async (name) => {
+      const made = bench();
+      expect((await remove(made, "prefix=a", { [name]: "*" })).statusCode).toBe(400);
+      expect(made.rangeDeletes).toEqual([]);
+    },
+  );
+
+  it("tells an honest outcome (R24)", async () => {
+    const made = bench();
+    made.onRangeDelete = () => ({ ...unavailable, code: "timeout", outcome: "unknown" });
+    expect((await remove(made, "prefix=a")).json()).toMatchObject({ status: 504, outcome: "unknown" });
+  });
+});

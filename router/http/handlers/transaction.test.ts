@@ -1,0 +1,185 @@
+import { describe, expect, it, onTestFinished } from "vitest";
+import type { Program, ProgramResult } from "#proto";
+import { parseTokenFile, type TokenRule } from "../auth/access.ts";
+import { benches, type HttpBench } from "../testing/fixture.ts";
+
+const bench = benches(onTestFinished);
+
+const served = { shard: 7, servedBy: 2, attempts: 1 };
+const local = { host: "localhost", "content-type": "application/json" };
+
+function post(made: HttpBench, payload: object | string, headers: object = {}, url = "/v1/txn") {
+  return made.server.inject({ method: "POST", url, headers: { ...local, ...headers }, payload });
+}
+
+const key = Buffer.from("k");
+
+describe("a transaction", () => {
+  it("is one program, and answers what came of it", async () => {
+    const made = bench();
+    made.onRun = () => ({
+      kind: "ran",
+      replayed: false,
+      answer: { kind: "done", succeeded: false, results: [{ kind: "put", revision: 5 }, { kind: "absent" }] },
+      ...served,
+    });
+    const answer = await post(
+      made,
+      {
+        if: [
+          { key: "k", revision: 0 },
+          { key: "k", value: { base64: "dg==" } },
+          { key: "k", exists: false },
+        ],
+        then: [{ get: { key: "k" } }],
+        else: [{ put: { key: "k", value: "v", if_revision: 3 } }, { get: { key: "k" } }],
+      },
+      {},
+      "/v1/ks/other/txn?timeout=3s",
+    );
+    expect(answer.statusCode).toBe(200);
+    expect(answer.json()).toEqual({
+      succeeded: false,
+      results: [{ revision: 5 }, { value: null, revision: 0 }],
+    });
+    expect(answer.headers).toMatchObject({ "kvorum-shard": "7", "kvorum-served-by": "n2" });
+    const program: Program = {
+      guards: [
+        { kind: "revision", key, revision: 0 },
+        { kind: "value", key, value: Buffer.from("v") },
+        { kind: "exists", key, exists: false },
+      ],
+      steps: [{ kind: "get", key }],
+      otherwise: [
+        {
+          kind: "put",
+          key,
+          value: Buffer.from("v"),
+          contentType: "application/octet-stream",
+          condition: { match: [3] },
+        },
+        { kind: "get", key },
+      ],
+    };
+    expect(made.programs).toEqual([{ keyspace: "other", timeoutMs: 3_000, program }]);
+  });
+
+  type Failed = Extract<ProgramResult, { kind: "failed" }>;
+  it.each<{ answer: Failed; status: number; detail: string }>([
+    {
+      answer: { kind: "failed", succeeded: true, step: 2, reason: "precondition_failed", revision: 9 },
+      status: 412,
+      detail: "then[2]",
+    },
+    {
+      answer: { kind: "failed", succeeded: false, step: 0, reason: "not_a_number", revision: 1 },
+      status: 409,
+      detail: "else[0]",
+    },
+    {
+      answer: { kind: "failed", succeeded: true, step: 1, reason: "out_of_range", revision: 1 },
+      status: 409,
+      detail: "then[1]",
+    },
+    {
+      answer: { kind: "failed", succeeded: true, step: 0, reason: "not_found", revision: 0 },
+      status: 404,
+      detail: "then[0]",
+    },
+    {
+      answer: { kind: "failed", succeeded: true, step: 3, reason: "request_too_large", revision: 1 },
+      status: 413,
+      detail: "then[3]",
+    },
+  ])("one that cannot be done fails it all: $answer.reason", async ({ answer, status, detail }) => {
+    const made = bench();
+    made.onRun = () => ({ kind: "ran", replayed: false, answer, ...served });
+    const told = await post(made, { then: [{ get: { key: "k" } }] });
+    expect(told.json()).toMatchObject({
+      status,
+      code: answer.reason,
+      op: answer.step,
+      succeeded: answer.succeeded,
+      outcome: "not_applied",
+      detail: expect.stringContaining(detail),
+    });
+    expect(told.statusCode).toBe(status);
+    expect(told.json().revision).toBe(answer.reason === "precondition_failed" ? 9 : undefined);
+  });
+
+  it("goes under its Idempotency-Key, and says when it was done before", async () => {
+    const made = bench();
+    const answer = { kind: "done", succeeded: true, results: [] } as const;
+    made.onRun = () => ({ kind: "ran", replayed: true, answer, ...served });
+    const told = await post(made, { then: [{ get: { key: "k" } }] }, { "idempotency-key": "a" });
+    expect([told.statusCode, told.headers["idempotent-replay"]]).toEqual([200, "true"]);
+    expect(made.programs[0]?.id).toBe("a");
+  });
+
+  it("keys in several shards: the router's word is told", async () => {
+    const made = bench();
+    const detail = "the keys are in the shards 3, 7";
+    made.onRun = () => ({ kind: "failed", code: "cross_shard", detail, outcome: "not_applied", ...served });
+    const told = await post(made, { then: [{ get: { key: "k" } }] });
+    expect(told.json()).toMatchObject({ status: 409, code: "cross_shard", detail, outcome: "not_applied" });
+  });
+
+  const get = { get: { key: "k" } };
+  it.each([
+    { name: "nothing in it", body: {}, code: "bad_request" },
+    { name: "no object", body: [], code: "bad_request" },
+    { name: "an unknown part", body: { than: [get] }, code: "bad_request" },
+    { name: "a part that is no list", body: { then: get }, code: "bad_request" },
+    {
+      name: "too much in it",
+      body: { then: Array(500).fill(get), else: Array(501).fill(get) },
+      code: "bad_request",
+    },
+    { name: "an unknown operation", body: { then: [get, { cas: {} }] }, code: "bad_request", op: 1 },
+    { name: "a bad key", body: { else: [{ get: { key: "" } }] }, code: "key_empty", op: 0 },
+    { name: "a bad TTL", body: { then: [{ touch: { key: "k", ttl: "1" } }] }, code: "bad_parameter", op: 0 },
+    { name: "a condition on nothing", body: { if: [{ key: "k" }] }, code: "bad_request" },
+    {
+      name: "a condition on two things",
+      body: { if: [{ key: "k", revision: 1, exists: true }] },
+      code: "bad_request",
+    },
+    { name: "an unknown condition", body: { if: [{ key: "k", version: 1 }] }, code: "bad_parameter" },
+    {
+      name: "a condition's bad revision",
+      body: { if: [{ key: "k", revision: "1" }] },
+      code: "bad_parameter",
+    },
+    { name: "a condition's bad truth", body: { if: [{ key: "k", exists: 1 }] }, code: "bad_parameter" },
+    { name: "a condition's bad value", body: { if: [{ key: "k", value: null }] }, code: "bad_parameter" },
+  ])("$name: $code, nothing is sent", async ({ body, code, op }) => {
+    const made = bench();
+    const told = await post(made, JSON.stringify(body));
+    expect([told.statusCode, made.programs]).toEqual([400, []]);
+    expect(told.json()).toMatchObject({ code, outcome: "not_applied" });
+    expect(told.json().op).toBe(op);
+  });
+
+  it.each([
+    { token: "reader", body: { if: [{ key: "k", revision: 1 }], then: [get] }, status: 200 },
+    { token: "reader", body: { then: [{ delete: { key: "k" } }] }, status: 403 },
+    { token: "reader", body: { then: [get], else: [{ delete: { key: "k" } }] }, status: 403 },
+    { token: "writer", body: { then: [{ delete: { key: "u/k" } }] }, status: 200 },
+    {
+      token: "writer",
+      body: { if: [{ key: "k", exists: true }], then: [{ delete: { key: "u/k" } }] },
+      status: 403,
+    },
+  ])("$token may $body: $status", async ({ token, body, status }) => {
+    const made = bench({ tokens: parseTokenFile("reader read\nwriter write u/\n") as TokenRule[] });
+    const told = await post(made, body, { authorization: `Bearer ${token}` });
+    expect([told.statusCode, made.programs.length]).toEqual([status, status === 200 ? 1 : 0]);
+  });
+
+  it("a value that is too large is refused before anything is sent", async () => {
+    const made = bench();
+    const body = { then: [get, { put: { key: "k", value: "x".repeat(2 ** 20 + 1) } }] };
+    expect((await post(made, body)).json()).toMatchObject({ status: 413, code: "value_too_large", op: 1 });
+    expect(made.programs).toEqual([]);
+  });
+});

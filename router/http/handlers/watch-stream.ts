@@ -1,0 +1,164 @@
+import type { Change, Code } from "#proto";
+import type { WatchEvent, WatchListener } from "#router/routing";
+import type { Clock } from "#runtime";
+import { Problem, problemFields } from "../api/problem.ts";
+import { jsonOfBytes } from "../request/byte-values.ts";
+import { clientEndedText, type ServerExchange } from "../server/server-exchange.ts";
+import { shardsHead } from "./failures.ts";
+import { headFields } from "./results.ts";
+
+/** A client that leaves so much unread gets no more before it has read it, bytes. */
+const unreadBytesMax = 256 * 1024;
+/** A connection whose stream has ended is cut if the rest is not read by then, ms. */
+const lingerMs = 5_000;
+
+export const watchTypes = { events: "text/event-stream", lines: "application/x-ndjson" } as const;
+
+export interface StreamOptions {
+  /** One of `watchTypes`. */
+  readonly type: string;
+  /** Where its token came from: a parameter or a header. */
+  readonly source: string;
+  readonly values: boolean;
+  readonly ownName: string;
+  readonly clock: Clock;
+  /** It takes no more, or takes more again. */
+  readonly onFull: (isFull: boolean) => void;
+  readonly onEnd: () => void;
+}
+
+/** One client's watch as it goes over the wire. */
+export class WatchStream implements WatchListener {
+  readonly #exchange: ServerExchange;
+  readonly #options: StreamOptions;
+  #watch: Parameters<WatchListener["begun"]>[0] | undefined;
+  #isOpen = false;
+  #isEnded = false;
+  #isFull = false;
+  #token = "";
+
+  constructor(exchange: ServerExchange, options: StreamOptions) {
+    this.#exchange = exchange;
+    this.#options = options;
+    exchange.response.once("close", () => this.#leave());
+    exchange.response.on("error", () => this.#leave());
+    exchange.response.on("drain", () => {
+      if (!this.#isFull) return;
+      this.#setFull(false);
+      this.#watch?.resume();
+    });
+  }
+
+  /** Sent, but not taken yet. */
+  get unreadBytes(): number {
+    return this.#exchange.response.writableLength;
+  }
+
+  begun(watch: Parameters<WatchListener["begun"]>[0]): void {
+    this.#watch = watch;
+    if (this.#isEnded) watch.close();
+  }
+
+  event(event: WatchEvent, token: string): boolean {
+    const { method, response } = this.#exchange;
+    this.#token = token;
+    if (!this.#isOpen && !this.#open()) return false;
+    if (method === "HEAD") {
+      response.end();
+      return false;
+    }
+    const isLines = this.#options.type === watchTypes.lines;
+    const [type, fields] = event.kind === "change" ? this.#describe(event) : describeProgress(event);
+    this.#exchange.write(isLines ? line(type, token, fields) : message(type, token, fields), () => {});
+    if (this.unreadBytes <= unreadBytesMax) return true;
+    this.#setFull(true);
+    return false;
+  }
+
+  /** Before the first event it is an answer like any other. */
+  ended(code: Code, detail: string): void {
+    const retryAfterMs = code === "unavailable" ? { retryAfterMs: 1_000 } : {};
+    const named = code === "bad_parameter" ? `${this.#options.source}: ${detail}` : detail;
+    const problem = new Problem(code, named, retryAfterMs);
+    if (!this.#isOpen) {
+      this.#exchange.fail(problem);
+      this.#leave();
+      return;
+    }
+    const { response, requestId } = this.#exchange;
+    const fields = problemFields(problem, requestId, undefined);
+    const { type: _, ...others } = fields;
+    response.end(
+      this.#options.type === watchTypes.lines
+        ? line("problem", this.#token, JSON.stringify(others))
+        : message("problem", this.#token, JSON.stringify(fields)),
+    );
+    const cancel = this.#options.clock.after(lingerMs, () => response.destroy());
+    response.once("close", cancel);
+    this.#leave();
+  }
+
+  /** Ends it from this side. */
+  end(code: Code, detail: string): void {
+    if (this.#isEnded) return;
+    this.#watch?.close();
+    this.ended(code, detail);
+  }
+
+  #open(): boolean {
+    const { type, ownName } = this.#options;
+    const head = [
+      `Content-Type: ${type}`,
+      `Kvorum-Served-By: ${ownName}`,
+      "Cache-Control: no-store",
+      // Else some proxies keep the events back until there are many.
+      "X-Accel-Buffering: no",
+      "",
+    ];
+    this.#isOpen = this.#exchange.open(200, head.join("\r\n") + shardsHead(this.#watch?.shards ?? []));
+    this.#exchange.whenClientEnds(() => this.end("bad_request", clientEndedText));
+    return this.#isOpen;
+  }
+
+  #leave(): void {
+    if (this.#isEnded) return;
+    this.#isEnded = true;
+    this.#watch?.close();
+    this.#options.onEnd();
+  }
+
+  #setFull(isFull: boolean): void {
+    this.#isFull = isFull;
+    this.#options.onFull(isFull);
+  }
+
+  #describe({ change, key }: Extract<WatchEvent, { kind: "change" }>): readonly [string, string] {
+    const { kind, revision, value } = change;
+    if (value === undefined || !this.#options.values) {
+      return [kind, JSON.stringify({ key: jsonOfBytes(key), revision })];
+    }
+    let text = textsOfPuts.get(change);
+    if (text === undefined) {
+      text = JSON.stringify({ key: jsonOfBytes(key), value: jsonOfBytes(value), ...headFields(change) });
+      textsOfPuts.set(change, text);
+    }
+    return [kind, text];
+  }
+}
+
+/** @param fields - an object in JSON, without line ends */
+function message(type: string, token: string, fields: string): string {
+  return `event: ${type}\nid: ${token}\ndata: ${fields}\n\n`;
+}
+
+function line(type: string, token: string, fields: string): string {
+  const rest = fields === "{}" ? "" : `,${fields.slice(1, -1)}`;
+  return `{"type":"${type}","token":"${token}"${rest}}\n`;
+}
+
+function describeProgress({ ready }: Extract<WatchEvent, { kind: "progress" }>): readonly [string, string] {
+  return ["progress", ready ? '{"ready":true}' : "{}"];
+}
+
+/** Many may watch the same keys: what they are told of a change is made once. */
+const textsOfPuts = new WeakMap<Change, string>();

@@ -1,0 +1,267 @@
+import { get, type IncomingMessage } from "node:http";
+import { text } from "node:stream/consumers";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { noBytes } from "#proto";
+import type { WatchEvent, WatchIntent, WatchListener } from "#router/routing";
+import { realClock, VirtualClock } from "#runtime";
+import { parseTokenFile } from "../auth/access.ts";
+import { benches } from "../testing/fixture.ts";
+
+const bench = benches(onTestFinished);
+
+const bytes = (text: string): Buffer => Buffer.from(text);
+const host = { host: "localhost" };
+const all = { start: bytes(""), end: noBytes };
+const progress: WatchEvent = { kind: "progress", ready: false };
+
+function change(kind: "put" | "delete" | "expire", key: string | Buffer, value?: string): WatchEvent {
+  const encoded = typeof key === "string" ? bytes(key) : key;
+  const put = value === undefined ? {} : { value: bytes(value), contentType: "text/plain" };
+  return { kind: "change", key: encoded, change: { kind, key: encoded, revision: 7, ...put } };
+}
+
+/** Tells these events and ends. */
+function telling(...events: readonly WatchEvent[]): (listener: WatchListener) => void {
+  return (listener) => {
+    listener.begun({ shards: [3, 4], resume: () => {}, close: () => {} });
+    for (const [i, event] of events.entries()) listener.event(event, `t${i}`);
+    listener.ended("unavailable", "over");
+  };
+}
+
+describe("what is watched", () => {
+  const basic = { keyspace: "default", values: true, initial: false, timeoutMs: 5_000 };
+  it.each<{ query: string; headers?: Record<string, string>; intent: WatchIntent }>([
+    {
+      query: "?prefix=a%2Fb&prefix=c&key=%ff",
+      intent: {
+        ...basic,
+        ranges: [
+          { start: Buffer.of(0xff), end: Buffer.of(0xff, 0) },
+          { start: bytes("a/b"), end: bytes("a/c") },
+          { start: bytes("c"), end: bytes("d") },
+        ],
+      },
+    },
+    {
+      query: "?start=a&end=b&values=false&timeout=1s",
+      intent: {
+        ...basic,
+        ...{ values: false, timeoutMs: 1_000 },
+        ranges: [{ start: bytes("a"), end: bytes("b") }],
+      },
+    },
+    {
+      query: "?prefix=&from=abc&initial=true",
+      intent: { ...basic, initial: true, from: "abc", ranges: [all] },
+    },
+    {
+      query: "?prefix=&from=abc",
+      headers: { "last-event-id": "later" },
+      intent: { ...basic, from: "later", ranges: [all] },
+    },
+  ])("$query $headers", async ({ query, headers, intent }) => {
+    const made = bench();
+    made.onWatch = telling();
+    await made.server.inject({ url: `/v1/watch${query}`, headers: { ...host, ...headers } });
+    expect(made.watches).toEqual([intent]);
+    await made.server.inject({ url: `/v1/ks/other/watch${query}`, headers: { ...host, ...headers } });
+    expect(made.watches[1]).toEqual({ ...intent, keyspace: "other" });
+  });
+
+  const manyKeys = Array.from({ length: 17 }, (_, i) => `key=${i}`).join("&");
+  it.each([
+    { query: "", code: "bad_parameter", says: /prefix/ },
+    { query: "?values=false", code: "bad_parameter", says: /prefix/ },
+    { query: "?key=", code: "key_empty", says: /key/ },
+    { query: `?${manyKeys}`, code: "bad_parameter", says: /"key".*16/ },
+    { query: "?start=a&prefix=b", code: "bad_parameter", says: /start/ },
+    { query: "?start=b&end=a", code: "bad_parameter", says: /"end"/ },
+    { query: "?start=a&start=b", code: "bad_parameter", says: /"start"/ },
+    { query: "?prefix=a&values=no", code: "bad_parameter", says: /"values"/ },
+    { query: "?prefix=a&nonsense=1", code: "bad_parameter", says: /"nonsense"/ },
+  ])("$query is refused", async ({ query, code, says }) => {
+    const made = bench();
+    const answer = await made.server.inject({ url: `/v1/watch${query}`, headers: host });
+    expect(answer.statusCode).toBe(400);
+    expect(answer.json()).toMatchObject({ code, detail: expect.stringMatching(says) });
+    expect(made.watches).toEqual([]);
+  });
+
+  it.each([
+    { query: "?prefix=a/b", status: 503 },
+    { query: "?key=a/", status: 503 },
+    { query: "?start=a/1&end=a0", status: 503 },
+    { query: "?prefix=a", status: 403 },
+    { query: "?prefix=a/&key=b", status: 403 },
+    { query: "?start=a/1", status: 403 },
+    { query: "?start=a/1&end=a1", status: 403 },
+  ])("a token for a/ and $query: $status", async ({ query, status }) => {
+    const tokens = parseTokenFile("secret read a/");
+    if (typeof tokens === "string") throw new Error(tokens);
+    const made = bench({ tokens });
+    made.onWatch = telling();
+    const headers = { ...host, authorization: "Bearer secret" };
+    expect((await made.server.inject({ url: `/v1/watch${query}`, headers })).statusCode).toBe(status);
+  });
+});
+
+describe("what is told", () => {
+  const events = [
+    progress,
+    change("put", "a", "1\n2"),
+    change("put", Buffer.of(0xff), "x"),
+    change("delete", "a"),
+    change("expire", "b"),
+    { kind: "progress", ready: true } as const,
+  ];
+
+  it("server-sent events, with their ids", async () => {
+    const made = bench();
+    made.onWatch = telling(...events);
+    const answer = await made.server.inject({ url: "/v1/watch?prefix=", headers: host });
+    expect(answer.headers).toMatchObject({
+      "content-type": "text/event-stream",
+      "kvorum-shard": "3, 4",
+      "kvorum-served-by": "n1",
+      "cache-control": "no-store",
+    });
+    const messages = answer.body.split("\n\n");
+    expect(messages.slice(0, 6)).toEqual([
+      "event: progress\nid: t0\ndata: {}",
+      'event: put\nid: t1\ndata: {"key":"a","value":"1\\n2","revision":7,"content_type":"text/plain"}',
+      'event: put\nid: t2\ndata: {"key":{"base64":"/w=="},"value":"x","revision":7,"content_type":"text/plain"}',
+      'event: delete\nid: t3\ndata: {"key":"a","revision":7}',
+      'event: expire\nid: t4\ndata: {"key":"b","revision":7}',
+      'event: progress\nid: t5\ndata: {"ready":true}',
+    ]);
+    expect(messages[6]).toMatch(/^event: problem\nid: t5\ndata: \{.*"code":"unavailable"/);
+  });
+
+  it("when the TTL of a value ends", async () => {
+    const made = bench();
+    const put = { kind: "put", key: bytes("a"), revision: 7, value: bytes("x"), contentType: "a/b" } as const;
+    made.onWatch = telling({ kind: "change", key: put.key, change: { ...put, expiresMs: 1_000 } });
+    const answer = await made.server.inject({ url: "/v1/watch?prefix=", headers: host });
+    expect(answer.body).toContain(
+      '{"key":"a","value":"x","revision":7,"content_type":"a/b","expires":"1970-01-01T00:00:01.000Z"}',
+    );
+  });
+
+  it("lines of JSON", async () => {
+    const made = bench();
+    made.onWatch = telling(...events);
+    const headers = { ...host, accept: "application/x-ndjson" };
+    const answer = await made.server.inject({ url: "/v1/watch?prefix=&values=false", headers });
+    expect(answer.headers["content-type"]).toBe("application/x-ndjson");
+    const lines = answer.body.trimEnd().split("\n");
+    expect(lines.map((text) => JSON.parse(text))).toEqual([
+      { type: "progress", token: "t0" },
+      { type: "put", token: "t1", key: "a", revision: 7 },
+      { type: "put", token: "t2", key: { base64: "/w==" }, revision: 7 },
+      { type: "delete", token: "t3", key: "a", revision: 7 },
+      { type: "expire", token: "t4", key: "b", revision: 7 },
+      { type: "progress", token: "t5", ready: true },
+      expect.objectContaining({ type: "problem", token: "t5", code: "unavailable", detail: "over" }),
+    ]);
+  });
+
+  it("other types are not there", async () => {
+    const headers = { ...host, accept: "text/html" };
+    expect((await bench().server.inject({ url: "/v1/watch?prefix=", headers })).statusCode).toBe(406);
+  });
+
+  it.each([
+    { code: "compacted", status: 410 },
+    { code: "bad_parameter", status: 400 },
+    { code: "timeout", status: 504 },
+    { code: "no_such_keyspace", status: 404 },
+  ] as const)("what ends before the first event is an answer: $code", async ({ code, status }) => {
+    const made = bench();
+    made.onWatch = (listener) => listener.ended(code, "why");
+    const answer = await made.server.inject({ url: "/v1/watch?prefix=&from=x", headers: host });
+    expect(answer.statusCode).toBe(status);
+    expect(answer.json()).toMatchObject({ code, detail: expect.stringContaining("why") });
+  });
+});
+
+describe("clients", () => {
+  function connect(port: number): Promise<IncomingMessage> {
+    return new Promise((resolve, reject) => {
+      get({ host: "127.0.0.1", port, path: "/v1/watch?prefix=" }, resolve).on("error", reject);
+    });
+  }
+
+  it("one that leaves ends its watch", async () => {
+    const made = bench();
+    const closed = new Promise<void>((resolve) => {
+      made.onWatch = (listener) => {
+        listener.begun({ shards: [], resume: () => {}, close: resolve });
+        listener.event(progress, "t");
+      };
+    });
+    const { port } = await made.server.listen("127.0.0.1", 0);
+    (await connect(port)).destroy();
+    await closed;
+  });
+
+  it("one that does not read gets no more until it does", async () => {
+    const made = bench();
+    const large = change("put", "a", "x".repeat(100_000));
+    const told = { events: 0 };
+    const resumed = new Promise<void>((resolve) => {
+      made.onWatch = (listener) => {
+        listener.begun({ shards: [], resume: resolve, close: () => {} });
+        while (listener.event(large, "t")) told.events += 1;
+      };
+    });
+    const { port } = await made.server.listen("127.0.0.1", 0);
+    const client = await connect(port);
+    expect(told.events).toBeLessThan(200);
+    client.resume();
+    await resumed;
+    client.destroy();
+  });
+
+  /** A client that has been sent more than the kernels of both sides take, and has read nothing. */
+  async function flooded() {
+    const clock = new VirtualClock();
+    const made = bench({ clock: { ...realClock(), after: (delayMs, run) => clock.after(delayMs, run) } });
+    const large = change("put", "a", "x".repeat(100_000));
+    const watch = { shards: [], resume: vi.fn(), close: vi.fn() };
+    made.onWatch = (listener) => {
+      listener.begun(watch);
+      for (let i = 0; i < 300; i++) listener.event(large, "t");
+    };
+    const { port } = await made.server.listen("127.0.0.1", 0);
+    const client = await connect(port);
+    onTestFinished(() => void client.destroy());
+    return { clock, watch, client };
+  }
+
+  it("one that reads nothing for a minute is told so, and its watch ends", async () => {
+    const { clock, watch, client } = await flooded();
+    clock.advance(59_000);
+    expect(watch.close).not.toHaveBeenCalled();
+    clock.advance(2_000);
+    expect(watch.close).toHaveBeenCalled();
+    expect((await text(client)).slice(-1_000)).toMatch(/event: problem\nid: t\ndata: \{.*"code":"too_slow"/);
+  });
+
+  it("one that does not read that either loses its connection", async () => {
+    const { clock, client } = await flooded();
+    clock.advance(66_000);
+    await expect(text(client)).rejects.toMatchObject({ code: "ECONNRESET" });
+  });
+
+  it("one that reads again within the minute keeps its watch", async () => {
+    const { clock, watch, client } = await flooded();
+    clock.advance(59_000);
+    await new Promise((resolve) => {
+      watch.resume.mockImplementation(resolve);
+      client.resume();
+    });
+    clock.advance(120_000);
+    expect(watch.close).not.toHaveBeenCalled();
+  });
+});

@@ -1,0 +1,110 @@
+import { compareBytes, keyBehind, noBytes, prefixEnd } from "#proto";
+import type { KeyRange, Router } from "#router/routing";
+import type { Cancel, Clock } from "#runtime";
+import { Problem } from "../api/problem.ts";
+import { authoriseRange } from "../auth/access.ts";
+import { negotiate } from "../request/accept.ts";
+import { checkKey, readRequest } from "../request/data-request.ts";
+import type { Query } from "../request/query.ts";
+import type { ServerExchange } from "../server/server-exchange.ts";
+import { WatchStream, watchTypes } from "./watch-stream.ts";
+
+const streamsMax = 5_000;
+/** A client may take nothing for so long, ms. */
+const patienceMs = 60_000;
+/** Of all streams whose clients take nothing at present. */
+const unreadBytesMax = 64 * 1024 * 1024;
+const types = Object.values(watchTypes);
+
+export interface WatchOptions {
+  readonly router: Pick<Router, "watch">;
+  readonly ownName: string;
+  readonly clock: Clock;
+}
+
+/** `GET /v1/watch`: reads what is asked for, and keeps an eye on clients that do not read. */
+export class WatchHandler {
+  readonly #options: WatchOptions;
+  readonly #streams = new Set<WatchStream>();
+  /** Those that take nothing, the longest first, each with the timer that ends it. */
+  readonly #full = new Map<WatchStream, Cancel>();
+
+  constructor(options: WatchOptions) {
+    this.#options = options;
+  }
+
+  get count(): number {
+    return this.#streams.size;
+  }
+
+  /** Ends all; their clients go on at another node. */
+  close(): void {
+    for (const stream of [...this.#streams]) stream.end("unavailable", "this node is shutting down");
+  }
+
+  /** @throws Problem */
+  serve(exchange: ServerExchange): void {
+    const type = negotiate(exchange.headers.accept, types);
+    if (type === undefined) throw new Problem("not_acceptable", `this is given as ${types.join(" or ")}`);
+    const { keyspace, grant, query, timeoutMs } = readRequest(exchange);
+    const ranges = readRanges(query);
+    for (const range of ranges) authoriseRange(grant, "read", range);
+    if (this.#streams.size >= streamsMax) {
+      throw new Problem("too_busy", `${streamsMax} watches are open on this node`, { retryAfterMs: 1_000 });
+    }
+    const lastId = exchange.headers["last-event-id"];
+    const from = typeof lastId === "string" ? lastId : query.take("from");
+    const values = query.take("values") !== "false";
+    const stream = new WatchStream(exchange, {
+      type,
+      source: typeof lastId === "string" ? "Last-Event-ID" : 'parameter "from"',
+      values,
+      ownName: this.#options.ownName,
+      clock: this.#options.clock,
+      onFull: (isFull) => this.#note(stream, isFull),
+      onEnd: () => {
+        this.#streams.delete(stream);
+        this.#note(stream, false);
+      },
+    });
+    this.#streams.add(stream);
+    const initial = query.take("initial") ?? false;
+    const intent = { keyspace, ranges, values, initial, timeoutMs };
+    this.#options.router.watch(from === undefined ? intent : { ...intent, from }, stream);
+  }
+
+  #note(stream: WatchStream, isFull: boolean): void {
+    this.#full.get(stream)?.();
+    this.#full.delete(stream);
+    if (!isFull) return;
+    const giveUp = (): void => stream.end("too_slow", "nothing was read for a minute");
+    this.#full.set(stream, this.#options.clock.after(patienceMs, giveUp));
+    let unread = 0;
+    for (const full of this.#full.keys()) unread += full.unreadBytes;
+    for (const [full] of this.#full) {
+      if (unread <= unreadBytesMax) return;
+      unread -= full.unreadBytes;
+      full.end("too_slow", "too much is unread on this node");
+    }
+  }
+}
+
+/** Of up to 16 prefixes and keys, or one range. @throws Problem */
+function readRanges(query: Query): readonly KeyRange[] {
+  const keys = query.takeAll("key");
+  for (const key of keys) checkKey(key);
+  const named = [
+    ...keys.map((key) => ({ start: key, end: keyBehind(key) })),
+    ...query.takeAll("prefix").map((prefix) => ({ start: prefix, end: prefixEnd(prefix) ?? noBytes })),
+  ];
+  const [start, end] = [query.take("start"), query.take("end")];
+  if (start === undefined && end === undefined) {
+    if (named.length > 0) return named;
+    throw new Problem("bad_parameter", "say what to watch: prefix, key, or start and end");
+  }
+  if (named.length > 0) throw new Problem("bad_parameter", "start and end go with neither prefix nor key");
+  const range = { start: start ?? noBytes, end: end ?? noBytes };
+  if (range.end.length > 0 && compareBytes(range.start, range.end) >= 0)
+    throw new Problem("bad_parameter", 'parameter "end": it must be behind start');
+  return [range];
+}

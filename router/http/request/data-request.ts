@@ -1,0 +1,84 @@
+import { contentTypeBytesMax, isName, keyBytesMax, noBytes } from "#proto";
+import type { ReadSpec } from "#router/routing";
+import { Problem } from "../api/problem.ts";
+import { type Grant, grantWithin } from "../auth/access.ts";
+import type { Exchange } from "../server/exchange.ts";
+import { decodeBytes, decodeText } from "./escapes.ts";
+import type { Query } from "./query.ts";
+
+/** Of a value that came without one. */
+export const defaultContentType = "application/octet-stream";
+
+/** What requests about data say in path and query, whatever else they want. */
+export interface DataRequest {
+  readonly keyspace: string;
+  /** What the request's token allows in this keyspace. */
+  readonly grant: Grant;
+  readonly query: Query;
+  readonly timeoutMs: number;
+}
+
+export interface KeyedRequest extends DataRequest {
+  readonly key: Uint8Array;
+}
+
+/** Of a resource that is no key's. @throws Problem */
+export function readRequest(exchange: Exchange): DataRequest {
+  return requestOf(exchange, exchange.query());
+}
+
+/** @throws Problem */
+export function readKeyed(exchange: Exchange): KeyedRequest {
+  const { target } = exchange;
+  const rawKey = target.captured["key"];
+  const query = rawKey === undefined ? exchange.query("key") : exchange.query();
+  const key = rawKey === undefined ? (query.take("key") ?? noBytes) : decodeBytes(rawKey);
+  if (key === undefined) throw new Problem("bad_request", "the key is badly escaped: % and two hex digits");
+  checkKey(key);
+  const { keyspace, grant, timeoutMs } = requestOf(exchange, query);
+  return { keyspace, grant, query, timeoutMs, key };
+}
+
+function requestOf(exchange: Exchange, query: Query): DataRequest {
+  const keyspace = readKeyspace(exchange.target.captured["keyspace"]);
+  const grant = grantWithin(exchange.grant, keyspace);
+  exchange.timeoutMs = query.timeoutMs();
+  return { keyspace, grant, query, timeoutMs: exchange.timeoutMs };
+}
+
+/** How fresh what is read must be. @throws Problem bad_parameter */
+export function readFreshness(query: Query): ReadSpec {
+  const maxStalenessMs = query.take("max_staleness");
+  const minRevision = query.take("min_revision");
+  const isBounded = maxStalenessMs !== undefined || minRevision !== undefined;
+  const consistency = query.take("consistency") ?? (isBounded ? "stale" : "linearizable");
+  return { consistency, maxStalenessMs, minRevision };
+}
+
+/** @throws Problem key_empty, key_too_large */
+export function checkKey(key: Uint8Array): void {
+  if (key.length === 0) throw new Problem("key_empty", "a key has at least one byte");
+  if (key.length > keyBytesMax) {
+    throw new Problem("key_too_large", `the key has ${key.length} bytes, at most ${keyBytesMax} are allowed`);
+  }
+}
+
+/** Of a body that is a value, as it is to be kept with it. @throws Problem */
+export function readContentType({ headers, contentType }: Exchange): string {
+  if (headers["content-range"] !== undefined) {
+    throw new Problem("bad_request", "a value is put whole: Content-Range is not supported");
+  }
+  if (contentType !== undefined && contentType.length > contentTypeBytesMax) {
+    throw new Problem("bad_request", `Content-Type has more than ${contentTypeBytesMax} bytes`);
+  }
+  return contentType || defaultContentType;
+}
+
+function readKeyspace(raw: string | undefined): string {
+  if (raw === undefined) return "default";
+  const name = decodeText(raw);
+  if (name === undefined || !isName(name)) {
+    throw new Problem("no_such_keyspace", `${JSON.stringify(name ?? raw)} cannot be a keyspace's name`);
+  }
+  return name;
+}

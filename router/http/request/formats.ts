@@ -1,0 +1,76 @@
+import { decodeRaw, encode, ProtocolError } from "#proto";
+import { Problem } from "../api/problem.ts";
+import type { Exchange } from "../server/exchange.ts";
+import { negotiate } from "./accept.ts";
+import { chunkOf, jsonOfBytes } from "./byte-values.ts";
+import { mediaType, parseJson } from "./json-body.ts";
+
+/** How many keys and values stand in one body. */
+export interface Format {
+  readonly type: string;
+  /** @throws Problem */
+  parse(body: Uint8Array): unknown;
+  /** A key or value, as a part of what `write` gets. */
+  bytes(bytes: Uint8Array): unknown;
+  write(value: unknown): string | Uint8Array;
+  /** `{"results":[…]}` of what `write` gave for each. */
+  results(written: readonly (string | Uint8Array)[]): string | Uint8Array;
+}
+
+const json: Format = {
+  type: "application/json",
+  parse: parseJson,
+  bytes: jsonOfBytes,
+  write: (value) => chunkOf(JSON.stringify(value)),
+  results(written) {
+    if (written.every((part) => typeof part === "string")) return `{"results":[${written.join(",")}]}`;
+    return concatenate([
+      '{"results":[',
+      ...written.flatMap((part, i) => (i === 0 ? [part] : [",", part])),
+      "]}",
+    ]);
+  },
+};
+
+const msgpack: Format = {
+  type: "application/msgpack",
+  parse(body) {
+    try {
+      return decodeRaw(body);
+    } catch (error) {
+      if (error instanceof ProtocolError) throw new Problem("bad_request", `the body is ${error.message}`);
+      throw error;
+    }
+  },
+  bytes: (bytes) => bytes,
+  write: encode,
+  results(written) {
+    const head = Buffer.from([0x81, 0xa7, ...Buffer.from("results"), 0xdd, 0, 0, 0, 0]);
+    head.writeUInt32BE(written.length, head.length - 4);
+    return concatenate([head, ...written]);
+  },
+};
+
+function concatenate(parts: readonly (string | Uint8Array)[]): Uint8Array {
+  return Buffer.concat(parts.map((part) => (typeof part === "string" ? Buffer.from(part) : part)));
+}
+
+/** @throws Problem unsupported_media_type */
+export function formatOfBody({ contentType }: Exchange): Format {
+  const type = mediaType(contentType);
+  const format = [json, msgpack].find((known) => known.type === type);
+  if (format !== undefined) return format;
+  throw new Problem("unsupported_media_type", `the body must be ${json.type}, in UTF-8, or ${msgpack.type}`);
+}
+
+/** The request's own unless another one is asked for. @throws Problem not_acceptable */
+export function formatOfAnswer({ headers }: Exchange, own: Format): Format {
+  const offered = own === json ? [json, msgpack] : [msgpack, json];
+  const type = negotiate(
+    headers.accept,
+    offered.map((format) => format.type),
+  );
+  const chosen = offered.find((format) => format.type === type);
+  if (chosen !== undefined) return chosen;
+  throw new Problem("not_acceptable", `this is given as ${json.type} or ${msgpack.type}`);
+}

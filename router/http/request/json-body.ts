@@ -1,0 +1,61 @@
+import { type ApiType, keyBytesMax, type SchemaName } from "#proto";
+import { Problem } from "../api/problem.ts";
+import type { Exchange } from "../server/exchange.ts";
+import { bytesIn } from "./byte-values.ts";
+import { misfitOf } from "./validation.ts";
+
+/** Bodies of the admin API: settings, labels, one key. */
+export const jsonBytesMax: number = 64 * 1024;
+/** Bodies that hold keys and values in JSON or MessagePack. */
+export const operationsBytesMax: number = 4 * 1024 * 1024;
+
+/**
+ * A JSON object as its schema describes it.
+ * @param body - of no bytes: an object without fields
+ * @throws Problem naming what is wrong
+ */
+export function readJson<Name extends SchemaName>(
+  exchange: Exchange,
+  body: Uint8Array,
+  name: Name,
+): ApiType<Name> {
+  const value = body.length === 0 ? {} : parse(exchange, body);
+  const misfit = misfitOf(value, name);
+  if (misfit !== undefined) throw new Problem("bad_parameter", misfit);
+  return value as ApiType<Name>;
+}
+
+function parse({ contentType }: Exchange, body: Uint8Array): object {
+  if (mediaType(contentType) !== "application/json") {
+    throw new Problem("unsupported_media_type", "the body must be application/json, in UTF-8");
+  }
+  const value = parseJson(body);
+  if (typeof value === "object" && value !== null && !Array.isArray(value)) return value;
+  throw new Problem("bad_request", "the body must be a JSON object");
+}
+
+/** In lower case, without parameters; undefined where those name another charset than UTF-8. */
+export function mediaType(contentType = ""): string | undefined {
+  const [type, ...parameters] = contentType.split(";").map((part) => part.trim().toLowerCase());
+  return parameters.some((part) => /^charset=(?!"?utf-8"?$)/.test(part)) ? undefined : type;
+}
+
+/** @throws Problem */
+export function parseJson(body: Uint8Array): unknown {
+  try {
+    return JSON.parse(utf8.decode(body));
+  } catch (error) {
+    const why = error instanceof Error ? error.message : String(error);
+    throw new Problem("bad_request", `the body is not JSON: ${why}`);
+  }
+}
+
+const utf8 = new TextDecoder("utf-8", { fatal: true });
+
+/** @throws Problem bad_parameter */
+export function keyOf(field: string, value: ApiType<"Bytes">): Uint8Array {
+  const key = bytesIn(value);
+  if (key !== undefined && key.length > 0 && key.length <= keyBytesMax) return key;
+  const wanted = `a key of 1 to ${keyBytesMax} bytes, as text or {"base64":"…"}`;
+  throw new Problem("bad_parameter", `field ${JSON.stringify(field)}: it must be ${wanted}`);
+}

@@ -1,0 +1,46 @@
+import { createHash } from "node:crypto";
+import { compareBytes, noBytes, prefixEnd } from "#proto";
+import type { KeyRange } from "#router/routing";
+import { Problem } from "../api/problem.ts";
+import type { Query } from "./query.ts";
+
+/** The keys that `prefix`, or `start` and `end`, select, all unless said; a cursor leaves the rest of them. */
+export function readKeyRange(query: Query, reverse: boolean): KeyRange {
+  const [prefix, start, end] = [query.take("prefix"), query.take("start"), query.take("end")];
+  if (prefix !== undefined && (start !== undefined || end !== undefined))
+    throw new Problem("bad_parameter", "prefix goes with neither start nor end");
+  const range =
+    prefix === undefined
+      ? { start: start ?? noBytes, end: end ?? noBytes }
+      : { start: prefix, end: prefixEnd(prefix) ?? noBytes };
+  const cursor = query.take("cursor");
+  if (cursor === undefined) return range;
+  const position = positionOf(cursor);
+  if (!reverse) return compareBytes(position, range.start) > 0 ? { ...range, start: position } : range;
+  return range.end.length === 0 || compareBytes(position, range.end) < 0
+    ? { ...range, end: position }
+    : range;
+}
+
+/**
+ * A position between keys, and nothing else: it never ages. What was changed or cut off on the way is told by the
+ * check in front.
+ */
+export function cursorOf(position: Uint8Array | undefined): string | null {
+  return position === undefined ? null : Buffer.concat([checkOf(position), position]).toString("base64url");
+}
+
+/** @throws Problem bad_parameter */
+function positionOf(cursor: string): Uint8Array {
+  const bytes = Buffer.from(cursor, "base64url");
+  const position = bytes.subarray(checkBytes);
+  const isWhole = bytes.toString("base64url") === cursor && bytes.length >= checkBytes;
+  if (isWhole && checkOf(position).equals(bytes.subarray(0, checkBytes))) return position;
+  throw new Problem("bad_parameter", 'parameter "cursor": it is none, or not whole');
+}
+
+const checkBytes = 4;
+
+function checkOf(position: Uint8Array): Buffer {
+  return createHash("sha256").update(position).digest().subarray(0, checkBytes);
+}

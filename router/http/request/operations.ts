@@ -1,0 +1,108 @@
+import { apiSchemas, type Condition, contentTypeBytesMax, type Step } from "#proto";
+import { Problem } from "../api/problem.ts";
+import { authorise, type Grant } from "../auth/access.ts";
+import type { Exchange } from "../server/exchange.ts";
+import { refuseConditions } from "./conditions.ts";
+import { type DataRequest, defaultContentType, readRequest } from "./data-request.ts";
+import { type Format, formatOfAnswer, formatOfBody } from "./formats.ts";
+import { isObject, OperationFields } from "./operation-fields.ts";
+
+export type OperationName = keyof typeof apiSchemas.DataOperation.properties;
+
+const schemas: Readonly<Record<OperationName, { readonly properties: object }>> =
+  apiSchemas.DataOperation.properties;
+
+export interface OperationRules {
+  readonly grant: Grant;
+  readonly valueBytesMax: number;
+}
+
+/** A request whose body holds operations, apart from these. */
+export interface OperationsRequest extends DataRequest {
+  /** The answer's. */
+  readonly format: Format;
+  readonly rules: OperationRules;
+  /** What the body says. @throws Problem */
+  readonly parse: () => unknown;
+}
+
+/** @throws Problem */
+export function readOperationsRequest(
+  exchange: Exchange,
+  body: Uint8Array,
+  valueBytesMax: number,
+): OperationsRequest {
+  const request = readRequest(exchange);
+  refuseConditions(exchange.headers);
+  const own = formatOfBody(exchange);
+  const format = formatOfAnswer(exchange, own);
+  const rules = { grant: request.grant, valueBytesMax };
+  return { ...request, format, rules, parse: () => own.parse(body) };
+}
+
+/** One operation as a request has it, `{"put":{…}}`, and what is to be done for it. */
+export interface Operation {
+  readonly name: OperationName;
+  /** A problem: what is wrong with it, where one can tell at least what it would be. */
+  readonly step: Step | Problem;
+}
+
+/** @throws Problem where one cannot tell what it would be */
+export function readOperation(value: unknown, where: string, rules: OperationRules): Operation {
+  const [name = "", ...others] = isObject(value) ? Object.keys(value) : [];
+  if (!isObject(value) || others.length > 0 || !isOperationName(name)) {
+    const known = Object.keys(schemas).join(", ");
+    throw new Problem("bad_request", `${where} must be an object with one of ${known}`);
+  }
+  try {
+    const step = stepOf(name, new OperationFields(value[name], Object.keys(schemas[name].properties)));
+    checkStep(step, rules);
+    return { name, step };
+  } catch (error) {
+    if (error instanceof Problem) return { name, step: error };
+    throw error;
+  }
+}
+
+function isOperationName(name: string): name is OperationName {
+  return Object.hasOwn(schemas, name);
+}
+
+/** @throws Problem */
+function stepOf(kind: OperationName, fields: OperationFields): Step {
+  const key = fields.key();
+  switch (kind) {
+    case "put": {
+      const value = fields.bytes("value");
+      const contentType = fields.has("content_type")
+        ? fields.contentType(contentTypeBytesMax)
+        : defaultContentType;
+      return { kind, key, value, contentType, ...ttlField(fields), ...conditionField(fields) };
+    }
+    case "get":
+      return { kind, key };
+    case "delete":
+      return { kind, key, ...conditionField(fields) };
+    case "increment":
+      return { kind, key, by: fields.integer("by", Number.MIN_SAFE_INTEGER), ...ttlField(fields) };
+    default:
+      return { kind, key, ttlMs: fields.ttlMs() };
+  }
+}
+
+function ttlField(fields: OperationFields): { ttlMs?: number } {
+  return fields.has("ttl") ? { ttlMs: fields.ttlMs() } : {};
+}
+
+/** Revision 0 is that of an absent key. */
+function conditionField(fields: OperationFields): { condition?: Condition } {
+  return fields.has("if_revision") ? { condition: { match: [fields.integer("if_revision")] } } : {};
+}
+
+/** Whether it may be done, and its value is not too large. @throws Problem */
+export function checkStep(step: Step, { grant, valueBytesMax }: OperationRules): void {
+  authorise(grant, step.kind === "get" ? "read" : "write", step.key);
+  if (step.kind === "put" && step.value.length > valueBytesMax) {
+    throw new Problem("value_too_large", `values have at most ${valueBytesMax} bytes`);
+  }
+}

@@ -1,0 +1,117 @@
+import { parseDurationMs } from "#proto";
+import {
+  type QueryKind,
+  type QueryName,
+  type QueryValue,
+  queryKinds,
+  repeatsMax,
+} from "../api/parameters.ts";
+import { Problem } from "../api/problem.ts";
+import { decodeBytes, decodeText } from "./escapes.ts";
+
+/** A request's parameters, each at most once unless its operation says otherwise. Values stay raw until asked for: keys are bytes, the rest text. */
+export class Query {
+  readonly #raw: ReadonlyMap<string, readonly string[]>;
+
+  private constructor(raw: ReadonlyMap<string, readonly string[]>) {
+    this.#raw = raw;
+  }
+
+  /**
+   * @param text - what stands behind the `?`, undecoded
+   * @param known - the parameters this resource has
+   * @param repeated - those of them that may be given several times
+   * @throws Problem bad_parameter: unknown, repeated, badly escaped
+   */
+  static parse(text: string, known: readonly string[], repeated: readonly string[] = []): Query {
+    if (text === "") return empty;
+    if (text === latest?.text && known === latest.known) return latest.query;
+    const query = Query.#parse(text, known, repeated);
+    latest = { text, known, query };
+    return query;
+  }
+
+  static #parse(text: string, known: readonly string[], repeated: readonly string[]): Query {
+    const raw = new Map<string, string[]>();
+    for (const part of text.split("&")) {
+      if (part === "") continue;
+      const equals = part.indexOf("=");
+      const rawName = equals < 0 ? part : part.slice(0, equals);
+      const name = decodeText(rawName, true);
+      if (name === undefined || !known.includes(name)) {
+        throw badParameter(
+          name ?? rawName,
+          known.length === 0 ? "there are no parameters here" : `known are ${known.join(", ")}`,
+        );
+      }
+      const value = equals < 0 ? "" : part.slice(equals + 1);
+      const before = raw.get(name);
+      if (before === undefined) raw.set(name, [value]);
+      else if (!repeated.includes(name)) throw badParameter(name, "it is given more than once");
+      else if (before.push(value) > repeatsMax)
+        throw badParameter(name, `it is given more than ${repeatsMax} times`);
+    }
+    return new Query(raw);
+  }
+
+  /** What a parameter says, as its kind is read; absent: undefined. @throws Problem bad_parameter */
+  take<Name extends QueryName>(name: Name): QueryValue<Name> | undefined {
+    const raw = this.#raw.get(name)?.[0];
+    return raw === undefined ? undefined : (read(name, raw) as QueryValue<Name>);
+  }
+
+  /** As often as it was given. @throws Problem bad_parameter */
+  takeAll<Name extends QueryName>(name: Name): readonly QueryValue<Name>[] {
+    return (this.#raw.get(name) ?? []).map((raw) => read(name, raw) as QueryValue<Name>);
+  }
+
+  /** How long the client waits: the parameter `timeout`. @throws Problem bad_parameter */
+  timeoutMs(): number {
+    return this.take("timeout") ?? defaultTimeoutMs;
+  }
+}
+
+function read(name: QueryName, raw: string): Buffer | string | number | boolean {
+  const wanted: QueryKind = queryKinds[name];
+  if (wanted.kind === "bytes") {
+    return decodeBytes(raw, true) ?? fail(name, "a % must be followed by two hex digits");
+  }
+  const text = decodeText(raw, true) ?? fail(name, "it is badly escaped, or not UTF-8");
+  switch (wanted.kind) {
+    case "truth":
+      return oneOf(name, text, ["true", "false"]) === "true";
+    case "choice":
+      return oneOf(name, text, wanted.choices);
+    case "whole": {
+      const { min, max } = wanted;
+      const number = /^-?\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
+      const fits = Number.isSafeInteger(number) && number >= min && number <= max;
+      return fits ? number : fail(name, `it must be a whole number from ${min} to ${max}`);
+    }
+    case "duration": {
+      const { minMs, maxMs } = wanted;
+      const ms =
+        parseDurationMs(text) ?? fail(name, "it must be a whole number with its unit: ms, s, m, h or d");
+      return ms >= minMs && ms <= maxMs ? ms : fail(name, `it must be from ${minMs}ms to ${maxMs}ms`);
+    }
+    default:
+      return text;
+  }
+}
+
+function oneOf(name: string, text: string, choices: readonly string[]): string {
+  return choices.includes(text) ? text : fail(name, `it must be one of ${choices.join(", ")}`);
+}
+
+const defaultTimeoutMs = 5_000;
+export function badParameter(name: string, why: string): Problem {
+  return new Problem("bad_parameter", `parameter ${JSON.stringify(name)}: ${why}`);
+}
+
+function fail(name: string, why: string): never {
+  throw badParameter(name, why);
+}
+
+/** Clients ask the same of many keys. */
+let latest: { readonly text: string; readonly known: readonly string[]; readonly query: Query } | undefined;
+const empty: Query = Query.parse("&", []);

@@ -1,0 +1,197 @@
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
+import { connect, Socket } from "node:net";
+import { text as textOf } from "node:stream/consumers";
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { countAlive, HttpBench, rawRequest } from "../testing/fixture.ts";
+import { unreadBytesSoftMax } from "./unread.ts";
+
+const mebibyte = 2 ** 20;
+const host = "Host: localhost\r\n";
+const served = { shard: 7, servedBy: 2, attempts: 1 };
+
+let made: HttpBench;
+let port: number;
+const sockets: Socket[] = [];
+
+beforeEach(async () => {
+  made = new HttpBench({ limits: () => ({ maxValueBytes: 8 * mebibyte, maxInflightBytes: 64 * mebibyte }) });
+  // One for all: what they would take is counted, not taken.
+  const value = Buffer.alloc(8 * mebibyte, "x");
+  made.onRead = ({ key }) => ({
+    kind: "found",
+    stored: {
+      revision: 1,
+      contentType: "a/b",
+      value: key[0] === 0x6c ? value : Buffer.from("small"),
+    },
+    ...served,
+  });
+  port = (await made.server.listen("127.0.0.1", 0)).port;
+});
+
+afterEach(async () => {
+  for (const socket of sockets.splice(0)) socket.destroy();
+  await made.server.close(100);
+});
+
+function client(text: string): Socket {
+  const socket = connect({ host: "127.0.0.1", port }, () => socket.write(text));
+  sockets.push(socket);
+  return socket.on("error", () => {});
+}
+
+async function unreadBytes(): Promise<number> {
+  const { body } = await rawRequest(port, `GET /metrics HTTP/1.1\r\n${host}\r\n`);
+  return Number(/^kvorum_http_unread_bytes (\S+)$/m.exec(body)?.[1]);
+}
+
+describe("a client that reads nothing of what it asks for (R41)", () => {
+  const get = `GET /v1/kv/large HTTP/1.1\r\n${host}\r\n`;
+  it.each([
+    { name: "plain requests", text: get.repeat(8) },
+    { name: "through node:http", text: `GET /healthz HTTP/1.1\r\n${host}\r\n${get.repeat(8)}` },
+  ])("$name: its responses stay near the soft limit, and others are served", async ({ text }) => {
+    const greedy = Array.from({ length: 10 }, () => client(text).pause());
+    await expect.poll(() => made.reads.length).toBeGreaterThanOrEqual(10);
+    await expect.poll(unreadBytes).toBeGreaterThan(unreadBytesSoftMax / 2);
+    expect(await unreadBytes()).toBeLessThanOrEqual(unreadBytesSoftMax + 10 * mebibyte);
+    const small = await rawRequest(port, `GET /v1/kv/small HTTP/1.1\r\n${host}\r\n`);
+    expect([small.status, small.body]).toEqual([200, "small"]);
+    const large = await rawRequest(port, get.replace("large", "large?timeout=60s"));
+    expect([large.status, large.body.length]).toEqual([200, 8 * mebibyte]);
+    for (const socket of greedy) socket.destroy();
+    await expect.poll(unreadBytes).toBe(0);
+  });
+
+  it.each([
+    { method: "GET", url: "/v1/kv/large?timeout=100ms" },
+    { method: "GET", url: "/v1/scan?timeout=100ms" },
+    { method: "GET", url: "/v1/scan?timeout=100ms", headers: { accept: "application/x-ndjson" } },
+    { method: "POST", url: "/v1/batch?timeout=100ms", payload: { ops: [{ get: { key: "large" } }] } },
+  ] as const)("$method $url waits for room, and gets 429 if none comes in time", async (request) => {
+    const value = Buffer.alloc(100_000, "x");
+    const stored = { revision: 1, contentType: "a/b", value };
+    const items = [{ key: Buffer.from("k"), stored }];
+    made.onRead = () => ({ kind: "found", stored, ...served });
+    made.onScan = () => ({ kind: "scanned", items, clockMicros: 1, shards: [7], nodes: [2] });
+    const { unread } = made.server;
+    const admits = vi.spyOn(unread, "admits").mockReturnValueOnce(false);
+    const rejected = await made.server.inject(request);
+    expect([rejected.statusCode, rejected.json().code]).toEqual([429, "too_busy"]);
+    admits.mockReturnValueOnce(false);
+    const retried = await made.server.inject({ ...request, url: request.url.replace("100ms", "60s") });
+    expect([retried.statusCode, retried.body.includes(String(value))]).toEqual([200, true]);
+    expect(made.reads.length + made.scans.length).toBe(3);
+  });
+
+  it("a read is not deferred while a later response of its connection waits for it", async () => {
+    const stored = { revision: 1, contentType: "a/b", value: Buffer.alloc(100_000) };
+    made.onRead = () => (made.reads.length === 2 ? undefined : { kind: "found", stored, ...served });
+    const socket = client("").once("connect", () => socket.end(get + get + get));
+    const text = textOf(socket);
+    await expect.poll(() => made.reads.length).toBe(3);
+    await expect.poll(unreadBytes).toBeGreaterThan(100_000);
+    vi.spyOn(made.server.unread, "admits").mockReturnValue(false);
+    made.answerRead({ kind: "found", stored, ...served });
+    expect((await text).match(/HTTP\/1.1 \d+/g)).toEqual(Array(3).fill("HTTP/1.1 200"));
+    expect(made.reads).toHaveLength(3);
+  });
+
+  it("a batch with a write is never repeated", async () => {
+    made.server.unread.add(new Socket(), unreadBytesSoftMax);
+    const payload = { ops: [{ put: { key: "a", value: "x" } }, { get: { key: "large" } }] };
+    expect((await made.server.inject({ method: "POST", url: "/v1/batch", payload })).statusCode).toBe(200);
+    expect([made.writes.length, made.reads.length]).toEqual([1, 1]);
+  });
+
+  it("its pipelined requests are freed with its connection, although a read is still in flight", async () => {
+    const requests: WeakRef<object>[] = [];
+    const note = (message: unknown): void =>
+      void requests.push(new WeakRef((message as { request: object }).request));
+    subscribe("http.server.request.start", note);
+    onTestFinished(() => void unsubscribe("http.server.request.start", note));
+    made.onRead = () => undefined;
+    const socket = client(`GET /healthz HTTP/1.1\r\n${host}\r\n${get.repeat(100)}`);
+    await expect.poll(() => [requests.length, made.reads.length]).toEqual([101, 1]);
+    socket.resetAndDestroy();
+    await expect.poll(() => countAlive(requests)).toBeLessThan(10);
+  });
+
+  it.each([
+    { name: "plain requests", first: "" },
+    { name: "through node:http", first: `GET /healthz HTTP/1.1\r\n${host}\r\n` },
+  ])("$name: many small answers count as few large ones do", async ({ first }) => {
+    const value = Buffer.alloc(8_000, "x");
+    made.onRead = () => ({ kind: "found", stored: { revision: 1, contentType: "a/b", value }, ...served });
+    const socket = client(first + `GET /v1/kv/k HTTP/1.1\r\n${host}\r\n`.repeat(3_000)).pause();
+    await expect.poll(unreadBytes).toBeGreaterThan(100_000);
+    socket.destroy();
+    await expect.poll(unreadBytes).toBe(0);
+  });
+});
+
+describe("clients that send most of a body, and then nothing (R41)", () => {
+  const part = Buffer.alloc(mebibyte, "x");
+  const head = (line: string): string => `${line} HTTP/1.1\r\n${host}Content-Length: ${mebibyte + 1}\r\n\r\n`;
+
+  /** As many as the server has room for, and more. */
+  function send(text: string): void {
+    for (let i = 0; i < 70; i++) client(text).once("connect", () => sockets[i]?.write(part));
+  }
+
+  async function bodyBytes(): Promise<number> {
+    const { body } = await rawRequest(port, `GET /metrics HTTP/1.1\r\n${host}\r\n`);
+    return Number(/^kvorum_http_body_bytes (\S+)$/m.exec(body)?.[1]);
+  }
+
+  it.each([
+    { name: "plain requests", first: "" },
+    { name: "through node:http", first: `GET /healthz HTTP/1.1\r\n${host}\r\n` },
+  ])("$name: give way to those who write", async ({ first }) => {
+    send(first + head("PUT /v1/kv/k"));
+    await expect.poll(bodyBytes).toBeGreaterThan(54 * mebibyte);
+    const put = Buffer.concat([
+      Buffer.from(`PUT /v1/kv/large HTTP/1.1\r\n${host}Content-Length: ${8 * mebibyte}\r\n\r\n`),
+      Buffer.alloc(8 * mebibyte, "x"),
+    ]);
+    await expect.poll(async () => (await rawRequest(port, put)).status, { timeout: 10_000 }).toBe(200);
+  });
+
+  it.each([
+    "PUT /nowhere",
+    "PUT /healthz",
+    "OPTIONS /v1/kv/k",
+    "DELETE /v1/kv/k",
+    "POST /v1/kv/k?touch=true",
+  ])("%s, which takes no body: they have no room at all", async (line) => {
+    send(head(line));
+    await expect.poll(() => sockets.every(({ bytesWritten }) => bytesWritten > mebibyte)).toBe(true);
+    expect(await bodyBytes()).toBeLessThan(2 * mebibyte);
+  });
+});
+
+it("a thousand clients that do nothing, or send a byte now and then, keep nobody waiting", async () => {
+  const before = process.memoryUsage().rss;
+  const idle = Array.from({ length: 1_000 }, (_, i) => client(i % 2 === 0 ? "" : "P"));
+  await expect.poll(() => idle.every(({ readyState }) => readyState === "open")).toBe(true);
+  for (const byte of "UT /v1/kv/k HTTP/1.1\r\n") {
+    for (const [i, socket] of idle.entries()) if (i % 2 === 1) socket.write(byte);
+    const answer = await rawRequest(port, `GET /v1/kv/small HTTP/1.1\r\n${host}\r\n`);
+    expect(answer.status).toBe(200);
+  }
+  expect(idle.filter(({ destroyed }) => destroyed)).toEqual([]);
+  // Both ends are in this process.
+  expect(process.memoryUsage().rss - before).toBeLessThan(150 * mebibyte);
+});
+
+it("keys of 4,096 bytes of any kind, and values of 8 MiB, go through whole", async () => {
+  const key = Buffer.from(Array.from({ length: 4_096 }, (_, i) => i % 256));
+  const path = [...key].map((byte) => `%${byte.toString(16).padStart(2, "0")}`).join("");
+  const value = Buffer.alloc(8 * mebibyte, "0123456789");
+  const head = `PUT /v1/kv/${path} HTTP/1.1\r\n${host}Content-Length: ${value.length}\r\n\r\n`;
+  const answer = await rawRequest(port, Buffer.concat([Buffer.from(head), value]));
+  expect(answer.status).toBe(200);
+  const [write] = made.writes;
+  expect(Buffer.from(write!.key).equals(key)).toBe(true);
+  expect(write?.operation.kind === "put" && value.equals(write.operation.value)).toBe(true);
+});

@@ -1,0 +1,60 @@
+import { connect } from "node:net";
+import { expect, it, onTestFinished } from "vitest";
+import { benches } from "../testing/fixture.ts";
+
+const bench = benches(onTestFinished);
+const host = "Host: localhost\r\n";
+/** What only node:http reads: from then on it has the connection. */
+const scan = `GET /v1/scan?prefix=a HTTP/1.1\r\n${host}\r\n`;
+const put = `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Length: 5\r\n\r\nvalue`;
+const get = `GET /v1/kv/k HTTP/1.1\r\n${host}\r\n`;
+
+/** Sends all of `texts` at once. @returns the status of each answer, in their order */
+function statuses(port: number, texts: readonly string[]): Promise<number[]> {
+  return new Promise((resolve, reject) => {
+    let answers = "";
+    const socket = connect(port, "127.0.0.1", () => socket.write(texts.join("")));
+    socket.setEncoding("latin1").on("data", (part) => {
+      answers += part;
+      const found = [...answers.matchAll(/HTTP\/1\.1 (\d{3}) /g)].map(([, status]) => Number(status));
+      if (found.length < texts.length) return;
+      socket.destroy();
+      resolve(found);
+    });
+    socket.once("error", reject).once("end", () => reject(new Error(answers)));
+  });
+}
+
+it("what comes behind a write on one connection is done after it, also once node:http reads there", async () => {
+  const made = bench();
+  const { port } = await made.server.listen("127.0.0.1", 0);
+  let done = 0;
+  const seen: number[] = [];
+  const { onRead, onWrite } = made;
+  made.onWrite = (intent) => {
+    setImmediate(() => {
+      done += 1;
+    });
+    return onWrite(intent);
+  };
+  made.onRead = (intent) => {
+    seen.push(done);
+    return onRead(intent);
+  };
+  const all = [scan, put, get, put, put, get];
+  expect(await statuses(port, all)).toEqual(all.map(() => 200));
+  expect(seen).toEqual([1, 3]);
+});
+
+it("nothing is served any more once the client has gone", async () => {
+  const made = bench();
+  const { port } = await made.server.listen("127.0.0.1", 0);
+  made.onRead = () => undefined;
+  const socket = connect(port, "127.0.0.1", () => socket.write(scan + get + put));
+  await expect.poll(() => made.reads.length).toBe(1);
+  socket.resetAndDestroy();
+  expect(await statuses(port, [scan, scan])).toEqual([200, 200]);
+  made.answerRead({ kind: "absent", shard: 7, servedBy: 2, attempts: 1 });
+  expect(await statuses(port, [scan, scan])).toEqual([200, 200]);
+  expect(made.writes).toHaveLength(0);
+});

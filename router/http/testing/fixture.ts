@@ -1,0 +1,247 @@
+import { connect } from "node:net";
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
+import type { AdminRequest } from "#proto";
+import {
+  type AdminOutcome,
+  type ProgramIntent,
+  type ProgramOutcome,
+  type RangeDeleteIntent,
+  type RangeDeleteOutcome,
+  type ReadIntent,
+  type ReadOutcome,
+  RouteCache,
+  Router,
+  type ScanIntent,
+  type ScanOutcome,
+  type ViewIntent,
+  type ViewOutcome,
+  type WatchIntent,
+  type WatchListener,
+  type WriteIntent,
+  type WriteOutcome,
+} from "#router/routing";
+import { realClock, seededRandom, silentLogger, VirtualClock } from "#runtime";
+import { HttpServer, type HttpServerOptions } from "../server/server.ts";
+
+type MakeBench = (...args: ConstructorParameters<typeof HttpBench>) => HttpBench;
+
+/** @param onTestFinished - vitest's: each bench ends with the test that makes it */
+export function benches(onTestFinished: (end: () => Promise<void>) => void): MakeBench {
+  return (...args) => {
+    const made = new HttpBench(...args);
+    onTestFinished(() => made.server.close(100));
+    return made;
+  };
+}
+
+/** For the tests of this room: a server over a router that answers as told and remembers what it was asked. */
+export class HttpBench {
+  readonly writes: WriteIntent[] = [];
+  readonly programs: ProgramIntent[] = [];
+  readonly reads: ReadIntent[] = [];
+  readonly scans: ScanIntent[] = [];
+  readonly views: ViewIntent[] = [];
+  readonly rangeDeletes: RangeDeleteIntent[] = [];
+  readonly adminRequests: AdminRequest[] = [];
+  readonly watches: WatchIntent[] = [];
+  /** Undefined: no answer yet. */
+  onWrite: (intent: WriteIntent) => WriteOutcome | undefined = () => ({
+    kind: "put",
+    revision: 42,
+    shard: 7,
+    servedBy: 2,
+    attempts: 1,
+  });
+  onRun: (intent: ProgramIntent) => ProgramOutcome | undefined = () => ({
+    kind: "ran",
+    answer: { kind: "done", succeeded: true, results: [{ kind: "put", revision: 42 }] },
+    replayed: false,
+    shard: 7,
+    servedBy: 2,
+    attempts: 1,
+  });
+  onRead: (intent: ReadIntent) => ReadOutcome | undefined = () => ({
+    kind: "found",
+    stored: { revision: 42, contentType: "text/plain", value: Buffer.from("value") },
+    shard: 7,
+    servedBy: 2,
+    attempts: 1,
+  });
+  /** What a watch is told; nothing unless a test says so. */
+  onWatch: (listener: WatchListener) => void = () => {};
+  onScan: (intent: ScanIntent) => ScanOutcome = () => ({
+    kind: "scanned",
+    items: [],
+    clockMicros: 99,
+    shards: [7, 8],
+    nodes: [1, 2],
+  });
+  onView: (intent: ViewIntent) => ViewOutcome = () => {
+    throw new Error("no view is expected");
+  };
+  onRangeDelete: (intent: RangeDeleteIntent) => RangeDeleteOutcome = () => ({
+    kind: "range_deleted",
+    deleted: 3,
+    shards: [8, 7],
+    nodes: [2],
+  });
+  /** Undefined: no answer yet. */
+  onAdmin: (request: AdminRequest) => AdminOutcome | undefined = () => ({
+    kind: "ok",
+    status: 200,
+    body: {},
+    servedBy: 1,
+  });
+  /** How long the router takes to respond. */
+  delayMs = 0;
+  readonly server: HttpServer;
+  readonly cache: RouteCache;
+  readonly #unansweredAdmin: ((outcome: AdminOutcome) => void)[] = [];
+  #unanswered: (outcome: ReadOutcome) => void = () => {};
+
+  constructor(options: Partial<HttpServerOptions> = {}) {
+    const clock = new VirtualClock();
+    const serverClock = realClock();
+    const later = (run: () => void): void => {
+      if (this.delayMs === 0) serverClock.soon(run);
+      else serverClock.after(this.delayMs, run);
+    };
+    const random = seededRandom(1);
+    const rpc = { call: () => {}, serve: () => {}, send: () => {}, forget: () => {} };
+    const common = { clock, random, rpc, logger: silentLogger };
+    const cache = new RouteCache({ ...common, seeds: () => [], self: "1" });
+    cache.applyTable({
+      clusterId: "c".repeat(32),
+      version: { term: 1, sequence: 1 },
+      placementMembers: [1],
+      nodes: [1, 2].map((id) => ({ id, name: `n${id}`, http: `127.0.0.1:${7400 + id}` })),
+      keyspaces: [{ id: 1, name: "default", partition: "hash", slots: 256, replicas: 1 }],
+      routes: [],
+    });
+    this.cache = cache;
+    const { stats } = new Router({ ...common, cache, lastHeardMs: () => undefined });
+    this.server = new HttpServer({
+      clock: serverClock,
+      name: "n1",
+      version: "0.0.1",
+      router: {
+        stats,
+        inFlight: 0,
+        inFlightBytes: 0,
+        write: (intent, done) => {
+          this.writes.push(intent);
+          const outcome = this.onWrite(intent);
+          if (outcome !== undefined) later(() => done(outcome));
+        },
+        run: (intent, done) => {
+          this.programs.push(intent);
+          const outcome = this.onRun(intent);
+          if (outcome !== undefined) later(() => done(outcome));
+        },
+        read: (intent, done) => {
+          this.reads.push(intent);
+          const outcome = this.onRead(intent);
+          if (outcome === undefined) this.#unanswered = done;
+          else later(() => done(outcome));
+        },
+        watch: (intent, listener) => {
+          this.watches.push(intent);
+          serverClock.soon(() => this.onWatch(listener));
+        },
+        scan: (intent, done) => {
+          this.scans.push(intent);
+          const outcome = this.onScan(intent);
+          later(() => done(outcome));
+        },
+        view: (intent, done) => {
+          this.views.push(intent);
+          const outcome = this.onView(intent);
+          later(() => done(outcome));
+        },
+        deleteRange: (intent, done) => {
+          this.rangeDeletes.push(intent);
+          const outcome = this.onRangeDelete(intent);
+          later(() => done(outcome));
+        },
+        admin: (request, _timeoutMs, done) => {
+          this.adminRequests.push(request);
+          const outcome = this.onAdmin(request);
+          if (outcome === undefined) this.#unansweredAdmin.push(done);
+          else later(() => done(outcome));
+        },
+      },
+      cache,
+      logger: silentLogger,
+      random,
+      limits: () => ({ maxValueBytes: 1024 * 1024, maxInflightBytes: 4 * 1024 * 1024 }),
+      readiness: () => ({ ready: true, reasons: [] }),
+      localView: () => undefined,
+      collect: () => [],
+      hosts: [],
+      corsOrigins: [],
+      ...options,
+    });
+  }
+
+  /** Answers all that got no answer. */
+  answerAdmin(outcome: AdminOutcome): void {
+    for (const done of this.#unansweredAdmin.splice(0)) done(outcome);
+  }
+
+  /** Answers the last read that got no answer. */
+  answerRead(outcome: ReadOutcome): void {
+    this.#unanswered(outcome);
+  }
+}
+
+export interface RawAnswer {
+  readonly status: number;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body: string;
+}
+
+/** Sends `text` as it is over a socket of its own and reads one answer. */
+export function rawRequest(port: number, text: string | Buffer): Promise<RawAnswer> {
+  return new Promise((resolve, reject) => {
+    const chunks: Buffer[] = [];
+    let wantedBytes = 0;
+    const socket = connect({ host: "127.0.0.1", port }, () => socket.write(text));
+    const finish = (): void => {
+      const bytes = Buffer.concat(chunks);
+      wantedBytes = Number(/^Content-Length: (\d+)/im.exec(bytes.toString("latin1", 0, 4_096))?.[1] ?? 0);
+      const answer = parseAnswer(bytes);
+      if (answer === undefined) return;
+      socket.destroy();
+      resolve(answer);
+    };
+    socket.on("data", (chunk) => {
+      chunks.push(chunk);
+      // Joining a large body again for every chunk would take seconds.
+      if (socket.bytesRead >= wantedBytes) finish();
+    });
+    socket.on("end", () => reject(new Error(`no whole answer: ${Buffer.concat(chunks).toString()}`)));
+    socket.on("error", reject);
+  });
+}
+
+function parseAnswer(bytes: Buffer): RawAnswer | undefined {
+  const end = bytes.indexOf("\r\n\r\n");
+  if (end < 0) return undefined;
+  const [line = "", ...lines] = bytes.toString("latin1", 0, end).split("\r\n");
+  const headers: Record<string, string> = {};
+  for (const header of lines) {
+    const colon = header.indexOf(":");
+    headers[header.slice(0, colon).toLowerCase()] = header.slice(colon + 1).trim();
+  }
+  const body = bytes.subarray(end + 4);
+  if (body.length < Number(headers["content-length"] ?? 0)) return undefined;
+  return { status: Number(line.split(" ")[1]), headers, body: body.toString() };
+}
+
+/** How many of the objects survive a full garbage collection. */
+export function countAlive(references: readonly WeakRef<object>[]): number {
+  setFlagsFromString("--expose-gc");
+  (runInNewContext("gc") as () => void)();
+  return references.filter((reference) => reference.deref() !== undefined).length;
+}
