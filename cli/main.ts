@@ -1,8 +1,5 @@
-import { letHeapGrow } from "./heap.ts";
 import { processIo } from "./process-io.ts";
 import { run } from "./run.ts";
-
-letHeapGrow();
 
 process.stdout.on("error", (error: NodeJS.ErrnoException) => {
   // A reader that has seen enough (`kvorum scan | head`) is no error.

@@ -5,7 +5,7 @@ import type { Io } from "./command.ts";
 
 /** The real terminal, pipes, files and clock. */
 export function processIo(): Io {
-  const { stdin, stdout, stderr } = process;
+  const { stdout, stderr } = process;
   return {
     out: (text) => void stdout.write(text),
     err: (text) => void stderr.write(text),
@@ -18,7 +18,7 @@ export function processIo(): Io {
     errColumns: stderr.columns || 80,
     nowMs: () => performance.now(),
     sleep: (ms) => new Promise((resolve) => setTimeout(resolve, ms)),
-    input: (path) => (path === undefined ? stdin : createReadStream(path)),
+    input: (path) => (path === undefined ? process.stdin : createReadStream(path)),
     ask,
     readFile: (path) => readFile(path),
     onStop(run) {

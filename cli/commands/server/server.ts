@@ -13,6 +13,7 @@ import * as set from "../../args/flags.ts";
 import type { Setting } from "../../args/setting.ts";
 import { pair, UsageError, type Values } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
+import { letHeapGrow } from "./heap.ts";
 import { serveUntilStopped } from "./lifecycle.ts";
 import { stderrLogger } from "./logger.ts";
 import { natsAccess } from "./nats-access.ts";
@@ -138,6 +139,7 @@ function serve(
 ): Promise<number> {
   const { environment, io } = context;
   const { logger } = options;
+  letHeapGrow();
   for (const event of ["uncaughtException", "unhandledRejection"]) {
     process.on(event, (error: unknown) => {
       // The state of the turn that threw is unknown: stop, and let recovery start from the disk (R8).
