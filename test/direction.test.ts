@@ -212,7 +212,6 @@ function complain(file: string, name: string): string[] {
   const from = roomOf(file);
   const room = rooms[from];
   if (room === undefined) return [];
-  if (file === "node/main.ts") return [];
   if (name.startsWith(".")) {
     const target = join(file, "..", name);
     return roomOf(target) === from ? [] : [`${file}: ${name} leaves the room: say #${roomOf(target)}`];
