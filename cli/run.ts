@@ -56,7 +56,7 @@ async function withFile(sources: Sources, io: Io): Promise<Sources> {
     bytes = await io.readFile(path);
   } catch (error) {
     throw new UsageError(
-      `the config file cannot be read: ${error instanceof Error ? error.message : String(error)}`,
+      `cannot read the config file: ${error instanceof Error ? error.message : String(error)}`,
     );
   }
   const { parseConfigFile } = await import("./args/config-file.ts");

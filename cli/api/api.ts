@@ -141,6 +141,6 @@ export function parseAnswer(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {
-    throw new CommandError(exitCodes.failed, "the answer is not JSON: is this a Kvorum node?");
+    throw new CommandError(exitCodes.failed, "the response is not JSON: is this a Kvorum node?");
   }
 }

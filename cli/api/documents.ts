@@ -38,7 +38,7 @@ export async function fetchAll<Name extends SchemaName>(
     const more = cursor === undefined ? query : { ...query, cursor };
     const page = asDocument(await api.json({ method: "GET", path, query: more }));
     if (!Array.isArray(page["items"]))
-      throw new CommandError(exitCodes.failed, `${path}: the answer holds no items`);
+      throw new CommandError(exitCodes.failed, `${path}: the response has no list of items`);
     items.push(...page["items"]);
     cursor = typeof page["cursor"] === "string" && page["cursor"] !== "" ? page["cursor"] : undefined;
   } while (cursor !== undefined);

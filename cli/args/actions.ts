@@ -34,13 +34,13 @@ export function withActions(
     const full = action === undefined ? name : `${name} ${action}`;
     if (found.names === undefined ? which !== "" : which === "") {
       throw new UsageError(
-        found.names === undefined ? `${full}: too many arguments` : `${full}: say which ${found.names}`,
+        found.names === undefined ? `${full}: too many arguments` : `${full}: missing ${found.names}`,
       );
     }
     if (more.length > 0 && found.many !== true) throw new UsageError(`${full}: too many arguments`);
     for (const setting of own) {
       if (found.flags.includes(setting) || values.source(setting) !== "flag") continue;
-      throw new UsageError(`${full}: has no use for --${setting.flag}`);
+      throw new UsageError(`${full}: --${setting.flag} does not apply`);
     }
     return found.run(context, which);
   };

@@ -22,7 +22,7 @@ const namePattern = /^[a-z0-9][a-z0-9_-]{0,62}$/;
 function nameProblem(text: string): string | undefined {
   return namePattern.test(text)
     ? undefined
-    : `expected a name of [a-z0-9_-], 63 characters at most, got ${JSON.stringify(text)}`;
+    : `expected a name of at most 63 characters from [a-z0-9_-], got ${JSON.stringify(text)}`;
 }
 
 function urlProblem(schemes: readonly string[]): (text: string) => string | undefined {
@@ -37,16 +37,18 @@ function urlProblem(schemes: readonly string[]): (text: string) => string | unde
 /** Never says what was given: there may be a password in it. */
 function natsProblem(text: string): string | undefined {
   if (text.includes("@"))
-    return "a login does not belong in a URL, where others can read it: give --nats-user and --nats-password-file";
+    return "do not put a login in a URL, where other users can read it: use --nats-user and --nats-password-file";
   const isServer = /^(?:nats|tls):\/\/[^/]/.test(text) && URL.canParse(text);
-  return isServer ? undefined : `expected URLs as nats://HOST:PORT or tls://HOST:PORT${bracketHint(text)}`;
+  return isServer
+    ? undefined
+    : `expected URLs of the form nats://HOST:PORT or tls://HOST:PORT${bracketHint(text)}`;
 }
 
 const partitions = ["hash", "range"] as const;
 const partitionNamed = {
   flag: "partition",
   value: "KIND",
-  help: "how keys spread over shards: hash or range (default hash)",
+  help: "how keys are distributed over shards: hash or range (default hash)",
 };
 
 // All commands
@@ -54,7 +56,7 @@ const partitionNamed = {
 export const config: Setting<string> = textSetting({
   flag: "config",
   value: "FILE",
-  help: "JSON file of settings; keys are flags with _ for -",
+  help: "JSON file of settings; its keys are the flag names, with _ for -",
 });
 
 // Data and admin commands
@@ -63,7 +65,7 @@ const urls = listSetting(
   {
     flag: "url",
     value: "URL",
-    help: "where the cluster serves, several tried in turn (default http://127.0.0.1:7401)",
+    help: "address of a node or router; several, separated by commas, are tried in order (default http://127.0.0.1:7401)",
   },
   urlProblem(["http:", "https:"]),
 );
@@ -76,26 +78,26 @@ export const url: Setting<readonly string[]> = {
 export const token: Setting<string> = textSetting({
   flag: "token",
   value: "TOKEN",
-  help: "bearer token; rather set KVORUM_TOKEN",
+  help: "bearer token; prefer KVORUM_TOKEN, which other users cannot see",
 });
 export const tlsCa: Setting<string> = textSetting({
   flag: "tls-ca",
   value: "FILE",
-  help: "who signed the certificates of https:// URLs (PEM; default: whom Node trusts)",
+  help: "CA certificates to trust for https:// URLs (PEM; default: those of Node.js)",
 });
 export const timeout: Setting<number> = durationSetting({
   flag: "timeout",
   value: "TIME",
-  help: "how long it may take, over all URLs (default 5s a request)",
+  help: "time limit, including retries on all URLs (default 5s per request)",
 });
 export const json: Setting<boolean> = switchSetting({
   flag: "json",
-  help: "for scripts: JSON, lists a row a line",
+  help: "print JSON; lists have one object per line",
 });
 export const file: Setting<string> = textSetting({
   flag: "file",
   value: "FILE",
-  help: "read it from FILE, not from stdin",
+  help: "read from FILE instead of stdin",
 });
 export const stream: Setting<boolean> = switchSetting({
   flag: "stream",
@@ -104,71 +106,83 @@ export const stream: Setting<boolean> = switchSetting({
 export const ttl: Setting<number> = durationSetting({
   flag: "ttl",
   value: "TIME",
-  help: "the key expires after TIME",
+  help: "expire the key after TIME, such as 30s or 1h",
 });
 export const ifRevision: Setting<number> = integerSetting(
-  { flag: "if-revision", value: "REV", help: "only if the key is at revision REV (0: absent)" },
+  {
+    flag: "if-revision",
+    value: "REV",
+    help: "write only if the key is at revision REV (0: only if it is absent)",
+  },
   0,
   Number.MAX_SAFE_INTEGER,
 );
 export const ifAbsent: Setting<boolean> = switchSetting({
   flag: "if-absent",
-  help: "only if the key is absent",
+  help: "write only if the key is absent",
 });
 export const contentType: Setting<string> = textSetting({
   flag: "content-type",
   value: "TYPE",
-  help: "kept with the value (default application/octet-stream)",
+  help: "media type to store with the value (default application/octet-stream)",
 });
 export const idempotencyId: Setting<string> = textSetting(
-  { flag: "id", value: "ID", help: "idempotency key: a repeat under the same ID has no second effect" },
+  {
+    flag: "id",
+    value: "ID",
+    help: "idempotency key: repeating the command with the same ID has no further effect",
+  },
   (text) => (/^[\x21-\x7e]{1,128}$/.test(text) ? undefined : "expected 1 to 128 visible ASCII characters"),
 );
 export const consistency: Setting<"linearizable" | "leader" | "stale"> = choiceSetting(
-  { flag: "consistency", value: "LEVEL", help: "linearizable, leader or stale (default linearizable)" },
+  {
+    flag: "consistency",
+    value: "LEVEL",
+    help: "read consistency: linearizable, leader or stale (default linearizable)",
+  },
   ["linearizable", "leader", "stale"],
 );
 export const maxStaleness: Setting<number> = durationSetting({
   flag: "max-staleness",
   value: "TIME",
-  help: "any replica no further behind than TIME",
+  help: "read from any replica that lags by at most TIME",
 });
 export const minRevision: Setting<number> = integerSetting(
-  { flag: "min-revision", value: "REV", help: "any replica that has seen revision REV" },
+  { flag: "min-revision", value: "REV", help: "read from any replica that has applied revision REV" },
   0,
   Number.MAX_SAFE_INTEGER,
 );
 export const prefix: Setting<string> = textSetting({
   flag: "prefix",
   value: "PREFIX",
-  help: "all keys that begin with PREFIX",
+  help: "select the keys that start with PREFIX",
 });
 export const start: Setting<string> = textSetting({
   flag: "start",
   value: "KEY",
-  help: "from KEY on",
+  help: "start of the key range (inclusive)",
 });
 export const end: Setting<string> = textSetting({
   flag: "end",
   value: "KEY",
-  help: "up to KEY, without it",
+  help: "end of the key range (exclusive)",
 });
 export const limit: Setting<number> = integerSetting(
-  { flag: "limit", value: "N", help: "no more than N keys (default: all)" },
+  { flag: "limit", value: "N", help: "print at most N keys (default: all)" },
   1,
   Number.MAX_SAFE_INTEGER,
 );
 export const reverse: Setting<boolean> = switchSetting({
   flag: "reverse",
-  help: "from the last key to the first",
+  help: "scan in descending order",
 });
 export const keysOnly: Setting<boolean> = switchSetting({
   flag: "keys-only",
-  help: "without the values",
+  help: "print keys without their values",
 });
 export const initial: Setting<boolean> = switchSetting({
   flag: "initial",
-  help: "begin with what is there now, as if it had just been put",
+  help: "first report each existing key as a put",
 });
 
 // Measuring
@@ -177,22 +191,26 @@ export const workload: Setting<string> = choiceSetting(
   {
     flag: "workload",
     value: "NAME",
-    help: "YCSB's a (half reads, half writes; default), b, c, d, e or f; or put, get: nothing else, of all keys alike",
+    help: "YCSB workload a to f, or put or get for one operation on uniformly chosen keys (default a: half reads, half writes)",
   },
   ["a", "b", "c", "d", "e", "f", "put", "get"],
 );
 export const clients: Setting<number> = integerSetting(
-  { flag: "clients", value: "N", help: "each asks again when it is answered (default 64)" },
+  {
+    flag: "clients",
+    value: "N",
+    help: "number of concurrent clients, each with one request in flight (default 64)",
+  },
   1,
   10_000,
 );
 export const seconds: Setting<number> = integerSetting(
-  { flag: "seconds", value: "N", help: "how long it measures (default 10)" },
+  { flag: "seconds", value: "N", help: "duration of the measurement in seconds (default 10)" },
   1,
   86_400,
 );
 export const valueBytes: Setting<number> = integerSetting(
-  { flag: "value-bytes", value: "N", help: "size of each value (default 128)" },
+  { flag: "value-bytes", value: "N", help: "size of each value in bytes (default 128)" },
   1,
   65_536,
 );
@@ -201,73 +219,80 @@ export const valueBytes: Setting<number> = integerSetting(
 
 export const dryRun: Setting<boolean> = switchSetting({
   flag: "dry-run",
-  help: "show the plan, change nothing",
+  help: "show the plan without changing anything",
 });
 export const plan: Setting<string> = textSetting({
   flag: "plan",
   value: "ID",
-  help: "do exactly what a dry run showed; refused if the cluster has changed",
+  help: "apply the plan with this ID from a dry run; fails if the cluster has changed since",
 });
 export const survey: Setting<boolean> = switchSetting({
   flag: "survey",
-  help: "print what a node has on its disk, for a plan on another host",
+  help: "print a summary of the data directory, for planning the recovery on another host",
 });
 export const force: Setting<boolean> = switchSetting({
   flag: "force",
-  help: "also a node that is down: its replicas count as missing until they are replaced",
+  help: "remove the node even if it is down; its replicas count as missing until they are replaced",
 });
 export const wait: Setting<boolean> = switchSetting({
   flag: "wait",
-  help: "show the progress and end when the work does (default)",
+  help: "show progress and wait until the operation finishes (default)",
 });
 export const drainFor: Setting<number> = durationSetting({
   flag: "for",
   value: "TIME",
-  help: "until TIME is over, its being down starts no repair",
+  help: "do not replace the node's replicas if it goes down within TIME",
 });
 export const from: Setting<string> = textSetting(
-  { flag: "from", value: "NODE", help: "the node that a replica leaves" },
+  { flag: "from", value: "NODE", help: "node to move the replica from" },
   nameProblem,
 );
 export const to: Setting<string> = textSetting(
-  { flag: "to", value: "NODE", help: "the node that gets it" },
+  { flag: "to", value: "NODE", help: "node to move the replica or the leadership to" },
   nameProblem,
 );
 export const mergeWith: Setting<number> = integerSetting(
-  { flag: "with", value: "ID", help: "the neighbour that is taken in" },
+  { flag: "with", value: "ID", help: "adjacent shard to merge into this one" },
   1,
   Number.MAX_SAFE_INTEGER,
 );
 export const splitAt: Setting<string> = textSetting({
   flag: "at",
   value: "KEY",
-  help: "split at KEY (default: in the middle by size)",
+  help: "split at KEY (default: the midpoint by size)",
 });
 export const ways: Setting<number> = integerSetting(
-  { flag: "ways", value: "N", help: "split by size into N (default 2)" },
+  { flag: "ways", value: "N", help: "split into N shards of similar size (default 2)" },
   2,
   64,
 );
 export const weight: Setting<string> = textSetting(
-  { flag: "weight", value: "W", help: "its share of replicas, against 1 for others" },
+  { flag: "weight", value: "W", help: "the node's relative share of replicas; nodes start with 1" },
   (text) =>
     Number(text) > 0 && Number(text) <= 1_000
       ? undefined
-      : `expected a number above 0, at most 1000, got ${JSON.stringify(text)}`,
+      : `expected a number above 0 and at most 1000, got ${JSON.stringify(text)}`,
 );
 export const keyspace: Setting<string> = textSetting(
-  { flag: "keyspace", value: "NAME", help: "the keyspace (default: default; in lists all)" },
+  {
+    flag: "keyspace",
+    value: "NAME",
+    help: 'keyspace to use (default: "default"; shards, backup and restore cover all keyspaces)',
+  },
   nameProblem,
 );
 export const keyspacePartition: Setting<Partition> = choiceSetting(
-  { ...partitionNamed, help: "how keys spread over shards: hash or range (default: as at the bootstrap)" },
+  {
+    ...partitionNamed,
+    help: "how keys are distributed over shards: hash or range (default: the cluster's bootstrap setting)",
+  },
   partitions,
 );
 export const keyspaceShards: Setting<number> = integerSetting(
   {
     flag: "shards",
     value: "N",
-    help: "shards of the new keyspace (default: as at the bootstrap; 1 of a range keyspace)",
+    help: "initial number of shards (default: the cluster's bootstrap setting; 1 for a range keyspace)",
   },
   1,
   65_536,
@@ -276,68 +301,88 @@ export const keyspaceReplicas: Setting<number> = numberChoiceSetting(
   {
     flag: "replicas",
     value: "N",
-    help: "replicas of each of its shards: 1, 3 or 5 (default: the cluster's)",
+    help: "replicas per shard: 1, 3 or 5 (default: the cluster's setting)",
   },
   [1, 3, 5],
 );
 export const slots: Setting<number> = integerSetting(
-  { flag: "slots", value: "N", help: "slots of a hash keyspace, a power of two, fixed for good" },
+  {
+    flag: "slots",
+    value: "N",
+    help: "number of slots of a hash keyspace: a power of two that cannot be changed later",
+  },
   1,
   65_536,
 );
 export const yes: Setting<boolean> = switchSetting({
   flag: "yes",
-  help: "do not ask: data is removed for good",
+  help: "confirm that data is deleted permanently",
 });
 export const onNode: Setting<string> = textSetting(
-  { flag: "node", value: "NODE", help: "those with a replica on NODE" },
+  { flag: "node", value: "NODE", help: "list only the shards with a replica on NODE" },
   nameProblem,
 );
 export const shardState: Setting<string> = choiceSetting(
-  { flag: "state", value: "STATE", help: "those that are healthy, under_replicated or leaderless" },
+  {
+    flag: "state",
+    value: "STATE",
+    help: "list only the shards in STATE: healthy, under_replicated or leaderless",
+  },
   ["healthy", "under_replicated", "leaderless"],
 );
 export const operationState: Setting<string> = choiceSetting(
-  { flag: "state", value: "STATE", help: "those that are running, done, failed or cancelled" },
+  {
+    flag: "state",
+    value: "STATE",
+    help: "list only the operations in STATE: running, done, failed or cancelled",
+  },
   ["running", "done", "failed", "cancelled"],
 );
 
 // Nodes and routers
 
 export const name: Setting<string> = textSetting(
-  { flag: "name", value: "NAME", help: "the node's name" },
+  { flag: "name", value: "NAME", help: "name of the node" },
   nameProblem,
 );
 export const nodeId: Setting<number> = integerSetting(
-  { flag: "node-id", value: "N", help: "the id that NATS holds the node to (default: the next free one)" },
+  {
+    flag: "node-id",
+    value: "N",
+    help: "node ID that the NATS login is restricted to (default: the next free ID)",
+  },
   1,
   999_999,
 );
 export const routerName: Setting<string> = textSetting(
-  { flag: "name", value: "NAME", help: "the router's name, that of no other; NATS may hold it to that" },
+  {
+    flag: "name",
+    value: "NAME",
+    help: "unique name of the router; needed if the NATS login is restricted to one name",
+  },
   nameProblem,
 );
 export const cluster: Setting<string> = textSetting(
-  { flag: "cluster", value: "NAME", help: "the cluster's name" },
+  { flag: "cluster", value: "NAME", help: "name of the cluster" },
   nameProblem,
 );
 export const nats: Setting<readonly string[]> = listSetting(
   {
     flag: "nats",
     value: "URL",
-    help: "all NATS servers, comma-separated; tls://… where it must be encrypted",
+    help: "URLs of all NATS servers, separated by commas; tls:// requires encryption",
   },
   natsProblem,
 );
 export const natsUser: Setting<string> = textSetting({
   flag: "nats-user",
   value: "NAME",
-  help: "log in to NATS as NAME, with --nats-password-file",
+  help: "log in to NATS as NAME; requires --nats-password-file",
 });
 export const natsPasswordFile: Setting<string> = textSetting({
   flag: "nats-password-file",
   value: "FILE",
-  help: "holds the password of --nats-user",
+  help: "file with the password for --nats-user",
 });
 export const natsTokenFile: Setting<string> = textSetting({
   flag: "nats-token-file",
@@ -347,133 +392,149 @@ export const natsTokenFile: Setting<string> = textSetting({
 export const natsNkeyFile: Setting<string> = textSetting({
   flag: "nats-nkey-file",
   value: "FILE",
-  help: "log in to NATS with the nkey whose seed is in FILE",
+  help: "log in to NATS with the NKey seed in FILE",
 });
 export const natsCredentialsFile: Setting<string> = textSetting({
   flag: "nats-credentials-file",
   value: "FILE",
-  help: "log in to NATS with a credentials file, as nsc writes it",
+  help: "log in to NATS with a credentials file created by nsc",
 });
 export const natsCa: Setting<string> = textSetting({
   flag: "nats-tls-ca",
   value: "FILE",
-  help: "TLS with NATS: who signed the servers' certificates (PEM; default: whom Node trusts)",
+  help: "CA certificates to trust for NATS servers (PEM; default: those of Node.js)",
 });
 export const natsCert: Setting<string> = textSetting({
   flag: "nats-tls-cert",
   value: "FILE",
-  help: "certificate to show to NATS servers (PEM), with --nats-tls-key",
+  help: "client certificate for NATS (PEM); requires --nats-tls-key",
 });
 export const natsKey: Setting<string> = textSetting({
   flag: "nats-tls-key",
   value: "FILE",
-  help: "private key of --nats-tls-cert (PEM)",
+  help: "private key for --nats-tls-cert (PEM)",
 });
 export const natsClient: Setting<readonly string[]> = listSetting({
   flag: "client",
   value: "HOST=WHO",
-  help: "a host without nats-server: WHO is its node's id, or its router's name (repeatable)",
+  help: "also admit a host that runs no nats-server; WHO is its node ID or router name (repeatable)",
 });
 export const nodeData: Setting<string> = textSetting({
   flag: "data",
   value: "DIR",
-  help: "the node's data directory",
+  help: "data directory of the node",
 });
 export const http: Setting<HostPort> = addressSetting({
   flag: "http",
   value: "HOST:PORT",
-  help: "where to serve HTTP",
+  help: "address to serve HTTP on",
 });
 export const redis: Setting<HostPort> = addressSetting({
   flag: "redis",
   value: "HOST:PORT",
-  help: "serve clients of Redis there, too",
+  help: "address to serve the Redis protocol on",
 });
 export const labels: Setting<Readonly<Record<string, string>>> = labelsSetting({
   flag: "labels",
   value: "K=V",
-  help: "where the node stands, as zone=a,host=h1: replicas spread over zones and hosts",
+  help: "location of the node, such as zone=a,host=h1; replicas are spread over zones and hosts",
 });
 export const bootstrap: Setting<boolean> = switchSetting({
   flag: "bootstrap",
-  help: "make a new cluster: only on its first node, and only once",
+  help: "create a new cluster; use it once, on the first node only",
 });
 export const shards: Setting<number> = integerSetting(
-  { flag: "shards", value: "N", help: "shards of the default keyspace of a new cluster (default 16)" },
+  {
+    flag: "shards",
+    value: "N",
+    help: "number of shards in the default keyspace of a new cluster (default 16)",
+  },
   1,
   65_536,
 );
 export const replicas: Setting<number> = numberChoiceSetting(
-  { flag: "replicas", value: "N", help: "replicas of each shard of a new cluster: 1, 3 or 5 (default 3)" },
+  { flag: "replicas", value: "N", help: "replicas per shard in a new cluster: 1, 3 or 5 (default 3)" },
   [1, 3, 5],
 );
 export const partition: Setting<Partition> = choiceSetting(partitionNamed, partitions);
 export const corsOrigin: Setting<readonly string[]> = listSetting(
-  { flag: "cors-origin", value: "ORIGIN", help: "let pages of ORIGIN call (repeatable, none by default)" },
+  {
+    flag: "cors-origin",
+    value: "ORIGIN",
+    help: "allow cross-origin requests from ORIGIN (repeatable; default: none)",
+  },
   (text) =>
     URL.canParse(text) && new URL(text).origin === text
       ? undefined
-      : `expected an origin as https://example.org, got ${JSON.stringify(text)}`,
+      : `expected an origin such as https://example.org, got ${JSON.stringify(text)}`,
 );
 export const host: Setting<readonly string[]> = listSetting({
   flag: "host",
   value: "NAME",
-  help: "another name that requests may give as Host (repeatable)",
+  help: "also accept NAME in the Host header (repeatable)",
 });
 export const tokenFile: Setting<string> = textSetting({
   flag: "token-file",
   value: "FILE",
-  help: "ask for bearer tokens: lines of TOKEN read|write|admin[@KEYSPACE] [PREFIX]",
+  help: "require bearer tokens; each line of FILE is TOKEN read|write|admin[@KEYSPACE] [PREFIX]",
 });
 export const tlsCert: Setting<string> = textSetting({
   flag: "tls-cert",
   value: "FILE",
-  help: "certificate to show over HTTPS (PEM), with --tls-key",
+  help: "certificate for HTTPS: the server's, or in client commands the client's (PEM); requires --tls-key",
 });
 export const tlsKey: Setting<string> = textSetting({
   flag: "tls-key",
   value: "FILE",
-  help: "private key of --tls-cert (PEM)",
+  help: "private key for --tls-cert (PEM)",
 });
 export const tlsClientCa: Setting<string> = textSetting({
   flag: "tls-client-ca",
   value: "FILE",
-  help: "let in only who shows a certificate signed by these authorities (PEM)",
+  help: "require client certificates signed by these CAs (PEM)",
 });
 export const compat: Setting<"seeds-strict"> = choiceSetting(
   {
     flag: "compat",
     value: "MODE",
-    help: "seeds-strict: answer /key and /rastore exactly as earlier systems did, and serve /get, /set and /status",
+    help: "seeds-strict: serve the legacy /key and /rastore APIs with their exact original responses, and add /get, /set and /status",
   },
   ["seeds-strict"],
 );
 export const consulHttp: Setting<HostPort> = addressSetting({
   flag: "consul-http",
   value: "HOST:PORT",
-  help: "serve Consul's key-value API there, over the keyspace consul (of dev: by n1)",
+  help: 'address to serve the Consul KV API on, backed by the keyspace "consul" (in kvorum dev: on n1)',
 });
 export const insecure: Setting<boolean> = switchSetting({
   flag: "insecure",
-  help: "serve off loopback without tokens: anybody who can reach it can do anything",
+  help: "allow a non-loopback address without authentication; anyone who can connect has full access",
 });
 export const natsMaxPending: Setting<number> = bytesSetting(
-  { flag: "nats-max-pending", value: "SIZE", help: "max_pending of the NATS server (default 64MiB)" },
+  {
+    flag: "nats-max-pending",
+    value: "SIZE",
+    help: "max_pending setting of the NATS servers (default 64MiB)",
+  },
   2 ** 20,
 );
 export const logPretty: Setting<boolean> = switchSetting({
   flag: "log-pretty",
-  help: "log for people instead of JSON",
+  help: "write human-readable logs instead of JSON",
 });
 export const logLevel: Setting<"debug" | "info" | "warn" | "error"> = choiceSetting(
-  { flag: "log-level", value: "LEVEL", help: "debug, info, warn or error (default info)" },
+  {
+    flag: "log-level",
+    value: "LEVEL",
+    help: "lowest level to log: debug, info, warn or error (default info)",
+  },
   ["debug", "info", "warn", "error"],
 );
 
 // The dev cluster
 
 export const nodes: Setting<number> = integerSetting(
-  { flag: "nodes", value: "N", help: "nodes, each a process (default 3)" },
+  { flag: "nodes", value: "N", help: "number of node processes (default 3)" },
   1,
   64,
 );
@@ -481,36 +542,40 @@ export const devReplicas: Setting<number> = numberChoiceSetting(
   {
     flag: "replicas",
     value: "N",
-    help: "replicas of each shard: 1, 3 or 5 (default the largest odd number that is at most 3 and at most --nodes)",
+    help: "replicas per shard: 1, 3 or 5 (default 3, or 1 with fewer than 3 nodes)",
   },
   [1, 3, 5],
 );
 export const httpPort: Setting<number> = integerSetting(
-  { flag: "http-port", value: "PORT", help: "node i serves on PORT + i - 1 (default 7401)" },
+  {
+    flag: "http-port",
+    value: "PORT",
+    help: "HTTP port of the first node; the others use the following ports (default 7401)",
+  },
   1,
   65_535,
 );
 export const natsPort: Setting<number> = integerSetting(
-  { flag: "nats-port", value: "PORT", help: "port of the cluster's own nats-server (default 7422)" },
+  { flag: "nats-port", value: "PORT", help: "port of the cluster's nats-server (default 7422)" },
   1,
   65_535,
 );
 export const devData: Setting<string> = textSetting({
   flag: "data",
   value: "DIR",
-  help: "where the cluster's data stays for the next start (default ./data)",
+  help: "data directory, kept between runs (default ./data)",
 });
 export const ephemeral: Setting<boolean> = switchSetting({
   flag: "ephemeral",
-  help: "data in a temporary directory, removed at the end",
+  help: "use a temporary data directory and delete it on exit",
 });
 export const fresh: Setting<boolean> = switchSetting({
   flag: "fresh",
-  help: "remove the data of the last start first",
+  help: "delete the data of earlier runs before starting",
 });
 export const restart: Setting<boolean> = switchSetting({
   flag: "restart",
-  help: "start a dead node again after 2 s (default)",
+  help: "restart a node 2 s after it exits (default)",
 });
 
 /** How nodes and routers reach the others. */

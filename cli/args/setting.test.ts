@@ -116,7 +116,11 @@ describe("errors name what is wrong", () => {
     { name: "an object where a number belongs", given: { file: { nodes: {} } }, want: /^nodes in k\.json: / },
     { name: "an unknown key", given: { file: { nodez: 3 } }, want: /k\.json: unknown key nodez/ },
     { name: "a key with a dash", given: { file: { "http-port": 3 } }, want: /unknown key http-port/ },
-    { name: "a label twice", given: { flags: { labels: ["a=1", "a=2"] } }, want: /--labels: a stands twice/ },
+    {
+      name: "a label twice",
+      given: { flags: { labels: ["a=1", "a=2"] } },
+      want: /--labels: a is given twice/,
+    },
   ])("$name", ({ given, want }) => {
     expect(() => values(given)).toThrow(want);
   });

@@ -119,14 +119,14 @@ function placeOf({ path, lines }: ConfigFile, key: string): string {
 function fileTexts(setting: Setting<unknown>, value: unknown, name: string): readonly string[] {
   const itemText = (item: unknown): string => {
     if (typeof item !== "object") return String(item);
-    throw new UsageError(`${name}: expected texts, numbers or booleans in it, not null, lists or objects`);
+    throw new UsageError(`${name}: items must be strings, numbers or booleans`);
   };
   if (Array.isArray(value) && setting.repeats) return value.map(itemText);
   if (isPlainObject(value) && setting.repeats)
     return Object.entries(value).map(([key, item]) => `${key}=${itemText(item)}`);
   if (typeof value === "string") return setting.repeats ? commaList(value) : [value];
   if (typeof value === "number" || typeof value === "boolean") return [String(value)];
-  throw new UsageError(`${name}: expected ${setting.repeats ? "a list" : "a text, a number or a boolean"}`);
+  throw new UsageError(`${name}: expected ${setting.repeats ? "a list" : "a string, a number or a boolean"}`);
 }
 
 export function isPlainObject(value: unknown): value is Record<string, unknown> {
@@ -239,7 +239,7 @@ export function listSetting(
     repeats: true,
     parse(texts) {
       const parts = texts.flatMap(commaList);
-      if (parts.length === 0) throw new BadValue("expected at least one");
+      if (parts.length === 0) throw new BadValue("expected at least one value");
       for (const part of parts) {
         const problem = check(part);
         if (problem !== undefined) throw new BadValue(problem);
@@ -260,7 +260,7 @@ export function labelsSetting(named: Valued): Setting<Readonly<Record<string, st
         const match = /^([A-Za-z0-9][A-Za-z0-9._/-]{0,62})=([A-Za-z0-9._/:-]{1,128})$/.exec(part);
         if (match?.[1] === undefined || match[2] === undefined)
           throw new BadValue(`expected KEY=VALUE, got ${quote(part)}`);
-        if (match[1] in labels) throw new BadValue(`${match[1]} stands twice`);
+        if (match[1] in labels) throw new BadValue(`${match[1]} is given twice`);
         labels[match[1]] = match[2];
       }
       return labels;
@@ -309,7 +309,7 @@ export function durationSetting(named: Valued): Setting<number> {
   return single(named, (text) => {
     const ms = parseDurationMs(text) ?? 0;
     if (ms > 0) return ms;
-    throw new BadValue(`expected a duration as 500ms, 30s, 5m, 2h or 1d, got ${quote(text)}`);
+    throw new BadValue(`expected a duration such as 500ms, 30s, 5m, 2h or 1d, got ${quote(text)}`);
   });
 }
 
@@ -326,7 +326,7 @@ export function bytesSetting(named: Valued, lowest: number): Setting<number> {
     const match = /^(\d{1,15})(KiB|MiB|GiB)?$/.exec(text);
     const bytes = Number(match?.[1]) * (byteUnits[match?.[2] ?? ""] ?? Number.NaN);
     if (Number.isSafeInteger(bytes) && bytes >= lowest) return bytes;
-    throw new BadValue(`expected a size of at least ${lowest} bytes, as 64MiB, got ${quote(text)}`);
+    throw new BadValue(`expected a size of at least ${lowest} bytes, such as 64MiB, got ${quote(text)}`);
   });
 }
 

@@ -8,7 +8,7 @@ const client = { passes: false, settings: set.clientSettings };
 export const commands: readonly Command[] = [
   {
     name: "dev",
-    summary: "run a whole cluster on this machine: a nats-server and N nodes",
+    summary: "Run a local cluster: one nats-server and several nodes",
     args: [],
     examples: ["kvorum dev", "kvorum dev --ephemeral --nodes 5 -- npm run e2e"],
     passes: true,
@@ -31,7 +31,7 @@ export const commands: readonly Command[] = [
   },
   {
     name: "node",
-    summary: "run one node of a cluster",
+    summary: "Run a node",
     args: [],
     examples: [
       "kvorum node --name n1 --cluster demo --nats nats://10.0.0.9:4222 --data /var/lib/kvorum --http 10.0.0.1:7401 \\\n    --token-file tokens --bootstrap",
@@ -58,7 +58,7 @@ export const commands: readonly Command[] = [
   },
   {
     name: "router",
-    summary: "run a stateless router: the same HTTP API, no data",
+    summary: "Run a stateless router, which serves the HTTP API but stores no data",
     args: [],
     examples: ["kvorum router --cluster demo --nats nats://10.0.0.9:4222 --http 127.0.0.1:7401"],
     passes: false,
@@ -76,7 +76,7 @@ export const commands: readonly Command[] = [
   },
   {
     name: "nats-config",
-    summary: "print a nats-server.conf for the hosts of a cluster: a full mesh, TLS, nobody else let in",
+    summary: "Print a nats-server.conf for a cluster's hosts: a full mesh with mutual TLS",
     args: ["<host>", "[hosts...]"],
     examples: [
       "kvorum nats-config --cluster prod a.example b.example c.example > nats-server.conf    # nodes 1, 2 and 3",
@@ -89,7 +89,7 @@ export const commands: readonly Command[] = [
   ...dataCommands,
   {
     name: "status",
-    summary: "show how the cluster is",
+    summary: "Show the health of the cluster",
     args: [],
     examples: ["kvorum status", "kvorum status --json"],
     ...client,
@@ -97,7 +97,7 @@ export const commands: readonly Command[] = [
   },
   {
     name: "nodes",
-    summary: "list the nodes; show, drain, undrain, decommission, recommission, rm or set one",
+    summary: "List nodes, or show, drain, undrain, decommission, recommission, remove or configure one",
     args: ["[action]", "[name]"],
     examples: [
       "kvorum nodes",
@@ -112,7 +112,7 @@ export const commands: readonly Command[] = [
   },
   {
     name: "shards",
-    summary: "list the shards; show, split, merge, move, transfer-leader or scatter one",
+    summary: "List shards, or show, split, merge, move or scatter one, or transfer its leadership",
     args: ["[action]", "[id]"],
     examples: [
       "kvorum shards --state under_replicated",
@@ -126,7 +126,7 @@ export const commands: readonly Command[] = [
   },
   {
     name: "keyspaces",
-    summary: "list the keyspaces; create or rm one",
+    summary: "List, create or remove keyspaces",
     args: ["[action]", "[name]"],
     examples: [
       "kvorum keyspaces",
@@ -140,7 +140,7 @@ export const commands: readonly Command[] = [
   },
   {
     name: "operations",
-    summary: "list what is under way and what was; show, wait for or cancel one",
+    summary: "List running and past operations, or show, wait for or cancel one",
     args: ["[action]", "[id]"],
     examples: ["kvorum operations --state running", "kvorum operations wait 137"],
     actions: ["show", "wait", "cancel"],
@@ -150,7 +150,7 @@ export const commands: readonly Command[] = [
   },
   {
     name: "rebalance",
-    summary: "even out replicas and leaders over the nodes, as planned",
+    summary: "Balance replicas and leaders across the nodes",
     args: [],
     examples: ["kvorum rebalance --dry-run", "kvorum rebalance"],
     passes: false,
@@ -159,7 +159,7 @@ export const commands: readonly Command[] = [
   },
   {
     name: "config",
-    summary: "list the cluster's live settings; get K, or set K=V ...",
+    summary: "List, get or set cluster settings",
     args: ["[action]", "[settings...]"],
     examples: [
       "kvorum config",
@@ -172,7 +172,7 @@ export const commands: readonly Command[] = [
   },
   {
     name: "locate",
-    summary: "show which shard and nodes hold a key",
+    summary: "Show which shard and nodes hold a key",
     args: ["<key>"],
     examples: ["kvorum locate greeting"],
     passes: false,
@@ -181,7 +181,7 @@ export const commands: readonly Command[] = [
   },
   {
     name: "why",
-    summary: "show where a key lives, and the decisions that put it there",
+    summary: "Show where a key is stored, and the placement decisions that put it there",
     args: ["<key>"],
     examples: ["kvorum why greeting"],
     passes: false,
@@ -190,12 +190,12 @@ export const commands: readonly Command[] = [
   },
   {
     name: "recover",
-    summary: "go on from the data of the nodes that are left, after too many were lost for good",
+    summary: "Recover a cluster that has permanently lost its quorum, from the surviving data directories",
     args: ["<dir>", "[others...]"],
     examples: [
-      "kvorum recover /var/lib/kvorum                  # says what is kept, and changes nothing",
-      "kvorum recover /var/lib/kvorum --plan 1f0e…     # does exactly that",
-      "kvorum recover /var/lib/kvorum --survey > n4    # for a plan on the host of another node that is left",
+      "kvorum recover /var/lib/kvorum                  # show the plan without changing anything",
+      "kvorum recover /var/lib/kvorum --plan 1f0e…     # apply that plan",
+      "kvorum recover /var/lib/kvorum --survey > n4    # summarize this node, to plan on another surviving host",
     ],
     passes: false,
     settings: [set.plan, set.survey, set.json, set.config],
@@ -203,16 +203,16 @@ export const commands: readonly Command[] = [
   },
   {
     name: "demo",
-    summary: "kill a node of a throw-away cluster under load, and show that nothing is lost",
+    summary: "Kill a node of a temporary cluster under load, and verify that no write is lost",
     args: [],
-    examples: ["kvorum demo      # exit code 1: something was lost, done twice or read wrong"],
+    examples: ["kvorum demo      # exit code 1: a write was lost or applied twice, or a read was wrong"],
     passes: false,
     settings: [set.config],
     load: async () => (await import("./dev/demo.ts")).demo,
   },
   {
     name: "bench",
-    summary: "measure what the cluster does for many clients, in a keyspace of its own",
+    summary: "Measure the throughput and latency of a cluster, in a temporary keyspace",
     args: [],
     examples: [
       "kvorum bench",
@@ -224,7 +224,7 @@ export const commands: readonly Command[] = [
   },
   {
     name: "doctor",
-    summary: "check this machine and the cluster",
+    summary: "Check this machine and the cluster for problems",
     args: [],
     examples: ["kvorum doctor"],
     ...client,
@@ -232,7 +232,7 @@ export const commands: readonly Command[] = [
   },
   {
     name: "version",
-    summary: "print the version",
+    summary: "Print the version",
     args: [],
     examples: ["kvorum version --json"],
     passes: false,
@@ -241,7 +241,7 @@ export const commands: readonly Command[] = [
   },
   {
     name: "completion",
-    summary: "print a completion script for a shell",
+    summary: "Print a shell completion script",
     args: ["<bash|zsh|fish>"],
     examples: [
       "source <(kvorum completion bash)",

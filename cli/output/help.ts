@@ -13,7 +13,7 @@ A sharded, replicated key-value store
 
 Commands:
 ${pairs(commands.map(({ name, summary }) => [name, summary]))}
-kvorum COMMAND --help tells more of each; kvorum --version prints the version.
+Run kvorum COMMAND --help for flags and examples, or kvorum --version for the version.
 `;
 }
 
@@ -23,7 +23,7 @@ export function helpOf({ name, summary, args, passes, settings, examples }: Comm
 
 ${summary}
 
-Flags, and their environment variables:
+Flags [and their environment variables]:
 ${pairs(settings.map((setting) => [flagText(setting), `${setting.help} [${environmentName(setting.flag)}]`]))}
 Examples:
 ${examples.map((line) => `  ${line}\n`).join("")}`;

@@ -24,13 +24,13 @@ export function planText(plan: Answered<"Plan">, dry: boolean): string {
     );
     lines.push(table(stepColumns, steps));
   } else lines.push(`${nothing(show(plan.reason), blockers.length > 0)}\n`);
-  if (blockers.length > 0) lines.push("in the way:\n", ...blockers.map((each) => `  ${blockerText(each)}\n`));
+  if (blockers.length > 0) lines.push("blocked by:\n", ...blockers.map((each) => `  ${blockerText(each)}\n`));
   if (before !== undefined) lines.push(`imbalance ${percent(before)} → ${percent(after)}\n`);
   if (steps.length > 0 && typeof plan.reason === "string" && plan.reason !== "") {
     lines.push(`${plan.reason}\n`);
   }
   if (dry && steps.length > 0 && blockers.length === 0 && typeof plan.plan === "string") {
-    lines.push(`nothing was changed; exactly this is done by the same command with --plan ${plan.plan}\n`);
+    lines.push(`nothing was changed; to apply this plan, repeat the command with --plan ${plan.plan}\n`);
   }
   return lines.join("");
 }

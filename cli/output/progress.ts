@@ -107,5 +107,5 @@ function statusText(operation: Answered<"Operation">): string {
 }
 
 export function waitingText(blocked: string): string {
-  return blocked.startsWith("waits") ? blocked : `waits: ${blocked}`;
+  return blocked.startsWith("wait") ? blocked : `waiting: ${blocked}`;
 }

@@ -21,18 +21,21 @@ export type AssembleResult =
  * @returns gives up while `done` has not run
  */
 export function assembleNode(options: AssembleOptions, done: (result: AssembleResult) => void): () => void {
-  if (!isName(options.name)) return refuseNow(done, `bad node name: ${options.name}`);
-  if (!isName(options.cluster)) return refuseNow(done, `bad cluster name: ${options.cluster}`);
+  if (!isName(options.name)) return refuseNow(done, `invalid node name: ${options.name}`);
+  if (!isName(options.cluster)) return refuseNow(done, `invalid cluster name: ${options.cluster}`);
   const identity = readIdentity(options.engine);
   if (identity !== undefined && identity.cluster !== options.cluster) {
-    return refuseNow(done, `the data directory is of cluster ${identity.cluster}, not ${options.cluster}`);
+    return refuseNow(
+      done,
+      `this is the data directory of cluster ${identity.cluster}, not ${options.cluster}`,
+    );
   }
   if (identity !== undefined && identity.name !== options.name) {
-    return refuseNow(done, `the data directory is of node ${identity.name}, not ${options.name}`);
+    return refuseNow(done, `this is the data directory of node ${identity.name}, not ${options.name}`);
   }
   const { nodeId } = options;
   if (nodeId !== undefined && identity?.kind === "member" && identity.nodeId !== nodeId)
-    return refuseNow(done, `the data directory is of node ${identity.nodeId}, not ${nodeId}`);
+    return refuseNow(done, `this is the data directory of node ${identity.nodeId}, not ${nodeId}`);
   const tooOld = whyTooOld(supportsOf(options), identity?.kind === "member" ? identity.clusterVersion : 1);
   if (tooOld !== undefined) return refuseNow(done, tooOld);
   if (identity?.kind === "member" && identity.leftBehindBy !== undefined)
@@ -155,8 +158,8 @@ class Entry {
         // What it is, the first answer to a report says.
         return this.#become({ ...member, clusterVersion: 1 }, members);
       }
-      const why = outcome.heard ? whyHeard(this.#options) : "nobody of it answers";
-      logger.info({ cluster, why }, "still waiting to be let into the cluster");
+      const why = outcome.heard ? whyHeard(this.#options) : "no node of the cluster responds";
+      logger.info({ cluster, why }, "still waiting to join the cluster");
       this.#ask();
     });
   }
@@ -171,7 +174,7 @@ class Entry {
 }
 
 function whyHeard({ nodeId }: AssembleOptions): string {
-  const noLeader = "its placement has no leader";
+  const noLeader = "placement has no leader";
   return nodeId === undefined
     ? noLeader
     : `${noLeader}, or nodes with ids below ${nodeId} have not joined yet`;

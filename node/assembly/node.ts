@@ -301,7 +301,7 @@ export class AssembledNode {
     const leaderless = this.host
       .groups()
       .filter((group) => this.host.view(group)?.leaderReplica === undefined).length;
-    if (leaderless > 0) reasons.push(`${leaderless} groups here have no leader`);
+    if (leaderless > 0) reasons.push(`${leaderless} groups on this node have no leader`);
     return reasons;
   }
 

@@ -64,7 +64,7 @@ export class OtherClusters {
     const { cluster: name, clusterId } = identity;
     this.#parts.halt();
     this.#parts.onFatal(
-      new Error(`node ${from} says that cluster ${name} has the id ${cluster}, not ${clusterId}`),
+      new Error(`node ${from} reports that cluster ${name} has the id ${cluster}, not ${clusterId}`),
     );
   }
 
@@ -103,5 +103,5 @@ export class OtherClusters {
 
 /** For people. */
 export function leftBehindText({ cluster, name }: Member, successor: ClusterId): string {
-  return `cluster ${cluster} was recovered without ${name}, and is ${successor} now: the data here is kept, but out of date. Start ${name} with an empty directory`;
+  return `cluster ${cluster} was recovered without ${name}, and now has the id ${successor}: this node's data is kept, but is out of date. Start ${name} with an empty directory`;
 }

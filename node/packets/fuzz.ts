@@ -112,7 +112,7 @@ function expectWhole(cluster: TestCluster, kept: readonly string[]): void {
     for (const node of cluster.nodes.values()) {
       const found = cluster.get(key, node);
       if (found.kind === "found" && Buffer.from(found.stored.value).toString() === key) continue;
-      throw new Error(`${key} was acknowledged, and now it is ${JSON.stringify(found)}`);
+      throw new Error(`${key} was acknowledged, but now reads as ${JSON.stringify(found)}`);
     }
   }
   cluster.until("level", () => cluster.isLevel);

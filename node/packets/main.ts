@@ -49,7 +49,7 @@ function main(): number {
 
 function numberOf(text: string, flag: string): number {
   const value = Number(text);
-  if (!(value >= 1)) throw new Error(`${flag}: expected a number from 1 on`);
+  if (!(value >= 1)) throw new Error(`${flag}: expected a number of at least 1`);
   return value;
 }
 

@@ -18,7 +18,8 @@ export function carryOut(
   done: (error?: Error) => void,
 ): void {
   const identity = readIdentity(engine);
-  if (identity?.kind !== "member") return done(new Error("no node of a cluster lives here"));
+  if (identity?.kind !== "member")
+    return done(new Error("the data directory does not belong to a cluster member"));
   const { clusterId, placement, shards, left, lost } = recovery;
   const recoveredMicros = Math.max(wallMicros, recovery.latestMicros) + recovery.skewMicros;
   const batch = engine.batch();

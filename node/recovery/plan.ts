@@ -87,7 +87,9 @@ export function planRecovery(surveys: readonly Survey[]): Recovery {
   const left = surveys.map(({ node }) => node);
   const lost = state.nodes.filter(({ id }) => !left.some((node) => node.id === id));
   if (lost.length === 0 && surveys.every(({ leftBehindBy }) => leftBehindBy === null))
-    throw new RecoveryError("all nodes of the cluster are here: start them, nothing is to be recovered");
+    throw new RecoveryError(
+      "no node of the cluster is missing, so there is nothing to recover: start the nodes",
+    );
   const counters = countersOf(surveys, state);
   const shards = state.keyspaces.flatMap((keyspace) => planKeyspace(keyspace, surveys, state, counters));
   const digest = digestOf(surveys);
@@ -131,10 +133,10 @@ function demandOneCluster(surveys: readonly Survey[]): void {
   for (const [i, { node, clusterId }] of surveys.entries()) {
     if (supersedes(clusterId, first.clusterId) || supersedes(first.clusterId, clusterId))
       throw new RecoveryError(
-        `of ${node.name} and ${first.node.name} one was recovered already: carry the same plan out on the other, or leave it out`,
+        `one of ${node.name} and ${first.node.name} was already recovered: apply the same plan to the other, or omit it`,
       );
     if (clusterId !== first.clusterId)
-      throw new RecoveryError(`${node.name} is of another cluster than ${first.node.name}`);
+      throw new RecoveryError(`${node.name} and ${first.node.name} belong to different clusters`);
     if (surveys.findIndex((other) => other.node.id === node.id) !== i)
       throw new RecoveryError(`${node.name} was given twice`);
   }
@@ -166,7 +168,7 @@ function newestPlacement(surveys: readonly Survey[]): OwnReplica {
   const best = newest(found);
   if (best === undefined)
     throw new RecoveryError(
-      "none of these nodes knows the cluster's shards: all that did are lost. Make a new cluster, and restore a backup",
+      "none of these nodes has a replica of placement, so the cluster's shards are unknown: create a new cluster and restore a backup",
     );
   demandWhole(best, "placement");
   return best;

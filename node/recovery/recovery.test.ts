@@ -148,7 +148,7 @@ describe("two of three nodes lost for good", () => {
   it("a recovery of all that is left is refused where nothing is lost", () => {
     const c = new Cluster(three, wish);
     for (const name of three) c.crash(name);
-    expect(() => c.plan(...three)).toThrow(/all nodes of the cluster are here/);
+    expect(() => c.plan(...three)).toThrow(/no node of the cluster is missing/);
     expect(() => c.plan("n3", "n3")).toThrow(/given twice/);
   });
 });
@@ -166,7 +166,7 @@ function recovered(): Cluster {
 }
 
 const leftBehind =
-  /^cluster test was recovered without n[12], and is [0-9a-f]{32}\.[0-9a-f]{8} now: the data here is kept/;
+  /^cluster test was recovered without n[12], and now has the id [0-9a-f]{32}\.[0-9a-f]{8}: this node's data is kept/;
 
 /** n1 and n2 end by themselves, and keep what they have. */
 function expectFenced(c: Cluster): void {
@@ -238,30 +238,27 @@ function isFull(c: Cluster): boolean {
   return [...(c.model?.shards.values() ?? [])].every((shard) => shard.descriptor.replicas.length === 3);
 }
 
-/** Another seed: `RECOVERY_SEED=77 npx vitest run node/recovery`, and `RECOVERY_SEEDS=50` for so many from there on. */
-const from = Number(process.env["RECOVERY_SEED"] ?? 1);
-const seeds = Array.from({ length: Number(process.env["RECOVERY_SEEDS"] ?? 4) }, (_, i) => from + i);
+/** Another seed: `SEED=77 npx vitest run node/recovery`, and `SEEDS=50` for so many from there on. */
+const from = Number(process.env["SEED"] ?? 1);
+const seeds = Array.from({ length: Number(process.env["SEEDS"] ?? 4) }, (_, i) => from + i);
 
 describe("too many nodes lost at any moment", () => {
-  it.each(seeds)(
-    "what the plan says is kept is there, and all keys can be written: RECOVERY_SEED=%i",
-    (seed) => {
-      const random = seededRandom(seed);
-      const names = ["n1", "n2", "n3", "n4", "n5"].slice(0, random.below(2) === 0 ? 3 : 5);
-      const c = new Cluster(names, wish);
-      const { written } = load(c);
-      for (let round = random.below(5); round > 0; round--) disturb(c, names, random);
-      for (const name of [...c.nodes.keys()]) c.crash(name);
-      const left = names.filter((_, i) => i >= names.length - 1 - random.below(names.length >> 1));
-      const plan = planOf(c, left);
-      if (plan === undefined) return;
-      c.recover(plan, ...left);
-      for (const name of left) c.start(name);
-      c.until("all that is left serves", () => left.every((name) => c.nodes.get(name)?.ready() === true));
-      expectKept(c, plan, written);
-      for (let i = 0; i < 100; i++) expect(c.put(`key-${i}`)).toMatchObject({ kind: "put" });
-    },
-  );
+  it.each(seeds)("what the plan says is kept is there, and all keys can be written: SEED=%i", (seed) => {
+    const random = seededRandom(seed);
+    const names = ["n1", "n2", "n3", "n4", "n5"].slice(0, random.below(2) === 0 ? 3 : 5);
+    const c = new Cluster(names, wish);
+    const { written } = load(c);
+    for (let round = random.below(5); round > 0; round--) disturb(c, names, random);
+    for (const name of [...c.nodes.keys()]) c.crash(name);
+    const left = names.filter((_, i) => i >= names.length - 1 - random.below(names.length >> 1));
+    const plan = planOf(c, left);
+    if (plan === undefined) return;
+    c.recover(plan, ...left);
+    for (const name of left) c.start(name);
+    c.until("all that is left serves", () => left.every((name) => c.nodes.get(name)?.ready() === true));
+    expectKept(c, plan, written);
+    for (let i = 0; i < 100; i++) expect(c.put(`key-${i}`)).toMatchObject({ kind: "put" });
+  });
 });
 
 /** Undefined where all that knew the cluster are lost. */
@@ -269,7 +266,8 @@ function planOf(c: Cluster, left: readonly string[]): Recovery | undefined {
   try {
     return c.plan(...left);
   } catch (error) {
-    if (error instanceof RecoveryError && /none of these nodes knows/.test(error.message)) return undefined;
+    if (error instanceof RecoveryError && /none of these nodes has a replica/.test(error.message))
+      return undefined;
     throw error;
   }
 }

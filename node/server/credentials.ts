@@ -39,7 +39,7 @@ async function readTls({
     createSecureContext({ cert, key, ca: clientCa.clientCa });
   } catch (error) {
     const files = [certFile, keyFile, clientCaFile ?? []].flat().join(", ");
-    throw new Error(`no TLS with ${files}: ${error instanceof Error ? error.message : error}`);
+    throw new Error(`cannot set up TLS with ${files}: ${error instanceof Error ? error.message : error}`);
   }
   return { cert, key, ...clientCa };
 }

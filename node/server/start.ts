@@ -105,7 +105,7 @@ async function closeAll(closers: readonly Closer[], logger: Logger): Promise<voi
     try {
       await close();
     } catch (err) {
-      logger.warn({ err }, "something did not close cleanly");
+      logger.warn({ err }, "failed to close a resource");
     }
   }
 }
@@ -172,7 +172,7 @@ function connectTo(
 }
 
 const deniedText =
-  "NATS lets this login speak under another id or name alone: give it as --node-id, or as a router's --name";
+  "NATS restricts this login to another node ID or router name: pass it as --node-id, or as the router's --name";
 
 /**
  * Waits until the cluster has let it in. Who may not even ask would wait for ever.

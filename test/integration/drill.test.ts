@@ -35,10 +35,12 @@ it("the drill of docs/operations.md: a backup, two of three disks lost, what is 
   });
   expect(code, err).toBe(0);
   const [before = "", after = ""] = out.split(/^recovered n3: .*$/m);
-  expect(before).toMatch(/left: n3; lost for good: n1, n2/);
-  expect(before.match(/default +n3 +(up to 20\S+Z|it has heard of no write)/g)).toHaveLength(4);
+  expect(before).toMatch(/surviving: n3; permanently lost: n1, n2/);
+  expect(before.match(/default +n3 +(up to 20\S+Z|nothing: the replica has applied no write)/g)).toHaveLength(
+    4,
+  );
   expect(before).toContain("up to 20");
   // Into a pipe a value comes as it is, without a line's end.
-  expect(after).toMatch(/^againrestored 0 keys, left 1 that are newer here$/m);
-  expect(after).toMatch(/^\w+ +shards: 4 in all, 0 without leader/m);
+  expect(after).toMatch(/^againrestored 0 keys, kept 1 that are newer in the cluster$/m);
+  expect(after).toMatch(/^\w+ +shards: 4 total, 0 leaderless/m);
 });

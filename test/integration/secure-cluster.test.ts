@@ -171,7 +171,7 @@ it("a node that asks to join under another id than its certificate's is told so,
     ["router", "--name", "gate"],
   ]) {
     const ran = await kvorum([...args, ...common], folder);
-    expect(ran.err).toMatch(/^kvorum: NATS lets this login speak under another id or name alone/m);
+    expect(ran.err).toMatch(/^kvorum: NATS restricts this login to another node ID or router name/m);
     expect(ran.code).toBe(1);
   }
 });

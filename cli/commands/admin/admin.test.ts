@@ -89,7 +89,7 @@ describe("actions become requests", () => {
     bench.answer = () => ok({ name: "users" }, 201);
     expect(await bench.kvorum(["keyspaces", "create", "users", "--partition", "range"])).toMatchObject({
       code: 0,
-      out: "keyspace users is made\n",
+      out: "created keyspace users\n",
     });
     expect(asked(bench.requests[0]!).body).toEqual({ name: "users", partition: "range" });
   });
@@ -110,7 +110,7 @@ describe("actions become requests", () => {
   });
 
   it.each([
-    { argv: "nodes drain", names: "say which node" },
+    { argv: "nodes drain", names: "missing node" },
     { argv: "nodes explode n1", names: "explode" },
     { argv: "nodes drain n1 --force", names: "--force" },
     { argv: "nodes --force", names: "--force" },
@@ -167,7 +167,7 @@ describe("plans", () => {
       "   12  transfer_leader  n4    n1      0 B  0.5 s  n4 leaves",
       "imbalance 25.0 % → 3.1 %",
       "n4 is emptied",
-      "nothing was changed; exactly this is done by the same command with --plan p9",
+      "nothing was changed; to apply this plan, repeat the command with --plan p9",
       "",
     ]);
     expect(JSON.parse((await bench.kvorum(["rebalance", "--dry-run", "--json"])).out)).toEqual(plan);
@@ -180,7 +180,7 @@ describe("plans", () => {
     ];
     bench.answer = () => ok({ ...plan, blockers });
     const dry = await bench.kvorum(["nodes", "decommission", "n4", "--dry-run"]);
-    expect(dry.out).toContain("in the way:\n  n1, shard 4: only two nodes are left\n  start a node\n");
+    expect(dry.out).toContain("blocked by:\n  n1, shard 4: only two nodes are left\n  start a node\n");
     expect(dry.out).not.toContain("--plan");
     bench.answer = () => problem(409, "blocked", { blockers, outcome: "not_applied" });
     expect(await bench.kvorum(["nodes", "decommission", "n4"])).toMatchObject({
@@ -208,8 +208,8 @@ describe("long work", () => {
     operating(...looks);
     expect(await bench.kvorum(["shards", "split", "7"])).toEqual({
       code: 0,
-      out: "shard 7 is split\n",
-      err: "0 %, 0/4 steps, about 8.0 s left\n50 %, 2/4 steps, about 4.0 s left, waits: n4's log\n",
+      out: "split shard 7\n",
+      err: "0 %, 0/4 steps, about 8.0 s left\n50 %, 2/4 steps, about 4.0 s left, waiting: n4's log\n",
     });
   });
 
@@ -232,7 +232,7 @@ describe("long work", () => {
   it("--no-wait says how to go on", async () => {
     operating(...looks);
     const { out } = await bench.kvorum(["shards", "split", "7", "--no-wait"]);
-    expect(out).toBe("operation 5: kvorum operations wait 5\n");
+    expect(out).toBe("started operation 5; follow it with: kvorum operations wait 5\n");
     expect(bench.requests).toHaveLength(1);
     expect(await bench.kvorum(["operations", "wait", "5"])).toMatchObject({
       code: 0,
@@ -257,7 +257,7 @@ describe("long work", () => {
     };
     expect(await bench.kvorum(["shards", "split", "7"])).toMatchObject({
       code: 0,
-      out: "shard 7 is split\n",
+      out: "split shard 7\n",
     });
   });
 
@@ -322,7 +322,7 @@ describe("lists", () => {
     const { out } = await bench.kvorum(["operations", "--state", "running"]);
     expect(bench.requests[0]?.url).toBe("/v1/admin/operations?state=running");
     const lines = out.split("\n");
-    expect(lines[1]).toMatch(/5 +move_replica +running +45 % +61 s +- +r; waits: a turn$/);
+    expect(lines[1]).toMatch(/5 +move_replica +running +45 % +61 s +- +r; waiting: a turn$/);
     expect(lines[2]).toMatch(/4 +split +failed +100 % +- +- +r; no leader$/);
   });
 

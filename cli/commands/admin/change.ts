@@ -56,6 +56,10 @@ export async function changeByPlan(context: Context, what: Change, done: string)
 
 function seeThrough(context: Context, operation: string, begun: Document, done: string): Promise<number> {
   if (context.values.get(wait, true)) return follow(context, operation, done);
-  print(context, begun, () => `operation ${operation}: kvorum operations wait ${operation}\n`);
+  print(
+    context,
+    begun,
+    () => `started operation ${operation}; follow it with: kvorum operations wait ${operation}\n`,
+  );
   return Promise.resolve(exitCodes.ok);
 }

@@ -36,7 +36,7 @@ function nodeVersion(): Finding {
   return {
     check: "node",
     verdict: enough ? "ok" : "failed",
-    detail: `${process.versions.node} (20.19 or newer is needed)`,
+    detail: `${process.versions.node} (20.19 or newer is required)`,
   };
 }
 
@@ -63,7 +63,7 @@ function disk(): Finding {
   return {
     check: "disk",
     verdict: free < lowDiskBytes ? "warning" : "ok",
-    detail: `${bytesText(free)} free here`,
+    detail: `${bytesText(free)} free in the current directory`,
   };
 }
 
@@ -71,7 +71,7 @@ async function cluster(context: Context): Promise<readonly Finding[]> {
   const where = context.values.get(url, defaultUrls).join(", ");
   try {
     const found = await fetchOne<"Cluster">(context, "/v1/admin/cluster");
-    return [{ check: "cluster", verdict: "ok", detail: `answers at ${where}` }, shardHealth(found)];
+    return [{ check: "cluster", verdict: "ok", detail: `reachable at ${where}` }, shardHealth(found)];
   } catch (error) {
     const detail = error instanceof Error ? error.message : String(error);
     const views = await localViews(context);
@@ -82,6 +82,6 @@ async function cluster(context: Context): Promise<readonly Finding[]> {
 
 function shardHealth({ shards = {} }: Answered<"Cluster">): Finding {
   const { total = "?", leaderless = 0, under_replicated: behind = 0 } = shards;
-  const detail = `${total} in all, ${leaderless} without leader, ${behind} under-replicated`;
+  const detail = `${total} total, ${leaderless} leaderless, ${behind} under-replicated`;
   return { check: "shards", verdict: leaderless > 0 ? "failed" : behind > 0 ? "warning" : "ok", detail };
 }

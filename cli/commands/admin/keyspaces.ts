@@ -34,7 +34,7 @@ const create: Action = {
       shards: values.get(set.keyspaceShards),
       replicas: values.get(set.keyspaceReplicas),
     };
-    return change(context, { method: "POST", path: "/v1/admin/keyspaces", body }, `keyspace ${name} is made`);
+    return change(context, { method: "POST", path: "/v1/admin/keyspaces", body }, `created keyspace ${name}`);
   },
 };
 
@@ -43,10 +43,10 @@ const rm: Action = {
   flags: [set.yes, set.wait],
   run: (context, name) => {
     if (!context.values.get(set.yes, false)) {
-      throw new UsageError(`keyspaces rm: all data of ${name} would be gone for good: say --yes`);
+      throw new UsageError(`keyspaces rm: this permanently deletes all data in ${name}: confirm with --yes`);
     }
     const path = `/v1/admin/keyspaces/${encodeURIComponent(name)}`;
-    return change(context, { method: "DELETE", path }, `keyspace ${name} is removed`);
+    return change(context, { method: "DELETE", path }, `removed keyspace ${name}`);
   },
 };
 

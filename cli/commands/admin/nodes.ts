@@ -50,7 +50,7 @@ const drain: Action = {
   run: (context, name) => {
     const forMs = context.values.get(set.drainFor);
     const body = { for: forMs === undefined ? undefined : durationParameter(forMs) };
-    const done = `${name} leads nothing any more and keeps its replicas`;
+    const done = `drained ${name}: it leads no shard and keeps its replicas`;
     return change(context, { method: "POST", path: pathOf(name, "/drain"), body }, done);
   },
 };
@@ -64,7 +64,7 @@ const undrain: Action = {
   names: "node",
   flags: [set.wait],
   run: (context, name) =>
-    change(context, { method: "POST", path: pathOf(name, "/undrain") }, `${name} is in use again`),
+    change(context, { method: "POST", path: pathOf(name, "/undrain") }, `${name} is back in service`),
 };
 
 const decommission: Action = {
@@ -72,7 +72,7 @@ const decommission: Action = {
   flags: [set.dryRun, set.plan, set.wait],
   run: (context, name) => {
     const body = { plan: context.values.get(set.plan) };
-    const done = `${name} holds nothing any more: it may be stopped, then removed with kvorum nodes rm ${name}`;
+    const done = `decommissioned ${name}: stop it, then remove it with kvorum nodes rm ${name}`;
     return changeByPlan(context, { method: "POST", path: pathOf(name, "/decommission"), body }, done);
   },
 };
@@ -81,7 +81,7 @@ const recommission: Action = {
   names: "node",
   flags: [set.wait],
   run: (context, name) =>
-    change(context, { method: "POST", path: pathOf(name, "/recommission") }, `${name} is in use again`),
+    change(context, { method: "POST", path: pathOf(name, "/recommission") }, `${name} is back in service`),
 };
 
 const rm: Action = {
@@ -89,7 +89,7 @@ const rm: Action = {
   flags: [set.force],
   run: (context, name) => {
     const query = context.values.get(set.force, false) ? { force: "true" } : {};
-    return change(context, { method: "DELETE", path: pathOf(name), query }, `${name} is removed for good`);
+    return change(context, { method: "DELETE", path: pathOf(name), query }, `removed ${name} permanently`);
   },
 };
 
@@ -102,7 +102,7 @@ const setNode: Action = {
     if (weight === undefined && labels === undefined)
       throw new UsageError("nodes set: give --labels or --weight");
     const body = { labels, weight: weight === undefined ? undefined : Number(weight) };
-    return change(context, { method: "PATCH", path: pathOf(name), body }, `${name} is changed`);
+    return change(context, { method: "PATCH", path: pathOf(name), body }, `updated ${name}`);
   },
 };
 

@@ -82,6 +82,6 @@ export const rebalance: Run = (context) => {
   return changeByPlan(
     context,
     { method: "POST", path: "/v1/admin/rebalance", body },
-    "the cluster is rebalanced",
+    "rebalanced the cluster",
   );
 };

@@ -20,7 +20,7 @@ const get: Action = {
   run: async (context, name) => {
     const settings = await fetchOne<"Settings">(context, path);
     const value = Object.hasOwn(settings, name) ? settings[name] : undefined;
-    if (value === undefined) throw new CommandError(exitCodes.notFound, `there is no setting ${name}`);
+    if (value === undefined) throw new CommandError(exitCodes.notFound, `unknown setting ${name}`);
     return print(context, { [name]: value }, () => `${value}\n`);
   },
 };

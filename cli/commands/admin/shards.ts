@@ -54,11 +54,12 @@ const split: Action = {
   run: (context, id) => {
     const at = context.values.get(set.splitAt);
     const ways = context.values.get(set.ways);
-    if (at !== undefined && ways !== undefined) throw new UsageError("--at and --ways exclude each other");
+    if (at !== undefined && ways !== undefined)
+      throw new UsageError("--at and --ways are mutually exclusive");
     return change(
       context,
       { method: "POST", path: pathOf(id, "/split"), body: { at, ways } },
-      `shard ${id} is split`,
+      `split shard ${id}`,
     );
   },
 };
@@ -69,7 +70,7 @@ const merge: Action = {
   run: (context, id) => {
     const other = required(context, set.mergeWith, "shards merge");
     const what = { method: "POST", path: pathOf(id, "/merge"), body: { with: other } } as const;
-    return change(context, what, `shards ${id} and ${other} are one`);
+    return change(context, what, `merged shards ${id} and ${other}`);
   },
 };
 
@@ -80,7 +81,7 @@ const move: Action = {
     const from = required(context, set.from, "shards move");
     const to = required(context, set.to, "shards move");
     const what = { method: "POST", path: pathOf(id, "/move"), body: { from, to } } as const;
-    return change(context, what, `shard ${id} has its replica on ${to} instead of ${from}`);
+    return change(context, what, `moved the replica of shard ${id} from ${from} to ${to}`);
   },
 };
 
@@ -90,7 +91,7 @@ const transferLeader: Action = {
   run: (context, id) => {
     const to = required(context, set.to, "shards transfer-leader");
     const what = { method: "POST", path: pathOf(id, "/transfer-leader"), body: { to } } as const;
-    return change(context, what, `shard ${id} is led by ${to}`);
+    return change(context, what, `transferred the leadership of shard ${id} to ${to}`);
   },
 };
 
@@ -98,12 +99,12 @@ const scatter: Action = {
   names: "shard",
   flags: [set.wait],
   run: (context, id) =>
-    change(context, { method: "POST", path: pathOf(id, "/scatter") }, `shard ${id} is scattered`),
+    change(context, { method: "POST", path: pathOf(id, "/scatter") }, `scattered shard ${id}`),
 };
 
 function required<T>({ values }: Context, setting: Setting<T>, what: string): T {
   const value = values.get(setting);
-  if (value === undefined) throw new UsageError(`${what}: --${setting.flag} is needed`);
+  if (value === undefined) throw new UsageError(`${what}: --${setting.flag} is required`);
   return value;
 }
 

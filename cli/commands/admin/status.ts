@@ -40,7 +40,7 @@ export const why: Run = async (context) => {
   const decisions = (found.decisions ?? []).map(
     ({ at, kind, reason }) => `${show(at)}  ${show(kind)}: ${show(reason)}\n`,
   );
-  const told = decisions.length === 0 ? ["no decision about it is kept\n"] : decisions;
+  const told = decisions.length === 0 ? ["no placement decision is recorded for this shard\n"] : decisions;
   return print(context, found, () => `${facts(placeOf(found))}\n${told.join("")}`);
 };
 

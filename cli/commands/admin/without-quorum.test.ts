@@ -34,14 +34,14 @@ function alone({ url }: Asked): Answer {
 
 describe("without a quorum", () => {
   const told = [
-    "NODE  STATE    LAST HEARD                HTTP",
-    `n1    silent   ${heardAt}  ${closed}`,
-    `n2    silent   -                         ${closed}`,
-    "n3    answers  now                       -",
+    "NODE  STATE        LAST HEARD                HTTP",
+    `n1    unreachable  ${heardAt}  ${closed}`,
+    `n2    unreachable  -                         ${closed}`,
+    "n3    responding   now                       -",
   ];
-  const shards = "2 of 3 shards that they hold are without a quorum: 1, 2";
+  const shards = "2 of 3 shards on the responding nodes have no quorum: 1, 2";
   const advice =
-    "to do: start n1, n2 again, with the data they had, or mend the network between them and the others";
+    "to fix this, restart n1, n2 with the existing data, or repair the network between the nodes";
 
   it.each(["status", "nodes"])(
     "%s tells who is gone since when, what is out and what to do",
@@ -68,11 +68,11 @@ describe("without a quorum", () => {
     expect(JSON.parse(out)).toEqual(view);
   });
 
-  it("says so where no member of placement answers", async () => {
+  it("says so where no member of placement responds", async () => {
     const groups = view.groups.slice(1);
     bench.answer = (asked) =>
       asked.url === "/v1/local" ? { body: JSON.stringify({ ...view, groups }) } : alone(asked);
-    expect((await bench.kvorum(["status"])).out).toContain("no member of placement answers");
+    expect((await bench.kvorum(["status"])).out).toContain("no member of placement responds");
   });
 
   it("where nobody knows more, the error stands alone", async () => {

@@ -18,7 +18,7 @@ const idsShown = 20;
 /** What is known of a node from all that answer. */
 interface Seen {
   readonly name: string;
-  readonly state: "answers" | "up" | "silent";
+  readonly state: "responding" | "up" | "unreachable";
   readonly heardAt: string | undefined;
   readonly http: string | undefined;
 }
@@ -70,14 +70,14 @@ async function ask(context: Context, base: string): Promise<LocalView | undefine
 /** For people: who is gone and since when, what is out, what to do. */
 export function report(views: readonly LocalView[]): readonly string[] {
   const nodes = nodesOf(views);
-  const silent = nodes.filter(({ state }) => state === "silent").map(({ name }) => name);
+  const silent = nodes.filter(({ state }) => state === "unreachable").map(({ name }) => name);
   const out = groupsOut(views);
   const shards = out.filter((id) => id !== 0);
   const known = new Set(views.flatMap(({ groups = [] }) => groups.map(({ id }) => id)));
   const columns = [
     { title: "NODE", cell: ({ name }: Seen) => name },
     { title: "STATE", cell: ({ state }: Seen) => state },
-    { title: "LAST HEARD", cell: ({ state, heardAt }: Seen) => (state === "silent" ? heardAt : "now") },
+    { title: "LAST HEARD", cell: ({ state, heardAt }: Seen) => (state === "unreachable" ? heardAt : "now") },
     { title: "HTTP", cell: ({ http }: Seen) => http },
   ];
   return [
@@ -85,23 +85,23 @@ export function report(views: readonly LocalView[]): readonly string[] {
     "",
     placementText(out.includes(0), known.has(0)),
     shards.length === 0
-      ? "no shard that they hold is without a quorum"
-      : `${shards.length} of ${known.size - (known.has(0) ? 1 : 0)} shards that they hold are without a quorum: ${idsText(shards)}`,
+      ? "all shards on the responding nodes have a quorum"
+      : `${shards.length} of ${known.size - (known.has(0) ? 1 : 0)} shards on the responding nodes have no quorum: ${idsText(shards)}`,
     ...(out.length === 0 || silent.length === 0 ? [] : adviceFor(silent)),
   ];
 }
 
 function placementText(isOut: boolean, isKnown: boolean): string {
-  if (isOut) return "placement has no quorum: nothing about the cluster can be changed";
+  if (isOut) return "placement has no quorum: the cluster's configuration cannot be changed";
   return isKnown
-    ? "placement has a quorum, as far as these nodes know: ask again in a moment"
-    : "no member of placement answers: nothing about the cluster can be changed from here";
+    ? "placement has a quorum according to these nodes: try again in a moment"
+    : "no member of placement responds: the cluster's configuration cannot be changed from here";
 }
 
 function adviceFor(silent: readonly string[]): readonly string[] {
   return [
-    `to do: start ${silent.join(", ")} again, with the data they had, or mend the network between them and the others`,
-    "only if they are lost for good: kvorum recover --help",
+    `to fix this, restart ${silent.join(", ")} with the existing data, or repair the network between the nodes`,
+    "only if the nodes are permanently lost, see kvorum recover --help",
   ];
 }
 
@@ -114,10 +114,10 @@ function nodesOf(views: readonly LocalView[]): readonly Seen[] {
       .sort()
       .at(-1);
     const isUp = up === true || before?.state === "up";
-    seen.set(name, { name, http, state: isUp ? "up" : "silent", heardAt });
+    seen.set(name, { name, http, state: isUp ? "up" : "unreachable", heardAt });
   }
   for (const { node: name = "" } of views)
-    seen.set(name, { name, http: seen.get(name)?.http, state: "answers", heardAt: undefined });
+    seen.set(name, { name, http: seen.get(name)?.http, state: "responding", heardAt: undefined });
   return [...seen.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 

@@ -73,7 +73,7 @@ describe("kvorum backup", () => {
     expect(readFileSync(join(folder, "default", "000001.ndjson"), "utf8")).toBe(first);
     expect(JSON.parse(readFileSync(join(folder, "backup.json"), "utf8"))).toMatchObject({ parts: 3 });
     const again = await bench.kvorum(["backup", folder]);
-    expect(again).toMatchObject({ code: 1, err: expect.stringContaining("name another directory") });
+    expect(again).toMatchObject({ code: 1, err: expect.stringContaining("use another directory") });
   });
 
   it("writes the same to stdout", async () => {
@@ -143,7 +143,11 @@ describe("kvorum restore", () => {
   it("puts what is missing or older here, and leaves what is newer", async () => {
     bench.answer = holding({ aa: 4, b: 8 });
     const restored = await bench.kvorum(["restore", "-"], { input: whole(first, second, users) });
-    expect(restored).toEqual({ code: 0, out: "restored 2 keys, left 1 that are newer here\n", err: "" });
+    expect(restored).toEqual({
+      code: 0,
+      out: "restored 2 keys, kept 1 that are newer in the cluster\n",
+      err: "",
+    });
     const puts = bench.requests.filter(({ url }) => url.endsWith("/batch")).map(putsOf);
     expect(puts.map((some) => some.map(({ key, if_revision }) => `${key}@${if_revision}`))).toEqual([
       ["a@0", "aa@0"],
@@ -190,7 +194,7 @@ describe("kvorum restore", () => {
     rmSync(join(folder, "users"), { recursive: true });
     expect(await bench.kvorum(["restore", folder])).toMatchObject({
       code: 1,
-      err: "kvorum: the backup is damaged: of its 3 parts 2 are here\n  no key was restored\n",
+      err: "kvorum: the backup is damaged: expected 3 parts, found 2\n  no key was restored\n",
     });
   });
 
@@ -235,7 +239,7 @@ describe("kvorum restore", () => {
     };
     const input = whole(partOf("default", ["", ""], item("a", 5), item("aa", 6)));
     expect((await bench.kvorum(["restore", "-"], { input })).out).toBe(
-      "restored 1 key, left 1 that are newer here\n",
+      "restored 1 key, kept 1 that are newer in the cluster\n",
     );
   });
 

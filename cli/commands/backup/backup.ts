@@ -38,7 +38,7 @@ async function toFolder(context: Context, folder: string): Promise<number> {
   if (existsSync(complete)) {
     throw new CommandError(
       exitCodes.failed,
-      `${folder} holds a backup that is whole: name another directory`,
+      `${folder} already holds a complete backup: use another directory`,
     );
   }
   const done = await backUp(context, folder, async () => {});
@@ -86,7 +86,7 @@ async function backUp(context: Context, folder: string, take: Take): Promise<rea
   const all = await fetchAll<"Keyspace">(api, "/v1/admin/keyspaces");
   const names = all.flatMap(({ name }) => (name === undefined ? [] : [name]));
   if (wanted !== undefined && !names.includes(wanted))
-    throw new CommandError(exitCodes.notFound, `there is no keyspace ${wanted}`);
+    throw new CommandError(exitCodes.notFound, `keyspace ${wanted} does not exist`);
   const done: BackedUp[] = [];
   for (const name of wanted === undefined ? names : [wanted])
     done.push(await backUpKeyspace(context, api, { name, folder: join(folder, name), take }));
@@ -150,7 +150,7 @@ async function fetchPart(
       );
     } catch (error) {
       if (pauseMs === undefined || !(error instanceof CommandError)) throw error;
-      io.err(`kvorum: ${name}: ${error.message}: once more\n`);
+      io.err(`kvorum: ${name}: ${error.message}; retrying\n`);
       await io.sleep(pauseMs);
     }
   }

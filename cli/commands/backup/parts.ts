@@ -139,7 +139,7 @@ export class PartOrder {
     if (parts !== this.#parts)
       throw new CommandError(
         exitCodes.failed,
-        `the backup is damaged: of its ${parts} parts ${this.#parts} are here`,
+        `the backup is damaged: expected ${parts} parts, found ${this.#parts}`,
       );
   }
 }
@@ -167,7 +167,7 @@ export async function checkPart(path: string): Promise<PartHead & { readonly key
   }
   reader.end();
   if (head !== undefined && keys !== undefined) return { ...head, keys };
-  throw new CommandError(exitCodes.failed, `${path}: no part of a backup`);
+  throw new CommandError(exitCodes.failed, `${path}: not a part of a backup`);
 }
 
 /** Writes a part as it comes; the file has its name only once it is whole and on the disk. */

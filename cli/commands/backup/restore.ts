@@ -85,7 +85,7 @@ class Restorer {
   }
 
   summary(): string {
-    const kept = this.newer === 0 ? "" : `, left ${this.newer} that are newer here`;
+    const kept = this.newer === 0 ? "" : `, kept ${this.newer} that are newer in the cluster`;
     return `restored ${keyCount(this.restored)}${kept}`;
   }
 

@@ -24,7 +24,7 @@ export const bench: Run = async (context) => {
   try {
     await fill(context, `/v1/ks/${keyspace}`);
     const wish = await wishOf(context, keyspace);
-    io.err(`${wish.connections} clients ask for ${wish.seconds} s\n`);
+    io.err(`running ${wish.connections} clients for ${wish.seconds} s\n`);
     const result = await measured(wish, stopped.signal);
     return print(context, { workload: context.values.get(set.workload, "a"), ...result }, () =>
       resultText(result),
@@ -88,7 +88,7 @@ async function measured(wish: Wish, signal: AbortSignal): Promise<Document> {
   child.on("error", () => {}).stdin.on("error", () => {});
   child.stdin.end(JSON.stringify(wish));
   const result = await text(child.stdout);
-  if (result === "") throw new CommandError(exitCodes.failed, "the measurement did not come to its end");
+  if (result === "") throw new CommandError(exitCodes.failed, "the benchmark did not finish");
   return asDocument(JSON.parse(result));
 }
 

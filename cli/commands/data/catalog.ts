@@ -8,13 +8,13 @@ const document = { args: [], passes: false, settings: [set.file, set.idempotency
 export const dataCommands: readonly Command[] = [
   {
     name: "put",
-    summary: "store a value: from the argument, --file or stdin",
+    summary: "Store a value from the argument, --file or stdin",
     args: ["<key>", "[value]"],
     examples: [
       "kvorum put greeting hello",
       "kvorum put logo --file logo.png --content-type image/png",
       "kvorum put session/7 --ttl 30m < session.json",
-      "kvorum put lock me --if-absent --ttl 30s      # exit code 4: somebody else has it",
+      "kvorum put lock me --if-absent --ttl 30s      # exit code 4 if the key exists",
       "kvorum put -- key -value-with-a-dash",
     ],
     passes: false,
@@ -31,7 +31,7 @@ export const dataCommands: readonly Command[] = [
   },
   {
     name: "get",
-    summary: "print a value",
+    summary: "Print the value of a key",
     args: ["<key>"],
     examples: [
       "kvorum get greeting",
@@ -44,7 +44,7 @@ export const dataCommands: readonly Command[] = [
   },
   {
     name: "del",
-    summary: "delete a key, or with --prefix many",
+    summary: "Delete a key, or all keys with a prefix",
     args: ["[key]"],
     examples: ["kvorum del greeting", "kvorum del --prefix session/ --yes"],
     passes: false,
@@ -53,12 +53,12 @@ export const dataCommands: readonly Command[] = [
   },
   {
     name: "incr",
-    summary: "add N to a counter and print it; an absent one counts as 0",
+    summary: "Add N to a counter and print the result; an absent key counts as 0",
     args: ["<key>", "[n=1]"],
     examples: [
       "kvorum incr visits",
       "kvorum incr stock -5",
-      "kvorum incr calls/10.0.0.7 --ttl 1m --json      # --ttl counts from the first call on",
+      "kvorum incr calls/10.0.0.7 --ttl 1m --json      # the TTL starts with the first call",
     ],
     passes: false,
     settings: [set.ttl, set.idempotencyId, ...set.dataSettings],
@@ -66,7 +66,7 @@ export const dataCommands: readonly Command[] = [
   },
   {
     name: "touch",
-    summary: "give a key a new time to live; its value stays",
+    summary: "Set a new TTL on a key without changing its value",
     args: ["<key>"],
     examples: ["kvorum touch session/7 --ttl 30m"],
     passes: false,
@@ -75,7 +75,7 @@ export const dataCommands: readonly Command[] = [
   },
   {
     name: "scan",
-    summary: "print keys and values in the order of keys",
+    summary: "List keys and values in key order",
     args: [],
     examples: [
       "kvorum scan --prefix users/",
@@ -88,7 +88,7 @@ export const dataCommands: readonly Command[] = [
   },
   {
     name: "watch",
-    summary: "print changes as they come, or run CMD for each",
+    summary: "Watch keys: print each change, or run CMD for it",
     args: ["[key]"],
     examples: [
       "kvorum watch --prefix users/",
@@ -101,14 +101,14 @@ export const dataCommands: readonly Command[] = [
   },
   {
     name: "batch",
-    summary: "do many operations at once, each on its own: JSON from stdin or --file",
+    summary: "Run independent operations in one request; reads JSON from stdin or --file",
     examples: [`echo '{"ops":[{"put":{"key":"a","value":"1"}},{"get":{"key":"b"}}]}' | kvorum batch --json`],
     ...document,
     load: async () => (await import("./batch.ts")).batch,
   },
   {
     name: "txn",
-    summary: "do all operations or none, under conditions: JSON from stdin or --file",
+    summary: "Run a transaction; reads JSON from stdin or --file",
     examples: [
       `echo '{"if":[{"key":"{a}x","exists":false}],"then":[{"put":{"key":"{a}y","value":"1"}}]}' | kvorum txn`,
     ],
@@ -117,7 +117,7 @@ export const dataCommands: readonly Command[] = [
   },
   {
     name: "export",
-    summary: "write keys with all that is theirs to stdout, a JSON row a line",
+    summary: "Export keys with their values and metadata to stdout, as NDJSON",
     args: [],
     examples: [
       "kvorum export > backup.ndjson",
@@ -129,7 +129,7 @@ export const dataCommands: readonly Command[] = [
   },
   {
     name: "import",
-    summary: "import NDJSON rows, as export writes them, from stdin or --file",
+    summary: "Import keys from the NDJSON of kvorum export; reads stdin or --file",
     args: [],
     examples: ["kvorum import < backup.ndjson", "kvorum export --url $OLD | kvorum import --url $NEW"],
     passes: false,
@@ -138,10 +138,10 @@ export const dataCommands: readonly Command[] = [
   },
   {
     name: "backup",
-    summary: "write all keyspaces into a directory, or to stdout: each shard as of one revision",
+    summary: "Back up keyspaces to a directory or stdout, with a consistent snapshot of each shard",
     args: ["<dir|->"],
     examples: [
-      "kvorum backup /backups/2026-11-21      # again after a failure: goes on where it was",
+      "kvorum backup /backups/2026-11-21      # after a failure, run it again to resume",
       "kvorum backup - --keyspace users | gzip > users.gz",
     ],
     passes: false,
@@ -150,7 +150,7 @@ export const dataCommands: readonly Command[] = [
   },
   {
     name: "restore",
-    summary: "restore the keyspaces and keys of a backup; keys that are newer here are kept",
+    summary: "Restore keyspaces and keys from a backup; keys that are newer in the cluster are kept",
     args: ["<dir|file|->"],
     examples: ["kvorum restore /backups/2026-11-21", "gunzip < users.gz | kvorum restore -"],
     passes: false,

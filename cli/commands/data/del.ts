@@ -16,7 +16,7 @@ export const del: Run = (context) => {
   if (args.length > 0) throw new UsageError("del: give a key or --prefix, not both");
   for (const setting of [ifRevision, idempotencyId]) {
     if (values.source(setting) === "flag")
-      throw new UsageError(`del --prefix: has no use for --${setting.flag}`);
+      throw new UsageError(`del --prefix: --${setting.flag} does not apply`);
   }
   return deletePrefix(context, begins);
 };
@@ -25,10 +25,11 @@ async function deletePrefix(context: Context, begins: string): Promise<number> {
   const { values, io } = context;
   const space = `keyspace ${values.get(keyspace, "default")}`;
   const which =
-    begins === "" ? `all keys of ${space}` : `all keys of ${space} that begin with ${plainText(begins)}`;
+    begins === "" ? `all keys in ${space}` : `all keys in ${space} that start with ${plainText(begins)}`;
   if (!values.get(yes, false)) {
     const answer = await io.ask(`Delete ${which}? [y/N] `);
-    if (answer === undefined) throw new UsageError(`del: ${which} would be gone for good: say --yes`);
+    if (answer === undefined)
+      throw new UsageError(`del: this permanently deletes ${which}: confirm with --yes`);
     if (!/^y(es)?$/i.test(answer.trim())) throw new CommandError(exitCodes.failed, "nothing was deleted");
   }
   const deleted = await deleteAll(openApi(context), pathOf(context, "scan"), begins);
@@ -49,7 +50,7 @@ async function deleteAll(api: Api, path: string, begins: string): Promise<number
       if (deleted === 0 || !(error instanceof CommandError)) throw error;
       throw new CommandError(
         exitCodes.unknown,
-        `${error.message}\n  ${deleted} keys were deleted before that`,
+        `${error.message}\n  ${deleted} keys were deleted before the failure`,
       );
     }
   } while (cursor !== undefined);

@@ -62,7 +62,7 @@ function rangeOf({ values }: Context): Query {
   const range = { prefix: values.get(prefix), start: values.get(start), end: values.get(end) };
   const bounded = range.start !== undefined || range.end !== undefined;
   if (bounded && range.prefix !== undefined)
-    throw new UsageError("--prefix and --start or --end exclude each other");
+    throw new UsageError("--prefix cannot be combined with --start or --end");
   return bounded ? range : { prefix: range.prefix ?? "" };
 }
 

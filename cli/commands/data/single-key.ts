@@ -51,7 +51,7 @@ export const incr: Run = (context) => {
 
 /** `kvorum touch KEY --ttl TIME` */
 export const touch: Run = (context) => {
-  if (context.values.get(ttl) === undefined) throw new UsageError("touch: say --ttl");
+  if (context.values.get(ttl) === undefined) throw new UsageError("touch: --ttl is required");
   return write(context, { method: "POST", query: { touch: "true" } });
 };
 
@@ -75,7 +75,7 @@ function conditionsOf({ values }: Context): Readonly<Record<string, string>> {
   const revision = values.get(ifRevision);
   const absent = values.get(ifAbsent, false) || revision === 0;
   if (absent && revision !== undefined && revision !== 0) {
-    throw new UsageError("--if-absent and --if-revision contradict each other");
+    throw new UsageError("--if-absent and --if-revision are mutually exclusive");
   }
   if (absent) return { "if-none-match": "*" };
   return revision === undefined ? {} : { "if-match": `"${revision}"` };

@@ -33,7 +33,7 @@ export class Handler {
     child.stdin.end(this.#inputOf(event));
     const end = await endOf(child);
     this.#child = undefined;
-    if (end !== "code 0" && !this.#isStopped) io.err(`kvorum: ${program} ended with ${end}\n`);
+    if (end !== "code 0" && !this.#isStopped) io.err(`kvorum: ${program} exited with ${end}\n`);
   }
 
   /** Resolves when nothing runs any more. */

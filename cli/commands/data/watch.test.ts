@@ -144,7 +144,7 @@ describe("watch -- CMD", () => {
 
   it("one that fails is told, and the next runs", async () => {
     const { err } = await ran('echo $KVORUM_WATCH_KEY >> "$1"; test $KVORUM_WATCH_KEY != a || exit 3');
-    expect(err).toBe("kvorum: sh ended with code 3\n");
+    expect(err).toBe("kvorum: sh exited with code 3\n");
   });
 
   it("ends with one that is under way", async () => {

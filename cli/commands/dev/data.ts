@@ -25,16 +25,16 @@ export function readMarker(directory: string): Marker | undefined {
   const path = join(directory, markerName);
   if (!existsSync(path)) {
     throw new UsageError(
-      `--data ${directory}: it holds other things and no dev cluster: give an empty or a new directory`,
+      `--data ${directory}: the directory is not empty and holds no dev cluster: use an empty or new directory`,
     );
   }
   let marker: Marker;
   try {
     marker = JSON.parse(readFileSync(path, "utf8"));
   } catch {
-    throw new UsageError(`${path} cannot be read: remove ${directory} to start anew`);
+    throw new UsageError(`${path} cannot be read: remove ${directory} to start over`);
   }
-  if (marker.format !== 1) throw new UsageError(`${path} is of another version of Kvorum`);
+  if (marker.format !== 1) throw new UsageError(`${path} was written by another version of Kvorum`);
   if (isRunningDev(marker.pid)) {
     throw new DevFailure(`--data ${directory} is in use by the dev cluster with process id ${marker.pid}`);
   }

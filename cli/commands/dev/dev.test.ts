@@ -28,8 +28,8 @@ describe("where the data is", () => {
     expect(options({ data: "d" }, { KVORUM_EPHEMERAL: "1" }).dataDir).toBe("d");
   });
   it("not both at once", () => {
-    expect(() => options({ data: "d", ephemeral: "true" })).toThrow(/exclude/);
-    expect(() => options({}, { KVORUM_DATA: "d", KVORUM_EPHEMERAL: "1" })).toThrow(/exclude/);
+    expect(() => options({ data: "d", ephemeral: "true" })).toThrow(/mutually exclusive/);
+    expect(() => options({}, { KVORUM_DATA: "d", KVORUM_EPHEMERAL: "1" })).toThrow(/mutually exclusive/);
   });
 });
 

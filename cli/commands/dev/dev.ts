@@ -68,7 +68,8 @@ function dataDirOf(values: Values): string | undefined {
   if (!values.get(set.ephemeral, false)) return data ?? "data";
   const stays = weight[values.source(set.devData)];
   const goes = weight[values.source(set.ephemeral)];
-  if (data !== undefined && stays === goes) throw new UsageError("--data and --ephemeral exclude each other");
+  if (data !== undefined && stays === goes)
+    throw new UsageError("--data and --ephemeral are mutually exclusive");
   return stays > goes ? data : undefined;
 }
 
@@ -98,6 +99,8 @@ function adminToken(path: string): string {
   if (typeof lines === "string") throw new UsageError(`--token-file ${path}: ${lines}`);
   const admin = lines.find(({ level, keyspace }) => level === "admin" && keyspace === undefined)?.token;
   if (admin === undefined)
-    throw new UsageError(`--token-file ${path}: dev needs one admin token without a prefix in it`);
+    throw new UsageError(
+      `--token-file ${path}: kvorum dev needs an admin token that is not restricted to a keyspace or prefix`,
+    );
   return admin;
 }

@@ -44,13 +44,12 @@ export function planDev(wishes: DevWishes, held: HeldData | undefined): DevPlan 
   const nodes = wishes.nodes ?? Math.max(defaultNodes, held?.nodes ?? 0);
   if (held !== undefined && nodes < held.nodes) {
     throw new UsageError(
-      `--nodes ${nodes}: the data is that of ${held.nodes} nodes: give --nodes ${held.nodes}, or --fresh to start anew`,
+      `--nodes ${nodes}: the existing cluster has ${held.nodes} nodes: pass --nodes ${held.nodes}, or --fresh to start over`,
     );
   }
   const replicas = held?.replicas ?? wishes.replicas ?? defaultReplicas(nodes);
   for (const count of [replicas, wishes.replicas ?? replicas]) {
-    if (count > nodes)
-      throw new UsageError(`--replicas ${count}: there are only ${nodes} nodes to hold them`);
+    if (count > nodes) throw new UsageError(`--replicas ${count}: the cluster has only ${nodes} nodes`);
   }
   checkPorts(wishes, nodes);
   return {
@@ -80,7 +79,7 @@ function notesOn(wishes: DevWishes, held: HeldData): readonly string[] {
     .filter((what) => wishes[what] !== undefined && wishes[what] !== held[what])
     .map(
       (what) =>
-        `--${what} ${wishes[what]} is for a new cluster: this one was made with ${held[what]} (--fresh starts anew)`,
+        `--${what} ${wishes[what]} is ignored: the existing cluster was created with ${held[what]} (pass --fresh to start over)`,
     );
 }
 

@@ -198,7 +198,7 @@ describe("a dev cluster", () => {
     const code = run();
     await said(/^ready/);
     process.kill(pidOf("n2"), "SIGKILL");
-    await said(/^n2 was ended by SIGKILL$/);
+    await said(/^n2 was killed by SIGKILL$/);
     await said(/^n2 restarted, process id \d+$/);
     expect(argumentsOf("n2")).toContain(join(directory, "n2"));
     signals.emit("SIGTERM");
@@ -207,7 +207,7 @@ describe("a dev cluster", () => {
 
   it("ends when a node is refused at its start, with the node's words", async () => {
     expect(await run({ environment: { STUB_REFUSED: "n2" } })).toBe(1);
-    expect(lines).toEqual(["n2 ended with exit code 1", "n2: kvorum: this name is taken"]);
+    expect(lines).toEqual(["n2 exited with code 1", "n2: kvorum: this name is taken"]);
     expect(stoppedBeforeNats).toEqual(["n1"]);
   });
 
@@ -215,7 +215,7 @@ describe("a dev cluster", () => {
     const code = run({ restart: false });
     await said(/^ready/);
     process.kill(pidOf("n2"), "SIGKILL");
-    await said(/^n2 was ended by SIGKILL$/);
+    await said(/^n2 was killed by SIGKILL$/);
     signals.emit("SIGTERM");
     expect(await code).toBe(0);
     expect(lines.some((line) => line.includes("restarted"))).toBe(false);
@@ -291,11 +291,11 @@ describe("a command to run", () => {
 });
 
 describe("what cannot be started", () => {
-  it("a directory that holds other things", async () => {
+  it("a directory that is not empty", async () => {
     mkdirSync(directory);
     writeFileSync(join(directory, "thesis.tex"), "");
-    await expect(run()).rejects.toThrow(/holds other things/);
-    await expect(run({ fresh: true })).rejects.toThrow(/holds other things/);
+    await expect(run()).rejects.toThrow(/is not empty/);
+    await expect(run({ fresh: true })).rejects.toThrow(/is not empty/);
     expect(existsSync(join(directory, "thesis.tex"))).toBe(true);
   });
 
@@ -305,7 +305,7 @@ describe("what cannot be started", () => {
       join(directory, "dev.json"),
       JSON.stringify({ format: 1, nodes: 3, shards: 1, replicas: 3, partition: "hash", pid: 0 }),
     );
-    await expect(run()).rejects.toThrow(/--nodes 2: the data is that of 3 nodes/);
+    await expect(run()).rejects.toThrow(/--nodes 2: the existing cluster has 3 nodes/);
   });
 
   it("a port that somebody else has", async () => {

@@ -112,7 +112,7 @@ async function demandPorts(plan: DevPlan): Promise<void> {
   if (used.length === 0) return;
   const flag = used.every((port) => port === plan.natsPort) ? "--nats-port" : "--http-port";
   throw new DevFailure(
-    `port ${used.join(", ")} on 127.0.0.1 is in use, perhaps by another cluster: stop it, or give another ${flag}`,
+    `port ${used.join(", ")} on 127.0.0.1 is in use, perhaps by another cluster: stop it, or pass another ${flag}`,
   );
 }
 
@@ -245,7 +245,7 @@ class DevCluster {
 
   #onExit(member: Member, exit: NodeExit): void {
     if (this.#stopping) return;
-    const how = exit.signal === null ? `ended with exit code ${exit.code}` : `was ended by ${exit.signal}`;
+    const how = exit.signal === null ? `exited with code ${exit.code}` : `was killed by ${exit.signal}`;
     this.#around.say(`${member.name} ${how}`);
     for (const line of exit.lastWords) this.#around.say(`${member.name}: ${line}`);
     // A node that says by its exit code that it cannot start will not start by being tried again.
@@ -267,7 +267,7 @@ class DevCluster {
       if (nats.pid !== undefined) this.#watchNats(nats);
       else {
         this.#watchdog?.watch(undefined);
-        this.#around.say("nats-server ended");
+        this.#around.say("nats-server exited");
         if (this.#options.restart)
           this.#later(restartDelayMs(Number.POSITIVE_INFINITY, 1), () => void this.#restartNats(nats));
       }

@@ -44,20 +44,20 @@ export function serveUntilStopped(life: Lifecycle): Promise<number> {
       // Errors while leaving are not why it leaves.
       if (ended || stopping !== undefined) return;
       const message = error instanceof Error ? error.message : String(error);
-      life.logger.error({ err: error }, "cannot go on");
+      life.logger.error({ err: error }, "fatal error");
       life.complain(`kvorum: ${message.replaceAll("\n", " ")}`);
       end(1);
     };
     const stopServer = (running: RunningServer, handOver: boolean): void => {
       life.clock.after(stopLimitMs, () => {
         if (ended) return;
-        life.logger.error({}, "the stop did not end in time");
+        life.logger.error({}, "shutdown timed out");
         end(1);
       });
       running.stop({ handOver }).then(
         () => end(0),
         (error: unknown) => {
-          life.logger.error({ err: error }, "the stop failed");
+          life.logger.error({ err: error }, "shutdown failed");
           end(1);
         },
       );
@@ -78,8 +78,9 @@ export function serveUntilStopped(life: Lifecycle): Promise<number> {
       // Until it serves it may not have read them yet.
       const reloaded = starting.then((running) => running.reload());
       reloaded.then(
-        () => life.logger.info({}, "read tokens and certificates again"),
-        (error: unknown) => life.logger.error({ err: error }, "kept the tokens and certificates it had"),
+        () => life.logger.info({}, "reloaded tokens and certificates"),
+        (error: unknown) =>
+          life.logger.error({ err: error }, "reload failed; keeping the current tokens and certificates"),
       );
     };
     for (const signal of ["SIGTERM", "SIGINT"]) life.signals.on(signal, onSignal);

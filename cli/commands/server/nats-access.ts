@@ -14,7 +14,7 @@ export function natsAccess(values: Values): NatsAccess {
   const [login] = logins;
   if (logins.length > 1) {
     const given = logins.map(({ by }) => `--nats-${by}-file`);
-    throw new UsageError(`${given.join(" and ")} exclude each other: NATS takes one login`);
+    throw new UsageError(`${given.join(" and ")} are mutually exclusive: NATS accepts one login`);
   }
   const ca = values.get(set.natsCa);
   const certificate = pair(values, set.natsCert, set.natsKey);

@@ -17,14 +17,15 @@ interface User {
 /** `kvorum nats-config` */
 export const natsConfig: Run = ({ values, args, io }) => {
   const name = values.get(cluster);
-  if (name === undefined) throw new UsageError(`--${cluster.flag} is needed: ${cluster.help}`);
+  if (name === undefined) throw new UsageError(`--${cluster.flag} is required: ${cluster.help}`);
   const servers = args.map((text, at) => userOf(text, String(at + 1)));
   const users = [...servers, ...values.get(natsClient, []).map((text) => userOf(text))];
   for (const [at, { host, address }] of users.entries()) {
     const other = users
       .slice(0, at)
       .find((user) => identityOf(user.host) === identityOf(host) || user.address === address);
-    if (other !== undefined) throw new UsageError(`${other.host} and ${host} would be the same`);
+    if (other !== undefined)
+      throw new UsageError(`${other.host} and ${host} have the same host or the same ID`);
   }
   io.out(natsConfiguration(name, servers, users));
   return Promise.resolve(exitCodes.ok);
@@ -61,16 +62,16 @@ function natsConfiguration(name: string, servers: readonly User[], users: readon
     ca_file: "/etc/kvorum/ca.pem"
     ${verify}: true
   }`;
-  return `# nats-server of the Kvorum cluster ${name}: the same file on ${hosts.join(", ")}, for nats-server's own user alone to read
+  return `# nats-server configuration for the Kvorum cluster ${name}. Install it on ${hosts.join(", ")}, readable only by the nats-server user.
 port: 4222
 max_pending: 256MB
-# A cut is noticed within five seconds, and who does not read holds up nobody else.
+# Detect a broken connection within five seconds, and do not let a slow consumer block others.
 ping_interval: "1s"
 ping_max: 2
 write_deadline: "1s"
 ${tls("verify_and_map")}
 authorization {
-  # Nodes and routers, by the DNS name or the subject of their certificates. Each speaks and listens under its own address alone.
+  # Nodes and routers, identified by the DNS name or subject of their certificates. Each may use only its own address.
   users: [
 ${users.map((user) => userLines(name, user)).join("")}  ]
 }

@@ -50,11 +50,15 @@ export const recover: Run = async (context) => {
   if (wanted !== recovery.id)
     throw new CommandError(
       exitCodes.failed,
-      `these directories have another plan by now, ${recovery.id}: look at it first`,
+      `the plan for these directories is now ${recovery.id}: review it by running the command without --plan`,
     );
   await demandSilence(recovery);
   const here = sources.filter(({ isDirectory }) => isDirectory);
-  if (here.length === 0) throw new CommandError(exitCodes.usage, "name the data directory to be recovered");
+  if (here.length === 0)
+    throw new CommandError(
+      exitCodes.usage,
+      "--plan needs a data directory to recover, not only survey files",
+    );
   for (const { path } of here)
     await asOwnerOf(path, () => inDirectory(path, (engine) => writeAll(engine, recovery)));
   return print(context, documentOf(recovery), () => doneText(recovery, here));
@@ -72,13 +76,13 @@ function planOf(sources: readonly Source[]): Recovery {
 /** A data directory, or what `--survey` said of one elsewhere. */
 async function read({ io }: Context, path: string): Promise<Source> {
   const found = await stat(path).catch(() => undefined);
-  if (found === undefined) throw new CommandError(exitCodes.notFound, `${path} is not there`);
+  if (found === undefined) throw new CommandError(exitCodes.notFound, `${path} does not exist`);
   const isDirectory = found.isDirectory();
   const survey = isDirectory
     ? await asOwnerOf(path, () => inDirectory(path, (engine) => Promise.resolve(surveyOf(engine))))
     : surveyIn(path, await io.readFile(path));
   if (survey === undefined)
-    throw new CommandError(exitCodes.failed, `${path}: no node of a cluster lives there`);
+    throw new CommandError(exitCodes.failed, `${path}: not the data directory or survey of a cluster member`);
   return { path, isDirectory, survey };
 }
 
@@ -88,7 +92,7 @@ async function inDirectory<T>(path: string, run: (engine: Engine) => Promise<T>)
     engine = await openDataDirectory(path, { logger: silentLogger, clock: realClock() });
   } catch (error) {
     if (!StorageError.is(error)) throw error;
-    const why = error.code === "locked" ? "its node runs: stop it first" : error.message;
+    const why = error.code === "locked" ? "the node is running: stop it first" : error.message;
     throw new CommandError(exitCodes.failed, `${path}: ${why}`);
   }
   try {
@@ -140,7 +144,7 @@ async function demandSilence({ lost }: Recovery): Promise<void> {
   );
   const names = listening.flat().map(({ name, http }) => `${name} (${http})`);
   if (names.length === 0) return;
-  const what = `${names.join(", ")} answers, and is not lost: start the nodes here, or stop that one for good`;
+  const what = `${names.join(", ")} is reachable, so it is not lost: start the nodes normally, or shut it down permanently`;
   throw new CommandError(exitCodes.failed, what);
 }
 
@@ -184,13 +188,13 @@ function planText(recovery: Recovery, args: readonly string[]): string {
     { title: "SURELY KEPT", cell: keptText },
     { title: "REVISION", cell: (shard: ShardPlan) => shard.keptMicros || "-", right: true },
   ];
-  return `left: ${namesOf(left)}; lost for good: ${namesOf(lost)}
+  return `surviving: ${namesOf(left)}; permanently lost: ${namesOf(lost)}
 
 ${table(columns, shards)}
-Writes with a later revision than a shard's may be missing. Restore a backup afterwards for what is.
-Placement goes on from ${nameOf(left, placement.node)}: nodes, keyspaces and settings as of ${timeOf(placement.keptMicros)}.
-Lost nodes that come back with the data they had stop for good, and keep it.
-nothing was changed; exactly this is done by:
+Writes after a shard's revision may be missing. Restore a backup afterwards to get back those that it contains.
+Placement continues from its replica on ${nameOf(left, placement.node)}: nodes, keyspaces and settings as of ${timeOf(placement.keptMicros)}.
+A lost node that returns with its old data refuses to run, and keeps that data.
+Nothing was changed. To apply this plan, run:
   kvorum recover ${args.join(" ")} --plan ${id}
 `;
 }
@@ -200,15 +204,15 @@ function namesOf(nodes: readonly { readonly name: string }[]): string {
 }
 
 function keptText({ fate, keptMicros }: ShardPlan): string {
-  if (fate === "whole") return "all: a quorum is left";
-  if (fate === "empty") return "nothing: no replica is left";
-  return keptMicros === 0 ? "it has heard of no write" : `up to ${timeOf(keptMicros)}`;
+  if (fate === "whole") return "everything: a quorum survives";
+  if (fate === "empty") return "nothing: no replica survives";
+  return keptMicros === 0 ? "nothing: the replica has applied no write" : `up to ${timeOf(keptMicros)}`;
 }
 
 function doneText({ left }: Recovery, here: readonly Source[]): string {
   const done = here.map(({ survey }) => survey.node.name);
   const others = left.map(({ name }) => name).filter((name) => !done.includes(name));
   const next =
-    others.length === 0 ? "" : `carry the same plan out for ${others.join(", ")}, unless that is done; then `;
-  return `recovered ${done.join(", ")}: ${next}start ${others.length + done.length === 1 ? "the node" : "the nodes"} as before\n`;
+    others.length === 0 ? "" : `apply the same plan to ${others.join(", ")} if you have not yet, then `;
+  return `recovered ${done.join(", ")}: ${next}start ${others.length + done.length === 1 ? "the node" : "the nodes"} as usual\n`;
 }

@@ -43,9 +43,9 @@ describe("a node's options", () => {
     },
   );
 
-  it.each(Object.keys(least))("--%s is needed", (flag) => {
+  it.each(Object.keys(least))("--%s is required", (flag) => {
     const { [flag as keyof typeof least]: _, ...others } = least;
-    expect(() => nodeOptions(valuesOf("node", others))).toThrow(`--${flag} is needed`);
+    expect(() => nodeOptions(valuesOf("node", others))).toThrow(`--${flag} is required`);
   });
 });
 
@@ -93,7 +93,7 @@ describe("who a node is to NATS", () => {
     { flags: { "nats-tls-key": "/k" }, want: "--nats-tls-key needs --nats-tls-cert" },
     {
       flags: { "nats-token-file": "/t", "nats-nkey-file": "/k" },
-      want: "--nats-token-file and --nats-nkey-file exclude each other",
+      want: "--nats-token-file and --nats-nkey-file are mutually exclusive",
     },
   ])("is refused with $flags", ({ flags, want }) => {
     expect(() => node(flags)).toThrow(want);

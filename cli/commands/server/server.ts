@@ -41,7 +41,7 @@ export function nodeOptions(values: Values): NodeOptions {
   const name = required(values, set.name);
   const nodeId = values.get(set.nodeId);
   if (made !== undefined && nodeId !== undefined && nodeId !== 1)
-    throw new UsageError("--bootstrap makes node 1: leave --node-id out");
+    throw new UsageError("--bootstrap creates node 1: omit --node-id");
   return {
     ...serverOptions(values, { node: name }),
     name,
@@ -70,7 +70,7 @@ function serverOptions(values: Values, logFields: object): ServerOptions {
   for (const [flag, address] of Object.entries({ http, "consul-http": consulHttp, redis })) {
     if (address === undefined || isLoopback(address.host) || isLocked) continue;
     throw new UsageError(
-      `--${flag} ${address.host}: off loopback anybody could read and write: give --token-file or --insecure`,
+      `--${flag} ${address.host}: on a non-loopback address, anyone could read and write: pass --token-file or --insecure`,
     );
   }
   return {
@@ -123,7 +123,7 @@ function bootstrapOptions(values: Values): BootstrapOptions | undefined {
 
 function required<T>(values: Values, setting: Setting<T>): T {
   const value = values.get(setting);
-  if (value === undefined) throw new UsageError(`--${setting.flag} is needed: ${setting.help}`);
+  if (value === undefined) throw new UsageError(`--${setting.flag} is required: ${setting.help}`);
   return value;
 }
 
