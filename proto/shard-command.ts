@@ -4,7 +4,7 @@ import { readOldCommand } from "./old-command.ts";
 
 /**
  * What stands in a shard's log begins with a tag, which says what it is. Tags are for ever and stay below 128; those
- * from `ownTagMin` on are the shard's own, which no router may propose. `shard/machine/log-commands.ts` lists them.
+ * from `ownTagMin` on are the shard's own, which no router may propose. `shard/apply/command-table.ts` lists them.
  * @module
  */
 export const ownTagMin = 64;

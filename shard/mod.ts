@@ -2,10 +2,10 @@
  * One shard's state machine and the node's service in front of it: see README.md.
  * @module
  */
-export { decodeEntry, encodeEntry, stampMicrosMax } from "./machine/entry.ts";
-export { type Leadership, ShardStateMachine } from "./machine/machine.ts";
-export { ShardState } from "./machine/shard-state.ts";
-export { readExpiryRow } from "./rows/expiry-rows.ts";
-export { attemptsRange, initialRows, putDescriptor } from "./rows/state-rows.ts";
-export { ShardService } from "./service.ts";
-export type { ShardSettings } from "./writes.ts";
+export { decodeEntry, encodeEntry, stampMicrosMax } from "./apply/entry.ts";
+export { ShardState } from "./apply/shard-state.ts";
+export { type Leadership, ShardStateMachine } from "./apply/state-machine.ts";
+export { ShardService } from "./service/service.ts";
+export type { ShardSettings } from "./service/write-handler.ts";
+export { attemptsRange, initialRows, putDescriptor } from "./store/state-rows.ts";
+export { readExpiryRow } from "./store/ttl-index.ts";

@@ -20,13 +20,13 @@ import {
 import { VirtualClock } from "#runtime";
 import { type Engine, OverlayBatch } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
-import { encodeEntry } from "../machine/entry.ts";
-import { ShardStateMachine } from "../machine/machine.ts";
-import { allRows } from "../rows/all-rows.ts";
-import { initialRows } from "../rows/state-rows.ts";
-import { Follower } from "../testing/follower.ts";
-import { rigCommand, rigDescriptor } from "../testing/rig.ts";
-import { placeOf, readOn } from "./reading.ts";
+import { encodeEntry } from "../apply/entry.ts";
+import { ShardStateMachine } from "../apply/state-machine.ts";
+import { allRows } from "../store/ranges.ts";
+import { initialRows } from "../store/state-rows.ts";
+import { rigCommand, rigDescriptor } from "../testing/replica-fixture.ts";
+import { Follower } from "../testing/watcher.ts";
+import { placeOf, readOn } from "./reader.ts";
 
 const none = new Uint8Array(0);
 const keys = ["a", "b", "c", "d", "e", "f"].map((text) => Uint8Array.from(Buffer.from(text)));

@@ -7,9 +7,9 @@ import {
   type WatermarkCommand,
 } from "#proto";
 import type { Engine, Range } from "#storage";
-import type { ShardStateMachine } from "../machine/machine.ts";
-import { expiryRow, readExpiryRow } from "../rows/expiry-rows.ts";
-import { expiriesRange } from "../rows/owned-rows.ts";
+import type { ShardStateMachine } from "../apply/state-machine.ts";
+import { expiriesRange } from "../store/owned-rows.ts";
+import { expiryRow, readExpiryRow } from "../store/ttl-index.ts";
 import { Upcoming } from "./upcoming.ts";
 
 /** Keys of one command: what `apply` does in a few ms, so that no turn stands still (R13). */

@@ -3,10 +3,10 @@ import { type ExpireCommand, encodeExpire, encodeProgram, encodeWatermark, type 
 import type { GroupView } from "#raft/host";
 import { VirtualClock } from "#runtime";
 import type { Engine } from "#storage";
-import type { ExpireApplied } from "../machine/log-command.ts";
-import { allRows } from "../rows/all-rows.ts";
-import { expiriesRange } from "../rows/owned-rows.ts";
-import { MachineRig, rigCommand, rigDescriptor } from "../testing/rig.ts";
+import type { ExpireApplied } from "../apply/command.ts";
+import { expiriesRange } from "../store/owned-rows.ts";
+import { allRows } from "../store/ranges.ts";
+import { MachineRig, rigCommand, rigDescriptor } from "../testing/replica-fixture.ts";
 import { ExpirySweeper } from "./sweeper.ts";
 
 const leader = { role: "leader" } as GroupView;

@@ -2,7 +2,7 @@ import type { GroupId } from "#proto";
 import type { GroupView } from "#raft/host";
 import type { Cancel, Clock } from "#runtime";
 import type { Engine } from "#storage";
-import type { ShardObserver, ShardStateMachine } from "../machine/machine.ts";
+import type { ShardObserver, ShardStateMachine } from "../apply/state-machine.ts";
 import { type ExpiryLog, LedShard } from "./led-shard.ts";
 
 /** So much later a key may go than its TTL says; and how long a jump of the clock can stay unseen. */

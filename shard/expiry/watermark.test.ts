@@ -23,12 +23,12 @@ import {
   viewMethods,
   type WriteResponse,
 } from "#proto";
-import type { LogCommand } from "../machine/log-command.ts";
-import { logCommands } from "../machine/log-commands.ts";
-import type { MergeOutcome, SplitOutcome } from "../orders.ts";
+import type { LogCommand } from "../apply/command.ts";
+import { logCommands } from "../apply/command-table.ts";
+import type { MergeOutcome, SplitOutcome } from "../service/proposer.ts";
 import { testKeyspace } from "../testing/cluster.ts";
-import { MachineRig, rigCommand, rigDescriptor } from "../testing/rig.ts";
-import { Scene } from "../testing/scene.ts";
+import { Scene } from "../testing/cluster-fixture.ts";
+import { MachineRig, rigCommand, rigDescriptor } from "../testing/replica-fixture.ts";
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 const text = (key: Uint8Array): string => Buffer.from(key).toString();

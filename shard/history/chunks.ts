@@ -1,6 +1,5 @@
 import type { GroupId } from "#proto";
 import type { Engine, OverlayBatch } from "#storage";
-import { allRows } from "../rows/all-rows.ts";
 import {
   bytesBeforeChunk,
   changesOfChunk,
@@ -11,7 +10,8 @@ import {
   historyRange,
   type Noted,
   revisionOf,
-} from "../rows/history-rows.ts";
+} from "../store/change-log.ts";
+import { allRows } from "../store/ranges.ts";
 
 /**
  * A chunk below this gets what comes next, too, and is written anew: rows that are overwritten soon cost the journal some

@@ -1,7 +1,7 @@
 import type { GroupId, KeepHistory, ShardDescriptor } from "#proto";
 import type { Engine, OverlayBatch } from "#storage";
-import type { Noted } from "../rows/history-rows.ts";
-import type { RowWriter } from "../rows/state-rows.ts";
+import type { Noted } from "../store/change-log.ts";
+import type { RowWriter } from "../store/state-rows.ts";
 import { Chunks } from "./chunks.ts";
 import {
   childTerms,
@@ -12,7 +12,7 @@ import {
   putTerms,
   respanned,
   type Terms,
-} from "./terms.ts";
+} from "./retention.ts";
 
 /**
  * The changes of a shard's keys, for those who follow them. Kept only while somebody does (docs/adr/0010): else noting

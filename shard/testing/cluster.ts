@@ -23,11 +23,11 @@ import type { Engine } from "#storage";
 import { type CrashOptions, MemoryDisk, openMemory } from "#storage/testing";
 import { Mesh } from "#transport";
 import { SimNetwork } from "#transport/testing";
-import type { LogCommand } from "../machine/log-command.ts";
-import type { ShardStateMachine } from "../machine/machine.ts";
-import { initialRows } from "../rows/state-rows.ts";
-import { ShardService } from "../service.ts";
-import { Doors } from "./asking.ts";
+import type { LogCommand } from "../apply/command.ts";
+import type { ShardStateMachine } from "../apply/state-machine.ts";
+import { ShardService } from "../service/service.ts";
+import { initialRows } from "../store/state-rows.ts";
+import { Doors } from "./caller.ts";
 
 /**
  * Nodes with hosts and shard services under a virtual clock, for this room's own tests: no placement, no

@@ -15,10 +15,10 @@ import type { MemberChange } from "#raft/core";
 import type { StateMachine } from "#raft/host";
 import { invariant, type Random } from "#runtime";
 import type { Range } from "#storage";
-import { keyedRanges } from "../rows/owned-rows.ts";
-import { stateRange } from "../rows/state-rows.ts";
+import { keyedRanges } from "../store/owned-rows.ts";
+import { stateRange } from "../store/state-rows.ts";
 import { confChange, ShardCluster, TestRoutes, testKeyspace } from "./cluster.ts";
-import { goodRules, MergeOrders, type MergeRules } from "./merge-orders.ts";
+import { goodRules, MergeOrders, type MergeRules } from "./merge-driver.ts";
 import { Requester } from "./requester.ts";
 import { Writer } from "./writer.ts";
 

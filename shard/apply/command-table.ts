@@ -1,0 +1,98 @@
+import {
+  checkedCommand,
+  commandProgram,
+  decodeExpire,
+  decodeKeepHistory,
+  decodeMergeStep,
+  decodeProgram,
+  decodeRequestLimits,
+  decodeSplit,
+  decodeWatermark,
+  expireTag,
+  floorTag,
+  type KeepHistory,
+  keepHistoryTag,
+  type MergeStep,
+  mergeTags,
+  operationTags,
+  programSince,
+  type RequestLimits,
+  requestLimitsTag,
+  splitTag,
+  watermarkTag,
+} from "#proto";
+import type { FloorResult, LogCommand } from "./command.ts";
+import { applyExpire } from "./expire.ts";
+import { applyWatermark } from "./expiry.ts";
+import { applyMergeStep } from "./merge.ts";
+import { runOnce } from "./once.ts";
+import { put, remove } from "./operations.ts";
+import type { ShardState } from "./shard-state.ts";
+import { applySplit } from "./split.ts";
+import { writeBy } from "./write.ts";
+
+/** Of a merge: proposed by the shard's node, on placement's order. */
+const mergeStep = { read: decodeMergeStep, apply: applyMergeStep } satisfies Partial<LogCommand<MergeStep>>;
+
+/** The cluster version that introduced the expiry watermark. */
+export const watermarkSince = 5;
+
+/** A frozen shard changes nothing. */
+function limitRequests(shard: ShardState, limits: RequestLimits): FloorResult {
+  if (shard.frozen === undefined) shard.requests.limit(limits, shard.clockMicros);
+  return { clockMicros: shard.clockMicros };
+}
+
+/**
+ * Everything that may stand in a shard's log. A new operation is a new line, with the next cluster version: it will
+ * not be proposed before every node knows it (R11).
+ */
+export const logCommands: readonly LogCommand[] = [
+  { tag: operationTags.put, name: "put", since: 1, read: checkedCommand, apply: writeBy(put) },
+  { tag: operationTags.delete, name: "delete", since: 1, read: checkedCommand, apply: writeBy(remove) },
+  {
+    tag: operationTags.program,
+    name: "program",
+    since: 2,
+    sinceOf: (bytes) => programSince(decodeProgram(commandProgram(bytes))),
+    read: checkedCommand,
+    apply: writeBy(runOnce),
+  },
+  { tag: expireTag, name: "expire", since: 2, read: decodeExpire, apply: applyExpire },
+  {
+    tag: watermarkTag,
+    name: "expiry watermark",
+    since: watermarkSince,
+    read: decodeWatermark,
+    apply: applyWatermark,
+  },
+  {
+    tag: requestLimitsTag,
+    name: "limits of what is known of requests",
+    since: 2,
+    read: decodeRequestLimits,
+    apply: limitRequests,
+  },
+  {
+    tag: floorTag,
+    name: "floor",
+    since: 1,
+    read: () => undefined,
+    apply: ({ clockMicros }) => ({ clockMicros }),
+  },
+  {
+    tag: keepHistoryTag,
+    name: "keep history",
+    since: 2,
+    read: decodeKeepHistory,
+    apply: (shard, how: KeepHistory, { tx }) => {
+      shard.keepHistory(how, tx);
+      return { clockMicros: shard.clockMicros };
+    },
+  },
+  { tag: splitTag, name: "split", since: 1, read: decodeSplit, apply: applySplit },
+  { tag: mergeTags.freeze, name: "freeze", since: 1, ...mergeStep },
+  { tag: mergeTags.merge, name: "merge", since: 1, ...mergeStep },
+  { tag: mergeTags.seal, name: "seal", since: 1, ...mergeStep },
+  { tag: mergeTags.thaw, name: "thaw", since: 1, ...mergeStep },
+];

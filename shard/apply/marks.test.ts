@@ -1,0 +1,145 @@
+import { describe, expect, it } from "vitest";
+import {
+  decodeProgramAnswer,
+  encodeCommand,
+  encodeExpire,
+  encodeProgram,
+  encodeWatermark,
+  type KvCommand,
+  markKeepMs,
+  type Program,
+  type ProgramAnswer,
+  type Step,
+} from "#proto";
+import { expiriesRange } from "../store/owned-rows.ts";
+import { allRows } from "../store/ranges.ts";
+import { readExpiryRow } from "../store/ttl-index.ts";
+import { MachineRig, rigCommand, rigDescriptor } from "../testing/replica-fixture.ts";
+
+const key = Buffer.from("k");
+const put = { kind: "put", key, value: Buffer.from("v"), contentType: "text/plain" } as const;
+const putWithTtl = { ...put, ttlMs: 5_000 };
+const remove = { kind: "delete", key } as const;
+const touch = { kind: "touch", key, ttlMs: 5_000 } as const;
+const persist = { kind: "expire", key, lifetime: { kind: "endless" }, ifEnding: true } as const;
+
+/** One replica, with a wall clock that the test moves. */
+class Fixture {
+  readonly rig = new MachineRig();
+  nowMs = 1_000;
+  #sequence = 0;
+
+  command(operation: KvCommand["operation"], first: Uint8Array = key): KvCommand {
+    this.#sequence += 1;
+    return rigCommand({ key: first, operation, attempt: { sequence: this.#sequence } });
+  }
+
+  program(parts: Partial<Program>): KvCommand {
+    const program = encodeProgram({ guards: [], steps: [], otherwise: [], ...parts }, (same) => same);
+    return this.command({ kind: "program", program }, parts.steps?.[0]?.key);
+  }
+
+  apply(...commands: readonly (KvCommand | Uint8Array)[]): void {
+    this.rig.apply(this.nowMs * 1_000, ...commands);
+  }
+
+  run(parts: Partial<Program>): ProgramAnswer {
+    const result = this.rig.one(this.nowMs * 1_000, this.program(parts));
+    if (result?.kind !== "ran") throw new Error(`the program was not run: ${result?.kind}`);
+    return decodeProgramAnswer(result.answer);
+  }
+
+  /** Each step in a program of its own. */
+  steps(...steps: readonly Step[]): void {
+    for (const step of steps) this.run({ steps: [step] });
+  }
+
+  /** @returns a function that evaluates the guard, on a replica that was restarted */
+  mark(): () => boolean {
+    const answer = this.run({ steps: [{ kind: "mark", key }] });
+    const [result] = answer.kind === "done" ? answer.results : [];
+    if (result?.kind !== "touched") throw new Error("the key was not marked");
+    return () => {
+      this.rig.reload();
+      const guarded = this.run({ guards: [{ kind: "unmodified", key, revision: result.revision }] });
+      return guarded.kind === "done" && guarded.succeeded;
+    };
+  }
+
+  get expiries(): readonly { readonly key: Uint8Array; readonly expiresMs: number }[] {
+    return [...allRows(this.rig.engine, expiriesRange(rigDescriptor))].map((row) => readExpiryRow(...row));
+  }
+
+  /** Does what the sweeper does when the expiry rows are due. */
+  sweep(): void {
+    this.apply(encodeExpire({ keyspace: 1, keys: this.expiries }));
+  }
+}
+
+type Case = [name: string, before: readonly Step[], change: (fixture: Fixture) => void];
+
+describe("the guard `unmodified`", () => {
+  it.each<Case>([
+    ["a plain put", [put], (f) => f.apply(f.command(put))],
+    ["a plain put and delete", [], (f) => f.apply(f.command(put), f.command(remove))],
+    ["a put and a delete in one program", [], (f) => f.run({ steps: [put, remove] })],
+    ["a delete", [put], (f) => f.steps(remove)],
+    ["a new TTL", [put], (f) => f.steps(touch)],
+    ["the same TTL again", [putWithTtl], (f) => f.steps(touch)],
+    ["a TTL that is set and removed in one program", [put], (f) => f.run({ steps: [touch, persist] })],
+    ["the removal of the TTL", [putWithTtl], (f) => f.steps(persist)],
+    ["expiry", [putWithTtl], (f) => f.sweep()],
+    ["creation and expiry", [], (f) => [f.steps(putWithTtl), f.sweep()]],
+    ["expiry by the watermark", [putWithTtl], (f) => f.apply(encodeWatermark({ kind: "raise", ms: 6_000 }))],
+    ["the end of the TTL, before any deletion", [putWithTtl], (f) => Object.assign(f, { nowMs: 6_000 })],
+    ["a modification and another client's mark", [], (f) => [f.steps(put, remove), f.mark()]],
+    ["the end of the mark", [], (f) => f.sweep()],
+  ])("fails after %s", (_, before, change) => {
+    const fixture = new Fixture();
+    fixture.steps(...before);
+    const isUnmodified = fixture.mark();
+    expect(isUnmodified()).toBe(true);
+    change(fixture);
+    expect(isUnmodified()).toBe(false);
+  });
+
+  it.each<Case>([
+    ["another client's mark", [putWithTtl], (f) => f.mark()],
+    ["a delete of the absent key", [], (f) => [f.apply(f.command(remove)), f.steps(remove)]],
+    ["a program that fails", [put], (f) => f.run({ steps: [remove, touch] })],
+    [
+      "changes of another key",
+      [],
+      (f) => f.steps(...[put, remove].map((step) => ({ ...step, key: Buffer.from("l") }))),
+    ],
+  ])("holds after %s", (_, before, change) => {
+    const fixture = new Fixture();
+    fixture.steps(...before);
+    const isUnmodified = fixture.mark();
+    change(fixture);
+    expect(isUnmodified()).toBe(true);
+  });
+});
+
+it.each([
+  { name: "with a TTL expires in time", step: putWithTtl, expiresMs: 6_000, result: "absent" },
+  { name: "without a TTL outlives its mark", step: put, expiresMs: 1_000 + markKeepMs, result: "found" },
+])("R26: a marked key $name, and no row is left", ({ step, expiresMs, result }) => {
+  const fixture = new Fixture();
+  fixture.steps(step);
+  fixture.mark();
+  expect(fixture.expiries).toMatchObject([{ expiresMs }]);
+  fixture.sweep();
+  expect(fixture.expiries).toEqual([]);
+  expect(fixture.run({ steps: [{ kind: "get", key }] })).toMatchObject({ results: [{ kind: result }] });
+});
+
+it.each<Partial<Program>>([
+  { steps: [{ kind: "mark", key }] },
+  { guards: [{ kind: "unmodified", key, revision: 1 }] },
+])("R11: marks are not proposed before cluster version 5", (parts) => {
+  const fixture = new Fixture();
+  const command = encodeCommand(fixture.program(parts));
+  expect(fixture.rig.machine.tooNewBecause(command, 4)).toContain("needs cluster version 5");
+  expect(fixture.rig.machine.tooNewBecause(command, 5)).toBeUndefined();
+});

@@ -1,0 +1,102 @@
+import {
+  areNeighbours,
+  areOnSameNodes,
+  type Frozen,
+  isSameEpoch,
+  type MergeStep,
+  mergedDescriptor,
+  type ShardDescriptor,
+} from "#proto";
+import { invariant } from "#runtime";
+import { namedRanges } from "../store/owned-rows.ts";
+import type { Applying, MergeApplied, MergeResult } from "./command.ts";
+import type { ShardState } from "./shard-state.ts";
+
+type StepOf<K extends MergeStep["kind"]> = Extract<MergeStep, { kind: K }>;
+
+/**
+ * Why this step of a merge changes nothing here; undefined: it does. Decided at apply, of the step, the
+ * descriptor and whether the shard is frozen, so alike on every replica (R6).
+ */
+export function mergeProblem(
+  step: MergeStep,
+  shard: ShardDescriptor,
+  frozen: Frozen | undefined,
+): string | undefined {
+  switch (step.kind) {
+    case "freeze":
+      if (frozen !== undefined) return `it is frozen already, by operation ${frozen.operation}`;
+      return epochProblem(step, shard) ?? membersProblem(shard);
+    case "merge":
+      if (frozen !== undefined) return `it is frozen itself, by operation ${frozen.operation}`;
+      return epochProblem(step, shard) ?? membersProblem(shard) ?? neighbourProblem(step.source, shard);
+    case "seal":
+      return shard.epoch.version > step.version ? `it is at version ${shard.epoch.version}` : undefined;
+    default:
+      if (frozen?.operation === step.operation) return undefined;
+      if (frozen !== undefined) return `it is frozen by operation ${frozen.operation}`;
+      return shard.epoch.version > step.version ? `it is at version ${shard.epoch.version}` : undefined;
+  }
+}
+
+function epochProblem(
+  { expected }: StepOf<"freeze" | "merge">,
+  { epoch }: ShardDescriptor,
+): string | undefined {
+  return isSameEpoch(epoch, expected)
+    ? undefined
+    : `it is at epoch ${epoch.version}.${epoch.confVersion}, not ${expected.version}.${expected.confVersion}`;
+}
+
+/** A replica that is no voter may lack what the freeze waits for. */
+function membersProblem({ replicas }: ShardDescriptor): string | undefined {
+  return replicas.every(({ role }) => role === "voter") ? undefined : "its membership is changing";
+}
+
+/** Can these two be one? Of the same keyspace, side by side, on the same nodes. */
+export function neighbourProblem(source: ShardDescriptor, target: ShardDescriptor): string | undefined {
+  if (!areNeighbours(source, target)) return `shard ${source.id} is not its neighbour`;
+  if (membersProblem(source) !== undefined || !areOnSameNodes(source, target))
+    return `shard ${source.id} is not on the same nodes`;
+  return undefined;
+}
+
+/** One step of a merge: void, or it takes effect (R6). */
+export function applyMergeStep(shard: ShardState, step: MergeStep, at: Applying): MergeApplied {
+  const merge = stepOf(shard, step, at);
+  // A merge lifts the clock.
+  return { clockMicros: shard.clockMicros, merge };
+}
+
+function stepOf(shard: ShardState, step: MergeStep, at: Applying): MergeResult {
+  const reason = mergeProblem(step, shard.present, shard.frozen);
+  if (reason !== undefined) return { kind: "void", reason };
+  if (step.kind === "merge") return mergeSource(shard, step, at);
+  if (step.kind === "freeze") {
+    const { operation, target } = step;
+    const { index, term } = at.entry;
+    shard.setFrozen({ operation, target, index, term, clockMicros: shard.clockMicros }, at.tx);
+  } else if (step.kind === "thaw") shard.setFrozen(undefined, at.tx);
+  shard.become(movedOn(shard.present), at.tx);
+  return { kind: "done", shard: shard.present };
+}
+
+/** The same range and members, a version later: whatever expects an earlier one is void. */
+function movedOn(shard: ShardDescriptor): ShardDescriptor {
+  return { ...shard, epoch: { ...shard.epoch, version: shard.epoch.version + 1 } };
+}
+
+/** The source's rows are here already and become this shard's; its replica here ends (R23, R25). */
+function mergeSource(
+  shard: ShardState,
+  step: StepOf<"merge">,
+  { tx, takeOver, sibling }: Applying,
+): MergeResult {
+  const { source, index, term } = step;
+  invariant(takeOver !== undefined, `shard ${shard.group}: a merge without a host`);
+  takeOver(source.id, { index, term }, namedRanges(source.id));
+  const taken = sibling(source.id);
+  invariant(taken?.frozen?.index === index, `shard ${shard.group}: shard ${source.id} is not frozen here`);
+  shard.takeOver(taken, mergedDescriptor(source, shard.present), tx);
+  return { kind: "done", shard: shard.present };
+}

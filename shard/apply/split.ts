@@ -1,0 +1,134 @@
+import {
+  compareBytes,
+  firstLogIndex,
+  firstLogTerm,
+  inRange,
+  isSameEpoch,
+  type ReplicaId,
+  type ShardDescriptor,
+  type SplitChild,
+  type SplitCommand,
+  splitDescriptors,
+} from "#proto";
+import type { ConfState } from "#raft/core";
+import type { ChildInit } from "#raft/host";
+import { keyedRanges } from "../store/owned-rows.ts";
+import { initialRows, putWatermark, type RowsCopy, type RowWriter } from "../store/state-rows.ts";
+import type { Applying, SplitApplied, SplitResult } from "./command.ts";
+import type { ShardState } from "./shard-state.ts";
+
+/** Bytes of a boundary between two slots. */
+const slotBytes = 2;
+/** Children of one split, at most: each costs every replica an opening in one turn. */
+const childrenMax = 64;
+
+/**
+ * Why `parent` cannot be split so; undefined: it can. Asked before proposing and again at apply, where it
+ * decides alone: of command and descriptor only, so alike on every replica (R6).
+ */
+export function splitProblem(command: SplitCommand, parent: ShardDescriptor): string | undefined {
+  const { expected, boundaries, children } = command;
+  const { version, confVersion } = parent.epoch;
+  if (!isSameEpoch(expected, parent.epoch))
+    return `the shard is at epoch ${version}.${confVersion}, not ${expected.version}.${expected.confVersion}`;
+  // The halves of a joint configuration would have to be split too, and left by each child on its own.
+  if (parent.replicas.some(({ role }) => role === "incoming" || role === "outgoing"))
+    return "the shard's membership is changing";
+  if (children.length === 0 || children.length > childrenMax || children.length !== boundaries.length)
+    return `${children.length} children for ${boundaries.length} boundaries`;
+  return boundaryProblem(command, parent) ?? idProblem(children, parent);
+}
+
+function boundaryProblem(
+  { boundaries, partition }: SplitCommand,
+  parent: ShardDescriptor,
+): string | undefined {
+  let previous = parent.start;
+  for (const boundary of boundaries) {
+    if (compareBytes(boundary, previous) <= 0 || !inRange(boundary, parent.start, parent.end))
+      return "a boundary is not inside the shard's range, in ascending order";
+    if (partition === "hash" && boundary.length !== slotBytes)
+      return "a boundary of a hash keyspace is not between two slots";
+    previous = boundary;
+  }
+  return undefined;
+}
+
+function idProblem(children: readonly SplitChild[], parent: ShardDescriptor): string | undefined {
+  const ids = new Set([parent.id, ...children.map((child) => child.id)]);
+  if (ids.size !== children.length + 1) return "a child's id is there twice";
+  const members = new Set(parent.replicas.map((r) => r.replicaId));
+  for (const { id, replicas } of children) {
+    const mapped = new Set(replicas.map((r) => r.parent));
+    const own = new Set(replicas.map((r) => r.child));
+    const complete = replicas.length === members.size && replicas.every((r) => members.has(r.parent));
+    if (!complete || mapped.size !== members.size || own.size !== members.size)
+      return `child ${id} has not one replica for each of the shard's`;
+  }
+  return undefined;
+}
+
+/** The users' rows stay where they are, and from here on some of them are the children's (R5, R6). */
+export function applySplit(shard: ShardState, command: SplitCommand, at: Applying): SplitApplied {
+  return { clockMicros: shard.clockMicros, split: split(shard, command, at) };
+}
+
+function split(shard: ShardState, command: SplitCommand, { tx, replica, childInits }: Applying): SplitResult {
+  const current = shard.present;
+  const reason = shard.frozen === undefined ? splitProblem(command, current) : "the shard is being merged";
+  if (reason !== undefined) return { kind: "void", reason, current };
+  const { parent, children } = splitDescriptors(command, current);
+  const history = shard.part(parent, children, tx);
+  const known = [shard.attempts.copy(), shard.requests.copy()];
+  const { watermarkMs } = shard;
+  // The children take over hidden rows, which must stay hidden (R26).
+  if (watermarkMs > 0) known.push((group, rows) => putWatermark(rows, group, watermarkMs));
+  for (const [i, child] of children.entries()) {
+    const here = replicaHere(command.children[i], replica);
+    childInits.push(initOf(child, here, shard.clockMicros, { known, history }));
+  }
+  return { kind: "split", shards: [parent, ...children] };
+}
+
+function replicaHere(child: SplitChild | undefined, here: ReplicaId): ReplicaId | undefined {
+  return child?.replicas.find((r) => r.parent === here)?.child;
+}
+
+/**
+ * A child as the host is to write it beside the parent's change (R5). Its data is here already: it lies by key, not
+ * by shard. Its clock goes on from the parent's (R25), so that neither revisions nor deadlines ever go back; and it
+ * knows all that the parent knows of attempts and requests: which of them were on its keys, nobody has kept (R23).
+ */
+function initOf(
+  child: ShardDescriptor,
+  replica: ReplicaId | undefined,
+  clockMicros: number,
+  inherited: {
+    readonly known: readonly RowsCopy[];
+    readonly history: (child: ShardDescriptor, tx: RowWriter) => void;
+  },
+): ChildInit {
+  const state = initialRows(child, clockMicros);
+  return {
+    group: child.id,
+    replica,
+    conf: confOf(child),
+    index: firstLogIndex,
+    term: firstLogTerm,
+    rows: (tx) => {
+      state(tx);
+      for (const copy of inherited.known) copy(child.id, tx);
+      inherited.history(child, tx);
+    },
+    ranges: keyedRanges(child),
+  };
+}
+
+function confOf({ replicas }: ShardDescriptor): ConfState {
+  const ids = (learners: boolean): number[] =>
+    replicas
+      .filter(({ role }) => (role === "learner") === learners)
+      .map((r) => r.replicaId)
+      .sort((a, b) => a - b);
+  return { voters: ids(false), outgoing: [], learners: ids(true), learnersNext: [], autoLeave: false };
+}

@@ -1,0 +1,379 @@
+import { expect, it } from "vitest";
+import {
+  dataKey,
+  decodeProgramAnswer,
+  type Expired,
+  encodeExpire,
+  encodeProgram,
+  encodeValueRow,
+  type Guard,
+  type KvCommand,
+  type Lifetime,
+  type Program,
+  type ProgramAnswer,
+  programKeys,
+  type Step,
+} from "#proto";
+import { expiriesRange } from "../store/owned-rows.ts";
+import { allRows } from "../store/ranges.ts";
+import { MachineRig, rigCommand, rigDescriptor } from "../testing/replica-fixture.ts";
+import { readBytesMax } from "./txn.ts";
+
+const k = Buffer.from("k");
+const l = Buffer.from("l");
+let sequence = 0;
+
+function programCommand(program: Partial<Program>, attempt: Partial<KvCommand["attempt"]> = {}): KvCommand {
+  const whole = { guards: [], steps: [], otherwise: [], ...program };
+  sequence += 1;
+  return rigCommand({
+    key: programKeys(whole)[0]!,
+    attempt: { sequence, lowestUnanswered: 0, ...attempt },
+    operation: { kind: "program", program: encodeProgram(whole, (key) => key) },
+  });
+}
+
+/** As `run`: what the steps came to, at a wall clock of `stampMicros`. */
+function run(rig: MachineRig, stampMicros: number, ...steps: readonly Step[]): ProgramAnswer {
+  return answerOf(rig, stampMicros, programCommand({ steps }));
+}
+
+function answerOf(rig: MachineRig, stampMicros: number, command: KvCommand): ProgramAnswer {
+  const result = rig.one(stampMicros, command);
+  if (result?.kind !== "ran") throw new Error(`it was not run: ${result?.kind}`);
+  return decodeProgramAnswer(result.answer);
+}
+
+const put = (key: Uint8Array, value: string, more: Partial<Extract<Step, { kind: "put" }>> = {}): Step => ({
+  kind: "put",
+  key,
+  value: Buffer.from(value),
+  contentType: "text/plain",
+  ...more,
+});
+const get = (key: Uint8Array): Step => ({ kind: "get", key });
+
+function textAt(rig: MachineRig, key: Uint8Array): string | undefined {
+  const answer = run(rig, 0, get(key));
+  const [result] = answer.kind === "done" ? answer.results : [];
+  return result?.kind === "found" ? Buffer.from(result.stored.value).toString() : undefined;
+}
+
+it("steps see those before them, and each change has a revision of its own", () => {
+  const rig = new MachineRig();
+  expect(
+    run(
+      rig,
+      1_000,
+      put(k, "1"),
+      get(k),
+      { kind: "increment", key: k, by: 2 },
+      { kind: "delete", key: k },
+      get(k),
+    ),
+  ).toEqual({
+    kind: "done",
+    succeeded: true,
+    results: [
+      { kind: "put", revision: 1_000 },
+      {
+        kind: "found",
+        stored: { revision: 1_000, contentType: "text/plain", value: new Uint8Array(Buffer.from("1")) },
+      },
+      { kind: "counted", value: 3, revision: 1_001 },
+      { kind: "deleted", deleted: true, revision: 1_002 },
+      { kind: "absent" },
+    ],
+  });
+  expect(rig.machine.clockMicros).toBe(1_002);
+});
+
+it("what cannot be done leaves nothing of what came before it", () => {
+  const rig = new MachineRig();
+  run(rig, 1, put(k, "x"));
+  const answer = run(rig, 2, put(l, "new"), { kind: "increment", key: k, by: 1 });
+  expect(answer).toEqual({ kind: "failed", succeeded: true, step: 1, reason: "not_a_number", revision: 1 });
+  expect(textAt(rig, l)).toBeUndefined();
+});
+
+it.each<[string, Guard, boolean]>([
+  ["a revision that is", { kind: "revision", key: k, revision: 5 }, true],
+  ["another revision", { kind: "revision", key: k, revision: 6 }, false],
+  ["absent, and it is", { kind: "revision", key: l, revision: 0 }, true],
+  ["its value", { kind: "value", key: k, value: Buffer.from("v") }, true],
+  ["another value", { kind: "value", key: k, value: Buffer.from("w") }, false],
+  ["no value, where none is", { kind: "value", key: l, value: Buffer.from("") }, false],
+  ["that it exists", { kind: "exists", key: k, exists: true }, true],
+  ["that it does not", { kind: "exists", key: k, exists: false }, false],
+])("guards choose what is done: %s", (_, guard, succeeded) => {
+  const rig = new MachineRig();
+  run(rig, 5, put(k, "v"));
+  const command = programCommand({ guards: [guard], steps: [put(l, "yes")], otherwise: [put(l, "no")] });
+  expect(answerOf(rig, 9, command)).toMatchObject({ kind: "done", succeeded });
+  expect(textAt(rig, l)).toBe(succeeded ? "yes" : "no");
+});
+
+it.each([
+  ["0", 1, "counted"],
+  ["-7", 7, "counted"],
+  ["9007199254740991", 1, "out_of_range"],
+  ["-9007199254740991", -1, "out_of_range"],
+  ["9007199254740992", 0, "not_a_number"],
+  ["01", 1, "not_a_number"],
+  ["-0", 1, "not_a_number"],
+  ["1 ", 1, "not_a_number"],
+  ["", 1, "not_a_number"],
+])("%j and %d make: %s", (text, by, what) => {
+  const rig = new MachineRig();
+  run(rig, 1, put(k, text));
+  const answer = run(rig, 2, { kind: "increment", key: k, by });
+  if (what === "counted") expect(answer).toMatchObject({ results: [{ value: Number(text) + by }] });
+  else expect(answer).toMatchObject({ kind: "failed", reason: what });
+});
+
+it("R22: a copy gets the first answer, over a restart too, and does nothing", () => {
+  const rig = new MachineRig();
+  const command = programCommand({ steps: [{ kind: "increment", key: k, by: 5 }] });
+  const first = answerOf(rig, 1, command);
+  expect(answerOf(rig, 2, command)).toEqual(first);
+  rig.reload();
+  expect(answerOf(rig, 3, command)).toEqual(first);
+  expect(textAt(rig, k)).toBe("5");
+});
+
+it("the steps of a series are done or not each on its own, one after the other", () => {
+  const rig = new MachineRig();
+  run(rig, 1, put(k, "x"));
+  const count: Step = { kind: "increment", key: k, by: 1 };
+  const steps = [count, put(k, "7"), count, put(k, "8", { condition: { match: [1] } }), get(k)];
+  expect(answerOf(rig, 100, programCommand({ steps, isSeries: true }))).toMatchObject({
+    kind: "series",
+    results: [
+      { kind: "refused", reason: "not_a_number", revision: 1 },
+      { kind: "put", revision: 100 },
+      { kind: "counted", value: 8, revision: 101 },
+      { kind: "refused", reason: "precondition_failed", revision: 101 },
+      { kind: "found", stored: { revision: 101 } },
+    ],
+  });
+  expect(rig.machine.clockMicros).toBe(101);
+});
+
+it("a program whose keys are not all here does nothing", () => {
+  const rig = new MachineRig();
+  expect(run(rig, 1, put(k, "v"), put(Buffer.from("z"), "v"))).toEqual({ kind: "cross_shard" });
+  expect(textAt(rig, k)).toBeUndefined();
+});
+
+it("values that one program reads are bounded together", () => {
+  const rig = new MachineRig();
+  run(rig, 1, put(k, "x".repeat(readBytesMax / 2 + 1)));
+  expect(run(rig, 2, get(k))).toMatchObject({ kind: "done" });
+  expect(run(rig, 3, get(k), get(k))).toMatchObject({ kind: "failed", step: 1, reason: "request_too_large" });
+});
+
+// ---- TTL
+
+const startMicros = 5_000_000_123;
+const startMs = 5_000_000;
+
+function expire(rig: MachineRig, ...keys: readonly Expired[]): unknown {
+  return rig.apply(startMicros, encodeExpire({ keyspace: 1, keys }))[0];
+}
+
+function notedExpiries(rig: MachineRig): number {
+  return [...allRows(rig.engine, expiriesRange(rigDescriptor))].length;
+}
+
+it("R25: a TTL runs from the leader's wall clock, whatever the revision is", () => {
+  const rig = new MachineRig();
+  run(rig, startMicros + 10 ** 9, put(k, "v"));
+  const expiresMs = startMs + 30;
+  expect(run(rig, startMicros, put(k, "v", { ttlMs: 30 }), get(k))).toMatchObject({
+    results: [{ revision: startMicros + 10 ** 9 + 1 }, { stored: { expiresMs } }],
+  });
+  expect(run(rig, startMicros, { kind: "touch", key: k, ttlMs: 40 })).toMatchObject({
+    results: [{ revision: startMicros + 10 ** 9 + 1, expiresMs: expiresMs + 10 }],
+  });
+});
+
+it("a touch of what is not there is told as such where its condition holds", () => {
+  const rig = new MachineRig();
+  const touch = (match: readonly number[]): Step => ({
+    kind: "touch",
+    key: k,
+    ttlMs: 1,
+    condition: { match },
+  });
+  expect(run(rig, 1, touch([0]))).toMatchObject({ kind: "failed", reason: "not_found" });
+  expect(run(rig, 2, touch([1]))).toMatchObject({ kind: "failed", reason: "precondition_failed" });
+});
+
+it("an increment sets a TTL only where it makes the key, and tells when it ends", () => {
+  const rig = new MachineRig();
+  const count: Step = { kind: "increment", key: k, by: 1, ttlMs: 1_000 };
+  const expiresMs = startMs + 1_000;
+  expect(run(rig, startMicros, count)).toMatchObject({ results: [{ value: 1, expiresMs }] });
+  expect(run(rig, startMicros + 500_000, count)).toMatchObject({ results: [{ value: 2, expiresMs }] });
+});
+
+it("R26: an expiry is void for what was written or touched since, and takes the row that a put left behind", () => {
+  const rig = new MachineRig();
+  run(rig, startMicros, put(k, "v", { ttlMs: 1 }));
+  const first = { key: k, expiresMs: startMs + 1 };
+  run(rig, startMicros, { kind: "touch", key: k, ttlMs: 2 });
+  expect(expire(rig, first)).toMatchObject({ expired: 0 });
+  expect(notedExpiries(rig)).toBe(1);
+  const touched = { ...first, expiresMs: startMs + 2 };
+  rig.one(startMicros, rigCommand({ attempt: { sequence: 9_999, lowestUnanswered: 0 } }));
+  expect(expire(rig, touched)).toMatchObject({ expired: 0 });
+  expect([textAt(rig, k), notedExpiries(rig)]).toEqual(["v", 0]);
+});
+
+it("R26: a key goes at the end of its TTL with all that it left, though it was written since", () => {
+  const rig = new MachineRig();
+  run(rig, startMicros, put(k, "v", { ttlMs: 1 }), put(l, "v", { ttlMs: 1 }));
+  const expiresMs = startMs + 1;
+  run(rig, startMicros, put(k, "1", { ttlMs: 1 }), { kind: "increment", key: k, by: 1 });
+  expect(expire(rig, { key: k, expiresMs }, { key: l, expiresMs })).toMatchObject({ expired: 2 });
+  expect([textAt(rig, k), textAt(rig, l), notedExpiries(rig)]).toEqual([undefined, undefined, 0]);
+});
+
+it("an old row of a key can be read beside those of programs", () => {
+  const rig = new MachineRig();
+  const row = encodeValueRow({ revision: 3, contentType: "a/b", value: Buffer.from("old") });
+  const batch = rig.engine.batch();
+  batch.put("data", dataKey(1, k), row);
+  rig.engine.write(batch, { sync: false }, () => {});
+  expect(run(rig, 9, get(k))).toMatchObject({ results: [{ stored: { revision: 3, contentType: "a/b" } }] });
+});
+
+// ---- What looks at the present value or time
+
+function expiryAt(rig: MachineRig, key: Uint8Array): number | undefined {
+  const answer = run(rig, 0, get(key));
+  const [result] = answer.kind === "done" ? answer.results : [];
+  return result?.kind === "found" ? result.stored.expiresMs : undefined;
+}
+
+const replace = (value: string, more: Partial<Extract<Step, { kind: "replace" }>> = {}): Step => ({
+  kind: "replace",
+  key: k,
+  value: Buffer.from(value),
+  contentType: "text/plain",
+  lifetime: { kind: "endless" },
+  ...more,
+});
+
+it.each<[string, Lifetime, number | undefined]>([
+  ["kept", { kind: "kept" }, startMs + 50],
+  ["endless", { kind: "endless" }, undefined],
+  ["for 70 ms", { kind: "for", ms: 70 }, startMs + 70],
+  ["until a time", { kind: "until", ms: startMs + 90 }, startMs + 90],
+])("a replacement's lifetime, and that of an expire: %s", (_, lifetime, expiresMs) => {
+  const rig = new MachineRig();
+  run(rig, startMicros, put(k, "v", { ttlMs: 50 }), replace("w", { lifetime }));
+  expect([textAt(rig, k), expiryAt(rig, k)]).toEqual(["w", expiresMs]);
+  const answer = run(rig, startMicros, put(k, "v", { ttlMs: 50 }), { kind: "expire", key: k, lifetime });
+  const revision = expect.any(Number);
+  const touched = { kind: "touched", revision, ...(expiresMs === undefined ? {} : { expiresMs }) };
+  expect(answer).toEqual({ kind: "done", succeeded: true, results: [{ kind: "put", revision }, touched] });
+  expect([textAt(rig, k), expiryAt(rig, k)]).toEqual(["v", expiresMs]);
+});
+
+it("what is to live until a time that has passed is removed", () => {
+  const rig = new MachineRig();
+  const lifetime = { kind: "until", ms: startMs } as const;
+  run(rig, startMicros, put(k, "v"));
+  expect(run(rig, startMicros, { kind: "expire", key: k, lifetime })).toMatchObject({
+    results: [{ kind: "deleted", deleted: true }],
+  });
+  expect(run(rig, startMicros, replace("v", { lifetime }))).toMatchObject({
+    results: [{ kind: "deleted", deleted: false }],
+  });
+  expect(textAt(rig, k)).toBeUndefined();
+});
+
+it.each([
+  ["a", "a", true, true],
+  ["a", "b", true, false],
+  ["a", "a", false, false],
+  ["a", "b", false, true],
+  [undefined, "a", true, false],
+  [undefined, "a", false, true],
+])("%j replaced if it and %j being equal is %j: %j", (present, value, equal, isDone) => {
+  const rig = new MachineRig();
+  if (present !== undefined) run(rig, 1, put(k, present));
+  run(rig, 2, replace("new", { compare: { value: Buffer.from(value), equal } }));
+  expect(textAt(rig, k)).toBe(isDone ? "new" : present);
+});
+
+it("an append keeps type and time, and makes nothing longer than allowed", () => {
+  const rig = new MachineRig();
+  const append: Step = {
+    kind: "append",
+    key: k,
+    value: Buffer.from("bc"),
+    contentType: "a/b",
+    valueBytesMax: 3,
+  };
+  expect(run(rig, startMicros, append)).toMatchObject({ results: [{ kind: "counted", value: 2 }] });
+  run(rig, startMicros, put(k, "a", { ttlMs: 9 }));
+  const expiresMs = startMs + 9;
+  expect(run(rig, startMicros, append, get(k))).toMatchObject({
+    results: [{ value: 3, expiresMs }, { stored: { contentType: "text/plain", expiresMs } }],
+  });
+  expect(textAt(rig, k)).toBe("abc");
+  expect(run(rig, startMicros, append)).toMatchObject({ kind: "failed", reason: "value_too_large" });
+});
+
+it.each<[number | undefined, Partial<Extract<Step, { kind: "expire" }>>, boolean]>([
+  [undefined, { ifEnding: false }, true],
+  [50, { ifEnding: false }, false],
+  [undefined, { ifEnding: true }, false],
+  [50, { ifEnding: true }, true],
+  [undefined, { ifMoved: "later" }, false],
+  [50, { ifMoved: "later" }, true],
+  [60, { ifMoved: "later" }, false],
+  [undefined, { ifMoved: "sooner" }, true],
+  [60, { ifMoved: "sooner" }, false],
+  [70, { ifMoved: "sooner" }, true],
+])("a key with a TTL of %j is to go in 60 ms, by condition %j: %j", (ttlMs, condition, isDone) => {
+  const rig = new MachineRig();
+  run(rig, startMicros, put(k, "v", ttlMs === undefined ? {} : { ttlMs }));
+  run(rig, startMicros, { kind: "expire", key: k, lifetime: { kind: "for", ms: 60 }, ...condition });
+  const beforeMs = ttlMs === undefined ? undefined : startMs + ttlMs;
+  expect(expiryAt(rig, k)).toBe(isDone ? startMs + 60 : beforeMs);
+});
+
+it("a lenient program does all that can be done, as one change, or nothing where its guards do not hold", () => {
+  const rig = new MachineRig();
+  run(rig, 1, put(k, "x"));
+  const steps: Step[] = [{ kind: "increment", key: k, by: 1 }, put(l, "y"), get(l)];
+  const lenient = (revision: number): ProgramAnswer =>
+    answerOf(
+      rig,
+      2,
+      programCommand({ guards: [{ kind: "revision", key: k, revision }], steps, isLenient: true }),
+    );
+  expect(lenient(7)).toEqual({ kind: "done", succeeded: false, results: [] });
+  expect(textAt(rig, l)).toBeUndefined();
+  expect(lenient(1)).toMatchObject({
+    kind: "series",
+    results: [{ reason: "not_a_number" }, { kind: "put" }, { kind: "found" }],
+  });
+  expect(textAt(rig, l)).toBe("y");
+});
+
+it("what a lenient program was to read stays where it is too much to be told", () => {
+  const rig = new MachineRig();
+  run(rig, 1, put(k, "v".repeat(readBytesMax)), put(l, "v"));
+  const steps: Step[] = [get(k), { kind: "delete", key: k }, get(l), { kind: "delete", key: l }];
+  expect(answerOf(rig, 2, programCommand({ steps, isLenient: true }))).toMatchObject({
+    kind: "failed",
+    step: 2,
+    reason: "request_too_large",
+  });
+  expect(textAt(rig, l)).toBe("v");
+  expect(textAt(rig, k)).toHaveLength(readBytesMax);
+});

@@ -1,0 +1,57 @@
+import { ProtocolError, unescapeKey } from "#proto";
+import type { OverlayBatch, Range } from "#storage";
+import { effectOf } from "./effect.ts";
+import type { Recorded } from "./page.ts";
+import { hashOfKey } from "./page.ts";
+
+/**
+ * Attempts were once kept as a row each, named by the data key: `tag | keyspace | escaped key | session | sequence`
+ * → `u8 kind | f64 deadline | f64 revision`. Data directories of that time are taken over: what is found is read
+ * at the opening, and goes slice by slice while entries are applied.
+ * @module
+ */
+const keyspaceAt = 1;
+const keyAt = 5;
+const sessionBytes = 8;
+const sequenceBytes = 6;
+const valueBytes = 17;
+/** Rows cleared with one batch of entries (R13). */
+const clearedRows = 256;
+
+export interface FormerRow {
+  readonly session: string;
+  readonly sequence: number;
+  readonly deadlineMicros: number;
+  readonly recorded: Recorded;
+}
+
+/** @throws ProtocolError */
+export function readFormerRow(row: Uint8Array, value: Uint8Array): FormerRow {
+  const name = Buffer.from(row.buffer, row.byteOffset, row.length);
+  const unescaped = unescapeKey(name.subarray(keyAt));
+  const sessionAt = keyAt + (unescaped?.length ?? 0);
+  const sequenceAt = sessionAt + sessionBytes;
+  if (unescaped === undefined || name.length !== sequenceAt + sequenceBytes || value.length < valueBytes)
+    throw new ProtocolError("a former row of an attempt: too short");
+  const fields = Buffer.from(value.buffer, value.byteOffset, value.length);
+  return {
+    session: name.toString("hex", sessionAt, sequenceAt),
+    sequence: name.readUIntBE(sequenceAt, sequenceBytes),
+    deadlineMicros: fields.readDoubleBE(1),
+    recorded: {
+      effect: effectOf(fields.readUInt8(0), fields.readDoubleBE(9), noAnswer),
+      keyHash: hashOfKey(name.readUInt32BE(keyspaceAt), unescaped.key),
+    },
+  };
+}
+
+function noAnswer(): never {
+  throw new ProtocolError("a former row of an attempt: there were no programs then");
+}
+
+/** One slice. @returns whether more may be left */
+export function clearFormerRows(tx: OverlayBatch, range: Range): boolean {
+  const { rows, finished } = tx.scan(range, { limit: clearedRows });
+  for (let i = 0; i < rows.length; i += 2) tx.delete("meta", rows[i] as Uint8Array);
+  return !finished;
+}

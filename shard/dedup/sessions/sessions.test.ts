@@ -1,0 +1,313 @@
+import fc from "fast-check";
+import { describe, expect, it } from "vitest";
+import { type Attempt, escapeKey, keyspaceRow, metaTags } from "#proto";
+import { type Engine, OverlayBatch } from "#storage";
+import { MemoryDisk, openMemory } from "#storage/testing";
+import { formerAttemptsRange } from "../../store/owned-rows.ts";
+import { allRows } from "../../store/ranges.ts";
+import { attemptsRange } from "../../store/state-rows.ts";
+import { rigDescriptor } from "../../testing/replica-fixture.ts";
+import type { Effect } from "./effect.ts";
+import { hashOfKey, pageSequences } from "./page.ts";
+import { Attempts, keepMicros } from "./sessions.ts";
+
+const sessions = ["00000000000000a1", "00000000000000b2"] as const;
+const group = rigDescriptor.id;
+const keyHash = 77;
+
+/** Attempts over an engine of their own. */
+class Replica {
+  readonly engine: Engine = openMemory(new MemoryDisk());
+  attempts: Attempts = new Attempts(group);
+
+  write(run: (tx: OverlayBatch) => void): void {
+    const tx = new OverlayBatch(this.engine);
+    run(tx);
+    this.engine.write(tx.batch, { sync: false }, () => {});
+  }
+
+  checkpoint(): void {
+    this.write((tx) => this.attempts.checkpoint(tx, rigDescriptor));
+  }
+
+  reload(): void {
+    this.attempts = new Attempts(group);
+    this.attempts.load(this.engine, rigDescriptor);
+  }
+
+  rows(): string[] {
+    return [...allRows(this.engine, attemptsRange(group))].map((pair) =>
+      pair.map((bytes) => Buffer.from(bytes).toString("hex")).join(),
+    );
+  }
+}
+
+const attempt = (part: Partial<Attempt> = {}): Attempt => ({
+  session: sessions[0],
+  sequence: 1,
+  lowestUnanswered: 0,
+  deadlineMicros: 1000,
+  ...part,
+});
+const put = (revision: number): Effect => ({ kind: "put", revision });
+
+describe("what is known of an attempt", () => {
+  it("is its effect, until the session says that it was answered: then it is refused for good (R23)", () => {
+    const { attempts } = new Replica();
+    attempts.record(attempt({ sequence: 5 }), keyHash, put(50));
+    attempts.record(attempt({ sequence: 6, lowestUnanswered: 5 }), keyHash, put(60));
+    expect(attempts.find(attempt({ sequence: 5 }), keyHash)).toEqual({ kind: "applied", effect: put(50) });
+    expect(attempts.find(attempt({ sequence: 4 }), keyHash)).toEqual({ kind: "answered" });
+    expect(attempts.find(attempt({ sequence: 7 }), keyHash)).toBeUndefined();
+    expect(attempts.find(attempt({ sequence: 5 }), keyHash + 1)).toEqual({ kind: "reused" });
+    expect(attempts.find(attempt({ session: sessions[1], sequence: 4 }), keyHash)).toBeUndefined();
+  });
+
+  it("is what a program came to, over a restart and into another shard too (R23)", () => {
+    const r = new Replica();
+    const effects = [1, 2, 3].map((sequence): Effect => {
+      const answer = new TextEncoder().encode(`answer ${sequence}`);
+      return { kind: "ran", revision: sequence, answer, replayed: sequence === 2 };
+    });
+    for (const [i, effect] of effects.entries())
+      r.attempts.record(attempt({ sequence: i + 1, lowestUnanswered: i }), keyHash, effect);
+    r.checkpoint();
+    r.reload();
+    const other = new Attempts(group + 1);
+    other.takeOver(r.attempts);
+    for (const attempts of [r.attempts, other]) {
+      expect(attempts.find(attempt({ sequence: 1 }), keyHash)).toEqual({ kind: "answered" });
+      for (const sequence of [2, 3]) {
+        const effect = effects[sequence - 1];
+        expect(attempts.find(attempt({ sequence }), keyHash)).toEqual({ kind: "applied", effect });
+      }
+    }
+  });
+
+  it("costs one row while its callers are answered, whatever was written before", () => {
+    const r = new Replica();
+    for (let sequence = 1; sequence <= 10_000; sequence++)
+      r.attempts.record(attempt({ sequence, lowestUnanswered: sequence - 3 }), keyHash, put(sequence));
+    r.checkpoint();
+    expect(r.rows()).toHaveLength(1);
+    expect(r.rows()[0]?.length).toBeLessThan(300);
+  });
+
+  it("a session with very many unanswered attempts is not written whole for each (R13)", () => {
+    const r = new Replica();
+    for (let sequence = 0; sequence < 50_000; sequence++)
+      r.attempts.record(attempt({ sequence }), keyHash, put(sequence));
+    r.checkpoint();
+    expect(r.rows()).toHaveLength(Math.ceil(50_000 / pageSequences));
+    let bytes = 0;
+    r.write((tx) => {
+      r.attempts.record(attempt({ sequence: 50_001 }), keyHash, put(50_001));
+      r.attempts.checkpoint(tx, rigDescriptor);
+      bytes = tx.bytes;
+    });
+    expect(bytes).toBeLessThan(2_000);
+    r.attempts.record(attempt({ sequence: 50_002, lowestUnanswered: 50_002 }), keyHash, put(50_002));
+    r.checkpoint();
+    expect(r.rows()).toHaveLength(1);
+  });
+
+  it("is forgotten 10 min past the latest deadline of its session, not before (R23, R24)", () => {
+    const { attempts } = new Replica();
+    attempts.record(attempt({ deadlineMicros: 5000 }), keyHash, put(1));
+    attempts.record(attempt({ sequence: 900, deadlineMicros: 2000 }), keyHash, put(2));
+    attempts.forget(keepMicros + 5000);
+    expect(attempts.find(attempt(), keyHash)).toEqual({ kind: "applied", effect: put(1) });
+    attempts.forget(keepMicros + 5001);
+    expect(attempts.find(attempt(), keyHash)).toBeUndefined();
+    expect(attempts.find(attempt({ sequence: 900 }), keyHash)).toBeUndefined();
+  });
+});
+
+describe("two shards that become one", () => {
+  it("know the same after a restart as before it, though nothing but a deadline came along (R38)", () => {
+    const rows = [false, true].map((restarts) => {
+      const r = new Replica();
+      const source = new Attempts(group + 1);
+      source.record(attempt({ sequence: 5, deadlineMicros: 500 }), keyHash, put(1));
+      r.attempts.record(
+        attempt({ sequence: 10, lowestUnanswered: 10, deadlineMicros: 100 }),
+        keyHash,
+        put(2),
+      );
+      r.attempts.takeOver(source);
+      r.checkpoint();
+      if (restarts) r.reload();
+      r.attempts.record(
+        attempt({ sequence: 11, lowestUnanswered: 11, deadlineMicros: 200 }),
+        keyHash,
+        put(3),
+      );
+      r.checkpoint();
+      return r.rows();
+    });
+    expect(rows[0]).toEqual(rows[1]);
+  });
+});
+
+// ---- Against what is plain: nothing is let go
+
+type Step =
+  | {
+      readonly kind: "record";
+      readonly session: number;
+      readonly ahead: number;
+      readonly answers: number;
+      readonly timeMicros: number;
+      /** In the neighbour's part of the keys. */
+      readonly isNext: boolean;
+    }
+  | { readonly kind: "forget" | "checkpoint" | "reload"; readonly moveMicros: number }
+  | { readonly kind: "exchange" };
+
+const step: fc.Arbitrary<Step> = fc.oneof(
+  {
+    weight: 12,
+    arbitrary: fc.record({
+      kind: fc.constant("record" as const),
+      session: fc.nat({ max: 1 }),
+      // Pages are left out, and come late.
+      ahead: fc.oneof(fc.nat({ max: 3 }), fc.nat({ max: 3 * pageSequences })),
+      answers: fc.oneof(fc.constant(0), fc.nat({ max: 2 * pageSequences })),
+      timeMicros: fc.nat({ max: 60 }),
+      isNext: fc.boolean(),
+    }),
+  },
+  {
+    weight: 4,
+    arbitrary: fc.record({
+      kind: fc.constantFrom("forget" as const, "checkpoint" as const, "reload" as const),
+      moveMicros: fc.constantFrom(0, 1, keepMicros),
+    }),
+  },
+  { weight: 1, arbitrary: fc.constant({ kind: "exchange" as const }) },
+);
+
+it("rows follow from the entries alone, and a copy is never taken for news (R22, R23, R38)", () => {
+  fc.assert(
+    fc.property(fc.array(step, { maxLength: 60, size: "max" }), (steps) => {
+      const steady = new Replica();
+      const other = new Replica();
+      const neighbour = new Attempts(group + 1);
+      const applied = new Map<string, { readonly attempt: Attempt; readonly effect: Effect }>();
+      const marks = [0, 0];
+      const next = [1, 1];
+      let clockMicros = 1;
+      for (const now of steps) {
+        if (now.kind === "record") {
+          const { session } = now;
+          const sequence = next[session]! + now.ahead;
+          // Some come late: what was skipped may still be sent.
+          next[session] = now.ahead % 2 === 0 ? sequence + 1 : next[session]! + 1;
+          marks[session] = Math.max(marks[session]!, Math.min(marks[session]! + now.answers, sequence));
+          const made = attempt({
+            session: sessions[session]!,
+            sequence,
+            lowestUnanswered: marks[session]!,
+            deadlineMicros: clockMicros + now.timeMicros,
+          });
+          const holders = now.isNext ? [neighbour] : [steady.attempts, other.attempts];
+          if (sequence < marks[session]! || applied.has(`${made.session}/${sequence}`)) continue;
+          clockMicros += 1;
+          const effect = put(clockMicros);
+          applied.set(`${made.session}/${sequence}`, { attempt: made, effect });
+          for (const attempts of holders) attempts.record(made, keyHash, effect);
+        } else if (now.kind === "exchange") {
+          // Splits give all that is known away; merges bring it back, with what has come since.
+          for (const { attempts } of [steady, other]) attempts.takeOver(neighbour);
+          neighbour.takeOver(steady.attempts);
+        } else {
+          clockMicros += now.moveMicros;
+          if (now.kind === "forget") {
+            for (const { attempts } of [steady, other]) attempts.forget(clockMicros);
+            neighbour.forget(clockMicros);
+          } else other.checkpoint();
+          if (now.kind === "reload") other.reload();
+        }
+      }
+      for (const { attempts } of [steady, other]) attempts.takeOver(neighbour);
+      for (const { attempt: made, effect } of applied.values()) {
+        for (const { attempts } of [steady, other]) {
+          const known = attempts.find(made, keyHash);
+          const isAnswered = made.sequence < marks[sessions.indexOf(made.session as (typeof sessions)[0])]!;
+          const isOld = clockMicros > made.deadlineMicros;
+          if (known === undefined) expect(isOld).toBe(true);
+          if (known === undefined && !isAnswered)
+            expect(clockMicros).toBeGreaterThan(made.deadlineMicros + keepMicros);
+          if (known?.kind === "answered") expect(isAnswered).toBe(true);
+          if (known?.kind === "applied") expect(known.effect).toEqual(effect);
+          expect(known?.kind).not.toBe("reused");
+        }
+      }
+      for (const replica of [steady, other]) replica.checkpoint();
+      expect(other.rows()).toEqual(steady.rows());
+      const rows = steady.rows();
+      steady.reload();
+      steady.attempts.forget(clockMicros);
+      other.attempts.forget(clockMicros);
+      for (const replica of [steady, other]) replica.checkpoint();
+      expect(steady.rows()).toEqual(other.rows());
+      expect(steady.rows().length).toBeLessThanOrEqual(rows.length);
+    }),
+    { numRuns: 500 },
+  );
+});
+
+describe("rows of the form before this one", () => {
+  const formerRow = (key: string, session: string, sequence: number): Uint8Array => {
+    const rest = Buffer.alloc(14);
+    rest.write(session, 0, "hex");
+    rest.writeUIntBE(sequence, 8, 6);
+    return keyspaceRow(
+      metaTags.shardDedup,
+      rigDescriptor.keyspace,
+      Buffer.concat([escapeKey(Buffer.from(key)), rest]),
+    );
+  };
+  const formerValue = (kind: number, deadlineMicros: number, revision: number): Uint8Array => {
+    const value = Buffer.alloc(17);
+    value[0] = kind;
+    value.writeDoubleBE(deadlineMicros, 1);
+    value.writeDoubleBE(revision, 9);
+    return value;
+  };
+
+  it("are taken over, and cleared slice by slice, over restarts too (R13, R23)", () => {
+    const r = new Replica();
+    const effects: Effect[] = [
+      put(4),
+      { kind: "deleted", deleted: true, revision: 5 },
+      { kind: "deleted", deleted: false, revision: 6 },
+      { kind: "precondition_failed", revision: 0 },
+    ];
+    const count = 1000;
+    const keyOf = (i: number): string => `b\0${i}`;
+    r.write((tx) => {
+      for (let i = 0; i < count; i++) {
+        const revision = effects[i % 4]!.revision;
+        tx.put(
+          "meta",
+          formerRow(keyOf(i), sessions[i % 2]!, 40 * i),
+          formerValue(1 + (i % 4), 900 + i, revision),
+        );
+      }
+    });
+    const former = (): number => [...allRows(r.engine, formerAttemptsRange(rigDescriptor))].length;
+    for (let rounds = 0; former() > 0; rounds++) {
+      expect(rounds).toBeLessThan(10);
+      r.reload();
+      for (let i = 0; i < count; i++) {
+        const hash = hashOfKey(rigDescriptor.keyspace, Buffer.from(keyOf(i)));
+        const known = r.attempts.find(attempt({ session: sessions[i % 2]!, sequence: 40 * i }), hash);
+        expect(known).toEqual({ kind: "applied", effect: effects[i % 4] });
+      }
+      const before = former();
+      r.checkpoint();
+      expect(before - former()).toBeLessThanOrEqual(256);
+    }
+  });
+});

@@ -1,0 +1,113 @@
+import { expect, it } from "vitest";
+import { VirtualClock } from "#runtime";
+import { type Lane, WriteRoom } from "./admission.ts";
+
+const mebibyte = 2 ** 20;
+const maxBytes = 64 * mebibyte;
+
+/** As many of 1 MiB as are let in now, decided after a while. @returns how many */
+function fill(lane: Lane, clock: VirtualClock, tookMs: number): number {
+  const entered: (number | undefined)[] = [];
+  while (lane.isOpen(maxBytes)) entered.push(lane.enter(mebibyte));
+  clock.advance(tookMs);
+  for (const at of entered) lane.leave(mebibyte, at);
+  return entered.length;
+}
+
+/** A lane that has learnt that more than 4 MiB take too long. */
+function narrowed(clock: VirtualClock): Lane {
+  const lane = new WriteRoom(clock).laneOf(mebibyte);
+  for (let i = 0; i < 8; i++) fill(lane, clock, 3_000);
+  return lane;
+}
+
+interface Turn {
+  readonly name: string;
+  readonly bytes: number;
+}
+
+/** Lets `turns` wait; who enters stays in. @returns what became of them, in order */
+function queue(lane: Lane, turns: readonly Turn[], patienceMs = 5_000): string[] {
+  const told: string[] = [];
+  for (const { name, bytes } of turns) {
+    const enter = (): void => {
+      lane.enter(bytes);
+      told.push(name);
+    };
+    if (!lane.wait({ bytes, enter, giveUp: () => told.push(`${name} gave up`) }, maxBytes, patienceMs))
+      told.push(`${name} refused`);
+  }
+  return told;
+}
+
+it("R42: lets in what is decided in time, and more again once that is quick", () => {
+  const clock = new VirtualClock();
+  const lane = new WriteRoom(clock).laneOf(mebibyte);
+  expect(fill(lane, clock, 3_000)).toBe(48);
+  expect(fill(lane, clock, 3_000)).toBe(23);
+  for (let i = 0; i < 5; i++) fill(lane, clock, 3_000);
+  expect(fill(lane, clock, 10)).toBe(4);
+  let most = 0;
+  for (let i = 0; i < 60; i++) most = fill(lane, clock, 10);
+  expect(most).toBe(48);
+});
+
+it("R42: the largest waits its turn like all others, and none that came later gets in before it", () => {
+  const lane = narrowed(new VirtualClock());
+  for (let i = 0; i < 4; i++) lane.enter(mebibyte);
+  expect(lane.isOpen(maxBytes)).toBe(false);
+  const told = queue(lane, [
+    { name: "largest", bytes: 8 * mebibyte },
+    { name: "later", bytes: mebibyte },
+  ]);
+  lane.leave(mebibyte, undefined);
+  expect(told).toEqual(["largest"]);
+  expect(lane.isOpen(maxBytes)).toBe(false);
+  for (let i = 0; i < 3; i++) lane.leave(mebibyte, undefined);
+  expect(told).toEqual(["largest"]);
+  lane.leave(8 * mebibyte, undefined);
+  expect(told).toEqual(["largest", "later"]);
+});
+
+it("who waits in vain is told before his caller gives up, and what waits is bounded (R24, R41)", () => {
+  const clock = new VirtualClock();
+  const lane = narrowed(clock);
+  for (let i = 0; i < 4; i++) lane.enter(mebibyte);
+  const many = Array.from({ length: 7 }, (_, i) => ({ name: `${i}`, bytes: 8 * mebibyte }));
+  const told = queue(lane, many, 700);
+  expect(told).toEqual(["6 refused"]);
+  clock.advance(699);
+  expect(told).toHaveLength(1);
+  clock.advance(1);
+  expect(told.slice(1)).toEqual(["0", "1", "2", "3", "4", "5"].map((name) => `${name} gave up`));
+  expect(lane.bytes).toBe(4 * mebibyte);
+  expect(clock.pending).toBe(0);
+});
+
+it("small and large writes do not wait for each other, and one alone always gets in", () => {
+  const room = new WriteRoom(new VirtualClock());
+  const [small, large] = [room.laneOf(100), room.laneOf(8 * mebibyte)];
+  large.enter(8 * mebibyte);
+  expect([large.isOpen(mebibyte), small.isOpen(mebibyte)]).toEqual([false, true]);
+  for (let i = 0; i < 5; i++) small.enter(60_000);
+  large.leave(8 * mebibyte, undefined);
+  expect([large.isOpen(mebibyte), small.isOpen(mebibyte)]).toEqual([true, false]);
+});
+
+it("many who wait and are refused at once do not fill the stack", () => {
+  const clock = new VirtualClock();
+  const lane = new WriteRoom(clock).laneOf(100);
+  lane.enter(16 * mebibyte - 1_000_000);
+  lane.enter(999_999);
+  let refused = 0;
+  const refuse = (): void => {
+    lane.leave(1, lane.enter(1));
+    refused += 1;
+  };
+  lane.enter(1);
+  expect(lane.isOpen(maxBytes)).toBe(false);
+  lane.leave(1, undefined);
+  for (let i = 0; i < 20_000; i++) lane.wait({ bytes: 0, enter: refuse, giveUp: refuse }, maxBytes, 1_000);
+  lane.leave(999_999, undefined);
+  expect(refused).toBe(20_000);
+});

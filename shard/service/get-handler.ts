@@ -1,0 +1,41 @@
+import {
+  appendFoundRow,
+  dataKey,
+  expiryOfRow,
+  type ReadRequest,
+  readReadRequest,
+  type ShardDescriptor,
+} from "#proto";
+import { type Question, ReadingDoor } from "./read-handler.ts";
+
+/** A smaller row is read and handed on in no time. */
+const largeBytesMin = 64 * 1024;
+
+/** Answers routers' reads of one key. */
+export class ReadDoor extends ReadingDoor<ReadRequest> {
+  protected override parse(message: Uint8Array, start: number, end: number): ReadRequest {
+    return readReadRequest(message, start, end);
+  }
+
+  protected override keyOf({ key }: ReadRequest): Uint8Array {
+    return key;
+  }
+
+  protected override answer(
+    question: Question<ReadRequest>,
+    _descriptor: ShardDescriptor,
+    stalenessMs: number | undefined,
+  ): void {
+    const { request, shard, asker, number } = question;
+    const { keyspace, key } = request;
+    let row = this.engine.get("data", dataKey(keyspace, key));
+    if (row !== undefined && row.length > largeBytesMin) this.pace.spend(row.length);
+    const expiresMs = expiryOfRow(row);
+    if (expiresMs <= shard.machine.watermarkMs) row = undefined;
+    else if (this.divertsForExpiry(question, expiresMs, stalenessMs)) return;
+    shard.load.addRead();
+    shard.load.sample.note(key);
+    const found = { clockMicros: shard.machine.clockMicros, stalenessMs, row };
+    asker.answer(number, found, appendFoundRow, row?.length);
+  }
+}

@@ -1,0 +1,162 @@
+import { type GroupId, inRange, type ReplicaId, type ShardDescriptor } from "#proto";
+import type { GroupView, StateMachine, StateMachineFactory } from "#raft/host";
+import type { Clock } from "#runtime";
+import type { Engine } from "#storage";
+import type { LogCommand } from "../apply/command.ts";
+import { logCommands } from "../apply/command-table.ts";
+import { byTag, type CommandTable, type ShardObserver, ShardStateMachine } from "../apply/state-machine.ts";
+import { ShardLoad } from "../stats/load.ts";
+import { ShardSize } from "../stats/size.ts";
+
+/** One shard's replica here, with what this node has measured of it. */
+export interface LocalShard {
+  readonly machine: ShardStateMachine;
+  readonly load: ShardLoad;
+  readonly size: ShardSize;
+}
+
+/** One that has its first rows. */
+export interface ReadyShard extends LocalShard {
+  /** As of the asking. */
+  readonly descriptor: ShardDescriptor;
+}
+
+/** What placement wants to know of a shard led here; bytes and keys are estimates. */
+export interface ShardReport {
+  readonly descriptor: ShardDescriptor;
+  readonly clockMicros: number;
+  readonly bytes: number;
+  readonly keys: number;
+}
+
+/** The shards of this node: makes their state machines, and knows which of them are led here. */
+export class LocalShards implements StateMachineFactory {
+  readonly #engine: Engine;
+  readonly #clock: Clock;
+  readonly #expiry: ShardObserver;
+  readonly #commands: CommandTable;
+  readonly #shards: Map<GroupId, LocalShard> = new Map();
+  readonly #led: Set<GroupId> = new Set();
+  /** Who is to hear of a shard that has changed, for those who follow it, or is gone. */
+  onNews: (group: GroupId) => void = () => {};
+
+  /**
+   * @param expiry - hears all that the machines say
+   * @param commands - what this node knows of what may stand in a shard's log
+   */
+  constructor(
+    engine: Engine,
+    clock: Clock,
+    expiry: ShardObserver,
+    commands: readonly LogCommand[] = logCommands,
+  ) {
+    this.#engine = engine;
+    this.#clock = clock;
+    this.#expiry = expiry;
+    this.#commands = byTag(commands);
+  }
+
+  make(group: GroupId, replica: ReplicaId): StateMachine {
+    const machine = new ShardStateMachine({
+      group,
+      replica,
+      engine: this.#engine,
+      clock: this.#clock,
+      observer: {
+        leadershipChanged: (changed, view) => this.#leadershipChanged(changed, view),
+        closed: (gone) => this.#closed(gone),
+        ttlSet: (changed, key, expiresMs) => this.#expiry.ttlSet(changed, key, expiresMs),
+        keysCame: (changed) => this.#expiry.keysCame(changed),
+        watermarkRaised: (changed) => this.#expiry.watermarkRaised(changed),
+        hasNews: (changed) => this.onNews(changed.group),
+      },
+      locate: (keyspace, key) => this.locate(keyspace, key),
+      sibling: (other) => this.#shards.get(other)?.machine,
+      commands: this.#commands,
+    });
+    const shard = {
+      machine,
+      load: new ShardLoad(this.#clock, machine),
+      size: new ShardSize(machine),
+    };
+    this.#shards.set(group, shard);
+    return machine;
+  }
+
+  /** With a descriptor only: before that there is nothing to ask it. */
+  get(group: GroupId): ReadyShard | undefined {
+    const shard = this.#shards.get(group);
+    const descriptor = shard?.machine.descriptor;
+    return shard === undefined || descriptor === undefined ? undefined : { ...shard, descriptor };
+  }
+
+  /** Whatever it has: every user's request asks for it. */
+  find(group: GroupId): LocalShard | undefined {
+    return this.#shards.get(group);
+  }
+
+  /** The shard here that holds an encoded key. A walk over all: for refusals only. */
+  locate(keyspace: number, key: Uint8Array): ShardDescriptor | undefined {
+    for (const { machine } of this.#shards.values()) {
+      const shard = machine.descriptor;
+      if (shard?.keyspace === keyspace && inRange(key, shard.start, shard.end)) return shard;
+    }
+    return undefined;
+  }
+
+  /** As `locate`, but only what is newer than what the asker knows: else it learns nothing. */
+  newHolderOf({
+    version,
+    keyspace,
+    key,
+  }: {
+    readonly version: number;
+    readonly keyspace: number;
+    readonly key: Uint8Array;
+  }): ShardDescriptor | undefined {
+    const holder = this.locate(keyspace, key);
+    return holder !== undefined && holder.epoch.version > version ? holder : undefined;
+  }
+
+  /** Ascending. */
+  led(): readonly GroupId[] {
+    return [...this.#led].sort((a, b) => a - b);
+  }
+
+  /** The least of all shards here; `keepMs` where none has forgotten anything before its time. */
+  requestsKeptMs(keepMs: number): number {
+    let leastMs = keepMs;
+    for (const { machine } of this.#shards.values()) {
+      const keptMicros = machine.requests.keptMicros(machine.clockMicros);
+      if (keptMicros !== undefined) leastMs = Math.min(leastMs, keptMicros / 1_000);
+    }
+    return leastMs;
+  }
+
+  reportOf(group: GroupId): ShardReport | undefined {
+    const shard = this.get(group);
+    if (shard === undefined) return undefined;
+    const { machine, descriptor, size } = shard;
+    return {
+      descriptor,
+      clockMicros: machine.clockMicros,
+      ...size.get(this.#clock.nowMs(), this.#led.size),
+    };
+  }
+
+  #leadershipChanged(machine: ShardStateMachine, view: GroupView): void {
+    const { group } = machine;
+    if (view.role === "leader") this.#led.add(group);
+    else this.#led.delete(group);
+    this.#expiry.leadershipChanged(machine, view);
+  }
+
+  #closed(machine: ShardStateMachine): void {
+    // A later replica of the same group may have its machine here already.
+    if (this.#shards.get(machine.group)?.machine !== machine) return;
+    this.#shards.delete(machine.group);
+    this.#led.delete(machine.group);
+    this.#expiry.closed(machine);
+    this.onNews(machine.group);
+  }
+}

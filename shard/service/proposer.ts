@@ -1,0 +1,132 @@
+import {
+  type ExpireCommand,
+  encodeExpire,
+  encodeFloor,
+  encodeKeepHistory,
+  encodeMergeStep,
+  encodeSplit,
+  encodeWatermark,
+  type GroupId,
+  type KeepHistory,
+  type MergeStep,
+  type SplitCommand,
+  type WatermarkCommand,
+} from "#proto";
+import type { GroupHost, ProposeOutcome } from "#raft/host";
+import type {
+  ExpireApplied,
+  FloorResult,
+  MergeApplied,
+  MergeResult,
+  SplitApplied,
+  SplitResult,
+} from "../apply/command.ts";
+import { mergeProblem } from "../apply/merge.ts";
+import { splitProblem } from "../apply/split.ts";
+import type { LocalShards, ReadyShard } from "./local-shards.ts";
+
+/** `refused`: it stands in no log. `unknown`: it may yet be applied; asking again is harmless. */
+export type Undecided = { readonly kind: "refused"; readonly reason: string } | { readonly kind: "unknown" };
+
+export type SplitOutcome = SplitResult | Undecided;
+export type MergeOutcome = MergeResult | Undecided;
+
+/** A change of a shard that placement orders. */
+export interface ShardOrder<Result> {
+  /** Why it can change nothing in this shard; undefined: it can. */
+  readonly voidIn: (shard: ReadyShard) => Result | undefined;
+  readonly encode: () => Uint8Array;
+  /** What it came to, of what `apply` answers. */
+  readonly resultOf: (applied: unknown) => Result;
+}
+
+export function splitOrder(request: SplitCommand): ShardOrder<SplitResult> {
+  return {
+    voidIn: ({ descriptor }) => {
+      const reason = splitProblem(request, descriptor);
+      return reason === undefined ? undefined : { kind: "void", reason, current: descriptor };
+    },
+    encode: () => encodeSplit(request),
+    resultOf: (applied) => (applied as SplitApplied).split,
+  };
+}
+
+export function mergeOrder(step: MergeStep): ShardOrder<MergeResult> {
+  return {
+    voidIn: ({ descriptor, machine }) => {
+      const reason = mergeProblem(step, descriptor, machine.frozen);
+      return reason === undefined ? undefined : { kind: "void", reason };
+    },
+    encode: () => encodeMergeStep(step),
+    resultOf: (applied) => (applied as MergeApplied).merge,
+  };
+}
+
+/** Moves an idle shard's clock on (R24); it comes to where that stands. */
+export const floorOrder: ShardOrder<number> = {
+  voidIn: () => undefined,
+  encode: encodeFloor,
+  resultOf: (applied) => (applied as FloorResult).clockMicros,
+};
+
+/** Removes keys past their TTL (R26); it comes to how many have gone. */
+export function expireOrder(command: ExpireCommand): ShardOrder<number> {
+  return {
+    voidIn: () => undefined,
+    encode: () => encodeExpire(command),
+    resultOf: (applied) => (applied as ExpireApplied).expired,
+  };
+}
+
+/** Moves a shard's expiry watermark (R26). The result is the shard's clock. */
+export function watermarkOrder(command: WatermarkCommand): ShardOrder<number> {
+  return { ...floorOrder, encode: () => encodeWatermark(command) };
+}
+
+/** Has a shard keep its changes for who follows them; it comes to where its clock stands. */
+export function keepOrder(how: KeepHistory): ShardOrder<number> {
+  return { ...floorOrder, encode: () => encodeKeepHistory(how) };
+}
+
+/** The leader's door for what the shards themselves put into their logs: what cannot be done is refused before (R12). */
+export class OrderDoor {
+  readonly #host: GroupHost;
+  readonly #shards: LocalShards;
+  readonly #clusterVersion: () => number;
+
+  constructor(host: GroupHost, shards: LocalShards, clusterVersion: () => number) {
+    this.#host = host;
+    this.#shards = shards;
+    this.#clusterVersion = clusterVersion;
+  }
+
+  carryOut<Result>(
+    group: GroupId,
+    order: ShardOrder<Result>,
+    done: (outcome: Result | Undecided) => void,
+  ): void {
+    const refuse = (reason: string): void => done({ kind: "refused", reason });
+    const shard = this.#shards.get(group);
+    if (shard === undefined) return refuse("there is no replica of it here");
+    if (!shard.machine.leadership.isLeader) return refuse("its leader is not here");
+    const nothing = order.voidIn(shard);
+    if (nothing !== undefined) return done(nothing);
+    const command = order.encode();
+    const tooNew = shard.machine.tooNewBecause(command, this.#clusterVersion());
+    if (tooNew !== undefined) return refuse(tooNew);
+    this.#host.propose(group, command, (outcome) =>
+      done(outcome.kind === "applied" ? order.resultOf(outcome.result) : undecided(outcome)),
+    );
+  }
+}
+
+function undecided(outcome: Exclude<ProposeOutcome, { kind: "applied" }>): Undecided {
+  switch (outcome.kind) {
+    case "refused":
+      return { kind: "refused", reason: outcome.reason };
+    case "dropped":
+      return { kind: "refused", reason: "leadership was lost" };
+    default:
+      return { kind: "unknown" };
+  }
+}

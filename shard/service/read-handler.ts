@@ -1,0 +1,156 @@
+import { appendReadRefusal, type ReadRefusal, type ReadTerms, type ShardDescriptor } from "#proto";
+import type { GroupHost, ReadOutcome } from "#raft/host";
+import type { Engine } from "#storage";
+import type { Asker } from "#transport";
+import type { OverdueReads } from "../expiry/overdue-reads.ts";
+import type { LocalShard, LocalShards } from "./local-shards.ts";
+import type { ReadPace } from "./read-throttle.ts";
+
+/** One request and who is to hear of it. */
+export interface Question<Request> {
+  readonly request: Request;
+  readonly shard: LocalShard;
+  readonly asker: Asker;
+  readonly number: number;
+  /** The leader has expired what was due when the request arrived. */
+  readonly hasExpired?: true;
+}
+
+/**
+ * When the replica at hand may answer a router that wants to read: `linearizable` by ReadIndex on leader or follower,
+ * `leader` under the lease, `stale` at once with an upper bound of staleness (R17–R19). What is read is others' matter.
+ */
+export abstract class ReadingDoor<Request extends ReadTerms> {
+  protected readonly engine: Engine;
+  protected readonly pace: ReadPace;
+  readonly #host: GroupHost;
+  readonly #shards: LocalShards;
+  readonly #overdue: OverdueReads;
+
+  constructor(host: GroupHost, engine: Engine, shards: LocalShards, pace: ReadPace, overdue: OverdueReads) {
+    this.#host = host;
+    this.engine = engine;
+    this.pace = pace;
+    this.#shards = shards;
+    this.#overdue = overdue;
+  }
+
+  /** @throws ProtocolError */
+  protected abstract parse(message: Uint8Array, start: number, end: number): Request;
+  /** The encoded key that the shard must hold. */
+  protected abstract keyOf(request: Request): Uint8Array;
+  /** Reads and answers: the shard holds the key, at the version that the router knows. */
+  protected abstract answer(
+    question: Question<Request>,
+    shard: ShardDescriptor,
+    stalenessMs: number | undefined,
+  ): void;
+
+  /** @throws ProtocolError when the request cannot be read: there is nobody to answer then */
+  handle(asker: Asker, number: number, message: Uint8Array, start: number, end: number): void {
+    const request = this.parse(message, start, end);
+    const shard = this.#shards.find(request.shard);
+    const descriptor = shard?.machine.descriptor;
+    if (shard === undefined || descriptor === undefined) {
+      // A shard that went into its neighbour has that one in its place.
+      const { version, keyspace } = request;
+      const holder = this.#shards.newHolderOf({ version, keyspace, key: this.keyOf(request) });
+      const result: ReadRefusal =
+        holder === undefined ? { kind: "no_replica" } : { kind: "epoch_mismatch", current: [holder] };
+      asker.answer(number, { clockMicros: 0, result }, appendReadRefusal);
+      return;
+    }
+    const question = { request, shard, asker, number };
+    const stale = request.consistency === "stale" ? this.#host.stalenessMs(request.shard) : undefined;
+    if (stale === undefined) this.#readConfirmed(question, descriptor);
+    else this.#read(question, stale);
+  }
+
+  /**
+   * Keeps a read from returning a key past its TTL, however far deletion or this replica lags (R26). A stale read falls
+   * back to a confirmed one, a follower redirects to the leader, and the leader raises the watermark and reads again.
+   * @param expiresMs - the earliest expiry among the rows to be returned
+   * @returns true if the request was taken over, and the caller must not respond
+   */
+  protected divertsForExpiry(
+    question: Question<Request>,
+    expiresMs: number,
+    stalenessMs: number | undefined,
+  ): boolean {
+    if (expiresMs === Number.POSITIVE_INFINITY || question.hasExpired === true) return false;
+    if (stalenessMs !== undefined) {
+      if (!this.#overdue.mayBeExpired(expiresMs)) return false;
+      refuse(question, { kind: "too_stale" });
+      return true;
+    }
+    if (!this.#overdue.isOverdue(expiresMs)) return false;
+    const { machine } = question.shard;
+    this.#overdue.expire(machine.group, (mayRead) => {
+      if (mayRead) this.#read({ ...question, hasExpired: true }, undefined);
+      else refuse(question, notLeader(machine.leadership.leaderNode));
+    });
+    return true;
+  }
+
+  /** R19: a stale read of a replica that does not know how stale it is goes this way too, staleness 0. */
+  #readConfirmed(question: Question<Request>, descriptor: ShardDescriptor): void {
+    const { shard: group, consistency, timeoutMs, version } = question.request;
+    const { isLeader, leaderNode } = question.shard.machine.leadership;
+    if (consistency === "leader" && !isLeader) {
+      refuse(question, notLeader(leaderNode));
+      return;
+    }
+    // A version above ours may be that of a split not yet applied here; it will be when the read is ready.
+    if (version < descriptor.epoch.version) {
+      this.#read(question, undefined);
+      return;
+    }
+    this.#host.read(group, { lease: consistency === "leader", timeoutMs }, (outcome) => {
+      if (outcome.kind === "refused") refuse(question, resultOf(outcome));
+      else this.#read(question, consistency === "stale" ? 0 : undefined);
+    });
+  }
+
+  /** R18: whether the key is this shard's is asked at the applied state, after the wait. */
+  #read(question: Question<Request>, stalenessMs: number | undefined): void {
+    const { request, shard } = question;
+    if (stalenessMs !== undefined && isTooStale(request, stalenessMs, shard)) {
+      return refuse(question, { kind: "too_stale" });
+    }
+    if (this.pace.isSpent) {
+      return this.pace.later(request.timeoutMs, (waitedMs) =>
+        this.#read(question, stalenessMs === undefined ? undefined : stalenessMs + waitedMs),
+      );
+    }
+    const { descriptor } = shard.machine;
+    if (descriptor === undefined) return refuse(question, { kind: "no_replica" });
+    const current = shard.machine.mismatch(request.version, request.keyspace, this.keyOf(request));
+    if (current !== undefined) return refuse(question, { kind: "epoch_mismatch", current });
+    this.answer(question, descriptor, stalenessMs);
+  }
+}
+
+function isTooStale(request: ReadTerms, stalenessMs: number, { machine }: LocalShard): boolean {
+  const { maxStalenessMs, minRevision } = request;
+  if (maxStalenessMs !== undefined && stalenessMs > maxStalenessMs) return true;
+  return minRevision > machine.clockMicros;
+}
+
+function refuse({ asker, number, shard }: Question<unknown>, result: ReadRefusal): void {
+  asker.answer(number, { clockMicros: shard.machine.clockMicros, result }, appendReadRefusal);
+}
+
+function resultOf(outcome: Exclude<ReadOutcome, { kind: "ready" }>): ReadRefusal {
+  switch (outcome.reason) {
+    case "no_replica":
+      return { kind: "no_replica" };
+    case "timeout":
+      return { kind: "timeout" };
+    default:
+      return notLeader(outcome.leaderNode);
+  }
+}
+
+function notLeader(leader: number | undefined): ReadRefusal {
+  return leader === undefined ? { kind: "not_leader" } : { kind: "not_leader", leader };
+}

@@ -1,0 +1,29 @@
+import { expect, it } from "vitest";
+import { VirtualClock } from "#runtime";
+import { ReadPace } from "./read-throttle.ts";
+
+const largeBytes = 6 * 1024 * 1024;
+
+it("R13: between two polls one large value is read, and the latest question and the oldest go in turns", () => {
+  const clock = new VirtualClock();
+  const pace = new ReadPace(clock);
+  const read: string[] = [];
+  const ask = (what: string, bytes: number, timeoutMs = 1_000): void => {
+    if (pace.isSpent) return pace.later(timeoutMs, () => ask(what, bytes));
+    read.push(what);
+    if (bytes > 0) pace.spend(bytes);
+  };
+  const perPoll: number[] = [];
+  for (let i = 0; i < 5; i++) ask(`large ${i}`, largeBytes);
+  ask("given up", largeBytes, 0);
+  ask("small", 0);
+  expect(read).toEqual(["large 0"]);
+  const poll = (): void => {
+    perPoll.push(read.length);
+    if (perPoll.length < 5) clock.soon(poll);
+  };
+  clock.soon(poll);
+  clock.advance(0);
+  expect(read).toEqual(["large 0", "small", "large 1", "large 2", "large 4", "large 3"]);
+  expect(perPoll).toEqual([3, 4, 5, 6, 6]);
+});

@@ -1,0 +1,47 @@
+import {
+  appendScanPage,
+  decodeScanRequest,
+  expiryOfRow,
+  type ScanRequest,
+  type ShardDescriptor,
+} from "#proto";
+import { readPage } from "../store/scan.ts";
+import { type Question, ReadingDoor } from "./read-handler.ts";
+
+/** What looking for a page costs, however little there is on it, as bytes. */
+const pageCostBytes = 64 * 1024;
+
+/** Answers routers' scans, a page at a time. */
+export class ScanDoor extends ReadingDoor<ScanRequest> {
+  protected override parse(message: Uint8Array, start: number, end: number): ScanRequest {
+    return decodeScanRequest(message.subarray(start, end));
+  }
+
+  protected override keyOf({ start }: ScanRequest): Uint8Array {
+    return start;
+  }
+
+  protected override answer(
+    question: Question<ScanRequest>,
+    descriptor: ShardDescriptor,
+    stalenessMs: number | undefined,
+  ): void {
+    const { request, shard, asker, number } = question;
+    const page = readPage(this.engine, request, descriptor, shard.machine.watermarkMs);
+    const bytes = page.rows.reduce((sum, { length }) => sum + length, 0);
+    this.pace.spend(bytes + pageCostBytes);
+    if (this.divertsForExpiry(question, earliestExpiryMs(page.rows), stalenessMs)) return;
+    const [first] = page.rows;
+    if (first !== undefined) shard.load.sample.note(first);
+    shard.load.addRead();
+    const { clockMicros } = shard.machine;
+    asker.answer(number, { ...page, clockMicros, stalenessMs }, appendScanPage, bytes);
+  }
+}
+
+/** @param rows - flat: key, value, key, value… */
+function earliestExpiryMs(rows: readonly Uint8Array[]): number {
+  let earliestMs = Number.POSITIVE_INFINITY;
+  for (let i = 1; i < rows.length; i += 2) earliestMs = Math.min(earliestMs, expiryOfRow(rows[i]));
+  return earliestMs;
+}

@@ -1,0 +1,139 @@
+import {
+  appendOpenedView,
+  appendReadRefusal,
+  appendScanPage,
+  decodeViewPageRequest,
+  encodedKeyOf,
+  expiryOfRow,
+  noBytes,
+  type RawPage,
+  type ReadRequest,
+  readReadRequest,
+  type ShardDescriptor,
+  viewIdleMs,
+} from "#proto";
+import type { GroupHost } from "#raft/host";
+import type { Cancel, Clock } from "#runtime";
+import type { Engine, RangeCursor } from "#storage";
+import type { Asker } from "#transport";
+import type { OverdueReads } from "../expiry/overdue-reads.ts";
+import { dataRange } from "../store/owned-rows.ts";
+import type { LocalShards } from "./local-shards.ts";
+import { type Question, ReadingDoor } from "./read-handler.ts";
+import type { ReadPace } from "./read-throttle.ts";
+
+/** Each keeps files that have been compacted away. */
+const viewsMax = 8;
+/** Of a page: read in one go (R13). */
+const pageRows = 1_000;
+const pageBytes = 256 * 1024;
+
+interface View {
+  readonly cursor: RangeCursor;
+  readonly clockMicros: number;
+  /** The expiry watermark when the view was opened (R26). */
+  readonly watermarkMs: number;
+  /** Which page `last` is; -1: none was read. */
+  page: number;
+  last: RawPage | undefined;
+  cancel: Cancel;
+}
+
+/** Holds the rows of a shard as they were at one reading of its clock, for whoever reads them page by page. */
+export class ViewDoor extends ReadingDoor<ReadRequest> {
+  readonly #clock: Clock;
+  readonly #views = new Map<number, View>();
+  #opened = 0;
+
+  constructor(
+    host: GroupHost,
+    engine: Engine,
+    shards: LocalShards,
+    pace: ReadPace,
+    overdue: OverdueReads,
+    clock: Clock,
+  ) {
+    super(host, engine, shards, pace, overdue);
+    this.#clock = clock;
+  }
+
+  /** Takes the request for a page of a view that is open here. @throws ProtocolError */
+  next(asker: Asker, number: number, message: Uint8Array, start: number, end: number): void {
+    const { view: id, page } = decodeViewPageRequest(message.subarray(start, end));
+    const view = this.#views.get(id);
+    const found = view === undefined || page === undefined ? undefined : pageOf(view, page);
+    if (view === undefined || found === undefined) {
+      this.#end(id);
+      asker.answer(number, { clockMicros: 0, result: { kind: "no_replica" } }, appendReadRefusal);
+      return;
+    }
+    this.#keep(id, view);
+    const bytes = found.rows.reduce((sum, { length }) => sum + length, 0);
+    asker.answer(number, found, appendScanPage, bytes);
+  }
+
+  close(): void {
+    for (const id of [...this.#views.keys()]) this.#end(id);
+  }
+
+  protected override parse(message: Uint8Array, start: number, end: number): ReadRequest {
+    return readReadRequest(message, start, end);
+  }
+
+  protected override keyOf({ key }: ReadRequest): Uint8Array {
+    return key;
+  }
+
+  protected override answer(
+    { request, shard, asker, number }: Question<ReadRequest>,
+    { end }: ShardDescriptor,
+  ): void {
+    const { clockMicros, watermarkMs } = shard.machine;
+    if (this.#views.size >= viewsMax) {
+      const result = {
+        kind: "too_busy",
+        detail: `${viewsMax} shards are being read whole on this node`,
+      } as const;
+      asker.answer(number, { clockMicros, result }, appendReadRefusal);
+      return;
+    }
+    const { keyspace, key: start } = request;
+    const cursor = this.engine.cursor([dataRange({ keyspace, start, end })]);
+    this.#opened += 1;
+    const id = this.#opened;
+    const view: View = { cursor, clockMicros, watermarkMs, page: -1, last: undefined, cancel: () => {} };
+    this.#views.set(id, view);
+    this.#keep(id, view);
+    asker.answer(number, { clockMicros, view: id, end }, appendOpenedView);
+  }
+
+  #keep(id: number, view: View): void {
+    view.cancel();
+    view.cancel = this.#clock.after(viewIdleMs, () => this.#end(id));
+  }
+
+  #end(id: number): void {
+    const view = this.#views.get(id);
+    if (view === undefined) return;
+    this.#views.delete(id);
+    view.cancel();
+    view.cursor.close();
+  }
+}
+
+/** The one that was asked for last, again, or the one behind it; undefined for any other. */
+function pageOf(view: View, page: number): RawPage | undefined {
+  if (page === view.page) return view.last;
+  if (page !== view.page + 1) return undefined;
+  const found = view.cursor.next(pageRows, pageBytes);
+  const stored = found?.rows ?? [];
+  const rows: Uint8Array[] = [];
+  for (let i = 0; i < stored.length; i += 2) {
+    const [key, row] = [stored[i] as Uint8Array, stored[i + 1] as Uint8Array];
+    if (expiryOfRow(row) > view.watermarkMs) rows.push(encodedKeyOf(key), row);
+  }
+  const rest = found === undefined ? undefined : noBytes;
+  view.page = page;
+  view.last = { clockMicros: view.clockMicros, stalenessMs: undefined, rows, rest, upTo: undefined };
+  return view.last;
+}

@@ -1,0 +1,53 @@
+import { expect, it } from "vitest";
+import { VirtualClock } from "#runtime";
+import { rigDescriptor } from "../testing/replica-fixture.ts";
+import { ShardLoad } from "./load.ts";
+
+function setUp(): { load: ShardLoad; split(): void; serve(seconds: number, perSecond: number): void } {
+  const clock = new VirtualClock();
+  const shard = { descriptor: rigDescriptor };
+  const load = new ShardLoad(clock, shard);
+  return {
+    load,
+    split: () => {
+      shard.descriptor = { ...rigDescriptor, epoch: { version: 4, confVersion: 5 } };
+    },
+    serve: (seconds, perSecond) => {
+      for (let second = 0; second < seconds; second++) {
+        for (let i = 0; i < perSecond; i++) {
+          load.addRead();
+          load.sample.note(Uint8Array.of(i));
+        }
+        clock.advance(1_000);
+      }
+    },
+  };
+}
+
+it("a burst raises the average, but is never sustained load", () => {
+  const { load, serve } = setUp();
+  serve(2, 1_000);
+  for (let second = 0; second < 8; second++) {
+    expect(load.rates()).toMatchObject({ readsPerSecond: 200, sustainedPerSecond: 0 });
+    serve(1, 0);
+  }
+  serve(3, 0);
+  expect(load.rates()).toBeUndefined();
+});
+
+it("load is sustained after six seconds, and no longer two seconds after its end", () => {
+  const { load, serve } = setUp();
+  serve(6, 100);
+  expect(load.rates()).toMatchObject({ readsPerSecond: 60, sustainedPerSecond: 100 });
+  serve(2, 0);
+  expect(load.rates()).toMatchObject({ readsPerSecond: 60, sustainedPerSecond: 0 });
+});
+
+it("a split discards the rates and the keys of the old range", () => {
+  const { load, serve, split } = setUp();
+  serve(6, 100);
+  split();
+  expect([load.rates(), load.sample.keys]).toEqual([undefined, []]);
+  serve(1, 10);
+  expect(load.rates()).toMatchObject({ version: 4, readsPerSecond: 1 });
+});

@@ -1,0 +1,121 @@
+import type { ShardDescriptor, ShardRates } from "#proto";
+import type { Clock } from "#runtime";
+
+/** Rates are averages over this many seconds. */
+const averagedSeconds = 10;
+/** Load is sustained if it was there in each of this many complete periods. */
+const sustainedPeriods = 3;
+const periodSeconds = 2;
+
+interface Second {
+  writes: number;
+  reads: number;
+}
+
+/**
+ * The requests that this replica has served for its shard's present range. A split or merge discards them: they were
+ * for other keys, and would make placement split the shard again. Plain arithmetic, since placement decides by it (R37).
+ */
+export class ShardLoad {
+  readonly #clock: Clock;
+  readonly #shard: { readonly descriptor: ShardDescriptor | undefined };
+  #version = 0;
+  #sample = new LoadSample();
+  /** Counts by second of the monotonic clock; seconds without a request are absent. */
+  readonly #seconds = new Map<number, Second>();
+
+  constructor(clock: Clock, shard: { readonly descriptor: ShardDescriptor | undefined }) {
+    this.#clock = clock;
+    this.#shard = shard;
+  }
+
+  /** Keys lately written or read. */
+  get sample(): LoadSample {
+    this.#followRange();
+    return this.#sample;
+  }
+
+  addWrite(): void {
+    this.#present().writes += 1;
+  }
+
+  addRead(): void {
+    this.#present().reads += 1;
+  }
+
+  /** Undefined while there is no load. */
+  rates(): ShardRates | undefined {
+    this.#followRange();
+    if (this.#seconds.size === 0) return undefined;
+    const now = this.#clock.nowMs() / 1000;
+    const present = Math.floor(now);
+    this.#forgetBefore(present - averagedSeconds);
+    let [writes, reads] = [0, 0];
+    const periods = new Array<number>(sustainedPeriods).fill(0);
+    for (const [second, counts] of this.#seconds) {
+      // The oldest second is partly outside the window.
+      const weight = Math.min(1, second + averagedSeconds + 1 - now);
+      writes += counts.writes * weight;
+      reads += counts.reads * weight;
+      const period = Math.floor((present - 1 - second) / periodSeconds);
+      const before = periods[period];
+      if (before !== undefined) periods[period] = before + counts.writes + counts.reads;
+    }
+    if (writes + reads === 0) return undefined;
+    return {
+      version: this.#version,
+      writesPerSecond: writes / averagedSeconds,
+      readsPerSecond: reads / averagedSeconds,
+      sustainedPerSecond: Math.min(...periods) / periodSeconds,
+    };
+  }
+
+  #present(): Second {
+    this.#followRange();
+    const second = Math.floor(this.#clock.nowMs() / 1000);
+    let counts = this.#seconds.get(second);
+    if (counts === undefined) {
+      this.#forgetBefore(second - averagedSeconds);
+      counts = { writes: 0, reads: 0 };
+      this.#seconds.set(second, counts);
+    }
+    return counts;
+  }
+
+  #forgetBefore(oldest: number): void {
+    for (const second of this.#seconds.keys()) if (second < oldest) this.#seconds.delete(second);
+  }
+
+  #followRange(): void {
+    const version = this.#shard.descriptor?.epoch.version ?? 0;
+    if (version === this.#version) return;
+    this.#version = version;
+    this.#seconds.clear();
+    this.#sample = new LoadSample();
+  }
+}
+
+/** Keys kept. */
+const keptMax = 256;
+/** One request in this many is noted, so that the keys kept cover more time than a burst. */
+const notedOneIn = 8;
+
+/** A sample of the keys lately asked for: where a shard's load lies, for splitting it in the middle. */
+export class LoadSample {
+  readonly #keys: Uint8Array[] = [];
+  #at = 0;
+  #requests = 0;
+
+  /** @param key - encoded; may be a view */
+  note(key: Uint8Array): void {
+    this.#requests += 1;
+    if (this.#requests % notedOneIn !== 0) return;
+    this.#keys[this.#at] = Uint8Array.from(key);
+    this.#at = (this.#at + 1) % keptMax;
+  }
+
+  /** In no order. */
+  get keys(): readonly Uint8Array[] {
+    return this.#keys;
+  }
+}

@@ -1,0 +1,51 @@
+import { keyBehind } from "#proto";
+import type { Engine, Range } from "#storage";
+
+const pageRows = 1024;
+const pageBytes = 1 << 20;
+
+/** Every row of `range` with its value, in order, as it is when its page is read. */
+export function* allRows(
+  engine: Pick<Engine, "scan">,
+  range: Range,
+): Generator<readonly [row: Uint8Array, value: Uint8Array]> {
+  let rest = range;
+  for (;;) {
+    const { rows, finished } = engine.scan(rest, { limit: pageRows, maxBytes: pageBytes });
+    for (let i = 0; i < rows.length; i += 2) yield [rows[i] as Uint8Array, rows[i + 1] as Uint8Array];
+    const last = rows.at(-2);
+    if (finished || last === undefined) return;
+    rest = { ...rest, start: keyBehind(last) };
+  }
+}
+
+/**
+ * A hash over all rows of `ranges`, keys and values: equal on two replicas when their rows are (R38). Two
+ * FNV-1a lanes; guards against mistakes, not against malice. @returns 16 hex digits
+ */
+export function hashRows(engine: Engine, ranges: readonly Range[]): string {
+  const lanes = { a: 0x811c9dc5, b: 0x9747b28c };
+  for (const range of ranges) {
+    for (const [row, value] of allRows(engine, range)) {
+      mixIn(lanes, row);
+      mixIn(lanes, value);
+    }
+  }
+  return hex(lanes.a) + hex(lanes.b);
+}
+
+function mixIn(lanes: { a: number; b: number }, bytes: Uint8Array): void {
+  let { a, b } = lanes;
+  for (let i = 0; i < bytes.length; i++) {
+    const byte = bytes[i] ?? 0;
+    a = Math.imul(a ^ byte, 0x01000193);
+    b = Math.imul(b + byte + 1, 0x85ebca6b) ^ (b >>> 15);
+  }
+  // The length keeps neighbouring fields apart.
+  lanes.a = Math.imul(a ^ bytes.length, 0x01000193);
+  lanes.b = Math.imul(b ^ bytes.length, 0xc2b2ae35);
+}
+
+function hex(lane: number): string {
+  return (lane >>> 0).toString(16).padStart(8, "0");
+}

@@ -1,0 +1,185 @@
+import {
+  compareBytes,
+  dataKey,
+  encodedKeyOf,
+  expiryOfRow,
+  keyBehind,
+  type RawPage,
+  rowWithoutValue,
+  type ScanRequest,
+  type ShardDescriptor,
+  slotAt,
+  slotBoundary,
+  slotsOf,
+} from "#proto";
+import type { Engine, Range, Rows } from "#storage";
+import { dataRange, type KeyRange } from "./owned-rows.ts";
+
+/**
+ * One page of a scan. It is read in one go, so that it is one state of the shard; the limits here keep that to some
+ * milliseconds (R13), and whoever asks comes back for the rest.
+ * @module
+ */
+const rowsMax = 1_000;
+const bytesMax = 1024 * 1024;
+/** Read of the engine, more than is sent: values that are left out, and rows behind the end of the page. */
+const readBytesMax = 4 * 1024 * 1024;
+/** Of ranges that are looked into. */
+const seeksMax = 256;
+
+/** Bytes of a row's key in front of the encoded key, and of that in front of the user's in a hash keyspace. */
+const encodedAt = 4;
+const userKeyAt = encodedAt + 2;
+
+type Found = Pick<RawPage, "rows" | "rest" | "upTo">;
+type ByKeys = ScanRequest & Required<Pick<ScanRequest, "keys">>;
+
+/**
+ * @param shard - holds `start`
+ * @param watermarkMs - rows whose TTL ends at or before it are left out (R26)
+ */
+export function readPage(
+  engine: Engine,
+  request: ScanRequest,
+  shard: ShardDescriptor,
+  watermarkMs = 0,
+): Found {
+  const page = readRows(engine, request, request, shard, watermarkMs);
+  if (watermarkMs === 0 || page.rows.length > 0 || page.rest === undefined) return page;
+  // With a small limit, a long run of hidden rows would otherwise take one request for every few rows.
+  return readRows(engine, { ...request, limit: rowsMax, maxBytes: bytesMax }, request, shard, watermarkMs);
+}
+
+/** Reads as much as `request` allows, and returns as much of it as `wanted` allows. */
+function readRows(
+  engine: Engine,
+  request: ScanRequest,
+  wanted: ScanRequest,
+  shard: ShardDescriptor,
+  watermarkMs: number,
+): Found {
+  const isCut =
+    shard.end.length > 0 && (request.end.length === 0 || compareBytes(shard.end, request.end) < 0);
+  const { keyspace, start } = request;
+  const part = { keyspace, start, end: isCut ? shard.end : request.end };
+  const upTo = isCut ? shard.end : undefined;
+  if (hasKeys(request)) {
+    const { runs, upTo: readTo = upTo } = readSlots(engine, request, part);
+    return { ...pageOf(runs, wanted, userKeyAt, watermarkMs), upTo: readTo };
+  }
+  const { reverse } = request;
+  const limit = Math.min(request.limit, rowsMax);
+  const maxBytes = request.keysOnly ? readBytesMax : Math.min(request.maxBytes, bytesMax);
+  const run = engine.scan(dataRange(part), { limit, maxBytes, reverse });
+  return { ...pageOf([run], wanted, encodedAt, watermarkMs), upTo };
+}
+
+function hasKeys(request: ScanRequest): request is ByKeys {
+  return request.keys !== undefined;
+}
+
+/**
+ * The first rows of each slot. One of which all that were read are sent ends the page early.
+ * @returns `upTo`: it was too much to look into the slots from there on
+ */
+function readSlots(engine: Engine, request: ByKeys, part: KeyRange): { runs: Rows[]; upTo?: Uint8Array } {
+  const { keys, reverse, keysOnly } = request;
+  const { first, end } = slotsOf(part, keys.slots);
+  const limit = rowsOfSlot(Math.min(request.limit, rowsMax), end - first);
+  const bytesWanted = keysOnly ? readBytesMax : Math.min(2 * request.maxBytes, readBytesMax);
+  const maxBytes = Math.ceil(bytesWanted / (end - first));
+  const runs: Rows[] = [];
+  let bytes = 0;
+  let seeks = 0;
+  for (let slot = first; slot < end; ) {
+    if (seeks >= seeksMax || bytes >= readBytesMax) return { runs, upTo: slotBoundary(slot) };
+    const run = engine.scan(slotRange(slot, request), { limit, maxBytes, reverse });
+    seeks += 1;
+    for (const { length } of run.rows) bytes += length;
+    if (run.rows.length > 0) {
+      runs.push(run);
+      slot += 1;
+    } else if (slot + 1 < end) {
+      // There may be far more slots than keys.
+      const { rows } = engine.scan(dataRange({ ...part, start: slotBoundary(slot + 1) }), { limit: 1 });
+      seeks += 1;
+      slot = rows[0] === undefined ? end : slotAt(encodedKeyOf(rows[0]));
+    } else slot = end;
+  }
+  return { runs };
+}
+
+/**
+ * So many rows of each slot that a page of `wanted` rows mostly gets full. Rows fall into slots by chance: one slot has got
+ * r of them when about the r-th root of r! · slots^(r - 1) have fallen, as with shared birthdays. That is too many for
+ * slots with large shares, which differ little.
+ */
+function rowsOfSlot(wanted: number, slots: number): number {
+  const share = wanted / slots;
+  const most = Math.min(wanted, Math.ceil(share + 3 * Math.sqrt(share)) + 3);
+  let rows = 1;
+  for (let chance = 1 / wanted; chance < 1 && rows < most; chance *= rows / share) rows += 1;
+  return rows;
+}
+
+/** What of a slot is between the bounds. */
+function slotRange(slot: number, { keyspace, keys }: ByKeys): Range {
+  const boundary = slotBoundary(slot);
+  const start = Buffer.concat([boundary, keys.start]);
+  if (keys.end.length > 0)
+    return {
+      family: "data",
+      start: dataKey(keyspace, start),
+      end: dataKey(keyspace, Buffer.concat([boundary, keys.end])),
+    };
+  const end = slot === 0xffff ? new Uint8Array(0) : slotBoundary(slot + 1);
+  return dataRange({ keyspace, start, end });
+}
+
+interface FoundRow {
+  /** What they are sorted by. */
+  readonly key: Uint8Array;
+  readonly encoded: Uint8Array;
+  readonly row: Uint8Array;
+}
+
+/** Rows of the runs in one order, as far as none can be missing between them, and as far as they fit. */
+function pageOf(
+  runs: readonly Rows[],
+  request: ScanRequest,
+  keyAt: number,
+  watermarkMs: number,
+): Omit<Found, "upTo"> {
+  const { reverse, keysOnly, strict } = request;
+  const compare = reverse ? (a: Uint8Array, b: Uint8Array) => compareBytes(b, a) : compareBytes;
+  // A run that has more may have it right behind its last row.
+  const ends = runs.flatMap(({ rows, finished }) =>
+    finished ? [] : [(rows.at(-2) as Uint8Array).subarray(keyAt)],
+  );
+  const last = ends.length === 0 ? undefined : ends.reduce((a, b) => (compare(a, b) <= 0 ? a : b));
+  const found = runs.flatMap((run) => rowsOf(run, keyAt));
+  if (runs.length > 1) found.sort((a, b) => compare(a.key, b.key));
+  const rows: Uint8Array[] = [];
+  const limit = 2 * Math.min(request.limit, rowsMax);
+  const maxBytes = Math.min(request.maxBytes, bytesMax);
+  let bytes = 0;
+  for (const { key, encoded, row } of found) {
+    if (last !== undefined && compare(key, last) > 0) break;
+    if (expiryOfRow(row) <= watermarkMs) continue;
+    const sent = keysOnly ? rowWithoutValue(row) : row;
+    bytes += encoded.length + sent.length;
+    const isFull = rows.length === limit || (bytes > maxBytes && (strict || rows.length > 0));
+    if (isFull) return { rows, rest: reverse ? keyBehind(key) : key };
+    rows.push(encoded, sent);
+  }
+  return { rows, rest: last === undefined || reverse ? last : keyBehind(last) };
+}
+
+function rowsOf({ rows }: Rows, keyAt: number): FoundRow[] {
+  const found: FoundRow[] = [];
+  for (let i = 0; i < rows.length; i += 2) {
+    const [key, row] = [rows[i] as Uint8Array, rows[i + 1] as Uint8Array];
+    found.push({ key: key.subarray(keyAt), encoded: encodedKeyOf(key), row });
+  }
+  return found;
+}

@@ -1,0 +1,21 @@
+import { describe, expect, it } from "vitest";
+import { firstRequestLimits } from "#proto";
+import { goodRules } from "../testing/merge-driver.ts";
+import { SplitFuzz } from "../testing/split-fuzz.ts";
+
+const only = process.env["SEED"];
+const seeds = only === undefined ? [1, 2] : [Number(only)];
+
+describe("requests under ids, repeated while shards split, merge and move and nodes crash (R22, R23, R38)", () => {
+  it.each(seeds)("count once each, and are answered alike: SEED=%i", (seed) => {
+    const report = new SplitFuzz(seed, undefined, goodRules, firstRequestLimits).run(150);
+    expect(report.replayed).toBeGreaterThan(0);
+    expect(report.forgotten).toBe(0);
+  });
+
+  it.each(seeds)("do so too where little is remembered: SEED=%i", (seed) => {
+    const limits = { keepMs: 2_000, keepPerShard: 20 };
+    const report = new SplitFuzz(seed, undefined, goodRules, limits).run(150);
+    expect(report.requests).toBeGreaterThan(0);
+  });
+});

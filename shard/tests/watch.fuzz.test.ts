@@ -1,0 +1,88 @@
+import { describe, expect, it } from "vitest";
+import type { ChangesRequest, ChangesResult } from "#proto";
+import { seededRandom } from "#runtime";
+import { goodRules, type MergeRules } from "../testing/merge-driver.ts";
+import { SplitFuzz } from "../testing/split-fuzz.ts";
+import { Follower } from "../testing/watcher.ts";
+
+const none = new Uint8Array(0);
+const only = process.env["SEED"];
+const seeds = only === undefined ? [1, 2, 4] : [Number(only)];
+/** Who has not answered by then is taken for lost. */
+const patienceMs = 40;
+
+/** Follows all keys from before the first write on, asking any replica. */
+class FollowedFuzz {
+  readonly fuzz: SplitFuzz;
+  readonly follower: Follower;
+  readonly #random;
+
+  constructor(seed: number, rules?: MergeRules) {
+    this.#random = seededRandom(`follower/${seed}`);
+    this.fuzz = new SplitFuzz(seed, undefined, rules);
+    const shards = () => this.fuzz.cluster.descriptors().values();
+    this.follower = new Follower(shards, (request) => this.#ask(request), { start: none, end: none });
+  }
+
+  #ask(request: ChangesRequest): ChangesResult {
+    const { cluster } = this.fuzz;
+    const lost: ChangesResult = { kind: "not_now", detail: "no answer" };
+    const nodes = [...cluster.nodes.values()].filter(({ host }) => host.view(request.shard) !== undefined);
+    const leader = cluster.nodes.get(cluster.leaderOf(request.shard) ?? 0);
+    const node = this.#random.chance(0.5) ? leader : nodes[this.#random.below(Math.max(1, nodes.length))];
+    if (nodes.length === 0) return { kind: "no_replica" };
+    if (node === undefined) return lost;
+    let told: ChangesResult | undefined;
+    const waitMs = this.#random.below(patienceMs);
+    node.doors.changes({ ...request, waitMs }, (result) => {
+      told ??= result;
+    });
+    const endMs = cluster.clock.nowMs() + patienceMs;
+    while (told === undefined && cluster.clock.step(endMs));
+    const result = told ?? lost;
+    told = result;
+    return result;
+  }
+
+  run(): void {
+    const { fuzz, follower } = this;
+    const { cluster } = fuzz;
+    cluster.until("the first leader", () => cluster.leaderOf(1) !== undefined);
+    cluster.until("the first position", () => {
+      follower.step();
+      return follower.parts[0]?.position !== undefined;
+    });
+    fuzz.beside = () => follower.step();
+    fuzz.run(200);
+    for (let i = 0; i < 50 && !follower.step(); i++);
+  }
+
+  /** What was told of each key, beside what its one writer was told. */
+  compare(): void {
+    for (const { keys, values } of this.fuzz.writers) {
+      for (const [i, key] of keys.entries()) {
+        const told = this.follower.told.filter((change) => Buffer.compare(change.key, key) === 0);
+        expect(told.map(({ value }) => Buffer.from(value ?? none).toString())).toEqual(values[i]);
+      }
+    }
+  }
+}
+
+describe("who follows all keys from the first write on (R27)", () => {
+  it.each(seeds)("is told each change once and in order: SEED=%i", (seed) => {
+    const followed = new FollowedFuzz(seed);
+    followed.run();
+    expect(followed.follower.compacted).toBe(false);
+    followed.compare();
+  });
+
+  it("goes on over merges, unless a shard ends before it could tell all: then it hears so", () => {
+    const isWhole = seeds.some((seed) => {
+      const followed = new FollowedFuzz(seed, goodRules);
+      followed.run();
+      if (!followed.follower.compacted) followed.compare();
+      return !followed.follower.compacted;
+    });
+    expect(isWhole).toBe(true);
+  });
+});
