@@ -1,24 +1,17 @@
 import type { ProgramAnswer, Step } from "#proto";
+import { type Behind, type NodeName, nodeNames, Problem, problemOf, servedHead } from "#router/http";
 import {
-  type Behind,
-  type NodeName,
-  nodeNames,
-  Problem,
-  perform,
-  problemOf,
+  executeSteps,
+  type Failure,
+  type ProgramIntent,
+  type ProgramOutcome,
+  type RangeDeleteIntent,
+  type RangeDeleteOutcome,
+  type ReadIntent,
+  type ReadOutcome,
+  type ScanIntent,
+  type ScanOutcome,
   type StepOutcome,
-  servedHead,
-} from "#router/http";
-import type {
-  Failure,
-  ProgramIntent,
-  ProgramOutcome,
-  RangeDeleteIntent,
-  RangeDeleteOutcome,
-  ReadIntent,
-  ReadOutcome,
-  ScanIntent,
-  ScanOutcome,
 } from "#router/routing";
 import type { Clock } from "#runtime";
 
@@ -63,13 +56,13 @@ export class Calls {
   /** One write on its own. @throws Problem */
   write(keyspace: string, step: Step): Promise<Succeeded<StepOutcome>> {
     const request = { keyspace, steps: [step], timeoutMs: this.leftMs };
-    return this.#ask<StepOutcome>((done) => perform(this.#router, request, done));
+    return this.#ask<StepOutcome>((done) => executeSteps(this.#router, request, done));
   }
 
   /** As one, or not at all. @throws Problem */
   async run(intent: Timeless<ProgramIntent>): Promise<Extract<ProgramAnswer, { kind: "done" }>> {
     const { answer } = await this.#ask<ProgramOutcome>((done) =>
-      this.#router.run({ ...intent, timeoutMs: this.leftMs }, done),
+      this.#router.execute({ ...intent, timeoutMs: this.leftMs }, done),
     );
     if (answer.kind === "done") return answer;
     throw new Problem("internal", "the shard did not do it as one", { outcome: "unknown" });

@@ -11,11 +11,10 @@ import {
   Problem,
   type ServerExchange,
   type Service,
-  type StepOutcome,
   splitUrl,
   type Target,
 } from "#router/http";
-import type { ReadOutcome } from "#router/routing";
+import type { ReadOutcome, StepOutcome } from "#router/routing";
 import { Calls, type Succeeded } from "./calls.ts";
 import { Parameters } from "./parameters.ts";
 

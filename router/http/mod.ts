@@ -21,13 +21,6 @@ export { type NodeName, nodeNames, problemOf, servedHead } from "./handlers/fail
 export { sandboxHead } from "./handlers/key.ts";
 export type { Readiness } from "./handlers/pages.ts";
 export { readsMaxOf, Sequence, type Task } from "./handlers/sequence.ts";
-export {
-  outcomeOfStep,
-  perform,
-  type StepOutcome,
-  type StepsRequest,
-  stepFailureTexts,
-} from "./handlers/step-outcome.ts";
 export { base64OfBytes, bufferOf, jsonOfBytes, textIn } from "./request/byte-values.ts";
 export { checkKey, defaultContentType, readContentType } from "./request/data-request.ts";
 export { decodeBytes, decodeText } from "./request/escapes.ts";

@@ -16,7 +16,6 @@ export type {
   ScannedItem,
   ScanOutcome,
   Served,
-  WriteOutcome,
 } from "./outcome.ts";
 export {
   type ReadIntent,
@@ -24,11 +23,9 @@ export {
   type RouterOptions,
   type ScanIntent,
   type ViewIntent,
-  type WriteIntent,
 } from "./router.ts";
 export { Registration, type RegistrationOptions } from "./routes/registration.ts";
 export {
-  isWhole,
   RouteCache,
   type RouteCacheOptions,
   type RouteStats,
@@ -46,7 +43,7 @@ export {
   type StepsRequest,
   stepFailureTexts,
 } from "./steps.ts";
-export { type ProgramIntent, plainWriteOf } from "./txn.ts";
+export { type PlainWrite, type ProgramIntent, plainWriteOf } from "./txn.ts";
 export { decodeToken, encodeToken } from "./watch/token.ts";
 export type { WatchEvent, WatchListener } from "./watch/watch.ts";
 export type { WatchIntent } from "./watch/watches.ts";

@@ -30,16 +30,6 @@ export interface Failure extends Served {
   readonly retryAfterMs?: number;
 }
 
-export type WriteOutcome =
-  | (Served & { readonly kind: "put"; readonly revision: number })
-  | (Served & { readonly kind: "deleted"; readonly deleted: boolean; readonly revision: number })
-  | (Served & {
-      readonly kind: "precondition_failed";
-      /** The key's current revision, or 0 if the key is absent. */
-      readonly revision: number;
-    })
-  | Failure;
-
 /** The outcome of `Router.execute`, whichever log encoding was used. Values are views into the response message. */
 export type ProgramOutcome =
   | (Served & { readonly kind: "ran"; readonly answer: ProgramResult; readonly replayed: boolean })

@@ -1,4 +1,4 @@
-import { type AdminRequest, type Code, type NodeId, type PlainOperation, programKeys } from "#proto";
+import { type AdminRequest, type Code, type NodeId, programKeys } from "#proto";
 import { type Clock, invariant, type Logger, type Random } from "#runtime";
 import type { RequestHandler, Rpc } from "#transport";
 import { AdminCall, type AdminOutcome } from "./calls/admin-call.ts";
@@ -21,14 +21,12 @@ import {
   type ReadOutcome,
   type RouterStats,
   type ScanOutcome,
-  type WriteOutcome,
 } from "./outcome.ts";
 import type { RouteCache } from "./routes/route-cache.ts";
 import type { KeyspaceRoutes } from "./routes/route-map.ts";
 import { type KeyspaceAccess, RangeDelete, type RangeDeleteIntent } from "./scan/range-delete.ts";
 import { Scan, type ScanParams } from "./scan/scan.ts";
 import { SnapshotCall, type ViewOutcome } from "./scan/snapshot-call.ts";
-import { executeSteps, type StepOutcome } from "./steps.ts";
 import { type ProgramIntent, plainWriteOf, txnBytes, txnOperation } from "./txn.ts";
 import type { WatchListener } from "./watch/watch.ts";
 import { Watches, type WatchIntent } from "./watch/watches.ts";
@@ -50,14 +48,6 @@ export interface RouterOptions {
   readonly limits?: RouterLimits;
   /** When the last packet from a node arrived, in monotonic ms. A node that still sends is slow, not down (R42). */
   readonly lastHeardMs: (node: NodeId) => number | undefined;
-}
-
-export interface WriteIntent {
-  readonly keyspace: string;
-  /** As the user has it, not encoded. */
-  readonly key: Uint8Array;
-  readonly operation: PlainOperation;
-  readonly timeoutMs: number;
 }
 
 export interface ReadIntent extends ReadSpec {
@@ -138,18 +128,6 @@ export class Router {
   /** Sets the limits for future requests. */
   setLimits(limits: RouterLimits): void {
     this.#context.inFlight.limits = limits;
-  }
-
-  write({ keyspace, key, operation, timeoutMs }: WriteIntent, done: (outcome: WriteOutcome) => void): void {
-    executeSteps(
-      this,
-      { keyspace, steps: [{ ...operation, key }], timeoutMs },
-      done as (outcome: StepOutcome) => void,
-    );
-  }
-
-  run(intent: ProgramIntent, done: (outcome: ProgramOutcome) => void): void {
-    this.execute(intent, done);
   }
 
   /**

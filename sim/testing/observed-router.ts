@@ -32,16 +32,7 @@ export function observed(router: Router, { history, isUp, stir }: Observers): Ob
       return router.inFlightBytes;
     },
     read: (intent, done) => router.read(intent, heard(history.read(intent), done)),
-    write: (intent, done) => {
-      const step = { ...intent.operation, key: intent.key };
-      const program = { guards: [], steps: [step], otherwise: [] };
-      const end = history.program({ keyspace: intent.keyspace, program });
-      router.write(
-        intent,
-        heard((outcome) => end(outcome), done),
-      );
-    },
-    run: (intent, done) => router.run(intent, heard(history.program(intent), done)),
+    execute: (intent, done) => router.execute(intent, heard(history.program(intent), done)),
     scan: (intent, done) => router.scan(intent, heard(history.scan(intent), done)),
     view: (intent, done) => router.view(intent, heard(unnoted, done)),
     deleteRange: (intent, done) => {

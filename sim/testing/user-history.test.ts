@@ -14,9 +14,12 @@ class Teller {
 
   put(value: string, told: number | "unknown" | "not_applied"): this {
     const step = { kind: "put", key: bytes("a"), value: bytes(value), contentType: "text/plain" } as const;
-    const end = this.history.program({ keyspace, program: { guards: [], steps: [step], otherwise: [] } });
-    if (typeof told === "number") end({ ...served, kind: "put", revision: told });
-    else end({ ...served, kind: "failed", code: "timeout", detail: "", outcome: told });
+    const program = { guards: [], steps: [step], otherwise: [], isSeries: true } as const;
+    const end = this.history.program({ keyspace, program });
+    if (typeof told === "number") {
+      const results = [{ kind: "put", revision: told }] as const;
+      end({ ...served, kind: "ran", answer: { kind: "series", results }, replayed: false });
+    } else end({ ...served, kind: "failed", code: "timeout", detail: "", outcome: told });
     return this;
   }
 

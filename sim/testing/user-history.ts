@@ -7,7 +7,6 @@ import type {
   ReadOutcome,
   ScanIntent,
   ScanOutcome,
-  WriteOutcome,
 } from "#router/routing";
 import { entryOf } from "../checks/entry-of.ts";
 import type { Call, History, KeyAnswer, Moment, Operation } from "../history.ts";
@@ -85,7 +84,7 @@ export class UserHistory {
     readonly keyspace: string;
     readonly program: Program;
     readonly id?: string | undefined;
-  }): (outcome: ProgramOutcome | WriteOutcome) => void {
+  }): (outcome: ProgramOutcome) => void {
     const write = this.#writeOf(intent);
     write.inDoubt += 1;
     return (outcome) => {
@@ -95,7 +94,7 @@ export class UserHistory {
       }
       if (!this.#writes.delete(write)) return;
       const returned = this.#moment();
-      for (const told of this.#toldOf(write, outcome)) this.#add(write.called, returned, told);
+      for (const told of toldOfResult(write.program, outcome.answer)) this.#add(write.called, returned, told);
     };
   }
 
@@ -186,19 +185,6 @@ export class UserHistory {
     this.#writes.add(write);
     if (name !== undefined) this.#writesById.set(name, write);
     return write;
-  }
-
-  #toldOf(
-    { program }: Write,
-    outcome: Exclude<ProgramOutcome | WriteOutcome, { kind: "failed" }>,
-  ): readonly Told[] {
-    if (outcome.kind === "ran") return toldOfResult(program, outcome.answer);
-    const [step] = program.steps;
-    if (step === undefined) return [];
-    const { revision } = outcome;
-    if (outcome.kind === "precondition_failed")
-      return [{ ...step, answer: { kind: "conditionFailed", revision } }];
-    return [{ ...step, answer: outcome }];
   }
 
   #name(keyspace: string, key: Uint8Array): string {

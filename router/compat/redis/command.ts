@@ -1,5 +1,5 @@
 import type { Step } from "#proto";
-import type { StepOutcome } from "#router/http";
+import type { StepOutcome } from "#router/routing";
 import type { Reply } from "./reply.ts";
 
 /** The name first. Its arity says how many there are at least. */

@@ -1,6 +1,14 @@
 import type { Guard, Step } from "#proto";
-import { outcomeOfStep, perform, type StepOutcome, type StepsRequest, stepFailureTexts } from "#router/http";
-import type { Failure, ProgramOutcome, Router } from "#router/routing";
+import {
+  executeSteps,
+  type Failure,
+  outcomeOfStep,
+  type ProgramOutcome,
+  type Router,
+  type StepOutcome,
+  type StepsRequest,
+  stepFailureTexts,
+} from "#router/routing";
 import { createKeyspace } from "../keyspaces.ts";
 
 /** As Redis has by default. */
@@ -10,7 +18,7 @@ export const timeoutMs = 5_000;
 /** A keyspace takes requests once its shards have their replicas, ms. */
 const makeTimeoutMs = 30_000;
 
-export type DatabaseRouter = Pick<Router, "read" | "write" | "run" | "scan" | "deleteRange" | "admin">;
+export type DatabaseRouter = Pick<Router, "read" | "execute" | "scan" | "deleteRange" | "admin">;
 
 export function keyspaceOf(database: number): string {
   return database === 0 ? "default" : `redis-${database}`;
@@ -36,14 +44,14 @@ export class Databases {
     const { steps } = request;
     const isRead = steps.every(({ kind }) => kind === "get");
     let isMade = false;
-    perform(this.#router, { ...request, keyspace, timeoutMs }, (outcome, index) => {
+    executeSteps(this.#router, { ...request, keyspace, timeoutMs }, (outcome, index) => {
       if (!isMissing(outcome)) return done(outcome, index);
       if (isRead) return done(absent, index);
       // They have failed as one.
       if (isMade) return;
       isMade = true;
       this.#make(keyspace, (failure) => {
-        if (failure === undefined) perform(this.#router, { ...request, keyspace, timeoutMs }, done);
+        if (failure === undefined) executeSteps(this.#router, { ...request, keyspace, timeoutMs }, done);
         else for (const place of steps.keys()) done(failure, place);
       });
     });
@@ -70,10 +78,10 @@ export class Databases {
       const { reason: code } = answer;
       done({ kind: "failed", code, detail: stepFailureTexts[code], outcome: "not_applied", attempts });
     };
-    this.#router.run(intent, (outcome) => {
+    this.#router.execute(intent, (outcome) => {
       if (!isMissing(outcome)) return finish(outcome);
       this.#make(keyspace, (failure) => {
-        if (failure === undefined) this.#router.run(intent, finish);
+        if (failure === undefined) this.#router.execute(intent, finish);
         else done(failure);
       });
     });

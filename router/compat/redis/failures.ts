@@ -1,6 +1,6 @@
 import type { Code } from "#proto";
-import { Problem, type StepOutcome } from "#router/http";
-import type { Failure } from "#router/routing";
+import { Problem } from "#router/http";
+import type { Failure, StepOutcome } from "#router/routing";
 import { ReplyError } from "./reply.ts";
 
 /** What lies in the request or the value, as Redis says it. All else lies in the cluster. */

@@ -1,5 +1,5 @@
 import { type Lifetime, latin1Of, type Step, ttlMsMax } from "#proto";
-import type { StepOutcome } from "#router/http";
+import type { StepOutcome } from "#router/routing";
 import { type Arguments, allKeys, type KeyCommand, type KeyWork, noValue, oneKey } from "./command.ts";
 import { lifetimeIn, type TimeUnit } from "./numbers.ts";
 import { type Reply, ReplyError } from "./reply.ts";

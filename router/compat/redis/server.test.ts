@@ -10,8 +10,8 @@ import {
   UnreadAnswers,
   unreadBytesSoftMax,
 } from "#router/http";
-import { countAlive } from "#router/http/fixture";
-import type { Failure, ProgramIntent, ReadIntent, WriteIntent, WriteOutcome } from "#router/routing";
+import { countAlive, txnOutcomeOf, type WriteOutcome } from "#router/http/fixture";
+import { type Failure, type ProgramIntent, plainWriteOf, type ReadIntent } from "#router/routing";
 import { realClock, seededRandom, silentLogger } from "#runtime";
 import type { DatabaseRouter } from "./databases.ts";
 import { RedisServer } from "./server.ts";
@@ -29,7 +29,7 @@ const silent: Failure = { ...refused, code: "timeout", detail: "no answer in tim
 
 /** A server over shards that answer as told. */
 class Bench {
-  readonly asked: (WriteIntent | ReadIntent | ProgramIntent)[] = [];
+  readonly asked: (ReadIntent | ProgramIntent)[] = [];
   /** Undefined: no answer. */
   onWrite: (key: string) => WriteOutcome | undefined = () => done;
   value: Uint8Array | undefined;
@@ -44,20 +44,17 @@ class Bench {
 
   constructor(tokens?: string, tls?: TlsIdentity) {
     const router: DatabaseRouter = {
-      write: (intent, tell) => {
+      execute: (intent, tell) => {
         this.asked.push(intent);
-        const outcome = this.onWrite(Buffer.from(intent.key).toString());
-        if (outcome !== undefined) setImmediate(tell, outcome);
+        const write = plainWriteOf(intent);
+        const outcome = write === undefined ? refused : this.onWrite(Buffer.from(write.key).toString());
+        if (outcome !== undefined) setImmediate(tell, txnOutcomeOf(outcome));
       },
       read: (intent, tell) => {
         this.asked.push(intent);
         const stored = { revision: 7, contentType: "a/b", value: this.value ?? Buffer.alloc(0) };
         this.found.push(new WeakRef(stored));
         setImmediate(tell, this.value === undefined ? absent : { kind: "found", stored, attempts: 1 });
-      },
-      run: (intent, tell) => {
-        this.asked.push(intent);
-        setImmediate(tell, refused);
       },
       scan: (_, tell) => setImmediate(tell, refused),
       deleteRange: (_, tell) => {

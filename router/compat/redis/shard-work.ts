@@ -6,12 +6,11 @@ import {
   nextReadWindow,
   readsMaxOf,
   Sequence,
-  type StepOutcome,
   type Task,
   tooMuchUnreadText,
   type UnreadAnswers,
 } from "#router/http";
-import type { ReadSpec } from "#router/routing";
+import type { ReadSpec, StepOutcome } from "#router/routing";
 import type { Clock } from "#runtime";
 import { type Asker, type KeyWork, replyBytesMax } from "./command.ts";
 import { type Databases, timeoutMs } from "./databases.ts";

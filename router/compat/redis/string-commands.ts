@@ -1,5 +1,6 @@
 import { type Condition, type Lifetime, latin1Of, type Step, ttlMsMax } from "#proto";
-import { defaultContentType, type StepOutcome } from "#router/http";
+import { defaultContentType } from "#router/http";
+import type { StepOutcome } from "#router/routing";
 import {
   type Arguments,
   allKeys,

@@ -1,5 +1,5 @@
 import { type Guard, latin1Of, programStepsMax } from "#proto";
-import type { StepOutcome } from "#router/http";
+import type { StepOutcome } from "#router/routing";
 import type { KeyWork } from "./command.ts";
 import { ok, type Reply, ReplyError } from "./reply.ts";
 

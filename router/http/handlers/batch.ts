@@ -1,5 +1,5 @@
 import { idInBatch, type StepResult } from "#proto";
-import type { Failure, ReadSpec, Router } from "#router/routing";
+import { executeSteps, type Failure, type ReadSpec, type Router, type StepOutcome } from "#router/routing";
 import type { Clock } from "#runtime";
 import { Problem, problemFields } from "../api/problem.ts";
 import { noRoom } from "../request/body.ts";
@@ -12,14 +12,13 @@ import type { Exchange } from "../server/exchange.ts";
 import { type NodeName, preconditionFailed, problemOf, ServedByMany } from "./failures.ts";
 import { resultFields } from "./results.ts";
 import { readsMaxOf, Sequence, type Task } from "./sequence.ts";
-import { perform, type StepOutcome } from "./step-outcome.ts";
 
 const operationsMax = 1_000;
 /** What gets of one batch may bring together, as the answer has it. */
 const readBytesMax = 16 * 1024 * 1024;
 
 export interface BatchOptions {
-  readonly router: Pick<Router, "read" | "write" | "run">;
+  readonly router: Pick<Router, "read" | "execute">;
   readonly nodeName: NodeName;
   readonly clock: Clock;
   readonly limits: () => { readonly maxValueBytes: number; readonly maxInflightBytes: number };
@@ -120,7 +119,7 @@ class Batch {
       if (open === 0) this.#sequence.finished(task);
     };
     const id = whole === undefined ? undefined : idInBatch(whole, places[0] ?? 0);
-    if (timeoutMs >= 1) perform(router, { keyspace, steps, timeoutMs, id, freshness }, done);
+    if (timeoutMs >= 1) executeSteps(router, { keyspace, steps, timeoutMs, id, freshness }, done);
     else for (const index of steps.keys()) done(noTimeLeft, index);
   }
 

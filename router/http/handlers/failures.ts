@@ -15,12 +15,7 @@ export function nodeNames(ownName: string, cache: Pick<RouteCache, "node">): Nod
   return (node) => (node === undefined ? ownName : (cache.node(node)?.name ?? String(node)));
 }
 
-export interface Replay {
-  /** The answer is that of an earlier request under the same id. */
-  readonly replayed?: boolean;
-}
-
-export function servedHead({ shard, servedBy, replayed }: Served & Replay, nodeName: NodeName): string {
+export function servedHead({ shard, servedBy, replayed }: Served, nodeName: NodeName): string {
   const shardField = shard === undefined ? "" : `Kvorum-Shard: ${shard}\r\n`;
   return `Kvorum-Served-By: ${nodeName(servedBy)}\r\n${shardField}${replayed === true ? replayHead : ""}`;
 }
@@ -34,7 +29,7 @@ export class ServedByMany {
   attempts = 0;
   #isReplayed = false;
 
-  add(served: Served & Replay): void {
+  add(served: Served): void {
     if (served.replayed === true) this.#isReplayed = true;
     this.#contributions.add(served);
     this.attempts += served.attempts;

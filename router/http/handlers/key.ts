@@ -1,5 +1,5 @@
 import { type Condition, noBytes, type Step } from "#proto";
-import type { ReadOutcome, Router } from "#router/routing";
+import { executeSteps, type ReadOutcome, type Router, type StepOutcome } from "#router/routing";
 import { Problem } from "../api/problem.ts";
 import { authorise } from "../auth/access.ts";
 import { jsonOfBytes } from "../request/byte-values.ts";
@@ -10,10 +10,9 @@ import { type Exchange, fieldValue } from "../server/exchange.ts";
 import { announcesBody } from "../server/linger.ts";
 import { type NodeName, preconditionFailed, problemOf, servedHead } from "./failures.ts";
 import { resultFields } from "./results.ts";
-import { perform, type StepOutcome } from "./step-outcome.ts";
 
 export interface DataOptions {
-  readonly router: Pick<Router, "read" | "write" | "run">;
+  readonly router: Pick<Router, "read" | "execute">;
   readonly nodeName: NodeName;
 }
 
@@ -83,7 +82,7 @@ export class DataHandlers {
 
   #perform(exchange: Exchange, { keyspace, timeoutMs }: KeyedRequest, step: Step): void {
     const id = idempotencyKey(exchange);
-    perform(this.#options.router, { keyspace, steps: [step], timeoutMs, id }, (outcome) =>
+    executeSteps(this.#options.router, { keyspace, steps: [step], timeoutMs, id }, (outcome) =>
       this.#answerWrite(exchange, outcome),
     );
   }

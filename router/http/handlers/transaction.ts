@@ -1,5 +1,5 @@
 import { type Guard, type Program, type ProgramResult, programStepsMax, type Step } from "#proto";
-import type { ProgramOutcome, Router } from "#router/routing";
+import { type ProgramOutcome, type Router, stepFailureTexts } from "#router/routing";
 import { Problem } from "../api/problem.ts";
 import { authorise } from "../auth/access.ts";
 import type { Format } from "../request/formats.ts";
@@ -9,10 +9,9 @@ import { type OperationRules, readOperation, readOperationsRequest } from "../re
 import type { Exchange } from "../server/exchange.ts";
 import { type NodeName, problemOf, servedHead } from "./failures.ts";
 import { resultFields } from "./results.ts";
-import { stepFailureTexts } from "./step-outcome.ts";
 
 export interface TransactionOptions {
-  readonly router: Pick<Router, "run">;
+  readonly router: Pick<Router, "execute">;
   readonly nodeName: NodeName;
   readonly limits: () => { readonly maxValueBytes: number };
 }
@@ -36,7 +35,7 @@ export class TransactionHandler {
     const program = readProgram(parse(), rules);
     const id = idempotencyKey(exchange);
     const intent = { keyspace, program, timeoutMs, ...(id === undefined ? {} : { id }) };
-    this.#options.router.run(intent, (outcome) => this.#answer(exchange, format, outcome));
+    this.#options.router.execute(intent, (outcome) => this.#answer(exchange, format, outcome));
   }
 
   #answer(exchange: Exchange, format: Format, outcome: ProgramOutcome): void {

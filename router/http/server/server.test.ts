@@ -5,10 +5,10 @@ import { text } from "node:stream/consumers";
 import type { InjectOptions } from "fastify";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { type Code, errorCodes } from "#proto";
-import type { ReadOutcome, WriteOutcome } from "#router/routing";
+import type { ReadOutcome } from "#router/routing";
 import { silentLogger } from "#runtime";
 import { parseTokenFile, type TokenRule } from "../auth/access.ts";
-import { benches, rawRequest } from "../testing/fixture.ts";
+import { benches, rawRequest, type WriteOutcome } from "../testing/fixture.ts";
 
 const bench = benches(onTestFinished);
 

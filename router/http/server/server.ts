@@ -41,8 +41,7 @@ export interface Behind {
   readonly router: Pick<
     Router,
     | "read"
-    | "write"
-    | "run"
+    | "execute"
     | "scan"
     | "view"
     | "deleteRange"

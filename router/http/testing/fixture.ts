@@ -4,8 +4,10 @@ import { runInNewContext } from "node:vm";
 import type { AdminRequest } from "#proto";
 import {
   type AdminOutcome,
+  type PlainWrite,
   type ProgramIntent,
   type ProgramOutcome,
+  plainWriteOf,
   type RangeDeleteIntent,
   type RangeDeleteOutcome,
   type ReadIntent,
@@ -14,15 +16,41 @@ import {
   Router,
   type ScanIntent,
   type ScanOutcome,
+  type StepOutcome,
   type ViewIntent,
   type ViewOutcome,
   type WatchIntent,
   type WatchListener,
-  type WriteIntent,
-  type WriteOutcome,
 } from "#router/routing";
 import { realClock, seededRandom, silentLogger, VirtualClock } from "#runtime";
 import { HttpServer, type HttpServerOptions } from "../server/server.ts";
+
+/** A transaction that the router proposes in the compact encoding. */
+export interface WriteIntent extends Pick<ProgramIntent, "keyspace" | "timeoutMs"> {
+  readonly key: Uint8Array;
+  readonly operation: PlainWrite;
+}
+
+export type WriteOutcome = Extract<
+  StepOutcome,
+  { kind: "put" | "deleted" | "precondition_failed" | "failed" }
+>;
+
+/** The outcome of a transaction whose only operation has this outcome. */
+export function txnOutcomeOf(outcome: WriteOutcome): ProgramOutcome {
+  if (outcome.kind === "failed") return outcome;
+  const { shard, servedBy, attempts, ...step } = outcome;
+  const result =
+    step.kind === "precondition_failed" ? ({ ...step, kind: "refused", reason: step.kind } as const) : step;
+  return {
+    kind: "ran",
+    answer: { kind: "series", results: [result] },
+    replayed: false,
+    shard,
+    servedBy,
+    attempts,
+  };
+}
 
 type MakeBench = (...args: ConstructorParameters<typeof HttpBench>) => HttpBench;
 
@@ -129,14 +157,8 @@ export class HttpBench {
         stats,
         inFlight: 0,
         inFlightBytes: 0,
-        write: (intent, done) => {
-          this.writes.push(intent);
-          const outcome = this.onWrite(intent);
-          if (outcome !== undefined) later(() => done(outcome));
-        },
-        run: (intent, done) => {
-          this.programs.push(intent);
-          const outcome = this.onRun(intent);
+        execute: (intent, done) => {
+          const outcome = this.#execute(intent);
           if (outcome !== undefined) later(() => done(outcome));
         },
         read: (intent, done) => {
@@ -182,6 +204,18 @@ export class HttpBench {
       corsOrigins: [],
       ...options,
     });
+  }
+
+  #execute(intent: ProgramIntent): ProgramOutcome | undefined {
+    const operation = plainWriteOf(intent);
+    if (operation === undefined) {
+      this.programs.push(intent);
+      return this.onRun(intent);
+    }
+    const write = { keyspace: intent.keyspace, key: operation.key, operation, timeoutMs: intent.timeoutMs };
+    this.writes.push(write);
+    const outcome = this.onWrite(write);
+    return outcome && txnOutcomeOf(outcome);
   }
 
   /** Answers all that got no answer. */
