@@ -63,6 +63,11 @@ export class Sequence<Place> {
     this.#options = options;
   }
 
+  /** Reads that are in flight or could begin. */
+  get pendingReads(): number {
+    return this.#readsOpen + this.#reads.length;
+  }
+
   /** It begins with `go`, at the earliest. */
   add(step: Step, place: Place): void {
     const name = latin1Of(step.key);
@@ -132,6 +137,10 @@ export class Sequence<Place> {
 class Queue<Item> {
   #items: (Item | undefined)[] = [];
   #at = 0;
+
+  get length(): number {
+    return this.#items.length - this.#at;
+  }
 
   push(item: Item): void {
     this.#items.push(item);

@@ -19,9 +19,14 @@ interface Answer {
 /** A bench, and the API's port of its own. */
 async function serve(
   options: ConstructorParameters<typeof HttpBench>[0] = {},
+  requestsMax?: number,
 ): Promise<{ made: HttpBench; ask: Ask }> {
   const made = make(options);
-  const { port } = await made.server.listenFor((behind) => new ConsulService(behind), "127.0.0.1", 0);
+  const { port } = await made.server.listenFor(
+    (behind) => new ConsulService(behind, requestsMax),
+    "127.0.0.1",
+    0,
+  );
   const ask: Ask = async (method, path, body, headers = {}) => {
     const answer = await fetch(`http://127.0.0.1:${port}/v1/${path}`, {
       method,
@@ -198,6 +203,21 @@ describe("a write of the present value and flags", () => {
     await ask("PUT", "txn", body);
     expect(made.programs[0]?.program.steps).toHaveLength(2);
   });
+});
+
+it("R41: requests in flight are limited, not counting queries that wait", async () => {
+  const { made, ask } = await serve({}, 1);
+  const waiting = ask("GET", "kv/a?index=7");
+  await expect.poll(() => made.watches.length).toBe(1);
+  made.onRead = () => undefined;
+  const put = ask("PUT", "kv/a", "x");
+  await expect.poll(() => made.reads.length).toBe(1);
+  expect((await ask("GET", "kv/a")).status).toBe(429);
+  made.answerRead(failed);
+  await put;
+  expect((await ask("GET", "kv/a")).status).toBe(404);
+  made.server.drain();
+  await waiting;
 });
 
 it("a compressed body is rejected, not stored", async () => {

@@ -22,15 +22,21 @@ import { Waits } from "./waits.ts";
 
 const makeTimeoutMs = 10_000;
 const makePauseMs = 500;
+/** Limit of requests in flight besides the queries that wait. Each holds memory even after its client has gone (R41). */
+const defaultRequestsMax = 2_000;
 
 /** Consul's key-value API over the keyspace `consul`. */
 export class ConsulService implements Service {
   readonly #behind: Behind;
   readonly #waits = new Waits();
   readonly #form: FormService;
+  readonly #requestsMax: number;
   #isClosed = false;
+  /** In flight, blocking queries included. */
+  #requests = 0;
 
-  constructor(behind: Behind) {
+  constructor(behind: Behind, requestsMax: number = defaultRequestsMax) {
+    this.#requestsMax = requestsMax;
     this.#behind = behind;
     this.#form = new FormService(
       {
@@ -56,12 +62,19 @@ export class ConsulService implements Service {
   async serve(exchange: ServerExchange, body: Uint8Array): Promise<void> {
     if (exchange.target.form === undefined)
       throw new Problem("no_such_route", "of Consul's API, /v1/kv, /v1/txn and /v1/status are served here");
+    if (this.#requests - this.#waits.count >= this.#requestsMax)
+      throw new Problem("too_busy", `${this.#requestsMax} Consul requests are in flight on this node`, {
+        retryAfterMs: 1_000,
+      });
+    this.#requests += 1;
     try {
       await this.#form.serve(exchange, body);
     } catch (error) {
       // To a client of Consul 404 would say that its key is absent.
       if (!isMissingKeyspace(error)) throw error;
       throw new Problem("unavailable", `the keyspace ${keyspace} is being made`, { retryAfterMs: 1_000 });
+    } finally {
+      this.#requests -= 1;
     }
   }
 

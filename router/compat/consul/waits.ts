@@ -9,6 +9,10 @@ const waitsMax = 5_000;
 export class Waits {
   readonly #ends = new Set<() => void>();
 
+  get count(): number {
+    return this.#ends.size;
+  }
+
   /** All are answered with what there is. */
   close(): void {
     for (const end of [...this.#ends]) end();

@@ -360,6 +360,12 @@ it("R41: a client that reads its replies may pipeline more than the limits hold"
   expect(socket.bytesRead).toBe(keys.length * ("$1048576\r\n\r\n".length + 2 ** 20));
 });
 
+it("R41: commands after a full read window are not parsed until it opens", async () => {
+  const bench = new Bench();
+  await bench.say("GET a", "GET b", "SET c 1");
+  expect(bench.asked.map((intent) => "key" in intent && String(intent.key))).toEqual(["a", "c", "b"]);
+});
+
 it("a browser's page that sends commands as a form gets nothing done", async () => {
   const bench = new Bench();
   expect(await bench.say("POST / HTTP/1.1", "Host: 127.0.0.1", "", "SET a 1")).toEqual([]);

@@ -99,7 +99,7 @@ export class Session {
   /** Whether it can begin now: some commands wait for all before them, and those behind wait for some. */
   mayBegin({ args: [first] }: Command): boolean {
     if (this.#open === 0) return true;
-    if (this.#isOnDatabase) return false;
+    if (this.#isOnDatabase || this.#work.isReadWindowFull) return false;
     const name = nameOf(first);
     return !settling.includes(name) && (this.#transaction.isOpen || !(name in databaseCommands));
   }

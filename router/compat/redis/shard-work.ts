@@ -75,6 +75,11 @@ export class ShardWork {
     });
   }
 
+  /** Further commands should stay unparsed, which costs far less memory than their queued work (R41). */
+  get isReadWindowFull(): boolean {
+    return this.#sequence.pendingReads >= this.#window;
+  }
+
   /** It begins with `go`. */
   add(work: KeyWork, asker: Asker): void {
     const { steps, isWhole } = work;
