@@ -46,6 +46,14 @@ it("what comes behind a write on one connection is done after it, also once node
   expect(seen).toEqual([1, 3]);
 });
 
+it("nothing is served after a response that closes the connection", async () => {
+  const made = bench();
+  const { port } = await made.server.listen("127.0.0.1", 0);
+  const coded = `PUT /v1/kv/k HTTP/1.1\r\n${host}Transfer-Encoding: gzip, chunked\r\n\r\n0\r\n\r\n`;
+  await expect(statuses(port, [scan, coded, put])).rejects.toThrow(/200 OK.*501 Not Implemented/s);
+  expect(made.writes).toEqual([]);
+});
+
 it("nothing is served any more once the client has gone", async () => {
   const made = bench();
   const { port } = await made.server.listen("127.0.0.1", 0);

@@ -29,7 +29,8 @@ export class Turns {
     this.#unread.add(socket, requestBytes);
     before.once("close", () => {
       this.#unread.remove(socket, requestBytes);
-      if (!socket.destroyed) serve();
+      // After a response with `Connection: close` no further request may be served (RFC 9112, 9.6).
+      if (socket.writable) serve();
     });
   }
 }

@@ -65,6 +65,7 @@ export class ConsulService implements Service {
     if (this.#requests - this.#waits.count >= this.#requestsMax)
       throw new Problem("too_busy", `${this.#requestsMax} Consul requests are in flight on this node`, {
         retryAfterMs: 1_000,
+        close: true,
       });
     this.#requests += 1;
     try {
