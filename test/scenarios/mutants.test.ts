@@ -29,6 +29,8 @@ const quick = [
   "file-given-up-before-its-rows-are-synced",
   "slow-disk-goes-on-leading",
   "full-disk-not-noticed",
+  "duplicate-process-admitted",
+  "rolled-back-disk-admitted",
 ];
 
 describe("deliberate bugs are caught", () => {
