@@ -33,7 +33,7 @@ export class ByteReader {
   u64(min: number = 0, max: number = Number.MAX_SAFE_INTEGER): number {
     const value = readU64(this.#bytes, this.#advance(8));
     if (value < min || value > max)
-      throw new ProtocolError(`${this.#what}: ${value} is no integer from ${min} to ${max}`);
+      throw new ProtocolError(`${this.#what}: ${value} is not an integer from ${min} to ${max}`);
     return value;
   }
 
@@ -45,7 +45,7 @@ export class ByteReader {
 
   #advance(bytes: number): number {
     const at = this.#at;
-    if (at + bytes > this.#bytes.length) throw new ProtocolError(`${this.#what}: cut short`);
+    if (at + bytes > this.#bytes.length) throw new ProtocolError(`${this.#what}: truncated`);
     this.#at = at + bytes;
     return at;
   }

@@ -50,7 +50,7 @@ describe("ByteReader", () => {
     writer.u32(0);
     writer.u32(2 ** 30);
     const reader = new ByteReader(writer.take(), "a test");
-    expect(() => reader.u64(4)).toThrow("a test: 3 is no integer from 4");
+    expect(() => reader.u64(4)).toThrow("a test: 3 is not an integer from 4");
     expect(() => reader.u64()).toThrow(ProtocolError);
   });
 });

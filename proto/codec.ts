@@ -33,7 +33,7 @@ export function decodeRaw(bytes: Uint8Array): unknown {
 
 function decodeBy(by: Decoder, bytes: Uint8Array): unknown {
   if (!isWorthDecoding(bytes))
-    throw new ProtocolError("not MessagePack, or more than is ever sent: it announces too much");
+    throw new ProtocolError("invalid MessagePack: truncated, or it declares too many values");
   try {
     // What is cut out of a Buffer would be Buffers, whose `slice` copies nothing.
     return by.decode(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length));

@@ -193,18 +193,19 @@ export function checkCommand(bytes: Uint8Array): void {
   if (tag === undefined || tag < operationTags.put || tag > operationTags.program)
     fail(`unknown operation ${tag}`);
   if (flags > flagCondition) fail(`unknown flags ${flags}`);
-  if (keyBytes === 0 || keyBytes > encodedKeyBytesMax) fail(`a key of ${keyBytes} bytes`);
-  if (bytes.length < keyAt + keyBytes) fail("it ends inside its key");
-  if (readU32(bytes, keyspaceAt) === 0) fail("no keyspace");
+  if (keyBytes === 0 || keyBytes > encodedKeyBytesMax) fail(`invalid key length ${keyBytes}`);
+  if (bytes.length < keyAt + keyBytes) fail("truncated key");
+  if (readU32(bytes, keyspaceAt) === 0) fail("missing keyspace");
   const numbersAreSafe =
     Number.isSafeInteger(readU64(bytes, versionAt)) && Number.isSafeInteger(readU64(bytes, deadlineAt));
   if (!numbersAreSafe) fail("a number is out of range");
-  if (readU48(bytes, lowestAt) > readU48(bytes, sequenceAt)) fail("its own sequence counts as answered");
+  if (readU48(bytes, lowestAt) > readU48(bytes, sequenceAt))
+    fail("the sequence is below the lowest pending one");
   let at = keyAt + keyBytes;
   if (flags !== 0) at = checkCondition(bytes, at);
   if (tag === operationTags.put) checkContentType(bytes, at);
   else if (tag === operationTags.program) checkProgram(bytes, flags);
-  else if (bytes.length !== at) fail("more behind it");
+  else if (bytes.length !== at) fail("trailing bytes");
 }
 
 /** @throws ProtocolError; key and value are views into `bytes` */
@@ -220,14 +221,15 @@ export function readCommand(bytes: Uint8Array): KvCommand {
 }
 
 function checkProgram(bytes: Uint8Array, flags: number): void {
-  if (flags !== 0) fail("a program has its conditions inside");
+  if (flags !== 0) fail("a transaction cannot have an outer condition");
   const idAt = keyAt + readU16(bytes, keyBytesAt);
-  if (idAt === bytes.length || textEnd(bytes, idAt) > bytes.length) fail("it ends inside its id");
+  if (idAt === bytes.length || textEnd(bytes, idAt) > bytes.length) fail("truncated idempotency key");
   const id = commandId(bytes);
-  if (id.length > 0 && !isCommandId(latin1Of(id))) fail("an id that no request may have");
+  if (id.length > 0 && !isCommandId(latin1Of(id))) fail("invalid idempotency key");
   const { guards, steps, otherwise } = decodeProgram(commandProgram(bytes));
   const first = guards[0] ?? steps[0] ?? otherwise[0];
-  if (first === undefined || !equalBytes(first.key, commandKey(bytes))) fail("a program under a foreign key");
+  if (first === undefined || !equalBytes(first.key, commandKey(bytes)))
+    fail("the routing key is not the transaction's first key");
 }
 
 function readOperation(bytes: Uint8Array): KvOperation {
@@ -258,13 +260,14 @@ function textEnd(bytes: Uint8Array, at: number): number {
 
 function checkContentType(bytes: Uint8Array, at: number): void {
   const typeBytes = bytes[at];
-  if (typeBytes === undefined || at + 1 + typeBytes > bytes.length) fail("it ends inside its content type");
+  if (typeBytes === undefined || at + 1 + typeBytes > bytes.length) fail("truncated content type");
   if (typeBytes > contentTypeBytesMax) fail("the content type is too long");
   for (let i = at + 1; i <= at + typeBytes; i++) {
     if ((bytes[i] ?? 0) < 0x80) continue;
     // What replaces broken UTF-8 may be longer than it was.
     const text = bytes.subarray(at + 1, at + 1 + typeBytes);
-    if (!equalBytes(Buffer.from(shortText(text, 0, typeBytes)), text)) fail("the content type is no text");
+    if (!equalBytes(Buffer.from(shortText(text, 0, typeBytes)), text))
+      fail("the content type is not valid UTF-8");
     return;
   }
 }
@@ -294,11 +297,12 @@ function listed(mark: number): number {
 function checkCondition(bytes: Uint8Array, at: number): number {
   const match = listed(readU16(bytes, at));
   const noneMatch = listed(readU16(bytes, at + 2));
-  if (match > conditionRevisionsMax || noneMatch > conditionRevisionsMax) fail("a condition on too much");
+  if (match > conditionRevisionsMax || noneMatch > conditionRevisionsMax)
+    fail("too many revisions in the condition");
   const end = at + 4 + 8 * (match + noneMatch);
-  if (end > bytes.length) fail("it ends inside its condition");
+  if (end > bytes.length) fail("truncated condition");
   for (let i = at + 4; i < end; i += 8)
-    if (!Number.isSafeInteger(readU64(bytes, i))) fail("a condition on a revision out of range");
+    if (!Number.isSafeInteger(readU64(bytes, i))) fail("a revision in the condition is out of range");
   return end;
 }
 

@@ -35,5 +35,5 @@ function readSide(raw: unknown): "any" | number[] | undefined {
   if (raw === "any") return "any";
   const isList = Array.isArray(raw) && raw.length <= conditionRevisionsMax;
   if (isList && raw.every((r) => Number.isSafeInteger(r) && r >= 0)) return raw;
-  throw new ProtocolError("condition: neither a short list of revisions nor any");
+  throw new ProtocolError("condition: expected a short list of revisions or 'any'");
 }

@@ -27,7 +27,7 @@ export function decodeExpire(bytes: Uint8Array): ExpireCommand {
   return {
     keyspace: f.integer(1),
     keys: f.list((value) => {
-      const r = new FieldReader(value, "an expired key");
+      const r = new FieldReader(value, "expired key");
       return { key: r.bytes(), expiresMs: r.integer() };
     }),
   };

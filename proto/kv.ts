@@ -196,7 +196,7 @@ export function readReadRequest(message: Uint8Array, start: number, end: number)
   const consistency = consistencies[message[start + 36] ?? 255];
   const keyspace = readU32(message, start + 24);
   if (end - start < 38 || consistency === undefined || keyspace === 0)
-    throw new ProtocolError("read request: too short, or no such consistency or keyspace");
+    throw new ProtocolError("read request: truncated, or invalid consistency or keyspace");
   const maxStalenessMs = readU32(message, start + 32);
   return {
     shard: safe(readU64(message, start)),

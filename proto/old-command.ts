@@ -25,7 +25,7 @@ export function readOldCommand(tag: number, f: FieldReader): KvCommand | undefin
   const key = f.bytes();
   if (keyspace > keyspaceMax) throw new ProtocolError("command: the keyspace is out of range");
   if (key.length === 0 || key.length > encodedKeyBytesMax)
-    throw new ProtocolError(`command: a key of ${key.length} bytes`);
+    throw new ProtocolError(`command: invalid key length ${key.length}`);
   const operation = tag === operationTags.put ? readPut(f) : readDelete(f);
   return { attempt, version, keyspace, key, operation };
 }
@@ -37,10 +37,11 @@ function readAttempt(f: FieldReader): Attempt {
     lowestUnanswered: f.integer(),
     deadlineMicros: f.integer(),
   };
-  if (!/^[0-9a-f]{16}$/.test(attempt.session)) throw new ProtocolError("command: a session is 16 hex digits");
+  if (!/^[0-9a-f]{16}$/.test(attempt.session))
+    throw new ProtocolError("command: the session must be 16 hex digits");
   if (attempt.sequence > sequenceMax) throw new ProtocolError("command: the sequence is out of range");
   if (attempt.lowestUnanswered > attempt.sequence)
-    throw new ProtocolError("command: its own sequence counts as answered");
+    throw new ProtocolError("command: the sequence is below the lowest pending one");
   return attempt;
 }
 

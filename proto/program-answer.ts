@@ -81,7 +81,7 @@ export function encodeProgramAnswer(answer: ProgramAnswer): Uint8Array {
 
 /** @throws ProtocolError; values are views */
 export function decodeProgramAnswer(bytes: Uint8Array): ProgramAnswer {
-  const f = new FieldReader(decode(bytes), "a program's answer");
+  const f = new FieldReader(decode(bytes), "transaction response");
   switch (f.choice(Object.values(answerTags))) {
     case answerTags.done:
       return { kind: "done", succeeded: f.boolean(), results: f.list(readResult) };
@@ -123,13 +123,13 @@ function resultFields(result: StepResult | StepRefusal): readonly unknown[] {
 }
 
 function readResultOrRefusal(value: unknown): StepResult | StepRefusal {
-  const f = new FieldReader(value, "a step's result");
+  const f = new FieldReader(value, "operation result");
   if (f.any() !== resultTags.refused) return readResult(value);
   return { kind: "refused", reason: f.choice(stepFailures), revision: f.integer() };
 }
 
 function readResult(value: unknown): StepResult {
-  const f = new FieldReader(value, "a step's result");
+  const f = new FieldReader(value, "operation result");
   switch (f.choice(Object.values(resultTags))) {
     case resultTags.put:
       return { kind: "put", revision: f.integer() };
@@ -142,7 +142,7 @@ function readResult(value: unknown): StepResult {
     case resultTags.counted:
       return readCounted(f);
     case resultTags.refused:
-      throw new ProtocolError("a step's result: refused, where none can be");
+      throw new ProtocolError("operation result: unexpected rejection");
     default:
       return { kind: "touched", revision: f.integer(), ...expiryField(f) };
   }

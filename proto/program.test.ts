@@ -191,7 +191,9 @@ it("a program must stand under the first key that it names", () => {
     { guards: [], steps: [{ kind: "get", key: Uint8Array.of(1) }], otherwise: [] },
     same,
   );
-  expect(() => checkCommand(encodeCommand(commandOf(made, Uint8Array.of(2))))).toThrow(/foreign key/);
+  expect(() => checkCommand(encodeCommand(commandOf(made, Uint8Array.of(2))))).toThrow(
+    /not the transaction's first key/,
+  );
 });
 
 it.each<ProgramAnswer>([

@@ -20,7 +20,7 @@ export function encodeRequestLimits({ keepMs, keepPerShard }: RequestLimits): Ui
 
 /** @throws ProtocolError */
 export function decodeRequestLimits(bytes: Uint8Array): RequestLimits {
-  const f = FieldReader.of(bytes, "request limits");
+  const f = FieldReader.of(bytes, "idempotency limits");
   f.choice([requestLimitsTag]);
   return { keepMs: f.integer(1), keepPerShard: f.integer(1) };
 }

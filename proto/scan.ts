@@ -107,7 +107,7 @@ export function decodeScanRequest(bytes: Uint8Array): ScanRequest {
 }
 
 function readKeys(fields: unknown): NonNullable<ScanRequest["keys"]> {
-  const f = new FieldReader(fields, "scan request's keys");
+  const f = new FieldReader(fields, "scan key range");
   return { start: f.bytes(), end: f.bytes(), slots: f.integer(1) };
 }
 
@@ -148,10 +148,10 @@ export function appendScanPage(
 export function readScanResponse(message: Uint8Array, start: number, end: number): ScanResponse {
   const refused = readReadRefusal(message, start, end);
   if (refused !== undefined) return refused;
-  const page = new ByteReader(message.subarray(start, end), "a scan's page");
-  if (page.u8() !== pageKind) throw new ProtocolError(`a scan's answer: unknown kind ${message[start]}`);
+  const page = new ByteReader(message.subarray(start, end), "scan page");
+  if (page.u8() !== pageKind) throw new ProtocolError(`scan response: unknown kind ${message[start]}`);
   const [clockMicros, stalenessMs] = [page.u64(), page.u32()];
-  const bounds = FieldReader.of(page.bytes(page.u32()), "a scan's bounds");
+  const bounds = FieldReader.of(page.bytes(page.u32()), "scan bounds");
   const rest = bounds.optional((f) => f.bytes());
   const upTo = bounds.optional((f) => f.bytes());
   const rows: ScannedRow[] = [];

@@ -47,7 +47,7 @@ export function decodeSplit(bytes: Uint8Array): SplitCommand {
     children: f.list(readChild),
   };
   if (split.boundaries.length !== split.children.length || split.children.length === 0)
-    throw new ProtocolError("split: not one boundary for each child");
+    throw new ProtocolError("split: expected one boundary per child");
   return split;
 }
 

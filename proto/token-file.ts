@@ -31,7 +31,7 @@ export function parseTokenLines(text: string): TokenLine[] | string {
     if (tokens.has(parsed.token)) return `line ${i + 1}: the token is listed twice`;
     tokens.set(parsed.token, parsed);
   }
-  return tokens.size === 0 ? "there is no token in it" : [...tokens.values()];
+  return tokens.size === 0 ? "the file contains no tokens" : [...tokens.values()];
 }
 
 function parseLine(line: string): TokenLine | string {
@@ -48,7 +48,7 @@ function parseLine(line: string): TokenLine | string {
   if (word?.startsWith("#"))
     return 'the third word could be a comment or a key prefix: write "# text" for a comment, or "\\#text" for a prefix';
   if (next !== undefined && !next.startsWith("#"))
-    return 'more than TOKEN, level and PREFIX: start a comment with "# "';
+    return 'unexpected text after TOKEN, level and PREFIX: start a comment with "# "';
   if (/[\p{Cc}\u00a0\u200b\ufeff]/u.test(word ?? ""))
     return "an invisible character or a no-break space is in the prefix: type the line again";
   const prefix = word?.replace(/^\\#/, "#");

@@ -34,7 +34,7 @@ export function readOpenedView(
 ): OpenedView | { readonly clockMicros: number; readonly result: ReadRefusal } {
   const refused = readReadRefusal(message, start, end);
   if (refused !== undefined) return refused;
-  const f = new FieldReader(decode(message.subarray(start + 1, end)), "an opened view");
+  const f = new FieldReader(decode(message.subarray(start + 1, end)), "open snapshot response");
   return { clockMicros: f.integer(), view: f.integer(1), end: f.bytes().slice() };
 }
 
@@ -50,7 +50,7 @@ export function encodeViewPageRequest({ view, page }: ViewPageRequest): Uint8Arr
 
 /** @throws ProtocolError */
 export function decodeViewPageRequest(bytes: Uint8Array): ViewPageRequest {
-  const f = FieldReader.of(bytes, "a view's page request");
+  const f = FieldReader.of(bytes, "snapshot page request");
   const view = f.integer(1);
   const page = f.optional((r) => r.integer());
   return page === undefined ? { view } : { view, page };
