@@ -2,20 +2,22 @@ import { encode, FieldReader } from "./codec.ts";
 import { type Code, errorCodes } from "./errors.ts";
 import type { NodeId } from "./ids.ts";
 
-/** RPC: any node or router → the placement leader. */
+/** The RPC method for admin requests, which any node or router sends to the placement leader. */
 export const adminMethod = 12;
 
-/** `operation` such as `cluster.get`, `nodes.list`, `shards.get`; `parameters` as plain JSON. */
+/** `operation` is a name such as `cluster.get`, `nodes.list` or `shards.get`. `parameters` is plain JSON. */
 export interface AdminRequest {
   readonly operation: string;
   readonly parameters: Readonly<Record<string, unknown>>;
 }
 
 /**
- * `ok`: the HTTP status and JSON body to answer with; `replayed` when an earlier request under the same
- * `idempotency_key` did the work.
- * `error`: a problem. `not_leader`: ask `leader`. `pending`: it was done and is not in effect yet; the same
- * request under the same `idempotency_key` waits on.
+ * - `ok`: the HTTP status and JSON body of the response. `replayed` is true if an earlier request with the same
+ *   `idempotency_key` did the work.
+ * - `error`: the request failed.
+ * - `not_leader`: retry at `leader`.
+ * - `pending`: the change was made but has not taken effect yet. Repeat the request with the same `idempotency_key` to
+ *   keep waiting.
  */
 export type AdminResponse =
   | {

@@ -1,3 +1,6 @@
-/** Why a node should lead nothing that another could (R39): what is wrong with its disk, the worst last. */
+/**
+ * Disk conditions, from least to most severe. A node with one of them leads no group that another node could lead
+ * (R39).
+ */
 export const ailments = ["slow_disk", "low_space", "no_space"] as const;
 export type Ailment = (typeof ailments)[number];

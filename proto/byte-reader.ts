@@ -1,13 +1,13 @@
 import { ProtocolError } from "./codec.ts";
 import { readU16, readU32, readU64 } from "./numbers.ts";
 
-/** Reads what `ByteWriter` wrote. Every method throws ProtocolError where the bytes end too early (R40). */
+/** Reads what `ByteWriter` wrote. Every method throws `ProtocolError` if the input is truncated (R40). */
 export class ByteReader {
   readonly #bytes: Uint8Array;
   readonly #what: string;
   #at = 0;
 
-  /** @param what - named in errors */
+  /** @param what - the name of the message, for errors */
   constructor(bytes: Uint8Array, what: string) {
     this.#bytes = bytes;
     this.#what = what;
@@ -29,7 +29,7 @@ export class ByteReader {
     return readU32(this.#bytes, this.#advance(4));
   }
 
-  /** An integer that was written with `u64`, safe, at least `min` and at most `max`. */
+  /** Reads a safe integer and checks that it is between `min` and `max`, inclusive. */
   u64(min: number = 0, max: number = Number.MAX_SAFE_INTEGER): number {
     const value = readU64(this.#bytes, this.#advance(8));
     if (value < min || value > max)
@@ -37,7 +37,7 @@ export class ByteReader {
     return value;
   }
 
-  /** A view. */
+  /** Returns a view, not a copy. */
   bytes(length: number): Uint8Array {
     const at = this.#advance(length);
     return new Uint8Array(this.#bytes.buffer, this.#bytes.byteOffset + at, length);

@@ -11,7 +11,7 @@ const part = fc.oneof(
 );
 
 describe("ByteWriter", () => {
-  it("writes body after body that ByteReader reads; later bodies leave earlier ones alone", () => {
+  it("writes consecutive bodies that ByteReader reads, without overwriting earlier ones", () => {
     fc.assert(
       fc.property(fc.array(fc.array(part, { maxLength: 12 }), { maxLength: 12 }), (bodies) => {
         const writer = new ByteWriter();
@@ -43,7 +43,7 @@ describe("ByteWriter", () => {
 });
 
 describe("ByteReader", () => {
-  it("says what was cut short, and what is no integer", () => {
+  it("reports truncated input and an integer out of range", () => {
     expect(() => new ByteReader(Uint8Array.of(1), "a test").u32()).toThrow(ProtocolError);
     const writer = new ByteWriter();
     writer.u64(3);

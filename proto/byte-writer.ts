@@ -1,9 +1,8 @@
 const slabBytes = 64 * 1024;
 
 /**
- * Writes bodies one after the other into shared slabs of memory: a number costs a store, a body no allocation
- * of its own. `take` hands out what was written since the last `take`; nothing is written over it afterwards.
- * Numbers are little-endian.
+ * Writes consecutive message bodies into shared slabs, so that a body needs no allocation of its own. `take` returns
+ * the bytes written since the previous `take`; they are never overwritten. Numbers are little-endian.
  */
 export class ByteWriter {
   #slab: Buffer = noSlab;
@@ -16,14 +15,14 @@ export class ByteWriter {
     return this.#at - this.#start;
   }
 
-  /** The body written since the last `take`. */
+  /** Returns the bytes written since the last `take`, as a view of the slab. */
   take(): Uint8Array {
     const body = this.#slab.subarray(this.#start, this.#at);
     this.#start = this.#at;
     return body;
   }
 
-  /** As `take`, in memory of its own: for what may be kept for longer than all that lies beside it. */
+  /** Like `take`, but returns a copy. Use it for a long-lived body, which would otherwise pin the whole slab. */
   takeOwn(): Uint8Array {
     const body = Uint8Array.prototype.slice.call(this.#slab, this.#start, this.#at);
     this.#at = this.#start;
@@ -56,7 +55,7 @@ export class ByteWriter {
     this.#at += 6;
   }
 
-  /** A safe integer of at least 0, in eight bytes. */
+  /** A non-negative safe integer, in eight bytes. */
   u64(value: number): void {
     this.#reserve(8);
     this.#view.setUint32(this.#at, value, true);
@@ -64,7 +63,7 @@ export class ByteWriter {
     this.#at += 8;
   }
 
-  /** @returns its length in UTF-8 */
+  /** Writes `value` as UTF-8 and returns its length in bytes. */
   text(value: string): number {
     this.#reserve(3 * value.length);
     const slab = this.#slab;
@@ -87,7 +86,7 @@ export class ByteWriter {
     this.#at += value.length;
   }
 
-  /** Overwrites a number written since the last `take`, such as a count known only at the end. */
+  /** Overwrites a number at offset `at` of the current body, such as a count that is known only at the end. */
   setU8(at: number, value: number): void {
     this.#view.setUint8(this.#start + at, value);
   }

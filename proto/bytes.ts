@@ -1,9 +1,9 @@
 export const noBytes: Uint8Array = new Uint8Array(0);
 
-/** Bytes that are compared here; a call out of JavaScript costs as much as so many. */
+/** Leading bytes that are compared in JavaScript. A native call costs about as much as comparing this many. */
 const comparedHere = 24;
 
-/** Bytewise order, as the storage engine sorts: below 0, 0, or above. */
+/** Compares in the storage engine's bytewise order. Returns a negative number, zero or a positive number. */
 export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   const length = Math.min(a.length, b.length);
   const end = Math.min(length, comparedHere);
@@ -26,25 +26,22 @@ export function hexOf(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("hex");
 }
 
-/**
- * The bytes of `hex`, lower or upper case.
- * @returns undefined when it is not hex
- */
+/** Decodes lower-case or upper-case hex. Returns undefined for invalid input. */
 export function bytesOfHex(hex: string): Uint8Array | undefined {
   return /^([0-9a-fA-F]{2})*$/.test(hex) ? Buffer.from(hex, "hex") : undefined;
 }
 
-/** The first key that sorts behind `key`. */
+/** The smallest key that sorts after `key`. */
 export function keyBehind(key: Uint8Array): Uint8Array {
   return Buffer.concat([key, Buffer.of(0)]);
 }
 
-/** A string that holds these very bytes: keys of maps take it. */
+/** Converts bytes to a string losslessly, for use as a `Map` key. */
 export function latin1Of(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("latin1");
 }
 
-/** The smallest key above every key that starts with `prefix`; undefined when there is none. */
+/** The smallest key above every key that starts with `prefix`; undefined if there is none. */
 export function prefixEnd(prefix: Uint8Array): Uint8Array | undefined {
   let length = prefix.length;
   while (length > 0 && prefix[length - 1] === 0xff) length -= 1;

@@ -27,7 +27,7 @@ it.each<ChangesRequest>([
   whole,
   { ...whole, after: { revision: 5 }, until: 9 },
   { ...whole, after: { revision: 5, of: 3 }, floor: true },
-])("a question for changes is read as it was written", (request) => {
+])("a changes request round-trips", (request) => {
   expect(decodeChangesRequest(encodeChangesRequest(request))).toEqual(request);
 });
 
@@ -62,11 +62,11 @@ it.each<ChangesResult>([
   { kind: "not_now", detail: "why" },
   { kind: "not_now", detail: "why", leader: 2 },
   { kind: "no_replica" },
-])("an answer is read as it was written: $kind", (result) => {
+])("a response round-trips: $kind", (result) => {
   expect(decodeChangesResult(encodeChangesResult(result))).toEqual(result);
 });
 
-it("R40: what is none is refused by name", () => {
+it("R40: a malformed message is rejected with its name in the error", () => {
   expect(() => decodeChangesRequest(Uint8Array.of(0x90))).toThrow(ProtocolError);
   expect(() => decodeChangesResult(Uint8Array.of(0x91, 1))).toThrow(ProtocolError);
 });

@@ -3,14 +3,15 @@ import type { GroupId, NodeId } from "./ids.ts";
 import { descriptorFields, readDescriptor, type ShardDescriptor } from "./shards.ts";
 
 /**
- * How routers follow what happens to keys: they ask a replica for the changes behind a position, and are answered when
- * there are any. A question can be asked again, of any replica: it changes nothing.
+ * The RPC method behind watches. A router long-polls a replica for the changes after a position. The request is
+ * idempotent, so it can be retried on any replica.
  */
 export const changesMethod = 20;
 
 /**
- * Up to which all changes of a range have been told. `of`: the shard whose history that was; where it is another than
- * the one asked, that one has split off since. Absent: all changes of whichever shard up to the revision.
+ * The revision up to which all changes of a range have been delivered. `of` is the shard whose history they came from;
+ * if the request goes to a different shard, that shard has since split off from it. Without `of`, the position holds
+ * for every shard.
  */
 export interface Position {
   readonly revision: number;
@@ -19,71 +20,71 @@ export interface Position {
 
 export interface ChangesRequest {
   readonly shard: GroupId;
-  /** The epoch version that the router knows: a shard at another one says its descriptor. */
+  /** The epoch version that the router knows. A shard with a different one returns its descriptor. */
   readonly version: number;
   readonly keyspace: number;
-  /** Encoded keys; an empty `end` is open. */
+  /** Encoded keys. An empty `end` is unbounded. */
   readonly start: Uint8Array;
   readonly end: Uint8Array;
   /**
-   * Absent: from now on, which is behind all that was acknowledged before the question; answered at once, with no
-   * changes and where that is.
+   * If absent, the watch starts after every write that was acknowledged before this request. The response is then
+   * immediate, and has that position and no changes.
    */
   readonly after?: Position;
-  /** Nothing behind this revision is wanted: for the history of a shard from before another split off. */
+  /** The last revision to return. Used to read a parent's history up to the split of a child. */
   readonly until?: number;
-  /** Whether puts are told with their values. */
+  /** Whether puts include their values. */
   readonly values: boolean;
   /**
-   * An idle shard's revisions stand still, and `upTo` with them: this has its leader, and no other replica, move them
-   * to now first (R27). Answered at once.
+   * An idle shard's revision does not advance, so neither does `upTo`. This flag makes the leader first advance it to
+   * the current time with a no-op entry (R27). Only the leader serves such a request, and it does not wait for changes.
    */
   readonly floor: boolean;
-  /** So long it may wait for a change, ms. */
+  /** How long the request may wait for a change. */
   readonly waitMs: number;
-  /** Of the answer; one change is always told. */
+  /** Size limit of the response. The first change is returned even if it is larger. */
   readonly maxBytes: number;
 }
 
 export interface Change {
   readonly kind: "put" | "delete" | "expire";
-  /** Encoded. */
+  /** The encoded key. */
   readonly key: Uint8Array;
   readonly revision: number;
-  /** Of a put, where asked for. */
+  /** Set for a put if values were requested. */
   readonly value?: Uint8Array;
-  /** Of a put; earlier builds do not say it. */
+  /** Set for a put. Earlier builds omit it. */
   readonly contentType?: string;
-  /** Of a put with a TTL: wall clock in ms since 1970. */
+  /** Set for a put with a TTL: wall-clock time in ms since 1970. */
   readonly expiresMs?: number;
 }
 
 export type ChangesResult =
   | {
       readonly kind: "changes";
-      /** By revision. */
+      /** In revision order. */
       readonly changes: readonly Change[];
-      /** With these all changes of the range up to this revision, itself included, have been told. */
+      /** With this response, all changes of the range up to and including this revision have been delivered. */
       readonly upTo: number;
-      /** There are more already. */
+      /** True if further changes are already available. */
       readonly more: boolean;
-      /** As it is now, where it is not as the router knows it. */
+      /** The current descriptor, if it differs from the router's. */
       readonly shard?: ShardDescriptor;
     }
   /**
-   * What was asked for stands in the history of `group`, from which this shard split off behind revision `at`: to be
-   * asked there with the same position and range, `until` that; then here again, behind what that has told. A shard
-   * that is in no route any more has been merged, and that part of its history is gone: as if it were `compacted`.
+   * The requested changes are in the history of `group`, from which this shard split off after revision `at`. Request
+   * them there with the same position and range and `until: at`, then resume here. If `group` has no route any more, it
+   * was merged and that history is gone: treat this like `compacted`.
    */
   | { readonly kind: "before"; readonly group: GroupId; readonly at: number }
   /**
-   * Behind the position the range is not this shard's, or not all of it: nothing is told. Each part is to be asked of
-   * who holds it, behind the same position. Who that is, as far as is known here, this shard first.
+   * After the position, this shard does not own the whole range, so it returns no changes. Request each part from its
+   * owner with the same position. `current` lists the owners that this node knows, this shard first.
    */
   | { readonly kind: "epoch_mismatch"; readonly current: readonly ShardDescriptor[] }
-  /** So far back nothing is kept. */
+  /** The history no longer reaches back to the position. */
   | { readonly kind: "compacted"; readonly since: number }
-  /** Another replica may answer. */
+  /** Retry on another replica. */
   | { readonly kind: "not_now"; readonly detail: string; readonly leader?: NodeId }
   | { readonly kind: "no_replica" };
 

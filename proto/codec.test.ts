@@ -4,7 +4,7 @@ import { bytesOfHex, hexOf } from "./bytes.ts";
 import { decode, encode, FieldReader, ProtocolError } from "./codec.ts";
 import { isWorthDecoding } from "./token-walk.ts";
 
-/** One value of each type that MessagePack knows, and some borders. */
+/** One value of each MessagePack type, and some boundary values. */
 const values: readonly unknown[] = [
   null,
   true,
@@ -27,7 +27,7 @@ const values: readonly unknown[] = [
   { a: 1 },
 ];
 
-describe("a FieldReader takes the type it is asked for, and no other", () => {
+describe("a FieldReader accepts only the requested type", () => {
   it.each<{ name: string; read: (f: FieldReader) => unknown; takes: (v: unknown) => boolean }>([
     {
       name: "integer",
@@ -58,13 +58,13 @@ describe("a FieldReader takes the type it is asked for, and no other", () => {
     }
   });
 
-  it("an optional field may be null or missing, not wrong", () => {
+  it("an optional field may be null or missing, but not of the wrong type", () => {
     const read = (fields: unknown[]) => new FieldReader(fields, "test").optional((f) => f.text());
     expect([read([]), read([null]), read(["a"])]).toEqual([undefined, undefined, "a"]);
     expect(() => read([5])).toThrow(ProtocolError);
   });
 
-  it("a newer sender's further fields are left alone", () => {
+  it("extra fields from a newer sender are ignored", () => {
     const f = FieldReader.of(encode([1, "new"]), "test");
     expect(f.integer()).toBe(1);
   });
@@ -75,13 +75,13 @@ describe("a FieldReader takes the type it is asked for, and no other", () => {
     expect(() => f.text()).toThrow("read request: field 1 is not text");
   });
 
-  it.each([5, "x", null, {}, Uint8Array.of(1)])("%s is no array of fields", (value) => {
+  it.each([5, "x", null, {}, Uint8Array.of(1)])("%s is not an array of fields", (value) => {
     expect(() => new FieldReader(value, "test")).toThrow(ProtocolError);
   });
 });
 
 describe("MessagePack", () => {
-  it("gives back integers, text, bytes and lists as they were", () => {
+  it("round-trips integers, strings, bytes and lists", () => {
     const leaf = fc.oneof(fc.maxSafeInteger(), fc.string(), fc.uint8Array(), fc.boolean(), fc.constant(null));
     fc.assert(
       fc.property(fc.array(fc.oneof(leaf, fc.array(leaf))), (v) => {
@@ -103,7 +103,7 @@ describe("MessagePack", () => {
     );
   });
 
-  it("values of every size and kind are believed", () => {
+  it("accepts values of every size and type", () => {
     const numbers = [
       0,
       127,
@@ -133,7 +133,7 @@ describe("MessagePack", () => {
     expect(decode(encode(all))).toEqual(all);
   });
 
-  it("random values are believed", () => {
+  it("accepts random values", () => {
     fc.assert(
       fc.property(fc.jsonValue(), (value) => {
         expect(isWorthDecoding(encode(value))).toBe(true);
@@ -147,14 +147,14 @@ describe("MessagePack", () => {
     { name: "an array of 65,535", head: [0xdc, 0xff, 0xff] },
     { name: "a short array", head: [0x9f] },
     { name: "a short map", head: [0x8f] },
-  ])("headers that lie take no memory, a thousand nested in each other: $name (R12)", ({ head }) => {
+  ])("a thousand nested headers with false lengths allocate no memory: $name (R12)", ({ head }) => {
     const nested = Buffer.concat(Array.from({ length: 1000 }, () => Buffer.from(head)));
     expect(isWorthDecoding(nested)).toBe(false);
     expect(() => decode(nested)).toThrow(ProtocolError);
     expect(() => decode(Buffer.from(head))).toThrow(ProtocolError);
   });
 
-  it("more values than anybody sends are not read, however small they are (R40)", () => {
+  it("rejects too many values, however small they are (R40)", () => {
     const values = Buffer.alloc(2 ** 20 + 5, 0xc0);
     values.set([0xdd, 0, 0x10, 0, 0]);
     expect(() => decode(values)).toThrow(ProtocolError);
@@ -163,12 +163,12 @@ describe("MessagePack", () => {
     expect(() => decode(names)).toThrow(ProtocolError);
   });
 
-  it("works on after an error in the middle", () => {
+  it("keeps working after a decoding error", () => {
     expect(() => decode(encode([1, [2, 3]]).subarray(0, 3))).toThrow(ProtocolError);
     expect(decode(encode([1]))).toEqual([1]);
   });
 
-  it("what was encoded stays when more is", () => {
+  it("a later encoding does not overwrite an earlier result", () => {
     const first = encode("first");
     encode("other");
     expect(decode(first)).toBe("first");
@@ -176,7 +176,7 @@ describe("MessagePack", () => {
 });
 
 describe("hex", () => {
-  it("goes there and back", () => {
+  it("round-trips", () => {
     fc.assert(
       fc.property(fc.uint8Array(), (bytes) => {
         expect(bytesOfHex(hexOf(bytes))).toEqual(Buffer.from(bytes));
@@ -184,7 +184,7 @@ describe("hex", () => {
     );
   });
 
-  it.each(["0", "0g", "00 ", "0x00"])("'%s' is none", (text) => {
+  it.each(["0", "0g", "00 ", "0x00"])("'%s' is invalid", (text) => {
     expect(bytesOfHex(text)).toBeUndefined();
   });
 });

@@ -1,7 +1,7 @@
 import { Decoder, Encoder } from "@msgpack/msgpack";
 import { isWorthDecoding } from "./token-walk.ts";
 
-/** Bytes from a wire or a disk that do not say what they should. The message names what was expected. */
+/** Malformed bytes from the network or the disk. The message says what was expected. */
 export class ProtocolError extends Error {
   override readonly name = "ProtocolError";
 }
@@ -10,22 +10,22 @@ const encoder = new Encoder({ initialBufferSize: 4096, ignoreUndefined: false })
 const decoder = new Decoder();
 const rawDecoder = new Decoder({ rawStrings: true });
 
-/** MessagePack of `value`, as a copy of its own. */
+/** Encodes `value` as MessagePack into a new array. */
 export function encode(value: unknown): Uint8Array {
   return encoder.encode(value);
 }
 
 /**
- * The value in `bytes`; binary parts are views into them.
- * @throws ProtocolError when they are not one whole MessagePack value
+ * Decodes MessagePack. Binary values are views into `bytes`.
+ * @throws ProtocolError unless `bytes` is exactly one valid value
  */
 export function decode(bytes: Uint8Array): unknown {
   return decodeBy(decoder, bytes);
 }
 
 /**
- * `decode`, but each text is its bytes: as a text it would lose a byte order mark, and all that is no UTF-8. Names in
- * maps are texts.
+ * Like `decode`, but returns string values as bytes, which preserves byte order marks and invalid UTF-8. Map keys
+ * remain strings.
  */
 export function decodeRaw(bytes: Uint8Array): unknown {
   return decodeBy(rawDecoder, bytes);
@@ -35,7 +35,7 @@ function decodeBy(by: Decoder, bytes: Uint8Array): unknown {
   if (!isWorthDecoding(bytes))
     throw new ProtocolError("invalid MessagePack: truncated, or it declares too many values");
   try {
-    // What is cut out of a Buffer would be Buffers, whose `slice` copies nothing.
+    // Use a plain `Uint8Array`: parts of a `Buffer` would be `Buffer`s, whose `slice` does not copy.
     return by.decode(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length));
   } catch (cause) {
     throw new ProtocolError("not MessagePack", { cause });
@@ -43,8 +43,8 @@ function decodeBy(by: Decoder, bytes: Uint8Array): unknown {
 }
 
 /**
- * Reads an array field by field, checking each type once, at the border: a safe integer, bytes, text…
- * Further fields than are read are allowed (a newer sender), fewer are not unless read as optional.
+ * Reads the fields of a decoded array in order, and validates the type of each. Extra fields from a newer sender are
+ * ignored. A missing field is an error unless it is read with `optional`.
  */
 export class FieldReader {
   readonly #fields: readonly unknown[];
@@ -93,20 +93,20 @@ export class FieldReader {
     return typeof value === "boolean" ? value : this.#fail("a boolean");
   }
 
-  /** One of `choices`. */
+  /** The next field, which must be one of `choices`. */
   choice<T extends string | number>(choices: readonly T[]): T {
     const value = this.any();
     const found = choices.find((choice) => choice === value);
     return found ?? this.#fail(`one of ${choices.join(", ")}`);
   }
 
-  /** An array, each element read by `read`. */
+  /** An array, with each element decoded by `read`. */
   list<T>(read: (element: unknown) => T): T[] {
     const value = this.any();
     return Array.isArray(value) ? value.map(read) : this.#fail("an array");
   }
 
-  /** A plain object, unchecked inside. */
+  /** A plain object, whose values are not validated. */
   record(): Record<string, unknown> {
     const value = this.any();
     const plain = typeof value === "object" && value !== null && !Array.isArray(value);
@@ -115,7 +115,7 @@ export class FieldReader {
       : this.#fail("an object");
   }
 
-  /** What `read` gives, or undefined where the field is null or missing. */
+  /** The result of `read`, or undefined if the field is null or missing. */
   optional<T>(read: (reader: FieldReader) => T): T | undefined {
     if (this.#fields[this.#at] == null) {
       this.#at += 1;

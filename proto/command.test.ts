@@ -53,7 +53,7 @@ const fine = { attempt, version: 1, keyspace: 1, key: Buffer.from("k") };
 const value = Buffer.from("v");
 const put = { kind: "put", value, contentType: "text/plain" } as const;
 
-/** As logs hold them, for ever: a change of any of these bytes is a new format (R11). */
+/** The bytes in existing logs. Changing any of them requires a new format (R11). */
 const samples: readonly { fixed: string; messagePack: string; operation: KvOperation }[] = [
   {
     operation: { ...put, condition: { match: [1, 2 ** 40], noneMatch: "any" } },
@@ -92,7 +92,7 @@ describe("the bytes of a command", () => {
       expect(encodeCommand(decodeCommand(Buffer.from(hex, "hex")))).toEqual(encodeCommand(whole));
   });
 
-  it("what is encoded is decoded, and the door sees the same", () => {
+  it("a command round-trips, and the field accessors agree", () => {
     fc.assert(
       fc.property(command, (c) => {
         const bytes = new Uint8Array(encodeCommand(c));
@@ -113,10 +113,10 @@ describe("the bytes of a command", () => {
   });
 });
 
-describe("a command that apply must not meet is not let in (R12)", () => {
+describe("a command that apply could not handle is rejected (R12)", () => {
   const bytesOf = (change: Partial<KvCommand>): Buffer =>
     encodeCommand({ ...fine, operation: put, ...change }) as Buffer;
-  /** The plain one with other bytes at `at`. */
+  /** The plain command with different bytes at `position`. */
   const at = (position: number, ...bytes: number[]): Buffer => {
     const changed = bytesOf({});
     changed.set(bytes, position);
@@ -125,7 +125,7 @@ describe("a command that apply must not meet is not let in (R12)", () => {
   const on = (match: number[]): Buffer => bytesOf({ operation: { ...put, condition: { match } } });
   const whole = bytesOf({});
 
-  it("the one that the cases change is fine", () => expect(decodeCommand(whole).operation.kind).toBe("put"));
+  it("the unmodified command is valid", () => expect(decodeCommand(whole).operation.kind).toBe("put"));
 
   it.each([
     { name: "nothing", bytes: Buffer.alloc(0) },
@@ -169,7 +169,7 @@ describe("a command that apply must not meet is not let in (R12)", () => {
     }
   };
 
-  it("bytes from anywhere never cause anything but a ProtocolError", () => {
+  it("random bytes throw nothing but ProtocolError", () => {
     const head = fc.constantFrom([1, 0, 1, 0, 1], [1, 1, 1, 0, 1], [2, 1, 3, 0, 1], [0x99, 2], []);
     const random = fc
       .tuple(head, fc.uint8Array({ maxLength: 90 }))
@@ -177,7 +177,7 @@ describe("a command that apply must not meet is not let in (R12)", () => {
     fc.assert(fc.property(random, readsOrRefuses), { numRuns: 2000 });
   });
 
-  it("nor does a good one with a byte changed; and what passes is written again as it was", () => {
+  it("a command with one changed byte throws only ProtocolError, or re-encodes to the same bytes", () => {
     fc.assert(
       fc.property(command, natural, fc.nat({ max: 255 }), (c, position, byte) => {
         const bytes = encodeCommand(c);
@@ -197,7 +197,7 @@ describe("a command that apply must not meet is not let in (R12)", () => {
   });
 });
 
-describe("the MessagePack form of older logs", () => {
+describe("the legacy MessagePack format", () => {
   const old = (index: number, field: unknown): Uint8Array => {
     const fields: unknown[] = [1, attempt.session, 2, 1, 9, 1, 1, Buffer.from("k"), value, "", [[1], null]];
     return encode(fields.with(index, field));
@@ -216,7 +216,7 @@ describe("the MessagePack form of older logs", () => {
     { name: "a condition that is no list", bytes: old(10, 5) },
     { name: "a condition on a fraction", bytes: old(10, [[0.5], null]) },
     { name: "half of it", bytes: old(1, attempt.session).subarray(0, 20) },
-  ])("not read: $name", ({ bytes }) => {
+  ])("rejects $name", ({ bytes }) => {
     expect(commandTag(bytes)).toBe(1);
     expect(() => decodeCommand(bytes)).toThrow(ProtocolError);
   });

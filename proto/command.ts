@@ -9,20 +9,24 @@ import { isCommandId } from "./request-id.ts";
 import { shortText } from "./short-text.ts";
 import { contentTypeBytesMax } from "./value-row.ts";
 
-/** Whose attempt a command is (R23): the router's session, its sequence, its lowest unanswered one. */
+/**
+ * Identifies a write for session deduplication (R23): the router's session, the write's sequence number, and the lowest
+ * sequence number that still awaits a response.
+ */
 export interface Attempt {
   /** 16 lower-case hex digits. */
   readonly session: string;
   readonly sequence: number;
   readonly lowestUnanswered: number;
   /**
-   * A reading of the shard's clock in µs; apply refuses the command once that clock is past it. Attempts of
-   * one sequence carry the same one, but after a refusal for it: else a late copy could outlive its record.
+   * A deadline on the shard's clock. Apply rejects the command once that clock has passed it. Retries of a sequence
+   * number keep the deadline until it has caused a rejection; otherwise a delayed copy could outlive its deduplication
+   * record.
    */
   readonly deadlineMicros: number;
 }
 
-/** The two that most writes are; both read where they stand. */
+/** The two most common operations. Both are read in place, without decoding. */
 export type PlainOperation =
   | {
       readonly kind: "put";
@@ -34,13 +38,16 @@ export type PlainOperation =
 
 export type KvOperation =
   | PlainOperation
-  /** `program`: as `encodeProgram` wrote it. Done once under its `id`, whoever sends it again (`request-id.ts`). */
+  /**
+   * `program` is a transaction from `encodeTxn`. It is applied at most once per idempotency key `id`
+   * (`idempotency.ts`).
+   */
   | { readonly kind: "program"; readonly program: Uint8Array; readonly id?: string };
 
-/** One write as it stands in the log: opaque to Raft, read at the leader's door and at apply. */
+/** One write in a shard's log. It is opaque to Raft; the leader's write handler and apply read it. */
 export interface KvCommand {
   readonly attempt: Attempt;
-  /** The epoch version the router believed in. */
+  /** The epoch version in the router's route. */
   readonly version: number;
   readonly keyspace: number;
   /** Encoded key. */
@@ -48,26 +55,28 @@ export interface KvCommand {
   readonly operation: KvOperation;
 }
 
-/** Sequences fit six bytes. */
+/** A sequence number fits into six bytes. */
 export const sequenceMax: number = 2 ** 48 - 1;
 export const keyspaceMax: number = 2 ** 32 - 1;
 
-/** Tags are for ever; a new operation takes a new one, below 64. From 64 on they are the shard's own. */
+/** Tags never change. A new operation takes a new tag below 64; higher tags are for the shard's internal commands. */
 export const operationTags = { put: 1, delete: 2, program: 3 } as const;
 
 /**
- * The layout of a command. The bytes that a router writes are those in the entry, the log and the followers'
- * packets; door and apply read them at these places, little-endian:
+ * The layout of a command, little-endian. The router's bytes go unchanged into the log entry and to the followers, and
+ * the write handler and apply read the fields in place.
  *
- *     u8 operation | u8 flags | u16 key's length | u32 keyspace | 8 bytes session | u64 version
- *     u64 deadline | u48 sequence | u48 lowest unanswered | key
- *     with the flag `condition`: u16 match | u16 none match | u64 for each revision listed, match's first
- *     a put: u8 length, content type | value, to the end
- *     a program: u8 length, id | its MessagePack, to the end; the key is the first that it names
+ * ```
+ * u8 operation | u8 flags | u16 key length | u32 keyspace | 8 bytes session | u64 version
+ * u64 deadline | u48 sequence | u48 lowest unanswered | key
+ * with `flagCondition`: u16 match | u16 none match | u64 for each listed revision, those of match first
+ * put: u8 length, content type | value, to the end
+ * transaction: u8 length, idempotency key | MessagePack, to the end; the key above is its first key
+ * ```
  *
- * A put ends as the rows of `data` do. A side of a condition is how many revisions it lists, or
- * one of the two marks. An unknown operation or flag is refused (R11). The first byte of MessagePack's arrays,
- * which older logs and the shard's own commands begin with, is 0x90 or more.
+ * The end of a put has the same layout as the end of a `data` row. Each side of a condition is the number of listed
+ * revisions, `sideAny` or `sideAbsent`. An unknown operation or flag is rejected (R11). Legacy and internal commands
+ * are MessagePack arrays, whose first byte is 0x90 or more.
  */
 const keyBytesAt = 2;
 const keyspaceAt = 4;
@@ -82,8 +91,8 @@ const sideAny = 0xffff;
 const sideAbsent = 0xfffe;
 
 /**
- * Writes a command as it is to stand in the log. What is too long for the place of its length is so for the
- * leader's door as well, and is refused there.
+ * Writes a command in its log format. A length that overflows its field is clamped; the leader's write handler then
+ * rejects the command as too long.
  */
 export function appendCommand(to: ByteWriter, command: KvCommand): void {
   const { attempt, key, operation } = command;
@@ -109,7 +118,7 @@ export function appendCommand(to: ByteWriter, command: KvCommand): void {
   }
 }
 
-/** Behind a byte that says how long it is. */
+/** Writes a string with a one-byte length prefix. */
 function appendShortText(to: ByteWriter, text: string): void {
   const lengthAt = to.length;
   to.u8(0);
@@ -123,7 +132,7 @@ export function encodeCommand(command: KvCommand): Uint8Array {
   return single.take();
 }
 
-/** Four bytes of hex digits, turned so that they stand in the order of the digits. */
+/** Parses eight hex digits into a number whose little-endian bytes are in the order of the digits. */
 function bigEndianOf(hex: string, start: number): number {
   let value = 0;
   for (let i = 6; i >= 0; i -= 2)
@@ -131,21 +140,18 @@ function bigEndianOf(hex: string, start: number): number {
   return value >>> 0;
 }
 
-/** Of a lower-case hex digit. */
+/** The value of a lower-case hex digit. */
 function digit(code: number): number {
   return code < 0x60 ? code - 0x30 : code - 0x57;
 }
 
-/**
- * What the leader's door asks of a command that `checkCommand` has let pass, read where it stands: for all
- * else it need not be taken apart.
- */
+/** These accessors read single fields of a command that has passed `checkCommand`, without decoding the rest. */
 export const commandKeyspace = (bytes: Uint8Array): number => readU32(bytes, keyspaceAt);
 export const commandVersion = (bytes: Uint8Array): number => readU64(bytes, versionAt);
 export const commandDeadline = (bytes: Uint8Array): number => readU64(bytes, deadlineAt);
 export const commandKey = (bytes: Uint8Array): Uint8Array =>
   bytes.subarray(keyAt, keyAt + readU16(bytes, keyBytesAt));
-/** How many sequences lie between the lowest unanswered one and its own. */
+/** The distance from the lowest unanswered sequence number to the command's own. */
 export const commandWindow = (bytes: Uint8Array): number =>
   readU48(bytes, sequenceAt) - readU48(bytes, lowestAt);
 export const isPut = (bytes: Uint8Array): boolean => bytes[0] === operationTags.put;
@@ -157,22 +163,22 @@ export const commandAttempt = (bytes: Uint8Array): Attempt => ({
 });
 export const commandCondition = (bytes: Uint8Array): Condition | undefined =>
   bytes[1] === 0 ? undefined : readCondition(bytes, keyAt + readU16(bytes, keyBytesAt));
-/** A put's content type and value, as rows of `data` end (`valueRowOf`). */
+/** A put's content type and value, in the layout that ends a `data` row (`valueRowOf`). */
 export const commandStored = (bytes: Uint8Array): Uint8Array => bytes.subarray(bodyAt(bytes));
-/** What a program's command says is to be done. */
+/** The encoded transaction of a transaction command. */
 export const commandProgram = (bytes: Uint8Array): Uint8Array =>
   bytes.subarray(textEnd(bytes, keyAt + readU16(bytes, keyBytesAt)));
-/** The id that a program came under; empty: none. */
+/** The idempotency key of a transaction command; empty if it has none. */
 export const commandId = (bytes: Uint8Array): Uint8Array => {
   const at = keyAt + readU16(bytes, keyBytesAt);
   return bytes[0] === operationTags.program ? bytes.subarray(at + 1, textEnd(bytes, at)) : noBytes;
 };
-/** Bytes of the largest value that it puts. */
+/** The size of the largest value that the command writes. */
 export const commandValueBytes = (bytes: Uint8Array): number => {
   if (isPut(bytes)) return bytes.length - textEnd(bytes, bodyAt(bytes));
   return Math.max(0, ...programSteps(bytes).map((step) => ("value" in step ? step.value.length : 0)));
 };
-/** Whether it may leave more on the disk than was there. */
+/** Whether the command may increase the disk usage. */
 export const commandGrows = (bytes: Uint8Array): boolean =>
   isPut(bytes) || programSteps(bytes).some((step) => "value" in step || step.kind === "increment");
 
@@ -183,7 +189,8 @@ function programSteps(bytes: Uint8Array): readonly Step[] {
 }
 
 /**
- * Total and strict: what passes cannot make apply throw (R12). Never make it stricter: logs are read with it.
+ * Validates a command completely: one that passes cannot make apply throw (R12). Never make it stricter, because it
+ * reads existing logs.
  * @throws ProtocolError
  */
 export function checkCommand(bytes: Uint8Array): void {
@@ -247,13 +254,13 @@ function readOperation(bytes: Uint8Array): KvOperation {
     : { kind: "put", value, contentType, condition };
 }
 
-/** Where a checked command's content type's length stands: behind key and condition. */
+/** The offset after the key and condition of a validated command, where a put has its content type. */
 function bodyAt(bytes: Uint8Array): number {
   const at = keyAt + readU16(bytes, keyBytesAt);
   return bytes[1] === 0 ? at : at + 4 + 8 * (listed(readU16(bytes, at)) + listed(readU16(bytes, at + 2)));
 }
 
-/** Where a short text ends whose length stands at `at`. */
+/** The end offset of the length-prefixed string at `at`. */
 function textEnd(bytes: Uint8Array, at: number): number {
   return at + 1 + (bytes[at] ?? 0);
 }
@@ -264,7 +271,7 @@ function checkContentType(bytes: Uint8Array, at: number): void {
   if (typeBytes > contentTypeBytesMax) fail("the content type is too long");
   for (let i = at + 1; i <= at + typeBytes; i++) {
     if ((bytes[i] ?? 0) < 0x80) continue;
-    // What replaces broken UTF-8 may be longer than it was.
+    // Reject invalid UTF-8, because replacement characters could make the string longer than the limit.
     const text = bytes.subarray(at + 1, at + 1 + typeBytes);
     if (!equalBytes(Buffer.from(shortText(text, 0, typeBytes)), text))
       fail("the content type is not valid UTF-8");
@@ -326,14 +333,17 @@ interface KnownSession {
 }
 
 const knownSessionsBits = 15;
-/** Sessions lately read, by their last bytes: each router has one for each shard, and thousands of commands in it. */
+/**
+ * Interns session names, indexed by their last bytes. A router has one session per shard and sends thousands of
+ * commands in it.
+ */
 const knownSessions: (KnownSession | undefined)[] = Array.from(
   { length: 2 ** knownSessionsBits },
   () => undefined,
 );
 
 function sessionName(bytes: Uint8Array, at: number): string {
-  // With a sign they are small integers to V8, and need no boxes.
+  // Signed values are small integers to V8 and need no boxing.
   const high = readU32(bytes, at) | 0;
   const low = readU32(bytes, at + 4) | 0;
   const slot = low >>> (32 - knownSessionsBits);

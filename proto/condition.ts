@@ -1,23 +1,24 @@
 import { type FieldReader, ProtocolError } from "./codec.ts";
 
 /**
- * A condition on the present revision (absent = 0), decided at apply. Lists are alternatives.
- * `match: "any"`: must exist. `noneMatch: "any"`: must be absent; a list: must be none of these.
+ * A condition on a key's current revision, evaluated at apply. An absent key has revision 0.
+ * - `match`: the revision must be in the list; `"any"` means that the key must exist.
+ * - `noneMatch`: the revision must not be in the list; `"any"` means that the key must be absent.
  */
 export interface Condition {
   readonly match?: "any" | readonly number[];
   readonly noneMatch?: "any" | readonly number[];
 }
 
-/** Revisions a condition may list. */
+/** Maximum number of revisions in one list. */
 export const conditionRevisionsMax = 256;
 
-/** As a field of a record; null: none. */
+/** Encodes a condition as a MessagePack field; null if there is none. */
 export function conditionField(condition: Condition | undefined): unknown {
   return condition === undefined ? null : [condition.match ?? null, condition.noneMatch ?? null];
 }
 
-/** The next field, where it holds one. Never make it stricter: logs are read with it. @throws ProtocolError */
+/** Reads an optional condition. Never make it stricter, because it reads existing logs. @throws ProtocolError */
 export function optionalCondition(f: FieldReader): { condition?: Condition } {
   const sides = f.optional((r) => r.list(readSide));
   if (sides === undefined) return {};

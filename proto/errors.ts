@@ -1,4 +1,4 @@
-/** What became of a failed write: `not_applied` only if it was not and never will be (R24). */
+/** The outcome of a failed write. It is `not_applied` only if the write was not and never will be applied (R24). */
 export type Outcome = "not_applied" | "unknown";
 
 export interface CodePolicy {
@@ -7,7 +7,7 @@ export interface CodePolicy {
   readonly retryable: boolean;
 }
 
-/** Stable: programs recognise errors by these. */
+/** Stable error codes, which clients match on. */
 export type Code =
   | "bad_request"
   | "key_empty"
@@ -42,7 +42,7 @@ export type Code =
   | "timeout"
   | "storage_full";
 
-/** Every stable error code with its HTTP status. docs/errors.md has one section each; a test compares. */
+/** Every error code with its HTTP status. A test checks that the documentation has a section for each. */
 export const errorCodes: Readonly<Record<Code, CodePolicy>> = {
   bad_request: { status: 400, title: "The request is malformed", retryable: false },
   key_empty: { status: 400, title: "The key is empty", retryable: false },
@@ -78,18 +78,18 @@ export const errorCodes: Readonly<Record<Code, CodePolicy>> = {
   storage_full: { status: 507, title: "The disk is nearly full", retryable: true },
 };
 
-/** Facts that go with an error; `detail` is for people, the rest for machines. */
+/** The details of an error. `detail` is for people; the other fields are for programs. */
 export interface ErrorFacts {
   readonly detail: string;
   readonly outcome?: Outcome;
   readonly retryAfterMs?: number;
-  /** precondition_failed: the present revision, 0 when absent. */
+  /** For `precondition_failed`: the current revision, or 0 if the key is absent. */
   readonly revision?: number;
   readonly blockers?: readonly unknown[];
   readonly cause?: unknown;
 }
 
-/** An operating error that a caller may meet, with its stable code. Recognise it by `code`, never by text. */
+/** An operational error with a stable code. Match on `code`, never on the message. */
 export class KvorumError extends Error {
   override readonly name = "KvorumError";
   readonly code: Code;

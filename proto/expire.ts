@@ -2,15 +2,15 @@ import { encode, FieldReader } from "./codec.ts";
 
 export const expireTag = 70;
 
-/** One key whose TTL has ended: it goes if that is still its TTL (R26). */
+/** A key whose TTL has ended. Apply deletes it only if it still has this expiry time (R26). */
 export interface Expired {
   /** Encoded key. */
   readonly key: Uint8Array;
-  /** Wall clock in ms since 1970. */
+  /** Wall-clock time in ms since 1970. */
   readonly expiresMs: number;
 }
 
-/** Keys that the shard's leader found past their TTL. */
+/** Deletes keys that the shard's leader has found expired. */
 export interface ExpireCommand {
   readonly keyspace: number;
   readonly keys: readonly Expired[];
@@ -35,11 +35,14 @@ export function decodeExpire(bytes: Uint8Array): ExpireCommand {
 
 export const watermarkTag = 75;
 
-/** Moves a shard's expiry watermark (R26). `ms` is wall clock in ms since 1970. */
+/** Moves a shard's expiry watermark (R26). `ms` is wall-clock time in ms since 1970. */
 export type WatermarkCommand =
   /** Every key whose TTL ends at or before `ms` is absent from here on. */
   | { readonly kind: "raise"; readonly ms: number }
-  /** No hidden row is left. Void unless the watermark is still `ms` and the shard's range is still at `version`. */
+  /**
+   * All hidden rows have been deleted. Ignored unless the watermark is still `ms` and the epoch version is still
+   * `version`.
+   */
   | { readonly kind: "clear"; readonly ms: number; readonly version: number };
 
 export function encodeWatermark(command: WatermarkCommand): Uint8Array {

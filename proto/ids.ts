@@ -1,14 +1,17 @@
-/** Given by placement, never reused. */
+/** Assigned by placement and never reused. */
 export type NodeId = number;
-/** A Raft group: 0 is placement's, every other one is the shard of the same number. Never reused. */
+/** A Raft group. Group 0 is placement; every other group is the shard with the same id. Never reused. */
 export type GroupId = number;
-/** A replica of one group; never reused within it (R1, R34). 0: none. */
+/** A replica of one group, never reused within that group (R1, R34). 0 means none. */
 export type ReplicaId = number;
-/** 32 lower-case hex digits, drawn at bootstrap. */
+/** 32 random lower-case hex digits, chosen at bootstrap. */
 export type ClusterId = string;
-/** Drawn at each start of a process: 12 lower-case hex digits. */
+/** 12 random lower-case hex digits, chosen at each process start. */
 export type BootId = string;
-/** Where packets go: a node id in decimal, or `x` and hex for a joiner or a stateless router. */
+/**
+ * A packet's source or destination: a node id in decimal, or `x` and hex digits for a joining node or a stateless
+ * router.
+ */
 export type Address = string;
 
 export const placementGroup: GroupId = 0;
@@ -17,12 +20,12 @@ export function addressOf(node: NodeId): Address {
   return String(node);
 }
 
-/** The node behind an address; undefined for a joiner's or a router's. */
+/** The node id of an address; undefined for a joining node or a stateless router. */
 export function nodeOf(address: Address): NodeId | undefined {
   return /^[1-9]\d{0,14}$/.test(address) ? Number(address) : undefined;
 }
 
-/** Cluster, node and keyspace names. */
+/** Whether `text` is a valid cluster, node or keyspace name. */
 export function isName(text: string): boolean {
   return /^[a-z0-9][a-z0-9_-]{0,62}$/.test(text);
 }

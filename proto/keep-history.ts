@@ -2,11 +2,11 @@ import { encode, FieldReader } from "./codec.ts";
 
 export const keepHistoryTag = 72;
 
-/** A shard keeps its changes from here on, or goes on keeping them: somebody follows them. */
+/** Starts or extends the recording of a shard's change history, because a watch needs it. */
 export interface KeepHistory {
-  /** So old a change can still be told. */
+  /** How long a change is retained. */
   readonly keepMs: number;
-  /** Of the newest changes. */
+  /** Size limit of the history. The newest changes are retained. */
   readonly keepBytes: number;
 }
 

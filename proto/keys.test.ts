@@ -78,7 +78,7 @@ describe("escaped keys", () => {
     );
   });
 
-  it("are never the beginning of one another", () => {
+  it("are never a prefix of each other", () => {
     fc.assert(
       fc.property(anyKey, anyKey, (a, b) => {
         if (compareBytes(a, b) === 0) return;
@@ -88,7 +88,7 @@ describe("escaped keys", () => {
     );
   });
 
-  it("give the key back, and where it ended", () => {
+  it("decode to the key and its escaped length", () => {
     fc.assert(
       fc.property(anyKey, anyKey, (k, after) => {
         const escaped = escapeKey(k);
@@ -104,13 +104,13 @@ describe("escaped keys", () => {
     { name: "no end", bytes: [1, 2] },
     { name: "half an end", bytes: [1, 0] },
     { name: "a zero that is neither", bytes: [1, 0, 2] },
-  ])("that are none: $name", ({ bytes }) => {
+  ])("are rejected if malformed: $name", ({ bytes }) => {
     expect(unescapeKey(Uint8Array.from(bytes))).toBeUndefined();
   });
 });
 
 describe("slots", () => {
-  it("spread like chance does, for short, numbered and long keys alike", () => {
+  it("are distributed uniformly for short, numbered and long keys", () => {
     const families: ((i: number) => string)[] = [
       (i) => String(i),
       (i) => `user/${String(i).padStart(8, "0")}`,
@@ -124,7 +124,7 @@ describe("slots", () => {
         const slot = slotOf(Buffer.from(nameOf(i)), 256);
         counts[slot] = counts[slot]! + 1;
       }
-      // About 200 each with a standard deviation of 14: six of those either way.
+      // About 200 per slot with a standard deviation of 14. The bounds allow six standard deviations.
       expect(Math.min(...counts)).toBeGreaterThan(115);
       expect(Math.max(...counts)).toBeLessThan(285);
     }
@@ -169,7 +169,7 @@ describe("slots", () => {
 describe("the slot that keys in a range share", () => {
   const text = fc.stringMatching(/^[{}ab]{0,6}$/).map((t) => new Uint8Array(Buffer.from(t)));
 
-  it("is that of every key there, or is not told", () => {
+  it("is the slot of every key in the range, or undefined", () => {
     fc.assert(
       fc.property(text, text, text, (prefix, from, rest) => {
         const start = concatBytes(prefix, from);
@@ -213,7 +213,7 @@ describe("ranges", () => {
     );
   });
 
-  it("of a prefix end right behind its last key", () => {
+  it("of a prefix end right after its last key", () => {
     fc.assert(
       fc.property(key, anyKey, key, (prefix, rest, other) => {
         const end = prefixEnd(prefix) ?? new Uint8Array();

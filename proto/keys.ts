@@ -1,19 +1,19 @@
 import { fnv1a } from "#runtime";
 import { compareBytes } from "./bytes.ts";
 
-/** How a keyspace spreads keys over shards; `slots` only for `hash`: a power of two ≤ 65,536. */
+/** How a keyspace distributes keys over shards. A `hash` keyspace has a number of slots, a power of two up to 65,536. */
 export type Partition = "hash" | "range";
 
 export const keyBytesMax = 4096;
 
 const slotBytes = 2;
 
-/** Longest encoded key, in bytes. */
+/** Maximum length of an encoded key. */
 export const encodedKeyBytesMax: number = keyBytesMax + slotBytes;
 
 /**
- * A user's key as shards sort it: for `hash` two bytes of slot, then the key; for `range` the key itself.
- * An encoded key never is empty, and shard boundaries of a hash keyspace are the two bytes of a slot.
+ * Encodes a user key in the form that shards sort: two bytes of slot and then the key for `hash`, the key itself for
+ * `range`. An encoded key is never empty. In a hash keyspace, a shard boundary is the two bytes of a slot.
  */
 export function encodeKey(key: Uint8Array, partition: Partition, slots: number): Uint8Array {
   if (partition === "range") return key;
@@ -23,19 +23,22 @@ export function encodeKey(key: Uint8Array, partition: Partition, slots: number):
   return encoded;
 }
 
-/** The user's key of an encoded one, as a view. */
+/** Returns the user key of an encoded key, as a view. */
 export function decodeKey(encoded: Uint8Array, partition: Partition): Uint8Array {
   return partition === "range" ? encoded : encoded.subarray(slotBytes);
 }
 
-/** Boundary before `slot`, as an encoded key. */
+/** The boundary at the start of `slot`, as an encoded key. */
 export function slotBoundary(slot: number): Uint8Array {
   const bytes = Buffer.allocUnsafe(slotBytes);
   bytes.writeUInt16BE(slot, 0);
   return bytes;
 }
 
-/** The slot of a key: of the bytes between its first `{` and the next `}` where there are any, else of all. */
+/**
+ * The slot of a key. If the key has a hash tag, the bytes between its first `{` and the next `}`, only the tag is
+ * hashed.
+ */
 export function slotOf(key: Uint8Array, slots: number): number {
   const tag = tagOf(key);
   return mix(fnv1a(tag)) & (slots - 1);
@@ -43,24 +46,27 @@ export function slotOf(key: Uint8Array, slots: number): number {
 
 function tagOf(key: Uint8Array): Uint8Array {
   let open = 0;
-  // Most keys are short and have none: quicker than a call out of JavaScript.
+  // Most keys are short and have no tag, so this loop is faster than a native call.
   while (open < key.length && key[open] !== 0x7b) open += 1;
   if (open === key.length) return key;
   const close = key.indexOf(0x7d, open + 1);
   return close > open + 1 ? key.subarray(open + 1, close) : key;
 }
 
-/** The slot of all keys in [start, end), where the bounds let them have one tag alone; an empty `end` is open. */
+/**
+ * The slot of all keys in [start, end), if the bounds force them to have the same hash tag. An empty `end` is
+ * unbounded.
+ */
 export function sharedSlot(start: Uint8Array, end: Uint8Array, slots: number): number | undefined {
   let shared = 0;
   while (shared < end.length && start[shared] === end[shared]) shared += 1;
-  // As the end of a prefix does, which the keys have whole.
+  // If `end` is the end of a prefix, the keys also share that prefix's last byte.
   const isNext = shared === end.length - 1 && end[shared] === (start[shared] ?? -1) + 1;
   const prefix = start.subarray(0, isNext ? shared + 1 : shared);
   return tagOf(prefix).length < prefix.length ? slotOf(prefix, slots) : undefined;
 }
 
-/** MurmurHash3's finaliser: FNV's low bits alone spread short keys badly. */
+/** MurmurHash3's finaliser. FNV's low bits alone distribute short keys poorly. */
 function mix(hash: number): number {
   let h = hash ^ (hash >>> 16);
   h = Math.imul(h, 0x85ebca6b);
@@ -69,12 +75,12 @@ function mix(hash: number): number {
   return (h ^ (h >>> 16)) >>> 0;
 }
 
-/** Is `key` in [start, end)? An empty `end` is open. */
+/** Whether `key` is in [start, end). An empty `end` is unbounded. */
 export function inRange(key: Uint8Array, start: Uint8Array, end: Uint8Array): boolean {
   return compareBytes(key, start) >= 0 && (end.length === 0 || compareBytes(key, end) < 0);
 }
 
-/** Do [aStart, aEnd) and [bStart, bEnd) share a key? */
+/** Whether [aStart, aEnd) and [bStart, bEnd) share a key. */
 export function rangesOverlap(
   aStart: Uint8Array,
   aEnd: Uint8Array,
@@ -87,7 +93,7 @@ export function rangesOverlap(
   );
 }
 
-/** Bounds of `parts` even ranges over `slots` slots: parts + 1 boundaries, the first and last open. */
+/** Divides `slots` slots into `parts` even ranges. Returns `parts + 1` boundaries; the first and last are empty. */
 export function evenBoundaries(slots: number, parts: number): Uint8Array[] {
   const inner = Array.from({ length: parts - 1 }, (_, i) =>
     slotBoundary(Math.floor(((i + 1) * slots) / parts)),
@@ -102,7 +108,7 @@ export function defaultSlots(shards: number): number {
   return Math.min(slots, 65_536);
 }
 
-/** The row of an encoded key in the `data` family: keyspace id, then the key. */
+/** The row key in the `data` family: the keyspace id, then the encoded key. */
 export function dataKey(keyspace: number, encoded: Uint8Array): Uint8Array {
   const row = Buffer.allocUnsafe(4 + encoded.length);
   row.writeUInt32BE(keyspace, 0);
@@ -116,8 +122,9 @@ export function encodedKeyOf(row: Uint8Array): Uint8Array {
 }
 
 /**
- * Bytes that sort like `key` whatever follows them: 0x00 becomes 0x00 0xff, and 0x00 0x01 ends it. Rows that
- * carry more behind a key need it, else a split at a longer key would part them (R23).
+ * Encodes `key` so that it sorts correctly whatever follows it: 0x00 becomes 0x00 0xff, and 0x00 0x01 terminates it.
+ * Row keys with a suffix after the user key need this; otherwise a split at a longer key could separate them from their
+ * key (R23).
  */
 export function escapeKey(key: Uint8Array): Uint8Array {
   let zeros = 0;
@@ -134,7 +141,10 @@ export function escapeKey(key: Uint8Array): Uint8Array {
   return escaped;
 }
 
-/** The key in front of `escaped`, and how many bytes it took; undefined when it does not end. */
+/**
+ * Decodes the escaped key at the start of `escaped` and returns it with its escaped length; undefined if it is
+ * malformed.
+ */
 export function unescapeKey(escaped: Uint8Array): { key: Uint8Array; length: number } | undefined {
   const key = Buffer.allocUnsafe(escaped.length);
   let length = 0;

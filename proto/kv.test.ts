@@ -22,7 +22,7 @@ const positive = fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER });
 const bytes = fc.uint8Array({ maxLength: 40 });
 const text = fc.string({ maxLength: 20 });
 const optional = <T>(value: fc.Arbitrary<T>) => fc.option(value, { nil: undefined });
-/** Without the keys that are undefined, as `exactOptionalPropertyTypes` wants them. */
+/** Drops undefined properties, as `exactOptionalPropertyTypes` requires. */
 const compact = <T extends object>(value: T): T =>
   Object.fromEntries(Object.entries(value).filter(([, v]) => v !== undefined)) as T;
 
@@ -92,14 +92,14 @@ function appendReadResponse(to: ByteWriter, { clockMicros, result }: ReadRespons
   appendFoundRow(to, { clockMicros, stalenessMs: result.stalenessMs, row });
 }
 
-/** As it lies in a message, between other rows. */
+/** Encodes `value` in the middle of a message, between other frames. */
 function written<T>(value: T, append: (to: ByteWriter, value: T) => void): Uint8Array {
   const writer = new ByteWriter();
   append(writer, value);
   return new Uint8Array([7, 7, 7, ...writer.take(), 7, 7]);
 }
 
-describe("what is written is read", () => {
+describe("messages round-trip", () => {
   type Read<T> = (message: Uint8Array, start: number, end: number) => T;
   const roundTrip = <T>(value: fc.Arbitrary<T>, there: (to: ByteWriter, v: T) => void, back: Read<T>) =>
     fc.assert(
@@ -120,7 +120,7 @@ describe("what is written is read", () => {
     roundTrip(fc.record({ clockMicros: natural, result: readResult }), appendReadResponse, readReadResponse));
 });
 
-describe("bytes from anywhere", () => {
+describe("arbitrary bytes", () => {
   const expectProtocolErrorAtMost = (data: Uint8Array): void => {
     for (const read of [readWriteResponse, readReadRequest, readReadResponse]) {
       try {
@@ -131,11 +131,11 @@ describe("bytes from anywhere", () => {
     }
   };
 
-  it("never cause anything but a ProtocolError", () => {
+  it("throw nothing but ProtocolError", () => {
     fc.assert(fc.property(fc.uint8Array({ maxLength: 60 }), expectProtocolErrorAtMost), { numRuns: 1000 });
   });
 
-  it("nor do any values in an array", () => {
+  it("throw only ProtocolError as values in an array", () => {
     const value = fc.anything({ withBigInt: false, withNullPrototype: true, maxDepth: 3 });
     fc.assert(
       fc.property(fc.array(value, { maxLength: 12 }), (values) => {
@@ -150,7 +150,7 @@ describe("bytes from anywhere", () => {
     );
   });
 
-  it("nor does a good message with a byte changed", () => {
+  it("throw only ProtocolError when one byte of a valid message changes", () => {
     fc.assert(
       fc.property(readRequest, natural, fc.nat({ max: 255 }), (request, position, byte) => {
         const data = written(request, appendReadRequest).subarray(3);

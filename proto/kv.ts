@@ -7,16 +7,18 @@ import { descriptorFields, readDescriptor, type ShardDescriptor } from "./shards
 import { decodeValueRow, type StoredValue } from "./value-row.ts";
 
 /**
- * What routers and the shards' nodes say to each other. The common requests and results have a fixed layout,
- * little-endian, read where they stand in the message; rare results are MessagePack behind a first byte of 0.
+ * The RPC methods between routers and shards. Common requests and results have a fixed little-endian layout that is
+ * read in place. Rare results are a zero byte followed by MessagePack.
  *
- *     write request: u64 shard | command
- *     write answer:  u8 kind | u64 clock | u64 revision | a program's: what it came to
- *     read request:  u64 shard | u64 version | u64 minimal revision | u32 keyspace | u32 timeout in ms
- *                    u32 most staleness in ms | u8 consistency | key
- *     read answer:   u8 kind | u64 clock | u32 staleness in ms | the row as it is stored
+ * ```
+ * write request:  u64 shard | command
+ * write response: u8 kind | u64 clock | u64 revision | for a transaction: its encoded response
+ * read request:   u64 shard | u64 version | u64 minimum revision | u32 keyspace | u32 timeout in ms
+ * u32 maximum staleness in ms | u8 consistency | key
+ * read response:  u8 kind | u64 clock | u32 staleness in ms | the stored row
+ * ```
  *
- * For scans see scan.ts.
+ * Scans are described in `scan.ts`.
  */
 export const kvMethods = { write: 1, read: 2, scan: 3 } as const;
 
@@ -30,22 +32,25 @@ const writeKinds = {
   replayed: 6,
 } as const;
 const readKinds = { found: 1, absent: 2 } as const;
-/** A staleness that is not told, or not limited. */
+/** Means "no limit" in a request and "not reported" in a response. */
 const noStaleness = 0xffffffff;
 
 /**
- * What became of one write attempt. `applied`, `precondition_failed` are answers. `refused` ones were never
- * appended, `dropped` was appended and has been overwritten: never applied by this attempt. `deadline` was
- * refused at apply. `unknown`: leadership was lost before it was known.
+ * The result of one write attempt.
+ * - `put`, `deleted`, `precondition_failed` and `ran` are final results from apply.
+ * - `deadline`: rejected at apply.
+ * - `dropped`: appended to the log but overwritten, so this attempt will never be applied.
+ * - `unknown`: leadership was lost before the result was known.
+ * - All others are rejections that applied nothing.
  */
 export type WriteResult =
   | { readonly kind: "put"; readonly revision: number }
   | { readonly kind: "deleted"; readonly deleted: boolean; readonly revision: number }
-  /** `revision`: the present one, 0 when absent. */
+  /** `revision` is the key's current revision, or 0 if it is absent. */
   | { readonly kind: "precondition_failed"; readonly revision: number }
   /**
-   * A program; `answer` as `encodeProgramAnswer` wrote it. `revision`: the shard's clock behind it. `replayed`: an
-   * earlier request under its id did it, and was answered so.
+   * A transaction. `answer` comes from `encodeTxnResponse`, and `revision` is the shard's clock after it. `replayed` is
+   * true if this is the stored response of an earlier request with the same idempotency key.
    */
   | {
       readonly kind: "ran";
@@ -59,25 +64,25 @@ export type WriteResult =
   | { readonly kind: "no_replica" }
   | { readonly kind: "too_busy"; readonly detail: string }
   | { readonly kind: "storage_full" }
-  /** This node's clock is off, or it is draining: find another leader. */
+  /** This node's clock is skewed or the node is draining. Retry at the next leader. */
   | { readonly kind: "not_now"; readonly detail: string }
   | { readonly kind: "bad_command"; readonly detail: string }
   | { readonly kind: "dropped" }
   | { readonly kind: "unknown" };
 
-/** Every answer carries the shard's clock (its last stamp) in µs; 0 where no replica answered (R23). */
+/** Every response carries the shard's clock, which is its last timestamp; 0 if the node has no replica (R23). */
 export interface WriteResponse {
   readonly clockMicros: number;
   readonly result: WriteResult;
 }
 
-/** Router → shard: propose `command`. */
+/** Writes a request that asks a shard to propose `command`. */
 export function appendWriteRequest(to: ByteWriter, shard: GroupId, command: KvCommand): void {
   to.u64(shard);
   appendCommand(to, command);
 }
 
-/** The shard a request is for; what is asked of it begins `requestHeadBytes` further on. */
+/** The shard that a request addresses. The rest of the request starts `requestHeaderBytes` later. */
 export const requestedShard = (message: Uint8Array, start: number): GroupId => readU64(message, start);
 export const requestHeadBytes = 8;
 
@@ -144,27 +149,27 @@ export function readWriteResponse(message: Uint8Array, start: number, end: numbe
 export type Consistency = "linearizable" | "leader" | "stale";
 export const consistencies: readonly Consistency[] = ["linearizable", "leader", "stale"];
 
-/** What a replica must know to read for a router, whatever it reads. */
+/** The parameters that all kinds of reads share. */
 export interface ReadTerms {
   readonly shard: GroupId;
   readonly version: number;
   readonly keyspace: number;
   readonly consistency: Consistency;
-  /** stale: refuse with `too_stale` beyond this; absent: any staleness. */
+  /** For stale reads: reject with `too_stale` beyond this staleness. Unlimited if absent. */
   readonly maxStalenessMs?: number | undefined;
-  /** stale: refuse with `too_stale` while the shard has not reached this revision; 0: it always has. */
+  /** For stale reads: reject with `too_stale` if the replica has not reached this revision. 0 sets no minimum. */
   readonly minRevision: number;
-  /** Time left for it, in ms. */
+  /** The time left until the request's deadline. */
   readonly timeoutMs: number;
 }
 
-/** Router → shard: read one key. */
+/** A request to read one key. */
 export interface ReadRequest extends ReadTerms {
   /** Encoded key. */
   readonly key: Uint8Array;
 }
 
-/** `stalenessMs` only on stale reads: an upper bound (R19). */
+/** `stalenessMs` is set only for stale reads, and is an upper bound (R19). */
 export type ReadResult =
   | { readonly kind: "found"; readonly stored: StoredValue; readonly stalenessMs?: number }
   | { readonly kind: "absent"; readonly stalenessMs?: number }
@@ -210,11 +215,11 @@ export function readReadRequest(message: Uint8Array, start: number, end: number)
   };
 }
 
-/** A value found, as its row lies in the engine. */
+/** The result of a read, with the row in its stored format. */
 export interface FoundRow {
   readonly clockMicros: number;
   readonly stalenessMs: number | undefined;
-  /** Undefined: there is none. */
+  /** Undefined if the key is absent. */
   readonly row: Uint8Array | undefined;
 }
 
@@ -225,7 +230,7 @@ export function appendFoundRow(to: ByteWriter, { clockMicros, stalenessMs, row }
   if (row !== undefined) to.bytes(row);
 }
 
-/** Why nothing was read. */
+/** The reason why a read was rejected. */
 export type ReadRefusal = Exclude<ReadResult, { kind: "found" | "absent" }>;
 
 export interface RefusedRead {
@@ -233,13 +238,13 @@ export interface RefusedRead {
   readonly result: ReadRefusal;
 }
 
-/** The answer to a read of whichever kind. */
+/** Writes the rejection of any kind of read. */
 export function appendReadRefusal(to: ByteWriter, { clockMicros, result }: RefusedRead): void {
   to.u8(rare);
   to.bytes(encode([clockMicros, result.kind, ...rareFields(result)]));
 }
 
-/** Undefined: something was read. @throws ProtocolError */
+/** Returns undefined if the response is not a rejection. @throws ProtocolError */
 export function readReadRefusal(message: Uint8Array, start: number, end: number): RefusedRead | undefined {
   return message[start] === rare ? readRare(message, start + 1, end, rareReads) : undefined;
 }
@@ -260,7 +265,7 @@ export function readReadResponse(message: Uint8Array, start: number, end: number
   return { clockMicros, result: isTold ? { kind: "found", stored, stalenessMs } : { kind: "found", stored } };
 }
 
-// ---- Rare results, the same for writes and reads where both have them
+// ---- Rare results, shared by writes and reads
 
 type RareResult = Exclude<
   WriteResult | ReadResult,

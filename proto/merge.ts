@@ -4,47 +4,47 @@ import { descriptorFields, type Epoch, readDescriptor, type ShardDescriptor } fr
 
 export const mergeTags = { freeze: 66, merge: 67, seal: 68, thaw: 69 } as const;
 
-/** What stands still since a freeze, and by whose order. Part of the shard's state. */
+/** The state of a shard that is frozen for a merge. It is part of the shard's replicated state. */
 export interface Frozen {
-  /** Placement's operation. */
+  /** The id of the placement operation. */
   readonly operation: number;
-  /** The shard that is to take over the range. */
+  /** The shard that will take over the range. */
   readonly target: GroupId;
-  /** The freeze's own entry: everything of the shard is at or below it. */
+  /** The index of the freeze entry. No later entry changes the shard. */
   readonly index: number;
   readonly term: number;
-  /** The shard's clock there, µs. */
+  /** The shard's clock at the freeze. */
   readonly clockMicros: number;
 }
 
 /**
- * The steps of a merge, each an entry of one shard's log. `freeze` and `thaw` stand in the source's, `merge`
- * and `seal` in the target's. All are void at apply unless what they expect is still so (R6).
+ * The log commands of a merge. `freeze` and `thaw` go into the source's log, `merge` and `seal` into the target's.
+ * Apply ignores each of them unless its expected epoch still holds (R6).
  */
 export type MergeStep =
-  /** The source stops: nothing after this entry has any effect. */
+  /** Freezes the source: later writes have no effect. */
   | {
       readonly kind: "freeze";
       readonly operation: number;
       readonly target: GroupId;
-      /** The source's. */
+      /** The source's epoch. */
       readonly expected: Epoch;
     }
-  /** The target takes over the source as it stands since its freeze. */
+  /** The target takes over the source's frozen state. */
   | {
       readonly kind: "merge";
       readonly operation: number;
-      /** The target's. */
+      /** The target's epoch. */
       readonly expected: Epoch;
-      /** As of the freeze, its version included. */
+      /** The source's descriptor after the freeze, including its epoch version. */
       readonly source: ShardDescriptor;
       readonly index: number;
       readonly term: number;
       readonly clockMicros: number;
     }
-  /** No merge that expects `version` of the target, or less, can be applied any more. */
+  /** Prevents any later merge that expects the target at `version` or lower. */
   | { readonly kind: "seal"; readonly operation: number; readonly version: number }
-  /** The source goes on; no freeze that expects `version` or less can be applied any more. */
+  /** Unfreezes the source, and prevents any later freeze that expects `version` or lower. */
   | { readonly kind: "thaw"; readonly operation: number; readonly version: number };
 
 export function encodeMergeStep(step: MergeStep): Uint8Array {
@@ -90,7 +90,7 @@ export function decodeMergeStep(bytes: Uint8Array): MergeStep {
   }
 }
 
-/** A shard that is no more has gone into `group`, which was at `version` right after. */
+/** Records that a shard was merged into `group`, whose epoch version was `version` right after the merge. */
 export interface MergedInto {
   readonly group: GroupId;
   readonly version: number;

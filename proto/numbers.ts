@@ -1,6 +1,6 @@
 /**
- * Numbers at fixed places in bytes, little-endian where nothing else is said. By hand: on a plain `Uint8Array` this is several times as
- * fast as a `DataView` or a `Buffer` made for it. What lies beyond the end reads as zeros: check lengths first.
+ * These functions read little-endian numbers at fixed offsets. On a plain `Uint8Array` they are several times faster
+ * than creating a `DataView` or a `Buffer`. Bytes beyond the end read as zeros, so check lengths first.
  */
 export function readU16(bytes: Uint8Array, at: number): number {
   return (bytes[at] ?? 0) | ((bytes[at + 1] ?? 0) << 8);
@@ -14,22 +14,23 @@ export function readU48(bytes: Uint8Array, at: number): number {
   return ofWords(readU32(bytes, at), readU16(bytes, at + 4));
 }
 
-/** Eight bytes; no safe integer when they hold more than 53 bits. */
+/** The result is not a safe integer if the value exceeds 53 bits. */
 export function readU64(bytes: Uint8Array, at: number): number {
   return ofWords(readU32(bytes, at), readU32(bytes, at + 4));
 }
 
 /**
- * The number with these lower and upper 32 bits.
+ * Combines the low and high 32 bits of a number.
  *
- * A small number that comes out of a sum of floats stays a float to V8, boxed wherever it is kept. Ids, terms and indexes
- * would change the layout of every object that they reach, and code compiled for the old layout is thrown away.
+ * V8 keeps the result of float arithmetic as a boxed float, even if it is small. Ids, terms and indexes would then
+ * change the hidden class of every object that stores them and deoptimize the code, so small numbers skip the
+ * arithmetic.
  */
 export function ofWords(low: number, high: number): number {
   return high === 0 ? low : low + high * 2 ** 32;
 }
 
-/** Eight bytes that sort like the number, a safe integer of at least 0: for keys. */
+/** Writes a non-negative safe integer as eight big-endian bytes, which sort like the number. Used in keys. */
 export function writeSorted(bytes: Uint8Array, at: number, value: number): void {
   const high = Math.floor(value / 2 ** 32);
   for (let i = 0; i < 4; i++) {

@@ -12,9 +12,9 @@ import { encodedKeyBytesMax } from "./keys.ts";
 import { contentTypeBytesMax } from "./value-row.ts";
 
 /**
- * Reads what follows the tag of a command in the MessagePack form that logs before the fixed layout hold.
- * Nobody writes it any more. Never make it stricter (R11).
- * @returns undefined when the tag is no router's
+ * Reads the fields after the tag of a command in the legacy MessagePack format. Old logs contain it, but no build
+ * writes it any more. Never make it stricter (R11).
+ * @returns undefined if the tag is not that of a router's command
  * @throws ProtocolError
  */
 export function readOldCommand(tag: number, f: FieldReader): KvCommand | undefined {

@@ -1,24 +1,24 @@
 import { decode, encode, FieldReader, ProtocolError } from "./codec.ts";
 import { decodeValueRow, encodeValueRow, type StoredValue } from "./value-row.ts";
 
-/** What came of one step; times are wall clock in ms since 1970. */
+/** The result of one operation. Times are wall-clock ms since 1970. */
 export type StepResult =
   | { readonly kind: "put"; readonly revision: number }
   | { readonly kind: "found"; readonly stored: StoredValue }
   | { readonly kind: "absent" }
-  /** `revision`: the delete's own. */
+  /** `revision` is the revision of the delete itself. */
   | { readonly kind: "deleted"; readonly deleted: boolean; readonly revision: number }
   | {
       readonly kind: "counted";
-      /** The number that is there now; of an append, how many bytes. */
+      /** The new number after an increment, or the new length in bytes after an append. */
       readonly value: number;
       readonly revision: number;
       readonly expiresMs?: number;
     }
-  /** Without `expiresMs` it has no TTL any more. */
+  /** Without `expiresMs`, the key no longer has a TTL. */
   | { readonly kind: "touched"; readonly revision: number; readonly expiresMs?: number };
 
-/** Why a step could not be done. */
+/** The reasons why an operation can fail. */
 export const stepFailures = [
   "precondition_failed",
   "not_found",
@@ -29,40 +29,41 @@ export const stepFailures = [
 ] as const;
 export type StepFailure = (typeof stepFailures)[number];
 
-/** What came of the part that a program's guards chose. */
+/** The result of the branch that the transaction's comparisons selected. */
 export type ProgramResult =
-  /** `succeeded`: the guards held, so `steps` were done; else `otherwise`. */
+  /** `succeeded` is true if the comparisons held and `steps` ran; otherwise `otherwise` ran. */
   | { readonly kind: "done"; readonly succeeded: boolean; readonly results: readonly StepResult[] }
-  /** Nothing was done, as this step of the part chosen could not be. */
+  /** Nothing was applied, because the operation at index `step` of the selected branch failed. */
   | {
       readonly kind: "failed";
       readonly succeeded: boolean;
       readonly step: number;
       readonly reason: StepFailure;
-      /** The key's present one, 0 when absent. */
+      /** The key's current revision, or 0 if it is absent. */
       readonly revision: number;
     }
-  /** Of a series. */
+  /** One result per operation, for a transaction in which operations can fail independently. */
   | { readonly kind: "series"; readonly results: readonly (StepResult | StepRefusal)[] };
 
-/** A step of a series that could not be done; `revision` is the key's at that moment, 0 when absent. */
+/** An operation that failed independently. `revision` is the key's revision at that point, or 0 if it was absent. */
 export interface StepRefusal {
   readonly kind: "refused";
   readonly reason: StepFailure;
   readonly revision: number;
 }
 
-/** What a program came to. Whatever it is, the shard keeps it for the program's copies (R22). */
+/** The response to a transaction. The shard retains it, whatever its kind, to return it to retries (R22). */
 export type ProgramAnswer =
   | ProgramResult
-  /** Nothing was done, as some of its keys are not in the shard of the first. */
+  /** Nothing was applied, because some keys are not in the shard of the first key. */
   | { readonly kind: "cross_shard" }
-  /** Nothing was done, as the id that it came under does not allow it. */
+  /** Nothing was applied, because the idempotency key was rejected. */
   | { readonly kind: "id_refused"; readonly reason: IdRefusal };
 
 /**
- * `conflict`: the id belongs to another request. `expired`: what the id once did, nobody knows any more. `ahead`: the time
- * in the id is yet to come.
+ * - `conflict`: the idempotency key belongs to a different request.
+ * - `expired`: its record is no longer retained.
+ * - `ahead`: its timestamp is in the future.
  */
 export type IdRefusal = (typeof idRefusals)[number];
 const idRefusals = ["conflict", "expired", "ahead"] as const;

@@ -36,7 +36,7 @@ function splitAt(keys: readonly number[]): readonly ShardDescriptor[] {
 }
 
 describe("a split and a merge", () => {
-  it("tile what the parent had, on its nodes, all of one newer version (R6)", () => {
+  it("cover the parent's range on the parent's nodes, with one newer epoch version (R6)", () => {
     fc.assert(
       fc.property(cuts, (keys) => {
         const parts = splitAt(keys);
@@ -55,7 +55,7 @@ describe("a split and a merge", () => {
     );
   });
 
-  it("of the parts, in whichever order they are neighbours, gives the whole back, newer than both", () => {
+  it("of adjacent parts, in either order, restores the whole range with a newer version than both", () => {
     fc.assert(
       fc.property(cuts, fc.nat(), (keys, pick) => {
         let left = [...splitAt(keys)];
@@ -80,7 +80,7 @@ describe("a split and a merge", () => {
     });
   });
 
-  it("a boundary near a slot is inside the shard, where that can be parted", () => {
+  it("a boundary near a slot is inside the shard, if the shard can be split", () => {
     const shard = { start: slotBoundary(4), end: slotBoundary(8) };
     expect(boundaryNear(6, shard, 256)).toEqual(slotBoundary(6));
     expect(boundaryNear(4, shard, 256)).toEqual(slotBoundary(5));

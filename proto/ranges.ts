@@ -3,9 +3,12 @@ import { slotBoundary } from "./keys.ts";
 import type { Epoch, ShardDescriptor } from "./shards.ts";
 import type { SplitChild, SplitCommand } from "./split.ts";
 
-/** What splits and merges make of ranges: the same for the shards that change and for placement's record of them. @module */
+/**
+ * How splits and merges change ranges. Shards and placement share this code, so that they compute the same descriptors.
+ * @module
+ */
 
-/** Encoded keys; an empty `end` is open. */
+/** Encoded keys. An empty `end` is unbounded. */
 type KeyRange = Pick<ShardDescriptor, "start" | "end">;
 
 export function isSameEpoch(a: Epoch, b: Epoch): boolean {
@@ -16,7 +19,7 @@ export function isSameRange(a: KeyRange, b: KeyRange): boolean {
   return equalBytes(a.start, b.start) && equalBytes(a.end, b.end);
 }
 
-/** The slots of a hash keyspace's shard: [first, end). @param slots - the keyspace's */
+/** The slots [first, end) of a shard in a hash keyspace with `slots` slots. */
 export function slotsOf(
   { start, end }: KeyRange,
   slots: number,
@@ -24,18 +27,21 @@ export function slotsOf(
   return { first: slotAt(start), end: end.length === 0 ? slots : slotAt(end) };
 }
 
-/** The slot that a key or a boundary of a hash keyspace begins with. */
+/** The slot of an encoded key or a boundary in a hash keyspace. */
 export function slotAt(key: Uint8Array): number {
   return ((key[0] ?? 0) << 8) | (key[1] ?? 0);
 }
 
-/** The boundary before `slot` or next to it inside the shard; undefined where the shard is one slot. */
+/** The boundary inside the shard that is closest to the start of `slot`; undefined if the shard has only one slot. */
 export function boundaryNear(slot: number, shard: KeyRange, slots: number): Uint8Array | undefined {
   const { first, end } = slotsOf(shard, slots);
   return end - first < 2 ? undefined : slotBoundary(Math.min(Math.max(slot, first + 1), end - 1));
 }
 
-/** The parent as it is left, and its children in key order; all of one new version. */
+/**
+ * The descriptors after a split: the shrunken parent, and the children in key order. All have the same new epoch
+ * version.
+ */
 export function splitDescriptors(
   { boundaries, children }: Pick<SplitCommand, "boundaries" | "children">,
   parent: ShardDescriptor,
@@ -63,7 +69,7 @@ function childReplicas(child: SplitChild, parent: ShardDescriptor): ShardDescrip
   });
 }
 
-/** Side by side in one keyspace: the two could be one. */
+/** Whether the shards are adjacent in the same keyspace. */
 export function areNeighbours(a: ShardDescriptor, b: ShardDescriptor): boolean {
   const follows = (end: Uint8Array, start: Uint8Array): boolean => end.length > 0 && equalBytes(end, start);
   return a.id !== b.id && a.keyspace === b.keyspace && (follows(a.end, b.start) || follows(b.end, a.start));
@@ -74,7 +80,7 @@ export function areOnSameNodes(a: ShardDescriptor, b: ShardDescriptor): boolean 
   return nodes.size === b.replicas.length && b.replicas.every((r) => nodes.has(r.nodeId));
 }
 
-/** The target with both ranges, newer than both. */
+/** The target's descriptor after a merge: it has both ranges, and a higher epoch version than either shard. */
 export function mergedDescriptor(source: ShardDescriptor, target: ShardDescriptor): ShardDescriptor {
   const sourceFirst = compareBytes(source.start, target.start) < 0;
   const version = Math.max(source.epoch.version, target.epoch.version) + 1;

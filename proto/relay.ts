@@ -2,14 +2,14 @@ import { ByteReader } from "./byte-reader.ts";
 import type { ByteWriter } from "./byte-writer.ts";
 import type { NodeId } from "./ids.ts";
 
-/** Has a node put a request to another one, which whoever asks does not reach. */
+/** The RPC method that asks a node to forward a request to another node, which the caller cannot reach. */
 export const relayMethod = 23;
 
-/** Stands before the request's own body. */
+/** Precedes the body of the forwarded request. */
 export interface RelayHead {
   readonly to: NodeId;
   readonly method: number;
-  /** For how long an answer is of use. */
+  /** How long the caller waits for the response. */
   readonly timeoutMs: number;
 }
 
@@ -28,7 +28,7 @@ export function readRelayHead(message: Uint8Array, start: number, end: number): 
 }
 
 /**
- * The first byte of the answer. Behind `answered` stands the other node's own; `refused`: it was never sent on; `lost`:
- * nobody knows what became of it.
+ * The first byte of the response. `answered` is followed by the destination's response. `refused` means that the
+ * request was never forwarded, and `lost` that its outcome is unknown.
  */
 export const relayed = { answered: 0, refused: 1, lost: 2 } as const;

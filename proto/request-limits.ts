@@ -2,15 +2,15 @@ import { encode, FieldReader } from "./codec.ts";
 
 export const requestLimitsTag = 71;
 
-/** How long a shard remembers what it has done under users' ids: whichever ends first. */
+/** How long a shard retains idempotency records, and how many. A record is dropped when either limit is reached. */
 export interface RequestLimits {
   readonly keepMs: number;
   readonly keepPerShard: number;
 }
 
 /**
- * What holds in a shard whose log has not said otherwise. For ever: replicas of two builds must remember alike (R38).
- * New defaults of the settings reach a shard through its log.
+ * The limits of a shard whose log has not set any. They must never change, because replicas of different builds must
+ * retain the same records (R38). New defaults of the settings reach a shard through its log.
  */
 export const firstRequestLimits: RequestLimits = { keepMs: 86_400_000, keepPerShard: 100_000 };
 

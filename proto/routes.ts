@@ -9,10 +9,10 @@ import {
   type ShardDescriptor,
 } from "./shards.ts";
 
-/** RPC: fetch of the whole table, from any node. Empty request. */
+/** The RPC method that fetches the whole route table from any node. The request is empty. */
 export const routesMethod = 11;
 
-/** Orders tables: by placement's term, then by its count of changes in that term. */
+/** Orders route tables by placement's term, then by the number of changes in that term. */
 export interface RouteVersion {
   readonly term: number;
   readonly sequence: number;
@@ -21,17 +21,17 @@ export interface RouteVersion {
 export interface RouteNode {
   readonly id: NodeId;
   readonly name: string;
-  /** host:port of its HTTP listener. */
+  /** The host:port of its HTTP listener. */
   readonly http: string;
 }
 
 export interface Route {
   readonly shard: ShardDescriptor;
-  /** The last leader heard of, by node; undefined when none is known. */
+  /** The node of the last known leader, if any. */
   readonly leader?: NodeId;
 }
 
-/** Where everything is, as placement last knew. Removed things stand in `removedShards` of a delta only. */
+/** Placement's latest view of the nodes, keyspaces and shards. */
 export interface RouteTable {
   readonly clusterId: ClusterId;
   readonly version: RouteVersion;
@@ -43,8 +43,9 @@ export interface RouteTable {
 }
 
 /**
- * What changed from `base` to `table.version`: the nodes and keyspaces whole, only changed routes. It applies
- * only on exactly `base`; on a gap the receiver fetches the whole. Pushed on the transport's `event` channel.
+ * The changes from `base` to `table.version`: all nodes and keyspaces, but only the changed routes. It applies only to
+ * exactly `base`; after a gap, the receiver fetches the whole table. Deltas are pushed on the transport's `event`
+ * channel.
  */
 export interface RouteDelta {
   readonly base: RouteVersion;

@@ -2,8 +2,8 @@ import type { GroupId } from "./ids.ts";
 import { writeSorted } from "./numbers.ts";
 
 /**
- * First byte of a row in the `meta` family: who owns it. One table, so that no two rooms meet in a key.
- * Rows of `raft` are the host's alone; of `data`, the shards'.
+ * The first byte of a key in the `meta` family identifies the owning module. All tags are listed here so that they
+ * cannot collide. The `raft` family belongs to the Raft host, and `data` to the shards.
  */
 export const metaTags = {
   node: 0x01,

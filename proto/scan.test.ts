@@ -35,7 +35,7 @@ it.each<ScanRequest>([
   whole,
   { ...whole, consistency: "stale", maxStalenessMs: 5, reverse: true, strict: true },
   { ...whole, keys: { start: key, end: none, slots: 256 } },
-])("a request for a page is read as it was written", (request) => {
+])("a scan request round-trips", (request) => {
   expect(decodeScanRequest(encodeScanRequest(request))).toEqual(request);
 });
 
@@ -59,7 +59,7 @@ it.each<{ name: string; page: Partial<RawPage>; want: object }>([
     page: { rest: key, upTo: none, stalenessMs: 3.2 },
     want: { rows: [], rest: key, upTo: none, stalenessMs: 4 },
   },
-])("a page is read as it was written: $name", ({ page, want }) => {
+])("a page round-trips: $name", ({ page, want }) => {
   const raw = { clockMicros: 8, stalenessMs: undefined, rows: [], rest: undefined, upTo: undefined, ...page };
   const bytes = written((to) => appendScanPage(to, raw));
   expect(read(bytes)).toEqual({ clockMicros: 8, result: { kind: "page", ...want } });
@@ -67,12 +67,12 @@ it.each<{ name: string; page: Partial<RawPage>; want: object }>([
     expect(() => read(bytes.subarray(0, length)), `${length} bytes`).toThrow(ProtocolError);
 });
 
-it("a refusal is that of any read", () => {
+it("a rejection has the same format as for any read", () => {
   const refused: ScanResponse = { clockMicros: 3, result: { kind: "not_leader", leader: 2 } };
   expect(read(written((to) => appendReadRefusal(to, refused as never)))).toEqual(refused);
 });
 
-it("a row without its value keeps all else", () => {
+it("a row without its value keeps its metadata", () => {
   for (const one of [stored, expiring])
     expect(rowWithoutValue(encodeValueRow(one))).toEqual(encodeValueRow({ ...one, value: none }));
 });
@@ -83,7 +83,7 @@ function written(append: (to: ByteWriter) => void): Uint8Array {
   return new Uint8Array(to.take());
 }
 
-/** From the middle of a message, as it comes. */
+/** Reads a response from the middle of a message. */
 function read(bytes: Uint8Array): ScanResponse {
   const message = Uint8Array.of(9, 9, ...bytes, 9);
   return readScanResponse(message, 2, 2 + bytes.length);

@@ -5,62 +5,67 @@ import { consistencies, type ReadRefusal, type ReadTerms, readReadRefusal } from
 import { decodeValueRow, type StoredValue } from "./value-row.ts";
 
 /**
- * How routers read many keys of a shard: page by page, in either direction, by encoded keys or, in a hash keyspace, by
- * the users' own. A page holds exactly what the range held at the clock that it tells.
+ * Requests one page of a shard's keys, in either direction. The order is by encoded key or, in a hash keyspace,
+ * optionally by user key. A page is a snapshot of its range at the clock that it reports.
  *
- *     answer: u8 kind | u64 clock | u32 staleness in ms | u32 length | MessagePack of `rest` and `upTo` | rows
- *     row:    u16 length of the key | u32 length of the value's row | encoded key | the row as it is stored
+ * ```
+ * response: u8 kind | u64 clock | u32 staleness in ms | u32 length | MessagePack of `rest` and `upTo` | rows
+ * row:      u16 key length | u32 stored row length | encoded key | stored row
+ * ```
  *
- * A refusal is that of any read.
+ * A rejection has the same format as for any read.
  */
 export interface ScanRequest extends ReadTerms {
-  /** Encoded keys; the shard must hold `start`. What lies beyond it is not looked at: see `upTo`. An empty `end` is open. */
+  /**
+   * Encoded keys; an empty `end` is unbounded. The shard must own `start`. Keys beyond the shard are not read; see
+   * `upTo`.
+   */
   readonly start: Uint8Array;
   readonly end: Uint8Array;
   /**
-   * Of a hash keyspace: only the users' keys in these bounds, of all slots between `start` and `end`, which are slots'
-   * boundaries then, and in the order of these keys. Absent: by encoded keys.
+   * For a hash keyspace: returns only the user keys in these bounds, in user key order, from all slots between `start`
+   * and `end`, which must be slot boundaries. If absent, the order is by encoded key.
    */
   readonly keys?: {
     readonly start: Uint8Array;
-    /** Empty: open. */
+    /** Empty means unbounded. */
     readonly end: Uint8Array;
-    /** The keyspace's. */
+    /** The keyspace's number of slots. */
     readonly slots: number;
   };
   readonly reverse: boolean;
-  /** Rows; a shard may send fewer, but not none where there are some. */
+  /** Maximum number of rows. A shard may return fewer, but at least one if there are any. */
   readonly limit: number;
-  /** Of rows; a first one that is larger comes all the same, unless `strict`: then `rest` says where it is. */
+  /** Size limit of the rows. An oversized first row is still returned, unless `strict` is set; `rest` then points to it. */
   readonly maxBytes: number;
   readonly strict: boolean;
-  /** Without values; revision, type and expiry are there. */
+  /** Omits the values. Revision, content type and expiry are still returned. */
   readonly keysOnly: boolean;
 }
 
 export interface ScannedRow {
-  /** Encoded. */
+  /** The encoded key. */
   readonly key: Uint8Array;
   readonly stored: StoredValue;
 }
 
 export interface ScanPage {
   readonly kind: "page";
-  /** In the order asked for. */
+  /** In the requested order. */
   readonly rows: readonly ScannedRow[];
   /**
-   * Where the rest begins, and in reverse where it ends: the next `start` or `end`, of `keys` where there are such.
-   * Absent: this was the last page.
+   * Where to resume: the next `start`, or the next `end` in reverse. It is a bound of `keys` if the request had them.
+   * Absent on the last page.
    */
   readonly rest?: Uint8Array;
-  /** From this encoded boundary on nothing was looked at: another shard has it, or it was too much for one page. */
+  /** Nothing was read from this encoded boundary on, because another shard owns it or it was too much for one page. */
   readonly upTo?: Uint8Array;
   /** An upper bound, on stale reads only. */
   readonly stalenessMs?: number;
 }
 
 export interface ScanResponse {
-  /** The shard's; in a page, what has come with a later revision is not there, and all before it is. */
+  /** The shard's clock. A page reflects all writes up to this revision and none after it. */
   readonly clockMicros: number;
   readonly result: ScanPage | ReadRefusal;
 }
@@ -112,14 +117,14 @@ function readKeys(fields: unknown): NonNullable<ScanRequest["keys"]> {
 }
 
 const pageKind = 1;
-/** A staleness that is not told. */
+/** Means that no staleness is reported. */
 const noStaleness = 0xffffffff;
 
-/** A page as the engine gave it. */
+/** A page with its rows in their stored format. */
 export interface RawPage {
   readonly clockMicros: number;
   readonly stalenessMs: number | undefined;
-  /** Encoded keys and values' rows in turns. */
+  /** Alternating encoded keys and stored rows. */
   readonly rows: readonly Uint8Array[];
   readonly rest: Uint8Array | undefined;
   readonly upTo: Uint8Array | undefined;

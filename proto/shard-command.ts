@@ -3,30 +3,31 @@ import { checkCommand, encodeCommand, type KvCommand, readCommand } from "./comm
 import { readOldCommand } from "./old-command.ts";
 
 /**
- * What stands in a shard's log begins with a tag, which says what it is. Tags are for ever and stay below 128; those
- * from `ownTagMin` on are the shard's own, which no router may propose. `shard/apply/command-table.ts` lists them.
+ * Every command in a shard's log starts with a tag that identifies its type. Tags never change and stay below 128.
+ * Those from `internalTagMin` on are internal commands, which a router must not propose. The table in
+ * `shard/apply/command-table.ts` lists them all.
  * @module
  */
 export const ownTagMin = 64;
 export const floorTag = 64;
 
-/** MessagePack's arrays begin with this or more; tags of the fixed layout stay below. */
+/** The first byte of a MessagePack array is at least this. Tags of the fixed layout are lower. */
 const arrayMin = 0x90;
 
-/** The tag of a command of either form: the first byte, or the first field of a short array. */
+/** The tag of a command in either format: the first byte, or the first field of a short MessagePack array. */
 export function commandTag(bytes: Uint8Array): number {
   const first = bytes[0] ?? 0;
   return first < arrayMin ? first : (bytes[1] ?? 0);
 }
 
-/** Moves the shard's clock to its entry's stamp, nothing else (R24). */
+/** A no-op command, which only advances the shard's clock to the timestamp of its entry (R24). */
 export function encodeFloor(): Uint8Array {
   return encode([floorTag]);
 }
 
 /**
- * A router's command in the fixed layout, whatever form it has in the log.
- * @throws ProtocolError for what apply must not meet (R11, R12)
+ * Validates a router's command and returns it in the fixed layout, converting the legacy format if necessary.
+ * @throws ProtocolError if the command must not be applied (R11, R12)
  */
 export function checkedCommand(bytes: Uint8Array): Uint8Array {
   if ((bytes[0] ?? 0) >= arrayMin) return encodeCommand(decodeCommand(bytes));
@@ -35,8 +36,8 @@ export function checkedCommand(bytes: Uint8Array): Uint8Array {
 }
 
 /**
- * A router's command, in the form of older logs too.
- * @throws ProtocolError for the shard's own, too; binary parts are views into `bytes`
+ * Decodes a router's command in either format. Binary fields are views into `bytes`.
+ * @throws ProtocolError if the command is malformed or internal
  */
 export function decodeCommand(bytes: Uint8Array): KvCommand {
   if ((bytes[0] ?? 0) < arrayMin) return readCommand(bytes);

@@ -20,7 +20,7 @@ describe("epochs", () => {
     );
   });
 
-  it("newer than newer is newer", () => {
+  it("the order is transitive", () => {
     fc.assert(
       fc.property(epoch, epoch, epoch, (a, b, c) => {
         if (isNewerEpoch(a, b) && isNewerEpoch(b, c)) expect(isNewerEpoch(a, c)).toBe(true);
@@ -42,7 +42,7 @@ describe("the shards of a keyspace tile it", () => {
     }));
   };
 
-  it("when made evenly", () => {
+  it("when divided evenly", () => {
     for (const parts of [1, 2, 3, 16, 256]) expect(tiles(shardsOf(parts))).toBe(true);
   });
 

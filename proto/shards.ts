@@ -3,13 +3,13 @@ import { FieldReader } from "./codec.ts";
 import type { GroupId, NodeId, ReplicaId } from "./ids.ts";
 import type { Partition } from "./keys.ts";
 
-/** TiKV's region epoch: splits and merges bump `version`, membership changes bump `confVersion`. */
+/** Like TiKV's region epoch: splits and merges increment `version`, and membership changes increment `confVersion`. */
 export interface Epoch {
   readonly version: number;
   readonly confVersion: number;
 }
 
-/** `incoming` and `outgoing` are voters of one half of a joint configuration. */
+/** `incoming` and `outgoing` are voters in only one half of a joint configuration. */
 export type ReplicaRole = "voter" | "learner" | "incoming" | "outgoing";
 
 export interface ReplicaDescriptor {
@@ -18,7 +18,7 @@ export interface ReplicaDescriptor {
   readonly role: ReplicaRole;
 }
 
-/** Where a shard's keys begin and end and who holds them. Ranges are over encoded keys; empty `end` is open. */
+/** A shard's key range and replicas. The range is over encoded keys, and an empty `end` is unbounded. */
 export interface ShardDescriptor {
   readonly id: GroupId;
   /** Keyspace id; 0 for the placement group. */
@@ -30,8 +30,8 @@ export interface ShardDescriptor {
 }
 
 /**
- * The keyspace behind Consul's API. While it is one shard, its revisions are one sequence, and any of its keys may be in one
- * transaction, as in Consul: so placement does not split it by itself.
+ * The keyspace that backs the Consul API. While it is a single shard, its revisions form one sequence and any keys can
+ * share a transaction, as in Consul. Placement therefore never splits it automatically.
  */
 export const consulKeyspace = "consul";
 
@@ -42,7 +42,7 @@ export interface KeyspaceDescriptor {
   /** 0 for `range`. */
   readonly slots: number;
   readonly replicas: number;
-  /** `replicas` was asked for when it was made: the setting of that name does not change it. */
+  /** True if `replicas` was given explicitly at creation. The `replicas` setting then does not change it. */
   readonly ownReplicas?: true;
   /**
    * Set by the latest recovery without a quorum, µs. Revisions below it may belong to writes that were lost, and a client
@@ -105,12 +105,12 @@ export function readKeyspace(value: unknown): KeyspaceDescriptor {
   };
 }
 
-/** Newer by membership or by range: what replaces what in caches and reports (R32). */
+/** Whether `a` is newer than `b` by range or membership, and so replaces it in caches and reports (R32). */
 export function isNewerEpoch(a: Epoch, b: Epoch): boolean {
   return a.version > b.version || (a.version === b.version && a.confVersion > b.confVersion);
 }
 
-/** Do the shards, sorted by start, tile the whole of a keyspace with neither gap nor overlap? */
+/** Whether the shards, sorted by start, cover a whole keyspace without gaps or overlaps. */
 export function tiles(sorted: readonly ShardDescriptor[]): boolean {
   let expected: Uint8Array = noBytes;
   for (const [i, shard] of sorted.entries()) {

@@ -1,8 +1,8 @@
 const known: string[] = new Array<string>(64).fill("");
 
 /**
- * The UTF-8 text in `bytes` from `start` to `end`. For texts that are few and come again and again, such as
- * content types: one that was read lately is compared, not made anew.
+ * Decodes the UTF-8 text from `start` to `end`, with a small intern cache. It suits a few strings that recur often,
+ * such as content types: a cache hit costs a comparison and no allocation.
  */
 export function shortText(bytes: Uint8Array, start: number, end: number): string {
   const slot = (end - start + 7 * (bytes[end - 1] ?? 0)) & 63;
@@ -13,7 +13,7 @@ export function shortText(bytes: Uint8Array, start: number, end: number): string
   return text;
 }
 
-/** For ASCII; other texts are made anew. */
+/** Compares ASCII only; other strings never hit the cache. */
 function says(text: string, bytes: Uint8Array, start: number, end: number): boolean {
   if (text.length !== end - start) return false;
   for (let i = 0; i < text.length; i++) {

@@ -6,28 +6,28 @@ import type { Epoch } from "./shards.ts";
 export const splitTag = 65;
 
 /**
- * The fixed first state of every new group (R5): its log begins behind this index and term, as TiKV's do, so
- * that no replica without that state can pass for one that is level.
+ * The log of every new group starts after this fixed index and term, as in TiKV (R5). An uninitialized replica
+ * therefore cannot appear caught up.
  */
 export const firstLogIndex = 10;
 export const firstLogTerm = 5;
 
-/** One shard that a split makes. Its ids come from placement and are never used again. */
+/** A shard that a split creates. Placement assigns its ids and never reuses them. */
 export interface SplitChild {
   readonly id: GroupId;
-  /** One for each replica of the parent, learners too: the child's replica on the same node. */
+  /** Maps each replica of the parent, including learners, to the child's replica on the same node. */
   readonly replicas: readonly { readonly parent: ReplicaId; readonly child: ReplicaId }[];
 }
 
-/** A split as it stands in the parent's log. The parent keeps its keys up to the first boundary. */
+/** The split command in the parent's log. The parent keeps the keys before the first boundary. */
 export interface SplitCommand {
-  /** Void at apply unless the parent's epoch still is this one, both parts of it (R6). */
+  /** Apply ignores the split unless both parts of the parent's epoch still match (R6). */
   readonly expected: Epoch;
-  /** In `hash` keyspaces boundaries lie between slots only. */
+  /** In a `hash` keyspace, boundaries must lie between slots. */
   readonly partition: Partition;
-  /** Where each child begins: encoded keys inside the parent's range, ascending. */
+  /** The start of each child: ascending encoded keys inside the parent's range. */
   readonly boundaries: readonly Uint8Array[];
-  /** As many as boundaries, in key order. */
+  /** One per boundary, in key order. */
   readonly children: readonly SplitChild[];
 }
 

@@ -1,11 +1,14 @@
-/** More values than anybody sends, and more names than a map of ours has: they would hold up whoever reads them (R40). */
+/**
+ * Limits of values per message and keys per map. No valid message comes close, and decoding more would stall the node
+ * (R40).
+ */
 const valuesMax = 2 ** 20;
 const namesMax = 2 ** 16;
 
 /**
- * Whether `bytes` hold as many values as their MessagePack headers announce, and no more than a reader has time for. A
- * decoder sets aside room for an announced array before it reads on, so a few nested headers that lie would take all
- * memory (R12). Each value takes a byte at least: no more are believed than bytes are left.
+ * Checks that `bytes` contain as many values as their MessagePack headers declare, within the limits above. The decoder
+ * allocates a declared array before it reads the elements, so a few nested headers with false lengths could exhaust
+ * memory (R12). Each value takes at least one byte, so a count above the remaining bytes is rejected.
  */
 export function isWorthDecoding(bytes: Uint8Array): boolean {
   let at = 0;
@@ -40,7 +43,7 @@ function childrenAt(bytes: Uint8Array, at: number, head: number): number {
   }
 }
 
-/** Bytes behind the head that are not values of their own: lengths, numbers, texts, binary. */
+/** The bytes after a header byte that are not child values: lengths, numbers, strings and binary data. */
 function bodyBytesAt(bytes: Uint8Array, at: number, head: number): number {
   if (head < 0xa0 || head >= 0xe0) return 0;
   if (head <= 0xbf) return head & 0x1f;
@@ -49,7 +52,10 @@ function bodyBytesAt(bytes: Uint8Array, at: number, head: number): number {
   return size + (announced === 0 ? 0 : uintAt(bytes, at + 1, announced));
 }
 
-/** For heads 0xc0 to 0xdf: fixed bytes behind them, and how many of these are a length of more. */
+/**
+ * For the header bytes 0xc0 to 0xdf: the number of fixed bytes that follow, and how many of those encode a payload
+ * length.
+ */
 const bodies: readonly (readonly [number, number])[] = [
   ...([
     [0, 0],
@@ -94,7 +100,7 @@ const bodies: readonly (readonly [number, number])[] = [
     [1, 1],
     [2, 2],
     [4, 4],
-  ] as const), // texts
+  ] as const), // strings
   ...([
     [2, 0],
     [4, 0],
@@ -103,7 +109,7 @@ const bodies: readonly (readonly [number, number])[] = [
   ] as const), // arrays, maps
 ];
 
-/** A number cut short reads as if zeros followed; the next head is then missing. */
+/** A truncated number reads as if zeros followed. The caller then finds the next header missing. */
 function uintAt(bytes: Uint8Array, at: number, size: number): number {
   let value = 0;
   for (let i = 0; i < size; i++) value = value * 256 + (bytes[at + i] ?? 0);

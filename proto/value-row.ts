@@ -1,23 +1,22 @@
 import { ProtocolError } from "./codec.ts";
 import { shortText } from "./short-text.ts";
 
-/** Content types are at most this long, in bytes of UTF-8. */
+/** Maximum length of a content type in UTF-8. */
 export const contentTypeBytesMax = 128;
 
-/** What is stored under a key. */
+/** A key's value and metadata. */
 export interface StoredValue {
   readonly revision: number;
   readonly contentType: string;
-  /** Wall clock in ms since 1970; absent without a TTL. */
+  /** Wall-clock time in ms since 1970; absent without a TTL. */
   readonly expiresMs?: number;
   readonly value: Uint8Array;
 }
 
 /**
- * A row of the `data` family, which is also how a value travels to the router that reads it. By hand, since
- * every put writes one and every get reads one:
- * `u8 format | f64 revision | [f64 expiresMs] | u8 length, content type | value`, big-endian.
- * A double holds every safe integer exactly.
+ * The layout of a row in the `data` family, which is also the wire format of a read result: `u8 format | f64 revision |
+ * [f64 expiresMs] | u8 length, content type | value`, big-endian. It is encoded by hand because every put and get
+ * handles one. A double represents every safe integer exactly.
  */
 const formatPlain = 1;
 const formatExpiring = 2;
@@ -38,7 +37,7 @@ export function encodeValueRow(stored: StoredValue): Uint8Array {
   return row;
 }
 
-/** The row of a put, whose command ends as a row does: `stored` is its content type and value. */
+/** Builds the row of a put. `stored` is the end of its command: content type and value, already in row layout. */
 export function valueRowOf(revision: number, stored: Uint8Array): Uint8Array {
   const row = Buffer.allocUnsafe(expiresAt + stored.length);
   row[0] = formatPlain;
@@ -48,8 +47,8 @@ export function valueRowOf(revision: number, stored: Uint8Array): Uint8Array {
 }
 
 /**
- * The row in `bytes` from `start` to `end`.
- * @throws ProtocolError; the value is a view
+ * Decodes the row from `start` to `end`. The value is a view.
+ * @throws ProtocolError
  */
 export function decodeValueRow(bytes: Uint8Array, start = 0, end: number = bytes.length): StoredValue {
   const expiring = bytes[start] === formatExpiring;
@@ -65,27 +64,27 @@ export function decodeValueRow(bytes: Uint8Array, start = 0, end: number = bytes
     : { revision, contentType, value };
 }
 
-/** The row as it would be with an empty value, as a view. */
+/** Returns a view of the row with an empty value. */
 export function rowWithoutValue(row: Uint8Array): Uint8Array {
   const typeAt = row[0] === formatExpiring ? expiresAt + 9 : expiresAt + 1;
   return row.subarray(0, typeAt + (row[typeAt - 1] ?? 0));
 }
 
-/** The revision alone; 0 for an absent row. @throws ProtocolError */
+/** Reads only the revision; 0 for an absent row. @throws ProtocolError */
 export function revisionOfRow(row: Uint8Array | undefined): number {
   if (row === undefined) return 0;
   if (row.length <= expiresAt) throw new ProtocolError("value row: too short");
   return readInteger(row, revisionAt);
 }
 
-/** When the row's TTL ends, wall clock in ms since 1970; infinite without a TTL or a row. @throws ProtocolError */
+/** The row's expiry in wall-clock ms since 1970; Infinity without a TTL or a row. @throws ProtocolError */
 export function expiryOfRow(row: Uint8Array | undefined): number {
   return row?.[0] === formatExpiring ? readInteger(row, expiresAt) : Number.POSITIVE_INFINITY;
 }
 
 const scratch = new DataView(new ArrayBuffer(8));
 
-/** A view of the whole row, made for one number, would cost ten times as much. */
+/** Copies through a scratch view, because creating a `DataView` for one number is much slower. */
 function readInteger(row: Uint8Array, at: number): number {
   for (let i = 0; i < 8; i++) scratch.setUint8(i, row[at + i] ?? 0);
   const value = scratch.getFloat64(0);

@@ -3,19 +3,20 @@ import { decode, encode, FieldReader } from "./codec.ts";
 import { type ReadRefusal, readReadRefusal } from "./kv.ts";
 
 /**
- * How routers read all that a shard holds as of one moment. `open` is asked as a read of a key is, of any replica: it
- * holds on to the state from that encoded key on to the shard's end. `next` asks the same node for the pages of it,
- * whose answers are those of a scan: an empty `rest` says that more follows, `no_replica` that the view is gone.
+ * The RPC methods that read a consistent snapshot of a shard. `open` has the format of a read request and goes to any
+ * replica; it pins the state from that encoded key to the end of the shard. `next` requests the pages from the same
+ * node. Its responses are scan responses: an empty `rest` means that more pages follow, and `no_replica` that the
+ * snapshot has been released.
  */
 export const viewMethods = { open: 21, next: 22 } as const;
 
-/** A view that nobody has read from for so long is given up, ms. */
+/** A snapshot that is not read for this long is released. */
 export const viewIdleMs = 30_000;
 
 export interface OpenedView {
   readonly clockMicros: number;
   readonly view: number;
-  /** Where the shard ended, encoded; empty: with the keyspace. */
+  /** The shard's encoded end key at the snapshot; empty if it is the last shard of its keyspace. */
   readonly end: Uint8Array;
 }
 
@@ -38,7 +39,10 @@ export function readOpenedView(
   return { clockMicros: f.integer(), view: f.integer(1), end: f.bytes().slice() };
 }
 
-/** `page` counts from 0, and may be asked again until the next one is; absent: the view is not needed any more. */
+/**
+ * `page` counts from 0, and can be requested again until the next page is. A request without `page` releases the
+ * snapshot.
+ */
 export interface ViewPageRequest {
   readonly view: number;
   readonly page?: number;
