@@ -63,8 +63,8 @@ export function decodeAdminResponse(bytes: Uint8Array): AdminResponse {
   const f = FieldReader.of(bytes, "admin response");
   const kind = f.choice(["ok", "error", "not_leader", "pending"] as const);
   if (kind === "ok") {
-    const answer = { kind, status: f.integer(100), body: f.any() };
-    return f.any() === true ? { ...answer, replayed: true } : answer;
+    const response = { kind, status: f.integer(100), body: f.any() };
+    return f.any() === true ? { ...response, replayed: true } : response;
   }
   if (kind === "pending") return { kind, detail: f.text() };
   if (kind === "not_leader") {

@@ -100,12 +100,12 @@ export class ByteWriter {
   }
 
   #grow(bytes: number): void {
-    const begun = this.#slab.subarray(this.#start, this.#at);
-    const slab = Buffer.allocUnsafeSlow(Math.max(slabBytes, 2 * begun.length + bytes));
-    slab.set(begun);
+    const pending = this.#slab.subarray(this.#start, this.#at);
+    const slab = Buffer.allocUnsafeSlow(Math.max(slabBytes, 2 * pending.length + bytes));
+    slab.set(pending);
     this.#slab = slab;
     this.#view = new DataView(slab.buffer, slab.byteOffset, slab.byteLength);
-    this.#at = begun.length;
+    this.#at = pending.length;
     this.#start = 0;
   }
 }

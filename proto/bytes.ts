@@ -1,12 +1,12 @@
 export const noBytes: Uint8Array = new Uint8Array(0);
 
 /** Leading bytes that are compared in JavaScript. A native call costs about as much as comparing this many. */
-const comparedHere = 24;
+const inlineCompareBytes = 24;
 
 /** Compares in the storage engine's bytewise order. Returns a negative number, zero or a positive number. */
 export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   const length = Math.min(a.length, b.length);
-  const end = Math.min(length, comparedHere);
+  const end = Math.min(length, inlineCompareBytes);
   for (let i = 0; i < end; i++) {
     const difference = (a[i] ?? 0) - (b[i] ?? 0);
     if (difference !== 0) return difference;

@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { bytesOfHex, hexOf } from "./bytes.ts";
 import { decode, encode, FieldReader, ProtocolError } from "./codec.ts";
-import { isWorthDecoding } from "./token-walk.ts";
+import { isSafeToDecode } from "./token-walk.ts";
 
 /** One value of each MessagePack type, and some boundary values. */
 const values: readonly unknown[] = [
@@ -136,7 +136,7 @@ describe("MessagePack", () => {
   it("accepts random values", () => {
     fc.assert(
       fc.property(fc.jsonValue(), (value) => {
-        expect(isWorthDecoding(encode(value))).toBe(true);
+        expect(isSafeToDecode(encode(value))).toBe(true);
       }),
     );
   });
@@ -149,7 +149,7 @@ describe("MessagePack", () => {
     { name: "a short map", head: [0x8f] },
   ])("a thousand nested headers with false lengths allocate no memory: $name (R12)", ({ head }) => {
     const nested = Buffer.concat(Array.from({ length: 1000 }, () => Buffer.from(head)));
-    expect(isWorthDecoding(nested)).toBe(false);
+    expect(isSafeToDecode(nested)).toBe(false);
     expect(() => decode(nested)).toThrow(ProtocolError);
     expect(() => decode(Buffer.from(head))).toThrow(ProtocolError);
   });

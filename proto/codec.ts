@@ -1,5 +1,5 @@
 import { Decoder, Encoder } from "@msgpack/msgpack";
-import { isWorthDecoding } from "./token-walk.ts";
+import { isSafeToDecode } from "./token-walk.ts";
 
 /** Malformed bytes from the network or the disk. The message says what was expected. */
 export class ProtocolError extends Error {
@@ -20,7 +20,7 @@ export function encode(value: unknown): Uint8Array {
  * @throws ProtocolError unless `bytes` is exactly one valid value
  */
 export function decode(bytes: Uint8Array): unknown {
-  return decodeBy(decoder, bytes);
+  return decodeWith(decoder, bytes);
 }
 
 /**
@@ -28,11 +28,11 @@ export function decode(bytes: Uint8Array): unknown {
  * remain strings.
  */
 export function decodeRaw(bytes: Uint8Array): unknown {
-  return decodeBy(rawDecoder, bytes);
+  return decodeWith(rawDecoder, bytes);
 }
 
-function decodeBy(by: Decoder, bytes: Uint8Array): unknown {
-  if (!isWorthDecoding(bytes))
+function decodeWith(by: Decoder, bytes: Uint8Array): unknown {
+  if (!isSafeToDecode(bytes))
     throw new ProtocolError("invalid MessagePack: truncated, or it declares too many values");
   try {
     // Use a plain `Uint8Array`: parts of a `Buffer` would be `Buffer`s, whose `slice` does not copy.

@@ -125,11 +125,11 @@ function appendShortText(to: ByteWriter, text: string): void {
   to.setU8(lengthAt, Math.min(to.text(text), 255));
 }
 
-const single = new ByteWriter();
+const sharedWriter = new ByteWriter();
 
 export function encodeCommand(command: KvCommand): Uint8Array {
-  appendCommand(single, command);
-  return single.take();
+  appendCommand(sharedWriter, command);
+  return sharedWriter.take();
 }
 
 /** Parses eight hex digits into a number whose little-endian bytes are in the order of the digits. */
@@ -176,13 +176,13 @@ export const commandId = (bytes: Uint8Array): Uint8Array => {
 /** The size of the largest value that the command writes. */
 export const commandValueBytes = (bytes: Uint8Array): number => {
   if (isPut(bytes)) return bytes.length - textEnd(bytes, bodyAt(bytes));
-  return Math.max(0, ...programSteps(bytes).map((step) => ("value" in step ? step.value.length : 0)));
+  return Math.max(0, ...txnOps(bytes).map((step) => ("value" in step ? step.value.length : 0)));
 };
 /** Whether the command may increase the disk usage. */
 export const commandGrows = (bytes: Uint8Array): boolean =>
-  isPut(bytes) || programSteps(bytes).some((step) => "value" in step || step.kind === "increment");
+  isPut(bytes) || txnOps(bytes).some((step) => "value" in step || step.kind === "increment");
 
-function programSteps(bytes: Uint8Array): readonly Step[] {
+function txnOps(bytes: Uint8Array): readonly Step[] {
   if (bytes[0] !== operationTags.program) return [];
   const { steps, otherwise } = decodeProgram(commandProgram(bytes));
   return [...steps, ...otherwise];
@@ -211,7 +211,7 @@ export function checkCommand(bytes: Uint8Array): void {
   let at = keyAt + keyBytes;
   if (flags !== 0) at = checkCondition(bytes, at);
   if (tag === operationTags.put) checkContentType(bytes, at);
-  else if (tag === operationTags.program) checkProgram(bytes, flags);
+  else if (tag === operationTags.program) checkTxn(bytes, flags);
   else if (bytes.length !== at) fail("trailing bytes");
 }
 
@@ -227,7 +227,7 @@ export function readCommand(bytes: Uint8Array): KvCommand {
   };
 }
 
-function checkProgram(bytes: Uint8Array, flags: number): void {
+function checkTxn(bytes: Uint8Array, flags: number): void {
   if (flags !== 0) fail("a transaction cannot have an outer condition");
   const idAt = keyAt + readU16(bytes, keyBytesAt);
   if (idAt === bytes.length || textEnd(bytes, idAt) > bytes.length) fail("truncated idempotency key");
@@ -354,6 +354,6 @@ function sessionName(bytes: Uint8Array, at: number): string {
   return name;
 }
 
-function fail(why: string): never {
-  throw new ProtocolError(`command: ${why}`);
+function fail(reason: string): never {
+  throw new ProtocolError(`command: ${reason}`);
 }

@@ -251,18 +251,21 @@ export function readReadRefusal(message: Uint8Array, start: number, end: number)
 
 /** @throws ProtocolError; the value is a view */
 export function readReadResponse(message: Uint8Array, start: number, end: number): ReadResponse {
-  const refused = readReadRefusal(message, start, end);
-  if (refused !== undefined) return refused;
+  const rejected = readReadRefusal(message, start, end);
+  if (rejected !== undefined) return rejected;
   if (end - start < 13) throw new ProtocolError("read response: too short");
   const kind = message[start];
   const clockMicros = safe(readU64(message, start + 1));
   const stalenessMs = readU32(message, start + 9);
-  const isTold = stalenessMs !== noStaleness;
+  const hasStaleness = stalenessMs !== noStaleness;
   if (kind === readKinds.absent)
-    return { clockMicros, result: isTold ? { kind: "absent", stalenessMs } : { kind: "absent" } };
+    return { clockMicros, result: hasStaleness ? { kind: "absent", stalenessMs } : { kind: "absent" } };
   if (kind !== readKinds.found) throw new ProtocolError(`read response: unknown kind ${kind}`);
   const stored = decodeValueRow(message, start + 13, end);
-  return { clockMicros, result: isTold ? { kind: "found", stored, stalenessMs } : { kind: "found", stored } };
+  return {
+    clockMicros,
+    result: hasStaleness ? { kind: "found", stored, stalenessMs } : { kind: "found", stored },
+  };
 }
 
 // ---- Rare results, shared by writes and reads

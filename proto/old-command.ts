@@ -17,7 +17,7 @@ import { contentTypeBytesMax } from "./value-row.ts";
  * @returns undefined if the tag is not that of a router's command
  * @throws ProtocolError
  */
-export function readOldCommand(tag: number, f: FieldReader): KvCommand | undefined {
+export function readLegacyCommand(tag: number, f: FieldReader): KvCommand | undefined {
   if (tag !== operationTags.put && tag !== operationTags.delete) return undefined;
   const attempt = readAttempt(f);
   const version = f.integer();

@@ -65,14 +65,14 @@ export type ProgramAnswer =
  * - `expired`: its record is no longer retained.
  * - `ahead`: its timestamp is in the future.
  */
-export type IdRefusal = (typeof idRefusals)[number];
-const idRefusals = ["conflict", "expired", "ahead"] as const;
+export type IdRefusal = (typeof idempotencyRejections)[number];
+const idempotencyRejections = ["conflict", "expired", "ahead"] as const;
 
-const answerTags = { done: 1, failed: 2, cross_shard: 3, id_refused: 4, series: 5 } as const;
+const responseTags = { done: 1, failed: 2, cross_shard: 3, id_refused: 4, series: 5 } as const;
 const resultTags = { put: 1, found: 2, absent: 3, deleted: 4, counted: 5, touched: 6, refused: 7 } as const;
 
 export function encodeProgramAnswer(answer: ProgramAnswer): Uint8Array {
-  const tag = answerTags[answer.kind];
+  const tag = responseTags[answer.kind];
   if (answer.kind === "done") return encode([tag, answer.succeeded, answer.results.map(resultFields)]);
   if (answer.kind === "series") return encode([tag, answer.results.map(resultFields)]);
   if (answer.kind === "cross_shard") return encode([tag]);
@@ -83,12 +83,12 @@ export function encodeProgramAnswer(answer: ProgramAnswer): Uint8Array {
 /** @throws ProtocolError; values are views */
 export function decodeProgramAnswer(bytes: Uint8Array): ProgramAnswer {
   const f = new FieldReader(decode(bytes), "transaction response");
-  switch (f.choice(Object.values(answerTags))) {
-    case answerTags.done:
+  switch (f.choice(Object.values(responseTags))) {
+    case responseTags.done:
       return { kind: "done", succeeded: f.boolean(), results: f.list(readResult) };
-    case answerTags.series:
-      return { kind: "series", results: f.list(readResultOrRefusal) };
-    case answerTags.failed:
+    case responseTags.series:
+      return { kind: "series", results: f.list(readResultOrRejection) };
+    case responseTags.failed:
       return {
         kind: "failed",
         succeeded: f.boolean(),
@@ -96,10 +96,10 @@ export function decodeProgramAnswer(bytes: Uint8Array): ProgramAnswer {
         reason: f.choice(stepFailures),
         revision: f.integer(),
       };
-    case answerTags.cross_shard:
+    case responseTags.cross_shard:
       return { kind: "cross_shard" };
     default:
-      return { kind: "id_refused", reason: f.choice(idRefusals) };
+      return { kind: "id_refused", reason: f.choice(idempotencyRejections) };
   }
 }
 
@@ -123,7 +123,7 @@ function resultFields(result: StepResult | StepRefusal): readonly unknown[] {
   }
 }
 
-function readResultOrRefusal(value: unknown): StepResult | StepRefusal {
+function readResultOrRejection(value: unknown): StepResult | StepRefusal {
   const f = new FieldReader(value, "operation result");
   if (f.any() !== resultTags.refused) return readResult(value);
   return { kind: "refused", reason: f.choice(stepFailures), revision: f.integer() };

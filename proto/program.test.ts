@@ -118,7 +118,7 @@ const getOfA = encodeProgram(
   same,
 );
 
-it("the bytes of a program's command are as logs hold them, for ever (R11)", () => {
+it("the bytes of a transaction command never change (R11)", () => {
   const command = commandOf(getOfA, Uint8Array.of(0x61), idInBatch("x-1", 12));
   const bytes = encodeCommand(command);
   expect(Buffer.from(bytes).toString("hex")).toBe(
@@ -136,7 +136,7 @@ it.each([
   ["half an index", "a "],
   ["no visible character", "a\n"],
   ["more than 128 characters", "a".repeat(161)],
-])("R12: an id with %s is refused at the door", (_, id) => {
+])("R12: an idempotency key with %s is rejected before it is proposed", (_, id) => {
   expect(() => checkCommand(encodeCommand(commandOf(getOfA, Buffer.from("a"), id)))).toThrow(ProtocolError);
 });
 
@@ -147,9 +147,9 @@ it.each([
   ["", false],
   ["a b", false],
   ["é", false],
-])("%j as an id of a request: %s", (id, fine) => expect(isRequestId(id)).toBe(fine));
+])("%j as an idempotency key: %s", (id, fine) => expect(isRequestId(id)).toBe(fine));
 
-it("a program is read as it was written, with the shard's keys in it", () => {
+it("a transaction round-trips, with encoded keys", () => {
   fc.assert(
     fc.property(program, (made) => {
       expect(decodeProgram(encodeProgram(made, same))).toEqual(made);
@@ -159,7 +159,7 @@ it("a program is read as it was written, with the shard's keys in it", () => {
   );
 });
 
-it("R12: what a door lets pass can be read; all else is refused, and nothing else thrown", () => {
+it("R12: a command that passes validation can be decoded; any other throws only ProtocolError", () => {
   fc.assert(
     fc.property(program, fc.nat(), fc.nat({ max: 255 }), (made, place, byte) => {
       const broken = encodeCommand(commandOf(encodeProgram(made, same), programKeys(made)[0]!)).slice();
@@ -182,11 +182,11 @@ it.each([
   ["an unknown step", [[], [[99, Uint8Array.of(1)]], []]],
   ["no TTL", [[], [[5, Uint8Array.of(1), 0, null]], []]],
   ["half a number", [[], [[4, Uint8Array.of(1), 0.5, null]], []]],
-])("%s is no program", (_, fields) => {
+])("%s is not a valid transaction", (_, fields) => {
   expect(() => decodeProgram(encode(fields))).toThrow(ProtocolError);
 });
 
-it("a program must stand under the first key that it names", () => {
+it("a transaction must be routed by its first key", () => {
   const made = encodeProgram(
     { guards: [], steps: [{ kind: "get", key: Uint8Array.of(1) }], otherwise: [] },
     same,
@@ -220,11 +220,11 @@ it.each<ProgramAnswer>([
       { kind: "touched", revision: 6, expiresMs: 7 },
     ],
   },
-])("what a program came to is read as it was written: $kind", (answer) => {
+])("a transaction response round-trips: $kind", (answer) => {
   expect(decodeProgramAnswer(encodeProgramAnswer(answer))).toEqual(answer);
 });
 
-it("R11: what earlier builds cannot read needs a later cluster version", () => {
+it("R11: a transaction that earlier builds cannot read needs a later cluster version", () => {
   const key = Buffer.from("a");
   const since = (part: Partial<Program>): number =>
     programSince({ guards: [], steps: [{ kind: "get", key }], otherwise: [], ...part });

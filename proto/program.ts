@@ -4,27 +4,28 @@ import { encodedKeyBytesMax } from "./keys.ts";
 import { contentTypeBytesMax } from "./value-row.ts";
 
 /**
- * What a shard does as one, to several of its keys or in ways that a plain put does not know: a transaction, and any
- * single write with a TTL, of a number, or under an id. Decided at apply, in log order.
+ * A transaction: comparisons and operations that one shard evaluates at apply, in log order. It also encodes every
+ * single write that a plain put cannot express, such as one with a TTL, an increment or an idempotency key.
  */
 export interface Program {
-  /** All must hold for `steps`; else `otherwise` is done. */
+  /** If all comparisons hold, `steps` runs; otherwise `otherwise` runs. */
   readonly guards: readonly Guard[];
   readonly steps: readonly Step[];
   readonly otherwise: readonly Step[];
   /**
-   * Not as one, but as if the steps came one after the other: each is done or not on its own, and is a change of its own
-   * for those who watch. There is nothing to choose then: no guards, and nothing otherwise.
+   * Independent mode: the operations run one after another, each succeeds or fails on its own, and each is a separate
+   * change for watchers. `guards` and `otherwise` must be empty.
    */
   readonly isSeries?: true;
   /**
-   * As one, but a step that cannot be done keeps none of the others from it. Only where the values read are too many is
-   * nothing done: what is to be told before it goes must not be lost.
+   * Best-effort mode: the operations are applied together, but one that fails does not prevent the others. The
+   * exception is a response that would be too large: then nothing is applied, so that no value is deleted without being
+   * returned.
    */
   readonly isLenient?: true;
 }
 
-/** Keys are encoded ones where a shard meets them. `revision: 0`: it is absent. */
+/** A comparison. In a shard's log its key is an encoded key. `revision: 0` means that the key is absent. */
 export type Guard =
   | { readonly kind: "revision"; readonly key: Uint8Array; readonly revision: number }
   | { readonly kind: "value"; readonly key: Uint8Array; readonly value: Uint8Array }
@@ -38,13 +39,13 @@ export type Step =
       readonly key: Uint8Array;
       readonly value: Uint8Array;
       readonly contentType: string;
-      /** Without it a TTL is taken away. */
+      /** If absent, the put removes any existing TTL. */
       readonly ttlMs?: number;
       readonly condition?: Condition;
     }
   | { readonly kind: "get"; readonly key: Uint8Array }
   | { readonly kind: "delete"; readonly key: Uint8Array; readonly condition?: Condition }
-  /** `ttlMs` only where it makes the key. */
+  /** `ttlMs` applies only if the increment creates the key. */
   | { readonly kind: "increment"; readonly key: Uint8Array; readonly by: number; readonly ttlMs?: number }
   | {
       readonly kind: "touch";
@@ -52,7 +53,7 @@ export type Step =
       readonly ttlMs: number;
       readonly condition?: Condition;
     }
-  /** A put that can keep the key's time, and look at the value that it replaces. */
+  /** A put that can keep the key's TTL and compare the value that it replaces. */
   | {
       readonly kind: "replace";
       readonly key: Uint8Array;
@@ -60,51 +61,54 @@ export type Step =
       readonly contentType: string;
       readonly lifetime: Lifetime;
       readonly condition?: Condition;
-      /** Only if the value is, or with `equal: false` is not, this one. What is absent equals nothing. */
+      /**
+       * Requires that the current value equals this one or, with `equal: false`, differs. An absent key equals no
+       * value.
+       */
       readonly compare?: { readonly value: Uint8Array; readonly equal: boolean };
     }
-  /** Puts `value` behind the present one; makes the key, with this type, where there is none. */
+  /** Appends `value` to the current value. If the key is absent, creates it with this content type. */
   | {
       readonly kind: "append";
       readonly key: Uint8Array;
       readonly value: Uint8Array;
       readonly contentType: string;
-      /** The whole may not be longer. */
+      /** Maximum length of the resulting value. */
       readonly valueBytesMax: number;
     }
   /**
-   * Has the shard track modifications of the key, present or not, for `markKeepMs` (ADR 22). It changes nothing that a
-   * reader sees. The result is `touched`, with the revision for an `unmodified` guard.
+   * Makes the shard track modifications of the key, present or not, for `markKeepMs` (ADR 22). It changes nothing that
+   * a reader sees. The result is `touched`, with the revision for an `unmodified` comparison.
    */
   | { readonly kind: "mark"; readonly key: Uint8Array }
-  /** A touch that looks at the time the key has. */
+  /** A touch with conditions on the key's current expiry. */
   | {
       readonly kind: "expire";
       readonly key: Uint8Array;
       readonly lifetime: Lifetime;
-      /** Only if it has a time at which it goes, or only if it has none. */
+      /** If true, requires that the key has an expiry; if false, that it has none. */
       readonly ifEnding?: boolean;
-      /** Only if it goes later than before, or sooner; without a time it would go last of all. */
+      /** Requires that the new expiry is later, or sooner, than the current one. No expiry counts as infinitely late. */
       readonly ifMoved?: "later" | "sooner";
     };
 
 /**
- * When a key goes: never; when it would have gone anyway; `for` so many ms from now; or `until` a time of the wall clock, ms
- * since 1970. What would be over at once is removed.
+ * When a key expires: never (`endless`), at its current expiry (`kept`), `ms` from now (`for`), or at a wall-clock time
+ * in ms since 1970 (`until`). An expiry that has already passed deletes the key.
  */
 export type Lifetime =
   | { readonly kind: "endless" | "kept" }
   | { readonly kind: "for" | "until"; readonly ms: number };
 
-/** Steps and guards of one program together. */
+/** Limit of comparisons and operations in one transaction, combined. */
 export const programStepsMax = 1_000;
-/** Ten years: what is added to a wall clock stays a safe integer, and a date. */
+/** Ten years, so that the current time plus a TTL is a safe integer and a valid date. */
 export const ttlMsMax = 315_360_000_000;
 /** A mark lasts this long, or until its key expires. Part of the log's meaning: never change it. */
 export const markKeepMs = 600_000;
 /** The cluster version that introduced `mark` and `unmodified`. */
 export const marksSince = 5;
-/** No date is later, ms since 1970. */
+/** The latest time that a `Date` can represent, in ms since 1970. */
 export const dateMsMax = 8_640_000_000_000_000;
 
 const tags = {
@@ -120,27 +124,23 @@ const tags = {
 } as const;
 const lifetimeTags = { endless: 1, kept: 2, for: 3, until: 4 } as const;
 const moves = ["later", "sooner"] as const;
-/** `true` is the mark of a series, which earlier builds know. */
-const lenientMark = 2;
-const guardTags = { revision: 1, value: 2, exists: 3, unmodified: 4 } as const;
+/** The encoding of best-effort mode. Independent mode is encoded as `true`, which earlier builds know. */
+const bestEffortMode = 2;
+const compareTags = { revision: 1, value: 2, exists: 3, unmodified: 4 } as const;
 
-/** @param keyOf - turns the program's keys into those of the shard */
-export function encodeProgram(program: Program, keyOf: (key: Uint8Array) => Uint8Array): Uint8Array {
-  const fieldsOf = (step: Step): readonly unknown[] => [
-    tags[step.kind],
-    keyOf(step.key),
-    ...stepFields(step),
-  ];
+/** @param keyOf - converts a user key to an encoded key */
+export function encodeProgram(txn: Program, keyOf: (key: Uint8Array) => Uint8Array): Uint8Array {
+  const fieldsOf = (op: Step): readonly unknown[] => [tags[op.kind], keyOf(op.key), ...opFields(op)];
   return encode([
-    program.guards.map((guard) => [guardTags[guard.kind], keyOf(guard.key), guardField(guard)]),
-    program.steps.map(fieldsOf),
-    program.otherwise.map(fieldsOf),
-    ...(program.isSeries === true ? [true] : []),
-    ...(program.isLenient === true ? [lenientMark] : []),
+    txn.guards.map((guard) => [compareTags[guard.kind], keyOf(guard.key), compareOperand(guard)]),
+    txn.steps.map(fieldsOf),
+    txn.otherwise.map(fieldsOf),
+    ...(txn.isSeries === true ? [true] : []),
+    ...(txn.isLenient === true ? [bestEffortMode] : []),
   ]);
 }
 
-/** The cluster version from which on it may be proposed: what is below cannot read all that it holds (R11). */
+/** The lowest cluster version at which the transaction may be proposed. Older builds cannot read all of it (R11). */
 export function programSince({ guards, steps, otherwise, isLenient }: Program): number {
   if ([...guards, ...steps, ...otherwise].some(({ kind }) => kind === "mark" || kind === "unmodified"))
     return marksSince;
@@ -149,72 +149,74 @@ export function programSince({ guards, steps, otherwise, isLenient }: Program): 
 }
 
 /**
- * Total and strict: what can be read cannot make apply throw (R12). Never make it stricter: logs are read with it.
- * @throws ProtocolError; keys and values are views
+ * Decodes and validates a transaction completely: one that passes cannot make apply throw (R12). Never make it
+ * stricter, because it reads existing logs. Keys and values are views.
+ * @throws ProtocolError
  */
 export function decodeProgram(bytes: Uint8Array): Program {
-  const f = new FieldReader(decode(bytes), "program");
-  const parts = { guards: f.list(readGuard), steps: f.list(readStep), otherwise: f.list(readStep) };
-  const program: Program = { ...parts, ...readMark(f.any()) };
-  const { length } = programKeys(program);
-  if (length === 0 || length > programStepsMax) throw new ProtocolError(`program: of ${length} steps`);
-  return program;
+  const f = new FieldReader(decode(bytes), "transaction");
+  const parts = { guards: f.list(readCompare), steps: f.list(readOp), otherwise: f.list(readOp) };
+  const txn: Program = { ...parts, ...readMode(f.any()) };
+  const { length } = programKeys(txn);
+  if (length === 0 || length > programStepsMax)
+    throw new ProtocolError(`transaction: invalid number of operations: ${length}`);
+  return txn;
 }
 
 /** @throws ProtocolError */
-function readMark(mark: unknown): Pick<Program, "isSeries" | "isLenient"> {
-  if (mark == null || mark === false) return {};
-  if (mark === true) return { isSeries: true };
-  if (mark === lenientMark) return { isLenient: true };
-  throw new ProtocolError("program: an unknown mark");
+function readMode(mode: unknown): Pick<Program, "isSeries" | "isLenient"> {
+  if (mode == null || mode === false) return {};
+  if (mode === true) return { isSeries: true };
+  if (mode === bestEffortMode) return { isLenient: true };
+  throw new ProtocolError("transaction: unknown mode");
 }
 
-/** Every key that it names, in the order of its parts. */
+/** All keys of the comparisons and of both branches, in that order. */
 export function programKeys({ guards, steps, otherwise }: Program): readonly Uint8Array[] {
   return [...guards, ...steps, ...otherwise].map(({ key }) => key);
 }
 
-function stepFields(step: Step): readonly unknown[] {
-  switch (step.kind) {
+function opFields(op: Step): readonly unknown[] {
+  switch (op.kind) {
     case "put":
-      return [step.value, step.contentType, step.ttlMs ?? null, conditionField(step.condition)];
+      return [op.value, op.contentType, op.ttlMs ?? null, conditionField(op.condition)];
     case "delete":
-      return [conditionField(step.condition)];
+      return [conditionField(op.condition)];
     case "increment":
-      return [step.by, step.ttlMs ?? null];
+      return [op.by, op.ttlMs ?? null];
     case "touch":
-      return [step.ttlMs, conditionField(step.condition)];
+      return [op.ttlMs, conditionField(op.condition)];
     case "replace": {
-      const { value, contentType, compare } = step;
+      const { value, contentType, compare } = op;
       const compared = compare === undefined ? null : [compare.value, compare.equal];
-      return [value, contentType, lifetimeFields(step.lifetime), conditionField(step.condition), compared];
+      return [value, contentType, lifetimeFields(op.lifetime), conditionField(op.condition), compared];
     }
     case "append":
-      return [step.value, step.contentType, step.valueBytesMax];
+      return [op.value, op.contentType, op.valueBytesMax];
     case "expire":
-      return [lifetimeFields(step.lifetime), step.ifEnding ?? null, step.ifMoved ?? null];
+      return [lifetimeFields(op.lifetime), op.ifEnding ?? null, op.ifMoved ?? null];
     default:
       return [];
   }
 }
 
-function guardField(guard: Guard): unknown {
+function compareOperand(guard: Guard): unknown {
   if (guard.kind === "revision" || guard.kind === "unmodified") return guard.revision;
   return guard.kind === "value" ? guard.value : guard.exists;
 }
 
-function readGuard(value: unknown): Guard {
-  const f = new FieldReader(value, "guard");
-  const tag = f.choice(Object.values(guardTags));
+function readCompare(value: unknown): Guard {
+  const f = new FieldReader(value, "transaction comparison");
+  const tag = f.choice(Object.values(compareTags));
   const key = readKey(f);
-  if (tag === guardTags.revision) return { kind: "revision", key, revision: f.integer() };
-  if (tag === guardTags.unmodified) return { kind: "unmodified", key, revision: f.integer() };
-  if (tag === guardTags.value) return { kind: "value", key, value: f.bytes() };
+  if (tag === compareTags.revision) return { kind: "revision", key, revision: f.integer() };
+  if (tag === compareTags.unmodified) return { kind: "unmodified", key, revision: f.integer() };
+  if (tag === compareTags.value) return { kind: "value", key, value: f.bytes() };
   return { kind: "exists", key, exists: f.boolean() };
 }
 
-function readStep(value: unknown): Step {
-  const f = new FieldReader(value, "step");
+function readOp(value: unknown): Step {
+  const f = new FieldReader(value, "transaction operation");
   const tag = f.choice(Object.values(tags));
   const key = readKey(f);
   switch (tag) {
@@ -263,19 +265,19 @@ function readStep(value: unknown): Step {
 function readKey(f: FieldReader): Uint8Array {
   const key = f.bytes();
   if (key.length > 0 && key.length <= encodedKeyBytesMax) return key;
-  throw new ProtocolError(`program: a key of ${key.length} bytes`);
+  throw new ProtocolError(`transaction: invalid key length ${key.length}`);
 }
 
 function readType(f: FieldReader): string {
   const type = f.text();
   if (Buffer.byteLength(type) <= contentTypeBytesMax) return type;
-  throw new ProtocolError("program: the content type is too long");
+  throw new ProtocolError("transaction: the content type is too long");
 }
 
 function readTtl(f: FieldReader): number {
   const ttlMs = f.integer(1);
   if (ttlMs <= ttlMsMax) return ttlMs;
-  throw new ProtocolError("program: the TTL is out of range");
+  throw new ProtocolError("transaction: the TTL is out of range");
 }
 
 function ttlField(f: FieldReader): { ttlMs?: number } {
@@ -295,7 +297,7 @@ function readLifetime(f: FieldReader): Lifetime {
   if (tag === lifetimeTags.kept) return { kind: "kept" };
   const isSpan = tag === lifetimeTags.for;
   const ms = fields.integer(isSpan ? 1 : 0);
-  if (ms > dateMsMax) throw new ProtocolError("program: a lifetime that no date ends");
+  if (ms > dateMsMax) throw new ProtocolError("transaction: the expiry is out of range");
   return { kind: isSpan ? "for" : "until", ms };
 }
 

@@ -151,8 +151,8 @@ export function appendScanPage(
 
 /** @throws ProtocolError; keys and values are views */
 export function readScanResponse(message: Uint8Array, start: number, end: number): ScanResponse {
-  const refused = readReadRefusal(message, start, end);
-  if (refused !== undefined) return refused;
+  const rejected = readReadRefusal(message, start, end);
+  if (rejected !== undefined) return rejected;
   const page = new ByteReader(message.subarray(start, end), "scan page");
   if (page.u8() !== pageKind) throw new ProtocolError(`scan response: unknown kind ${message[start]}`);
   const [clockMicros, stalenessMs] = [page.u64(), page.u32()];

@@ -1,93 +1,117 @@
 import { ProtocolError } from "./codec.ts";
 import { firstRequestLimits } from "./request-limits.ts";
 
-/** Live settings of a cluster, held by placement and handed to every node and router. */
+/** The cluster's run-time settings. Placement stores them and distributes them to every node and router. */
 export interface Settings {
-  /** Voters of each shard, where its keyspace was not made with a number of its own. */
+  /** Number of voting replicas of each shard, unless its keyspace was created with an explicit number. */
   readonly replicas: number;
+  /** Number of voting replicas of the placement group, which holds the cluster's metadata. */
   readonly placement_replicas: number;
+  /** A shard that is larger than this is split. */
   readonly split_bytes: number;
+  /** A shard that sustains more requests per second than this, summed over its replicas, is split. */
   readonly split_qps: number;
+  /**
+   * With `merge_enabled`, two adjacent shards are merged if together they are smaller than this and than half of
+   * `split_bytes`, and serve less than half of `split_qps`.
+   */
   readonly merge_bytes: number;
+  /** Whether small adjacent shards are merged automatically. */
   readonly merge_enabled: boolean;
-  /** Background moves; what an operator asks for happens nevertheless. */
+  /** Whether the cluster is rebalanced in the background. Repairs and changes that an operator requests run regardless. */
   readonly rebalance_enabled: boolean;
-  /** Per node, as source or target. */
+  /** Maximum number of concurrent replica moves in which one node is the source or the target. */
   readonly max_concurrent_moves: number;
+  /** Rate limit of the replica data that each node sends during moves and repairs. */
   readonly move_bytes_per_s: number;
+  /** A node that has not reported for this long is considered suspect. */
   readonly suspect_after_ms: number;
+  /**
+   * A node that has not reported for this long is considered down, and its replicas are rebuilt on other nodes. Must be
+   * at least `suspect_after_ms`.
+   */
   readonly down_after_ms: number;
-  /** Requests under users' ids are known for so long, or the latest so many, whichever ends first. */
+  /** How long a shard retains the result of a write with an `Idempotency-Key`. */
   readonly idempotency_keep_ms: number;
+  /**
+   * Maximum number of such results per shard. The oldest are dropped first, even before `idempotency_keep_ms` has
+   * passed.
+   */
   readonly idempotency_keep_per_shard: number;
+  /** Maximum size of a value. */
   readonly max_value_bytes: number;
+  /** Limit of the request data that a node or router holds in memory. Further requests are rejected with `too_busy`. */
   readonly max_inflight_bytes: number;
+  /**
+   * A node whose clock is further than this from the clocks of most live nodes gives up its leaderships and proposes no
+   * writes.
+   */
   readonly max_clock_skew_ms: number;
-  /** So old a change can still be told to who follows a key. */
+  /** How long a shard retains changes for watches. A watch that resumes from an older position gets `compacted`. */
   readonly watch_keep_ms: number;
-  /** Of a shard's changes: the newest of them. */
+  /** Size limit of the changes that a shard retains for watches. The oldest are dropped first. */
   readonly watch_keep_bytes: number;
 }
 
 type SettingName = keyof Settings;
 
 interface Rule {
-  readonly byDefault: number | boolean;
-  /** Undefined when `value` will do, else what it must be. */
-  readonly wants: (value: unknown) => string | undefined;
+  readonly defaultValue: number | boolean;
+  /** Returns undefined for a valid value, and otherwise a description of the valid values. */
+  readonly validate: (value: unknown) => string | undefined;
 }
 
 const kib = 1024;
 const mib = 1024 * kib;
 
-/** The most that `max_value_bytes` may be set to: what travels and what is stored is made for it (R29). */
+/** The upper bound of `max_value_bytes`. Transport and storage limits are sized for it (R29). */
 export const valueBytesMax: number = 8 * mib;
 
-function whole(byDefault: number, min: number, max: number): Rule {
+function integer(defaultValue: number, min: number, max: number): Rule {
   return {
-    byDefault,
-    wants: (value) =>
+    defaultValue,
+    validate: (value) =>
       typeof value === "number" && Number.isSafeInteger(value) && value >= min && value <= max
         ? undefined
         : `a whole number from ${min} to ${max}`,
   };
 }
 
-function oneOf(byDefault: number, choices: readonly number[]): Rule {
+function oneOf(defaultValue: number, choices: readonly number[]): Rule {
   return {
-    byDefault,
-    wants: (value) => (choices.some((c) => c === value) ? undefined : `one of ${choices.join(", ")}`),
+    defaultValue,
+    validate: (value) => (choices.some((c) => c === value) ? undefined : `one of ${choices.join(", ")}`),
   };
 }
 
-function truth(byDefault: boolean): Rule {
-  return { byDefault, wants: (value) => (typeof value === "boolean" ? undefined : "true or false") };
+function flag(defaultValue: boolean): Rule {
+  return { defaultValue, validate: (value) => (typeof value === "boolean" ? undefined : "true or false") };
 }
 
 const rules: Readonly<Record<SettingName, Rule>> = {
-  // Odd sizes only: an even group survives no more deaths than the odd one below it (R10).
+  // Odd sizes only: an even group tolerates no more failures than the next smaller odd one (R10).
   replicas: oneOf(3, [1, 3, 5]),
   placement_replicas: oneOf(3, [1, 3, 5]),
-  split_bytes: whole(256 * mib, 64 * kib, 2 ** 40),
-  split_qps: whole(3_000, 1, 10_000_000),
-  merge_bytes: whole(16 * mib, 0, 2 ** 40),
-  merge_enabled: truth(false),
-  rebalance_enabled: truth(true),
-  max_concurrent_moves: whole(2, 1, 1_000),
-  move_bytes_per_s: whole(32 * mib, 64 * kib, 2 ** 40),
-  suspect_after_ms: whole(2_000, 500, 600_000),
-  down_after_ms: whole(300_000, 1_000, 30 * 86_400_000),
-  idempotency_keep_ms: whole(firstRequestLimits.keepMs, 1_000, 365 * 86_400_000),
-  idempotency_keep_per_shard: whole(firstRequestLimits.keepPerShard, 1, 10_000_000),
-  max_value_bytes: whole(mib, 1, valueBytesMax),
-  max_inflight_bytes: whole(64 * mib, mib, 2 ** 40),
-  max_clock_skew_ms: whole(500, 10, 60_000),
-  watch_keep_ms: whole(3_600_000, 1_000, 30 * 86_400_000),
-  watch_keep_bytes: whole(64 * mib, 64 * kib, 2 ** 40),
+  split_bytes: integer(256 * mib, 64 * kib, 2 ** 40),
+  split_qps: integer(3_000, 1, 10_000_000),
+  merge_bytes: integer(16 * mib, 0, 2 ** 40),
+  merge_enabled: flag(false),
+  rebalance_enabled: flag(true),
+  max_concurrent_moves: integer(2, 1, 1_000),
+  move_bytes_per_s: integer(32 * mib, 64 * kib, 2 ** 40),
+  suspect_after_ms: integer(2_000, 500, 600_000),
+  down_after_ms: integer(300_000, 1_000, 30 * 86_400_000),
+  idempotency_keep_ms: integer(firstRequestLimits.keepMs, 1_000, 365 * 86_400_000),
+  idempotency_keep_per_shard: integer(firstRequestLimits.keepPerShard, 1, 10_000_000),
+  max_value_bytes: integer(mib, 1, valueBytesMax),
+  max_inflight_bytes: integer(64 * mib, mib, 2 ** 40),
+  max_clock_skew_ms: integer(500, 10, 60_000),
+  watch_keep_ms: integer(3_600_000, 1_000, 30 * 86_400_000),
+  watch_keep_bytes: integer(64 * mib, 64 * kib, 2 ** 40),
 };
 
 export const defaultSettings: Settings = Object.fromEntries(
-  Object.entries(rules).map(([name, { byDefault }]) => [name, byDefault]),
+  Object.entries(rules).map(([name, { defaultValue }]) => [name, defaultValue]),
 ) as unknown as Settings;
 
 export function isSettingName(name: string): name is SettingName {
@@ -95,22 +119,22 @@ export function isSettingName(name: string): name is SettingName {
 }
 
 /**
- * Of settings in rows, logs and messages, those that this build knows: an earlier or a later one may have had others.
+ * Drops unknown names from stored or received settings. Another build may have different settings.
  */
-export function knownSettings(held: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
-  return Object.fromEntries(Object.entries(held).filter(([name]) => isSettingName(name)));
+export function knownSettings(stored: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
+  return Object.fromEntries(Object.entries(stored).filter(([name]) => isSettingName(name)));
 }
 
-/** All settings, as rows and messages hold them: missing ones take their default. @throws ProtocolError */
-export function heldSettings(held: Readonly<Record<string, unknown>>): Settings {
-  const settings = changeSettings(defaultSettings, knownSettings(held));
+/** Validates stored or received settings, and fills in defaults for missing ones. @throws ProtocolError */
+export function heldSettings(stored: Readonly<Record<string, unknown>>): Settings {
+  const settings = changeSettings(defaultSettings, knownSettings(stored));
   if (typeof settings === "string") throw new ProtocolError(`settings: ${settings}`);
   return settings;
 }
 
 /**
- * `settings` with `changes` made.
- * @returns text that names the bad one when a name is unknown, a value will not do, or two contradict
+ * Returns `settings` with `changes` applied.
+ * @returns an error message instead if a name is unknown, a value is invalid, or two settings conflict
  */
 export function changeSettings(
   settings: Settings,
@@ -119,8 +143,8 @@ export function changeSettings(
   const changed: Record<string, unknown> = { ...settings };
   for (const [name, value] of Object.entries(changes)) {
     if (!isSettingName(name)) return `${name}: there is no such setting`;
-    const wanted = rules[name].wants(value);
-    if (wanted !== undefined) return `${name}: must be ${wanted}`;
+    const expected = rules[name].validate(value);
+    if (expected !== undefined) return `${name}: must be ${expected}`;
     changed[name] = value;
   }
   const result = changed as unknown as Settings;

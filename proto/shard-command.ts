@@ -1,6 +1,6 @@
 import { encode, FieldReader, ProtocolError } from "./codec.ts";
 import { checkCommand, encodeCommand, type KvCommand, readCommand } from "./command.ts";
-import { readOldCommand } from "./old-command.ts";
+import { readLegacyCommand } from "./old-command.ts";
 
 /**
  * Every command in a shard's log starts with a tag that identifies its type. Tags never change and stay below 128.
@@ -43,7 +43,7 @@ export function decodeCommand(bytes: Uint8Array): KvCommand {
   if ((bytes[0] ?? 0) < arrayMin) return readCommand(bytes);
   const f = FieldReader.of(bytes, "command");
   const tag = f.integer(1);
-  const command = readOldCommand(tag, f);
+  const command = readLegacyCommand(tag, f);
   if (command === undefined) throw new ProtocolError(`command: a router may not propose operation ${tag}`);
   return command;
 }

@@ -1,4 +1,4 @@
-const known: string[] = new Array<string>(64).fill("");
+const cache: string[] = new Array<string>(64).fill("");
 
 /**
  * Decodes the UTF-8 text from `start` to `end`, with a small intern cache. It suits a few strings that recur often,
@@ -6,15 +6,15 @@ const known: string[] = new Array<string>(64).fill("");
  */
 export function shortText(bytes: Uint8Array, start: number, end: number): string {
   const slot = (end - start + 7 * (bytes[end - 1] ?? 0)) & 63;
-  const candidate = known[slot] ?? "";
-  if (says(candidate, bytes, start, end)) return candidate;
+  const candidate = cache[slot] ?? "";
+  if (equalsAscii(candidate, bytes, start, end)) return candidate;
   const text = Buffer.from(bytes.buffer, bytes.byteOffset + start, end - start).toString("utf8");
-  known[slot] = text;
+  cache[slot] = text;
   return text;
 }
 
 /** Compares ASCII only; other strings never hit the cache. */
-function says(text: string, bytes: Uint8Array, start: number, end: number): boolean {
+function equalsAscii(text: string, bytes: Uint8Array, start: number, end: number): boolean {
   if (text.length !== end - start) return false;
   for (let i = 0; i < text.length; i++) {
     const byte = bytes[start + i] ?? 0;

@@ -32,8 +32,8 @@ export interface SplitCommand {
 }
 
 export function encodeSplit({ expected, partition, boundaries, children }: SplitCommand): Uint8Array {
-  const made = children.map(({ id, replicas }) => [id, replicas.map((r) => [r.parent, r.child])]);
-  return encode([splitTag, expected.version, expected.confVersion, partition, boundaries, made]);
+  const childFields = children.map(({ id, replicas }) => [id, replicas.map((r) => [r.parent, r.child])]);
+  return encode([splitTag, expected.version, expected.confVersion, partition, boundaries, childFields]);
 }
 
 /** @throws ProtocolError */

@@ -3,21 +3,21 @@
  * (R40).
  */
 const valuesMax = 2 ** 20;
-const namesMax = 2 ** 16;
+const mapKeysMax = 2 ** 16;
 
 /**
  * Checks that `bytes` contain as many values as their MessagePack headers declare, within the limits above. The decoder
  * allocates a declared array before it reads the elements, so a few nested headers with false lengths could exhaust
  * memory (R12). Each value takes at least one byte, so a count above the remaining bytes is rejected.
  */
-export function isWorthDecoding(bytes: Uint8Array): boolean {
+export function isSafeToDecode(bytes: Uint8Array): boolean {
   let at = 0;
   let values = 0;
   for (let due = 1; due > 0; due--) {
     const head = bytes[at];
     if (head === undefined || ++values > valuesMax) return false;
     const children = childrenAt(bytes, at, head);
-    if (children > 2 * namesMax && head >= 0xde) return false;
+    if (children > 2 * mapKeysMax && head >= 0xde) return false;
     at += 1 + bodyBytesAt(bytes, at, head);
     due += children;
     if (due - 1 > bytes.length - at) return false;

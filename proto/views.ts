@@ -33,8 +33,8 @@ export function readOpenedView(
   start: number,
   end: number,
 ): OpenedView | { readonly clockMicros: number; readonly result: ReadRefusal } {
-  const refused = readReadRefusal(message, start, end);
-  if (refused !== undefined) return refused;
+  const rejected = readReadRefusal(message, start, end);
+  if (rejected !== undefined) return rejected;
   const f = new FieldReader(decode(message.subarray(start + 1, end)), "open snapshot response");
   return { clockMicros: f.integer(), view: f.integer(1), end: f.bytes().slice() };
 }
