@@ -1,4 +1,4 @@
-import type { FieldReader } from "./codec.ts";
+import type { FieldReader } from "./codec/msgpack.ts";
 
 /**
  * The cluster version that this build supports. A build that adds something that earlier builds cannot read or apply,

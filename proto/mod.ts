@@ -1,23 +1,14 @@
 /**
- * Everything that crosses a wire or a disk: ids, message and record types, the MessagePack codec, key and
- * range encoding, epochs, error codes. Imports nothing of ours; open to every room.
+ * Formats that are sent over the network or stored on disk, with their codecs: ids, keys, log commands, RPC messages,
+ * settings and error codes. Every module may import it.
  * @module
  */
 
 export { parseDurationMs } from "#client/duration";
-export {
-  type AdminRequest,
-  type AdminResponse,
-  adminMethod,
-  decodeAdminRequest,
-  decodeAdminResponse,
-  encodeAdminRequest,
-  encodeAdminResponse,
-} from "./admin.ts";
-export { type Ailment, ailments } from "./ailment.ts";
 export { type ApiType, apiSchemas, type SchemaName } from "./api/schemas.ts";
-export { ByteReader } from "./byte-reader.ts";
-export { ByteWriter } from "./byte-writer.ts";
+export { supportedClusterVersion, whyTooOld } from "./cluster-version.ts";
+export { ByteReader } from "./codec/byte-reader.ts";
+export { ByteWriter } from "./codec/byte-writer.ts";
 export {
   bytesOfHex,
   compareBytes,
@@ -28,22 +19,84 @@ export {
   latin1Of,
   noBytes,
   prefixEnd,
-} from "./bytes.ts";
+} from "./codec/bytes.ts";
+export { decode, decodeRaw, encode, FieldReader, ProtocolError } from "./codec/msgpack.ts";
+export { ofWords, readU16, readU32, readU64, writeSorted } from "./codec/numbers.ts";
+export { shortText } from "./codec/short-text.ts";
+export { type Ailment, ailments } from "./disk-condition.ts";
 export {
-  type Change,
-  type ChangesRequest,
-  type ChangesResult,
-  changeFields,
-  changesMethod,
-  decodeChangesRequest,
-  decodeChangesResult,
-  encodeChangesRequest,
-  encodeChangesResult,
-  type Position,
-  readChange,
-} from "./changes.ts";
-export { supportedClusterVersion, whyTooOld } from "./cluster-version.ts";
-export { decode, decodeRaw, encode, FieldReader, ProtocolError } from "./codec.ts";
+  type Code,
+  type CodePolicy,
+  type ErrorFacts,
+  errorCodes,
+  KvorumError,
+  type Outcome,
+} from "./errors.ts";
+export {
+  type Address,
+  addressOf,
+  type BootId,
+  type ClusterId,
+  type GroupId,
+  isName,
+  type NodeId,
+  nodeOf,
+  placementGroup,
+  type ReplicaId,
+} from "./ids.ts";
+export {
+  dataKey,
+  decodeKey,
+  defaultSlots,
+  encodedKeyOf,
+  encodeKey,
+  escapeKey,
+  evenBoundaries,
+  inRange,
+  keyBytesMax,
+  type Partition,
+  rangesOverlap,
+  sharedSlot,
+  slotBoundary,
+  slotOf,
+  unescapeKey,
+} from "./keys/keys.ts";
+export { groupOfRow, groupRow, keyspaceRow, metaTags } from "./keys/meta-rows.ts";
+export {
+  areNeighbours,
+  areOnSameNodes,
+  boundaryNear,
+  isSameEpoch,
+  isSameRange,
+  mergedDescriptor,
+  slotAt,
+  slotsOf,
+  splitDescriptors,
+} from "./keys/ranges.ts";
+export {
+  consulKeyspace,
+  descriptorFields,
+  type Epoch,
+  isNewerEpoch,
+  type KeyspaceDescriptor,
+  keyspaceFields,
+  type ReplicaDescriptor,
+  type ReplicaRole,
+  readDescriptor,
+  readKeyspace,
+  type ShardDescriptor,
+  tiles,
+} from "./keys/shards.ts";
+export {
+  contentTypeBytesMax,
+  decodeValueRow,
+  encodeValueRow,
+  expiryOfRow,
+  revisionOfRow,
+  rowWithoutValue,
+  type StoredValue,
+  valueRowOf,
+} from "./keys/value-row.ts";
 export {
   type Attempt,
   checkCommand,
@@ -64,16 +117,8 @@ export {
   type KvOperation,
   operationTags,
   type PlainOperation,
-} from "./command.ts";
-export { type Condition, conditionRevisionsMax } from "./condition.ts";
-export {
-  type Code,
-  type CodePolicy,
-  type ErrorFacts,
-  errorCodes,
-  KvorumError,
-  type Outcome,
-} from "./errors.ts";
+} from "./log/command.ts";
+export { type Condition, conditionRevisionsMax } from "./log/condition.ts";
 export {
   decodeExpire,
   decodeWatermark,
@@ -84,63 +129,22 @@ export {
   expireTag,
   type WatermarkCommand,
   watermarkTag,
-} from "./expire.ts";
+} from "./log/expire.ts";
 export {
-  type Address,
-  addressOf,
-  type BootId,
-  type ClusterId,
-  type GroupId,
-  isName,
-  type NodeId,
-  nodeOf,
-  placementGroup,
-  type ReplicaId,
-} from "./ids.ts";
+  decodeRequestLimits,
+  encodeRequestLimits,
+  firstRequestLimits,
+  idInBatch,
+  isRequestId,
+  type RequestLimits,
+  requestLimitsTag,
+} from "./log/idempotency.ts";
 export {
   decodeKeepHistory,
   encodeKeepHistory,
   type KeepHistory,
   keepHistoryTag,
-} from "./keep-history.ts";
-export {
-  dataKey,
-  decodeKey,
-  defaultSlots,
-  encodedKeyOf,
-  encodeKey,
-  escapeKey,
-  evenBoundaries,
-  inRange,
-  keyBytesMax,
-  type Partition,
-  rangesOverlap,
-  sharedSlot,
-  slotBoundary,
-  slotOf,
-  unescapeKey,
-} from "./keys.ts";
-export {
-  appendFoundRow,
-  appendReadRefusal,
-  appendReadRequest,
-  appendWriteRequest,
-  appendWriteResponse,
-  type Consistency,
-  kvMethods,
-  type ReadRefusal,
-  type ReadRequest,
-  type ReadResponse,
-  type ReadResult,
-  type ReadTerms,
-  readReadRequest,
-  readReadResponse,
-  readWriteResponse,
-  requestedShard,
-  requestHeadBytes,
-  type WriteResponse,
-  type WriteResult,
-} from "./kv.ts";
+} from "./log/keep-history.ts";
 export {
   decodeMergeStep,
   encodeMergeStep,
@@ -150,8 +154,49 @@ export {
   type MergeStep,
   mergeTags,
   readFrozen,
-} from "./merge.ts";
-export { ofWords, readU16, readU32, readU64, writeSorted } from "./numbers.ts";
+} from "./log/merge.ts";
+export {
+  checkedCommand,
+  commandTag,
+  decodeCommand,
+  encodeFloor,
+  floorTag,
+  ownTagMin,
+} from "./log/shard-command.ts";
+export {
+  decodeSplit,
+  encodeSplit,
+  firstLogIndex,
+  firstLogTerm,
+  type SplitChild,
+  type SplitCommand,
+  splitTag,
+} from "./log/split.ts";
+export {
+  dateMsMax,
+  decodeProgram,
+  encodeProgram,
+  type Guard,
+  type Lifetime,
+  markKeepMs,
+  marksSince,
+  type Program,
+  programKeys,
+  programSince,
+  programStepsMax,
+  type Step,
+  ttlMsMax,
+} from "./log/txn.ts";
+export {
+  decodeProgramAnswer,
+  encodeProgramAnswer,
+  type IdRefusal,
+  type ProgramAnswer,
+  type ProgramResult,
+  type StepFailure,
+  type StepRefusal,
+  type StepResult,
+} from "./log/txn-result.ts";
 export {
   type Membership,
   type PlacementTypes,
@@ -198,41 +243,48 @@ export {
 } from "./placement/reports.ts";
 export { type Codec, codecOf, type TypeOf } from "./placement/schema.ts";
 export {
-  dateMsMax,
-  decodeProgram,
-  encodeProgram,
-  type Guard,
-  type Lifetime,
-  markKeepMs,
-  marksSince,
-  type Program,
-  programKeys,
-  programSince,
-  programStepsMax,
-  type Step,
-  ttlMsMax,
-} from "./program.ts";
+  type AdminRequest,
+  type AdminResponse,
+  adminMethod,
+  decodeAdminRequest,
+  decodeAdminResponse,
+  encodeAdminRequest,
+  encodeAdminResponse,
+} from "./rpc/admin.ts";
 export {
-  decodeProgramAnswer,
-  encodeProgramAnswer,
-  type IdRefusal,
-  type ProgramAnswer,
-  type ProgramResult,
-  type StepFailure,
-  type StepRefusal,
-  type StepResult,
-} from "./program-answer.ts";
+  type Change,
+  type ChangesRequest,
+  type ChangesResult,
+  changeFields,
+  changesMethod,
+  decodeChangesRequest,
+  decodeChangesResult,
+  encodeChangesRequest,
+  encodeChangesResult,
+  type Position,
+  readChange,
+} from "./rpc/changes.ts";
 export {
-  areNeighbours,
-  areOnSameNodes,
-  boundaryNear,
-  isSameEpoch,
-  isSameRange,
-  mergedDescriptor,
-  slotAt,
-  slotsOf,
-  splitDescriptors,
-} from "./ranges.ts";
+  appendFoundRow,
+  appendReadRefusal,
+  appendReadRequest,
+  appendWriteRequest,
+  appendWriteResponse,
+  type Consistency,
+  kvMethods,
+  type ReadRefusal,
+  type ReadRequest,
+  type ReadResponse,
+  type ReadResult,
+  type ReadTerms,
+  readReadRequest,
+  readReadResponse,
+  readWriteResponse,
+  requestedShard,
+  requestHeadBytes,
+  type WriteResponse,
+  type WriteResult,
+} from "./rpc/kv.ts";
 export {
   appendRelayHead,
   type RelayHead,
@@ -240,15 +292,7 @@ export {
   relayed,
   relayHeadBytes,
   relayMethod,
-} from "./relay.ts";
-export { idInBatch, isRequestId } from "./request-id.ts";
-export {
-  decodeRequestLimits,
-  encodeRequestLimits,
-  firstRequestLimits,
-  type RequestLimits,
-  requestLimitsTag,
-} from "./request-limits.ts";
+} from "./rpc/relay.ts";
 export {
   decodeRouteDelta,
   decodeRouteTable,
@@ -260,8 +304,7 @@ export {
   type RouteTable,
   type RouteVersion,
   routesMethod,
-} from "./routes.ts";
-export { groupOfRow, groupRow, keyspaceRow, metaTags } from "./rows.ts";
+} from "./rpc/routes.ts";
 export {
   appendScanPage,
   decodeScanRequest,
@@ -272,59 +315,7 @@ export {
   type ScanPage,
   type ScanRequest,
   type ScanResponse,
-} from "./scan.ts";
-export {
-  changeSettings,
-  defaultSettings,
-  heldSettings,
-  isSettingName,
-  knownSettings,
-  type Settings,
-  valueBytesMax,
-} from "./settings.ts";
-export {
-  checkedCommand,
-  commandTag,
-  decodeCommand,
-  encodeFloor,
-  floorTag,
-  ownTagMin,
-} from "./shard-command.ts";
-export {
-  consulKeyspace,
-  descriptorFields,
-  type Epoch,
-  isNewerEpoch,
-  type KeyspaceDescriptor,
-  keyspaceFields,
-  type ReplicaDescriptor,
-  type ReplicaRole,
-  readDescriptor,
-  readKeyspace,
-  type ShardDescriptor,
-  tiles,
-} from "./shards.ts";
-export { shortText } from "./short-text.ts";
-export {
-  decodeSplit,
-  encodeSplit,
-  firstLogIndex,
-  firstLogTerm,
-  type SplitChild,
-  type SplitCommand,
-  splitTag,
-} from "./split.ts";
-export { type AccessLevel, accessLevels, parseTokenLines, tokenComment } from "./token-file.ts";
-export {
-  contentTypeBytesMax,
-  decodeValueRow,
-  encodeValueRow,
-  expiryOfRow,
-  revisionOfRow,
-  rowWithoutValue,
-  type StoredValue,
-  valueRowOf,
-} from "./value-row.ts";
+} from "./rpc/scan.ts";
 export {
   appendOpenedView,
   decodeViewPageRequest,
@@ -334,4 +325,14 @@ export {
   type ViewPageRequest,
   viewIdleMs,
   viewMethods,
-} from "./views.ts";
+} from "./rpc/snapshot.ts";
+export {
+  changeSettings,
+  defaultSettings,
+  heldSettings,
+  isSettingName,
+  knownSettings,
+  type Settings,
+  valueBytesMax,
+} from "./settings.ts";
+export { type AccessLevel, accessLevels, parseTokenLines, tokenComment } from "./token-file.ts";

@@ -1,5 +1,5 @@
-import { ProtocolError } from "./codec.ts";
-import { firstRequestLimits } from "./request-limits.ts";
+import { ProtocolError } from "./codec/msgpack.ts";
+import { firstRequestLimits } from "./log/idempotency.ts";
 
 /** The cluster's run-time settings. Placement stores them and distributes them to every node and router. */
 export interface Settings {

@@ -1,8 +1,6 @@
-import { type Ailment, ailments } from "../ailment.ts";
 import { readClusterVersion } from "../cluster-version.ts";
-import { ProtocolError } from "../codec.ts";
-import { type Frozen, frozenFields, readFrozen } from "../merge.ts";
-import { heldSettings, type Settings } from "../settings.ts";
+import { ProtocolError } from "../codec/msgpack.ts";
+import { type Ailment, ailments } from "../disk-condition.ts";
 import {
   descriptorFields,
   type KeyspaceDescriptor,
@@ -10,7 +8,9 @@ import {
   readDescriptor,
   readKeyspace,
   type ShardDescriptor,
-} from "../shards.ts";
+} from "../keys/shards.ts";
+import { type Frozen, frozenFields, readFrozen } from "../log/merge.ts";
+import { heldSettings, type Settings } from "../settings.ts";
 import { type Field, scalar, type TypeOf } from "./schema.ts";
 
 /** Types that placement's messages, commands and rows share. @module */

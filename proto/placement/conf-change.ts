@@ -1,5 +1,5 @@
 import type { ReplicaId } from "../ids.ts";
-import type { ReplicaDescriptor } from "../shards.ts";
+import type { ReplicaDescriptor } from "../keys/shards.ts";
 import { type Codec, codecOf, type TypeOf } from "./schema.ts";
 
 const schema = {

@@ -1,4 +1,4 @@
-import { decodeRouteTable, encodeRouteTable, type RouteTable } from "../routes.ts";
+import { decodeRouteTable, encodeRouteTable, type RouteTable } from "../rpc/routes.ts";
 import { type PlacementTypes, placementTypes } from "./common.ts";
 import { type Codec, codecOf, type Field, type TypeOf } from "./schema.ts";
 

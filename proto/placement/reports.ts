@@ -5,8 +5,8 @@ import {
   frozenFields,
   type MergeStep,
   readFrozen,
-} from "../merge.ts";
-import { decodeSplit, encodeSplit, type SplitCommand } from "../split.ts";
+} from "../log/merge.ts";
+import { decodeSplit, encodeSplit, type SplitCommand } from "../log/split.ts";
 import { type PlacementTypes, placementTypes } from "./common.ts";
 import { type ConfContext, decodeConfContext, encodeConfContext } from "./conf-change.ts";
 import { type Codec, codecOf, type Field, type TypeOf } from "./schema.ts";

@@ -1,5 +1,5 @@
 import { expect, expectTypeOf, it } from "vitest";
-import { decode, encode, ProtocolError } from "../codec.ts";
+import { decode, encode, ProtocolError } from "../codec/msgpack.ts";
 import { decodeJoinReply, decodeJoinRequest } from "./join.ts";
 import { decodeNodeReport, decodeReportReply } from "./reports.ts";
 import { codecOf, type TypeOf } from "./schema.ts";

@@ -1,4 +1,4 @@
-import { decode, encode, FieldReader, ProtocolError } from "../codec.ts";
+import { decode, encode, FieldReader, ProtocolError } from "../codec/msgpack.ts";
 
 /**
  * Declarative codecs for placement's records. One declaration gives a record's type, its encoder and its decoder.

@@ -1,0 +1,122 @@
+import { compareBytes, noBytes } from "../codec/bytes.ts";
+import { FieldReader } from "../codec/msgpack.ts";
+import type { GroupId, NodeId, ReplicaId } from "../ids.ts";
+import type { Partition } from "./keys.ts";
+
+/** Like TiKV's region epoch: splits and merges increment `version`, and membership changes increment `confVersion`. */
+export interface Epoch {
+  readonly version: number;
+  readonly confVersion: number;
+}
+
+/** `incoming` and `outgoing` are voters in only one half of a joint configuration. */
+export type ReplicaRole = "voter" | "learner" | "incoming" | "outgoing";
+
+export interface ReplicaDescriptor {
+  readonly replicaId: ReplicaId;
+  readonly nodeId: NodeId;
+  readonly role: ReplicaRole;
+}
+
+/** A shard's key range and replicas. The range is over encoded keys, and an empty `end` is unbounded. */
+export interface ShardDescriptor {
+  readonly id: GroupId;
+  /** Keyspace id; 0 for the placement group. */
+  readonly keyspace: number;
+  readonly start: Uint8Array;
+  readonly end: Uint8Array;
+  readonly epoch: Epoch;
+  readonly replicas: readonly ReplicaDescriptor[];
+}
+
+/**
+ * The keyspace that backs the Consul API. While it is a single shard, its revisions form one sequence and any keys can
+ * share a transaction, as in Consul. Placement therefore never splits it automatically.
+ */
+export const consulKeyspace = "consul";
+
+export interface KeyspaceDescriptor {
+  readonly id: number;
+  readonly name: string;
+  readonly partition: Partition;
+  /** 0 for `range`. */
+  readonly slots: number;
+  readonly replicas: number;
+  /** True if `replicas` was given explicitly at creation. The `replicas` setting then does not change it. */
+  readonly ownReplicas?: true;
+  /**
+   * Set by the latest recovery without a quorum, µs. Revisions below it may belong to writes that were lost, and a client
+   * that holds one may have seen a state that no longer exists (R43).
+   */
+  readonly recoveredMicros?: number;
+}
+
+const roles = ["voter", "learner", "incoming", "outgoing"] as const;
+
+export function descriptorFields(d: ShardDescriptor): unknown[] {
+  return [
+    d.id,
+    d.keyspace,
+    d.start,
+    d.end,
+    d.epoch.version,
+    d.epoch.confVersion,
+    d.replicas.map((r) => [r.replicaId, r.nodeId, r.role]),
+  ];
+}
+
+/** @throws ProtocolError */
+export function readDescriptor(value: unknown): ShardDescriptor {
+  const f = new FieldReader(value, "shard descriptor");
+  return {
+    id: f.integer(),
+    keyspace: f.integer(),
+    start: f.bytes().slice(),
+    end: f.bytes().slice(),
+    epoch: { version: f.integer(), confVersion: f.integer() },
+    replicas: f.list((element) => {
+      const r = new FieldReader(element, "replica descriptor");
+      return { replicaId: r.integer(1), nodeId: r.integer(1), role: r.choice(roles) };
+    }),
+  };
+}
+
+export function keyspaceFields(k: KeyspaceDescriptor): unknown[] {
+  const fields = [k.id, k.name, k.partition, k.slots, k.replicas, k.ownReplicas ?? false];
+  return k.recoveredMicros === undefined ? fields : [...fields, k.recoveredMicros];
+}
+
+/** @throws ProtocolError */
+export function readKeyspace(value: unknown): KeyspaceDescriptor {
+  const f = new FieldReader(value, "keyspace descriptor");
+  const keyspace = {
+    id: f.integer(1),
+    name: f.text(),
+    partition: f.choice(["hash", "range"] as const),
+    slots: f.integer(),
+    replicas: f.integer(1),
+  };
+  const own = f.optional((r) => r.boolean()) ?? false;
+  const recoveredMicros = f.optional((r) => r.integer());
+  return {
+    ...keyspace,
+    ...(own ? { ownReplicas: true } : {}),
+    ...(recoveredMicros === undefined ? {} : { recoveredMicros }),
+  };
+}
+
+/** Whether `a` is newer than `b` by range or membership, and so replaces it in caches and reports (R32). */
+export function isNewerEpoch(a: Epoch, b: Epoch): boolean {
+  return a.version > b.version || (a.version === b.version && a.confVersion > b.confVersion);
+}
+
+/** Whether the shards, sorted by start, cover a whole keyspace without gaps or overlaps. */
+export function tiles(sorted: readonly ShardDescriptor[]): boolean {
+  let expected: Uint8Array = noBytes;
+  for (const [i, shard] of sorted.entries()) {
+    if (compareBytes(shard.start, expected) !== 0) return false;
+    if (shard.end.length === 0) return i === sorted.length - 1;
+    expected = shard.end;
+  }
+  return false;
+}

@@ -1,0 +1,223 @@
+import fc from "fast-check";
+import { describe, expect, it } from "vitest";
+import { encode, ProtocolError } from "../codec/msgpack.ts";
+import {
+  checkCommand,
+  commandKey,
+  commandKeyspace,
+  commandValueBytes,
+  commandVersion,
+  encodeCommand,
+  type KvCommand,
+  type KvOperation,
+} from "./command.ts";
+import type { Condition } from "./condition.ts";
+import { commandTag, decodeCommand, encodeFloor } from "./shard-command.ts";
+
+const natural = fc.maxSafeNat();
+const side = fc.option(fc.oneof(fc.constant("any" as const), fc.array(natural, { maxLength: 4 })));
+const condition: fc.Arbitrary<Condition> = fc.record({ match: side, noneMatch: side }).map((c) => ({
+  ...(c.match === null ? {} : { match: c.match }),
+  ...(c.noneMatch === null ? {} : { noneMatch: c.noneMatch }),
+}));
+const operation: fc.Arbitrary<KvOperation> = fc
+  .tuple(
+    fc.oneof(
+      fc.record({
+        kind: fc.constant("put" as const),
+        value: fc.uint8Array({ maxLength: 40 }),
+        contentType: fc.string({ maxLength: 20, unit: "grapheme" }),
+      }),
+      fc.constant({ kind: "delete" as const }),
+    ),
+    fc.option(condition),
+  )
+  .map(([plain, on]) => (on === null ? plain : { ...plain, condition: on }));
+const session = fc.bigInt({ min: 0n, max: 2n ** 64n - 1n }).map((n) => n.toString(16).padStart(16, "0"));
+const sequence = fc.nat({ max: 2 ** 48 - 1 });
+const command: fc.Arbitrary<KvCommand> = fc.record({
+  attempt: fc.tuple(sequence, sequence, natural, session).map(([a, b, deadlineMicros, name]) => ({
+    session: name,
+    sequence: Math.max(a, b),
+    lowestUnanswered: Math.min(a, b),
+    deadlineMicros,
+  })),
+  version: natural,
+  keyspace: fc.integer({ min: 1, max: 2 ** 32 - 1 }),
+  key: fc.uint8Array({ minLength: 1, maxLength: 40 }),
+  operation,
+});
+
+const attempt = { session: "00000000000000a1", sequence: 2, lowestUnanswered: 1, deadlineMicros: 9 };
+const fine = { attempt, version: 1, keyspace: 1, key: Buffer.from("k") };
+const value = Buffer.from("v");
+const put = { kind: "put", value, contentType: "text/plain" } as const;
+
+/** The bytes in existing logs. Changing any of them requires a new format (R11). */
+const samples: readonly { fixed: string; messagePack: string; operation: KvOperation }[] = [
+  {
+    operation: { ...put, condition: { match: [1, 2 ** 40], noneMatch: "any" } },
+    fixed:
+      "0101010001000000" +
+      "00000000000000a1010000000000000009000000000000000200000000000100000000006b" +
+      "0200ffff01000000000000000000000000010000" +
+      "0a746578742f706c61696e76",
+    messagePack:
+      "9b01b0303030303030303030303030303061310201090101c4016bc40176aa746578742f706c61696e929201cf0000010000000000a3616e79",
+  },
+  {
+    operation: { ...put, contentType: "" },
+    fixed: "010001000100000000000000000000a1010000000000000009000000000000000200000000000100000000006b0076",
+    messagePack: "9b01b0303030303030303030303030303061310201090101c4016bc40176a0c0",
+  },
+  {
+    operation: { kind: "delete" },
+    fixed: "020001000100000000000000000000a1010000000000000009000000000000000200000000000100000000006b",
+    messagePack: "9902b0303030303030303030303030303061310201090101c4016bc0",
+  },
+  {
+    operation: { kind: "delete", condition: { noneMatch: [7] } },
+    fixed:
+      "020101000100000000000000000000a1010000000000000009000000000000000200000000000100000000006b" +
+      "feff01000700000000000000",
+    messagePack: "9902b0303030303030303030303030303061310201090101c4016b92c09107",
+  },
+];
+
+describe("the bytes of a command", () => {
+  it.each(samples)("$operation.kind: written as recorded, both forms read", (sample) => {
+    const whole = { ...fine, operation: sample.operation };
+    expect(Buffer.from(encodeCommand(whole)).toString("hex")).toBe(sample.fixed);
+    for (const hex of [sample.fixed, sample.messagePack])
+      expect(encodeCommand(decodeCommand(Buffer.from(hex, "hex")))).toEqual(encodeCommand(whole));
+  });
+
+  it("a command round-trips, and the field accessors agree", () => {
+    fc.assert(
+      fc.property(command, (c) => {
+        const bytes = new Uint8Array(encodeCommand(c));
+        expect(decodeCommand(bytes)).toEqual(c);
+        expect({
+          version: commandVersion(bytes),
+          keyspace: commandKeyspace(bytes),
+          key: commandKey(bytes),
+          valueBytes: commandValueBytes(bytes),
+        }).toEqual({
+          version: c.version,
+          keyspace: c.keyspace,
+          key: c.key,
+          valueBytes: c.operation.kind === "put" ? c.operation.value.length : 0,
+        });
+      }),
+    );
+  });
+});
+
+describe("a command that apply could not handle is rejected (R12)", () => {
+  const bytesOf = (change: Partial<KvCommand>): Buffer =>
+    encodeCommand({ ...fine, operation: put, ...change }) as Buffer;
+  /** The plain command with different bytes at `position`. */
+  const at = (position: number, ...bytes: number[]): Buffer => {
+    const changed = bytesOf({});
+    changed.set(bytes, position);
+    return changed;
+  };
+  const on = (match: number[]): Buffer => bytesOf({ operation: { ...put, condition: { match } } });
+  const whole = bytesOf({});
+
+  it("the unmodified command is valid", () => expect(decodeCommand(whole).operation.kind).toBe("put"));
+
+  it.each([
+    { name: "nothing", bytes: Buffer.alloc(0) },
+    { name: "an unknown operation (R11)", bytes: at(0, 3) },
+    { name: "an unknown flag (R11)", bytes: at(1, 2) },
+    { name: "the shard's own", bytes: encodeFloor() },
+    { name: "an unknown operation in MessagePack (R11)", bytes: encode([3]) },
+    { name: "its own sequence counted as answered", bytes: at(38, 3) },
+    { name: "a version that is no safe integer", bytes: at(16, 0, 0, 0, 0, 0, 0, 0x20) },
+    { name: "a deadline that is no safe integer", bytes: at(24, 0, 0, 0, 0, 0, 0, 0x20) },
+    { name: "a keyspace of zero", bytes: at(4, 0) },
+    { name: "an empty key", bytes: bytesOf({ key: new Uint8Array() }) },
+    { name: "a key of 4099 bytes", bytes: bytesOf({ key: new Uint8Array(4099) }) },
+    { name: "a key beyond the end", bytes: at(2, 200) },
+    { name: "a content type beyond the end", bytes: at(45, 12) },
+    {
+      name: "a content type of 129 bytes",
+      bytes: bytesOf({ operation: { ...put, contentType: "é".repeat(64).concat("x") } }),
+    },
+    { name: "a content type that grows when read", bytes: at(46, 0xff) },
+    { name: "a condition of too many", bytes: on(new Array(257).fill(1)) },
+    { name: "a condition on no safe integer", bytes: on([2 ** 60]) },
+    { name: "half a condition", bytes: on([1, 2]).subarray(0, 60) },
+    { name: "half of it", bytes: whole.subarray(0, 20) },
+    { name: "nothing behind the key", bytes: whole.subarray(0, 45) },
+    {
+      name: "more behind a delete",
+      bytes: Buffer.concat([bytesOf({ operation: { kind: "delete" } }), value]),
+    },
+  ])("$name", ({ bytes }) => {
+    expect(() => decodeCommand(bytes)).toThrow(ProtocolError);
+  });
+
+  const readsOrRefuses = (bytes: Uint8Array): void => {
+    for (const read of [checkCommand, decodeCommand]) {
+      try {
+        read(bytes);
+      } catch (error) {
+        expect(error).toBeInstanceOf(ProtocolError);
+      }
+    }
+  };
+
+  it("random bytes throw nothing but ProtocolError", () => {
+    const head = fc.constantFrom([1, 0, 1, 0, 1], [1, 1, 1, 0, 1], [2, 1, 3, 0, 1], [0x99, 2], []);
+    const random = fc
+      .tuple(head, fc.uint8Array({ maxLength: 90 }))
+      .map((parts) => Buffer.from(parts.flatMap((p) => [...p])));
+    fc.assert(fc.property(random, readsOrRefuses), { numRuns: 2000 });
+  });
+
+  it("a command with one changed byte throws only ProtocolError, or re-encodes to the same bytes", () => {
+    fc.assert(
+      fc.property(command, natural, fc.nat({ max: 255 }), (c, position, byte) => {
+        const bytes = encodeCommand(c);
+        bytes[position % bytes.length] = byte;
+        readsOrRefuses(bytes);
+        if ((bytes[0] ?? 0) >= 0x90) return;
+        let read: KvCommand;
+        try {
+          read = decodeCommand(bytes);
+        } catch {
+          return;
+        }
+        expect(encodeCommand(read)).toEqual(bytes);
+      }),
+      { numRuns: 2000 },
+    );
+  });
+});
+
+describe("the legacy MessagePack format", () => {
+  const old = (index: number, field: unknown): Uint8Array => {
+    const fields: unknown[] = [1, attempt.session, 2, 1, 9, 1, 1, Buffer.from("k"), value, "", [[1], null]];
+    return encode(fields.with(index, field));
+  };
+
+  it.each([
+    { name: "a session in capitals", bytes: old(1, "00000000000000A1") },
+    { name: "a sequence of seven bytes", bytes: old(2, 2 ** 48) },
+    { name: "a negative sequence", bytes: old(2, -1) },
+    { name: "its own sequence counted as answered", bytes: old(3, 3) },
+    { name: "a deadline with a fraction", bytes: old(4, 1.5) },
+    { name: "a keyspace beyond four bytes", bytes: old(6, 2 ** 32) },
+    { name: "an empty key", bytes: old(7, new Uint8Array()) },
+    { name: "a value that is text", bytes: old(8, "v") },
+    { name: "a content type of 129 bytes", bytes: old(9, "x".repeat(129)) },
+    { name: "a condition that is no list", bytes: old(10, 5) },
+    { name: "a condition on a fraction", bytes: old(10, [[0.5], null]) },
+    { name: "half of it", bytes: old(1, attempt.session).subarray(0, 20) },
+  ])("rejects $name", ({ bytes }) => {
+    expect(commandTag(bytes)).toBe(1);
+    expect(() => decodeCommand(bytes)).toThrow(ProtocolError);
+  });
+});

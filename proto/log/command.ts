@@ -1,0 +1,359 @@
+import { ByteWriter } from "../codec/byte-writer.ts";
+import { equalBytes, latin1Of, noBytes } from "../codec/bytes.ts";
+import { ProtocolError } from "../codec/msgpack.ts";
+import { readU16, readU32, readU48, readU64 } from "../codec/numbers.ts";
+import { shortText } from "../codec/short-text.ts";
+import { encodedKeyBytesMax } from "../keys/keys.ts";
+import { contentTypeBytesMax } from "../keys/value-row.ts";
+import { type Condition, conditionRevisionsMax } from "./condition.ts";
+import { isCommandId } from "./idempotency.ts";
+import { decodeProgram, type Step } from "./txn.ts";
+
+/**
+ * Identifies a write for session deduplication (R23): the router's session, the write's sequence number, and the lowest
+ * sequence number that still awaits a response.
+ */
+export interface Attempt {
+  /** 16 lower-case hex digits. */
+  readonly session: string;
+  readonly sequence: number;
+  readonly lowestUnanswered: number;
+  /**
+   * A deadline on the shard's clock. Apply rejects the command once that clock has passed it. Retries of a sequence
+   * number keep the deadline until it has caused a rejection; otherwise a delayed copy could outlive its deduplication
+   * record.
+   */
+  readonly deadlineMicros: number;
+}
+
+/** The two most common operations. Both are read in place, without decoding. */
+export type PlainOperation =
+  | {
+      readonly kind: "put";
+      readonly value: Uint8Array;
+      readonly contentType: string;
+      readonly condition?: Condition;
+    }
+  | { readonly kind: "delete"; readonly condition?: Condition };
+
+export type KvOperation =
+  | PlainOperation
+  /**
+   * `program` is a transaction from `encodeTxn`. It is applied at most once per idempotency key `id`
+   * (`idempotency.ts`).
+   */
+  | { readonly kind: "program"; readonly program: Uint8Array; readonly id?: string };
+
+/** One write in a shard's log. It is opaque to Raft; the leader's write handler and apply read it. */
+export interface KvCommand {
+  readonly attempt: Attempt;
+  /** The epoch version in the router's route. */
+  readonly version: number;
+  readonly keyspace: number;
+  /** Encoded key. */
+  readonly key: Uint8Array;
+  readonly operation: KvOperation;
+}
+
+/** A sequence number fits into six bytes. */
+export const sequenceMax: number = 2 ** 48 - 1;
+export const keyspaceMax: number = 2 ** 32 - 1;
+
+/** Tags never change. A new operation takes a new tag below 64; higher tags are for the shard's internal commands. */
+export const operationTags = { put: 1, delete: 2, program: 3 } as const;
+
+/**
+ * The layout of a command, little-endian. The router's bytes go unchanged into the log entry and to the followers, and
+ * the write handler and apply read the fields in place.
+ *
+ * ```
+ * u8 operation | u8 flags | u16 key length | u32 keyspace | 8 bytes session | u64 version
+ * u64 deadline | u48 sequence | u48 lowest unanswered | key
+ * with `flagCondition`: u16 match | u16 none match | u64 for each listed revision, those of match first
+ * put: u8 length, content type | value, to the end
+ * transaction: u8 length, idempotency key | MessagePack, to the end; the key above is its first key
+ * ```
+ *
+ * The end of a put has the same layout as the end of a `data` row. Each side of a condition is the number of listed
+ * revisions, `sideAny` or `sideAbsent`. An unknown operation or flag is rejected (R11). Legacy and internal commands
+ * are MessagePack arrays, whose first byte is 0x90 or more.
+ */
+const keyBytesAt = 2;
+const keyspaceAt = 4;
+const sessionAt = 8;
+const versionAt = 16;
+const deadlineAt = 24;
+const sequenceAt = 32;
+const lowestAt = 38;
+const keyAt = 44;
+const flagCondition = 1;
+const sideAny = 0xffff;
+const sideAbsent = 0xfffe;
+
+/**
+ * Writes a command in its log format. A length that overflows its field is clamped; the leader's write handler then
+ * rejects the command as too long.
+ */
+export function appendCommand(to: ByteWriter, command: KvCommand): void {
+  const { attempt, key, operation } = command;
+  const condition = operation.kind === "program" ? undefined : operation.condition;
+  to.u8(operationTags[operation.kind]);
+  to.u8(condition === undefined ? 0 : flagCondition);
+  to.u16(Math.min(key.length, 0xffff));
+  to.u32(command.keyspace);
+  to.u32(bigEndianOf(attempt.session, 0));
+  to.u32(bigEndianOf(attempt.session, 8));
+  to.u64(command.version);
+  to.u64(attempt.deadlineMicros);
+  to.u48(attempt.sequence);
+  to.u48(attempt.lowestUnanswered);
+  to.bytes(key);
+  if (condition !== undefined) appendCondition(to, condition);
+  if (operation.kind === "program") {
+    appendShortText(to, operation.id ?? "");
+    to.bytes(operation.program);
+  } else if (operation.kind === "put") {
+    appendShortText(to, operation.contentType);
+    to.bytes(operation.value);
+  }
+}
+
+/** Writes a string with a one-byte length prefix. */
+function appendShortText(to: ByteWriter, text: string): void {
+  const lengthAt = to.length;
+  to.u8(0);
+  to.setU8(lengthAt, Math.min(to.text(text), 255));
+}
+
+const sharedWriter = new ByteWriter();
+
+export function encodeCommand(command: KvCommand): Uint8Array {
+  appendCommand(sharedWriter, command);
+  return sharedWriter.take();
+}
+
+/** Parses eight hex digits into a number whose little-endian bytes are in the order of the digits. */
+function bigEndianOf(hex: string, start: number): number {
+  let value = 0;
+  for (let i = 6; i >= 0; i -= 2)
+    value = (value << 8) | (digit(hex.charCodeAt(start + i)) << 4) | digit(hex.charCodeAt(start + i + 1));
+  return value >>> 0;
+}
+
+/** The value of a lower-case hex digit. */
+function digit(code: number): number {
+  return code < 0x60 ? code - 0x30 : code - 0x57;
+}
+
+/** These accessors read single fields of a command that has passed `checkCommand`, without decoding the rest. */
+export const commandKeyspace = (bytes: Uint8Array): number => readU32(bytes, keyspaceAt);
+export const commandVersion = (bytes: Uint8Array): number => readU64(bytes, versionAt);
+export const commandDeadline = (bytes: Uint8Array): number => readU64(bytes, deadlineAt);
+export const commandKey = (bytes: Uint8Array): Uint8Array =>
+  bytes.subarray(keyAt, keyAt + readU16(bytes, keyBytesAt));
+/** The distance from the lowest unanswered sequence number to the command's own. */
+export const commandWindow = (bytes: Uint8Array): number =>
+  readU48(bytes, sequenceAt) - readU48(bytes, lowestAt);
+export const isPut = (bytes: Uint8Array): boolean => bytes[0] === operationTags.put;
+export const commandAttempt = (bytes: Uint8Array): Attempt => ({
+  session: sessionName(bytes, sessionAt),
+  sequence: readU48(bytes, sequenceAt),
+  lowestUnanswered: readU48(bytes, lowestAt),
+  deadlineMicros: readU64(bytes, deadlineAt),
+});
+export const commandCondition = (bytes: Uint8Array): Condition | undefined =>
+  bytes[1] === 0 ? undefined : readCondition(bytes, keyAt + readU16(bytes, keyBytesAt));
+/** A put's content type and value, in the layout that ends a `data` row (`valueRowOf`). */
+export const commandStored = (bytes: Uint8Array): Uint8Array => bytes.subarray(bodyAt(bytes));
+/** The encoded transaction of a transaction command. */
+export const commandProgram = (bytes: Uint8Array): Uint8Array =>
+  bytes.subarray(textEnd(bytes, keyAt + readU16(bytes, keyBytesAt)));
+/** The idempotency key of a transaction command; empty if it has none. */
+export const commandId = (bytes: Uint8Array): Uint8Array => {
+  const at = keyAt + readU16(bytes, keyBytesAt);
+  return bytes[0] === operationTags.program ? bytes.subarray(at + 1, textEnd(bytes, at)) : noBytes;
+};
+/** The size of the largest value that the command writes. */
+export const commandValueBytes = (bytes: Uint8Array): number => {
+  if (isPut(bytes)) return bytes.length - textEnd(bytes, bodyAt(bytes));
+  return Math.max(0, ...txnOps(bytes).map((step) => ("value" in step ? step.value.length : 0)));
+};
+/** Whether the command may increase the disk usage. */
+export const commandGrows = (bytes: Uint8Array): boolean =>
+  isPut(bytes) || txnOps(bytes).some((step) => "value" in step || step.kind === "increment");
+
+function txnOps(bytes: Uint8Array): readonly Step[] {
+  if (bytes[0] !== operationTags.program) return [];
+  const { steps, otherwise } = decodeProgram(commandProgram(bytes));
+  return [...steps, ...otherwise];
+}
+
+/**
+ * Validates a command completely: one that passes cannot make apply throw (R12). Never make it stricter, because it
+ * reads existing logs.
+ * @throws ProtocolError
+ */
+export function checkCommand(bytes: Uint8Array): void {
+  const tag = bytes[0];
+  const flags = bytes[1] ?? 0;
+  const keyBytes = readU16(bytes, keyBytesAt);
+  if (tag === undefined || tag < operationTags.put || tag > operationTags.program)
+    fail(`unknown operation ${tag}`);
+  if (flags > flagCondition) fail(`unknown flags ${flags}`);
+  if (keyBytes === 0 || keyBytes > encodedKeyBytesMax) fail(`invalid key length ${keyBytes}`);
+  if (bytes.length < keyAt + keyBytes) fail("truncated key");
+  if (readU32(bytes, keyspaceAt) === 0) fail("missing keyspace");
+  const numbersAreSafe =
+    Number.isSafeInteger(readU64(bytes, versionAt)) && Number.isSafeInteger(readU64(bytes, deadlineAt));
+  if (!numbersAreSafe) fail("a number is out of range");
+  if (readU48(bytes, lowestAt) > readU48(bytes, sequenceAt))
+    fail("the sequence is below the lowest pending one");
+  let at = keyAt + keyBytes;
+  if (flags !== 0) at = checkCondition(bytes, at);
+  if (tag === operationTags.put) checkContentType(bytes, at);
+  else if (tag === operationTags.program) checkTxn(bytes, flags);
+  else if (bytes.length !== at) fail("trailing bytes");
+}
+
+/** @throws ProtocolError; key and value are views into `bytes` */
+export function readCommand(bytes: Uint8Array): KvCommand {
+  checkCommand(bytes);
+  return {
+    attempt: commandAttempt(bytes),
+    version: commandVersion(bytes),
+    keyspace: commandKeyspace(bytes),
+    key: commandKey(bytes),
+    operation: readOperation(bytes),
+  };
+}
+
+function checkTxn(bytes: Uint8Array, flags: number): void {
+  if (flags !== 0) fail("a transaction cannot have an outer condition");
+  const idAt = keyAt + readU16(bytes, keyBytesAt);
+  if (idAt === bytes.length || textEnd(bytes, idAt) > bytes.length) fail("truncated idempotency key");
+  const id = commandId(bytes);
+  if (id.length > 0 && !isCommandId(latin1Of(id))) fail("invalid idempotency key");
+  const { guards, steps, otherwise } = decodeProgram(commandProgram(bytes));
+  const first = guards[0] ?? steps[0] ?? otherwise[0];
+  if (first === undefined || !equalBytes(first.key, commandKey(bytes)))
+    fail("the routing key is not the transaction's first key");
+}
+
+function readOperation(bytes: Uint8Array): KvOperation {
+  if (bytes[0] === operationTags.program) {
+    const [program, id] = [commandProgram(bytes), latin1Of(commandId(bytes))];
+    return id === "" ? { kind: "program", program } : { kind: "program", program, id };
+  }
+  const at = bodyAt(bytes);
+  const condition = commandCondition(bytes);
+  if (!isPut(bytes)) return condition === undefined ? { kind: "delete" } : { kind: "delete", condition };
+  const value = bytes.subarray(textEnd(bytes, at));
+  const contentType = shortText(bytes, at + 1, textEnd(bytes, at));
+  return condition === undefined
+    ? { kind: "put", value, contentType }
+    : { kind: "put", value, contentType, condition };
+}
+
+/** The offset after the key and condition of a validated command, where a put has its content type. */
+function bodyAt(bytes: Uint8Array): number {
+  const at = keyAt + readU16(bytes, keyBytesAt);
+  return bytes[1] === 0 ? at : at + 4 + 8 * (listed(readU16(bytes, at)) + listed(readU16(bytes, at + 2)));
+}
+
+/** The end offset of the length-prefixed string at `at`. */
+function textEnd(bytes: Uint8Array, at: number): number {
+  return at + 1 + (bytes[at] ?? 0);
+}
+
+function checkContentType(bytes: Uint8Array, at: number): void {
+  const typeBytes = bytes[at];
+  if (typeBytes === undefined || at + 1 + typeBytes > bytes.length) fail("truncated content type");
+  if (typeBytes > contentTypeBytesMax) fail("the content type is too long");
+  for (let i = at + 1; i <= at + typeBytes; i++) {
+    if ((bytes[i] ?? 0) < 0x80) continue;
+    // Reject invalid UTF-8, because replacement characters could make the string longer than the limit.
+    const text = bytes.subarray(at + 1, at + 1 + typeBytes);
+    if (!equalBytes(Buffer.from(shortText(text, 0, typeBytes)), text))
+      fail("the content type is not valid UTF-8");
+    return;
+  }
+}
+
+type Side = "any" | readonly number[] | undefined;
+
+function revisionsOf(side: Side): readonly number[] {
+  return side === undefined || side === "any" ? [] : side;
+}
+
+function appendCondition(to: ByteWriter, { match, noneMatch }: Condition): void {
+  to.u16(markOf(match));
+  to.u16(markOf(noneMatch));
+  for (const revision of revisionsOf(match)) to.u64(revision);
+  for (const revision of revisionsOf(noneMatch)) to.u64(revision);
+}
+
+function markOf(side: Side): number {
+  if (side === undefined) return sideAbsent;
+  return side === "any" ? sideAny : Math.min(side.length, sideAbsent - 1);
+}
+
+function listed(mark: number): number {
+  return mark >= sideAbsent ? 0 : mark;
+}
+
+function checkCondition(bytes: Uint8Array, at: number): number {
+  const match = listed(readU16(bytes, at));
+  const noneMatch = listed(readU16(bytes, at + 2));
+  if (match > conditionRevisionsMax || noneMatch > conditionRevisionsMax)
+    fail("too many revisions in the condition");
+  const end = at + 4 + 8 * (match + noneMatch);
+  if (end > bytes.length) fail("truncated condition");
+  for (let i = at + 4; i < end; i += 8)
+    if (!Number.isSafeInteger(readU64(bytes, i))) fail("a revision in the condition is out of range");
+  return end;
+}
+
+function readCondition(bytes: Uint8Array, at: number): Condition {
+  const matchMark = readU16(bytes, at);
+  const match = readSide(bytes, at + 4, matchMark);
+  const noneMatch = readSide(bytes, at + 4 + 8 * listed(matchMark), readU16(bytes, at + 2));
+  return { ...(match === undefined ? {} : { match }), ...(noneMatch === undefined ? {} : { noneMatch }) };
+}
+
+function readSide(bytes: Uint8Array, at: number, mark: number): Side {
+  if (mark === sideAbsent) return undefined;
+  if (mark === sideAny) return "any";
+  return Array.from({ length: mark }, (_, i) => readU64(bytes, at + 8 * i));
+}
+
+interface KnownSession {
+  readonly high: number;
+  readonly low: number;
+  readonly name: string;
+}
+
+const knownSessionsBits = 15;
+/**
+ * Interns session names, indexed by their last bytes. A router has one session per shard and sends thousands of
+ * commands in it.
+ */
+const knownSessions: (KnownSession | undefined)[] = Array.from(
+  { length: 2 ** knownSessionsBits },
+  () => undefined,
+);
+
+function sessionName(bytes: Uint8Array, at: number): string {
+  // Signed values are small integers to V8 and need no boxing.
+  const high = readU32(bytes, at) | 0;
+  const low = readU32(bytes, at + 4) | 0;
+  const slot = low >>> (32 - knownSessionsBits);
+  const known = knownSessions[slot];
+  if (known !== undefined && known.high === high && known.low === low) return known.name;
+  const name = Buffer.from(bytes.buffer, bytes.byteOffset + at, 8).toString("hex");
+  knownSessions[slot] = { high, low, name };
+  return name;
+}
+
+function fail(reason: string): never {
+  throw new ProtocolError(`command: ${reason}`);
+}

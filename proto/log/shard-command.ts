@@ -1,0 +1,49 @@
+import { encode, FieldReader, ProtocolError } from "../codec/msgpack.ts";
+import { checkCommand, encodeCommand, type KvCommand, readCommand } from "./command.ts";
+import { readLegacyCommand } from "./legacy-command.ts";
+
+/**
+ * Every command in a shard's log starts with a tag that identifies its type. Tags never change and stay below 128.
+ * Those from `internalTagMin` on are internal commands, which a router must not propose. The table in
+ * `shard/apply/command-table.ts` lists them all.
+ * @module
+ */
+export const ownTagMin = 64;
+export const floorTag = 64;
+
+/** The first byte of a MessagePack array is at least this. Tags of the fixed layout are lower. */
+const arrayMin = 0x90;
+
+/** The tag of a command in either format: the first byte, or the first field of a short MessagePack array. */
+export function commandTag(bytes: Uint8Array): number {
+  const first = bytes[0] ?? 0;
+  return first < arrayMin ? first : (bytes[1] ?? 0);
+}
+
+/** A no-op command, which only advances the shard's clock to the timestamp of its entry (R24). */
+export function encodeFloor(): Uint8Array {
+  return encode([floorTag]);
+}
+
+/**
+ * Validates a router's command and returns it in the fixed layout, converting the legacy format if necessary.
+ * @throws ProtocolError if the command must not be applied (R11, R12)
+ */
+export function checkedCommand(bytes: Uint8Array): Uint8Array {
+  if ((bytes[0] ?? 0) >= arrayMin) return encodeCommand(decodeCommand(bytes));
+  checkCommand(bytes);
+  return bytes;
+}
+
+/**
+ * Decodes a router's command in either format. Binary fields are views into `bytes`.
+ * @throws ProtocolError if the command is malformed or internal
+ */
+export function decodeCommand(bytes: Uint8Array): KvCommand {
+  if ((bytes[0] ?? 0) < arrayMin) return readCommand(bytes);
+  const f = FieldReader.of(bytes, "command");
+  const tag = f.integer(1);
+  const command = readLegacyCommand(tag, f);
+  if (command === undefined) throw new ProtocolError(`command: a router may not propose operation ${tag}`);
+  return command;
+}

@@ -1,0 +1,160 @@
+import { decode, encode, FieldReader, ProtocolError } from "../codec/msgpack.ts";
+import { decodeValueRow, encodeValueRow, type StoredValue } from "../keys/value-row.ts";
+
+/** The result of one operation. Times are wall-clock ms since 1970. */
+export type StepResult =
+  | { readonly kind: "put"; readonly revision: number }
+  | { readonly kind: "found"; readonly stored: StoredValue }
+  | { readonly kind: "absent" }
+  /** `revision` is the revision of the delete itself. */
+  | { readonly kind: "deleted"; readonly deleted: boolean; readonly revision: number }
+  | {
+      readonly kind: "counted";
+      /** The new number after an increment, or the new length in bytes after an append. */
+      readonly value: number;
+      readonly revision: number;
+      readonly expiresMs?: number;
+    }
+  /** Without `expiresMs`, the key no longer has a TTL. */
+  | { readonly kind: "touched"; readonly revision: number; readonly expiresMs?: number };
+
+/** The reasons why an operation can fail. */
+export const stepFailures = [
+  "precondition_failed",
+  "not_found",
+  "not_a_number",
+  "out_of_range",
+  "request_too_large",
+  "value_too_large",
+] as const;
+export type StepFailure = (typeof stepFailures)[number];
+
+/** The result of the branch that the transaction's comparisons selected. */
+export type ProgramResult =
+  /** `succeeded` is true if the comparisons held and `steps` ran; otherwise `otherwise` ran. */
+  | { readonly kind: "done"; readonly succeeded: boolean; readonly results: readonly StepResult[] }
+  /** Nothing was applied, because the operation at index `step` of the selected branch failed. */
+  | {
+      readonly kind: "failed";
+      readonly succeeded: boolean;
+      readonly step: number;
+      readonly reason: StepFailure;
+      /** The key's current revision, or 0 if it is absent. */
+      readonly revision: number;
+    }
+  /** One result per operation, for a transaction in which operations can fail independently. */
+  | { readonly kind: "series"; readonly results: readonly (StepResult | StepRefusal)[] };
+
+/** An operation that failed independently. `revision` is the key's revision at that point, or 0 if it was absent. */
+export interface StepRefusal {
+  readonly kind: "refused";
+  readonly reason: StepFailure;
+  readonly revision: number;
+}
+
+/** The response to a transaction. The shard retains it, whatever its kind, to return it to retries (R22). */
+export type ProgramAnswer =
+  | ProgramResult
+  /** Nothing was applied, because some keys are not in the shard of the first key. */
+  | { readonly kind: "cross_shard" }
+  /** Nothing was applied, because the idempotency key was rejected. */
+  | { readonly kind: "id_refused"; readonly reason: IdRefusal };
+
+/**
+ * - `conflict`: the idempotency key belongs to a different request.
+ * - `expired`: its record is no longer retained.
+ * - `ahead`: its timestamp is in the future.
+ */
+export type IdRefusal = (typeof idempotencyRejections)[number];
+const idempotencyRejections = ["conflict", "expired", "ahead"] as const;
+
+const responseTags = { done: 1, failed: 2, cross_shard: 3, id_refused: 4, series: 5 } as const;
+const resultTags = { put: 1, found: 2, absent: 3, deleted: 4, counted: 5, touched: 6, refused: 7 } as const;
+
+export function encodeProgramAnswer(answer: ProgramAnswer): Uint8Array {
+  const tag = responseTags[answer.kind];
+  if (answer.kind === "done") return encode([tag, answer.succeeded, answer.results.map(resultFields)]);
+  if (answer.kind === "series") return encode([tag, answer.results.map(resultFields)]);
+  if (answer.kind === "cross_shard") return encode([tag]);
+  if (answer.kind === "id_refused") return encode([tag, answer.reason]);
+  return encode([tag, answer.succeeded, answer.step, answer.reason, answer.revision]);
+}
+
+/** @throws ProtocolError; values are views */
+export function decodeProgramAnswer(bytes: Uint8Array): ProgramAnswer {
+  const f = new FieldReader(decode(bytes), "transaction response");
+  switch (f.choice(Object.values(responseTags))) {
+    case responseTags.done:
+      return { kind: "done", succeeded: f.boolean(), results: f.list(readResult) };
+    case responseTags.series:
+      return { kind: "series", results: f.list(readResultOrRejection) };
+    case responseTags.failed:
+      return {
+        kind: "failed",
+        succeeded: f.boolean(),
+        step: f.integer(),
+        reason: f.choice(stepFailures),
+        revision: f.integer(),
+      };
+    case responseTags.cross_shard:
+      return { kind: "cross_shard" };
+    default:
+      return { kind: "id_refused", reason: f.choice(idempotencyRejections) };
+  }
+}
+
+function resultFields(result: StepResult | StepRefusal): readonly unknown[] {
+  const tag = resultTags[result.kind];
+  switch (result.kind) {
+    case "put":
+      return [tag, result.revision];
+    case "found":
+      return [tag, encodeValueRow(result.stored)];
+    case "absent":
+      return [tag];
+    case "deleted":
+      return [tag, result.deleted, result.revision];
+    case "counted":
+      return [tag, result.value, result.revision, result.expiresMs ?? null];
+    case "refused":
+      return [tag, result.reason, result.revision];
+    default:
+      return [tag, result.revision, result.expiresMs ?? null];
+  }
+}
+
+function readResultOrRejection(value: unknown): StepResult | StepRefusal {
+  const f = new FieldReader(value, "operation result");
+  if (f.any() !== resultTags.refused) return readResult(value);
+  return { kind: "refused", reason: f.choice(stepFailures), revision: f.integer() };
+}
+
+function readResult(value: unknown): StepResult {
+  const f = new FieldReader(value, "operation result");
+  switch (f.choice(Object.values(resultTags))) {
+    case resultTags.put:
+      return { kind: "put", revision: f.integer() };
+    case resultTags.found:
+      return { kind: "found", stored: decodeValueRow(f.bytes()) };
+    case resultTags.absent:
+      return { kind: "absent" };
+    case resultTags.deleted:
+      return { kind: "deleted", deleted: f.boolean(), revision: f.integer() };
+    case resultTags.counted:
+      return readCounted(f);
+    case resultTags.refused:
+      throw new ProtocolError("operation result: unexpected rejection");
+    default:
+      return { kind: "touched", revision: f.integer(), ...expiryField(f) };
+  }
+}
+
+function readCounted(f: FieldReader): StepResult {
+  const value = f.integer(Number.MIN_SAFE_INTEGER);
+  return { kind: "counted", value, revision: f.integer(), ...expiryField(f) };
+}
+
+function expiryField(f: FieldReader): { expiresMs?: number } {
+  const expiresMs = f.optional((r) => r.integer());
+  return expiresMs === undefined ? {} : { expiresMs };
+}

@@ -1,0 +1,235 @@
+import fc from "fast-check";
+import { expect, it } from "vitest";
+import { encode, ProtocolError } from "../codec/msgpack.ts";
+import {
+  checkCommand,
+  commandGrows,
+  commandId,
+  commandProgram,
+  commandValueBytes,
+  encodeCommand,
+  type KvCommand,
+} from "./command.ts";
+import { idInBatch, isRequestId } from "./idempotency.ts";
+import { decodeCommand } from "./shard-command.ts";
+import {
+  decodeProgram,
+  encodeProgram,
+  type Guard,
+  type Lifetime,
+  type Program,
+  programKeys,
+  programSince,
+  type Step,
+} from "./txn.ts";
+import { decodeProgramAnswer, encodeProgramAnswer, type ProgramAnswer } from "./txn-result.ts";
+
+const key = fc.uint8Array({ minLength: 1, maxLength: 9 });
+const bytes = fc.uint8Array({ maxLength: 9 });
+const natural = fc.maxSafeNat();
+const ttlMs = fc.integer({ min: 1, max: 10 ** 9 });
+const side = fc.oneof(fc.constant("any" as const), fc.array(natural, { maxLength: 4 }));
+const condition = fc.record({ match: side, noneMatch: side }, { requiredKeys: [] });
+const requiredKeys = ["kind", "key"] as const;
+
+const guard: fc.Arbitrary<Guard> = fc.oneof(
+  fc.record({ kind: fc.constantFrom("revision" as const, "unmodified" as const), key, revision: natural }),
+  fc.record({ kind: fc.constant("value" as const), key, value: bytes }),
+  fc.record({ kind: fc.constant("exists" as const), key, exists: fc.boolean() }),
+);
+const lifetime: fc.Arbitrary<Lifetime> = fc.oneof(
+  fc.record({ kind: fc.constantFrom("endless" as const, "kept" as const) }),
+  fc.record({ kind: fc.constantFrom("for" as const, "until" as const), ms: ttlMs }),
+);
+const step: fc.Arbitrary<Step> = fc.oneof(
+  fc.record(
+    { kind: fc.constant("put" as const), key, value: bytes, contentType: fc.string(), ttlMs, condition },
+    { requiredKeys: ["kind", "key", "value", "contentType"] },
+  ),
+  fc.record({ kind: fc.constant("get" as const), key }),
+  fc.record({ kind: fc.constant("mark" as const), key }),
+  fc.record({ kind: fc.constant("delete" as const), key, condition }, { requiredKeys: [...requiredKeys] }),
+  fc.record(
+    { kind: fc.constant("increment" as const), key, by: fc.maxSafeInteger(), ttlMs },
+    { requiredKeys: [...requiredKeys, "by"] },
+  ),
+  fc.record(
+    { kind: fc.constant("touch" as const), key, ttlMs, condition },
+    { requiredKeys: [...requiredKeys, "ttlMs"] },
+  ),
+  fc.record(
+    {
+      kind: fc.constant("replace" as const),
+      key,
+      value: bytes,
+      contentType: fc.string(),
+      lifetime,
+      condition,
+      compare: fc.record({ value: bytes, equal: fc.boolean() }),
+    },
+    { requiredKeys: [...requiredKeys, "value", "contentType", "lifetime"] },
+  ),
+  fc.record({
+    kind: fc.constant("append" as const),
+    key,
+    value: bytes,
+    contentType: fc.string(),
+    valueBytesMax: natural,
+  }),
+  fc.record(
+    {
+      kind: fc.constant("expire" as const),
+      key,
+      lifetime,
+      ifEnding: fc.boolean(),
+      ifMoved: fc.constantFrom("later" as const, "sooner" as const),
+    },
+    { requiredKeys: [...requiredKeys, "lifetime"] },
+  ),
+);
+const program: fc.Arbitrary<Program> = fc
+  .record(
+    {
+      guards: fc.array(guard),
+      steps: fc.array(step),
+      otherwise: fc.array(step),
+      mark: fc.constantFrom({}, { isSeries: true as const }, { isLenient: true as const }),
+    },
+    { requiredKeys: ["guards", "steps", "otherwise", "mark"] },
+  )
+  .map(({ mark, ...parts }) => ({ ...parts, ...mark }))
+  .filter((p) => programKeys(p).length > 0);
+
+const same = (bytes: Uint8Array): Uint8Array => bytes;
+
+function commandOf(program: Uint8Array, key: Uint8Array, id?: string): KvCommand {
+  const attempt = { session: "00000000000000a1", sequence: 1, lowestUnanswered: 1, deadlineMicros: 1 };
+  return {
+    attempt,
+    version: 1,
+    keyspace: 1,
+    key,
+    operation: { kind: "program", program, ...(id === undefined ? {} : { id }) },
+  };
+}
+
+const getOfA = encodeProgram(
+  { guards: [], steps: [{ kind: "get", key: Buffer.from("a") }], otherwise: [] },
+  same,
+);
+
+it("the bytes of a transaction command never change (R11)", () => {
+  const command = commandOf(getOfA, Uint8Array.of(0x61), idInBatch("x-1", 12));
+  const bytes = encodeCommand(command);
+  expect(Buffer.from(bytes).toString("hex")).toBe(
+    "030001000100000000000000000000a10100000000000000010000000000000001000000000001000000000061" +
+      "06782d31203132" +
+      "9390919202c4016190",
+  );
+  expect(decodeCommand(new Uint8Array(bytes))).toEqual(command);
+  expect(Buffer.from(commandId(bytes)).toString()).toBe("x-1 12");
+  expect(new Uint8Array(commandProgram(bytes))).toEqual(getOfA);
+});
+
+it.each([
+  ["a space of its own", "a b"],
+  ["half an index", "a "],
+  ["no visible character", "a\n"],
+  ["more than 128 characters", "a".repeat(161)],
+])("R12: an idempotency key with %s is rejected before it is proposed", (_, id) => {
+  expect(() => checkCommand(encodeCommand(commandOf(getOfA, Buffer.from("a"), id)))).toThrow(ProtocolError);
+});
+
+it.each([
+  ["0190b5a4-7c00-7abc-8def-0123456789ab", true],
+  ["~".repeat(128), true],
+  ["~".repeat(129), false],
+  ["", false],
+  ["a b", false],
+  ["é", false],
+])("%j as an idempotency key: %s", (id, fine) => expect(isRequestId(id)).toBe(fine));
+
+it("a transaction round-trips, with encoded keys", () => {
+  fc.assert(
+    fc.property(program, (made) => {
+      expect(decodeProgram(encodeProgram(made, same))).toEqual(made);
+      const slotted = decodeProgram(encodeProgram(made, (k) => Uint8Array.of(0, 7, ...k)));
+      expect(programKeys(slotted)).toEqual(programKeys(made).map((k) => Uint8Array.of(0, 7, ...k)));
+    }),
+  );
+});
+
+it("R12: a command that passes validation can be decoded; any other throws only ProtocolError", () => {
+  fc.assert(
+    fc.property(program, fc.nat(), fc.nat({ max: 255 }), (made, place, byte) => {
+      const broken = encodeCommand(commandOf(encodeProgram(made, same), programKeys(made)[0]!)).slice();
+      expect(() => checkCommand(broken)).not.toThrow();
+      broken[place % broken.length] = byte;
+      try {
+        checkCommand(broken);
+      } catch (error) {
+        expect(error).toBeInstanceOf(ProtocolError);
+        return;
+      }
+      expect(() => [commandValueBytes(broken), commandGrows(broken)]).not.toThrow();
+    }),
+  );
+});
+
+it.each([
+  ["nothing to do", [[], [], []]],
+  ["an empty key", [[], [[2, new Uint8Array(0)]], []]],
+  ["an unknown step", [[], [[99, Uint8Array.of(1)]], []]],
+  ["no TTL", [[], [[5, Uint8Array.of(1), 0, null]], []]],
+  ["half a number", [[], [[4, Uint8Array.of(1), 0.5, null]], []]],
+])("%s is not a valid transaction", (_, fields) => {
+  expect(() => decodeProgram(encode(fields))).toThrow(ProtocolError);
+});
+
+it("a transaction must be routed by its first key", () => {
+  const made = encodeProgram(
+    { guards: [], steps: [{ kind: "get", key: Uint8Array.of(1) }], otherwise: [] },
+    same,
+  );
+  expect(() => checkCommand(encodeCommand(commandOf(made, Uint8Array.of(2))))).toThrow(
+    /not the transaction's first key/,
+  );
+});
+
+it.each<ProgramAnswer>([
+  { kind: "cross_shard" },
+  { kind: "id_refused", reason: "expired" },
+  {
+    kind: "series",
+    results: [{ kind: "refused", reason: "precondition_failed", revision: 7 }, { kind: "absent" }],
+  },
+  { kind: "failed", succeeded: false, step: 3, reason: "not_a_number", revision: 7 },
+  {
+    kind: "done",
+    succeeded: true,
+    results: [
+      { kind: "put", revision: 1 },
+      { kind: "absent" },
+      {
+        kind: "found",
+        stored: { revision: 2, contentType: "a/b", expiresMs: 5, value: Uint8Array.of(1, 2) },
+      },
+      { kind: "deleted", deleted: true, revision: 3 },
+      { kind: "counted", value: -4, revision: 4 },
+      { kind: "counted", value: 4, revision: 5, expiresMs: 6 },
+      { kind: "touched", revision: 6, expiresMs: 7 },
+    ],
+  },
+])("a transaction response round-trips: $kind", (answer) => {
+  expect(decodeProgramAnswer(encodeProgramAnswer(answer))).toEqual(answer);
+});
+
+it("R11: a transaction that earlier builds cannot read needs a later cluster version", () => {
+  const key = Buffer.from("a");
+  const since = (part: Partial<Program>): number =>
+    programSince({ guards: [], steps: [{ kind: "get", key }], otherwise: [], ...part });
+  expect(since({})).toBe(2);
+  expect(since({ isSeries: true })).toBe(2);
+  expect(since({ isLenient: true })).toBe(3);
+  expect(since({ otherwise: [{ kind: "expire", key, lifetime: { kind: "endless" } }] })).toBe(3);
+});

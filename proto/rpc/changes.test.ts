@@ -1,0 +1,72 @@
+import { expect, it } from "vitest";
+import { ProtocolError } from "../codec/msgpack.ts";
+import type { ShardDescriptor } from "../keys/shards.ts";
+import {
+  type ChangesRequest,
+  type ChangesResult,
+  decodeChangesRequest,
+  decodeChangesResult,
+  encodeChangesRequest,
+  encodeChangesResult,
+} from "./changes.ts";
+
+const key = Uint8Array.of(0, 1, 97);
+const whole: ChangesRequest = {
+  shard: 7,
+  version: 2,
+  keyspace: 1,
+  start: key,
+  end: new Uint8Array(0),
+  values: true,
+  floor: false,
+  waitMs: 5_000,
+  maxBytes: 1_000,
+};
+
+it.each<ChangesRequest>([
+  whole,
+  { ...whole, after: { revision: 5 }, until: 9 },
+  { ...whole, after: { revision: 5, of: 3 }, floor: true },
+])("a changes request round-trips", (request) => {
+  expect(decodeChangesRequest(encodeChangesRequest(request))).toEqual(request);
+});
+
+const shard: ShardDescriptor = {
+  id: 7,
+  keyspace: 1,
+  start: key,
+  end: new Uint8Array(0),
+  epoch: { version: 3, confVersion: 1 },
+  replicas: [{ replicaId: 1, nodeId: 1, role: "voter" }],
+};
+
+it.each<ChangesResult>([
+  { kind: "changes", changes: [], upTo: 4, more: false },
+  {
+    kind: "changes",
+    changes: [
+      { kind: "put", key, revision: 5, value: Uint8Array.of(1) },
+      { kind: "put", key, revision: 5, value: key, contentType: "a/b" },
+      { kind: "put", key, revision: 5, value: key, contentType: "", expiresMs: 7 },
+      { kind: "put", key, revision: 6 },
+      { kind: "delete", key, revision: 7 },
+      { kind: "expire", key, revision: 8 },
+    ],
+    upTo: 8,
+    more: true,
+    shard,
+  },
+  { kind: "before", group: 3, at: 9 },
+  { kind: "epoch_mismatch", current: [shard] },
+  { kind: "compacted", since: 9 },
+  { kind: "not_now", detail: "why" },
+  { kind: "not_now", detail: "why", leader: 2 },
+  { kind: "no_replica" },
+])("a response round-trips: $kind", (result) => {
+  expect(decodeChangesResult(encodeChangesResult(result))).toEqual(result);
+});
+
+it("R40: a malformed message is rejected with its name in the error", () => {
+  expect(() => decodeChangesRequest(Uint8Array.of(0x90))).toThrow(ProtocolError);
+  expect(() => decodeChangesResult(Uint8Array.of(0x91, 1))).toThrow(ProtocolError);
+});

@@ -1,0 +1,206 @@
+import { decode, encode, FieldReader } from "../codec/msgpack.ts";
+import type { GroupId, NodeId } from "../ids.ts";
+import { descriptorFields, readDescriptor, type ShardDescriptor } from "../keys/shards.ts";
+
+/**
+ * The RPC method behind watches. A router long-polls a replica for the changes after a position. The request is
+ * idempotent, so it can be retried on any replica.
+ */
+export const changesMethod = 20;
+
+/**
+ * The revision up to which all changes of a range have been delivered. `of` is the shard whose history they came from;
+ * if the request goes to a different shard, that shard has since split off from it. Without `of`, the position holds
+ * for every shard.
+ */
+export interface Position {
+  readonly revision: number;
+  readonly of?: GroupId;
+}
+
+export interface ChangesRequest {
+  readonly shard: GroupId;
+  /** The epoch version that the router knows. A shard with a different one returns its descriptor. */
+  readonly version: number;
+  readonly keyspace: number;
+  /** Encoded keys. An empty `end` is unbounded. */
+  readonly start: Uint8Array;
+  readonly end: Uint8Array;
+  /**
+   * If absent, the watch starts after every write that was acknowledged before this request. The response is then
+   * immediate, and has that position and no changes.
+   */
+  readonly after?: Position;
+  /** The last revision to return. Used to read a parent's history up to the split of a child. */
+  readonly until?: number;
+  /** Whether puts include their values. */
+  readonly values: boolean;
+  /**
+   * An idle shard's revision does not advance, so neither does `upTo`. This flag makes the leader first advance it to
+   * the current time with a no-op entry (R27). Only the leader serves such a request, and it does not wait for changes.
+   */
+  readonly floor: boolean;
+  /** How long the request may wait for a change. */
+  readonly waitMs: number;
+  /** Size limit of the response. The first change is returned even if it is larger. */
+  readonly maxBytes: number;
+}
+
+export interface Change {
+  readonly kind: "put" | "delete" | "expire";
+  /** The encoded key. */
+  readonly key: Uint8Array;
+  readonly revision: number;
+  /** Set for a put if values were requested. */
+  readonly value?: Uint8Array;
+  /** Set for a put. Earlier builds omit it. */
+  readonly contentType?: string;
+  /** Set for a put with a TTL: wall-clock time in ms since 1970. */
+  readonly expiresMs?: number;
+}
+
+export type ChangesResult =
+  | {
+      readonly kind: "changes";
+      /** In revision order. */
+      readonly changes: readonly Change[];
+      /** With this response, all changes of the range up to and including this revision have been delivered. */
+      readonly upTo: number;
+      /** True if further changes are already available. */
+      readonly more: boolean;
+      /** The current descriptor, if it differs from the router's. */
+      readonly shard?: ShardDescriptor;
+    }
+  /**
+   * The requested changes are in the history of `group`, from which this shard split off after revision `at`. Request
+   * them there with the same position and range and `until: at`, then resume here. If `group` has no route any more, it
+   * was merged and that history is gone: treat this like `compacted`.
+   */
+  | { readonly kind: "before"; readonly group: GroupId; readonly at: number }
+  /**
+   * After the position, this shard does not own the whole range, so it returns no changes. Request each part from its
+   * owner with the same position. `current` lists the owners that this node knows, this shard first.
+   */
+  | { readonly kind: "epoch_mismatch"; readonly current: readonly ShardDescriptor[] }
+  /** The history no longer reaches back to the position. */
+  | { readonly kind: "compacted"; readonly since: number }
+  /** Retry on another replica. */
+  | { readonly kind: "not_now"; readonly detail: string; readonly leader?: NodeId }
+  | { readonly kind: "no_replica" };
+
+export function encodeChangesRequest(r: ChangesRequest): Uint8Array {
+  return encode([
+    r.shard,
+    r.version,
+    r.keyspace,
+    r.start,
+    r.end,
+    r.after === undefined ? null : [r.after.revision, r.after.of ?? null],
+    r.until ?? null,
+    r.values,
+    r.floor,
+    r.waitMs,
+    r.maxBytes,
+  ]);
+}
+
+/** @throws ProtocolError; keys are views */
+export function decodeChangesRequest(bytes: Uint8Array): ChangesRequest {
+  const f = FieldReader.of(bytes, "changes request");
+  const [shard, version, keyspace] = [f.integer(1), f.integer(), f.integer(1)];
+  const [start, end] = [f.bytes(), f.bytes()];
+  const after = f.optional((r) => readPosition(r.any()));
+  const until = f.optional((r) => r.integer());
+  return {
+    ...{ shard, version, keyspace, start, end },
+    ...(after === undefined ? {} : { after }),
+    ...(until === undefined ? {} : { until }),
+    values: f.boolean(),
+    floor: f.boolean(),
+    waitMs: f.integer(),
+    maxBytes: f.integer(1),
+  };
+}
+
+const changeTags = { put: 1, delete: 2, expire: 3 } as const;
+const changeKinds = ["put", "delete", "expire"] as const;
+
+export function changeFields(change: Change): readonly unknown[] {
+  const { kind, key, revision, value = null, contentType, expiresMs } = change;
+  const fields = [changeTags[kind], key, revision, value];
+  return contentType === undefined ? fields : [...fields, contentType, expiresMs ?? null];
+}
+
+/** @throws ProtocolError; key and value are views */
+export function readChange(fields: unknown): Change {
+  const f = new FieldReader(fields, "change");
+  const kind = changeKinds[f.choice([1, 2, 3]) - 1] ?? "put";
+  const change = { kind, key: f.bytes(), revision: f.integer() };
+  const value = f.optional((r) => r.bytes());
+  const contentType = f.optional((r) => r.text());
+  const expiresMs = f.optional((r) => r.integer());
+  return {
+    ...change,
+    ...(value === undefined ? {} : { value }),
+    ...(contentType === undefined ? {} : { contentType }),
+    ...(expiresMs === undefined ? {} : { expiresMs }),
+  };
+}
+
+const results = ["changes", "before", "epoch_mismatch", "compacted", "not_now", "no_replica"] as const;
+
+export function encodeChangesResult(result: ChangesResult): Uint8Array {
+  switch (result.kind) {
+    case "changes": {
+      const { changes, upTo, more, shard } = result;
+      return encode([
+        result.kind,
+        changes.map(changeFields),
+        upTo,
+        more,
+        shard ? descriptorFields(shard) : null,
+      ]);
+    }
+    case "before":
+      return encode([result.kind, result.group, result.at]);
+    case "epoch_mismatch":
+      return encode([result.kind, result.current.map(descriptorFields)]);
+    case "compacted":
+      return encode([result.kind, result.since]);
+    case "not_now":
+      return encode([result.kind, result.detail, result.leader ?? null]);
+    default:
+      return encode([result.kind]);
+  }
+}
+
+/** @throws ProtocolError; keys and values are views */
+export function decodeChangesResult(bytes: Uint8Array): ChangesResult {
+  const f = new FieldReader(decode(bytes), "changes");
+  const kind = f.choice(results);
+  switch (kind) {
+    case "changes": {
+      const [changes, upTo, more] = [f.list(readChange), f.integer(), f.boolean()];
+      const shard = f.optional((r) => readDescriptor(r.any()));
+      return shard === undefined ? { kind, changes, upTo, more } : { kind, changes, upTo, more, shard };
+    }
+    case "before":
+      return { kind, group: f.integer(1), at: f.integer() };
+    case "epoch_mismatch":
+      return { kind, current: f.list(readDescriptor) };
+    case "compacted":
+      return { kind, since: f.integer() };
+    case "not_now": {
+      const [detail, leader] = [f.text(), f.optional((r) => r.integer(1))];
+      return leader === undefined ? { kind, detail } : { kind, detail, leader };
+    }
+    default:
+      return { kind };
+  }
+}
+
+function readPosition(fields: unknown): Position {
+  const f = new FieldReader(fields, "position");
+  const [revision, of] = [f.integer(), f.optional((r) => r.integer(1))];
+  return of === undefined ? { revision } : { revision, of };
+}

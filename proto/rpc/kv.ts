@@ -1,0 +1,342 @@
+import type { ByteWriter } from "../codec/byte-writer.ts";
+import { decode, encode, FieldReader, ProtocolError } from "../codec/msgpack.ts";
+import { readU32, readU64 } from "../codec/numbers.ts";
+import type { GroupId, NodeId } from "../ids.ts";
+import { descriptorFields, readDescriptor, type ShardDescriptor } from "../keys/shards.ts";
+import { decodeValueRow, type StoredValue } from "../keys/value-row.ts";
+import { appendCommand, type KvCommand } from "../log/command.ts";
+
+/**
+ * The RPC methods between routers and shards. Common requests and results have a fixed little-endian layout that is
+ * read in place. Rare results are a zero byte followed by MessagePack.
+ *
+ * ```
+ * write request:  u64 shard | command
+ * write response: u8 kind | u64 clock | u64 revision | for a transaction: its encoded response
+ * read request:   u64 shard | u64 version | u64 minimum revision | u32 keyspace | u32 timeout in ms
+ * u32 maximum staleness in ms | u8 consistency | key
+ * read response:  u8 kind | u64 clock | u32 staleness in ms | the stored row
+ * ```
+ *
+ * Scans are described in `scan.ts`.
+ */
+export const kvMethods = { write: 1, read: 2, scan: 3 } as const;
+
+const rare = 0;
+const writeKinds = {
+  put: 1,
+  deleted: 2,
+  nothing_deleted: 3,
+  precondition_failed: 4,
+  ran: 5,
+  replayed: 6,
+} as const;
+const readKinds = { found: 1, absent: 2 } as const;
+/** Means "no limit" in a request and "not reported" in a response. */
+const noStaleness = 0xffffffff;
+
+/**
+ * The result of one write attempt.
+ * - `put`, `deleted`, `precondition_failed` and `ran` are final results from apply.
+ * - `deadline`: rejected at apply.
+ * - `dropped`: appended to the log but overwritten, so this attempt will never be applied.
+ * - `unknown`: leadership was lost before the result was known.
+ * - All others are rejections that applied nothing.
+ */
+export type WriteResult =
+  | { readonly kind: "put"; readonly revision: number }
+  | { readonly kind: "deleted"; readonly deleted: boolean; readonly revision: number }
+  /** `revision` is the key's current revision, or 0 if it is absent. */
+  | { readonly kind: "precondition_failed"; readonly revision: number }
+  /**
+   * A transaction. `answer` comes from `encodeTxnResponse`, and `revision` is the shard's clock after it. `replayed` is
+   * true if this is the stored response of an earlier request with the same idempotency key.
+   */
+  | {
+      readonly kind: "ran";
+      readonly revision: number;
+      readonly answer: Uint8Array;
+      readonly replayed: boolean;
+    }
+  | { readonly kind: "epoch_mismatch"; readonly current: readonly ShardDescriptor[] }
+  | { readonly kind: "deadline" }
+  | { readonly kind: "not_leader"; readonly leader?: NodeId }
+  | { readonly kind: "no_replica" }
+  | { readonly kind: "too_busy"; readonly detail: string }
+  | { readonly kind: "storage_full" }
+  /** This node's clock is skewed or the node is draining. Retry at the next leader. */
+  | { readonly kind: "not_now"; readonly detail: string }
+  | { readonly kind: "bad_command"; readonly detail: string }
+  | { readonly kind: "dropped" }
+  | { readonly kind: "unknown" };
+
+/** Every response carries the shard's clock, which is its last timestamp; 0 if the node has no replica (R23). */
+export interface WriteResponse {
+  readonly clockMicros: number;
+  readonly result: WriteResult;
+}
+
+/** Writes a request that asks a shard to propose `command`. */
+export function appendWriteRequest(to: ByteWriter, shard: GroupId, command: KvCommand): void {
+  to.u64(shard);
+  appendCommand(to, command);
+}
+
+/** The shard that a request addresses. The rest of the request starts `requestHeaderBytes` later. */
+export const requestedShard = (message: Uint8Array, start: number): GroupId => readU64(message, start);
+export const requestHeadBytes = 8;
+
+export function appendWriteResponse(to: ByteWriter, { clockMicros, result }: WriteResponse): void {
+  switch (result.kind) {
+    case "put":
+    case "precondition_failed":
+      return appendRevision(to, writeKinds[result.kind], clockMicros, result.revision);
+    case "deleted":
+      return appendRevision(
+        to,
+        result.deleted ? writeKinds.deleted : writeKinds.nothing_deleted,
+        clockMicros,
+        result.revision,
+      );
+    case "ran":
+      appendRevision(
+        to,
+        result.replayed ? writeKinds.replayed : writeKinds.ran,
+        clockMicros,
+        result.revision,
+      );
+      return to.bytes(result.answer);
+    default:
+      to.u8(rare);
+      to.bytes(encode([clockMicros, result.kind, ...rareFields(result)]));
+  }
+}
+
+function appendRevision(to: ByteWriter, kind: number, clockMicros: number, revision: number): void {
+  to.u8(kind);
+  to.u64(clockMicros);
+  to.u64(revision);
+}
+
+/** @throws ProtocolError */
+export function readWriteResponse(message: Uint8Array, start: number, end: number): WriteResponse {
+  const kind = message[start];
+  if (kind === rare) return readRare(message, start + 1, end, rareWrites);
+  if (end - start < 17) throw new ProtocolError("write response: too short");
+  const clockMicros = safe(readU64(message, start + 1));
+  const revision = safe(readU64(message, start + 9));
+  switch (kind) {
+    case writeKinds.put:
+      return { clockMicros, result: { kind: "put", revision } };
+    case writeKinds.deleted:
+    case writeKinds.nothing_deleted:
+      return { clockMicros, result: { kind: "deleted", deleted: kind === writeKinds.deleted, revision } };
+    case writeKinds.precondition_failed:
+      return { clockMicros, result: { kind: "precondition_failed", revision } };
+    case writeKinds.ran:
+    case writeKinds.replayed: {
+      const answer = message.subarray(start + 17, end);
+      return {
+        clockMicros,
+        result: { kind: "ran", revision, answer, replayed: kind === writeKinds.replayed },
+      };
+    }
+    default:
+      throw new ProtocolError(`write response: unknown kind ${kind}`);
+  }
+}
+
+export type Consistency = "linearizable" | "leader" | "stale";
+export const consistencies: readonly Consistency[] = ["linearizable", "leader", "stale"];
+
+/** The parameters that all kinds of reads share. */
+export interface ReadTerms {
+  readonly shard: GroupId;
+  readonly version: number;
+  readonly keyspace: number;
+  readonly consistency: Consistency;
+  /** For stale reads: reject with `too_stale` beyond this staleness. Unlimited if absent. */
+  readonly maxStalenessMs?: number | undefined;
+  /** For stale reads: reject with `too_stale` if the replica has not reached this revision. 0 sets no minimum. */
+  readonly minRevision: number;
+  /** The time left until the request's deadline. */
+  readonly timeoutMs: number;
+}
+
+/** A request to read one key. */
+export interface ReadRequest extends ReadTerms {
+  /** Encoded key. */
+  readonly key: Uint8Array;
+}
+
+/** `stalenessMs` is set only for stale reads, and is an upper bound (R19). */
+export type ReadResult =
+  | { readonly kind: "found"; readonly stored: StoredValue; readonly stalenessMs?: number }
+  | { readonly kind: "absent"; readonly stalenessMs?: number }
+  | { readonly kind: "too_stale" }
+  | { readonly kind: "epoch_mismatch"; readonly current: readonly ShardDescriptor[] }
+  | { readonly kind: "not_leader"; readonly leader?: NodeId }
+  | { readonly kind: "no_replica" }
+  | { readonly kind: "too_busy"; readonly detail: string }
+  | { readonly kind: "timeout" };
+
+export interface ReadResponse {
+  readonly clockMicros: number;
+  readonly result: ReadResult;
+}
+
+export function appendReadRequest(to: ByteWriter, r: ReadRequest): void {
+  to.u64(r.shard);
+  to.u64(r.version);
+  to.u64(r.minRevision);
+  to.u32(r.keyspace);
+  to.u32(Math.ceil(r.timeoutMs));
+  to.u32(r.maxStalenessMs === undefined ? noStaleness : Math.min(r.maxStalenessMs, noStaleness - 1));
+  to.u8(consistencies.indexOf(r.consistency));
+  to.bytes(r.key);
+}
+
+/** @throws ProtocolError; the key is a view */
+export function readReadRequest(message: Uint8Array, start: number, end: number): ReadRequest {
+  const consistency = consistencies[message[start + 36] ?? 255];
+  const keyspace = readU32(message, start + 24);
+  if (end - start < 38 || consistency === undefined || keyspace === 0)
+    throw new ProtocolError("read request: truncated, or invalid consistency or keyspace");
+  const maxStalenessMs = readU32(message, start + 32);
+  return {
+    shard: safe(readU64(message, start)),
+    version: safe(readU64(message, start + 8)),
+    minRevision: safe(readU64(message, start + 16)),
+    keyspace,
+    timeoutMs: readU32(message, start + 28),
+    consistency,
+    key: message.subarray(start + 37, end),
+    maxStalenessMs: maxStalenessMs === noStaleness ? undefined : maxStalenessMs,
+  };
+}
+
+/** The result of a read, with the row in its stored format. */
+export interface FoundRow {
+  readonly clockMicros: number;
+  readonly stalenessMs: number | undefined;
+  /** Undefined if the key is absent. */
+  readonly row: Uint8Array | undefined;
+}
+
+export function appendFoundRow(to: ByteWriter, { clockMicros, stalenessMs, row }: FoundRow): void {
+  to.u8(row === undefined ? readKinds.absent : readKinds.found);
+  to.u64(clockMicros);
+  to.u32(stalenessMs === undefined ? noStaleness : Math.min(Math.ceil(stalenessMs), noStaleness - 1));
+  if (row !== undefined) to.bytes(row);
+}
+
+/** The reason why a read was rejected. */
+export type ReadRefusal = Exclude<ReadResult, { kind: "found" | "absent" }>;
+
+export interface RefusedRead {
+  readonly clockMicros: number;
+  readonly result: ReadRefusal;
+}
+
+/** Writes the rejection of any kind of read. */
+export function appendReadRefusal(to: ByteWriter, { clockMicros, result }: RefusedRead): void {
+  to.u8(rare);
+  to.bytes(encode([clockMicros, result.kind, ...rareFields(result)]));
+}
+
+/** Returns undefined if the response is not a rejection. @throws ProtocolError */
+export function readReadRefusal(message: Uint8Array, start: number, end: number): RefusedRead | undefined {
+  return message[start] === rare ? readRare(message, start + 1, end, rareReads) : undefined;
+}
+
+/** @throws ProtocolError; the value is a view */
+export function readReadResponse(message: Uint8Array, start: number, end: number): ReadResponse {
+  const rejected = readReadRefusal(message, start, end);
+  if (rejected !== undefined) return rejected;
+  if (end - start < 13) throw new ProtocolError("read response: too short");
+  const kind = message[start];
+  const clockMicros = safe(readU64(message, start + 1));
+  const stalenessMs = readU32(message, start + 9);
+  const hasStaleness = stalenessMs !== noStaleness;
+  if (kind === readKinds.absent)
+    return { clockMicros, result: hasStaleness ? { kind: "absent", stalenessMs } : { kind: "absent" } };
+  if (kind !== readKinds.found) throw new ProtocolError(`read response: unknown kind ${kind}`);
+  const stored = decodeValueRow(message, start + 13, end);
+  return {
+    clockMicros,
+    result: hasStaleness ? { kind: "found", stored, stalenessMs } : { kind: "found", stored },
+  };
+}
+
+// ---- Rare results, shared by writes and reads
+
+type RareResult = Exclude<
+  WriteResult | ReadResult,
+  { kind: "put" | "deleted" | "precondition_failed" | "ran" | "found" | "absent" }
+>;
+
+function rareFields(r: RareResult): readonly unknown[] {
+  switch (r.kind) {
+    case "epoch_mismatch":
+      return [r.current.map(descriptorFields)];
+    case "not_leader":
+      return [r.leader ?? null];
+    case "too_busy":
+    case "not_now":
+    case "bad_command":
+      return [r.detail];
+    default:
+      return [];
+  }
+}
+
+const rareWrites = [
+  "epoch_mismatch",
+  "deadline",
+  "not_leader",
+  "no_replica",
+  "too_busy",
+  "storage_full",
+  "not_now",
+  "bad_command",
+  "dropped",
+  "unknown",
+] as const;
+const rareReads = ["too_stale", "epoch_mismatch", "not_leader", "no_replica", "too_busy", "timeout"] as const;
+
+function readRare<Kind extends RareResult["kind"]>(
+  message: Uint8Array,
+  start: number,
+  end: number,
+  kinds: readonly Kind[],
+): { clockMicros: number; result: Extract<RareResult, { readonly kind: Kind }> } {
+  const f = new FieldReader(decode(message.subarray(start, end)), "response");
+  const clockMicros = f.integer();
+  const result = readRareResult(f.choice(kinds), f);
+  return { clockMicros, result: result as Extract<RareResult, { readonly kind: Kind }> };
+}
+
+function readRareResult(kind: RareResult["kind"], f: FieldReader): RareResult {
+  switch (kind) {
+    case "epoch_mismatch":
+      return { kind, current: f.list(readDescriptor) };
+    case "not_leader":
+      return { kind, ...readLeader(f) };
+    case "too_busy":
+    case "not_now":
+    case "bad_command":
+      return { kind, detail: f.text() };
+    default:
+      return { kind };
+  }
+}
+
+function readLeader(f: FieldReader): { leader?: NodeId } {
+  const leader = f.optional((r) => r.integer(1));
+  return leader === undefined ? {} : { leader };
+}
+
+function safe(value: number): number {
+  if (Number.isSafeInteger(value)) return value;
+  throw new ProtocolError("a number is out of range");
+}

@@ -1,0 +1,177 @@
+import { ByteReader } from "../codec/byte-reader.ts";
+import type { ByteWriter } from "../codec/byte-writer.ts";
+import { encode, FieldReader, ProtocolError } from "../codec/msgpack.ts";
+import { decodeValueRow, type StoredValue } from "../keys/value-row.ts";
+import { consistencies, type ReadRefusal, type ReadTerms, readReadRefusal } from "./kv.ts";
+
+/**
+ * Requests one page of a shard's keys, in either direction. The order is by encoded key or, in a hash keyspace,
+ * optionally by user key. A page is a snapshot of its range at the clock that it reports.
+ *
+ * ```
+ * response: u8 kind | u64 clock | u32 staleness in ms | u32 length | MessagePack of `rest` and `upTo` | rows
+ * row:      u16 key length | u32 stored row length | encoded key | stored row
+ * ```
+ *
+ * A rejection has the same format as for any read.
+ */
+export interface ScanRequest extends ReadTerms {
+  /**
+   * Encoded keys; an empty `end` is unbounded. The shard must own `start`. Keys beyond the shard are not read; see
+   * `upTo`.
+   */
+  readonly start: Uint8Array;
+  readonly end: Uint8Array;
+  /**
+   * For a hash keyspace: returns only the user keys in these bounds, in user key order, from all slots between `start`
+   * and `end`, which must be slot boundaries. If absent, the order is by encoded key.
+   */
+  readonly keys?: {
+    readonly start: Uint8Array;
+    /** Empty means unbounded. */
+    readonly end: Uint8Array;
+    /** The keyspace's number of slots. */
+    readonly slots: number;
+  };
+  readonly reverse: boolean;
+  /** Maximum number of rows. A shard may return fewer, but at least one if there are any. */
+  readonly limit: number;
+  /** Size limit of the rows. An oversized first row is still returned, unless `strict` is set; `rest` then points to it. */
+  readonly maxBytes: number;
+  readonly strict: boolean;
+  /** Omits the values. Revision, content type and expiry are still returned. */
+  readonly keysOnly: boolean;
+}
+
+export interface ScannedRow {
+  /** The encoded key. */
+  readonly key: Uint8Array;
+  readonly stored: StoredValue;
+}
+
+export interface ScanPage {
+  readonly kind: "page";
+  /** In the requested order. */
+  readonly rows: readonly ScannedRow[];
+  /**
+   * Where to resume: the next `start`, or the next `end` in reverse. It is a bound of `keys` if the request had them.
+   * Absent on the last page.
+   */
+  readonly rest?: Uint8Array;
+  /** Nothing was read from this encoded boundary on, because another shard owns it or it was too much for one page. */
+  readonly upTo?: Uint8Array;
+  /** An upper bound, on stale reads only. */
+  readonly stalenessMs?: number;
+}
+
+export interface ScanResponse {
+  /** The shard's clock. A page reflects all writes up to this revision and none after it. */
+  readonly clockMicros: number;
+  readonly result: ScanPage | ReadRefusal;
+}
+
+export function encodeScanRequest(r: ScanRequest): Uint8Array {
+  return encode([
+    r.shard,
+    r.version,
+    r.keyspace,
+    r.consistency,
+    r.maxStalenessMs ?? null,
+    r.minRevision,
+    Math.ceil(r.timeoutMs),
+    r.start,
+    r.end,
+    r.keys === undefined ? null : [r.keys.start, r.keys.end, r.keys.slots],
+    r.reverse,
+    r.limit,
+    r.maxBytes,
+    r.strict,
+    r.keysOnly,
+  ]);
+}
+
+/** @throws ProtocolError; keys are views */
+export function decodeScanRequest(bytes: Uint8Array): ScanRequest {
+  const f = FieldReader.of(bytes, "scan request");
+  const [shard, version, keyspace] = [f.integer(1), f.integer(), f.integer(1)];
+  const consistency = f.choice(consistencies);
+  const maxStalenessMs = f.optional((r) => r.integer());
+  const [minRevision, timeoutMs] = [f.integer(), f.integer()];
+  const [start, end] = [f.bytes(), f.bytes()];
+  const keys = f.optional((r) => readKeys(r.any()));
+  return {
+    ...{ shard, version, keyspace, consistency, minRevision, timeoutMs, start, end },
+    ...(maxStalenessMs === undefined ? {} : { maxStalenessMs }),
+    ...(keys === undefined ? {} : { keys }),
+    reverse: f.boolean(),
+    limit: f.integer(1),
+    maxBytes: f.integer(1),
+    strict: f.boolean(),
+    keysOnly: f.boolean(),
+  };
+}
+
+function readKeys(fields: unknown): NonNullable<ScanRequest["keys"]> {
+  const f = new FieldReader(fields, "scan key range");
+  return { start: f.bytes(), end: f.bytes(), slots: f.integer(1) };
+}
+
+const pageKind = 1;
+/** Means that no staleness is reported. */
+const noStaleness = 0xffffffff;
+
+/** A page with its rows in their stored format. */
+export interface RawPage {
+  readonly clockMicros: number;
+  readonly stalenessMs: number | undefined;
+  /** Alternating encoded keys and stored rows. */
+  readonly rows: readonly Uint8Array[];
+  readonly rest: Uint8Array | undefined;
+  readonly upTo: Uint8Array | undefined;
+}
+
+export function appendScanPage(
+  to: ByteWriter,
+  { clockMicros, stalenessMs, rows, rest, upTo }: RawPage,
+): void {
+  to.u8(pageKind);
+  to.u64(clockMicros);
+  to.u32(stalenessMs === undefined ? noStaleness : Math.min(Math.ceil(stalenessMs), noStaleness - 1));
+  const bounds = encode([rest ?? null, upTo ?? null]);
+  to.u32(bounds.length);
+  to.bytes(bounds);
+  for (let at = 0; at < rows.length; at += 2) {
+    const [key, row] = [rows[at] as Uint8Array, rows[at + 1] as Uint8Array];
+    to.u16(key.length);
+    to.u32(row.length);
+    to.bytes(key);
+    to.bytes(row);
+  }
+}
+
+/** @throws ProtocolError; keys and values are views */
+export function readScanResponse(message: Uint8Array, start: number, end: number): ScanResponse {
+  const rejected = readReadRefusal(message, start, end);
+  if (rejected !== undefined) return rejected;
+  const page = new ByteReader(message.subarray(start, end), "scan page");
+  if (page.u8() !== pageKind) throw new ProtocolError(`scan response: unknown kind ${message[start]}`);
+  const [clockMicros, stalenessMs] = [page.u64(), page.u32()];
+  const bounds = FieldReader.of(page.bytes(page.u32()), "scan bounds");
+  const rest = bounds.optional((f) => f.bytes());
+  const upTo = bounds.optional((f) => f.bytes());
+  const rows: ScannedRow[] = [];
+  while (page.left > 0) {
+    const [keyBytes, rowBytes] = [page.u16(), page.u32()];
+    rows.push({ key: page.bytes(keyBytes), stored: decodeValueRow(page.bytes(rowBytes)) });
+  }
+  return {
+    clockMicros,
+    result: {
+      kind: "page",
+      rows,
+      ...(rest === undefined ? {} : { rest }),
+      ...(upTo === undefined ? {} : { upTo }),
+      ...(stalenessMs === noStaleness ? {} : { stalenessMs }),
+    },
+  };
+}
