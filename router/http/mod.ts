@@ -4,6 +4,7 @@
  * @module
  */
 
+export { commonMetrics, type MetricDefinition, type MetricValues, nodeMetrics } from "./api/metrics.ts";
 export { openApi } from "./api/openapi.ts";
 export { Problem } from "./api/problem.ts";
 export {
@@ -31,7 +32,6 @@ export { splitUrl, type Target } from "./request/target.ts";
 export { fieldValue } from "./server/exchange.ts";
 export { backlog, connectionsMax, type HttpLimits, type Service } from "./server/listener.ts";
 export { answerMethods } from "./server/methods.ts";
-export { counterSamples, gauge, type Sample } from "./server/metrics.ts";
 export { firstReadWindow, nextReadWindow } from "./server/read-window.ts";
 export { type Behind, HttpServer, type HttpServerOptions } from "./server/server.ts";
 export type { ServerExchange } from "./server/server-exchange.ts";

@@ -3,11 +3,12 @@ import { createRequire } from "node:module";
 import type { ApiType } from "#proto";
 import type { RouteCache, Router } from "#router/routing";
 import { errorsPage } from "../api/error-texts.ts";
+import type { MetricValues } from "../api/metrics.ts";
 import { openApi } from "../api/openapi.ts";
 import { Problem } from "../api/problem.ts";
 import { authorise } from "../auth/access.ts";
 import type { Exchange } from "../server/exchange.ts";
-import { counterSamples, gauge, type HttpMetrics, type Sample } from "../server/metrics.ts";
+import { type HttpMetrics, routerValues } from "../server/metrics.ts";
 import { demandJson } from "./admin.ts";
 
 export interface Readiness {
@@ -24,7 +25,7 @@ export interface PagesOptions {
   /** Undefined for a router without data, which knows nothing by itself. */
   readonly localView: () => ApiType<"LocalView"> | undefined;
   /** Further values for `/metrics`. */
-  readonly collect: () => readonly Sample[];
+  readonly collect: () => readonly MetricValues[];
 }
 
 /** What this room knows itself, for `/metrics`. */
@@ -79,18 +80,15 @@ export class Pages {
     exchange.query();
     const { router, cache, collect } = this.#options;
     const { metrics, streams, bodyBytes, unreadBytes } = this.#own;
-    const samples = [
-      ...counterSamples("router", router.stats),
-      ...counterSamples("routes", cache.stats),
-      gauge("kvorum_router_inflight_requests", "Requests under way in the router", router.inFlight),
-      gauge("kvorum_router_inflight_bytes", "Keys and values of requests under way", router.inFlightBytes),
-      gauge("kvorum_http_event_stream_requests", "Event streams that are open", streams()),
-      gauge("kvorum_http_body_bytes", "Bodies being read or carried out", bodyBytes()),
-      gauge("kvorum_http_unread_bytes", "Large answers that clients have not read yet", unreadBytes()),
-      ...collect(),
-    ];
+    const own = {
+      kvorum_http_event_stream_requests: streams(),
+      kvorum_http_body_bytes: bodyBytes(),
+      kvorum_http_unread_bytes: unreadBytes(),
+    };
     const head = `Content-Type: text/plain; version=0.0.4; charset=utf-8\r\n${noStore}`;
-    metrics.page(samples).then((text) => exchange.answer(200, head, text), fail);
+    metrics
+      .page([routerValues(router, cache), own, ...collect()])
+      .then((text) => exchange.answer(200, head, text), fail);
   }
 
   openapi(exchange: Exchange): void {

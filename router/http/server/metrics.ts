@@ -1,15 +1,17 @@
 import { type Metric, Registry } from "prom-client";
+import type { RouteCache, Router } from "#router/routing";
+import {
+  commonMetrics,
+  type MetricDefinition,
+  type MetricName,
+  type MetricValues,
+  nodeMetrics,
+} from "../api/metrics.ts";
 
-/** One value for `/metrics`. Names begin with `kvorum_` and end in their unit, or `_total` for counters. */
-export interface Sample {
-  readonly name: string;
-  readonly help: string;
-  readonly type: "counter" | "gauge";
-  readonly value: number;
-  readonly labels?: Readonly<Record<string, string>>;
-}
+const definitions: Readonly<Record<MetricName, MetricDefinition>> = { ...commonMetrics, ...nodeMetrics };
 
-/** Upper bounds, seconds. */
+const durationName = "kvorum_http_request_duration_seconds";
+/** Upper bounds of the histogram's buckets, in seconds. */
 const buckets = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 60];
 
 interface Series {
@@ -49,41 +51,36 @@ export class HttpMetrics {
     }
   }
 
-  /** The whole page, with `samples` of the other rooms. */
-  page(samples: readonly Sample[]): Promise<string> {
+  /** Renders `/metrics`: the request metrics, the given values, and those of the process. */
+  page(values: readonly MetricValues[]): Promise<string> {
     const registry = new Registry();
-    for (const family of [
-      this.#counted(),
-      this.#histogram(),
-      ...familiesOf([...samples, ...processSamples()]),
-    ]) {
-      // All that a registry asks of a metric when it writes the page.
-      const metric = { name: family.name, get: () => Promise.resolve(family) };
-      registry.registerMetric(metric as unknown as Metric<string>);
+    const register = (name: MetricName, samples: readonly Sample[]): void => {
+      // A registry uses only these two members of a metric when it renders.
+      const get = () => Promise.resolve({ ...definitions[name], name, values: samples });
+      registry.registerMetric({ name, get } as unknown as Metric<string>);
+    };
+    register("kvorum_http_requests_total", this.#requestSamples());
+    register(durationName, this.#durationSamples());
+    for (const [name, value] of [...values, processValues()].flatMap((group) => Object.entries(group))) {
+      register(name as MetricName, samplesOf(definitions[name as MetricName], value));
     }
     return registry.metrics();
   }
 
-  #counted(): Family {
-    return {
-      name: "kvorum_http_requests_total",
-      help: "Answers by resource, method and status",
-      type: "counter",
-      values: [...this.#durations.values()]
-        .flatMap(({ series }) => series)
-        .map(({ resource, method, status, requests }) => ({
-          value: requests,
-          labels: { resource, method, status: String(status) },
-        })),
-    };
+  #requestSamples(): Sample[] {
+    return [...this.#durations.values()]
+      .flatMap(({ series }) => series)
+      .map(({ resource, method, status, requests }) => ({
+        value: requests,
+        labels: { resource, method, status: String(status) },
+      }));
   }
 
-  #histogram(): Family {
-    const name = "kvorum_http_request_duration_seconds";
-    const values: FamilyValue[] = [];
+  #durationSamples(): Sample[] {
+    const samples: Sample[] = [];
     for (const [resource, { counts, sumSeconds, count }] of this.#durations) {
       const add = (suffix: string, value: number, labels = {}): number =>
-        values.push({ metricName: `${name}_${suffix}`, value, labels: { resource, ...labels } });
+        samples.push({ metricName: `${durationName}_${suffix}`, value, labels: { resource, ...labels } });
       let below = 0;
       for (const [i, bound] of buckets.entries()) {
         below += counts[i] ?? 0;
@@ -93,36 +90,24 @@ export class HttpMetrics {
       add("sum", sumSeconds);
       add("count", count);
     }
-    return { name, help: "From the request's head to its answer", type: "histogram", values };
+    return samples;
   }
 }
 
-interface FamilyValue {
+/** One line of the page, in prom-client's format. */
+interface Sample {
   readonly value: number;
   readonly labels: Readonly<Record<string, string>>;
-  /** Where it differs from the family's. */
+  /** Set if it differs from the metric's name, as in a histogram. */
   readonly metricName?: string;
 }
 
-/** What prom-client's registry prints of a metric. */
-interface Family {
-  readonly name: string;
-  readonly help: string;
-  readonly type: "counter" | "gauge" | "histogram";
-  readonly values: FamilyValue[];
-}
-
-function familiesOf(samples: readonly Sample[]): Family[] {
-  const families = new Map<string, Family>();
-  for (const { name, help, type, value, labels = {} } of samples) {
-    let family = families.get(name);
-    if (family === undefined) {
-      family = { name, help, type, values: [] };
-      families.set(name, family);
-    }
-    family.values.push({ value, labels });
-  }
-  return [...families.values()];
+function samplesOf(
+  { labels: [label = ""] = [] }: MetricDefinition,
+  value: Required<MetricValues>[MetricName],
+): Sample[] {
+  if (typeof value === "number") return [{ value, labels: {} }];
+  return Object.entries(value).map(([kind, count]) => ({ value: count, labels: { [label]: kind } }));
 }
 
 function countIn(all: Series[], resource: string, method: string, status: number): void {
@@ -141,47 +126,49 @@ function known(method: string): string {
   return knownMethods.includes(method) ? method : "other";
 }
 
-function processSamples(): Sample[] {
+function processValues(): MetricValues {
   const { user, system } = process.cpuUsage();
   const { rss, heapUsed, external } = process.memoryUsage();
-  return [
-    {
-      name: "kvorum_process_cpu_seconds_total",
-      help: "User and system time of this process",
-      type: "counter",
-      value: (user + system) / 1e6,
-    },
-    gauge("kvorum_process_resident_memory_bytes", "Resident memory of this process", rss),
-    gauge("kvorum_process_heap_used_bytes", "Used JavaScript heap", heapUsed),
-    gauge("kvorum_process_external_memory_bytes", "Memory of buffers outside the heap", external),
-    gauge("kvorum_process_uptime_seconds", "Time since the process's start", process.uptime()),
-  ];
+  return {
+    kvorum_process_cpu_seconds_total: (user + system) / 1e6,
+    kvorum_process_resident_memory_bytes: rss,
+    kvorum_process_heap_used_bytes: heapUsed,
+    kvorum_process_external_memory_bytes: external,
+    kvorum_process_uptime_seconds: process.uptime(),
+  };
 }
 
-export function gauge(name: string, help: string, value: number): Sample {
-  return { name, help, type: "gauge", value };
-}
-
-/**
- * Counters of a room as samples: `{ bytesSent: 5 }` with prefix `transport` is
- * `kvorum_transport_bytes_sent_total`; a record inside becomes one counter with the label `kind`.
- */
-export function counterSamples(prefix: string, counters: object): Sample[] {
-  const samples: Sample[] = [];
-  for (const [field, value] of Object.entries(counters)) {
-    const name = `kvorum_${prefix}_${snakeCase(field)}_total`;
-    const help = `Count of ${snakeCase(field).replaceAll("_", " ")} since the start`;
-    if (typeof value === "number") samples.push({ name, help, type: "counter", value });
-    else if (typeof value === "object" && value !== null) {
-      for (const [kind, count] of Object.entries(value)) {
-        if (typeof count === "number")
-          samples.push({ name, help, type: "counter", value: count, labels: { kind } });
-      }
-    }
-  }
-  return samples;
-}
-
-function snakeCase(name: string): string {
-  return name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
+export function routerValues(
+  { stats, inFlight, inFlightBytes }: Pick<Router, "stats" | "inFlight" | "inFlightBytes">,
+  cache: Pick<RouteCache, "stats">,
+): MetricValues {
+  return {
+    kvorum_router_writes_total: stats.writes,
+    kvorum_router_reads_total: stats.reads,
+    kvorum_router_scans_total: stats.scans,
+    kvorum_router_admin_total: stats.admin,
+    kvorum_router_watches_total: stats.watches,
+    kvorum_router_attempts_total: stats.attempts,
+    kvorum_router_hedges_total: stats.hedges,
+    kvorum_router_scouts_total: stats.scouts,
+    kvorum_router_relayed_total: stats.relayed,
+    kvorum_router_redirects_total: stats.redirects,
+    kvorum_router_epoch_mismatches_total: stats.epochMismatches,
+    kvorum_router_deadlines_renewed_total: stats.deadlinesRenewed,
+    kvorum_router_stale_fallbacks_total: stats.staleFallbacks,
+    kvorum_router_too_busy_total: stats.tooBusy,
+    kvorum_router_unavailable_total: stats.unavailable,
+    kvorum_router_timeouts_total: stats.timeouts,
+    kvorum_router_unknown_outcomes_total: stats.unknownOutcomes,
+    kvorum_router_malformed_total: stats.malformed,
+    kvorum_router_inflight_requests: inFlight,
+    kvorum_router_inflight_bytes: inFlightBytes,
+    kvorum_routes_fetches_total: cache.stats.fetches,
+    kvorum_routes_fetch_failures_total: cache.stats.fetchFailures,
+    kvorum_routes_tables_applied_total: cache.stats.tablesApplied,
+    kvorum_routes_deltas_applied_total: cache.stats.deltasApplied,
+    kvorum_routes_gaps_total: cache.stats.gaps,
+    kvorum_routes_malformed_total: cache.stats.malformed,
+    kvorum_routes_healed_total: cache.stats.healed,
+  };
 }

@@ -818,25 +818,13 @@ describe("for operators", () => {
   });
 
   it("metrics: names begin with kvorum_ and end in a unit or _total, each family once", async () => {
-    const labels = { family: "raft" };
-    const { server } = bench({
-      collect: () => [
-        { name: "kvorum_storage_bytes", help: "Bytes of a family", type: "gauge", value: 5, labels },
-        {
-          name: "kvorum_storage_bytes",
-          help: "Bytes of a family",
-          type: "gauge",
-          value: 6,
-          labels: { family: "data" },
-        },
-      ],
-    });
+    const { server } = bench({ collect: () => [{ kvorum_rpc_failed_total: { timeout: 5, lost: 6 } }] });
     for (const url of ["/v1/kv/k", "/v1/kv", "/nothing"]) {
       await server.inject({ method: "GET", url, headers: local });
     }
     const { body, headers } = await server.inject({ method: "GET", url: "/metrics", headers: local });
     expect(headers["content-type"]).toContain("text/plain");
-    expect(body).toContain('kvorum_storage_bytes{family="raft"} 5');
+    expect(body).toContain('kvorum_rpc_failed_total{kind="timeout"} 5');
     expect(body).toContain('kvorum_http_requests_total{resource="key",method="GET",status="200"} 1');
     expect(body).toContain('kvorum_http_request_duration_seconds_bucket{resource="key",le="+Inf"} 2');
     expect(body).toContain('kvorum_http_request_duration_seconds_count{resource="key"} 2');

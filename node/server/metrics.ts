@@ -1,0 +1,61 @@
+/** Reads the values for `/metrics` from a node's modules. router/http/api/metrics.ts declares the metrics. @module */
+import { ailments, placementGroup } from "#proto";
+import type { MetricValues } from "#router/http";
+import type { AssembledNode, AssembledRouter } from "../mod.ts";
+
+export function transportValues({ mesh, rpc }: AssembledNode | AssembledRouter): MetricValues {
+  return {
+    kvorum_transport_packets_sent_total: mesh.stats.packetsSent,
+    kvorum_transport_packets_received_total: mesh.stats.packetsReceived,
+    kvorum_transport_bytes_sent_total: mesh.stats.bytesSent,
+    kvorum_transport_bytes_received_total: mesh.stats.bytesReceived,
+    kvorum_transport_messages_sent_total: mesh.stats.messagesSent,
+    kvorum_transport_messages_received_total: mesh.stats.messagesReceived,
+    kvorum_transport_messages_local_total: mesh.stats.messagesLocal,
+    kvorum_transport_heartbeats_sent_total: mesh.stats.heartbeatsSent,
+    kvorum_transport_heartbeats_received_total: mesh.stats.heartbeatsReceived,
+    kvorum_transport_acks_sent_total: mesh.stats.acksSent,
+    kvorum_transport_fragments_sent_total: mesh.stats.fragmentsSent,
+    kvorum_transport_fragments_received_total: mesh.stats.fragmentsReceived,
+    kvorum_transport_packets_reassembled_total: mesh.stats.packetsReassembled,
+    kvorum_transport_window_stalls_total: mesh.stats.windowStalls,
+    kvorum_transport_lost_on_disconnect_total: mesh.stats.lostOnDisconnect,
+    kvorum_transport_no_responders_received_total: mesh.stats.noRespondersReceived,
+    kvorum_transport_dropped_total: mesh.stats.dropped,
+    kvorum_rpc_calls_total: rpc.stats.calls,
+    kvorum_rpc_answered_total: rpc.stats.answered,
+    kvorum_rpc_failed_total: rpc.stats.failed,
+    kvorum_rpc_served_total: rpc.stats.served,
+    kvorum_rpc_unknown_responses_total: rpc.stats.unknownResponses,
+    kvorum_rpc_responses_lost_total: rpc.stats.responsesLost,
+    kvorum_rpc_unserved_requests_total: rpc.stats.unservedRequests,
+    kvorum_rpc_malformed_total: rpc.stats.malformed,
+  };
+}
+
+export function nodeValues({ host, engine, shards, placement }: AssembledNode): MetricValues {
+  return {
+    kvorum_raft_turns_total: host.stats.turns,
+    kvorum_raft_synced_turns_total: host.stats.syncedTurns,
+    kvorum_raft_entries_appended_total: host.stats.entriesAppended,
+    kvorum_raft_entries_applied_total: host.stats.entriesApplied,
+    kvorum_raft_commands_proposed_total: host.stats.commandsProposed,
+    kvorum_raft_elections_won_total: host.stats.electionsWon,
+    kvorum_raft_snapshots_installed_total: host.stats.snapshotsInstalled,
+    kvorum_raft_snapshot_bytes_sent_total: host.stats.snapshotBytesSent,
+    kvorum_raft_snapshot_bytes_received_total: host.stats.snapshotBytesReceived,
+    kvorum_raft_messages_to_unknown_total: host.stats.messagesToUnknown,
+    kvorum_raft_messages_refused_total: host.stats.messagesRefused,
+    kvorum_raft_groups: host.size.groups,
+    kvorum_raft_groups_awake: host.size.awake,
+    kvorum_storage_syncs_total: engine.syncs,
+    kvorum_storage_sync_p99_seconds: engine.syncP99Ms / 1000,
+    kvorum_storage_free_bytes: engine.diskSpace().freeBytes,
+    kvorum_disk_ailment: Object.fromEntries(ailments.map((kind) => [kind, host.ailment === kind ? 1 : 0])),
+    kvorum_expired_keys_total: shards.expiredKeys,
+    kvorum_idempotency_window_seconds: shards.requestsKeptMs / 1000,
+    kvorum_shards_led: shards.ledShards().length,
+    kvorum_placement_leader: placement.leads ? 1 : 0,
+    kvorum_placement_member: host.view(placementGroup) === undefined ? 0 : 1,
+  };
+}

@@ -1,0 +1,265 @@
+/** Every metric of `/metrics`, as plain data. The names and labels are public: add to them, but never rename one. @module */
+
+export interface MetricDefinition {
+  readonly type: "counter" | "gauge" | "histogram";
+  readonly help: string;
+  readonly labels?: readonly string[];
+}
+
+/** Exported by nodes and by stateless routers. */
+export const commonMetrics = {
+  kvorum_http_requests_total: {
+    type: "counter",
+    help: "HTTP responses sent, by resource, method and status code.",
+    labels: ["resource", "method", "status"],
+  },
+  kvorum_http_request_duration_seconds: {
+    type: "histogram",
+    help: "Time from receiving the headers of an HTTP request to starting its response.",
+    labels: ["resource"],
+  },
+  kvorum_http_event_stream_requests: { type: "gauge", help: "Open watch streams and cluster event streams." },
+  kvorum_http_body_bytes: {
+    type: "gauge",
+    help: "Memory held by the bodies of HTTP requests that are being received or served.",
+  },
+  kvorum_http_unread_bytes: {
+    type: "gauge",
+    help: "Memory held for slow clients: large responses not yet read, and queued pipelined requests.",
+  },
+
+  kvorum_router_writes_total: { type: "counter", help: "Writes and transactions submitted to the router." },
+  kvorum_router_reads_total: { type: "counter", help: "Single-key reads submitted to the router." },
+  kvorum_router_scans_total: { type: "counter", help: "Scans and shard snapshots submitted to the router." },
+  kvorum_router_admin_total: { type: "counter", help: "Admin requests submitted to the router." },
+  kvorum_router_watches_total: { type: "counter", help: "Watches started." },
+  kvorum_router_attempts_total: {
+    type: "counter",
+    help: "RPCs sent to shard replicas, including first attempts.",
+  },
+  kvorum_router_hedges_total: {
+    type: "counter",
+    help: "Reads sent to a second replica because the first did not respond in time.",
+  },
+  kvorum_router_scouts_total: {
+    type: "counter",
+    help: "Leader probes: writes sent to a replica that may not be the leader.",
+  },
+  kvorum_router_relayed_total: {
+    type: "counter",
+    help: "Requests forwarded for other routers that cannot reach the leader.",
+  },
+  kvorum_router_redirects_total: {
+    type: "counter",
+    help: "Attempts rejected because the replica was not the leader.",
+  },
+  kvorum_router_epoch_mismatches_total: {
+    type: "counter",
+    help: "Attempts rejected because the cached route of the shard was out of date.",
+  },
+  kvorum_router_deadlines_renewed_total: {
+    type: "counter",
+    help: "Writes proposed again with a new deadline because the shard's clock was ahead.",
+  },
+  kvorum_router_stale_fallbacks_total: {
+    type: "counter",
+    help: "Stale reads retried as linearizable because the replica lagged too far.",
+  },
+  kvorum_router_too_busy_total: { type: "counter", help: "Requests that failed with too_busy." },
+  kvorum_router_unavailable_total: { type: "counter", help: "Requests that failed with unavailable." },
+  kvorum_router_timeouts_total: { type: "counter", help: "Requests that failed with timeout." },
+  kvorum_router_unknown_outcomes_total: {
+    type: "counter",
+    help: "Failed writes that may have been applied.",
+  },
+  kvorum_router_malformed_total: {
+    type: "counter",
+    help: "Responses and relayed requests that the router could not decode.",
+  },
+  kvorum_router_inflight_requests: { type: "gauge", help: "Requests in flight in the router." },
+  kvorum_router_inflight_bytes: {
+    type: "gauge",
+    help: "Size of the keys and values of the requests in flight in the router.",
+  },
+
+  kvorum_routes_fetches_total: { type: "counter", help: "Requests for the complete route table." },
+  kvorum_routes_fetch_failures_total: {
+    type: "counter",
+    help: "Requests for the complete route table that failed.",
+  },
+  kvorum_routes_tables_applied_total: {
+    type: "counter",
+    help: "Complete route tables applied to the route cache.",
+  },
+  kvorum_routes_deltas_applied_total: {
+    type: "counter",
+    help: "Incremental updates applied to the route cache.",
+  },
+  kvorum_routes_gaps_total: {
+    type: "counter",
+    help: "Incremental route updates that could not be applied because an earlier one was missed.",
+  },
+  kvorum_routes_malformed_total: {
+    type: "counter",
+    help: "Route tables and updates that could not be decoded.",
+  },
+  kvorum_routes_healed_total: {
+    type: "counter",
+    help: "Shard descriptors learned from the rejections of replicas.",
+  },
+
+  kvorum_transport_packets_sent_total: { type: "counter", help: "Packets published to NATS." },
+  kvorum_transport_packets_received_total: { type: "counter", help: "Packets received from NATS." },
+  kvorum_transport_bytes_sent_total: { type: "counter", help: "Size of the packets published to NATS." },
+  kvorum_transport_bytes_received_total: { type: "counter", help: "Size of the packets received from NATS." },
+  kvorum_transport_messages_sent_total: {
+    type: "counter",
+    help: "Messages sent to other processes. One packet can carry many messages.",
+  },
+  kvorum_transport_messages_received_total: {
+    type: "counter",
+    help: "Messages received from other processes.",
+  },
+  kvorum_transport_messages_local_total: {
+    type: "counter",
+    help: "Messages that this process sent to itself, bypassing NATS.",
+  },
+  kvorum_transport_heartbeats_sent_total: { type: "counter", help: "Node heartbeats sent." },
+  kvorum_transport_heartbeats_received_total: { type: "counter", help: "Node heartbeats received." },
+  kvorum_transport_acks_sent_total: {
+    type: "counter",
+    help: "Packets sent that carried only a flow-control acknowledgement or probe.",
+  },
+  kvorum_transport_fragments_sent_total: {
+    type: "counter",
+    help: "Fragments sent of packets that exceed the NATS payload limit.",
+  },
+  kvorum_transport_fragments_received_total: {
+    type: "counter",
+    help: "Fragments received of packets that exceed the NATS payload limit.",
+  },
+  kvorum_transport_packets_reassembled_total: {
+    type: "counter",
+    help: "Packets reassembled from fragments.",
+  },
+  kvorum_transport_window_stalls_total: {
+    type: "counter",
+    help: "Messages rejected because the send window to their destination was full.",
+  },
+  kvorum_transport_lost_on_disconnect_total: {
+    type: "counter",
+    help: "Queued messages discarded when the connection to NATS was lost.",
+  },
+  kvorum_transport_no_responders_received_total: {
+    type: "counter",
+    help: "Notices from NATS that the recipient of a heartbeat is not connected.",
+  },
+  kvorum_transport_dropped_total: {
+    type: "counter",
+    help: "Incoming packets and messages that were discarded, by reason.",
+    labels: ["kind"],
+  },
+
+  kvorum_rpc_calls_total: { type: "counter", help: "RPCs started by this process." },
+  kvorum_rpc_answered_total: { type: "counter", help: "RPCs of this process that received a response." },
+  kvorum_rpc_failed_total: {
+    type: "counter",
+    help: "RPCs of this process that ended without a response, by reason.",
+    labels: ["kind"],
+  },
+  kvorum_rpc_served_total: { type: "counter", help: "Incoming RPCs passed to a handler." },
+  kvorum_rpc_unknown_responses_total: {
+    type: "counter",
+    help: "RPC responses that matched no pending request, usually because they came late.",
+  },
+  kvorum_rpc_responses_lost_total: { type: "counter", help: "RPC responses that could not be sent." },
+  kvorum_rpc_unserved_requests_total: {
+    type: "counter",
+    help: "Incoming RPCs for which this process has no handler.",
+  },
+  kvorum_rpc_malformed_total: { type: "counter", help: "RPC messages that could not be decoded." },
+
+  kvorum_process_cpu_seconds_total: { type: "counter", help: "User and system CPU time of the process." },
+  kvorum_process_resident_memory_bytes: { type: "gauge", help: "Resident memory of the process." },
+  kvorum_process_heap_used_bytes: { type: "gauge", help: "JavaScript heap in use." },
+  kvorum_process_external_memory_bytes: {
+    type: "gauge",
+    help: "Memory outside the JavaScript heap, such as buffers.",
+  },
+  kvorum_process_uptime_seconds: { type: "gauge", help: "Time since the process started." },
+} as const;
+
+/** Exported by nodes only. */
+export const nodeMetrics = {
+  kvorum_raft_turns_total: {
+    type: "counter",
+    help: "Iterations of the Raft loop, which all groups of a node share.",
+  },
+  kvorum_raft_synced_turns_total: {
+    type: "counter",
+    help: "Iterations of the Raft loop whose writes required a disk sync.",
+  },
+  kvorum_raft_entries_appended_total: {
+    type: "counter",
+    help: "Entries appended to the Raft logs of this node.",
+  },
+  kvorum_raft_entries_applied_total: {
+    type: "counter",
+    help: "Committed entries applied to the state machines of this node.",
+  },
+  kvorum_raft_commands_proposed_total: {
+    type: "counter",
+    help: "Commands proposed on this node. One log entry can carry many commands.",
+  },
+  kvorum_raft_elections_won_total: {
+    type: "counter",
+    help: "Times that a replica on this node became leader.",
+  },
+  kvorum_raft_snapshots_installed_total: {
+    type: "counter",
+    help: "Raft snapshots received from a leader and installed.",
+  },
+  kvorum_raft_snapshot_bytes_sent_total: { type: "counter", help: "Size of the Raft snapshot data sent." },
+  kvorum_raft_snapshot_bytes_received_total: {
+    type: "counter",
+    help: "Size of the Raft snapshot data received.",
+  },
+  kvorum_raft_messages_to_unknown_total: {
+    type: "counter",
+    help: "Raft messages for groups that have no replica on this node.",
+  },
+  kvorum_raft_messages_refused_total: { type: "counter", help: "Raft messages that failed validation." },
+  kvorum_raft_groups: { type: "gauge", help: "Raft groups with a replica on this node." },
+  kvorum_raft_groups_awake: { type: "gauge", help: "Raft groups on this node that are not quiesced." },
+
+  kvorum_storage_syncs_total: { type: "counter", help: "Disk syncs completed." },
+  kvorum_storage_sync_p99_seconds: {
+    type: "gauge",
+    help: "99th percentile of the duration of recent disk syncs.",
+  },
+  kvorum_storage_free_bytes: { type: "gauge", help: "Free space on the disk of the data directory." },
+  kvorum_disk_ailment: {
+    type: "gauge",
+    help: "1 while the disk has this condition (slow_disk, low_space or no_space), otherwise 0.",
+    labels: ["kind"],
+  },
+  kvorum_expired_keys_total: {
+    type: "counter",
+    help: "Keys deleted at the end of their TTL from shards that this node leads.",
+  },
+  kvorum_idempotency_window_seconds: {
+    type: "gauge",
+    help: "How far back idempotency records are complete: the minimum over the shards of this node.",
+  },
+  kvorum_shards_led: { type: "gauge", help: "Shards that this node leads." },
+  kvorum_placement_leader: { type: "gauge", help: "1 if this node leads the placement group, otherwise 0." },
+  kvorum_placement_member: {
+    type: "gauge",
+    help: "1 if this node has a replica of the placement group, otherwise 0.",
+  },
+} as const;
+
+export type MetricName = keyof typeof commonMetrics | keyof typeof nodeMetrics;
+
+/** Current values by metric name. A metric with one label has a value for each value of that label. */
+export type MetricValues = { readonly [Name in MetricName]?: number | Readonly<Record<string, number>> };
