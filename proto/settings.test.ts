@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { changeSettings, defaultSettings } from "./settings.ts";
 
 describe("settings", () => {
-  const refused: readonly { changes: Readonly<Record<string, unknown>>; want: RegExp }[] = [
+  const rejected: readonly { changes: Readonly<Record<string, unknown>>; want: RegExp }[] = [
     { changes: { nonsense: 1 }, want: /nonsense: there is no such setting/ },
     { changes: { replicas: 2 }, want: /replicas: must be one of 1, 3, 5/ },
     { changes: { max_value_bytes: 9 * 1024 * 1024 }, want: /max_value_bytes: must be a whole number/ },
@@ -12,7 +12,7 @@ describe("settings", () => {
     { changes: { constructor: 1 }, want: /no such setting/ },
   ];
 
-  it.each(refused)("$changes is refused", ({ changes, want }) => {
+  it.each(rejected)("$changes is rejected", ({ changes, want }) => {
     expect(changeSettings(defaultSettings, changes)).toMatch(want);
   });
 

@@ -4,9 +4,7 @@ import { expect, it } from "vitest";
 import { importsOf } from "./support/source.ts";
 
 const read = (path: string): string => readFileSync(new URL(`../${path}`, import.meta.url), "utf8");
-const manifest: { imports: Record<string, { source: string }>; bin: { kvorum: string } } = JSON.parse(
-  read("package.json"),
-);
+const manifest: { imports: Record<string, { source: string }> } = JSON.parse(read("package.json"));
 
 /** The source files that `entry` imports, statically or dynamically, directly or transitively. */
 function importGraph(entry: string): string[] {
@@ -21,7 +19,7 @@ function importGraph(entry: string): string[] {
 }
 
 it("the kvorum command, which runs production nodes, imports no file from a testing/ folder", () => {
-  const files = importGraph(manifest.bin.kvorum.replace("./dist/", "").replace(/\.js$/, ".ts"));
+  const files = importGraph("cli/main.ts");
   expect(files).toEqual(
     expect.arrayContaining(["transport/nats/nats-wire.ts", "storage/rocks/rocks-engine.ts"]),
   );

@@ -101,9 +101,9 @@ describe("escaped keys", () => {
 
   it.each([
     { name: "nothing", bytes: [] },
-    { name: "no end", bytes: [1, 2] },
-    { name: "half an end", bytes: [1, 0] },
-    { name: "a zero that is neither", bytes: [1, 0, 2] },
+    { name: "no terminator", bytes: [1, 2] },
+    { name: "half a terminator", bytes: [1, 0] },
+    { name: "a zero that is neither an escape nor a terminator", bytes: [1, 0, 2] },
   ])("are rejected if malformed: $name", ({ bytes }) => {
     expect(unescapeKey(Uint8Array.from(bytes))).toBeUndefined();
   });
@@ -132,11 +132,11 @@ describe("slots", () => {
 
   it.each([
     { name: "the tag decides", a: "{user1}.name", b: "{user1}.mail", same: true },
-    { name: "wherever it stands", a: "x{user1}", b: "{user1}y", same: true },
-    { name: "it is as the key of that name", a: "{user1}y", b: "user1", same: true },
-    { name: "only the first counts", a: "{user1}{2}", b: "{user1}{3}", same: true },
-    { name: "an empty one is none", a: "{}a", b: "{}b", same: false },
-    { name: "an open one is none", a: "{user1", b: "user1", same: false },
+    { name: "the tag's position does not matter", a: "x{user1}", b: "{user1}y", same: true },
+    { name: "a tag hashes like the key of that name", a: "{user1}y", b: "user1", same: true },
+    { name: "only the first tag counts", a: "{user1}{2}", b: "{user1}{3}", same: true },
+    { name: "an empty tag is ignored", a: "{}a", b: "{}b", same: false },
+    { name: "an unclosed tag is ignored", a: "{user1", b: "user1", same: false },
   ])("$name", ({ a, b, same }) => {
     expect(slotOf(Buffer.from(a), 65_536) === slotOf(Buffer.from(b), 65_536)).toBe(same);
   });

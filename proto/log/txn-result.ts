@@ -71,13 +71,13 @@ const idempotencyRejections = ["conflict", "expired", "ahead"] as const;
 const responseTags = { done: 1, failed: 2, cross_shard: 3, id_refused: 4, series: 5 } as const;
 const resultTags = { put: 1, found: 2, absent: 3, deleted: 4, counted: 5, touched: 6, refused: 7 } as const;
 
-export function encodeProgramAnswer(answer: ProgramAnswer): Uint8Array {
-  const tag = responseTags[answer.kind];
-  if (answer.kind === "done") return encode([tag, answer.succeeded, answer.results.map(resultFields)]);
-  if (answer.kind === "series") return encode([tag, answer.results.map(resultFields)]);
-  if (answer.kind === "cross_shard") return encode([tag]);
-  if (answer.kind === "id_refused") return encode([tag, answer.reason]);
-  return encode([tag, answer.succeeded, answer.step, answer.reason, answer.revision]);
+export function encodeProgramAnswer(response: ProgramAnswer): Uint8Array {
+  const tag = responseTags[response.kind];
+  if (response.kind === "done") return encode([tag, response.succeeded, response.results.map(resultFields)]);
+  if (response.kind === "series") return encode([tag, response.results.map(resultFields)]);
+  if (response.kind === "cross_shard") return encode([tag]);
+  if (response.kind === "id_refused") return encode([tag, response.reason]);
+  return encode([tag, response.succeeded, response.step, response.reason, response.revision]);
 }
 
 /** @throws ProtocolError; values are views */

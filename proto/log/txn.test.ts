@@ -220,8 +220,8 @@ it.each<ProgramAnswer>([
       { kind: "touched", revision: 6, expiresMs: 7 },
     ],
   },
-])("a transaction response round-trips: $kind", (answer) => {
-  expect(decodeProgramAnswer(encodeProgramAnswer(answer))).toEqual(answer);
+])("a transaction response round-trips: $kind", (response) => {
+  expect(decodeProgramAnswer(encodeProgramAnswer(response))).toEqual(response);
 });
 
 it("R11: a transaction that earlier builds cannot read needs a later cluster version", () => {

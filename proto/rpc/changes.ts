@@ -3,7 +3,7 @@ import type { GroupId, NodeId } from "../ids.ts";
 import { descriptorFields, readDescriptor, type ShardDescriptor } from "../keys/shards.ts";
 
 /**
- * The RPC method behind watches. A router long-polls a replica for the changes after a position. The request is
+ * The RPC method for watches. A router long-polls a replica for the changes after a position. The request is
  * idempotent, so it can be retried on any replica.
  */
 export const changesMethod = 20;

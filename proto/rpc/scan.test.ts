@@ -68,8 +68,8 @@ it.each<{ name: string; page: Partial<RawPage>; want: object }>([
 });
 
 it("a rejection has the same format as for any read", () => {
-  const refused: ScanResponse = { clockMicros: 3, result: { kind: "not_leader", leader: 2 } };
-  expect(read(written((to) => appendReadRefusal(to, refused as never)))).toEqual(refused);
+  const rejected: ScanResponse = { clockMicros: 3, result: { kind: "not_leader", leader: 2 } };
+  expect(read(written((to) => appendReadRefusal(to, rejected as never)))).toEqual(rejected);
 });
 
 it("a row without its value keeps its metadata", () => {

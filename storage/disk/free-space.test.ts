@@ -6,8 +6,8 @@ const gib = 2 ** 30;
 it.each([
   { name: "above 5 %", totalBytes: gib, freeBytes: 60e6, want: "enough" },
   { name: "below 5 %", totalBytes: gib, freeBytes: 50e6, want: "low" },
-  { name: "above 2 GiB of much", totalBytes: 1024 * gib, freeBytes: 2.2e9, want: "enough" },
-  { name: "below 2 GiB of much", totalBytes: 1024 * gib, freeBytes: 2e9, want: "low" },
+  { name: "above 2 GiB on a large disk", totalBytes: 1024 * gib, freeBytes: 2.2e9, want: "enough" },
+  { name: "below 2 GiB on a large disk", totalBytes: 1024 * gib, freeBytes: 2e9, want: "low" },
   { name: "below a quarter of that", totalBytes: 1024 * gib, freeBytes: 0.5e9, want: "none" },
 ])("the free-space level is $want $name (R36)", ({ want, ...space }) => {
   expect(roomOf(space)).toBe(want);

@@ -41,7 +41,7 @@ describe.each(Object.keys(openers) as Opener[])("%s in a child process", (opener
   });
 
   it.skipIf(!strace)(
-    "asks the kernel for a sync before it calls a write durable (skipped without strace)",
+    "makes a sync system call before it reports a write as durable (skipped without strace)",
     async () => {
       const trace = join(dir, "trace");
       const filter = ["strace", "-f", "-o", trace, "-e", "trace=fsync,fdatasync,write"];

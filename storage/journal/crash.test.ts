@@ -110,7 +110,7 @@ const count = Number(process.env["SEEDS"] ?? 100);
 const seeds = only === undefined ? Array.from({ length: count }, (_, seed) => seed) : [Number(only)];
 
 describe("a journaled engine after crashes", () => {
-  it.each(seeds)("has a prefix of all batches, no shorter than the last synced: seed %i", (seed) => {
+  it.each(seeds)("recovers a prefix of the batches that includes all synced ones: seed %i", (seed) => {
     const random = seededRandom(seed);
     const disk = new MemoryDisk();
     const delaysMs = random.below(3) * 5;

@@ -41,23 +41,23 @@ function rows(engine: Engine, family: Family): number {
 
 /** Injects the fault at the `nth` time that the disk checks for it. @returns the number of checks */
 function failAt(disk: MemoryDisk, fault: "failWrites" | "failSyncs", nth: number): () => number {
-  let asked = 0;
+  let checks = 0;
   Object.defineProperty(disk.faults, fault, {
     get: () => {
-      asked += 1;
-      return asked === nth;
+      checks += 1;
+      return checks === nth;
     },
   });
-  return () => asked;
+  return () => checks;
 }
 
 const puts = 120;
 
 describe.each(["failWrites", "failSyncs"] as const)("%s", (fault) => {
   const healthy = new MemoryDisk();
-  const asked = failAt(healthy, fault, Number.POSITIVE_INFINITY);
+  const checks = failAt(healthy, fault, Number.POSITIVE_INFINITY);
   write(open(healthy), 0, puts);
-  const operations = asked();
+  const operations = checks();
 
   it(`each of ${operations}, in journal and base: no later write succeeds, and all durable data is recovered (R8)`, () => {
     expect(operations).toBeGreaterThan(puts);

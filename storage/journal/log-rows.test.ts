@@ -32,8 +32,8 @@ it("tracks the position of each entry in order, and which deletes must reach the
               : drawn;
           const key = keyText(writeLogKey({ log, counter }));
           if (what === "delete") {
-            const told = rows.delete({ log, counter });
-            if (base.delete(key)) expect(told).toBe(true);
+            const mayBeInBase = rows.delete({ log, counter });
+            if (base.delete(key)) expect(mayBeInBase).toBe(true);
             journal.delete(key);
           } else if (what === "move") {
             if (!journal.delete(key)) continue;

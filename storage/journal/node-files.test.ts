@@ -8,10 +8,20 @@ import { openJournalFiles } from "./node-files.ts";
 const fileBytes = 200_000;
 
 it.each([
-  { name: "ends with its page, which then need not be read", from: 4_000, to: 5_000, zerosTo: 8_192 },
+  {
+    name: "is padded to the end of its page, so that the page need not be read",
+    from: 4_000,
+    to: 5_000,
+    zerosTo: 8_192,
+  },
   { name: "that fills its page touches no other", from: 4_000, to: 8_192, zerosTo: 8_192 },
-  { name: "does not make the file grow for that", from: 199_000, to: 199_500, zerosTo: fileBytes },
-  { name: "that a later one may overtake touches nothing behind it", from: 8, to: 100_000, zerosTo: 100_000 },
+  { name: "does not grow the file for padding", from: 199_000, to: 199_500, zerosTo: fileBytes },
+  {
+    name: "in the thread pool is not padded, because a later one may overtake it",
+    from: 8,
+    to: 100_000,
+    zerosTo: 100_000,
+  },
 ])("a write $name", async ({ from, to, zerosTo }) => {
   const dir = mkdtempSync(join(tmpdir(), "kvorum-journal-"));
   onTestFinished(() => rmSync(dir, { recursive: true }));

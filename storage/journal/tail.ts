@@ -8,7 +8,7 @@ export interface Chunk extends Page {
 
 /**
  * The in-memory end of the journal: bytes that are not written yet, and rows that have not reached the base. A position
- * is a byte offset in the journal, across all files; positions are assigned anew at each startup.
+ * is a byte offset in the journal, across all files; positions are reassigned at each startup.
  */
 export class Tail {
   readonly #chunkBytes: number;

@@ -108,13 +108,13 @@ describe("a truncated recovery (R7)", () => {
     const sync = vi.spyOn(Object.getPrototypeOf(handle), "sync");
     const order: string[] = [];
     sync.mockImplementation(function (this: FileHandle) {
-      order.push(existsSync(next) ? "before" : existsSync(path) ? "behind" : "other");
+      order.push(existsSync(next) ? "before" : existsSync(path) ? "after" : "other");
       return this.datasync();
     });
     await engine.close();
     sync.mockRestore();
     await handle.close();
-    expect(order).toEqual(["before", "behind"]);
+    expect(order).toEqual(["before", "after"]);
   });
 
   it("is not reported for a complete recovery or a new directory", async () => {
@@ -153,71 +153,68 @@ it("throws open_failed if the path cannot be a directory", async () => {
 
 describe("syncs in the thread pool", () => {
   let engine: Engine;
-  let told: (string | undefined)[];
+  let outcomes: (string | undefined)[];
   beforeEach(async () => {
     engine = await openRocks(root, { logger: silentLogger, clock: new VirtualClock() });
-    told = [];
+    outcomes = [];
   });
   afterEach(() => engine.close());
 
   function write(sync = true): void {
     const batch = engine.batch();
-    batch.put("data", Buffer.from("k"), Buffer.from(`${told.length}`));
-    engine.write(batch, { sync }, (error) => told.push(StorageError.is(error) ? error.code : "durable"));
+    batch.put("data", Buffer.from("k"), Buffer.from(`${outcomes.length}`));
+    engine.write(batch, { sync }, (error) => outcomes.push(StorageError.is(error) ? error.code : "durable"));
   }
 
   it("one sync covers all earlier writes, and writes during it wait for the next", async () => {
     for (let i = 0; i < 10; i++) write();
-    expect(told).toEqual([]);
-    await expect.poll(() => told.length).toBe(10);
+    expect(outcomes).toEqual([]);
+    await expect.poll(() => outcomes.length).toBe(10);
     expect(engine.syncs).toBe(2);
   });
 
   it("closing waits for the sync in flight", async () => {
     for (let i = 0; i < 10; i++) write(i % 2 === 0);
     await engine.close();
-    expect(told).toEqual(Array.from({ length: 10 }, () => "durable"));
+    expect(outcomes).toEqual(Array.from({ length: 10 }, () => "durable"));
   });
 
   const linux = process.platform === "linux";
-  it.runIf(linux)(
-    "reach every log file that was written to, and the folder that names a new one",
-    async () => {
-      const synced: string[] = [];
-      const handle = await open(root, "r");
-      const prototype = Object.getPrototypeOf(handle) as FileHandle;
-      await handle.close();
-      const nameOf = (file: FileHandle): string => readlinkSync(`/proc/self/fd/${file.fd}`);
-      for (const call of ["sync", "datasync"] as const) {
-        const original = prototype[call];
-        vi.spyOn(prototype, call).mockImplementation(function (this: FileHandle) {
-          synced.push(basename(nameOf(this)));
-          return original.call(this);
-        });
-      }
-      write();
-      await expect.poll(() => told.length).toBe(1);
-      const before = logs();
-      expect(synced).toEqual(["rocksdb", ...before]);
-      synced.length = 0;
-      // Each full write buffer of `history` starts a new WAL file. The first file is kept because `data` needs it.
-      while (logs().length < 3) {
-        const batch = engine.batch();
-        for (let i = 0; i < 16; i++) batch.put("history", randomBytes(8), Buffer.alloc(64 * 1024));
-        engine.write(batch, { sync: false }, () => {});
-      }
-      const files = logs();
-      write();
-      await expect.poll(() => told.length).toBe(2);
-      expect(synced.filter((name) => name.endsWith(".log"))).toEqual(files);
-      expect(synced).toContain("rocksdb");
-      synced.length = 0;
-      write();
-      await expect.poll(() => told.length).toBe(3);
-      expect(synced).toEqual(files.slice(-1));
-      vi.restoreAllMocks();
-    },
-  );
+  it.runIf(linux)("cover every WAL file that was written to, and the folder of a new one", async () => {
+    const synced: string[] = [];
+    const handle = await open(root, "r");
+    const prototype = Object.getPrototypeOf(handle) as FileHandle;
+    await handle.close();
+    const nameOf = (file: FileHandle): string => readlinkSync(`/proc/self/fd/${file.fd}`);
+    for (const call of ["sync", "datasync"] as const) {
+      const original = prototype[call];
+      vi.spyOn(prototype, call).mockImplementation(function (this: FileHandle) {
+        synced.push(basename(nameOf(this)));
+        return original.call(this);
+      });
+    }
+    write();
+    await expect.poll(() => outcomes.length).toBe(1);
+    const before = logs();
+    expect(synced).toEqual(["rocksdb", ...before]);
+    synced.length = 0;
+    // Each full write buffer of `history` starts a new WAL file. The first file is kept because `data` needs it.
+    while (logs().length < 3) {
+      const batch = engine.batch();
+      for (let i = 0; i < 16; i++) batch.put("history", randomBytes(8), Buffer.alloc(64 * 1024));
+      engine.write(batch, { sync: false }, () => {});
+    }
+    const files = logs();
+    write();
+    await expect.poll(() => outcomes.length).toBe(2);
+    expect(synced.filter((name) => name.endsWith(".log"))).toEqual(files);
+    expect(synced).toContain("rocksdb");
+    synced.length = 0;
+    write();
+    await expect.poll(() => outcomes.length).toBe(3);
+    expect(synced).toEqual(files.slice(-1));
+    vi.restoreAllMocks();
+  });
 
   const logs = (): string[] =>
     readdirSync(join(root, "rocksdb"))
@@ -226,7 +223,7 @@ describe("syncs in the thread pool", () => {
 
   it("a failed write stops the engine permanently (R8)", async () => {
     write();
-    await expect.poll(() => told.length).toBe(1);
+    await expect.poll(() => outcomes.length).toBe(1);
     const spy = vi.spyOn(binding, "batch_write").mockImplementationOnce(() => {
       throw new Error("IO error: No space left on device");
     });
@@ -234,7 +231,7 @@ describe("syncs in the thread pool", () => {
     write();
     expect(spy).toHaveBeenCalledTimes(1);
     spy.mockRestore();
-    expect(told).toEqual(["durable", "write_failed", "stopped"]);
+    expect(outcomes).toEqual(["durable", "write_failed", "stopped"]);
     expect(engine.get("data", Buffer.from("k"))?.toString()).toBe("0");
     expect(engine.syncs).toBe(1);
   });
@@ -244,9 +241,9 @@ describe("syncs in the thread pool", () => {
     write();
     write(false);
     write();
-    await expect.poll(() => told.length).toBe(3);
+    await expect.poll(() => outcomes.length).toBe(3);
     write();
-    expect(told).toEqual(["write_failed", "stopped", "stopped", "stopped"]);
+    expect(outcomes).toEqual(["write_failed", "stopped", "stopped", "stopped"]);
     expect(spy).toHaveBeenCalledTimes(1);
     spy.mockRestore();
     expect(engine.syncs).toBe(0);

@@ -227,8 +227,8 @@ function walkBack<V>(blocks: Blocks<V>, start: string, end: string | undefined, 
   const from = end === undefined ? blocks.length - 1 : floorBlock(blocks, end);
   for (let i = from; i >= 0; i--) {
     const { keys, values } = blocks[i] as Block<V>;
-    const behind = i === from && end !== undefined ? lowerBound(keys, end) : keys.length;
-    for (let at = behind - 1; at >= 0; at--) {
+    const after = i === from && end !== undefined ? lowerBound(keys, end) : keys.length;
+    for (let at = after - 1; at >= 0; at--) {
       const key = keys[at] as string;
       if (key < start) return;
       if (!visit(key, values[at] as V)) return;

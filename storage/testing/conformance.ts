@@ -127,14 +127,14 @@ export function engineConformance(name: string, open: () => Promise<Subject>): v
           finished: true,
         },
         {
-          name: "a range turned round",
+          name: "an inverted range",
           range: range("d", "b"),
           options: { limit: 9 },
           want: "",
           finished: true,
         },
         {
-          name: "nothing behind the last",
+          name: "nothing after the last key",
           range: range("f"),
           options: { limit: 9 },
           want: "",
@@ -191,8 +191,8 @@ export function engineConformance(name: string, open: () => Promise<Subject>): v
           want: "cb",
           finished: false,
         },
-      ])("$name", ({ range: asked, options, want, finished }) => {
-        const page = engine.scan(asked, options);
+      ])("$name", ({ range: query, options, want, finished }) => {
+        const page = engine.scan(query, options);
         expect(
           page.rows
             .filter((_, at) => at % 2 === 0)
@@ -406,7 +406,7 @@ export function engineConformance(name: string, open: () => Promise<Subject>): v
         fc.property(
           fc.array(fc.array(change, { maxLength: 8 }), { maxLength: 12 }),
           query,
-          (batches, asked) => {
+          (batches, query) => {
             const model = new Map<string, string>();
             write(
               engine,
@@ -427,9 +427,9 @@ export function engineConformance(name: string, open: () => Promise<Subject>): v
                 else model.set(k, v);
                 expect(text(overlay.get("data", key(k)))).toBe(v);
               }
-              expect(dumpWith(overlay, asked)).toEqual(expected(model, asked));
+              expect(dumpWith(overlay, query)).toEqual(expected(model, query));
               engine.write(overlay.batch, { sync: turn % 4 === 0 }, () => {});
-              expect(dumpWith(engine, asked)).toEqual(expected(model, asked));
+              expect(dumpWith(engine, query)).toEqual(expected(model, query));
               expect(drain(before, 2, 1 << 20)).toEqual(old.map((row) => `data/${row}`));
               before.close();
             }
@@ -460,17 +460,17 @@ const query: fc.Arbitrary<Required<Query>> = fc.record({
   reverse: fc.boolean(),
 }) as fc.Arbitrary<Required<Query>>;
 
-function expected(model: ReadonlyMap<string, string>, asked: Query): string[] {
-  const { start = "", end, limit = Number.POSITIVE_INFINITY, reverse = false } = asked;
+function expected(model: ReadonlyMap<string, string>, query: Query): string[] {
+  const { start = "", end, limit = Number.POSITIVE_INFINITY, reverse = false } = query;
   const inside = [...model.keys()].filter((k) => k >= start && (end === undefined || k < end)).sort();
   return (reverse ? inside.reverse() : inside).slice(0, limit).map((k) => `${k}=${model.get(k)}`);
 }
 
-function dumpWith(from: Pick<Engine, "scan">, asked: Required<Query>): string[] {
-  const start = key(asked.start);
+function dumpWith(from: Pick<Engine, "scan">, query: Required<Query>): string[] {
+  const start = key(query.start);
   const range: Range =
-    asked.end === undefined ? { family: "data", start } : { family: "data", start, end: key(asked.end) };
-  return pairs(from.scan(range, { limit: asked.limit, reverse: asked.reverse }).rows);
+    query.end === undefined ? { family: "data", start } : { family: "data", start, end: key(query.end) };
+  return pairs(from.scan(range, { limit: query.limit, reverse: query.reverse }).rows);
 }
 
 function dump(engine: Engine, range: Range): string[] {

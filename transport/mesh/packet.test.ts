@@ -97,11 +97,11 @@ describe("a packet", () => {
     { name: "a shorter cluster id", prefix: headerPrefix(cluster.slice(1), "12", "b", ""), want: "cluster" },
     { name: "another node", prefix: headerPrefix(cluster, "13", "b", ""), want: "destination" },
     {
-      name: "a node whose id begins alike",
+      name: "a node whose id has the same prefix",
       prefix: headerPrefix(cluster, "120", "b", ""),
       want: "destination",
     },
-    { name: "nobody's boot", prefix: headerPrefix(cluster, "12", "", ""), want: "malformed" },
+    { name: "an empty boot id", prefix: headerPrefix(cluster, "12", "", ""), want: "malformed" },
   ])("R1: for $name is rejected as $want", ({ prefix, want }) => {
     const packet = Buffer.alloc(headerBytes(prefix, false));
     writeHeader(packet, prefix, { flags: 0, epoch: 1, position: 0, grantBytes: 0, acked: 0 });

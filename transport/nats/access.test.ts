@@ -73,7 +73,7 @@ describe("a server that requires authentication", () => {
     },
   ] as const;
 
-  it.each(rows)("lets the right $by in", async ({ configuration, right }) => {
+  it.each(rows)("accepts the right $by", async ({ configuration, right }) => {
     expect(await connectError(configuration, { login: right })).toBeUndefined();
   });
 
@@ -96,7 +96,7 @@ describe("a server that requires authentication", () => {
     expect(message).not.toContain("sesame");
   });
 
-  it.each(rows)("refuses a wrong $by at once, and nobody tells what it was", async (row) => {
+  it.each(rows)("rejects a wrong $by at once, without revealing it", async (row) => {
     const message = await connectError(row.configuration, { login: row.wrong });
     expect(message).toBe(`no connection to NATS at ${server.url}: the server rejected the ${row.by}`);
     expect(logged).toBe("");

@@ -102,7 +102,7 @@ describe("NATS", () => {
 
   it.each([
     { meanwhile: "hardly anything is sent", packetBytes: 0 },
-    { meanwhile: "more is sent than fits on the way to it", packetBytes: 512 * 1024 },
+    { meanwhile: "the send buffers are full", packetBytes: 512 * 1024 },
   ])("fails over from a hung server while $meanwhile", async ({ packetBytes }) => {
     const hung = await start();
     const port = await freePort();

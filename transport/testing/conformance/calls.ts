@@ -7,7 +7,7 @@ import { bytes, type Cases, range, text } from "./fixture.ts";
 /** Records its outcome. */
 class TestRequest extends Request {
   readonly body: string;
-  readonly told: string[] = [];
+  readonly outcomes: string[] = [];
 
   constructor(body: string) {
     super();
@@ -19,11 +19,11 @@ class TestRequest extends Request {
   }
 
   answered(message: Uint8Array, start: number, end: number): void {
-    this.told.push(text(message.subarray(start, end)));
+    this.outcomes.push(text(message.subarray(start, end)));
   }
 
   failed(reason: string, sent: boolean): void {
-    this.told.push(`${reason}, ${sent ? "sent" : "not sent"}`);
+    this.outcomes.push(`${reason}, ${sent ? "sent" : "not sent"}`);
   }
 }
 
@@ -64,9 +64,9 @@ export const callCases: Cases = {
   ) => {
     const a = await fixture.rpcNode({ self: "1" });
     const b = await fixture.rpcNode({ self: "2" });
-    b.rpc.receive(1, (asker, number, message, start, end) => {
+    b.rpc.receive(1, (responder, number, message, start, end) => {
       const body = message.slice(start, end);
-      asker.answer(number, body, (to, value) => to.bytes(value));
+      responder.answer(number, body, (to, value) => to.bytes(value));
     });
     const requests = range(50).map((i) => new TestRequest(`request ${i}`));
     const before = { a: a.mesh.stats.messagesSent, b: b.mesh.stats.messagesSent };
@@ -74,27 +74,27 @@ export const callCases: Cases = {
     const forgotten = new TestRequest("forgotten");
     a.rpc.send("2", 1, forgotten);
     a.rpc.forget(forgotten);
-    await fixture.until(() => a.rpc.stats.unknownResponses === 1, "the answers");
-    expect(requests.map(({ told }) => told)).toEqual(requests.map(({ body }) => [body]));
-    expect(forgotten.told).toEqual([]);
+    await fixture.until(() => a.rpc.stats.unknownResponses === 1, "the responses");
+    expect(requests.map(({ outcomes }) => outcomes)).toEqual(requests.map(({ body }) => [body]));
+    expect(forgotten.outcomes).toEqual([]);
     expect(a.mesh.stats.messagesSent - before.a).toBe(1);
     expect(b.mesh.stats.messagesSent - before.b).toBe(1);
   },
   "an exception in a callback or a handler affects no other request": async (fixture) => {
     const a = await fixture.rpcNode({ self: "1" });
     const b = await fixture.rpcNode({ self: "2" });
-    b.rpc.receive(1, (asker, number, message, start, end) => {
+    b.rpc.receive(1, (responder, number, message, start, end) => {
       const body = text(message.subarray(start, end));
       if (body === "handler") throw new Error("a handler's bug");
-      asker.answer(number, body, (to, value) => {
+      responder.answer(number, body, (to, value) => {
         to.bytes(bytes(value));
-        if (value === "answer") throw new Error("an answer's bug");
+        if (value === "answer") throw new Error("a bug in a response");
       });
     });
     const requests = ["first", "handler", "answer", "last"].map((body) => new TestRequest(body));
     for (const request of requests) a.rpc.send("2", 1, request);
-    await fixture.until(() => requests.at(-1)?.told.length === 1, "the last answer");
-    expect(requests.map(({ told }) => told)).toEqual([["first"], [], ["answer"], ["last"]]);
+    await fixture.until(() => requests.at(-1)?.outcomes.length === 1, "the last response");
+    expect(requests.map(({ outcomes }) => outcomes)).toEqual([["first"], [], ["answer"], ["last"]]);
   },
   "fails a call at once if the peer's reconnect may have lost it": async (fixture) => {
     const a = await fixture.rpcNode({ self: "1", heartbeatMs: 20 });
@@ -127,11 +127,11 @@ export const callCases: Cases = {
     call("9", 19_000, 30_000);
     call("2", a.mesh.maxMessageBytes, 30_000);
     expect(results).toHaveLength(1);
-    await fixture.until(() => results.length === 3, "the refusals");
+    await fixture.until(() => results.length === 3, "the rejections");
     await fixture.kill();
     await fixture.until(() => results.length === 4, "the break");
     call("2", 1, 30_000);
-    await fixture.until(() => results.length === 5, "the refusal");
+    await fixture.until(() => results.length === 5, "the rejection");
     expect(results).toEqual([
       { ok: false, reason: "timeout", sent: true },
       { ok: false, reason: "too_busy", sent: false },
@@ -162,7 +162,7 @@ export const callCases: Cases = {
         results.push(result.ok ? result.body[0] : undefined),
       );
     }
-    await fixture.until(() => results.length === 20, "all answers");
+    await fixture.until(() => results.length === 20, "all responses");
     expect(results).toEqual(Array.from({ length: 20 }, (_, i) => i + 1));
     expect(b.mesh.stats.windowStalls).toBeGreaterThan(0);
     expect(b.rpc.stats.responsesLost).toBe(0);
@@ -174,14 +174,14 @@ export const callCases: Cases = {
     // Reusing one array is enough, because the queue counts responses without copying them.
     const large = new Uint8Array(4 * 1024 * 1024);
     b.rpc.serve(1, (_, __, reply) => reply(large));
-    const refused: RpcResult[] = [];
+    const rejected: RpcResult[] = [];
     for (let i = 0; i < 40; i++) {
       a.rpc.call("2", 1, bytes("x"), 30_000, (result) => {
-        if (!result.ok) refused.push(result);
+        if (!result.ok) rejected.push(result);
       });
     }
-    await fixture.until(() => refused.length > 0, "a refusal");
-    expect(refused[0]).toEqual({ ok: false, reason: "too_busy", sent: true });
+    await fixture.until(() => rejected.length > 0, "a rejection");
+    expect(rejected[0]).toEqual({ ok: false, reason: "too_busy", sent: true });
     expect(b.rpc.stats.responsesLost).toBeGreaterThan(0);
   },
   "R40: requests with a wrong tag are dropped, and later ones are served": async (fixture) => {
@@ -191,7 +191,7 @@ export const callCases: Cases = {
     a.mesh.send("2", "request", new Uint8Array(14));
     const results: RpcResult[] = [];
     a.rpc.call("2", 7, bytes("x"), 30_000, (result) => results.push(result));
-    await fixture.until(() => results.length === 1, "the answer");
+    await fixture.until(() => results.length === 1, "the response");
     expect(results[0]).toMatchObject({ ok: true });
     expect(b.rpc.stats.malformed).toBe(1);
   },
@@ -208,7 +208,7 @@ export const callCases: Cases = {
     for (let i = 0; i < 100; i++) a.rpc.call("2", 7, bytes("x"), 30_000, () => {});
     a.mesh.flush();
     a.rpc.call("2", 8, bytes("x"), 30_000, (result) => results.push(result));
-    await fixture.until(() => results.length === 1, "the answer behind them");
+    await fixture.until(() => results.length === 1, "the response after them");
     expect(tried).toBe(8);
     expect(b.rpc.stats.malformed).toBe(1);
   },
@@ -230,7 +230,7 @@ export const callCases: Cases = {
     second.mesh.heartbeat(["1"], () => bytes("x"));
     await fixture.until(() => results.length === 1, "the replacement");
     for (const reply of replies) reply();
-    await fixture.until(() => a.mesh.stats.dropped.stale_boot > 0, "the late answer");
+    await fixture.until(() => a.mesh.stats.dropped.stale_boot > 0, "the late response");
     await Promise.all([first.mesh.close(), second.mesh.close()]);
     a.rpc.call("2", 1, bytes("x"), 30_000, (result) => results.push(result));
     await fixture.until(() => results.length === 2, "the absence");

@@ -97,7 +97,7 @@ export const packetCases: Cases = {
     await fixture.until(() => b.received.length === 1, "the first");
     a.mesh.send("1", "raft", bytes("x"));
     b.mesh.send("1", "raft", bytes("an acknowledgement"));
-    await fixture.until(() => a.received.length === 2, "the answer");
+    await fixture.until(() => a.received.length === 2, "the response");
     expect(a.mesh.send("2", "bulk", large)).toBe("queued");
     expect(a.mesh.send("2", "raft", bytes("after"))).toBe("queued");
     await fixture.until(() => b.received.length === 3, "all three");
@@ -131,7 +131,7 @@ export const packetCases: Cases = {
       throw new Error("on purpose");
     });
     for (const body of ["one", "two"]) a.mesh.send("2", "raft", bytes(body));
-    a.mesh.send("2", "event", bytes("nobody listens to this channel"));
+    a.mesh.send("2", "event", bytes("this channel has no handler"));
     await fixture.until(() => b.stats.dropped.handler_threw === 2, "both errors");
     a.mesh.send("2", "raft", bytes("three"));
     await fixture.until(() => seen.length === 3, "the next packet");

@@ -55,16 +55,16 @@ export const peerCases: Cases = {
     const a = await fixture.node({ self: "1", heartbeatMs: 10 });
     const b = await fixture.node({ self: "2", heartbeatMs: 10 });
     let body: Uint8Array | undefined = bytes("x");
-    let asked = 0;
+    let bodyCalls = 0;
     a.mesh.heartbeat(["2"], () => {
-      asked++;
+      bodyCalls++;
       return body;
     });
     await fixture.until(() => b.mesh.stats.heartbeatsReceived > 1, "beats");
     body = undefined;
     const sent = a.mesh.stats.packetsSent;
-    const until = asked + 5;
-    await fixture.until(() => asked >= until, "silent beats");
+    const until = bodyCalls + 5;
+    await fixture.until(() => bodyCalls >= until, "silent beats");
     expect(a.mesh.stats.packetsSent).toBe(sent);
   },
   "R21: a dead peer is reported absent once, and up when it returns": async (fixture) => {
@@ -126,10 +126,10 @@ export const peerCases: Cases = {
       wire: await fixture.wire("x1f"),
       logger: silentLogger,
     });
-    const answers: JoinAnswer[] = [];
-    joiner.ask(bytes("who is there?"), (answer) => answers.push(answer));
-    await fixture.until(() => answers.length === 1, "that nobody is there");
-    expect(answers).toEqual([{ kind: "nobody" }]);
+    const responses: JoinAnswer[] = [];
+    joiner.ask(bytes("who is there?"), (answer) => responses.push(answer));
+    await fixture.until(() => responses.length === 1, "no responders");
+    expect(responses).toEqual([{ kind: "nobody" }]);
     for (const self of ["1", "2"]) {
       const member = await fixture.node({ self });
       const exchange = new JoinExchange({
@@ -141,10 +141,10 @@ export const peerCases: Cases = {
       exchange.serve((from, body, reply) => reply(bytes(`${self} to ${from}: ${text(body)}`)));
       await fixture.settled(member.wire);
     }
-    answers.length = 0;
-    joiner.ask(bytes("hello"), (answer) => answers.push(answer));
-    await fixture.until(() => answers.length === 2, "both answers");
-    const said = answers.map((answer) => (answer.kind === "answer" ? text(answer.body) : answer.kind));
+    responses.length = 0;
+    joiner.ask(bytes("hello"), (answer) => responses.push(answer));
+    await fixture.until(() => responses.length === 2, "both responses");
+    const said = responses.map((answer) => (answer.kind === "answer" ? text(answer.body) : answer.kind));
     expect(said.sort()).toEqual(["1 to x1f: hello", "2 to x1f: hello"]);
     expect(fixture.meshes.every((mesh) => mesh.stats.dropped.malformed === 0)).toBe(true);
     joiner.close();

@@ -3,7 +3,7 @@ import { bytes, type Cases } from "./fixture.ts";
 
 /** Flow-control windows (R28). */
 export const windowCases: Cases = {
-  "R28: a peer that never acknowledges fills its own window and stalls nobody else": async (fixture) => {
+  "R28: a peer that never acknowledges fills its own window and stalls no other peer": async (fixture) => {
     const dead = await fixture.wire("2");
     let received = 0;
     dead.subscribe("kvorum.test.2.*", () => {
@@ -46,9 +46,9 @@ export const windowCases: Cases = {
     const limits = { windowBytes: 20_000, minWindowBytes: 20_000 };
     const a = await fixture.node({ self: "1", limits });
     const mute = await fixture.wire("2");
-    let heard = 0;
+    let packets = 0;
     mute.subscribe("kvorum.test.2.*", () => {
-      heard++;
+      packets++;
     });
     await fixture.settled(mute);
     while (a.mesh.send("2", "raft", new Uint8Array(1_000)) === "queued");
@@ -60,10 +60,10 @@ export const windowCases: Cases = {
     await fixture.restart();
     await fixture.until(() => a.mesh.connected && mute.connected, "the reconnect");
     expect(a.mesh.send("2", "raft", new Uint8Array(1_000))).toBe("queued");
-    const before = heard;
+    const before = packets;
     await fixture.until(() => {
       a.mesh.send("2", "raft", bytes("again"), "urgent");
-      return heard > before;
+      return packets > before;
     }, "traffic again");
   },
   "sends bulk traffic over its own connection, with its own window": async (fixture) => {
