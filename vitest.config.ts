@@ -1,63 +1,54 @@
 import { fileURLToPath } from "node:url";
-import type { ViteUserConfig } from "vitest/config";
+import type { TestProjectInlineConfiguration, ViteUserConfig } from "vitest/config";
+import { filesByProject, type Project } from "./test/support/projects.ts";
 
-/** Many tests start processes or search; a slow machine is no reason to fail. */
-const timeouts = { testTimeout: 60_000, hookTimeout: 60_000 };
-const everywhere: { exclude: string[]; pool: "forks"; maxWorkers: string } = {
-  exclude: ["dist/**", "node_modules/**"],
-  pool: "forks",
-  // By itself vitest leaves a core idle: half of a machine that has two.
-  maxWorkers: "100%",
-};
-/** The rooms' sources, not what was built from them. */
-const ssr = { resolve: { conditions: ["source"] } };
-/** What some tests import as users do. */
-const resolve = {
-  alias: [
-    { find: /^kvorum$/, replacement: sourceOf("client/mod.ts") },
-    { find: /^kvorum\/testing$/, replacement: sourceOf("sim/testing/mod.ts") },
-    { find: /^kvorum\/(?=keyv|unstorage|express)/, replacement: sourceOf("adapters/") },
-  ],
-};
+const pathOf = (path: string): string => fileURLToPath(new URL(path, import.meta.url));
 
-const config: ViteUserConfig = {
-  test: {
-    projects: [
-      {
-        ssr,
-        resolve,
-        test: {
-          ...everywhere,
-          ...timeouts,
-          name: "unit",
-          include: ["**/*.test.ts", "scripts/**/*.test.mjs"],
-          exclude: [...everywhere.exclude, "test/**"],
-        },
-      },
-      { ssr, test: { ...everywhere, ...timeouts, name: "direction", include: ["test/*.test.ts"] } },
-      { ssr, test: { ...everywhere, ...timeouts, name: "golden", include: ["test/golden/**/*.test.ts"] } },
-      {
-        ssr,
-        test: { ...everywhere, ...timeouts, name: "scenarios", include: ["test/scenarios/**/*.test.ts"] },
-      },
-      {
-        // Real processes on real ports: one file at a time, or they starve each other.
-        ssr,
-        test: {
-          ...everywhere,
-          name: "integration",
-          include: ["test/integration/**/*.test.ts", "test/releases/*.test.ts"],
-          testTimeout: 180_000,
-          hookTimeout: 180_000,
-          fileParallelism: false,
-        },
-      },
+/** Imports of `#module`, and of the package by its name, resolve to the sources and not to `dist/`. */
+const fromSources = {
+  ssr: { resolve: { conditions: ["source"] } },
+  resolve: {
+    alias: [
+      { find: /^kvorum$/, replacement: pathOf("client/mod.ts") },
+      { find: /^kvorum\/testing$/, replacement: pathOf("sim/testing/mod.ts") },
+      { find: /^kvorum\/(?=keyv|unstorage|express)/, replacement: pathOf("adapters/") },
     ],
   },
 };
 
-function sourceOf(path: string): string {
-  return fileURLToPath(new URL(path, import.meta.url));
-}
+/** The files of a project share their workers, so that each module is loaded and compiled once per core. */
+const shared = { ...fromSources, test: { isolate: false } };
+
+const settings: Readonly<Record<Project, TestProjectInlineConfiguration>> = {
+  unit: shared,
+  fuzz: shared,
+  cluster: shared,
+  system: fromSources,
+  scenarios: shared,
+  // One file at a time: clusters of real processes would starve each other of CPU.
+  integration: {
+    ...fromSources,
+    test: { testTimeout: 180_000, hookTimeout: 180_000, fileParallelism: false },
+  },
+};
+
+const config: ViteUserConfig = {
+  test: {
+    projects: [...filesByProject(pathOf("."))].map(([name, files]) => ({
+      ...settings[name],
+      test: {
+        name,
+        include: [...files],
+        pool: "forks",
+        // By default vitest leaves one core idle, which is half of a two-core machine.
+        maxWorkers: "100%",
+        // Timeouts only end tests that hang. A slow machine is no reason to fail.
+        testTimeout: 60_000,
+        hookTimeout: 60_000,
+        ...settings[name].test,
+      },
+    })),
+  },
+};
 
 export default config;

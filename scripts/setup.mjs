@@ -1,8 +1,9 @@
-// Makes a fresh machine ready: the npm packages, a nats-server, the build. Plain Node, nothing imported
-// that is not there yet. Does nothing, quickly, when all is in place.
-//   node scripts/setup.mjs          all steps
-//   node scripts/setup.mjs build    only the packages and the build (the simulator needs no server)
-//   node scripts/setup.mjs prepare  the same, as npm's hook: makes the checkout installable
+// Prepares a fresh machine: installs the npm packages and nats-server, and builds. It imports only Node's own modules,
+// because no package is installed yet, and returns quickly when everything is in place.
+//   node scripts/setup.mjs           all steps
+//   node scripts/setup.mjs packages  only the npm packages
+//   node scripts/setup.mjs build     the packages and the build (the simulator needs no nats-server)
+//   node scripts/setup.mjs prepare   the same, as npm's hook: makes the checkout installable
 import { fileURLToPath } from "node:url";
 import { build } from "./setup/build.mjs";
 import { checkNode, installPackages, installServer, mustPrepare, SetupError } from "./setup/machine.mjs";
@@ -15,7 +16,8 @@ try {
     checkNode();
     installPackages(root);
     if (mode === undefined) await installServer();
-    if (!build(root)) throw new SetupError("the build failed: the compiler's messages stand above");
+    if (mode !== "packages" && !build(root))
+      throw new SetupError("the build failed: see the compiler's errors above");
   }
 } catch (error) {
   if (!(error instanceof SetupError)) throw error;

@@ -1,8 +1,8 @@
-// `npm test`: sets the machine up, then runs every check in turn. All of them run, whatever fails, so that
-// one run tells everything; the last line is `N passed, N failed`.
+// `npm test` sets the machine up and runs every stage. `npm run test:fast` runs only the type check and the unit tests.
+// A failure does not stop later stages, so one run reports everything. The last line is `N passed, N failed`.
 import { spawn, spawnSync } from "node:child_process";
 import { mkdirSync, rmSync } from "node:fs";
-import { constants } from "node:os";
+import { constants, setPriority } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { failuresOf, readOutcome, reporterFlags, summaryOf } from "./test/report.mjs";
@@ -10,50 +10,45 @@ import { failuresOf, readOutcome, reporterFlags, summaryOf } from "./test/report
 const root = fileURLToPath(new URL("..", import.meta.url));
 const reports = join(root, ".cache/test");
 const bin = (/** @type {string} */ name) => join(root, "node_modules/.bin", name);
+const isFast = process.argv[2] === "fast";
 
 /**
- * @typedef {object} Check
+ * @typedef {object} Stage
  * @property {string} name
- * @property {string[][]} commands - run side by side; all must end well
- * @property {string} [report] - where vitest leaves its counts; without one, the check counts as one test
+ * @property {string[]} command
+ * @property {string} [report] - where vitest writes its counts; a stage without a report counts as one test
+ * @property {boolean} [isBackground] - runs at low priority beside the stages after it, and prints its output at the end
  */
 
 /**
- * @param {string} name
- * @param {string} project - of vitest.config.ts
- * @returns {Check}
+ * @param {string[]} projects - of vitest.config.ts
+ * @returns {Stage}
  */
-function vitest(name, project) {
-  const report = join(reports, project);
-  return {
-    name,
-    commands: [
-      [bin("vitest"), "run", "--project", project, "--silent=passed-only", ...reporterFlags(report)],
-    ],
-    report,
-  };
+function vitest(...projects) {
+  const report = join(reports, projects.join("-"));
+  const selection = projects.map((project) => `--project=${project}`);
+  const command = [bin("vitest"), "run", ...selection, "--silent=passed-only", ...reporterFlags(report)];
+  return { name: `${projects.join(", ")} tests`, command, report };
 }
 
-/**
- * @param {number} from
- * @returns {string[]} the command that simulates ten seeds, and one that nobody has run before
- */
-function tenSeeds(from) {
-  return [process.execPath, "dist/sim/main.js", "--seeds", "10", "--from", `${from}`, "--fresh", "1"];
-}
+/** @type {Stage} */
+const typeCheck = { name: "type check", command: [bin("tsc"), "-p", "tsconfig.json", "--noEmit"] };
 
-/** Cheap ones first: what they find makes the dear ones pointless. @type {Check[]} */
-const checks = [
-  { name: "type check", commands: [[bin("tsc"), "-p", "tsconfig.json", "--noEmit"]] },
-  { name: "type check of the scripts", commands: [[bin("tsc"), "-p", "scripts/tsconfig.json"]] },
-  { name: "lint", commands: [[bin("biome"), "check", "--diagnostic-level=error", "."]] },
-  vitest("direction of imports", "direction"),
-  vitest("unit tests", "unit"),
-  vitest("golden Raft scripts", "golden"),
-  vitest("simulated scenarios", "scenarios"),
-  // A search has one thread: in one piece it would leave a core idle.
-  { name: "simulation", commands: [tenSeeds(1), tenSeeds(11)] },
-  vitest("integration tests", "integration"),
+/** Cheap stages come first, so that their failures show early. @type {Stage[]} */
+const allStages = [
+  typeCheck,
+  { name: "type check of the scripts", command: [bin("tsc"), "-p", "scripts/tsconfig.json"] },
+  { name: "lint", command: [bin("biome"), "check", "--diagnostic-level=error", "."] },
+  vitest("unit"),
+  // One run for all four keeps every core busy until the last file.
+  vitest("cluster", "fuzz", "scenarios", "system"),
+  // The integration tests mostly wait. The simulation needs one core, and its results do not depend on real time.
+  {
+    name: "simulation (beside the integration tests)",
+    command: [process.execPath, "dist/sim/main.js", "--seeds", "20", "--fresh", "2"],
+    isBackground: true,
+  },
+  vitest("integration"),
 ];
 
 /** @type {Set<import("node:child_process").ChildProcess>} */
@@ -68,46 +63,72 @@ for (const signal of /** @type {const} */ (["SIGINT", "SIGTERM", "SIGHUP"])) {
 }
 
 /**
- * @param {string[]} command
- * @returns {Promise<string[]>} how it ended if it failed; empty otherwise
+ * @param {Stage} stage
+ * @returns {Promise<{ badExits: string[], output: string }>} how it exited if it failed, and the output of a background stage
  */
-function run([program = "", ...args]) {
+function run({ command: [program = "", ...args], isBackground = false }) {
   return new Promise((resolve) => {
-    const child = spawn(program, args, { cwd: root, stdio: "inherit" });
+    const child = spawn(program, args, {
+      cwd: root,
+      stdio: isBackground ? ["ignore", "pipe", "pipe"] : "inherit",
+    });
     running.add(child);
-    child.on("error", (error) => resolve([`did not start: ${error.message}`]));
+    if (isBackground && child.pid !== undefined)
+      setPriority(child.pid, constants.priority.PRIORITY_BELOW_NORMAL);
+    let output = "";
+    for (const stream of [child.stdout, child.stderr]) {
+      stream?.setEncoding("utf8").on("data", (text) => {
+        output += text;
+      });
+    }
+    child.on("error", (error) => resolve({ badExits: [`did not start: ${error.message}`], output }));
     child.on("close", (code, signal) => {
       running.delete(child);
-      resolve(code === 0 ? [] : [signal === null ? `exit code ${code}` : `killed by ${signal}`]);
+      const badExits = code === 0 ? [] : [signal === null ? `exit code ${code}` : `killed by ${signal}`];
+      resolve({ badExits, output });
     });
   });
 }
 
 /** @type {Parameters<typeof summaryOf>[0][number][]} */
-const stages = [];
+const results = [];
 
-/** @param {Check} check */
-async function perform({ name, commands, report }) {
-  process.stdout.write(`\n== ${name}\n`);
+/**
+ * @param {Stage} stage
+ * @returns {Promise<string>} the heading and output of a background stage; empty for any other
+ */
+async function perform(stage) {
+  const { name, report, isBackground } = stage;
+  const heading = `\n== ${name}\n`;
+  if (!isBackground) process.stdout.write(heading);
   const startMs = performance.now();
-  const badExits = (await Promise.all(commands.map(run))).flat();
-  stages.push({ name, ms: performance.now() - startMs, ...readOutcome(report, badExits) });
+  const { badExits, output } = await run(stage);
+  results.push({ name, ms: performance.now() - startMs, ...readOutcome(report, badExits) });
+  return isBackground ? heading + output : "";
 }
 
-const setupStartMs = performance.now();
-const setup = spawnSync(process.execPath, ["scripts/setup.mjs"], { cwd: root, stdio: "inherit" });
-const setupMs = performance.now() - setupStartMs;
-stages.push({ name: "set-up", ms: setupMs, passed: 0, failed: setup.status === 0 ? 0 : 1, causes: [] });
+const setupArgs = ["scripts/setup.mjs", ...(isFast ? ["packages"] : [])];
+const setup = spawnSync(process.execPath, setupArgs, { cwd: root, stdio: "inherit" });
+results.push({
+  name: "set-up",
+  ms: performance.now(),
+  passed: 0,
+  failed: setup.status === 0 ? 0 : 1,
+  causes: [],
+});
 rmSync(reports, { recursive: true, force: true });
 mkdirSync(reports, { recursive: true });
-for (const check of checks) {
+const outputs = [];
+for (const stage of isFast ? [typeCheck, vitest("unit")] : allStages) {
   if (interrupted !== undefined) break;
-  await perform(check);
+  outputs.push(stage.isBackground ? perform(stage) : await perform(stage));
 }
-const passed = stages.reduce((sum, stage) => sum + stage.passed, 0);
-const failed = stages.reduce((sum, stage) => sum + stage.failed, 0);
-const failures = stages.flatMap((stage) => failuresOf(stage.name, stage));
-process.stdout.write(`\n== summary\n${summaryOf(stages)}`);
+process.stdout.write((await Promise.all(outputs)).join(""));
+const passed = results.reduce((sum, result) => sum + result.passed, 0);
+const failed = results.reduce((sum, result) => sum + result.failed, 0);
+const failures = results.flatMap((result) => failuresOf(result.name, result));
+const total = { name: "total", ms: performance.now(), passed, failed, causes: [] };
+process.stdout.write(`\n== summary\n${summaryOf([...results, total])}`);
 if (interrupted !== undefined) {
   process.stdout.write(`\nstopped by ${interrupted}\n`);
   process.exitCode = 128 + constants.signals[interrupted];

@@ -1,3 +1,5 @@
+// test project: system
+// The counters patch built-in prototypes.
 import { readFileSync } from "node:fs";
 import { expect, it } from "vitest";
 import { type Budgets, budgetsFor, excesses, measureBudgeted } from "./budgets.ts";

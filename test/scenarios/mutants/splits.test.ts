@@ -1,0 +1,11 @@
+import { testMutants } from "./hunt.ts";
+
+testMutants([
+  "child-created-twice",
+  "epoch-check-skipped",
+  "merge-waits-for-nobody",
+  "merge-loses-dedup",
+  "session-lost-on-split",
+  "split-loses-dedup",
+  "history-lost-on-split",
+]);
