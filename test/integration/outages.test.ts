@@ -1,3 +1,4 @@
+import { setTimeout as delay } from "node:timers/promises";
 import { beforeAll, expect, it } from "vitest";
 import { busiestLeader, leadersPerNode, nodesOf, type ShardView } from "./support/admin.ts";
 import { Cluster } from "./support/cluster.ts";
@@ -23,6 +24,8 @@ beforeAll(async () => {
 
 /** Below the shortest election timeout, connections' return included: nobody has a reason to campaign. */
 const shortOutageMs = 350;
+/** Longer than every election timeout. */
+const longOutageMs = 3000;
 
 function changed(before: readonly ShardView[], after: readonly ShardView[]): readonly number[] {
   return before
@@ -45,8 +48,8 @@ it("nats-server killed and started again under load: writes go on by themselves,
   scope.defer(() => Promise.all([load.stop(), probes.stop()]).then(() => {}));
 
   let short = 0;
-  // A loaded machine may need long for a start; then the outage is no short one and leaders may rightly go.
-  for (let round = 1; round <= 6 && short < 3; round++) {
+  // A loaded machine may restart nats-server too slowly for a short outage. Leaders may then change, so the round is repeated.
+  for (let round = 1; round <= 20 && short < 3; round++) {
     await probes.untilEach("each shard takes writes", performance.now(), 20);
     const before = await until("leaders stand", async () => {
       const shards = await cluster.shards();
@@ -67,12 +70,11 @@ it("nats-server killed and started again under load: writes go on by themselves,
     short += 1;
     expect(moved.length, `shards ${moved.join(" ")}`).toBeLessThanOrEqual(2);
   }
-  if (short === 0) tell("every outage was long: nothing could be said of the leaders");
+  expect(short, `outages of at most ${shortOutageMs} ms, which test leader stability`).toBeGreaterThan(0);
 
   // And one long enough that nobody can be sure of a leader: it comes back by itself all the same.
   await cluster.nats.kill();
-  const downMs = performance.now();
-  await until("the outage is seen", () => performance.now() - downMs > 3000);
+  await delay(longOutageMs);
   await cluster.nats.restart();
   const upMs = performance.now();
   await probes.untilEach("each shard takes writes after the long outage", upMs, 5);
@@ -152,7 +154,7 @@ it("SIGSTOP of one node for 10 s: the others serve on, it comes back into the cl
   await probes.untilEach("each shard takes writes without it", haltedMs, 10);
   const gaps = [...probes.gaps(haltedMs).values()];
   const failoverMs = performance.now();
-  await until("ten seconds went by", () => performance.now() - haltedMs > stoppedMs);
+  await delay(Math.max(0, haltedMs + stoppedMs - failoverMs));
   const backMs = performance.now();
   victim.process.signal("SIGCONT");
 

@@ -39,6 +39,7 @@ class Bench {
   /** How many had been asked for when a range was cleared. */
   readonly cleared: number[] = [];
   readonly unread = new UnreadAnswers(realClock());
+  readonly clock = realClock();
   readonly server: RedisServer;
   #port: Promise<number>;
 
@@ -68,7 +69,7 @@ class Bench {
     const rules = tokens === undefined ? undefined : parseTokenFile(tokens);
     if (typeof rules === "string") throw new Error(rules);
     this.server = new RedisServer({
-      clock: realClock(),
+      clock: this.clock,
       router,
       random: seededRandom(1),
       logger: silentLogger,
@@ -249,10 +250,19 @@ describe("TLS", () => {
     expect(await ask(bench, { cert, key })).toBe("+OK\r\n");
   });
 
-  it("a connection that never speaks does not hold up a stop for long", async () => {
+  it("a connection that sends nothing delays a stop by the grace period of 2 s only", async () => {
     const bench = new Bench(undefined, { cert, key });
-    await bench.connect();
-    await bench.server.close();
+    const idle = await bench.connect();
+    // Connections are accepted in order, so the server holds the idle one after this round trip.
+    expect(await ask(bench)).toBe("+OK\r\n");
+    const after = vi.spyOn(bench.clock, "after").mockReturnValue(() => {});
+    const closed = bench.server.close();
+    const [graceMs, expire] = after.mock.lastCall ?? [];
+    after.mockRestore();
+    expect(graceMs).toBe(2_000);
+    const disconnected = new Promise((resolve) => idle.resume().once("close", resolve));
+    expire?.();
+    await Promise.all([closed, disconnected]);
   });
 });
 

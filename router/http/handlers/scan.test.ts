@@ -1,4 +1,6 @@
-import { connect } from "node:net";
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
+import { connect, type Socket } from "node:net";
+import { setImmediate } from "node:timers/promises";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { noBytes } from "#proto";
 import type { Failure, ScanIntent, ScannedItem } from "#router/routing";
@@ -248,24 +250,35 @@ describe("lines", () => {
 
   it("wait for a client that does not read, and end with it (R41)", async () => {
     const made = bench();
-    made.onScan = endless;
+    let served: Socket | undefined;
+    const onAccept = (message: unknown): void => {
+      served = (message as { socket: Socket }).socket;
+    };
+    subscribe("net.server.socket", onAccept);
+    onTestFinished(() => void unsubscribe("net.server.socket", onAccept));
+    const unsentBytesAtScan = new Set<number | undefined>();
+    made.onScan = (intent) => {
+      unsentBytesAtScan.add(served?.writableLength);
+      return endless(intent);
+    };
     const { port } = await made.server.listen("127.0.0.1", 0);
     const socket = connect(port, "127.0.0.1");
     socket.pause().on("error", () => {});
     socket.write("GET /v1/scan HTTP/1.1\r\nHost: localhost\r\nAccept: application/x-ndjson\r\n\r\n");
-    const settled = async (): Promise<number> => {
-      for (let before = -1; ; await new Promise((resolve) => setTimeout(resolve, 300))) {
-        if (before === made.scans.length && before > 0) return before;
-        before = made.scans.length;
-      }
-    };
-    const unread = await settled();
+    // The kernel's buffers are full once the server's socket holds bytes that it cannot send.
+    await expect.poll(() => served?.writableLength, { timeout: 30_000 }).toBeGreaterThan(0);
+    const unread = made.scans.length;
     expect(unread).toBeLessThan(40);
     await new Promise((resolve) => {
       socket.on("data", () => made.scans.length > unread + 20 && resolve(undefined)).resume();
     });
     socket.destroy();
-    await settled();
+    await expect.poll(() => served?.closed, { timeout: 30_000 }).toBe(true);
+    expect([...unsentBytesAtScan]).toEqual([0]);
+    // The mock router responds within one iteration of the event loop, so a scan that went on would show.
+    const total = made.scans.length;
+    for (let i = 0; i < 10; i++) await setImmediate();
+    expect(made.scans).toHaveLength(total);
   });
 
   it("end when the node does, and say where to go on", async () => {
