@@ -10,7 +10,7 @@ const fromSources = {
   resolve: {
     alias: [
       { find: /^kvorum$/, replacement: pathOf("client/mod.ts") },
-      { find: /^kvorum\/testing$/, replacement: pathOf("sim/testing/mod.ts") },
+      { find: /^kvorum\/testing$/, replacement: pathOf("sim/kit/mod.ts") },
       { find: /^kvorum\/(?=keyv|unstorage|express)/, replacement: pathOf("adapters/") },
     ],
   },

@@ -5,10 +5,10 @@
 import process from "node:process";
 import { parseArgs } from "node:util";
 import { cryptoRandom, realClock } from "#runtime";
+import { productAssembly } from "./cluster/product-assembly.ts";
 import { watchRuns } from "./main-watchdog.ts";
 import { hunt } from "./mutants/hunt.ts";
 import { mutants } from "./mutants/mod.ts";
-import { productAssembly } from "./product.ts";
 import { describeFailure, describePlan } from "./report.ts";
 import { type RunResult, runSeed } from "./run.ts";
 

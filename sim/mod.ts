@@ -3,8 +3,7 @@
  * and the whole cluster under a seed.
  * @module
  */
-export type { Assembly, NodeParts, ProcessParts } from "./assembly.ts";
-export { Violation } from "./checks/violation.ts";
+
 export {
   type Answer,
   type Call,
@@ -14,11 +13,13 @@ export {
   isRead,
   type Moment,
   type Operation,
-} from "./history.ts";
-export { type CheckOptions, checkRegister, type Verdict } from "./linearizability.ts";
+} from "./checker/history.ts";
+export { type CheckOptions, checkRegister, type Verdict } from "./checker/linearizability.ts";
+export { Violation } from "./checker/violation.ts";
+export type { Assembly, NodeParts, ProcessParts } from "./cluster/assembly.ts";
+export { productAssembly } from "./cluster/product-assembly.ts";
+export { type Fault, type FaultKind, faultKinds } from "./faults/schedule.ts";
 export { hunt, type Mutant, mutants } from "./mutants/mod.ts";
 export { noCalls, type Plan, planRun } from "./plan.ts";
-export { type Fault, type FaultKind, faultKinds } from "./plan-faults.ts";
-export { productAssembly } from "./product.ts";
 export { describeFailure, describePlan } from "./report.ts";
 export { type RunOptions, type RunResult, runSeed } from "./run.ts";

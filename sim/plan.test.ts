@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
+import { faultKinds } from "./faults/schedule.ts";
 import { planRun } from "./plan.ts";
-import { faultKinds } from "./plan-faults.ts";
 
 const plans = Array.from({ length: 400 }, (_, i) => planRun(i + 1));
 

@@ -1,5 +1,5 @@
 import { type Random, seededRandom } from "#runtime";
-import { type Fault, type FaultKind, faultKinds, planFaults } from "./plan-faults.ts";
+import { type Fault, type FaultKind, faultKinds, planFaults } from "./faults/schedule.ts";
 
 /** How often each kind of call is made, in shares of their sum. */
 export interface Mix {

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { Violation } from "./checks/violation.ts";
+import { Violation } from "./checker/violation.ts";
 import { planRun } from "./plan.ts";
 import { describeFailure } from "./report.ts";
 

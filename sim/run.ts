@@ -1,22 +1,22 @@
 import { seededRandom, VirtualClock } from "#runtime";
 import { calmLink, SimNetwork } from "#transport/testing";
-import type { Assembly } from "./assembly.ts";
-import { checkExpiry } from "./checks/expiry.ts";
-import { checkHistory, checkRevisionOrder } from "./checks/linearizable-history.ts";
-import { checkService } from "./checks/service.ts";
-import { Violation } from "./checks/violation.ts";
-import { SimCluster } from "./cluster.ts";
-import { type Answer, type Call, History, isCertain, type Operation } from "./history.ts";
-import { allOf } from "./keys.ts";
+import { type Answer, type Call, History, isCertain, type Operation } from "./checker/history.ts";
+import { checkExpiry } from "./checker/invariants/expiry.ts";
+import { checkHistory, checkRevisionOrder } from "./checker/invariants/linearizable-history.ts";
+import { checkService } from "./checker/invariants/service.ts";
+import type { Clocks } from "./checker/register.ts";
+import { Violation } from "./checker/violation.ts";
+import type { Assembly } from "./cluster/assembly.ts";
+import { SimCluster } from "./cluster/cluster.ts";
+import type { Port } from "./cluster/port.ts";
+import type { World } from "./cluster/world.ts";
 import type { Mutant } from "./mutants/mutant.ts";
 import { mayMerge, type Plan, planRun } from "./plan.ts";
-import type { Port } from "./port.ts";
-import type { Clocks } from "./register.ts";
-import { Trace } from "./trace.ts";
-import { Monitor } from "./watch/monitor.ts";
-import { Watcher } from "./watcher.ts";
-import { Workload } from "./workload.ts";
-import type { World } from "./world.ts";
+import { Monitor } from "./probes/monitor.ts";
+import { Trace } from "./probes/trace.ts";
+import { allOf } from "./workload/keys.ts";
+import { Watcher } from "./workload/watcher.ts";
+import { Workload } from "./workload/workload.ts";
 
 export interface RunOptions {
   readonly assembly: Assembly;

@@ -10,8 +10,8 @@ import type {
   StepResult,
 } from "#raft/core";
 import type { Clock } from "#runtime";
-import type { NodeClock } from "../node-clock.ts";
-import type { CoreClass } from "../watch/watched-core.ts";
+import type { NodeClock } from "../cluster/node-clock.ts";
+import type { CoreClass } from "../probes/core-probe.ts";
 import {
   manyLeaderReads,
   manyReads,
@@ -23,7 +23,7 @@ import {
   withPartedLogs,
   withSmallAppends,
   withSplitViews,
-} from "./bent-plans.ts";
+} from "./biased-plans.ts";
 import type { Mutant } from "./mutant.ts";
 
 /** A core whose messages are changed before it takes them. */

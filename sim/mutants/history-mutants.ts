@@ -3,7 +3,7 @@ import type { StateMachine } from "#raft/host";
 import { ShardStateMachine } from "#shard";
 import type { Range } from "#storage";
 import type { Plan } from "../plan.ts";
-import { withMoves, withSnapshots, withSplits } from "./bent-plans.ts";
+import { withMoves, withSnapshots, withSplits } from "./biased-plans.ts";
 import { MachineWrapper } from "./machine-wrapper.ts";
 import type { Mutant } from "./mutant.ts";
 

@@ -1,4 +1,4 @@
-import type { Assembly } from "../assembly.ts";
+import type { Assembly } from "../cluster/assembly.ts";
 import { type RunResult, runSeed } from "../run.ts";
 import type { Mutant } from "./mutant.ts";
 

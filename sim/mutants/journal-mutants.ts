@@ -1,7 +1,7 @@
 import type { Batch, Engine, Family, Range, Rows, ScanOptions } from "#storage";
 import { EngineWrapper } from "#storage";
-import { RecordedBatch } from "../watch/watched-engine.ts";
-import { withDamagedDisk, withPowerLosses } from "./bent-plans.ts";
+import { RecordedBatch } from "../probes/engine-probe.ts";
+import { withDamagedDisk, withPowerLosses } from "./biased-plans.ts";
 import { cutsAnywhere, takesOldRecords, withoutSyncs } from "./journal-files.ts";
 import type { Mutant, Place } from "./mutant.ts";
 

@@ -1,7 +1,7 @@
 import type { Wire } from "#transport";
 import { withoutFence } from "#transport/testing/forgery";
+import type { CopyFault } from "../faults/schedule.ts";
 import type { Plan } from "../plan.ts";
-import type { CopyFault } from "../plan-faults.ts";
 import type { Mutant, Place } from "./mutant.ts";
 
 function withCopy(kind: CopyFault["kind"]): (plan: Plan) => Plan {

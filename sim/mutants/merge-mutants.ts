@@ -2,8 +2,8 @@ import type { GroupId } from "#proto";
 import type { CoreStatus } from "#raft/core";
 import type { StateMachine } from "#raft/host";
 import { ShardStateMachine } from "#shard";
-import type { CoreClass } from "../watch/watched-core.ts";
-import { withLostAnswers, withMerges } from "./bent-plans.ts";
+import type { CoreClass } from "../probes/core-probe.ts";
+import { withLostAnswers, withMerges } from "./biased-plans.ts";
 import type { Mutant, Place } from "./mutant.ts";
 
 /** Machines by node, start and group: a core does not know its own. */

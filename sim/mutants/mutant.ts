@@ -3,10 +3,10 @@ import type { StateMachine } from "#raft/host";
 import type { Clock, Random } from "#runtime";
 import type { Engine, JournalFiles } from "#storage";
 import type { Wire } from "#transport";
-import type { NodeProcess } from "../assembly.ts";
-import type { NodeClock } from "../node-clock.ts";
+import type { NodeProcess } from "../cluster/assembly.ts";
+import type { NodeClock } from "../cluster/node-clock.ts";
 import type { Plan, TimingPlan } from "../plan.ts";
-import type { CoreClass } from "../watch/watched-core.ts";
+import type { CoreClass } from "../probes/core-probe.ts";
 
 /** Where a mutant's part stands. */
 export interface Place {

@@ -11,8 +11,8 @@ import {
 } from "#raft/host";
 import { attemptsRange, ShardStateMachine } from "#shard";
 import type { OverlayBatch } from "#storage";
-import type { CoreClass } from "../watch/watched-core.ts";
-import { withLostAnswers, withMoves, withOldLeaders, withSplits, withStaleRouters } from "./bent-plans.ts";
+import type { CoreClass } from "../probes/core-probe.ts";
+import { withLostAnswers, withMoves, withOldLeaders, withSplits, withStaleRouters } from "./biased-plans.ts";
 import { MachineWrapper } from "./machine-wrapper.ts";
 import type { Mutant } from "./mutant.ts";
 

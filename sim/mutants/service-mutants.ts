@@ -1,6 +1,6 @@
 import { decodeToken, encodeToken } from "#router/routing";
-import type { NodeProcess } from "../assembly.ts";
-import { withOldLeaders } from "./bent-plans.ts";
+import type { NodeProcess } from "../cluster/assembly.ts";
+import { withOldLeaders } from "./biased-plans.ts";
 import type { Mutant } from "./mutant.ts";
 
 /** A replica is as fresh as the last heartbeat of the node that it takes for its leader's. */

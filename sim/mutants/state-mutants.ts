@@ -3,7 +3,13 @@ import type { Entry } from "#raft/core";
 import type { StateMachine, TakeOver } from "#raft/host";
 import { attemptsRange, decodeEntry, encodeEntry, ShardStateMachine } from "#shard";
 import type { OverlayBatch, Range } from "#storage";
-import { withClockJumps, withLateCopies, withPowerLosses, withRetries, withSnapshots } from "./bent-plans.ts";
+import {
+  withClockJumps,
+  withLateCopies,
+  withPowerLosses,
+  withRetries,
+  withSnapshots,
+} from "./biased-plans.ts";
 import { MachineWrapper, Recodes, underAnotherSession } from "./machine-wrapper.ts";
 import type { Mutant } from "./mutant.ts";
 

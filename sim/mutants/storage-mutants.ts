@@ -2,7 +2,7 @@ import { groupOfRow, metaTags, prefixEnd } from "#proto";
 import { attemptsRange } from "#shard";
 import type { Batch, Family, Range, RangeCursor, Rows, ScanOptions } from "#storage";
 import { EngineWrapper } from "#storage";
-import { RecordedBatch } from "../watch/watched-engine.ts";
+import { RecordedBatch } from "../probes/engine-probe.ts";
 import {
   slowSyncs,
   withFailingDisks,
@@ -11,7 +11,7 @@ import {
   withRetries,
   withSmallAppends,
   withSnapshots,
-} from "./bent-plans.ts";
+} from "./biased-plans.ts";
 import type { Mutant } from "./mutant.ts";
 
 /** Tags of the host's rows in `raft`, behind eight bytes of group. */

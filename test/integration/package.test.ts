@@ -104,7 +104,7 @@ describe("the package as it is packed", () => {
     const support =
       /fixture|harness|\brig\b|fuzz|mutants|conformance|\.test\.|^dist\/test\/|(?<!sim)\/testing\//;
     expect(filesOf("kvorum").filter((path) => support.test(path))).toEqual([]);
-    expect(filesOf("kvorum")).toContain("dist/sim/testing/mod.js");
+    expect(filesOf("kvorum")).toContain("dist/sim/kit/mod.js");
   });
 
   it("depends on exactly the packages that it imports", () => {

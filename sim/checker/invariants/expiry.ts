@@ -1,0 +1,20 @@
+import { partsOf } from "../effects.ts";
+import { describeOperation, type History } from "../history.ts";
+import type { Clocks } from "../register.ts";
+import { Violation } from "../violation.ts";
+
+const lateMsMax = 1_000;
+
+/** No request that starts more than a second after a key's expiry finds the key, at any consistency level (R26). */
+export function checkExpiry({ operations }: Pick<History, "operations">, { zeroMs, offMsMax }: Clocks): void {
+  for (const operation of operations) {
+    if (operation.answer === undefined) continue;
+    for (const { told } of partsOf(operation, operation.answer)) {
+      if (told?.kind !== "found" && told?.kind !== "counted") continue;
+      const lateMs = operation.called.ms + zeroMs - (told.expiresMs ?? Number.POSITIVE_INFINITY);
+      if (lateMs <= lateMsMax + offMsMax) continue;
+      const detail = `found ${Math.round(lateMs)} ms after its expiry: ${describeOperation(operation)}`;
+      throw new Violation("keys expire within a second", detail);
+    }
+  }
+}

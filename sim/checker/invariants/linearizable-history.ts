@@ -1,0 +1,47 @@
+import { describeOperation, type History, revisionsGiven } from "../history.ts";
+import { type CheckOptions, checkRegister } from "../linearizability.ts";
+import { Violation } from "../violation.ts";
+
+/** Every acknowledged write is read by later linearizable reads, and all that a register owes its clients. */
+export function checkHistory(history: Pick<History, "registers" | "of">, options: CheckOptions): void {
+  for (const register of history.registers) {
+    const verdict = checkRegister(history.of(register), options);
+    if (verdict.ok) continue;
+    const lines = verdict.around.map((line) => `\n    ${line}`).join("");
+    const what = verdict.undecided ? "no verdict" : "not linearizable";
+    throw new Violation(
+      "linearizable history",
+      `${JSON.stringify(register)}: ${what}: ${verdict.why}${lines}`,
+    );
+  }
+}
+
+/**
+ * Revisions of one shard only grow (R25): a write called after another was answered has the larger one, on
+ * whatever keys.
+ */
+export function checkRevisionOrder(history: History, shardOf: (key: string) => number | undefined): void {
+  const highest = new Map<number, { revision: number; what: string }>();
+  const ends = history.operations
+    .flatMap((operation) => {
+      const { answer, returned } = operation;
+      const revision = revisionsGiven(answer).at(-1);
+      return returned === undefined || revision === undefined
+        ? []
+        : [{ operation, revision, order: returned.order }];
+    })
+    .sort((a, b) => a.order - b.order);
+  let at = 0;
+  for (const operation of history.operations) {
+    for (let end = ends[at]; end !== undefined && end.order < operation.called.order; end = ends[++at]) {
+      const shard = shardOf(end.operation.key);
+      if (shard === undefined || (highest.get(shard)?.revision ?? 0) >= end.revision) continue;
+      highest.set(shard, { revision: end.revision, what: describeOperation(end.operation) });
+    }
+    const [first] = revisionsGiven(operation.answer);
+    const before = highest.get(shardOf(operation.key) ?? -1);
+    if (first === undefined || before === undefined || first > before.revision) continue;
+    const both = `\n    ${before.what}\n    ${describeOperation(operation)}`;
+    throw new Violation("revisions grow", `a later write of a shard has the smaller revision:${both}`);
+  }
+}

@@ -1,0 +1,70 @@
+import { partsOf } from "../checker/effects.ts";
+import { entryOf } from "../checker/entry-of.ts";
+import type { Answer, Call, KeyAnswer, KeyCall, Operation } from "../checker/history.ts";
+import { isCount } from "../checker/values.ts";
+
+/** What is known of the values of one key. */
+class KeyValues {
+  /** Somebody counts here: numbers stay what they are. */
+  isCounter = false;
+  /** Revisions that a write is known to have given. */
+  readonly given = new Set<number>();
+  /** Contents that were read, by their revisions. */
+  readonly seen = new Map<number, string>();
+  /** Puts that nobody knows the end of, in order of their calls. */
+  readonly unresolved: { readonly call: KeyCall; readonly content: string }[] = [];
+}
+
+/**
+ * The checker tells writes apart by what they wrote; users may write the same twice. So each value is named after its
+ * revision, too. Where no known write gave a revision, the first of unknown end did that wrote the like.
+ */
+export function withDistinctValues(operations: readonly Operation[]): readonly Operation[] {
+  const keys = new Map<string, KeyValues>();
+  for (const operation of [...operations].sort((a, b) => a.called.order - b.called.order)) {
+    for (const { key, call, told } of partsOf(operation, operation.answer ?? { kind: "unknown" })) {
+      const known = entryOf(keys, key, () => new KeyValues());
+      if (call.kind === "increment") known.isCounter = true;
+      if (told?.kind === "found") known.seen.set(told.revision, told.value);
+      if (told?.kind === "put") known.given.add(told.revision);
+      if (call.kind === "put" && told === undefined) known.unresolved.push({ call, content: call.value });
+    }
+  }
+  const revisions = new Map<KeyCall, number>();
+  for (const { given, seen, unresolved } of keys.values()) {
+    for (const [revision, content] of [...seen].sort(([a], [b]) => a - b)) {
+      if (given.has(revision)) continue;
+      const writer = unresolved.find((put) => put.content === content && !revisions.has(put.call));
+      if (writer !== undefined) revisions.set(writer.call, revision);
+    }
+  }
+  const named = (key: string, content: string, revision: number | undefined): string =>
+    isCount(content) && keys.get(key)?.isCounter === true
+      ? content
+      : `${content} of ${revision ?? "no known revision"}`;
+  const callOf = <C extends Call>(key: string, call: C, told: KeyAnswer | undefined): C => {
+    if (call.kind !== "put") return call;
+    const revision = told?.kind === "put" ? told.revision : revisions.get(call);
+    return { ...call, value: named(key, call.value, revision) };
+  };
+  const answerOf = <A extends Answer>(key: string, answer: A): A =>
+    answer.kind === "found" ? { ...answer, value: named(key, answer.value, answer.revision) } : answer;
+
+  return operations.map((operation) => {
+    const { key, call, answer } = operation;
+    if (call.kind !== "transaction") {
+      const told = answer === undefined ? {} : { answer: answerOf(key, answer) };
+      return { ...operation, call: callOf(key, call, answer as KeyAnswer | undefined), ...told };
+    }
+    const answers = answer?.kind === "ran" ? answer.answers : [];
+    const parts = call.parts.map((part, i) => ({
+      key: part.key,
+      call: callOf(part.key, part.call, answers[i]),
+    }));
+    const told =
+      answer?.kind === "ran"
+        ? { answer: { ...answer, answers: answers.map((one, i) => answerOf(parts[i]?.key ?? "", one)) } }
+        : {};
+    return { ...operation, call: { ...call, parts }, ...told };
+  });
+}

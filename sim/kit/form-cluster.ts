@@ -1,0 +1,69 @@
+import { defaultLimits, defaultTiming } from "#raft/host";
+import { type Random, seededRandom, VirtualClock } from "#runtime";
+import { SimNetwork } from "#transport/testing";
+import { SimCluster } from "../cluster/cluster.ts";
+import { productAssembly } from "../cluster/product-assembly.ts";
+import type { MachinesPlan } from "../plan.ts";
+import { Monitor } from "../probes/monitor.ts";
+import { Trace } from "../probes/trace.ts";
+
+/** Machines and network of a cluster, and who watches them. */
+export interface Ground {
+  readonly cluster: SimCluster;
+  readonly clock: VirtualClock;
+  readonly random: Random;
+  readonly trace: Trace;
+  readonly monitor: Monitor;
+}
+
+/** A calm cluster takes a tenth of it, ms of its own time. */
+const formingMs = 60_000;
+const mebibyte = 1024 * 1024;
+
+/**
+ * Forms a cluster in one go.
+ * @param wallMs - what all clocks read at the beginning, about
+ */
+export function formCluster(seed: number, nodes: number, shards: number, wallMs: number): Ground {
+  const clock = new VirtualClock(Math.floor(wallMs) * 1_000);
+  const random = seededRandom(`test/${seed}`);
+  const trace = new Trace(false);
+  const monitor = new Monitor((group, term, _, disk) =>
+    trace.note(clock.nowMs(), `group ${group}: ${disk} leads in term ${term}`),
+  );
+  const cluster = new SimCluster({
+    plan: machinesPlan(nodes, shards),
+    fewestShards: shards,
+    clock,
+    random,
+    network: new SimNetwork({ clock, random: random.fork("network") }),
+    trace,
+    monitor,
+    assembly: productAssembly,
+    mutant: undefined,
+  });
+  cluster.start();
+  while (!cluster.isReady && clock.nowMs() < formingMs) clock.advance(5);
+  if (monitor.violation !== undefined) throw monitor.violation;
+  if (!cluster.isReady) throw new Error(`the cluster does not form: ${cluster.describeReadiness()}`);
+  return { cluster, clock, random, trace, monitor };
+}
+
+/** Machines as in production, on a fast network. */
+function machinesPlan(nodes: number, shards: number): MachinesPlan {
+  return {
+    nodes,
+    replicas: nodes >= 3 ? 3 : 1,
+    shards,
+    partition: "hash",
+    statelessRouters: 0,
+    timing: defaultTiming,
+    limits: { ...defaultLimits, windowBytes: 8 * mebibyte },
+    maxPayloadBytes: mebibyte,
+    syncMsMax: 0.5,
+    driftPpmMax: 0,
+    wallOffsetMsMax: 0,
+    pollMicrosMax: 20,
+    busyShare: 0,
+  };
+}

@@ -1,0 +1,181 @@
+import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { Violation } from "../checker/violation.ts";
+import { formCluster } from "./form-cluster.ts";
+import { startTestCluster, type TestCluster, type TestClusterOptions } from "./mod.ts";
+import { Cluster } from "./test-cluster.ts";
+
+async function start(options?: TestClusterOptions): Promise<TestCluster> {
+  const cluster = await startTestCluster(options);
+  onTestFinished(() => cluster[Symbol.asyncDispose]());
+  return cluster;
+}
+
+/** Asks the nodes in turn until one answers, as clients do. */
+async function ask({ fetch, nodes }: TestCluster, path: string, init?: RequestInit): Promise<Response> {
+  for (const { url } of [...nodes, ...nodes]) {
+    const answer = await fetch(`${url}${path}`, init).catch(() => undefined);
+    if (answer !== undefined && answer.status < 500) return answer;
+  }
+  throw new Error(`nobody answers ${path}`);
+}
+
+const put = (cluster: TestCluster, key: string, body: string, query = ""): Promise<Response> =>
+  ask(cluster, `/v1/kv/${key}${query}`, { method: "PUT", body });
+const get = async (cluster: TestCluster, key: string): Promise<string | undefined> => {
+  const answer = await ask(cluster, `/v1/kv/${key}`);
+  return answer.ok ? await answer.text() : undefined;
+};
+
+describe("a test cluster", () => {
+  it("takes requests at every node as soon as it is there", async () => {
+    const cluster = await start();
+    for (const { url, name } of cluster.nodes) {
+      const answer = await cluster.fetch(`${url}/v1/kv/${name}`, { method: "PUT", body: name });
+      expect(answer.status).toBe(200);
+      expect(Math.abs(Date.parse(answer.headers.get("date") ?? "") - Date.now())).toBeLessThan(60_000);
+    }
+    expect(await get(cluster, "n2")).toBe("n2");
+    await cluster.check();
+  });
+
+  it("keeps what was acknowledged when its leader loses power, and the node comes back", async () => {
+    const cluster = await start({ seed: 1 });
+    await put(cluster, "a", "1");
+    const leader = await cluster.leaderOf("a");
+    await leader.kill({ loseUnsynced: true });
+    await expect(cluster.fetch(`${leader.url}/healthz`)).rejects.toThrow("fetch failed");
+    expect(await get(cluster, "a")).toBe("1");
+    await put(cluster, "a", "2");
+    expect(await cluster.leaderOf("a")).not.toBe(leader);
+    await leader.start();
+    expect(await (await cluster.fetch(`${leader.url}/v1/kv/a`)).text()).toBe("2");
+    await cluster.check();
+  });
+
+  it("breaks the connections of a node that is killed", async () => {
+    const cluster = await start();
+    const [n1] = cluster.nodes;
+    await n1!.pause("10s");
+    const call = cluster.fetch(`${n1!.url}/v1/kv/a`);
+    await cluster.advance("100ms");
+    await n1!.kill();
+    await expect(call).rejects.toMatchObject({ cause: { code: "ECONNRESET" } });
+  });
+
+  it("has no time pass but while somebody waits", async () => {
+    const cluster = await start();
+    await put(cluster, "a", "1", "?ttl=300ms");
+    await new Promise((resolve) => setTimeout(resolve, 400));
+    expect(await get(cluster, "a")).toBe("1");
+    await cluster.advance("2s");
+    expect(await get(cluster, "a")).toBeUndefined();
+  });
+
+  it("sleeps through long times", async () => {
+    const cluster = await start();
+    await put(cluster, "a", "1", "?ttl=7d");
+    await cluster.advance("6d");
+    expect(await get(cluster, "a")).toBe("1");
+    await cluster.advance("1d");
+    expect(await get(cluster, "a")).toBeUndefined();
+    await cluster.check();
+  });
+
+  it("goes with the program's time where it is told to", async () => {
+    const cluster = await start({ clock: "real" });
+    await put(cluster, "a", "1");
+    expect(await get(cluster, "a")).toBe("1");
+    await put(cluster, "a", "1", "?ttl=100ms");
+    await expect.poll(() => get(cluster, "a"), { timeout: 30_000 }).toBeUndefined();
+    await put(cluster, "a", "2", "?ttl=1h");
+    await cluster.advance("61m");
+    expect(await get(cluster, "a")).toBeUndefined();
+  });
+
+  it("serves nobody on the smaller side of a partition, until that is mended", async () => {
+    const cluster = await start();
+    await put(cluster, "a", "1");
+    const leader = await cluster.leaderOf("a");
+    const mend = cluster.partition([leader]);
+    const alone = await cluster.fetch(`${leader.url}/v1/kv/a?timeout=1s`, { method: "PUT", body: "2" });
+    expect(alone.status).toBeGreaterThanOrEqual(500);
+    await cluster.advance("3s");
+    const other = cluster.nodes.find((node) => node !== leader)!;
+    expect((await cluster.fetch(`${other.url}/v1/kv/a`, { method: "PUT", body: "3" })).status).toBe(200);
+    mend();
+    await cluster.advance("3s");
+    expect(await (await cluster.fetch(`${leader.url}/v1/kv/a`)).text()).toBe("3");
+    await cluster.check();
+  });
+
+  it("tells watchers what happens, and ends with them", async () => {
+    const cluster = await start();
+    const [n1, n2] = cluster.nodes;
+    const leaving = new AbortController();
+    const watch = await cluster.fetch(`${n1!.url}/v1/watch?prefix=a`, {
+      headers: { accept: "application/x-ndjson" },
+      signal: leaving.signal,
+    });
+    const changes = linesOf(watch);
+    await cluster.fetch(`${n2!.url}/v1/kv/a1`, { method: "PUT", body: "1" });
+    expect(await changes.next()).toMatchObject({ value: { type: "put", key: "a1", value: "1" } });
+    await cluster.fetch(`${n2!.url}/v1/kv/a1`, { method: "DELETE" });
+    expect(await changes.next()).toMatchObject({ value: { type: "delete", key: "a1" } });
+    leaving.abort();
+    await expect(changes.next()).rejects.toThrow();
+  });
+
+  it("goes on under fake timers, and says which it cannot do without", async () => {
+    const cluster = await start();
+    const kv = cluster.client();
+    onTestFinished(() => void vi.useRealTimers());
+    vi.useFakeTimers({ toFake: ["Date", "setTimeout", "clearTimeout"] });
+    await kv.put("a", 1);
+    vi.useFakeTimers();
+    await expect(kv.put("a", 2)).rejects.toThrow("real setImmediate");
+  });
+
+  it("says what broke, and how to see it again", async () => {
+    const ground = formCluster(77, 1, 1, 0);
+    const cluster = new Cluster(77, ground, false);
+    await expect(cluster.check()).resolves.toBeUndefined();
+    ground.monitor.report(new Violation("one leader per term", "there are two"));
+    await expect(cluster.check()).rejects.toThrow(
+      /^one leader per term: there are two\n.*KVORUM_TEST_SEED=77/,
+    );
+    await cluster[Symbol.asyncDispose]();
+  });
+
+  it("does the same again with the same seed", async () => {
+    const run = async (): Promise<unknown> => {
+      const cluster = await start({ seed: 42 });
+      const kv = cluster.client();
+      cluster.network({ drop: 0.1, delay: 3 });
+      const { revision: first } = await kv.put("a", "first");
+      const told: unknown[] = [];
+      for (let i = 0; i < 10; i++) {
+        if (i === 5) await (await cluster.leaderOf("a")).kill({ loseUnsynced: true });
+        // Revisions are times, and the two runs begin at different ones.
+        const { value, revision } = await kv.increment("b");
+        told.push([value, revision - first]);
+      }
+      await cluster.check();
+      return told;
+    };
+    expect(await run()).toEqual(await run());
+  });
+});
+
+/** Without signs of life. */
+async function* linesOf(answer: Response): AsyncGenerator<Record<string, unknown>> {
+  let text = "";
+  for await (const part of answer.body!) {
+    text += Buffer.from(part).toString();
+    const lines = text.split("\n");
+    text = lines.pop() ?? "";
+    for (const line of lines) {
+      const event = JSON.parse(line);
+      if (event.type !== "progress") yield event;
+    }
+  }
+}

@@ -1,0 +1,107 @@
+import type { Duration } from "#client";
+import { type Clock, invariant, type Random } from "#runtime";
+import type { NodeProcess } from "../cluster/assembly.ts";
+import type { SimNode } from "../cluster/sim-node.ts";
+import { msOf } from "./duration.ts";
+import { Front } from "./http-server.ts";
+import { observed } from "./observed-router.ts";
+import type { Pace } from "./time-driver.ts";
+import type { TestNode } from "./types.ts";
+import type { UserHistory } from "./user-history.ts";
+
+export interface MachineOptions {
+  readonly node: SimNode;
+  readonly random: Random;
+  readonly pace: Pace;
+  readonly history: UserHistory;
+  /** The cluster's time. */
+  readonly clock: Clock;
+}
+
+/** How often a process that starts is looked at, ms of the cluster's time. */
+const lookEveryMs = 5;
+const startingMs = 60_000;
+
+/** A node's machine as tests handle it, with the HTTP server of the process that runs there now. */
+export class Machine implements TestNode {
+  readonly #options: MachineOptions;
+  #front: { readonly process: NodeProcess; readonly server: Front } | undefined;
+  /** How far tests moved its clock, either way, ms. */
+  movedMs = 0;
+
+  constructor(options: MachineOptions) {
+    this.#options = options;
+  }
+
+  get name(): string {
+    return this.#options.node.name;
+  }
+
+  get url(): string {
+    return `http://${this.name}`;
+  }
+
+  get isUp(): boolean {
+    return this.#options.node.alive;
+  }
+
+  kill({ loseUnsynced = false }: { readonly loseUnsynced?: boolean } = {}): Promise<void> {
+    this.#options.node.kill({ keep: loseUnsynced ? "none" : "all" });
+    return Promise.resolve();
+  }
+
+  async start(): Promise<void> {
+    const { node, pace } = this.#options;
+    node.start();
+    for (let ms = 0; node.process?.ready() !== true && ms < startingMs; ms += lookEveryMs) {
+      await pace.pass(lookEveryMs);
+    }
+    await this.open();
+  }
+
+  pause(duration: Duration): Promise<void> {
+    const { node, clock } = this.#options;
+    node.pause();
+    clock.after(msOf(duration), () => node.resume());
+    return Promise.resolve();
+  }
+
+  skewClock(duration: Duration): void {
+    const ms = msOf(duration);
+    this.movedMs += Math.abs(ms);
+    this.#options.node.jumpWall(ms * 1_000);
+  }
+
+  /** @returns the HTTP server of the process that runs now; undefined where none does */
+  async open(): Promise<Front | undefined> {
+    const { node, random, pace, history, clock } = this.#options;
+    const { process } = node;
+    if (process === undefined) return undefined;
+    if (this.#front?.process !== process) {
+      const router = observed(process.router, {
+        history,
+        isUp: () => node.process === process,
+        stir: () => pace.stir(),
+      });
+      const server = new Front({ name: this.name, process, router, random, clock });
+      this.#front = { process, server };
+    }
+    const { server } = this.#front;
+    await server.opened;
+    return server;
+  }
+
+  /**
+   * A connection to the process, which may sleep.
+   * @param go - runs once the process has noticed; calls `end` with what came of it
+   * @param done - hears that, or undefined where the process is gone before
+   */
+  connect<T>(go: (end: (answer: T) => void) => void, done: (answer: T | undefined) => void): void {
+    const { node, pace } = this.#options;
+    invariant(node.alive, "connections are made to processes that run");
+    node.ask<T>((_, end) => {
+      pace.stir();
+      go(end);
+    }, done);
+  }
+}

@@ -1,0 +1,91 @@
+import { describe, expect, it } from "vitest";
+import type { StoredValue } from "#proto";
+import { checkHistory } from "../checker/invariants/linearizable-history.ts";
+import { UserHistory } from "./user-history.ts";
+
+const bytes = (text: string): Uint8Array => Buffer.from(text);
+const keyspace = "default";
+const served = { attempts: 1 };
+
+/** Somebody who writes and reads one key, and is told what a test says. */
+class Teller {
+  readonly history = new UserHistory(() => this.nowMs++);
+  nowMs = 0;
+
+  put(value: string, told: number | "unknown" | "not_applied"): this {
+    const step = { kind: "put", key: bytes("a"), value: bytes(value), contentType: "text/plain" } as const;
+    const program = { guards: [], steps: [step], otherwise: [], isSeries: true } as const;
+    const end = this.history.program({ keyspace, program });
+    if (typeof told === "number") {
+      const results = [{ kind: "put", revision: told }] as const;
+      end({ ...served, kind: "ran", answer: { kind: "series", results }, replayed: false });
+    } else end({ ...served, kind: "failed", code: "timeout", detail: "", outcome: told });
+    return this;
+  }
+
+  get(value: string | undefined, revision = 0): this {
+    const end = this.history.read({
+      keyspace,
+      key: bytes("a"),
+      consistency: "linearizable",
+      timeoutMs: 1_000,
+    });
+    if (value === undefined) end({ ...served, kind: "absent" });
+    else end({ ...served, kind: "found", stored: stored(value, revision) });
+    return this;
+  }
+
+  /** A page over all keys. */
+  scan(values: readonly StoredValue[]): this {
+    const range = { start: bytes(""), end: bytes("") };
+    const wish = {
+      range,
+      reverse: false,
+      keysOnly: false,
+      limit: 10,
+      maxBytes: 1_000,
+      consistency: "linearizable",
+    } as const;
+    const items = values.map((value) => ({ key: bytes("a"), stored: value }));
+    const end = this.history.scan({ keyspace, ...wish, timeoutMs: 1_000 });
+    end({ kind: "scanned", items, clockMicros: 0, shards: [], nodes: [] });
+    return this;
+  }
+}
+
+const stored = (value: string, revision: number): StoredValue => ({
+  ...{ value: bytes(value), revision, contentType: "text/plain" },
+});
+const check = ({ history }: Teller): void => checkHistory(history.joined(), {});
+
+describe("what users were told", () => {
+  it.each([
+    { name: "a write is read", told: () => new Teller().put("x", 1).get("x", 1) },
+    { name: "the same is written twice", told: () => new Teller().put("x", 1).put("x", 2).get("x", 2) },
+    { name: "a write of unknown end shows", told: () => new Teller().put("x", "unknown").get("x", 5) },
+    {
+      name: "a write of unknown end does not show",
+      told: () => new Teller().put("x", "unknown").get(undefined),
+    },
+    { name: "a scan shows it", told: () => new Teller().put("x", 1).scan([stored("x", 1)]) },
+  ])("must pass: $name", ({ told }) => expect(() => check(told())).not.toThrow());
+
+  it.each([
+    { name: "an acknowledged write is lost", told: () => new Teller().put("x", 1).get(undefined) },
+    { name: "an older value is read", told: () => new Teller().put("x", 1).put("y", 2).get("x", 1) },
+    {
+      name: "the older of two equal values is read",
+      told: () => new Teller().put("x", 1).put("x", 2).get("x", 1),
+    },
+    { name: "what was never written is read", told: () => new Teller().put("x", 1).get("z", 2) },
+    {
+      name: "what was called not applied shows (R24)",
+      told: () => new Teller().put("x", "not_applied").get("x", 1),
+    },
+    {
+      name: "what has shown is gone",
+      told: () => new Teller().put("x", "unknown").get("x", 1).get(undefined),
+    },
+    { name: "a scan leaves it out", told: () => new Teller().put("x", 1).scan([]) },
+  ])("must fail: $name", ({ told }) => expect(() => check(told())).toThrow("lineariz"));
+});

@@ -1,0 +1,227 @@
+import { type AdminRequest, inRange, type Program, programKeys } from "#proto";
+import type {
+  KeyRange,
+  ProgramOutcome,
+  RangeDeleteIntent,
+  ReadIntent,
+  ReadOutcome,
+  ScanIntent,
+  ScanOutcome,
+} from "#router/routing";
+import { entryOf } from "../checker/entry-of.ts";
+import type { Call, History, KeyAnswer, Moment, Operation } from "../checker/history.ts";
+import { coveredRange } from "../workload/scans.ts";
+import { nameOfKey } from "./contents.ts";
+import { withDistinctValues } from "./distinct-values.ts";
+import {
+  answerOfStored,
+  type NamedProgram,
+  namedStep,
+  type Told,
+  toldNothing,
+  toldOfResult,
+} from "./outcomes.ts";
+
+/** A write that may be under way, under one id in several copies. */
+interface Write {
+  readonly called: Moment;
+  readonly program: NamedProgram;
+  /** Copies that may have done something. */
+  inDoubt: number;
+}
+
+/** Something that touched all keys of a range, whichever these were. */
+interface Sweep {
+  readonly called: Moment;
+  readonly returned?: Moment;
+  readonly keyspace: string;
+  readonly range: KeyRange;
+  /** By name: what else is known of some. */
+  readonly except: ReadonlySet<string>;
+  readonly told: Omit<Told, "key">;
+}
+
+/** All that users asked of a cluster's keys, through any node, and what they were told. */
+export class UserHistory {
+  readonly #nowMs: () => number;
+  readonly #operations: Operation[] = [];
+  readonly #writes = new Set<Write>();
+  readonly #writesById = new Map<string, Write>();
+  readonly #sweeps: Sweep[] = [];
+  /** By name; what users call them. */
+  readonly #keys = new Map<string, { readonly keyspace: string; readonly key: Uint8Array }>();
+  /** Somebody removed them whole: what is there later may be a new one's, or not. */
+  readonly #removed = new Set<string>();
+  #order = 0;
+
+  /** @param nowMs - the run's own clock */
+  constructor(nowMs: () => number) {
+    this.#nowMs = nowMs;
+  }
+
+  read(intent: ReadIntent): (outcome: ReadOutcome) => void {
+    const called = this.#moment();
+    const { keyspace, consistency, maxStalenessMs, minRevision } = intent;
+    const key = this.#name(keyspace, intent.key);
+    const bounds = {
+      ...(maxStalenessMs === undefined ? {} : { maxStalenessMs }),
+      ...(minRevision === undefined ? {} : { minRevision }),
+    };
+    const kinds = { linearizable: "get", leader: "leaderGet" } as const;
+    const call: Call =
+      consistency === "stale" ? { kind: "staleGet", ...bounds } : { kind: kinds[consistency] };
+    return (outcome) => {
+      if (outcome.kind === "failed") return;
+      const { stalenessMs } = outcome;
+      const answer: KeyAnswer =
+        outcome.kind === "absent" ? { kind: "absent" } : answerOfStored(outcome.stored);
+      const staleness = stalenessMs === undefined ? {} : { stalenessMs };
+      this.#add(called, this.#moment(), { key, call, answer: { ...answer, ...staleness } });
+    };
+  }
+
+  program(intent: {
+    readonly keyspace: string;
+    readonly program: Program;
+    readonly id?: string | undefined;
+  }): (outcome: ProgramOutcome) => void {
+    const write = this.#writeOf(intent);
+    write.inDoubt += 1;
+    return (outcome) => {
+      if (outcome.kind === "failed") {
+        if (outcome.outcome === "not_applied") write.inDoubt -= 1;
+        return;
+      }
+      if (!this.#writes.delete(write)) return;
+      const returned = this.#moment();
+      for (const told of toldOfResult(write.program, outcome.answer)) this.#add(write.called, returned, told);
+    };
+  }
+
+  scan({ keyspace, range, reverse, keysOnly, consistency }: ScanIntent): (outcome: ScanOutcome) => void {
+    const called = this.#moment();
+    return (outcome) => {
+      if (outcome.kind === "failed") return;
+      const returned = this.#moment();
+      const { items, rest, stalenessMs } = outcome;
+      const isStale = consistency === "stale";
+      const call: Call = { kind: isStale ? "staleGet" : "get" };
+      const staleness = isStale ? { stalenessMs: stalenessMs ?? 0 } : {};
+      const found = new Set<string>();
+      for (const { key: bytes, stored } of items) {
+        const key = this.#name(keyspace, bytes);
+        found.add(key);
+        if (keysOnly) continue;
+        this.#add(called, returned, { key, call, answer: { ...answerOfStored(stored), ...staleness } });
+      }
+      const told = { call, answer: { kind: "absent", ...staleness } } as const;
+      const covered = coveredRange(range, reverse, rest);
+      this.#sweeps.push({ called, returned, keyspace, range: covered, except: found, told });
+    };
+  }
+
+  /** Whatever is said of it, keys may go one by one from now on. */
+  rangeDelete({ keyspace, range }: RangeDeleteIntent): void {
+    const told = { call: { kind: "delete" } } as const;
+    this.#sweeps.push({ called: this.#moment(), keyspace, range, except: new Set(), told });
+  }
+
+  admin({ operation, parameters }: AdminRequest): void {
+    if (operation === "keyspaces.delete") this.#removed.add(String(parameters["name"]));
+  }
+
+  /** As the checker wants it: apart where keys have nothing to do with each other. */
+  joined(): Pick<History, "registers" | "of"> {
+    const operations = [...this.#operations];
+    const add = (called: Moment, returned: Moment | undefined, told: Told): void => {
+      operations.push(this.#operation(operations.length, called, returned, told));
+    };
+    for (const { called, program, inDoubt } of this.#writes) {
+      if (inDoubt > 0) for (const told of toldNothing(program)) add(called, undefined, told);
+    }
+    for (const { called, returned, keyspace, range, except, told } of this.#sweeps) {
+      for (const [key, known] of this.#keys) {
+        const isIn = known.keyspace === keyspace && inRange(known.key, range.start, range.end);
+        if (isIn && !except.has(key)) add(called, returned, { ...told, key });
+      }
+    }
+    const known = operations.filter(({ key }) => !this.#isRemoved(key));
+    const registers = joinedByKeys(withDistinctValues(known));
+    return { registers: [...registers.keys()], of: (register) => registers.get(register) ?? [] };
+  }
+
+  #isRemoved(key: string): boolean {
+    const keyspace = this.#keys.get(key)?.keyspace;
+    return keyspace !== undefined && this.#removed.has(keyspace);
+  }
+
+  #writeOf({
+    keyspace,
+    program,
+    id,
+  }: {
+    keyspace: string;
+    program: Program;
+    id?: string | undefined;
+  }): Write {
+    const keyOf = (key: Uint8Array): string => this.#name(keyspace, key);
+    const [first] = programKeys(program);
+    const name = id === undefined || first === undefined ? undefined : `${id} ${keyOf(first)}`;
+    const known = name === undefined ? undefined : this.#writesById.get(name);
+    if (known !== undefined) return known;
+    const { guards, steps, otherwise, isSeries = false } = program;
+    const [guard] = guards;
+    const isKnown = guards.length === 1 && guard?.kind === "revision";
+    const write: Write = {
+      called: this.#moment(),
+      program: {
+        ...(isKnown ? { guard: { key: keyOf(guard.key), revision: guard.revision } } : {}),
+        steps: steps.map((step) => namedStep(step, keyOf)),
+        otherwise: otherwise.map((step) => namedStep(step, keyOf)),
+        isSeries,
+      },
+      inDoubt: 0,
+    };
+    this.#writes.add(write);
+    if (name !== undefined) this.#writesById.set(name, write);
+    return write;
+  }
+
+  #name(keyspace: string, key: Uint8Array): string {
+    const name = nameOfKey(keyspace, key);
+    if (!this.#keys.has(name)) this.#keys.set(name, { keyspace, key: key.slice() });
+    return name;
+  }
+
+  #moment(): Moment {
+    return { ms: this.#nowMs(), order: this.#order++ };
+  }
+
+  #add(called: Moment, returned: Moment, told: Told): void {
+    this.#operations.push(this.#operation(this.#operations.length, called, returned, told));
+  }
+
+  #operation(id: number, called: Moment, returned: Moment | undefined, told: Told): Operation {
+    return { id, client: "user", called, ...(returned === undefined ? {} : { returned }), ...told };
+  }
+}
+
+/** Transactions join the keys that they name. */
+function joinedByKeys(operations: readonly Operation[]): ReadonlyMap<string, readonly Operation[]> {
+  const parents = new Map<string, string>();
+  const rootOf = (key: string): string => {
+    let root = key;
+    for (let up = parents.get(root); up !== undefined; up = parents.get(root)) root = up;
+    return root;
+  };
+  for (const { key, call } of operations) {
+    if (call.kind !== "transaction") continue;
+    for (const other of [...call.parts, ...(call.guard === undefined ? [] : [call.guard])]) {
+      const [a, b] = [rootOf(key), rootOf(other.key)];
+      if (a !== b) parents.set(b, a);
+    }
+  }
+  const registers = new Map<string, Operation[]>();
+  for (const operation of operations) entryOf(registers, rootOf(operation.key), () => []).push(operation);
+  return registers;
+}

@@ -1,0 +1,180 @@
+import {
+  commandId,
+  commandKeyspace,
+  commandProgram,
+  commandTag,
+  dataKey,
+  decodeExpire,
+  decodeProgram,
+  decodeProgramAnswer,
+  encodeFloor,
+  encodeValueRow,
+  expireTag,
+  floorTag,
+  operationTags,
+  revisionOfRow,
+  type WriteResponse,
+  watermarkTag,
+} from "#proto";
+import type { Entry } from "#raft/core";
+import type { StateMachine, TakeOver } from "#raft/host";
+import { decodeEntry, ShardStateMachine } from "#shard";
+import type { OverlayBatch } from "#storage";
+import { conditionHolds } from "../checker/history.ts";
+import { withLostAnswers, withPrograms } from "./biased-plans.ts";
+import { MachineWrapper, Recodes, underAnotherSession } from "./machine-wrapper.ts";
+import type { Mutant } from "./mutant.ts";
+
+/** Does something more once a command has been applied. */
+class Adds extends MachineWrapper {
+  readonly #add: (command: Uint8Array, result: unknown, tx: OverlayBatch) => void;
+
+  constructor(inner: StateMachine, add: (command: Uint8Array, result: unknown, tx: OverlayBatch) => void) {
+    super(inner);
+    this.#add = add;
+  }
+
+  override apply(entry: Entry, tx: OverlayBatch, takeOver: TakeOver): readonly unknown[] {
+    const results = super.apply(entry, tx, takeOver);
+    const { commands } = decodeEntry(entry.data);
+    for (const [i, command] of commands.entries()) this.#add(command, results[i], tx);
+    return results;
+  }
+}
+
+/** The key goes whatever it holds by now. */
+function expireBlindly(machine: StateMachine): StateMachine {
+  if (!(machine instanceof ShardStateMachine)) return machine;
+  return new Adds(machine, (command, _result, tx) => {
+    if (commandTag(command) !== expireTag) return;
+    const { keyspace, keys } = decodeExpire(command);
+    for (const { key } of keys) if (machine.holds(keyspace, key)) tx.delete("data", dataKey(keyspace, key));
+  });
+}
+
+/** Commands with these tags have no effect. */
+function dropping(machine: StateMachine, ...tags: readonly number[]): StateMachine {
+  return new Recodes(machine, (command) => (tags.includes(commandTag(command)) ? encodeFloor() : command));
+}
+
+/** Deletion lags, and each attempt at it clears the watermark. */
+function clearsWatermarkEarly(machine: StateMachine): StateMachine {
+  if (!(machine instanceof ShardStateMachine)) return machine;
+  return new Adds(dropping(machine, expireTag), (command, _result, tx) => {
+    if (commandTag(command) === floorTag) machine.clearWatermark(tx);
+  });
+}
+
+/** What came before the step that could not be done stays. */
+function keepHalves(machine: StateMachine): StateMachine {
+  if (!(machine instanceof ShardStateMachine)) return machine;
+  return new Adds(machine, (command, response, tx) => {
+    if (commandTag(command) !== operationTags.program) return;
+    const { result } = response as WriteResponse;
+    const answer = result.kind === "ran" ? decodeProgramAnswer(result.answer) : undefined;
+    if (result.kind !== "ran" || answer?.kind !== "failed" || !answer.succeeded) return;
+    const { revision } = result;
+    for (const step of decodeProgram(commandProgram(command)).steps.slice(0, answer.step)) {
+      if (step.kind !== "put" && step.kind !== "replace") continue;
+      const { key, value, contentType } = step;
+      tx.put(
+        "data",
+        dataKey(commandKeyspace(command), key),
+        encodeValueRow({ revision, contentType, value }),
+      );
+    }
+  });
+}
+
+/** Every copy of a request is news. */
+function forgetsRequests(machine: StateMachine): StateMachine {
+  if (machine instanceof ShardStateMachine) machine.requests.find = () => undefined;
+  return machine;
+}
+
+/** A copy meets the present state: what the request did itself may have made its condition fail. */
+class AsksConditionsFirst extends MachineWrapper {
+  /** By id, of the entry that is being applied. */
+  readonly #commands = new Map<string, Uint8Array>();
+
+  constructor(machine: ShardStateMachine) {
+    super(machine);
+    const { requests } = machine;
+    const find = requests.find.bind(requests);
+    requests.find = (tx, request, now) => {
+      const command = this.#commands.get(String(request.id));
+      return command === undefined || conditionsHold(command, tx) ? find(tx, request, now) : undefined;
+    };
+  }
+
+  override apply(entry: Entry, tx: OverlayBatch, takeOver: TakeOver): readonly unknown[] {
+    this.#commands.clear();
+    for (const command of decodeEntry(entry.data).commands)
+      if (commandTag(command) === operationTags.program)
+        this.#commands.set(String(commandId(command)), command);
+    return super.apply(entry, tx, takeOver);
+  }
+}
+
+function conditionsHold(command: Uint8Array, tx: Pick<OverlayBatch, "get">): boolean {
+  return decodeProgram(commandProgram(command)).steps.every((step) => {
+    const present = tx.get("data", dataKey(commandKeyspace(command), step.key));
+    return !("condition" in step) || conditionHolds(step.condition, revisionOfRow(present));
+  });
+}
+
+export const programMutants: readonly Mutant[] = [
+  {
+    name: "newer-value-expires",
+    about: "R26: a key goes at the end of a TTL that a later write has taken away",
+    plan: withPrograms,
+    machine: expireBlindly,
+  },
+  {
+    name: "ttl-without-end",
+    about: "R26: what is past its TTL stays",
+    plan: withPrograms,
+    machine: (machine) =>
+      machine instanceof ShardStateMachine ? dropping(machine, expireTag, watermarkTag) : machine,
+  },
+  {
+    name: "watermark-cleared-early",
+    about: "R26: the expiry watermark is cleared while it hides rows, and their keys reappear",
+    plan: withPrograms,
+    machine: clearsWatermarkEarly,
+  },
+  {
+    name: "transaction-half-applied",
+    about: "a transaction that stops at one of its steps leaves behind what it did before",
+    plan: withPrograms,
+    machine: keepHalves,
+  },
+  {
+    name: "ids-forgotten",
+    about: "R22: what a user sends twice under one id is done twice",
+    plan: (plan) => ({ ...withPrograms(plan), idShare: 0.3 }),
+    machine: forgetsRequests,
+  },
+  {
+    name: "id-looked-up-after-conditions",
+    about: "R22: a copy of a write meets a condition that the write has made fail itself",
+    plan: (plan) => {
+      const bent = withPrograms(plan);
+      return { ...bent, mix: { ...bent.mix, conditionalPut: 5 }, idShare: 1 };
+    },
+    machine: (machine) => (machine instanceof ShardStateMachine ? new AsksConditionsFirst(machine) : machine),
+  },
+  {
+    name: "increment-applied-twice",
+    about: "R22: a router's second attempt at a program counts as another one",
+    plan: (plan) => withPrograms(withLostAnswers(plan)),
+    machine: (machine, _group, { random }) =>
+      machine instanceof ShardStateMachine
+        ? new Recodes(machine, (command) =>
+            commandTag(command) === operationTags.program
+              ? underAnotherSession(command, random.hex(8))
+              : command,
+          )
+        : machine,
+  },
+];

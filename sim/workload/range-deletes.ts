@@ -1,0 +1,44 @@
+import { inRange } from "#proto";
+import type { RangeDeleteOutcome } from "#router/routing";
+import type { History, Moment } from "../checker/history.ts";
+import type { Asking } from "../cluster/port.ts";
+import { keyOf } from "./router-port.ts";
+
+/** Keys as clients know them; an empty `end` is open. */
+export interface RangeDeleteCall {
+  readonly start: string;
+  readonly end: string;
+}
+
+export function deleteThrough(
+  { start, end }: RangeDeleteCall,
+  timeoutMs: number,
+): Asking<RangeDeleteOutcome> {
+  const intent = { keyspace: "default", range: { start: keyOf(start), end: keyOf(end) }, timeoutMs };
+  return (router, done) => router.deleteRange(intent, done);
+}
+
+/**
+ * It is no single step: each key of the range goes, or is found to be absent, at a moment of its own while it lasts. Behind
+ * the place where it stopped keys may have gone, too.
+ * @param outcome - undefined: nobody knows
+ */
+export function noteRangeDelete(
+  history: History,
+  client: string,
+  { start, end }: RangeDeleteCall,
+  outcome: RangeDeleteOutcome | undefined,
+  keys: readonly string[],
+  called: Moment,
+  nowMs: number,
+): void {
+  if (outcome?.kind === "failed" && outcome.outcome === "not_applied") return;
+  const rest = outcome?.kind === "range_deleted" ? outcome.rest : keyOf(start);
+  for (const key of keys) {
+    const bytes = keyOf(key);
+    if (!inRange(bytes, keyOf(start), keyOf(end))) continue;
+    const isCleared = rest === undefined || !inRange(bytes, rest, keyOf(""));
+    const operation = history.beginAt(called, `${client} deleting a range`, key, { kind: "delete" });
+    history.end(operation, { kind: isCleared ? "cleared" : "unknown" }, nowMs);
+  }
+}

@@ -1,0 +1,140 @@
+import type { Program, Step, StepRefusal, StepResult, StoredValue } from "#proto";
+import {
+  executeSteps,
+  type ProgramOutcome,
+  type ReadOutcome,
+  type Router,
+  type StepOutcome,
+} from "#router/routing";
+import type { Answer, Call, KeyAnswer, KeyCall, Transaction, WriteCall } from "../checker/history.ts";
+import { bytesOfValue, typeOfValue, valueIn } from "../checker/values.ts";
+import { Violation } from "../checker/violation.ts";
+
+/** Calls a router as HTTP would, and puts its outcomes into a history's words. */
+export function submitTo(
+  router: Router,
+  key: string,
+  call: Call,
+  timeoutMs: number,
+  done: (answer: Answer) => void,
+): void {
+  const target = { keyspace: "default", key: keyOf(key), timeoutMs };
+  const answerRead = (outcome: ReadOutcome): void => done(answerOfRead(outcome));
+  const write = (step: Step): void =>
+    executeSteps(router, { ...target, steps: [step] }, (outcome) => done(answerOfWrite(outcome)));
+  switch (call.kind) {
+    case "get":
+      return router.read({ ...target, consistency: "linearizable" }, answerRead);
+    case "leaderGet":
+      return router.read({ ...target, consistency: "leader" }, answerRead);
+    case "staleGet": {
+      const { kind: _, ...bounds } = call;
+      return router.read({ ...target, consistency: "stale", ...bounds }, answerRead);
+    }
+    case "delete":
+      return write({ ...call, key: target.key });
+    case "put": {
+      const { value, ttlMs, ...rest } = call;
+      if (ttlMs !== undefined) break;
+      return write({ ...rest, key: target.key, value: bytesOfValue(value), contentType: typeOfValue(value) });
+    }
+    default:
+  }
+  runProgram(router, key, call, timeoutMs, done);
+}
+
+/** Does a write as a program, which some can only be done as. @param id - it is done once under it */
+export function runProgram(
+  router: Router,
+  key: string,
+  call: WriteCall,
+  timeoutMs: number,
+  done: (answer: Answer) => void,
+  id?: string,
+): void {
+  const isAlone = call.kind !== "transaction";
+  const program = programOf(isAlone ? { kind: "transaction", parts: [{ key, call }] } : call);
+  const intent = { keyspace: "default", program, timeoutMs, ...(id === undefined ? {} : { id }) };
+  router.execute(intent, (outcome) => {
+    const answer = answerOfProgram(outcome);
+    if (isAlone && answer.kind === "ran") done(answer.answers[0] ?? { kind: "unknown" });
+    else done(isAlone && answer.kind === "stopped" ? answer.answer : answer);
+  });
+}
+
+function programOf({ guard, parts }: Transaction): Program {
+  return {
+    guards:
+      guard === undefined ? [] : [{ kind: "revision", key: keyOf(guard.key), revision: guard.revision }],
+    steps: parts.map(({ key, call }) => stepOf(keyOf(key), call)),
+    otherwise: parts.map(({ key }) => ({ kind: "get", key: keyOf(key) })),
+  };
+}
+
+/** For every other key in the words of Redis' clients, which mean the same. */
+export function stepOf(key: Uint8Array, call: KeyCall): Step {
+  const isForRedis = (key.at(-1) ?? 0) % 2 === 1;
+  if (call.kind === "touch" && isForRedis)
+    return { kind: "expire", key, lifetime: { kind: "for", ms: call.ttlMs } };
+  if (call.kind !== "put") return { ...call, key };
+  const { value, ...rest } = call;
+  const put = { ...rest, key, value: bytesOfValue(value), contentType: typeOfValue(value) };
+  if (!isForRedis) return put;
+  const { ttlMs, ...replacement } = put;
+  const lifetime =
+    ttlMs === undefined ? ({ kind: "endless" } as const) : ({ kind: "for", ms: ttlMs } as const);
+  return { ...replacement, kind: "replace", lifetime };
+}
+
+export function keyOf(key: string): Uint8Array {
+  return new Uint8Array(Buffer.from(key, "latin1"));
+}
+
+function answerOfWrite(outcome: StepOutcome): Answer {
+  switch (outcome.kind) {
+    case "put":
+      return { kind: "put", revision: outcome.revision };
+    case "deleted":
+      return { kind: "deleted", deleted: outcome.deleted, revision: outcome.revision };
+    case "precondition_failed":
+      return { kind: "conditionFailed", revision: outcome.revision };
+    default:
+      return {
+        kind: outcome.kind === "failed" && outcome.outcome === "not_applied" ? "notApplied" : "unknown",
+      };
+  }
+}
+
+function answerOfProgram(outcome: ProgramOutcome): Answer {
+  if (outcome.kind !== "ran") {
+    if (outcome.code === "idempotency_conflict") throw new Violation("one id, one answer", outcome.detail);
+    return { kind: outcome.outcome === "not_applied" ? "notApplied" : "unknown" };
+  }
+  const { answer } = outcome;
+  if (answer.kind === "done")
+    return { kind: "ran", held: answer.succeeded, answers: answer.results.map(answerOfStep) };
+  if (answer.kind !== "failed") return { kind: "notApplied" };
+  return { kind: "stopped", part: answer.step, answer: answerOfRefusal(answer) };
+}
+
+/** Anything else than a missing key is a condition that failed: where there was none, no history explains it. */
+export function answerOfRefusal({ reason, revision }: Pick<StepRefusal, "reason" | "revision">): KeyAnswer {
+  return reason === "not_found" ? { kind: "absent" } : { kind: "conditionFailed", revision };
+}
+
+export function answerOfStep(result: StepResult): KeyAnswer {
+  return result.kind === "found" ? answerOfStored(result.stored) : result;
+}
+
+export function answerOfStored(stored: StoredValue): KeyAnswer {
+  const { revision, expiresMs } = stored;
+  const expiry = expiresMs === undefined ? {} : { expiresMs };
+  return { kind: "found", revision, value: valueIn(stored), ...expiry };
+}
+
+function answerOfRead(outcome: ReadOutcome): Answer {
+  if (outcome.kind === "failed") return { kind: "noAnswer" };
+  const staleness = outcome.stalenessMs === undefined ? {} : { stalenessMs: outcome.stalenessMs };
+  const answer: KeyAnswer = outcome.kind === "absent" ? { kind: "absent" } : answerOfStored(outcome.stored);
+  return { ...answer, ...staleness };
+}

@@ -1,0 +1,80 @@
+import { compareBytes, inRange } from "#proto";
+import type { KeyRange, ScanOutcome } from "#router/routing";
+import type { Answer, Call, History, Moment } from "../checker/history.ts";
+import { Violation } from "../checker/violation.ts";
+import type { Asking } from "../cluster/port.ts";
+import { answerOfStored, keyOf } from "./router-port.ts";
+
+/** Keys as clients know them; an empty `end` is open. */
+export interface ScanCall {
+  readonly start: string;
+  readonly end: string;
+  readonly reverse: boolean;
+  readonly limit: number;
+  readonly maxBytes: number;
+  readonly isStale: boolean;
+}
+
+export function scanThrough(scan: ScanCall, timeoutMs: number): Asking<ScanOutcome> {
+  const { start, end, isStale, ...rest } = scan;
+  const intent = {
+    ...rest,
+    keyspace: "default",
+    range: { start: keyOf(start), end: keyOf(end) },
+    keysOnly: false,
+    consistency: isStale ? ("stale" as const) : ("linearizable" as const),
+    timeoutMs,
+  };
+  return (router, done) => router.scan(intent, done);
+}
+
+/** What of `range` a page went over that left `rest`. */
+export function coveredRange(
+  { start, end }: KeyRange,
+  reverse: boolean,
+  rest: Uint8Array | undefined,
+): KeyRange {
+  return reverse ? { start: rest ?? start, end } : { start, end: rest ?? end };
+}
+
+/**
+ * A scan is a read of each key that it went over, absent ones too, at some moment while it lasted: so it stands in the
+ * history, and is checked with all else.
+ */
+export function noteScan(
+  history: History,
+  client: string,
+  scan: ScanCall,
+  { items, rest, stalenessMs }: Extract<ScanOutcome, { kind: "scanned" }>,
+  keys: readonly string[],
+  called: Moment,
+  nowMs: number,
+): void {
+  const [start, end] = [keyOf(scan.start), keyOf(scan.end)];
+  const covered = coveredRange({ start, end }, scan.reverse, rest);
+  const isOver = (key: Uint8Array): boolean =>
+    inRange(key, covered.start, covered.end) && inRange(key, start, end);
+  const found = new Map<string, Answer>();
+  for (const [i, { key, stored }] of items.entries()) {
+    const name = Buffer.from(key).toString("latin1");
+    const before = items[i - 1]?.key;
+    const order = before === undefined ? 1 : compareBytes(key, before);
+    if (
+      !isOver(key) ||
+      (scan.reverse && before !== undefined ? order >= 0 : order <= 0) ||
+      !keys.includes(name)
+    )
+      throw new Violation(
+        "scans are whole",
+        `${JSON.stringify(name)} is out of place in ${JSON.stringify(scan)}`,
+      );
+    found.set(name, answerOfStored(stored));
+  }
+  const staleness = scan.isStale ? { stalenessMs: stalenessMs ?? 0 } : {};
+  const call: Call = { kind: scan.isStale ? "staleGet" : "get" };
+  for (const key of keys) {
+    if (!isOver(keyOf(key))) continue;
+    const operation = history.beginAt(called, `${client} scanning`, key, call);
+    history.end(operation, { ...(found.get(key) ?? { kind: "absent" }), ...staleness }, nowMs);
+  }
+}

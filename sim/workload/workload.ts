@@ -1,0 +1,410 @@
+import { invariant, type Random, type VirtualClock } from "#runtime";
+import {
+  type Answer,
+  type Call,
+  describeOperation,
+  type History,
+  type HistoryCondition,
+  isCertain,
+  isRead,
+  type KeyCall,
+  type Operation,
+  type Transaction,
+  type WriteCall,
+} from "../checker/history.ts";
+import { Violation } from "../checker/violation.ts";
+import type { Asking, Port } from "../cluster/port.ts";
+import type { Mix, Plan } from "../plan.ts";
+import { endSeries, seriesThrough } from "./batches.ts";
+import { allOf, type Keys, keysOf } from "./keys.ts";
+import { deleteThrough, noteRangeDelete } from "./range-deletes.ts";
+import { runProgram, submitTo } from "./router-port.ts";
+import { noteScan, type ScanCall, scanThrough } from "./scans.ts";
+
+export interface WorkloadOptions {
+  readonly plan: Plan;
+  readonly clock: VirtualClock;
+  readonly random: Random;
+  readonly history: History;
+  readonly ports: () => readonly Port[];
+  readonly onAnswer?: (operation: Operation) => void;
+}
+
+/** Those that are no call of one key. */
+type Several = "scan" | "deleteRange" | "series";
+
+/** Some end while a call is under way, some outlast the load. */
+const ttlsMs = [40, 200, 700, 2000] as const;
+
+/** A router answers by a call's deadline; later than this behind it, it has forgotten the call. */
+const answerGraceMs = 1000;
+
+/** Closed-loop clients: each has one call under way, waits a little, makes the next. */
+export class Workload {
+  readonly #options: WorkloadOptions;
+  readonly keys: Keys;
+  /** The highest revision any client was told of, by key: for conditions that hold, and some that do not. */
+  readonly #revisions = new Map<string, number>();
+  #stopped = false;
+  #running = 0;
+
+  constructor(options: WorkloadOptions) {
+    this.#options = options;
+    this.keys = keysOf(options.plan);
+  }
+
+  /** Calls without an answer so far. */
+  get running(): number {
+    return this.#running;
+  }
+
+  start(): void {
+    const { plan, random } = this.#options;
+    for (let i = 0; i < plan.clients; i++) this.#client(`c${i + 1}`, random.fork(`client ${i}`));
+  }
+
+  /** Clients make no new calls; those under way end as they will. */
+  stop(): void {
+    this.#stopped = true;
+  }
+
+  #client(name: string, random: Random): void {
+    const { clock, plan, ports } = this.#options;
+    let home = random.below(16);
+    const next = (): void => {
+      if (this.#stopped) return;
+      // Where every call must succeed nobody looks first whether there is a process: users do not either.
+      const known = ports().filter((port) => port.alive || plan.servesAfterMs !== undefined);
+      const port = known[home % Math.max(1, known.length)];
+      if (port === undefined) {
+        clock.after(50, next);
+        return;
+      }
+      const goOn = (isAnswered: boolean): void => {
+        // After bad luck, and now and then without it, a client tries its luck elsewhere.
+        if (!isAnswered || random.chance(0.1)) home += 1;
+        clock.after(random.below(plan.thinkMsMax * 1000 + 1) / 1000, next);
+      };
+      const kind = this.#drawKind(random);
+      if (kind === "scan") return this.#scan(port, name, random, goOn);
+      if (kind === "deleteRange") return this.#deleteRange(port, name, random, goOn);
+      if (kind === "series") return this.#series(port, name, random, goOn);
+      const { key, call } = this.#draw(random, kind);
+      if (!isRead(call) && random.chance(plan.idShare)) {
+        this.#callUnderId(name, key, call, random, goOn);
+        return;
+      }
+      this.call(port, name, key, call, plan.callTimeoutMs, ({ answer }) =>
+        goOn(answer?.kind !== "unknown" && answer?.kind !== "noAnswer"),
+      );
+    };
+    clock.after(random.below(1000) / 100, next);
+  }
+
+  /** A write that any such key takes. */
+  writeTo(key: string): Call {
+    return this.keys.counters.includes(key)
+      ? { kind: "increment", by: 1 }
+      : { kind: "put", value: `v${this.#options.history.operations.length}:1` };
+  }
+
+  /** One recorded call. */
+  call(
+    port: Port,
+    client: string,
+    key: string,
+    call: Call,
+    timeoutMs: number,
+    done: (operation: Operation) => void,
+  ): void {
+    const { clock, history, onAnswer } = this.#options;
+    const operation = history.begin(client, key, call, clock.nowMs());
+    const lost: Answer = { kind: isRead(call) ? "noAnswer" : "unknown" };
+    this.#ask<Answer>(
+      port,
+      timeoutMs,
+      (router, answered) => submitTo(router, key, call, timeoutMs, answered),
+      () => describeOperation(operation),
+      (answer = lost) => {
+        history.end(operation, answer, clock.nowMs());
+        this.#learn(call, key, answer);
+        onAnswer?.(operation);
+        done(operation);
+      },
+    );
+  }
+
+  /** Sent up to three times, through whichever routers, it has one effect and one answer (R22). */
+  #callUnderId(
+    client: string,
+    key: string,
+    call: WriteCall,
+    random: Random,
+    done: (isAnswered: boolean) => void,
+  ): void {
+    const { clock, history, plan, ports, onAnswer } = this.#options;
+    const operation = history.begin(client, key, call, clock.nowMs());
+    const answers: Answer[] = [];
+    const end = (answer: Answer): void => {
+      history.end(operation, answer, clock.nowMs());
+      this.#learn(call, key, answer);
+      onAnswer?.(operation);
+    };
+    const copies = 1 + random.below(3);
+    const heard = (answer: Answer): void => {
+      const first = answers.find(isCertain);
+      answers.push(answer);
+      if (first === undefined && isCertain(answer)) end(answer);
+      if (first !== undefined && isCertain(answer) && JSON.stringify(first) !== JSON.stringify(answer))
+        throw new Violation(
+          "one id, one answer",
+          `${describeOperation(operation)}, and then ${JSON.stringify(answer)}`,
+        );
+      if (answers.length < copies) return;
+      const isAnswered = answers.some(isCertain);
+      const isOpen = answers.some(({ kind }) => kind === "unknown");
+      if (!isAnswered) end({ kind: isOpen ? "unknown" : "notApplied" });
+      done(isAnswered);
+    };
+    const ask = (): void => {
+      const alive = ports().filter((port) => port.alive);
+      if (alive.length === 0) return heard({ kind: "notApplied" });
+      this.#ask<Answer>(
+        one(random, alive),
+        plan.callTimeoutMs,
+        (router, answered) =>
+          runProgram(router, key, call, plan.callTimeoutMs, answered, `id${operation.id}`),
+        () => describeOperation(operation),
+        (answer = { kind: "unknown" }) => heard(answer),
+      );
+    };
+    ask();
+    for (let i = 1; i < copies; i++) clock.after(random.below(2 * plan.callTimeoutMs), ask);
+  }
+
+  /** Sees to it that it is answered once, in time; `done` hears undefined where the process was disturbed. */
+  #ask<T>(
+    port: Port,
+    timeoutMs: number,
+    go: Asking<T>,
+    describe: () => string,
+    done: (answer: T | undefined) => void,
+  ): void {
+    const { disturbances } = port;
+    this.#running += 1;
+    let open = true;
+    let isAnswered = false;
+    const end = (answer: T | undefined): void => {
+      if (!open) return;
+      open = false;
+      this.#running -= 1;
+      cancel();
+      done(answer);
+    };
+    const isDisturbed = (): boolean => port.disturbances !== disturbances;
+    const cancel = this.#options.clock.after(timeoutMs + answerGraceMs, () => {
+      if (port.alive && !port.paused && !isDisturbed())
+        throw new Violation("every call is answered", `${port.name} left unanswered: ${describe()}`);
+      end(undefined);
+    });
+    if (!port.alive) {
+      this.#options.clock.after(0, () => end(undefined));
+      return;
+    }
+    port.ask(go, (answer) => {
+      if (isAnswered && !isDisturbed())
+        throw new Violation("every call is answered", `${port.name} answered twice: ${describe()}`);
+      isAnswered ||= answer !== undefined;
+      end(answer);
+    });
+  }
+
+  #scan(port: Port, client: string, random: Random, done: (isAnswered: boolean) => void): void {
+    const { plan, clock, history } = this.#options;
+    const keys = allOf(this.keys);
+    const scan: ScanCall = {
+      start: random.chance(0.4) ? "" : one(random, keys),
+      end: random.chance(0.6) ? "" : one(random, keys),
+      reverse: random.chance(0.3),
+      limit: one(random, [1, 3, 1000]),
+      maxBytes: one(random, [100, 2 ** 20]),
+      isStale: random.chance(0.3),
+    };
+    const called = history.moment(clock.nowMs());
+    this.#ask(
+      port,
+      plan.callTimeoutMs,
+      scanThrough(scan, plan.callTimeoutMs),
+      () => `scan ${JSON.stringify(scan)}`,
+      (outcome) => {
+        const isDone = outcome?.kind === "scanned";
+        if (isDone) noteScan(history, client, scan, outcome, keys, called, clock.nowMs());
+        done(isDone);
+      },
+    );
+  }
+
+  #deleteRange(port: Port, client: string, random: Random, done: (isAnswered: boolean) => void): void {
+    const { plan, clock, history } = this.#options;
+    const keys = allOf(this.keys);
+    const range = {
+      start: random.chance(0.4) ? "" : one(random, keys),
+      end: random.chance(0.4) ? "" : one(random, keys),
+    };
+    const called = history.moment(clock.nowMs());
+    this.#ask(
+      port,
+      plan.callTimeoutMs,
+      deleteThrough(range, plan.callTimeoutMs),
+      () => `delete ${JSON.stringify(range)}`,
+      (outcome) => {
+        noteRangeDelete(history, client, range, outcome, keys, called, clock.nowMs());
+        done(outcome?.kind === "range_deleted");
+      },
+    );
+  }
+
+  #series(port: Port, client: string, random: Random, done: (isAnswered: boolean) => void): void {
+    const { plan, clock, history } = this.#options;
+    const key = one(random, allOf(this.keys));
+    const calls = Array.from({ length: 2 + random.below(3) }, (_, i) => this.#write(random, key, i));
+    const operations = calls.map((call) => history.begin(client, key, call, clock.nowMs()));
+    this.#ask(
+      port,
+      plan.callTimeoutMs,
+      seriesThrough(key, calls, plan.callTimeoutMs),
+      () => operations.map(describeOperation).join("; "),
+      (outcome) => {
+        endSeries(history, operations, outcome, clock.nowMs());
+        done(outcome?.kind === "ran");
+      },
+    );
+  }
+
+  #learn(call: Call, key: string, answer: Answer): void {
+    if (call.kind === "transaction" && answer.kind === "ran") {
+      for (const [i, told] of answer.answers.entries()) {
+        const part = call.parts[i];
+        if (part !== undefined) this.#learn(part.call, part.key, told);
+      }
+    }
+    if (answer.kind !== "put" && answer.kind !== "found" && answer.kind !== "conditionFailed") return;
+    if (answer.revision > (this.#revisions.get(key) ?? 0)) this.#revisions.set(key, answer.revision);
+  }
+
+  #drawKind(random: Random): keyof Mix {
+    const { counters, pairs } = this.keys;
+    const { mix } = this.#options.plan;
+    return weighted(random, {
+      ...mix,
+      increment: counters.length === 0 ? 0 : mix.increment,
+      transaction: pairs.length === 0 ? 0 : mix.transaction,
+    });
+  }
+
+  #draw(random: Random, kind: Exclude<keyof Mix, Several>): { readonly key: string; readonly call: Call } {
+    const { texts, counters, pairs } = this.keys;
+    if (kind === "transaction") {
+      const pair = one(random, pairs);
+      return { key: pair[0] ?? "", call: this.#transaction(random, pair) };
+    }
+    if (kind === "increment")
+      return {
+        key: one(random, counters),
+        call: { kind, by: one(random, [1, 1, 10, -3]), ...this.#ttl(random, 0.3) },
+      };
+    const isPut = kind === "put" || kind === "conditionalPut" || kind === "puttingTtl";
+    const key = one(random, isPut ? texts : [...texts, ...counters]);
+    return { key, call: this.#call(random, key, kind) };
+  }
+
+  #call(random: Random, key: string, kind: Exclude<keyof Mix, Several | "increment" | "transaction">): Call {
+    switch (kind) {
+      case "put":
+        return { kind, value: this.#value(random) };
+      case "puttingTtl":
+        return { kind: "put", value: this.#value(random), ...this.#ttl(random, 1) };
+      case "conditionalPut":
+        return { kind: "put", value: this.#value(random), condition: this.#condition(random, key) };
+      case "delete":
+        return { kind: "delete" };
+      case "conditionalDelete":
+        return { kind: "delete", condition: this.#condition(random, key) };
+      case "touch":
+        return { kind, ttlMs: one(random, ttlsMs) };
+      case "get":
+      case "leaderGet":
+        return { kind };
+      default:
+        return this.#staleGet(random, key);
+    }
+  }
+
+  /** Some stop at a key that is not there, or at a condition, after a part that could be done. */
+  #transaction(random: Random, keys: readonly string[]): Transaction {
+    const parts = keys.map((key, i) => ({ key, call: this.#part(random, key, i) }));
+    const guarded = one(random, keys);
+    const revision = random.chance(0.3) ? 0 : (this.#revisions.get(guarded) ?? 0);
+    return {
+      kind: "transaction",
+      parts,
+      ...(random.chance(0.3) ? { guard: { key: guarded, revision } } : {}),
+    };
+  }
+
+  #part(random: Random, key: string, i: number): KeyCall {
+    return random.below(10) < 3 ? { kind: "get" } : this.#write(random, key, i);
+  }
+
+  /** @param i - its place among those of one request */
+  #write(random: Random, key: string, i: number): KeyCall {
+    const draw = random.below(7);
+    if (draw === 0) return { kind: "delete" };
+    if (draw === 1) return { kind: "touch", ttlMs: one(random, ttlsMs) };
+    if (this.keys.counters.includes(key)) return { kind: "increment", by: 1, ...this.#ttl(random, 0.2) };
+    const condition = draw === 2 ? { condition: this.#condition(random, key) } : {};
+    return { kind: "put", value: this.#value(random, `-${i}`), ...this.#ttl(random, 0.2), ...condition };
+  }
+
+  #ttl(random: Random, chance: number): { readonly ttlMs?: number } {
+    return random.chance(chance) ? { ttlMs: one(random, ttlsMs) } : {};
+  }
+
+  /** Unique in the run: see `values.ts`. */
+  #value(random: Random, part = ""): string {
+    const { history, plan } = this.#options;
+    return `v${history.operations.length}${part}:${random.below(plan.valueBytesMax + 1)}`;
+  }
+
+  #condition(random: Random, key: string): HistoryCondition {
+    const known = this.#revisions.get(key);
+    const draw = random.below(8);
+    if (draw === 0) return { match: "any" };
+    if (draw < 3 || known === undefined) return { noneMatch: "any" };
+    if (draw === 3) return { noneMatch: [known] };
+    return { match: [known] };
+  }
+
+  #staleGet(random: Random, key: string): Call {
+    const known = this.#revisions.get(key);
+    const bound = random.chance(0.3) ? { maxStalenessMs: 1 + random.below(2000) } : {};
+    const floor = known !== undefined && random.chance(0.4) ? { minRevision: known } : {};
+    return { kind: "staleGet", ...bound, ...floor };
+  }
+}
+
+function one<T>(random: Random, from: readonly T[]): T {
+  const chosen = from[random.below(from.length)];
+  invariant(chosen !== undefined, "there is something to choose from");
+  return chosen;
+}
+
+function weighted(random: Random, mix: Mix): keyof Mix {
+  const entries = Object.entries(mix) as [keyof Mix, number][];
+  let left = random.below(entries.reduce((sum, [, share]) => sum + share, 0));
+  for (const [kind, share] of entries) {
+    if (left < share) return kind;
+    left -= share;
+  }
+  return "get";
+}
