@@ -132,7 +132,7 @@ describe("the direction of imports", () => {
   });
 
   it.each(["raft/host", "shard"])("folders of %s import only from those below them in its README", (room) => {
-    const rows = read(`${room}/README.md`).matchAll(/^\| \**`([a-z]+)\/`/gm);
+    const rows = read(`${room}/README.md`).matchAll(/^\| \**`([a-z/]+)\/`/gm);
     const order = [...rows].map(([, folder]) => `${room}/${folder}`);
     const rank = (file: string): number => order.indexOf(dirname(file));
     const isInFolder = (file: string): boolean => dirname(file).startsWith(`${room}/`);
