@@ -22,14 +22,11 @@ import {
   watermarkTag,
 } from "#proto";
 import type { FloorResult, LogCommand } from "./command.ts";
-import { applyExpire } from "./expire.ts";
-import { applyWatermark } from "./expiry.ts";
+import { applyExpire, applyWatermark } from "./expiry.ts";
 import { applyMergeStep } from "./merge.ts";
-import { runOnce } from "./once.ts";
-import { put, remove } from "./operations.ts";
 import type { ShardState } from "./shard-state.ts";
 import { applySplit } from "./split.ts";
-import { writeBy } from "./write.ts";
+import { applyWrite } from "./write.ts";
 
 /** Of a merge: proposed by the shard's node, on placement's order. */
 const mergeStep = { read: decodeMergeStep, apply: applyMergeStep } satisfies Partial<LogCommand<MergeStep>>;
@@ -48,15 +45,15 @@ function limitRequests(shard: ShardState, limits: RequestLimits): FloorResult {
  * not be proposed before every node knows it (R11).
  */
 export const logCommands: readonly LogCommand[] = [
-  { tag: operationTags.put, name: "put", since: 1, read: checkedCommand, apply: writeBy(put) },
-  { tag: operationTags.delete, name: "delete", since: 1, read: checkedCommand, apply: writeBy(remove) },
+  { tag: operationTags.put, name: "put", since: 1, read: checkedCommand, apply: applyWrite },
+  { tag: operationTags.delete, name: "delete", since: 1, read: checkedCommand, apply: applyWrite },
   {
     tag: operationTags.program,
     name: "program",
     since: 2,
     sinceOf: (bytes) => programSince(decodeProgram(commandProgram(bytes))),
     read: checkedCommand,
-    apply: writeBy(runOnce),
+    apply: applyWrite,
   },
   { tag: expireTag, name: "expire", since: 2, read: decodeExpire, apply: applyExpire },
   {

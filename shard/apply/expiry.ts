@@ -1,29 +1,25 @@
-import {
-  commandKey,
-  commandKeyspace,
-  commandProgram,
-  commandTag,
-  dataKey,
-  decodeProgram,
-  expiryOfRow,
-  operationTags,
-  programKeys,
-  type WatermarkCommand,
-} from "#proto";
-import type { OverlayBatch } from "#storage";
-import { expiryRow } from "../store/ttl-index.ts";
-import type { Applying, FloorResult } from "./command.ts";
+import type { ExpireCommand, WatermarkCommand } from "#proto";
+import type { Applying, ExpireApplied, FloorResult } from "./command.ts";
 import type { ShardState } from "./shard-state.ts";
+import { TxnEvaluator } from "./txn.ts";
+
+/** Deletes keys whose TTL has ended (R26). Skips keys that now belong to another shard. */
+export function applyExpire(
+  shard: ShardState,
+  { keyspace, keys }: ExpireCommand,
+  { tx, stampMicros }: Applying,
+): ExpireApplied {
+  const held = shard.frozen === undefined ? keys.filter(({ key }) => shard.holds(keyspace, key)) : [];
+  const expired = new TxnEvaluator(shard, keyspace, tx, stampMicros).deleteExpired(held);
+  return { clockMicros: shard.clockMicros, expired };
+}
 
 /**
- * The expiry watermark: a key whose TTL ends at or before it is absent, whether or not its row is deleted yet (R26).
- * One entry thus expires any number of keys, identically on every replica.
- * @module
- */
-
-/**
- * Raises the watermark, or clears it. The leader clears it after it has deleted every row that the watermark hides. The
- * command is void if a later raise or a merge may have hidden more rows since.
+ * Raises or clears the expiry watermark. A key whose TTL ends at or before the watermark is absent even while its row
+ * exists, so one entry expires any number of keys, identically on every replica (R26).
+ *
+ * The leader clears the watermark after it has deleted every hidden row. That command is void if a later raise or a merge
+ * may have hidden more rows since.
  */
 export function applyWatermark(shard: ShardState, command: WatermarkCommand, { tx }: Applying): FloorResult {
   const { watermarkMs, frozen, present, clockMicros } = shard;
@@ -31,23 +27,4 @@ export function applyWatermark(shard: ShardState, command: WatermarkCommand, { t
   if (command.kind === "raise") shard.raiseWatermark(command.ms, tx);
   else if (command.ms === watermarkMs && command.version === present.epoch.version) shard.clearWatermark(tx);
   return { clockMicros };
-}
-
-/**
- * Deletes the hidden rows of a write's keys before the write runs. Its conditions then find those keys absent, and
- * watchers receive `expire` before the write's own change. Each deletion uses the current stamp and draws the next one.
- */
-export function deleteHiddenRows(shard: ShardState, command: Uint8Array, tx: OverlayBatch): void {
-  const keyspace = commandKeyspace(command);
-  const isProgram = commandTag(command) === operationTags.program;
-  const keys = isProgram ? programKeys(decodeProgram(commandProgram(command))) : [commandKey(command)];
-  for (const key of keys) {
-    if (!shard.holds(keyspace, key)) continue;
-    const row = dataKey(keyspace, key);
-    if (expiryOfRow(tx.get("data", row)) > shard.watermarkMs) continue;
-    tx.delete("data", row);
-    tx.delete("meta", expiryRow(keyspace, key));
-    shard.history.gone("expire", row, shard.clockMicros);
-    shard.drawStamp(0);
-  }
 }

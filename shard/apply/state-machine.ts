@@ -13,8 +13,9 @@ import type { ChildInit, GroupView, StateMachine, TakeOver } from "#raft/host";
 import { type Clock, InvariantError, pushed } from "#runtime";
 import type { Engine, OverlayBatch, Range } from "#storage";
 import { requestRowOf } from "../dedup/idempotency/record-row.ts";
-import { dataRange, ownedRanges } from "../store/owned-rows.ts";
+import { ownedRanges } from "../store/owned-rows.ts";
 import { hashRows } from "../store/ranges.ts";
+import { estimateSize } from "../store/user-rows.ts";
 import type { Applying, CommandResult, LogCommand } from "./command.ts";
 import { logCommands } from "./command-table.ts";
 import { decodeEntry, encodeEntry, stampMicrosMax } from "./entry.ts";
@@ -259,7 +260,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
   /** Rows and bytes of the users' keys, roughly. */
   approximateSize(): { readonly bytes: number; readonly keys: number } {
     if (this.descriptor === undefined) return { bytes: 0, keys: 0 };
-    return this.#engine.approximateSize(dataRange(this.descriptor));
+    return estimateSize(this.#engine, this.descriptor);
   }
 
   #rememberNodes(before: ShardDescriptor, after: ShardDescriptor): void {

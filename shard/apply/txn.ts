@@ -1,15 +1,16 @@
 import {
   type Condition,
-  commandKeyspace,
-  commandProgram,
+  commandCondition,
+  commandStored,
+  commandTag,
   concatBytes,
   dateMsMax,
-  decodeProgram,
-  encodeProgramAnswer,
+  type Expired,
   equalBytes,
   type Guard,
   type Lifetime,
   latin1Of,
+  operationTags,
   type Program,
   type ProgramAnswer,
   programKeys,
@@ -19,147 +20,236 @@ import {
   type StepResult,
   type StoredValue,
 } from "#proto";
+import { invariant } from "#runtime";
+import type { OverlayBatch } from "#storage";
 import type { Effect } from "../dedup/sessions/effect.ts";
-import { conditionHolds } from "./conditions.ts";
-import { Draft } from "./draft.ts";
-import type { Operation } from "./operations.ts";
+import { WriteSet } from "../store/write-set.ts";
+import type { ShardState } from "./shard-state.ts";
 
-/** Bytes of values that one program may read: its answer is kept for its copies. */
+/** Limits the value bytes that one transaction reads, because its response is stored for retries. */
 export const readBytesMax: number = 4 * 2 ** 20;
 
-/** All or nothing. What cannot be done is an answer like any other: its copies get it, too (R22). */
-export function run(operation: Operation): Extract<Effect, { kind: "ran" }> {
-  const answer = answerOf(decodeProgram(commandProgram(operation.command)), operation);
-  const { clockMicros } = operation.shard;
-  return { kind: "ran", revision: clockMicros, answer: encodeProgramAnswer(answer), replayed: false };
-}
+/** The single op of a compact command. A put's content type and value stay encoded, in `body`. */
+type CompactOp = { readonly key: Uint8Array; readonly condition: Condition | undefined } & (
+  | { readonly kind: "compactPut"; readonly body: Uint8Array }
+  | { readonly kind: "delete" }
+);
+type OpOf<Kind extends Step["kind"]> = Extract<Step, { kind: Kind }>;
+type Outcome = StepResult | StepFailure;
 
-function answerOf(program: Program, { command, shard, tx, wallMicros }: Operation): ProgramAnswer {
-  const keyspace = commandKeyspace(command);
-  if (!programKeys(program).every((key) => shard.holds(keyspace, key))) return { kind: "cross_shard" };
-  const draft = new Draft(shard, keyspace, tx);
-  const nowMs = Math.floor(wallMicros / 1000);
-  const runner = new StepRunner(draft, nowMs);
-  if (program.isSeries === true) return seriesOf(program.steps, draft, runner);
-  const succeeded = program.guards.every((guard) => guardHolds(guard, draft, nowMs));
-  if (program.isLenient === true && succeeded) return lenientOf(program.steps, draft, runner);
-  const results: StepResult[] = [];
-  for (const step of succeeded ? program.steps : program.otherwise) {
-    const result = runner.run(step);
-    if (typeof result !== "string") {
-      results.push(result);
-      continue;
-    }
-    return { ...refusal(result, step, draft), kind: "failed", succeeded, step: results.length };
-  }
-  draft.commit();
-  return { kind: "done", succeeded, results };
-}
-
-function seriesOf(steps: readonly Step[], draft: Draft, runner: StepRunner): ProgramAnswer {
-  const results = steps.map((step): StepResult | StepRefusal => {
-    const result = runner.run(step);
-    if (typeof result === "string") return refusal(result, step, draft);
-    draft.commit();
-    return result;
-  });
-  return { kind: "series", results };
-}
-
-function lenientOf(steps: readonly Step[], draft: Draft, runner: StepRunner): ProgramAnswer {
-  const results: (StepResult | StepRefusal)[] = [];
-  for (const [index, step] of steps.entries()) {
-    const result = runner.run(step);
-    if (result === "request_too_large")
-      return { ...refusal(result, step, draft), kind: "failed", succeeded: true, step: index };
-    results.push(typeof result === "string" ? refusal(result, step, draft) : result);
-  }
-  draft.commit();
-  return { kind: "series", results };
-}
-
-function refusal(reason: StepFailure, { key }: Step, draft: Draft): StepRefusal {
-  return { kind: "refused", reason, revision: draft.get(key)?.revision ?? 0 };
-}
-
-function guardHolds(guard: Guard, draft: Draft, nowMs: number): boolean {
-  if (guard.kind === "unmodified") return draft.isUnmodified(guard.key, guard.revision, nowMs);
-  const present = draft.get(guard.key);
-  switch (guard.kind) {
-    case "revision":
-      return (present?.revision ?? 0) === guard.revision;
-    case "value":
-      return present !== undefined && equalBytes(present.value, guard.value);
-    default:
-      return (present !== undefined) === guard.exists;
-  }
-}
-
-class StepRunner {
-  readonly #draft: Draft;
-  /** The leader's wall clock, never a revision: those may be ahead of it (R25). */
+/**
+ * Evaluates every change of user keys: transactions, compact puts and deletes, and expiry. It runs in log order, so
+ * conditions need no locks. An instance makes one call, and writes through one `WriteSet`.
+ */
+export class TxnEvaluator {
+  readonly #shard: ShardState;
+  readonly #keyspace: number;
+  readonly #writes: WriteSet;
   readonly #nowMs: number;
   #readBytes = 0;
 
-  constructor(draft: Draft, nowMs: number) {
-    this.#draft = draft;
-    this.#nowMs = nowMs;
+  /** @param wallMicros - the leader's wall clock. TTLs count from it, because revisions may run ahead of it (R25). */
+  constructor(shard: ShardState, keyspace: number, batch: OverlayBatch, wallMicros: number) {
+    this.#shard = shard;
+    this.#keyspace = keyspace;
+    this.#writes = new WriteSet(shard, keyspace, batch);
+    this.#nowMs = Math.floor(wallMicros / 1000);
   }
 
-  /** Why it cannot be done, or what it comes to. */
-  run(step: Step): StepResult | StepFailure {
-    if (step.kind === "mark") return { kind: "touched", revision: this.#draft.mark(step.key, this.#nowMs) };
-    const present = this.#draft.get(step.key);
-    switch (step.kind) {
-      case "get":
-        return this.#get(present);
-      case "put":
-        return holds(step.condition, present) ? this.#put(step) : "precondition_failed";
-      case "delete":
-        return holds(step.condition, present) ? this.#delete(step.key, present) : "precondition_failed";
-      case "increment":
-        return this.#increment(step, present);
-      case "touch":
-        return this.#touch(step, present);
-      case "replace":
-        return this.#replace(step, present);
-      case "append":
-        return this.#append(step, present);
+  /** Runs a transaction. A failure is a response like any other, and is recorded for retries (R22). */
+  run(txn: Program): ProgramAnswer {
+    if (!programKeys(txn).every((key) => this.#shard.holds(this.#keyspace, key)))
+      return { kind: "cross_shard" };
+    if (txn.isSeries === true) return this.#runIndependent(txn.steps);
+    const succeeded = txn.guards.every((compare) => this.#compare(compare));
+    if (txn.isLenient === true && succeeded) return this.#runBestEffort(txn.steps);
+    return this.#runAtomic(succeeded ? txn.steps : txn.otherwise, succeeded);
+  }
+
+  /** Runs a compact put or delete as a transaction of one op. */
+  runCompact(command: Uint8Array, key: Uint8Array): Effect {
+    const condition = commandCondition(command);
+    const result = this.#runOp(
+      commandTag(command) === operationTags.put
+        ? { kind: "compactPut", key, condition, body: commandStored(command) }
+        : { kind: "delete", key, condition },
+    );
+    if (result.kind === "refused") return { kind: "precondition_failed", revision: result.revision };
+    invariant(result.kind === "put" || result.kind === "deleted", "a compact command puts or deletes");
+    this.#writes.commit();
+    return result;
+  }
+
+  /**
+   * Deletes each key whose TTL still ends at the given time, or the index entry that a blind put has left (R26).
+   * @returns the number of deleted keys
+   */
+  deleteExpired(keys: readonly Expired[]): number {
+    const writes = this.#writes;
+    let deleted = 0;
+    for (const { key, expiresMs } of keys) {
+      // Setting a TTL always overwrites the entry, so a different time means that the key has a newer TTL.
+      if (writes.indexedExpiryMs(key) !== expiresMs) continue;
+      if (writes.get(key)?.expiresMs === expiresMs) {
+        this.#deleteAsExpired(key);
+        deleted += 1;
+      } else writes.dropIndexEntry(key);
+    }
+    return deleted;
+  }
+
+  /**
+   * Deletes those of `keys` that the expiry watermark hides, ahead of a write to them. The write's conditions then find
+   * them absent, and watchers receive `expire` before the write's own change.
+   */
+  deleteHidden(keys: readonly Uint8Array[]): void {
+    const shard = this.#shard;
+    let hasDeleted = false;
+    for (const key of keys) {
+      const expiresMs = shard.holds(this.#keyspace, key) ? this.#writes.get(key)?.expiresMs : undefined;
+      if (expiresMs === undefined || expiresMs > shard.watermarkMs) continue;
+      this.#deleteAsExpired(key);
+      hasDeleted = true;
+    }
+    // The deletions have used the command's timestamp, so the write needs a new one.
+    if (hasDeleted) shard.drawStamp(0);
+  }
+
+  #deleteAsExpired(key: Uint8Array): void {
+    this.#writes.expire(key, this.#writes.nextRevision());
+    this.#writes.commit();
+  }
+
+  /** The first failing op aborts the transaction. */
+  #runAtomic(ops: readonly Step[], succeeded: boolean): ProgramAnswer {
+    const results: StepResult[] = [];
+    for (const op of ops) {
+      const result = this.#runOp(op);
+      if (result.kind === "refused") return { ...result, kind: "failed", succeeded, step: results.length };
+      results.push(result);
+    }
+    this.#writes.commit();
+    return { kind: "done", succeeded, results };
+  }
+
+  /** Each op commits or fails on its own. */
+  #runIndependent(ops: readonly Step[]): ProgramAnswer {
+    const results = ops.map((op) => {
+      const result = this.#runOp(op);
+      if (result.kind !== "refused") this.#writes.commit();
+      return result;
+    });
+    return { kind: "series", results };
+  }
+
+  /** Failing ops are skipped and the others commit together. Only exceeding the read limit aborts. */
+  #runBestEffort(ops: readonly Step[]): ProgramAnswer {
+    const results: (StepResult | StepRefusal)[] = [];
+    for (const op of ops) {
+      const result = this.#runOp(op);
+      if (result.kind === "refused" && result.reason === "request_too_large")
+        return { ...result, kind: "failed", succeeded: true, step: results.length };
+      results.push(result);
+    }
+    this.#writes.commit();
+    return { kind: "series", results };
+  }
+
+  #compare(compare: Guard): boolean {
+    const current = this.#writes.get(compare.key);
+    switch (compare.kind) {
+      case "revision":
+        return (current?.revision ?? 0) === compare.revision;
+      case "value":
+        return current !== undefined && equalBytes(current.value, compare.value);
+      case "exists":
+        return (current !== undefined) === compare.exists;
       default:
-        return this.#expire(step, present);
+        return this.#isUnmodified(compare.key, compare.revision, current);
     }
   }
 
-  #get(present: StoredValue | undefined): StepResult | StepFailure {
-    if (present === undefined) return { kind: "absent" };
-    this.#readBytes += present.value.length;
-    return this.#readBytes > readBytesMax ? "request_too_large" : { kind: "found", stored: present };
+  /** Whether the key is unmodified since it was marked at `revision`. A TTL that has ended counts as a modification. */
+  #isUnmodified(key: Uint8Array, revision: number, current: StoredValue | undefined): boolean {
+    const mark = this.#writes.markOf(key);
+    if (mark === undefined || mark > revision) return false;
+    if (current === undefined) return true;
+    return current.revision <= revision && (current.expiresMs ?? Number.POSITIVE_INFINITY) > this.#nowMs;
   }
 
-  #put({ key, value, contentType, ttlMs }: Extract<Step, { kind: "put" }>): StepResult {
-    const revision = this.#draft.nextRevision();
-    this.#draft.set(key, { revision, contentType, value, ...this.#expiry(ttlMs) });
+  /** A rejected op has staged nothing. An unconditional put is blind: it does not read its key. */
+  #runOp(op: Step | CompactOp): StepResult | StepRefusal {
+    if (op.kind === "mark") return this.#mark(op.key);
+    const condition = "condition" in op ? op.condition : undefined;
+    const isBlind = condition === undefined && (op.kind === "compactPut" || op.kind === "put");
+    const current = isBlind ? undefined : this.#writes.get(op.key);
+    const revision = current?.revision ?? 0;
+    const outcome = conditionHolds(condition, revision) ? this.#execute(op, current) : "precondition_failed";
+    return typeof outcome === "string" ? { kind: "refused", reason: outcome, revision } : outcome;
+  }
+
+  #execute(op: Exclude<Step, { kind: "mark" }> | CompactOp, current: StoredValue | undefined): Outcome {
+    switch (op.kind) {
+      case "compactPut": {
+        const revision = this.#writes.nextRevision();
+        this.#writes.putEncoded(op.key, revision, op.body);
+        return { kind: "put", revision };
+      }
+      case "put":
+        return this.#put(op, this.#expiryAfter(op.ttlMs));
+      case "get":
+        return this.#get(current);
+      case "delete":
+        return this.#delete(op.key, current);
+      case "increment":
+        return this.#increment(op, current);
+      case "touch":
+        return current === undefined
+          ? "not_found"
+          : this.#setTtl(op.key, current, this.#expiryAfter(op.ttlMs));
+      case "replace":
+        return this.#replace(op, current);
+      case "append":
+        return this.#append(op, current);
+      default:
+        return this.#changeTtl(op, current);
+    }
+  }
+
+  #mark(key: Uint8Array): StepResult {
+    const revision = this.#writes.nextRevision();
+    this.#writes.mark(key, revision, this.#nowMs);
+    return { kind: "touched", revision };
+  }
+
+  #get(current: StoredValue | undefined): Outcome {
+    if (current === undefined) return { kind: "absent" };
+    this.#readBytes += current.value.length;
+    return this.#readBytes > readBytesMax ? "request_too_large" : { kind: "found", stored: current };
+  }
+
+  #put({ key, value, contentType }: OpOf<"put" | "replace">, expiresMs: number | undefined): StepResult {
+    const revision = this.#writes.nextRevision();
+    this.#writes.put(key, { revision, contentType, value, ...expiryField(expiresMs) });
     return { kind: "put", revision };
   }
 
-  #delete(key: Uint8Array, present: StoredValue | undefined): StepResult {
-    const revision = this.#draft.nextRevision();
-    if (present !== undefined) this.#draft.set(key, undefined);
-    return { kind: "deleted", deleted: present !== undefined, revision };
+  /** Leaves no tombstone. The shard's clock alone gives a later put of the key a higher revision. */
+  #delete(key: Uint8Array, current: StoredValue | undefined): StepResult {
+    const revision = this.#writes.nextRevision();
+    if (current !== undefined) this.#writes.delete(key, revision);
+    return { kind: "deleted", deleted: current !== undefined, revision };
   }
 
-  #increment(
-    { key, by, ttlMs }: Extract<Step, { kind: "increment" }>,
-    present: StoredValue | undefined,
-  ): StepResult | StepFailure {
-    const before = present === undefined ? 0 : numberIn(present.value);
+  #increment({ key, by, ttlMs }: OpOf<"increment">, current: StoredValue | undefined): Outcome {
+    const before = current === undefined ? 0 : parseInteger(current.value);
     if (before === undefined) return "not_a_number";
-    // Both are safe integers, so their sum is exact, or too large either way.
+    // Both are safe integers, so the sum is either exact or out of range.
     const value = before + by;
     if (!Number.isSafeInteger(value)) return "out_of_range";
-    const revision = this.#draft.nextRevision();
-    const expiry = present === undefined ? this.#expiry(ttlMs) : expiryField(present.expiresMs);
-    this.#draft.set(key, {
+    const revision = this.#writes.nextRevision();
+    const expiry = expiryField(current === undefined ? this.#expiryAfter(ttlMs) : current.expiresMs);
+    this.#writes.put(key, {
       revision,
       contentType: "text/plain",
       value: Buffer.from(String(value)),
@@ -168,67 +258,60 @@ class StepRunner {
     return { kind: "counted", value, revision, ...expiry };
   }
 
-  /** Its value and revision stay. */
-  #touch(
-    { key, ttlMs, condition }: Extract<Step, { kind: "touch" }>,
-    present: StoredValue | undefined,
-  ): StepResult | StepFailure {
-    if (!holds(condition, present)) return "precondition_failed";
-    if (present === undefined) return "not_found";
-    const expiresMs = this.#nowMs + ttlMs;
-    this.#draft.set(key, { ...present, expiresMs });
-    return { kind: "touched", revision: present.revision, expiresMs };
-  }
-
-  #replace(
-    { key, value, contentType, lifetime, condition, compare }: Extract<Step, { kind: "replace" }>,
-    present: StoredValue | undefined,
-  ): StepResult | StepFailure {
-    const isEqual =
-      present !== undefined && compare !== undefined && equalBytes(present.value, compare.value);
-    if (!holds(condition, present) || (compare !== undefined && isEqual !== compare.equal))
-      return "precondition_failed";
-    if (this.#isOver(lifetime)) return this.#delete(key, present);
-    const expiresMs = this.#endOf(lifetime, present);
-    const revision = this.#draft.nextRevision();
-    this.#draft.set(key, { revision, contentType, value, ...expiryField(expiresMs) });
-    return { kind: "put", revision };
+  #replace(op: OpOf<"replace">, current: StoredValue | undefined): Outcome {
+    const { key, lifetime, compare } = op;
+    if (compare !== undefined) {
+      const isEqual = current !== undefined && equalBytes(current.value, compare.value);
+      if (isEqual !== compare.equal) return "precondition_failed";
+    }
+    if (this.#hasEnded(lifetime)) return this.#delete(key, current);
+    return this.#put(op, this.#expiryOf(lifetime, current));
   }
 
   #append(
-    { key, value, contentType, valueBytesMax }: Extract<Step, { kind: "append" }>,
-    present: StoredValue | undefined,
-  ): StepResult | StepFailure {
-    const whole = present === undefined ? value : concatBytes(present.value, value);
-    if (whole.length > valueBytesMax) return "value_too_large";
-    const revision = this.#draft.nextRevision();
-    this.#draft.set(key, { contentType, ...present, revision, value: whole });
-    return { kind: "counted", value: whole.length, revision, ...expiryField(present?.expiresMs) };
+    { key, value, contentType, valueBytesMax }: OpOf<"append">,
+    current: StoredValue | undefined,
+  ): Outcome {
+    const joined = current === undefined ? value : concatBytes(current.value, value);
+    if (joined.length > valueBytesMax) return "value_too_large";
+    const revision = this.#writes.nextRevision();
+    this.#writes.put(key, { contentType, ...current, revision, value: joined });
+    return { kind: "counted", value: joined.length, revision, ...expiryField(current?.expiresMs) };
   }
 
-  /** As with a touch, value and revision stay. */
-  #expire(
-    { key, lifetime, ifEnding, ifMoved }: Extract<Step, { kind: "expire" }>,
-    present: StoredValue | undefined,
-  ): StepResult | StepFailure {
-    if (present === undefined) return "not_found";
-    if (ifEnding !== undefined && ifEnding !== (present.expiresMs !== undefined))
+  #changeTtl(
+    { key, lifetime, ifEnding, ifMoved }: OpOf<"expire">,
+    current: StoredValue | undefined,
+  ): Outcome {
+    if (current === undefined) return "not_found";
+    if (ifEnding !== undefined && ifEnding !== (current.expiresMs !== undefined))
       return "precondition_failed";
-    const expiresMs = this.#endOf(lifetime, present);
-    if (ifMoved !== undefined && ifMoved !== moved(present.expiresMs, expiresMs))
+    const expiresMs = this.#expiryOf(lifetime, current);
+    if (ifMoved !== undefined && ifMoved !== directionOf(current.expiresMs, expiresMs))
       return "precondition_failed";
-    if (this.#isOver(lifetime)) return this.#delete(key, present);
-    const { expiresMs: _, ...endless } = present;
-    this.#draft.set(key, { ...endless, ...expiryField(expiresMs) });
-    return { kind: "touched", revision: present.revision, ...expiryField(expiresMs) };
+    return this.#hasEnded(lifetime) ? this.#delete(key, current) : this.#setTtl(key, current, expiresMs);
   }
 
-  #endOf(lifetime: Lifetime, present: StoredValue | undefined): number | undefined {
+  /** Keeps the value and its revision. */
+  #setTtl(
+    key: Uint8Array,
+    { revision, contentType, value }: StoredValue,
+    expiresMs: number | undefined,
+  ): StepResult {
+    this.#writes.put(key, { revision, contentType, value, ...expiryField(expiresMs) });
+    return { kind: "touched", revision, ...expiryField(expiresMs) };
+  }
+
+  #expiryAfter(ttlMs: number | undefined): number | undefined {
+    return ttlMs === undefined ? undefined : this.#nowMs + ttlMs;
+  }
+
+  #expiryOf(lifetime: Lifetime, current: StoredValue | undefined): number | undefined {
     switch (lifetime.kind) {
       case "endless":
         return undefined;
       case "kept":
-        return present?.expiresMs;
+        return current?.expiresMs;
       case "for":
         return Math.min(this.#nowMs + lifetime.ms, dateMsMax);
       default:
@@ -236,26 +319,30 @@ class StepRunner {
     }
   }
 
-  /** What is kept may be past its time, too, and goes as it would have (R26). */
-  #isOver(lifetime: Lifetime): boolean {
+  /** A `kept` TTL may have ended too, but that key is left to regular expiry (R26). */
+  #hasEnded(lifetime: Lifetime): boolean {
     return lifetime.kind === "until" && lifetime.ms <= this.#nowMs;
-  }
-
-  #expiry(ttlMs: number | undefined): { expiresMs?: number } {
-    return ttlMs === undefined ? {} : { expiresMs: this.#nowMs + ttlMs };
   }
 }
 
-function holds(condition: Condition | undefined, present: StoredValue | undefined): boolean {
-  return condition === undefined || conditionHolds(condition, present?.revision ?? 0);
+/** Evaluates If-Match and If-None-Match (RFC 9110). Revision 0 stands for an absent key, in the lists too. */
+function conditionHolds(condition: Condition | undefined, revision: number): boolean {
+  if (condition === undefined) return true;
+  const { match, noneMatch } = condition;
+  if (match !== undefined && !matches(match, revision)) return false;
+  return noneMatch === undefined || !matches(noneMatch, revision);
+}
+
+function matches(revisions: "any" | readonly number[], revision: number): boolean {
+  return revisions === "any" ? revision !== 0 : revisions.includes(revision);
 }
 
 function expiryField(expiresMs: number | undefined): { expiresMs?: number } {
   return expiresMs === undefined ? {} : { expiresMs };
 }
 
-/** Without a time a key goes last of all. */
-function moved(
+/** Which way an expiry moves. No TTL counts as the latest expiry. */
+function directionOf(
   beforeMs: number = Number.POSITIVE_INFINITY,
   afterMs: number = Number.POSITIVE_INFINITY,
 ): "later" | "sooner" | undefined {
@@ -263,8 +350,8 @@ function moved(
   return afterMs > beforeMs ? "later" : "sooner";
 }
 
-/** A safe integer in decimal, as Redis takes it: no spaces, no leading zeros. */
-function numberIn(value: Uint8Array): number | undefined {
+/** Parses a safe decimal integer as Redis does: no spaces and no leading zeros. */
+function parseInteger(value: Uint8Array): number | undefined {
   const text = value.length > 17 ? "" : latin1Of(value);
   const number = /^(?:0|-?[1-9][0-9]*)$/.test(text) ? Number(text) : Number.NaN;
   return Number.isSafeInteger(number) ? number : undefined;

@@ -1,42 +1,44 @@
 import {
   commandAttempt,
+  commandId,
   commandKey,
   commandKeyspace,
+  commandProgram,
+  commandTag,
   commandVersion,
-  dataKey,
+  decodeProgram,
+  encodeProgramAnswer,
+  operationTags,
+  programKeys,
   type WriteResponse,
   type WriteResult,
 } from "#proto";
+import type { OverlayBatch } from "#storage";
+import { fingerprintOf, requestRowOf } from "../dedup/idempotency/record-row.ts";
 import type { Effect } from "../dedup/sessions/effect.ts";
 import { hashOfKey } from "../dedup/sessions/page.ts";
 import type { Known } from "../dedup/sessions/sessions.ts";
 import type { Applying } from "./command.ts";
-import { deleteHiddenRows } from "./expiry.ts";
-import type { Operation } from "./operations.ts";
 import type { ShardState } from "./shard-state.ts";
+import { TxnEvaluator } from "./txn.ts";
 
 const reusedSequence: WriteResult = {
   kind: "bad_command",
   detail: "the session has given this sequence to another key",
 };
-/** Its caller has been told an outcome: nobody waits for this answer, and it must claim nothing. */
-const lateCopy: WriteResult = { kind: "unknown" };
+/** The caller already has an outcome, so this response has no receiver and must not claim one. */
+const lateDuplicate: WriteResult = { kind: "unknown" };
 
-/** How a router's write is applied, read where it stands in the log; `operate` is what it does if let through. */
-export function writeBy(
-  operate: (operation: Operation) => Effect,
-): (shard: ShardState, command: Uint8Array, at: Applying) => WriteResponse {
-  return (shard, command, at) => {
-    const result = resultOf(shard, command, operate, at);
-    return { clockMicros: shard.clockMicros, result };
-  };
+/** Applies a router's write: a compact put, a compact delete or a transaction. */
+export function applyWrite(shard: ShardState, command: Uint8Array, at: Applying): WriteResponse {
+  const result = checkAndEvaluate(shard, command, at);
+  return { clockMicros: shard.clockMicros, result };
 }
 
-/** R22, R23: what is known of the attempt comes first, then range, deadline, epoch, the condition and its effect. */
-function resultOf(
+/** Checks the session record, range, deadline and epoch, in that order, and then evaluates the write (R22, R23). */
+function checkAndEvaluate(
   shard: ShardState,
   command: Uint8Array,
-  operate: (operation: Operation) => Effect,
   { tx, stampMicros }: Applying,
 ): WriteResult {
   const attempt = commandAttempt(command);
@@ -44,33 +46,59 @@ function resultOf(
   const key = commandKey(command);
   const keyHash = hashOfKey(keyspace, key);
   const known = shard.attempts.find(attempt, keyHash);
-  if (known !== undefined) return answerOf(known);
+  if (known !== undefined) return resultOfDuplicate(known);
   if (shard.frozen !== undefined) return { kind: "epoch_mismatch", current: [shard.present] };
   const current = shard.mismatch(commandVersion(command), keyspace, key);
-  // `deadline` says that no copy was or will be applied (R24). Of a key that went to another shard only that
-  // one can say so: it has the record.
+  // `deadline` promises that no duplicate was or will be applied (R24). For a key that has moved, only the shard that
+  // now holds its session records can promise that.
   if (current !== undefined && !shard.holds(keyspace, key)) return { kind: "epoch_mismatch", current };
   if (shard.clockMicros > attempt.deadlineMicros) return { kind: "deadline" };
   if (current !== undefined) return { kind: "epoch_mismatch", current };
-  const row = dataKey(keyspace, key);
+
+  const isTxn = commandTag(command) === operationTags.program;
   let wallMicros = stampMicros;
   if (shard.watermarkMs > 0) {
-    deleteHiddenRows(shard, command, tx);
-    // A leader whose clock is behind the watermark must not set a TTL that has ended already (R26).
+    const keys = isTxn ? programKeys(decodeProgram(commandProgram(command))) : [key];
+    new TxnEvaluator(shard, keyspace, tx, stampMicros).deleteHidden(keys);
+    // A leader whose clock lags the watermark must not set a TTL that has already ended (R26).
     wallMicros = Math.max(stampMicros, (shard.watermarkMs + 1) * 1000);
   }
-  const effect = operate({ command, shard, revision: shard.clockMicros, wallMicros, row, tx });
+  const effect = isTxn
+    ? evaluateOnce(shard, command, tx, wallMicros)
+    : new TxnEvaluator(shard, keyspace, tx, wallMicros).runCompact(command, key);
   shard.record(attempt, keyHash, effect);
   return effect;
 }
 
-function answerOf(known: Known): WriteResult {
+function resultOfDuplicate(known: Known): WriteResult {
   switch (known.kind) {
     case "applied":
       return known.effect;
     case "answered":
-      return lateCopy;
+      return lateDuplicate;
     default:
       return reusedSequence;
   }
+}
+
+/**
+ * Evaluates a transaction at most once per idempotency key. The key is looked up before any condition is evaluated;
+ * otherwise a retry of a successful compare-and-swap would fail against its own write (R22).
+ */
+function evaluateOnce(shard: ShardState, command: Uint8Array, tx: OverlayBatch, wallMicros: number): Effect {
+  const id = commandId(command);
+  const txn = commandProgram(command);
+  const request = id.length === 0 ? undefined : { row: requestRowOf(command), id, print: fingerprintOf(txn) };
+  const known = request && shard.requests.find(tx, request, { clockMicros: shard.clockMicros, wallMicros });
+  if (known?.kind === "done") return txnEffect(shard, known.answer, true);
+  if (known !== undefined)
+    return txnEffect(shard, encodeProgramAnswer({ kind: "id_refused", reason: known.reason }), false);
+  const evaluator = new TxnEvaluator(shard, commandKeyspace(command), tx, wallMicros);
+  const response = encodeProgramAnswer(evaluator.run(decodeProgram(txn)));
+  if (request !== undefined) shard.requests.record(tx, request, response, shard.clockMicros);
+  return txnEffect(shard, response, false);
+}
+
+function txnEffect(shard: ShardState, response: Uint8Array, replayed: boolean): Effect {
+  return { kind: "ran", revision: shard.clockMicros, answer: response, replayed };
 }

@@ -1,15 +1,8 @@
-import {
-  type ExpireCommand,
-  type Expired,
-  type GroupId,
-  keyBehind,
-  latin1Of,
-  type WatermarkCommand,
-} from "#proto";
+import { type ExpireCommand, type Expired, type GroupId, latin1Of, type WatermarkCommand } from "#proto";
 import type { Engine, Range } from "#storage";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
 import { expiriesRange } from "../store/owned-rows.ts";
-import { expiryRow, readExpiryRow } from "../store/ttl-index.ts";
+import { indexedExpiryMs, scanTtlIndex } from "../store/ttl-index.ts";
 import { Upcoming } from "./upcoming.ts";
 
 /** Keys of one command: what `apply` does in a few ms, so that no turn stands still (R13). */
@@ -164,26 +157,18 @@ export class LedShard {
     const due: Expired[] = [];
     for (const name of names) {
       const key = Buffer.from(name, "latin1");
-      const row = expiryRow(keyspace, key);
-      const noted = this.#machine.holds(keyspace, key) ? this.#engine.get("meta", row) : undefined;
-      if (noted === undefined) {
-        this.#upcoming.forget(name);
-        continue;
-      }
-      const { expiresMs } = readExpiryRow(row, noted);
-      if (expiresMs <= nowMs) due.push({ key, expiresMs });
+      const isHeld = this.#machine.holds(keyspace, key);
+      const expiresMs = isHeld ? indexedExpiryMs(this.#engine, keyspace, key) : undefined;
+      if (expiresMs === undefined) this.#upcoming.forget(name);
+      else if (expiresMs <= nowMs) due.push({ key, expiresMs });
       else this.#upcoming.note(name, expiresMs);
     }
     return due;
   }
 
   #readSlice(range: Range): void {
-    const { rows, finished } = this.#engine.scan(range, { limit: sliceRows, maxBytes: sliceBytes });
-    for (let i = 0; i < rows.length; i += 2) {
-      const { key, expiresMs } = readExpiryRow(rows[i] as Uint8Array, rows[i + 1] as Uint8Array);
-      this.ttlSet(key, expiresMs);
-    }
-    const last = rows.at(-2);
-    this.#unread = finished || last === undefined ? undefined : { ...range, start: keyBehind(last) };
+    const { entries, rest } = scanTtlIndex(this.#engine, range, { limit: sliceRows, maxBytes: sliceBytes });
+    for (const { key, expiresMs } of entries) this.ttlSet(key, expiresMs);
+    this.#unread = rest;
   }
 }

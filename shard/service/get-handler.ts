@@ -1,11 +1,5 @@
-import {
-  appendFoundRow,
-  dataKey,
-  expiryOfRow,
-  type ReadRequest,
-  readReadRequest,
-  type ShardDescriptor,
-} from "#proto";
+import { appendFoundRow, type ReadRequest, readReadRequest, type ShardDescriptor } from "#proto";
+import { readKey } from "../store/user-rows.ts";
 import { type Question, ReadingDoor } from "./read-handler.ts";
 
 /** A smaller row is read and handed on in no time. */
@@ -28,11 +22,9 @@ export class ReadDoor extends ReadingDoor<ReadRequest> {
   ): void {
     const { request, shard, asker, number } = question;
     const { keyspace, key } = request;
-    let row = this.engine.get("data", dataKey(keyspace, key));
-    if (row !== undefined && row.length > largeBytesMin) this.pace.spend(row.length);
-    const expiresMs = expiryOfRow(row);
-    if (expiresMs <= shard.machine.watermarkMs) row = undefined;
-    else if (this.divertsForExpiry(question, expiresMs, stalenessMs)) return;
+    const { row, expiresMs, bytesRead } = readKey(this.engine, keyspace, key, shard.machine.watermarkMs);
+    if (bytesRead > largeBytesMin) this.pace.spend(bytesRead);
+    if (this.divertsForExpiry(question, expiresMs, stalenessMs)) return;
     shard.load.addRead();
     shard.load.sample.note(key);
     const found = { clockMicros: shard.machine.clockMicros, stalenessMs, row };

@@ -1,11 +1,5 @@
-import {
-  appendScanPage,
-  decodeScanRequest,
-  expiryOfRow,
-  type ScanRequest,
-  type ShardDescriptor,
-} from "#proto";
-import { readPage } from "../store/scan.ts";
+import { appendScanPage, decodeScanRequest, type ScanRequest, type ShardDescriptor } from "#proto";
+import { earliestExpiryMs, readPage } from "../store/scan.ts";
 import { type Question, ReadingDoor } from "./read-handler.ts";
 
 /** What looking for a page costs, however little there is on it, as bytes. */
@@ -37,11 +31,4 @@ export class ScanDoor extends ReadingDoor<ScanRequest> {
     const { clockMicros } = shard.machine;
     asker.answer(number, { ...page, clockMicros, stalenessMs }, appendScanPage, bytes);
   }
-}
-
-/** @param rows - flat: key, value, key, value… */
-function earliestExpiryMs(rows: readonly Uint8Array[]): number {
-  let earliestMs = Number.POSITIVE_INFINITY;
-  for (let i = 1; i < rows.length; i += 2) earliestMs = Math.min(earliestMs, expiryOfRow(rows[i]));
-  return earliestMs;
 }

@@ -3,8 +3,6 @@ import {
   appendReadRefusal,
   appendScanPage,
   decodeViewPageRequest,
-  encodedKeyOf,
-  expiryOfRow,
   noBytes,
   type RawPage,
   type ReadRequest,
@@ -14,10 +12,10 @@ import {
 } from "#proto";
 import type { GroupHost } from "#raft/host";
 import type { Cancel, Clock } from "#runtime";
-import type { Engine, RangeCursor } from "#storage";
+import type { Engine } from "#storage";
 import type { Asker } from "#transport";
 import type { OverdueReads } from "../expiry/overdue-reads.ts";
-import { dataRange } from "../store/owned-rows.ts";
+import { SnapshotCursor } from "../store/user-rows.ts";
 import type { LocalShards } from "./local-shards.ts";
 import { type Question, ReadingDoor } from "./read-handler.ts";
 import type { ReadPace } from "./read-throttle.ts";
@@ -29,10 +27,8 @@ const pageRows = 1_000;
 const pageBytes = 256 * 1024;
 
 interface View {
-  readonly cursor: RangeCursor;
+  readonly cursor: SnapshotCursor;
   readonly clockMicros: number;
-  /** The expiry watermark when the view was opened (R26). */
-  readonly watermarkMs: number;
   /** Which page `last` is; -1: none was read. */
   page: number;
   last: RawPage | undefined;
@@ -98,10 +94,10 @@ export class ViewDoor extends ReadingDoor<ReadRequest> {
       return;
     }
     const { keyspace, key: start } = request;
-    const cursor = this.engine.cursor([dataRange({ keyspace, start, end })]);
+    const cursor = new SnapshotCursor(this.engine, { keyspace, start, end }, watermarkMs);
     this.#opened += 1;
     const id = this.#opened;
-    const view: View = { cursor, clockMicros, watermarkMs, page: -1, last: undefined, cancel: () => {} };
+    const view: View = { cursor, clockMicros, page: -1, last: undefined, cancel: () => {} };
     this.#views.set(id, view);
     this.#keep(id, view);
     asker.answer(number, { clockMicros, view: id, end }, appendOpenedView);
@@ -126,12 +122,7 @@ function pageOf(view: View, page: number): RawPage | undefined {
   if (page === view.page) return view.last;
   if (page !== view.page + 1) return undefined;
   const found = view.cursor.next(pageRows, pageBytes);
-  const stored = found?.rows ?? [];
-  const rows: Uint8Array[] = [];
-  for (let i = 0; i < stored.length; i += 2) {
-    const [key, row] = [stored[i] as Uint8Array, stored[i + 1] as Uint8Array];
-    if (expiryOfRow(row) > view.watermarkMs) rows.push(encodedKeyOf(key), row);
-  }
+  const rows = found ?? [];
   const rest = found === undefined ? undefined : noBytes;
   view.page = page;
   view.last = { clockMicros: view.clockMicros, stalenessMs: undefined, rows, rest, upTo: undefined };

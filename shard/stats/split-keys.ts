@@ -1,16 +1,14 @@
 import {
   boundaryNear,
   compareBytes,
-  dataKey,
-  encodedKeyOf,
   type Partition,
   type ShardDescriptor,
   slotAt,
   slotBoundary,
   slotsOf,
 } from "#proto";
-import type { Engine, Range } from "#storage";
-import { dataRange } from "../store/owned-rows.ts";
+import type { Engine } from "#storage";
+import { edgeKey, estimateSize, type KeySize, keySizes } from "../store/user-rows.ts";
 
 /** Where a shard should be split, or why it cannot be. */
 export type SplitSuggestion =
@@ -106,32 +104,27 @@ function quantiles(ways: number): number[] {
 // ---- By size
 
 function sizeQuantiles(engine: Engine, shard: ShardDescriptor, ways: number): Uint8Array[] {
-  const range = dataRange(shard);
-  const { rows, finished } = engine.scan(range, { limit: exactRows, maxBytes: exactBytes });
-  if (finished) return exactQuantiles(rows, ways);
-  const { bytes } = engine.approximateSize(range);
+  const sizes = keySizes(engine, shard, { limit: exactRows, maxBytes: exactBytes });
+  if (sizes !== undefined) return exactQuantiles(sizes, ways);
+  const { bytes } = estimateSize(engine, shard);
   return quantiles(ways).flatMap((share) => keyAt(engine, shard, share * bytes) ?? []);
 }
 
-function exactQuantiles(rows: readonly Uint8Array[], ways: number): Uint8Array[] {
-  const sizes = rows.map((bytes) => bytes.length);
-  const total = sizes.reduce((sum, size) => sum + size, 0);
+function exactQuantiles(sizes: readonly KeySize[], ways: number): Uint8Array[] {
+  const total = sizes.reduce((sum, { bytes }) => sum + bytes, 0);
   const found: Uint8Array[] = [];
   let before = 0;
-  for (let i = 0; i < rows.length && found.length < ways - 1; i += 2) {
-    const row = rows[i];
-    if (row !== undefined && before >= ((found.length + 1) / ways) * total)
-      found.push(encodedKeyOf(row).slice());
-    before += (sizes[i] ?? 0) + (sizes[i + 1] ?? 0);
+  for (const { key, bytes } of sizes) {
+    if (found.length < ways - 1 && before >= ((found.length + 1) / ways) * total) found.push(key.slice());
+    before += bytes;
   }
   return found;
 }
 
 /** The key before which about `bytes` of the shard lie: a search between its first and its last key. */
 function keyAt(engine: Engine, shard: ShardDescriptor, bytes: number): Uint8Array | undefined {
-  const range = dataRange(shard);
-  const first = edge(engine, range, false);
-  const last = edge(engine, range, true);
+  const first = edgeKey(engine, shard, "first");
+  const last = edgeKey(engine, shard, "last");
   if (first === undefined || last === undefined) return undefined;
   let shared = 0;
   while (shared < first.length && first[shared] === last[shared]) shared += 1;
@@ -139,18 +132,11 @@ function keyAt(engine: Engine, shard: ShardDescriptor, bytes: number): Uint8Arra
   let high = numberAt(last, shared);
   while (high - low > 1) {
     const middle = Math.floor((low + high) / 2);
-    const key = keyOf(first, shared, middle);
-    const upTo: Range = { ...range, end: dataKey(shard.keyspace, key) };
-    if (engine.approximateSize(upTo).bytes < bytes) low = middle;
+    const end = keyOf(first, shared, middle);
+    if (estimateSize(engine, { ...shard, end }).bytes < bytes) low = middle;
     else high = middle;
   }
-  const behind = dataKey(shard.keyspace, keyOf(first, shared, high));
-  return edge(engine, { ...range, start: behind }, false);
-}
-
-function edge(engine: Engine, range: Range, reverse: boolean): Uint8Array | undefined {
-  const [row] = engine.scan(range, { limit: 1, reverse }).rows;
-  return row === undefined ? undefined : encodedKeyOf(row).slice();
+  return edgeKey(engine, { ...shard, start: keyOf(first, shared, high) }, "first");
 }
 
 /** The bytes of `key` from `at` on, as a number that sorts like them. */

@@ -50,6 +50,13 @@ export function readPage(
   return readRows(engine, { ...request, limit: rowsMax, maxBytes: bytesMax }, request, shard, watermarkMs);
 }
 
+/** The earliest expiry among the rows of a page, in ms since 1970; infinite if none has a TTL. */
+export function earliestExpiryMs(rows: Found["rows"]): number {
+  let earliestMs = Number.POSITIVE_INFINITY;
+  for (let i = 1; i < rows.length; i += 2) earliestMs = Math.min(earliestMs, expiryOfRow(rows[i]));
+  return earliestMs;
+}
+
 /** Reads as much as `request` allows, and returns as much of it as `wanted` allows. */
 function readRows(
   engine: Engine,

@@ -1,14 +1,25 @@
-import { escapeKey, keyspaceRow, metaTags, ProtocolError, unescapeKey } from "#proto";
+import { escapeKey, keyBehind, keyspaceRow, metaTags, ProtocolError, unescapeKey } from "#proto";
+import type { Engine, Range } from "#storage";
 
 /**
- * Which keys have a TTL, and when it ends: `tag | keyspace | escaped key` → `f64 ms since 1970`. They lie by the key
- * that they belong to, so a split parts them without touching any (R23). A put that knows no TTL reads nothing and
- * leaves a row behind; it goes when its time has come (R26).
+ * The TTL index: `tag | keyspace | escaped key` → `f64 expiry, ms since 1970`. Entries are ordered by user key, so a split
+ * divides them without rewriting any (R23). A blind put leaves the key's old entry, which is deleted at its time (R26).
  *
- * A second `f64` is a mark: the revision since which the key has not been deleted, nor its TTL changed (ADR 22). The row
- * of a marked key without a TTL holds the time at which the mark ends.
+ * An optional second `f64` is a mark: the revision since which the key has not been deleted, nor its TTL changed (ADR 22).
+ * Those modifications leave no new revision, so each of them deletes or overwrites the entry, and the mark with it. The
+ * entry of a marked key without a TTL holds the time at which the mark ends.
  * @module
  */
+
+const plainBytes = 8;
+const markedBytes = 16;
+const keyAt = 5;
+
+export interface TtlEntry {
+  readonly key: Uint8Array;
+  readonly expiresMs: number;
+}
+
 export function expiryRow(keyspace: number, key: Uint8Array): Uint8Array {
   return keyspaceRow(metaTags.shardExpiry, keyspace, escapeKey(key));
 }
@@ -20,23 +31,42 @@ export function expiryValue(expiresMs: number, mark?: number): Uint8Array {
   return bytes;
 }
 
-/** The mark in the value of a row, if there is one. */
-export function markIn(value: Uint8Array | undefined): number | undefined {
-  if (value?.length !== markedBytes) return undefined;
-  return Buffer.from(value.buffer, value.byteOffset, markedBytes).readDoubleBE(plainBytes);
-}
-
-const plainBytes = 8;
-const markedBytes = 16;
-const keyAt = 5;
-
 /** @throws ProtocolError */
-export function readExpiryRow(
-  row: Uint8Array,
-  value: Uint8Array,
-): { readonly key: Uint8Array; readonly expiresMs: number } {
+export function readExpiryRow(row: Uint8Array, value: Uint8Array): TtlEntry {
   const key = unescapeKey(row.subarray(keyAt))?.key;
   if (key === undefined || (value.length !== plainBytes && value.length !== markedBytes))
     throw new ProtocolError("a row of a TTL: too short");
   return { key, expiresMs: Buffer.from(value.buffer, value.byteOffset, 8).readDoubleBE(0) };
+}
+
+/** The time in a key's entry, or undefined if it has no entry. @throws ProtocolError */
+export function indexedExpiryMs(
+  rows: Pick<Engine, "get">,
+  keyspace: number,
+  key: Uint8Array,
+): number | undefined {
+  const row = expiryRow(keyspace, key);
+  const value = rows.get("meta", row);
+  return value === undefined ? undefined : readExpiryRow(row, value).expiresMs;
+}
+
+/** The mark in a key's entry, if any. */
+export function markOf(rows: Pick<Engine, "get">, keyspace: number, key: Uint8Array): number | undefined {
+  const value = rows.get("meta", expiryRow(keyspace, key));
+  if (value?.length !== markedBytes) return undefined;
+  return Buffer.from(value.buffer, value.byteOffset, markedBytes).readDoubleBE(plainBytes);
+}
+
+/** Reads the first entries of `range`. `rest` is the unread part, if any. @throws ProtocolError */
+export function scanTtlIndex(
+  engine: Pick<Engine, "scan">,
+  range: Range,
+  limits: { readonly limit: number; readonly maxBytes: number },
+): { readonly entries: readonly TtlEntry[]; readonly rest: Range | undefined } {
+  const { rows, finished } = engine.scan(range, limits);
+  const entries: TtlEntry[] = [];
+  for (let i = 0; i < rows.length; i += 2)
+    entries.push(readExpiryRow(rows[i] as Uint8Array, rows[i + 1] as Uint8Array));
+  const last = rows.at(-2);
+  return { entries, rest: finished || last === undefined ? undefined : { ...range, start: keyBehind(last) } };
 }

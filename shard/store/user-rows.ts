@@ -1,0 +1,94 @@
+import { dataKey, encodedKeyOf, expiryOfRow } from "#proto";
+import type { Engine, RangeCursor } from "#storage";
+import { dataRange, type KeyRange } from "./owned-rows.ts";
+
+/**
+ * Point reads, snapshots and sizes of user rows. Keys are encoded keys. A returned row is opaque to the caller, which
+ * sends it to the router as it is. Reads omit rows whose TTL ends at or before the expiry watermark (R26).
+ * @module
+ */
+
+export interface KeyRead {
+  /** Undefined if the key is absent. */
+  readonly row: Uint8Array | undefined;
+  /** Wall clock in ms since 1970; infinite if the key is absent or has no TTL. */
+  readonly expiresMs: number;
+  /** Also counts a row that the watermark hides. */
+  readonly bytesRead: number;
+}
+
+/** @throws ProtocolError */
+export function readKey(engine: Engine, keyspace: number, key: Uint8Array, watermarkMs: number): KeyRead {
+  const row = engine.get("data", dataKey(keyspace, key));
+  const expiresMs = expiryOfRow(row);
+  const bytesRead = row?.length ?? 0;
+  if (expiresMs > watermarkMs) return { row, expiresMs, bytesRead };
+  return { row: undefined, expiresMs: Number.POSITIVE_INFINITY, bytesRead };
+}
+
+/** When the stored value's TTL ends, hidden or not; infinite without a TTL or a value. @throws ProtocolError */
+export function storedExpiryMs(rows: Pick<Engine, "get">, keyspace: number, key: Uint8Array): number {
+  return expiryOfRow(rows.get("data", dataKey(keyspace, key)));
+}
+
+/** Iterates over a range of keys as it was when the cursor was created. */
+export class SnapshotCursor {
+  readonly #cursor: RangeCursor;
+  readonly #watermarkMs: number;
+
+  constructor(engine: Engine, keys: KeyRange, watermarkMs: number) {
+    this.#cursor = engine.cursor([dataRange(keys)]);
+    this.#watermarkMs = watermarkMs;
+  }
+
+  /** @returns alternating keys and rows, possibly none; undefined at the end */
+  next(rowsMax: number, bytesMax: number): Uint8Array[] | undefined {
+    const stored = this.#cursor.next(rowsMax, bytesMax)?.rows;
+    if (stored === undefined) return undefined;
+    const rows: Uint8Array[] = [];
+    for (let i = 0; i < stored.length; i += 2) {
+      const [key, row] = [stored[i] as Uint8Array, stored[i + 1] as Uint8Array];
+      if (expiryOfRow(row) > this.#watermarkMs) rows.push(encodedKeyOf(key), row);
+    }
+    return rows;
+  }
+
+  close(): void {
+    this.#cursor.close();
+  }
+}
+
+export function estimateSize(
+  engine: Engine,
+  keys: KeyRange,
+): { readonly bytes: number; readonly keys: number } {
+  return engine.approximateSize(dataRange(keys));
+}
+
+export interface KeySize {
+  /** A view. */
+  readonly key: Uint8Array;
+  readonly bytes: number;
+}
+
+/** The stored size of every key of a range, in order; undefined if the range exceeds the limits. */
+export function keySizes(
+  engine: Engine,
+  keys: KeyRange,
+  limits: { readonly limit: number; readonly maxBytes: number },
+): readonly KeySize[] | undefined {
+  const { rows, finished } = engine.scan(dataRange(keys), limits);
+  if (!finished) return undefined;
+  const sizes: KeySize[] = [];
+  for (let i = 0; i < rows.length; i += 2) {
+    const [key, row] = [rows[i] as Uint8Array, rows[i + 1] as Uint8Array];
+    sizes.push({ key: encodedKeyOf(key), bytes: key.length + row.length });
+  }
+  return sizes;
+}
+
+/** The first or last stored key of a range. */
+export function edgeKey(engine: Engine, keys: KeyRange, edge: "first" | "last"): Uint8Array | undefined {
+  const [row] = engine.scan(dataRange(keys), { limit: 1, reverse: edge === "last" }).rows;
+  return row === undefined ? undefined : encodedKeyOf(row).slice();
+}

@@ -1,0 +1,179 @@
+import {
+  dataKey,
+  decodeValueRow,
+  encodeValueRow,
+  equalBytes,
+  type GroupId,
+  latin1Of,
+  markKeepMs,
+  type StoredValue,
+  valueRowOf,
+} from "#proto";
+import type { OverlayBatch } from "#storage";
+import { expiryRow, expiryValue, indexedExpiryMs, markOf } from "./ttl-index.ts";
+import { storedExpiryMs } from "./user-rows.ts";
+
+/** The parts of a shard's state that a write set uses. */
+export interface WriteTarget {
+  readonly group: GroupId;
+  readonly clockMicros: number;
+  /** Advances the clock to `entryMicros`, and by at least 1 µs. */
+  drawStamp(entryMicros: number): void;
+  /** The change log. Both methods take the key of the row in `data`. */
+  readonly history: {
+    put(row: Uint8Array, value: Uint8Array): void;
+    gone(kind: "delete" | "expire", row: Uint8Array, revision: number): void;
+  };
+  readonly ttls: { ttlSet(group: GroupId, key: Uint8Array, expiresMs: number): void } | undefined;
+}
+
+type StagedChange = { readonly key: Uint8Array; readonly revision: number } & (
+  | { readonly kind: "put"; readonly stored: StoredValue }
+  | { readonly kind: "encodedPut"; readonly value: Uint8Array }
+  /** `isStored`: the row is known to exist. Otherwise the key may have been created in this write set. */
+  | { readonly kind: "delete"; readonly isStored: boolean }
+  | { readonly kind: "expire" }
+);
+
+/**
+ * The only writer of user rows. It stages changes, which its own reads see, and `commit` writes them to the rows, the
+ * TTL index and the change log together. A transaction aborts by not committing.
+ */
+export class WriteSet {
+  readonly #shard: WriteTarget;
+  readonly #keyspace: number;
+  readonly #batch: OverlayBatch;
+  /** The first staged key is kept apart, so that a single-key write allocates no map. */
+  #first: StagedChange | undefined;
+  #others: Map<string, StagedChange> | undefined;
+  /** A staged value with a lower revision is an existing value whose TTL has changed. */
+  #firstNewRevision: number;
+  #hasIssuedRevision = false;
+
+  constructor(shard: WriteTarget, keyspace: number, batch: OverlayBatch) {
+    this.#shard = shard;
+    this.#keyspace = keyspace;
+    this.#batch = batch;
+    this.#firstNewRevision = shard.clockMicros;
+  }
+
+  get(key: Uint8Array): StoredValue | undefined {
+    const change = this.#staged(key);
+    if (change === undefined) {
+      const row = this.#batch.get("data", dataKey(this.#keyspace, key));
+      return row === undefined ? undefined : decodeValueRow(row);
+    }
+    if (change.kind === "put") return change.stored;
+    return change.kind === "encodedPut" ? decodeValueRow(change.value) : undefined;
+  }
+
+  /** Returns the command's own timestamp first and a new one on each later call, so no revision is issued twice. */
+  nextRevision(): number {
+    if (this.#hasIssuedRevision) this.#shard.drawStamp(0);
+    this.#hasIssuedRevision = true;
+    return this.#shard.clockMicros;
+  }
+
+  put(key: Uint8Array, stored: StoredValue): void {
+    this.#stage({ kind: "put", key, revision: stored.revision, stored });
+  }
+
+  /** Puts a value without a TTL. `body` is its content type and value, encoded as in a compact put command. */
+  putEncoded(key: Uint8Array, revision: number, body: Uint8Array): void {
+    this.#stage({ kind: "encodedPut", key, revision, value: valueRowOf(revision, body) });
+  }
+
+  /** Deletes a key that `get` has returned. */
+  delete(key: Uint8Array, revision: number): void {
+    this.#stage({ kind: "delete", key, revision, isStored: this.#staged(key) === undefined });
+  }
+
+  /** Deletes a stored key whose TTL has ended, and its entry in the TTL index. */
+  expire(key: Uint8Array, revision: number): void {
+    this.#stage({ kind: "expire", key, revision });
+  }
+
+  /** The time in the key's TTL index entry, in ms since 1970. Ignores staged changes. */
+  indexedExpiryMs(key: Uint8Array): number | undefined {
+    return indexedExpiryMs(this.#batch, this.#keyspace, key);
+  }
+
+  /** Deletes a TTL index entry that no stored value relies on. Takes effect at once. */
+  dropIndexEntry(key: Uint8Array): void {
+    this.#batch.delete("meta", expiryRow(this.#keyspace, key));
+  }
+
+  /** The revision at which the key was marked, unless it has been deleted or its TTL changed since. */
+  markOf(key: Uint8Array): number | undefined {
+    return markOf(this.#batch, this.#keyspace, key);
+  }
+
+  /**
+   * Marks a key at `revision`. An existing mark keeps its revision and is prolonged. Takes effect at once, because
+   * readers cannot see a mark.
+   */
+  mark(key: Uint8Array, revision: number, nowMs: number): void {
+    const expiresMs = storedExpiryMs(this.#batch, this.#keyspace, key);
+    // The entry of a key with a TTL must keep that time, or the key would never expire (R26).
+    const untilMs = Number.isFinite(expiresMs) ? expiresMs : nowMs + markKeepMs;
+    this.#index(key, untilMs, this.markOf(key) ?? revision);
+  }
+
+  /** Writes the staged changes in revision order. The write set may then be used for further changes. */
+  commit(): void {
+    const first = this.#first;
+    if (first !== undefined) {
+      if (this.#others === undefined) this.#write(first);
+      else
+        for (const change of [first, ...this.#others.values()].sort((a, b) => a.revision - b.revision))
+          this.#write(change);
+    }
+    this.#first = undefined;
+    this.#others = undefined;
+    this.#firstNewRevision = this.#shard.clockMicros + (this.#hasIssuedRevision ? 1 : 0);
+  }
+
+  #staged(key: Uint8Array): StagedChange | undefined {
+    if (this.#first === undefined) return undefined;
+    return equalBytes(this.#first.key, key) ? this.#first : this.#others?.get(latin1Of(key));
+  }
+
+  #stage(change: StagedChange): void {
+    if (this.#first === undefined || equalBytes(this.#first.key, change.key)) this.#first = change;
+    else {
+      this.#others ??= new Map();
+      this.#others.set(latin1Of(change.key), change);
+    }
+  }
+
+  #write(change: StagedChange): void {
+    const { key, revision } = change;
+    const row = dataKey(this.#keyspace, key);
+    if (change.kind === "delete" || change.kind === "expire") {
+      if (change.kind === "expire") this.dropIndexEntry(key);
+      else this.#clearMark(key);
+      // A key that was created and deleted in one transaction is never reported to watchers.
+      if (change.kind === "delete" && !change.isStored && this.#batch.get("data", row) === undefined) return;
+      this.#batch.delete("data", row);
+      this.#shard.history.gone(change.kind, row, revision);
+      return;
+    }
+    const value = change.kind === "put" ? encodeValueRow(change.stored) : change.value;
+    const expiresMs = change.kind === "put" ? change.stored.expiresMs : undefined;
+    this.#batch.put("data", row, value);
+    // A new value without a TTL is written blind: an old index entry stays until its time (R26).
+    if (revision >= this.#firstNewRevision) this.#shard.history.put(row, value);
+    else if (expiresMs === undefined) this.#clearMark(key);
+    if (expiresMs !== undefined) this.#index(key, expiresMs);
+  }
+
+  #index(key: Uint8Array, expiresMs: number, mark?: number): void {
+    this.#batch.put("meta", expiryRow(this.#keyspace, key), expiryValue(expiresMs, mark));
+    this.#shard.ttls?.ttlSet(this.#shard.group, key, expiresMs);
+  }
+
+  /** Only for a key that is left without a TTL, because the index entry is deleted with the mark. */
+  #clearMark(key: Uint8Array): void {
+    if (this.markOf(key) !== undefined) this.dropIndexEntry(key);
+  }
+}
