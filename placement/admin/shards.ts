@@ -1,9 +1,8 @@
 import { areNeighbours, boundaryNear, encodeKey, inRange, slotOf } from "#proto";
-import { beginMerge } from "../checkers/merges.ts";
-import { beginSplit, isOneSlot, splitAt } from "../checkers/splits.ts";
+import { isOneSlot } from "../checkers/splits.ts";
 import { type GroupModel, isCaughtUp, isVoter, type Model, type NodeModel } from "../model/model.ts";
-import { beginMove, beginTransfer } from "../operators/create.ts";
-import { draftOf } from "../planner/from-model.ts";
+import { beginMerge, beginMove, beginSplit, beginTransfer, splitAt } from "../operators/create.ts";
+import { draftOf } from "../planner/build-layout.ts";
 import { planScatter, tasksOf } from "../schedulers/plans.ts";
 import type { Step } from "../state/records.ts";
 import { type AdminContext, type Answer, carryOut, takeNode, takeShard } from "./context.ts";

@@ -1,9 +1,8 @@
 import type { NodeId } from "#proto";
-import { isCaughtUp, isStaying, isVoter, type Model, nameOf } from "../model/model.ts";
-import type { Checker } from "../operators/checker.ts";
+import { type Checker, isCaughtUp, isIdle, isStaying, isVoter, type Model, nameOf } from "../model/model.ts";
 import { beginMove, beginTransfer } from "../operators/create.ts";
 import { MoveRoom } from "../operators/move-limiter.ts";
-import { draftOf, isIdle } from "../planner/from-model.ts";
+import { draftOf } from "../planner/build-layout.ts";
 import { evacuate } from "../planner/replica-moves.ts";
 import type { Command } from "../state/commands.ts";
 import type { JobRow, Task } from "../state/records.ts";

@@ -1,6 +1,5 @@
 import { defaultSlots, evenBoundaries, type Partition } from "#proto";
-import { type Model, nameOf } from "../model/model.ts";
-import type { Checker } from "../operators/checker.ts";
+import { type Checker, type Model, nameOf, waitedFor } from "../model/model.ts";
 import { type Site, spreadShards } from "../planner/initial-placement.ts";
 import type { Command } from "../state/commands.ts";
 import { findKeyspace } from "../state/state.ts";
@@ -93,13 +92,3 @@ export const checkBirths: Checker = (model) => {
   }
   return ids.length === 0 ? [] : [{ name: "shards.born", ids }];
 };
-
-type Shard = Model["shards"] extends ReadonlyMap<number, infer S> ? S : never;
-
-/** First replicas that were not seen yet. */
-export function waitedFor(shard: Shard): readonly { replicaId: number; nodeId: number }[] {
-  const { creation, descriptor, present } = shard;
-  if (creation === undefined) return [];
-  const still = new Set(descriptor.replicas.map((r) => r.replicaId));
-  return creation.descriptor.replicas.filter((r) => still.has(r.replicaId) && !present.has(r.replicaId));
-}

@@ -1,5 +1,6 @@
-import type { NodeId, ReplicaDescriptor } from "#proto";
+import type { NodeId } from "#proto";
 import {
+  type Checker,
   type GroupModel,
   isExpectedBack,
   isJoint,
@@ -8,11 +9,9 @@ import {
   type Model,
   nameOf,
 } from "../model/model.ts";
-import type { Checker } from "../operators/checker.ts";
+import { goneSteps, leave, stepsTo } from "../operators/create.ts";
 import type { Command } from "../state/commands.ts";
-import type { MemberStep, Step } from "../state/records.ts";
-
-const leave: Step = { kind: "conf", changes: [], joint: false, added: [] };
+import type { Step } from "../state/records.ts";
 
 /** A group that nobody works on must not stay in a joint configuration: it needs two quorums. */
 export const checkJoint: Checker = (model) => {
@@ -29,46 +28,6 @@ export const checkJoint: Checker = (model) => {
   }
   return commands;
 };
-
-/**
- * The steps from the present membership to voters on exactly the nodes of `target`: new ones as learners,
- * then, caught up, all changes in one joint step, so that the group is never of an even size (R10).
- */
-export function stepsTo(group: GroupModel, target: ReadonlySet<NodeId>): Step[] {
-  const { replicas } = group.descriptor;
-  const held = new Map(replicas.map((r) => [r.nodeId, r]));
-  const isNew = (node: NodeId): boolean => held.get(node) === undefined;
-  const id = (node: NodeId): number => held.get(node)?.replicaId ?? -node;
-  const promoted = [...target].filter((node) => !isVoterAt(held.get(node)));
-  const removed = replicas.filter((r) => !target.has(r.nodeId));
-  // Raft takes learners one change at a time outside a joint configuration.
-  const learners = promoted.filter(isNew).map((node): Step => {
-    const added = { replicaId: -node, nodeId: node };
-    return { kind: "conf", changes: [{ kind: "learner", id: -node }], joint: false, added: [added] };
-  });
-  const changes: MemberStep[] = [
-    ...promoted.map((node) => ({ kind: "voter" as const, id: id(node) })),
-    ...removed.map((r) => ({ kind: "remove" as const, id: r.replicaId })),
-  ];
-  if (changes.length === 0) return [];
-  const wait: Step[] = promoted.length === 0 ? [] : [{ kind: "caughtUp", replicas: promoted.map(id) }];
-  const leaving = removed.filter(isVoter).map((r) => r.replicaId);
-  // R10: a leader does not remove itself.
-  const handOver: Step[] = leaving.length === 0 ? [] : [{ kind: "handOver", from: leaving }];
-  return [
-    ...learners,
-    ...wait,
-    ...handOver,
-    { kind: "conf", changes, joint: true, added: [] },
-    leave,
-    ...goneSteps(removed),
-  ];
-}
-
-function goneSteps(removed: readonly ReplicaDescriptor[]): Step[] {
-  const replicas = removed.map(({ replicaId, nodeId }) => ({ replicaId, nodeId }));
-  return replicas.length === 0 ? [] : [{ kind: "gone", replicas }];
-}
 
 /**
  * A learner that nobody is about to promote was left by a move that failed or was cancelled: it is removed,
@@ -97,10 +56,6 @@ export const checkLearners: Checker = (model) => {
   }
   return commands;
 };
-
-function isVoterAt(replica: ReplicaDescriptor | undefined): boolean {
-  return replica !== undefined && isVoter(replica);
-}
 
 /**
  * Placement's own voters: 1, 3 or 5, as many as `placement_replicas` and the nodes allow. Members on nodes

@@ -1,49 +1,12 @@
-import { areNeighbours, type GroupId, type NodeId } from "#proto";
+import { areNeighbours, type GroupId } from "#proto";
 import { loadOf } from "../model/load.ts";
-import { ageOf, type GroupModel, isVoter, type Model } from "../model/model.ts";
-import type { Checker } from "../operators/checker.ts";
-import { bytesOf, isIdle } from "../planner/from-model.ts";
-import type { Command } from "../state/commands.ts";
-import type { Step } from "../state/records.ts";
-import { stepsTo } from "./membership.ts";
+import { ageOf, bytesOf, type Checker, type GroupModel, isIdle, type Model } from "../model/model.ts";
+import { beginMerge } from "../operators/create.ts";
 
 /** A shard that was split or merged is left as it is for this long, ms: what made it so may come again. */
 const restMs = 600_000;
 /** Two that are merged by themselves are together below this part of what would split them again. */
 const calm = 0.5;
-
-/**
- * The operation by which `target` takes over `source`: the source's replicas go where the target's are, then it
- * stands still.
- */
-export function beginMerge(source: GroupModel, target: GroupModel, reason: string): Command {
-  const nodes = new Set<NodeId>(target.descriptor.replicas.filter(isVoter).map((r) => r.nodeId));
-  const held = new Map(source.descriptor.replicas.map((r) => [r.nodeId, r.replicaId]));
-  const moves = stepsTo(source, nodes);
-  const arriving = [...nodes].find((node) => !held.has(node));
-  const leaving = [...held.keys()].find((node) => !nodes.has(node));
-  const move =
-    arriving === undefined && leaving === undefined
-      ? {}
-      : {
-          move: {
-            ...(leaving === undefined ? {} : { from: leaving }),
-            ...(arriving === undefined ? {} : { to: arriving }),
-            bytes: bytesOf(source),
-          },
-        };
-  const wait: Step[] = moves.length === 0 ? [] : [{ kind: "turn" }];
-  return {
-    name: "operation.begin",
-    kind: "merge",
-    group: source.id,
-    target: target.id,
-    reason,
-    // Which waits until all replicas of both are level, but not for long: a dead node's are to be replaced.
-    steps: [...wait, ...moves, { kind: "freeze" }],
-    ...move,
-  };
-}
 
 /**
  * Neighbours that are small and idle become one, where the operator has allowed it: one merge at a time, and

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
-import { checkRepair } from "../schedulers/balance-replicas.ts";
 import type { OperationRow } from "../state/records.ts";
 import { modelOf, operationOf } from "../testing/model-fixture.ts";
+import { checkRepair } from "./repair.ts";
 
 const failed = (agoMs: number, parts: Partial<OperationRow>): OperationRow =>
   operationOf({ kind: "repair", state: "failed", finishedMicros: 1e12 - agoMs * 1_000, ...parts });

@@ -1,12 +1,18 @@
 import type { NodeId } from "#proto";
-import { type GroupModel, isStaying, isVoter, type Model, nameOf } from "../model/model.ts";
-import type { Checker } from "../operators/checker.ts";
-import { beginMove } from "../operators/create.ts";
+import {
+  type Checker,
+  type GroupModel,
+  isIdle,
+  isStaying,
+  isVoter,
+  type Model,
+  nameOf,
+} from "../model/model.ts";
+import { beginMove, stepsTo } from "../operators/create.ts";
 import { MoveRoom } from "../operators/move-limiter.ts";
-import type { Draft } from "../planner/cluster-model.ts";
-import { draftOf, isIdle } from "../planner/from-model.ts";
+import { draftOf } from "../planner/build-layout.ts";
+import type { Draft } from "../planner/layout.ts";
 import type { Command } from "../state/commands.ts";
-import { stepsTo } from "./membership.ts";
 
 /**
  * As many voters as the keyspace asks for, two more or two fewer by one joint change, so that a shard goes

@@ -1,4 +1,4 @@
-import type { Checker } from "../operators/checker.ts";
+import type { Checker } from "../model/model.ts";
 import { sameLabels } from "../state/apply/nodes.ts";
 import { isNewsOf } from "../state/apply/shards.ts";
 import type { Command } from "../state/commands.ts";

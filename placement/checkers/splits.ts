@@ -1,8 +1,7 @@
 import { consulKeyspace, equalBytes, type ShardDescriptor, slotsOf } from "#proto";
 import { loadOf } from "../model/load.ts";
-import { ageOf, type GroupModel, type Model } from "../model/model.ts";
-import type { Checker } from "../operators/checker.ts";
-import { isIdle } from "../planner/from-model.ts";
+import { ageOf, type Checker, type GroupModel, isIdle, type Model } from "../model/model.ts";
+import { beginSplit } from "../operators/create.ts";
 import type { Command } from "../state/commands.ts";
 import type { OperationRow, Step } from "../state/records.ts";
 
@@ -66,15 +65,6 @@ export const checkSplits: Checker = (model) => {
   }
   return commands;
 };
-
-export function beginSplit(shard: GroupModel, reason: string, step: Step): Command {
-  return { name: "operation.begin", kind: "split", group: shard.id, reason, steps: [step] };
-}
-
-/** Split at known boundaries. */
-export function splitAt(shard: GroupModel, boundaries: readonly Uint8Array[]): Step {
-  return { kind: "split", expected: shard.descriptor.epoch, boundaries, children: [] };
-}
 
 function couldNot(model: Model, { id }: GroupModel): boolean {
   return [...model.state.operations.values()].some(

@@ -2,15 +2,15 @@ import { checkJobs } from "../checkers/jobs.ts";
 import { checkBirths, checkDefaultKeyspace } from "../checkers/keyspaces.ts";
 import { checkJoint, checkLearners, checkPlacementVoters } from "../checkers/membership.ts";
 import { checkMerges } from "../checkers/merges.ts";
+import { checkRepair } from "../checkers/repair.ts";
 import { checkCount } from "../checkers/replica-count.ts";
 import { checkEpochs, checkNodes, checkVersion } from "../checkers/reports.ts";
 import { checkSplits, recordSplits } from "../checkers/splits.ts";
-import type { Model } from "../model/model.ts";
-import type { Checker } from "../operators/checker.ts";
+import type { Checker, Model } from "../model/model.ts";
 import { recordMerges } from "../operators/merge.ts";
 import { checkOperations } from "../operators/progress.ts";
 import { balanceLeaders } from "../schedulers/balance-leaders.ts";
-import { balanceReplicas, checkParting, checkRepair, relieveDisks } from "../schedulers/balance-replicas.ts";
+import { balanceReplicas, checkParting, relieveDisks } from "../schedulers/balance-replicas.ts";
 import { coolHotShards } from "../schedulers/hot-shards.ts";
 import type { Command } from "../state/commands.ts";
 

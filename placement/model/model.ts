@@ -9,6 +9,7 @@ import type {
   Settings,
   ShardDescriptor,
 } from "#proto";
+import type { Command } from "../state/commands.ts";
 import type { NodeRow, OperationRow, ShardCreation } from "../state/records.ts";
 import type { PlacementState } from "../state/state.ts";
 import type { Ages } from "./ages.ts";
@@ -319,3 +320,48 @@ export function isCaughtUp(group: GroupModel, replica: ReplicaId): boolean {
 export function nameOf(model: Model, node: NodeId): string {
   return model.nodes.get(node)?.row.name ?? model.state.formerNodes.get(node) ?? `node ${node}`;
 }
+
+/** First replicas that were not seen yet. */
+export function waitedFor(shard: GroupModel): readonly { replicaId: number; nodeId: number }[] {
+  const { creation, descriptor, present } = shard;
+  if (creation === undefined) return [];
+  const still = new Set(descriptor.replicas.map((r) => r.replicaId));
+  return creation.descriptor.replicas.filter((r) => still.has(r.replicaId) && !present.has(r.replicaId));
+}
+
+export function bytesOf(shard: GroupModel): number {
+  return Math.round(shard.lead?.bytes ?? 0);
+}
+
+/** Nothing is under way there, and something could be. */
+export function isIdle(group: GroupModel): boolean {
+  return group.creation === undefined && isQuiet(group);
+}
+
+/** As `isIdle`, or all it waits for are first replicas that never come: the nodes they belong on are dead. */
+export function isRepairable(group: GroupModel, dead: ReadonlySet<NodeId>): boolean {
+  return isQuiet(group) && waitedFor(group).every(({ nodeId }) => dead.has(nodeId));
+}
+
+function isQuiet({ descriptor, operation, leader }: GroupModel): boolean {
+  if (operation !== undefined || leader === undefined) return false;
+  return !isJoint(descriptor) && descriptor.replicas.every((r) => r.role === "voter");
+}
+
+/** Nodes whose replicas are lost for good, as far as the time that passed can tell; deleted ones too. */
+export function deadNodes(model: Model): Set<NodeId> {
+  const dead = new Set<NodeId>();
+  for (const { descriptor } of model.shards.values()) {
+    for (const { nodeId } of descriptor.replicas) {
+      const node = model.nodes.get(nodeId);
+      if (node === undefined || (node.liveness === "down" && !isExpectedBack(model, node))) dead.add(nodeId);
+    }
+  }
+  return dead;
+}
+
+/**
+ * Looks at the cluster and says what to write into placement's log now; reads no clock, sends nothing. An
+ * empty answer means that all is well, or that the time has not come.
+ */
+export type Checker = (model: Model) => readonly Command[];

@@ -1,9 +1,17 @@
-import type { NodeId } from "#proto";
-import { stepsTo } from "../checkers/membership.ts";
-import { type GroupModel, isVoter } from "../model/model.ts";
-import { bytesOf } from "../planner/from-model.ts";
+import type { NodeId, ReplicaDescriptor } from "#proto";
+import {
+  bytesOf,
+  deadNodes,
+  type GroupModel,
+  isIdle,
+  isRepairable,
+  isVoter,
+  type Model,
+} from "../model/model.ts";
+import type { ReplicaMove } from "../planner/layout.ts";
 import type { Command } from "../state/commands.ts";
-import type { MoveInfo, OperationKind, Step } from "../state/records.ts";
+import type { MemberStep, MoveInfo, OperationKind, Step } from "../state/records.ts";
+import { MoveRoom } from "./move-limiter.ts";
 
 /** The voters' nodes with `from` replaced by `to`. */
 function targetOf({ descriptor }: GroupModel, { from, to }: Omit<MoveInfo, "bytes">): Set<NodeId> {
@@ -56,4 +64,116 @@ export function beginTransfer(
   if (target === undefined) return undefined;
   const steps = [{ kind: "transfer", to: target.replicaId } as const];
   return { name: "operation.begin", kind: "transfer_leader", group: group.id, steps, ...parts };
+}
+
+export const leave: Step = { kind: "conf", changes: [], joint: false, added: [] };
+
+/**
+ * The steps from the present membership to voters on exactly the nodes of `target`: new ones as learners,
+ * then, caught up, all changes in one joint step, so that the group is never of an even size (R10).
+ */
+export function stepsTo(group: GroupModel, target: ReadonlySet<NodeId>): Step[] {
+  const { replicas } = group.descriptor;
+  const held = new Map(replicas.map((r) => [r.nodeId, r]));
+  const isNew = (node: NodeId): boolean => held.get(node) === undefined;
+  const id = (node: NodeId): number => held.get(node)?.replicaId ?? -node;
+  const promoted = [...target].filter((node) => !isVoterAt(held.get(node)));
+  const removed = replicas.filter((r) => !target.has(r.nodeId));
+  // Raft takes learners one change at a time outside a joint configuration.
+  const learners = promoted.filter(isNew).map((node): Step => {
+    const added = { replicaId: -node, nodeId: node };
+    return { kind: "conf", changes: [{ kind: "learner", id: -node }], joint: false, added: [added] };
+  });
+  const changes: MemberStep[] = [
+    ...promoted.map((node) => ({ kind: "voter" as const, id: id(node) })),
+    ...removed.map((r) => ({ kind: "remove" as const, id: r.replicaId })),
+  ];
+  if (changes.length === 0) return [];
+  const wait: Step[] = promoted.length === 0 ? [] : [{ kind: "caughtUp", replicas: promoted.map(id) }];
+  const leaving = removed.filter(isVoter).map((r) => r.replicaId);
+  // R10: a leader does not remove itself.
+  const handOver: Step[] = leaving.length === 0 ? [] : [{ kind: "handOver", from: leaving }];
+  return [
+    ...learners,
+    ...wait,
+    ...handOver,
+    { kind: "conf", changes, joint: true, added: [] },
+    leave,
+    ...goneSteps(removed),
+  ];
+}
+
+export function goneSteps(removed: readonly ReplicaDescriptor[]): Step[] {
+  const replicas = removed.map(({ replicaId, nodeId }) => ({ replicaId, nodeId }));
+  return replicas.length === 0 ? [] : [{ kind: "gone", replicas }];
+}
+
+function isVoterAt(replica: ReplicaDescriptor | undefined): boolean {
+  return replica !== undefined && isVoter(replica);
+}
+
+/**
+ * The operation by which `target` takes over `source`: the source's replicas go where the target's are, then it
+ * stands still.
+ */
+export function beginMerge(source: GroupModel, target: GroupModel, reason: string): Command {
+  const nodes = new Set<NodeId>(target.descriptor.replicas.filter(isVoter).map((r) => r.nodeId));
+  const held = new Map(source.descriptor.replicas.map((r) => [r.nodeId, r.replicaId]));
+  const moves = stepsTo(source, nodes);
+  const arriving = [...nodes].find((node) => !held.has(node));
+  const leaving = [...held.keys()].find((node) => !nodes.has(node));
+  const move =
+    arriving === undefined && leaving === undefined
+      ? {}
+      : {
+          move: {
+            ...(leaving === undefined ? {} : { from: leaving }),
+            ...(arriving === undefined ? {} : { to: arriving }),
+            bytes: bytesOf(source),
+          },
+        };
+  const wait: Step[] = moves.length === 0 ? [] : [{ kind: "turn" }];
+  return {
+    name: "operation.begin",
+    kind: "merge",
+    group: source.id,
+    target: target.id,
+    reason,
+    // Which waits until all replicas of both are level, but not for long: a dead node's are to be replaced.
+    steps: [...wait, ...moves, { kind: "freeze" }],
+    ...move,
+  };
+}
+
+export function beginSplit(shard: GroupModel, reason: string, step: Step): Command {
+  return { name: "operation.begin", kind: "split", group: shard.id, reason, steps: [step] };
+}
+
+/** Split at known boundaries. */
+export function splitAt(shard: GroupModel, boundaries: readonly Uint8Array[]): Step {
+  return { kind: "split", expected: shard.descriptor.epoch, boundaries, children: [] };
+}
+
+export function beginMoves(
+  model: Model,
+  moves: readonly ReplicaMove[],
+  kind: "repair" | "move_replica",
+  reasonOf: (move: ReplicaMove) => string,
+): Command[] {
+  const room = new MoveRoom(model);
+  const dead = deadNodes(model);
+  const isFree = (shard: GroupModel): boolean =>
+    kind === "repair" ? isRepairable(shard, dead) : isIdle(shard);
+  const begun = new Set<number>();
+  const commands: Command[] = [];
+  for (const move of moves) {
+    const shard = model.shards.get(move.shard);
+    if (shard === undefined || begun.has(shard.id) || !isFree(shard) || !room.has(move)) continue;
+    if (!shard.descriptor.replicas.filter(isVoter).some((r) => r.nodeId === move.from)) continue;
+    begun.add(shard.id);
+    room.take(move);
+    const { from, to } = move;
+    commands.push(beginMove(shard, { from, to }, { kind, reason: reasonOf(move) }));
+  }
+  return commands;
 }

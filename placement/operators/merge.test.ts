@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { type ShardDescriptor, tiles } from "#proto";
-import { beginMerge, checkMerges } from "../checkers/merges.ts";
+import { checkMerges } from "../checkers/merges.ts";
 import { recordSplits } from "../checkers/splits.ts";
 import type { GroupModel, Model } from "../model/model.ts";
 import type { Command, CommandResult } from "../state/commands.ts";
@@ -8,6 +8,7 @@ import type { OperationRow, Step } from "../state/records.ts";
 import { loadState } from "../state/tables.ts";
 import { ReplicaRig } from "../testing/machine-fixture.ts";
 import { modelOf, type ShardWish } from "../testing/model-fixture.ts";
+import { beginMerge } from "./create.ts";
 import { mergeOf, mergeOrder, recordMerges } from "./merge.ts";
 import { planOrders } from "./orders.ts";
 import { checkOperations } from "./progress.ts";

@@ -7,10 +7,9 @@ import {
   type NodeId,
   type Order,
 } from "#proto";
-import { type GroupModel, isCaughtUp, type Model } from "../model/model.ts";
+import { type Checker, type GroupModel, isCaughtUp, type Model } from "../model/model.ts";
 import type { Command } from "../state/commands.ts";
 import type { OperationRow, Step } from "../state/records.ts";
-import type { Checker } from "./checker.ts";
 
 /** How a merge goes on: see the shard room's account of it, and docs/adr. @module */
 

@@ -1,6 +1,6 @@
 import type { NodeId, Order } from "#proto";
-import { waitedFor } from "../checkers/keyspaces.ts";
 import type { Model } from "../model/model.ts";
+import { waitedFor } from "../model/model.ts";
 import { firstIndex, firstTerm, isOrphan } from "../state/machine.ts";
 import { orderOf } from "./progress.ts";
 

@@ -1,10 +1,17 @@
 import type { NodeId, Order, ReplicaId } from "#proto";
 import { slowestStreamShare } from "#raft/host";
 import { busiestReplica } from "../model/load.ts";
-import { ageOf, type GroupModel, isCaughtUp, isVoter, type Model, nameOf } from "../model/model.ts";
+import {
+  ageOf,
+  type Checker,
+  type GroupModel,
+  isCaughtUp,
+  isVoter,
+  type Model,
+  nameOf,
+} from "../model/model.ts";
 import type { Command } from "../state/commands.ts";
 import type { OperationRow, Step } from "../state/records.ts";
-import type { Checker } from "./checker.ts";
 import { isSealed, isThawed, mergeOf, mergeOrder } from "./merge.ts";
 import { MoveRoom } from "./move-limiter.ts";
 

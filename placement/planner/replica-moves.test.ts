@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { Draft, type DraftNode, type DraftShard, type ReplicaMove } from "./cluster-model.ts";
+import { Draft, type DraftNode, type DraftShard, type ReplicaMove } from "./layout.ts";
 import { calm, evacuate, evenReplicas, partReplicas } from "./replica-moves.ts";
 
 const mib = 1024 * 1024;

@@ -1,5 +1,5 @@
 import type { GroupId, NodeId } from "#proto";
-import type { Draft, DraftShard, ReplicaMove } from "./cluster-model.ts";
+import type { Draft, DraftShard, ReplicaMove } from "./layout.ts";
 
 /**
  * How much of a replica's share the difference must be on both sides, at least. Below 1 a move would swap the

@@ -1,6 +1,5 @@
-import { ageOf, isCaughtUp, isJoint, type Model, nameOf } from "../model/model.ts";
-import type { Checker } from "../operators/checker.ts";
-import { leaderMoves, type Seat } from "../planner/leader-moves.ts";
+import { ageOf, type Checker, isCaughtUp, isJoint, type Model, nameOf } from "../model/model.ts";
+import { type LeaderMove, leaderMoves, type Seat } from "../planner/leader-moves.ts";
 import type { Command } from "../state/commands.ts";
 
 /** Leader transfers under way at once: each is a short pause of one shard. */
@@ -34,10 +33,11 @@ export const balanceLeaders: Checker = (model) => {
     seats.push({ group: shard.id, leader, candidates: still || isJoint(shard.descriptor) ? [] : candidates });
   }
   const moves = leaderMoves(nodes, seats, transfersMax);
-  return moves.flatMap(({ group, from, to, most, fewest }): Command[] => {
+  return moves.flatMap((move): Command[] => {
+    const { group, to } = move;
     const target = model.shards.get(group)?.descriptor.replicas.find((r) => r.nodeId === to);
     if (target === undefined) return [];
-    const reason = `leaders are unbalanced (${most} on one node, ${fewest} on another): transfer from ${nameOf(model, from)} to ${nameOf(model, to)}`;
+    const reason = leaderBalanceReason(model, move);
     const steps = [{ kind: "transfer", to: target.replicaId } as const];
     const background = true;
     return [{ name: "operation.begin", kind: "transfer_leader", group, reason, steps, background }];
@@ -65,4 +65,8 @@ function restingGroups(model: Model): Set<number> {
     if (ageOf(model, row) < (row.state === "failed" ? restAfterFailureMs : restMs)) resting.add(row.group);
   }
   return resting;
+}
+
+export function leaderBalanceReason(model: Model, { from, to, most, fewest }: LeaderMove): string {
+  return `leaders are unbalanced (${most} on one node, ${fewest} on another): transfer from ${nameOf(model, from)} to ${nameOf(model, to)}`;
 }

@@ -1,61 +1,11 @@
-import { ageOf, type GroupModel, isStaying, isVoter, type Model, nameOf } from "../model/model.ts";
-import type { Checker } from "../operators/checker.ts";
-import { beginMove } from "../operators/create.ts";
-import { MoveRoom } from "../operators/move-limiter.ts";
-import type { ReplicaMove } from "../planner/cluster-model.ts";
-import { deadNodes, draftOf, isIdle, isRepairable } from "../planner/from-model.ts";
+import { ageOf, type Checker, isStaying, type Model, nameOf } from "../model/model.ts";
+import { beginMoves } from "../operators/create.ts";
+import { draftOf } from "../planner/build-layout.ts";
+import type { ReplicaMove } from "../planner/layout.ts";
 import { calm, evacuate, evenReplicas, partReplicas } from "../planner/replica-moves.ts";
-import type { Command } from "../state/commands.ts";
 
 /** Moves that one pass looks at; what does not fit the limits is planned again later. */
 const movesPerPass = 32;
-/** A repair that failed is tried again after this, ms: the next death may be the last one too many. */
-const repairRestMs = 5_000;
-
-/** Replicas on nodes that are gone for good are made again elsewhere. Runs whatever the settings are. */
-export const checkRepair: Checker = (model) => {
-  const dead = deadNodes(model);
-  if (dead.size === 0) return [];
-  const options = { background: true, restMs: repairRestMs };
-  const well = evacuate(draftOf(model, options), dead);
-  const { moves } =
-    well.moves.length > 0 || well.stuck.length === 0
-      ? well
-      : evacuate(draftOf(model, { ...options, slowToo: true }), dead);
-  return begin(model, moves, "repair", ({ shard, from, to }) => {
-    const node = model.nodes.get(from);
-    const why =
-      node === undefined
-        ? `${nameOf(model, from)} was deleted`
-        : `${node.row.name} has been down for longer than ${model.settings.down_after_ms} ms`;
-    return `${why}: rebuild its replica of shard ${shard} on ${nameOf(model, to)}`;
-  });
-};
-
-function begin(
-  model: Model,
-  moves: readonly ReplicaMove[],
-  kind: "repair" | "move_replica",
-  reasonOf: (move: ReplicaMove) => string,
-): Command[] {
-  const room = new MoveRoom(model);
-  const dead = deadNodes(model);
-  const isFree = (shard: GroupModel): boolean =>
-    kind === "repair" ? isRepairable(shard, dead) : isIdle(shard);
-  const begun = new Set<number>();
-  const commands: Command[] = [];
-  for (const move of moves) {
-    const shard = model.shards.get(move.shard);
-    if (shard === undefined || begun.has(shard.id) || !isFree(shard) || !room.has(move)) continue;
-    if (!shard.descriptor.replicas.filter(isVoter).some((r) => r.nodeId === move.from)) continue;
-    begun.add(shard.id);
-    room.take(move);
-    const { from, to } = move;
-    commands.push(beginMove(shard, { from, to }, { kind, reason: reasonOf(move) }));
-  }
-  return commands;
-}
-
 /** What an operator asked for goes first, undisturbed. */
 function isAtWork(model: Model): boolean {
   const kinds = new Set(["rebalance", "scatter", "decommission"]);
@@ -66,7 +16,7 @@ function isAtWork(model: Model): boolean {
 export const checkParting: Checker = (model) => {
   if (!model.settings.rebalance_enabled || isAtWork(model) || !anyLabels(model)) return [];
   const moves = partReplicas(draftOf(model, { background: true }), movesPerPass);
-  return begin(model, moves, "move_replica", (move) => partingReason(model, move));
+  return beginMoves(model, moves, "move_replica", (move) => partingReason(model, move));
 };
 
 function anyLabels(model: Model): boolean {
@@ -94,7 +44,7 @@ export const relieveDisks: Checker = (model) => {
   if (full.size === 0) return [];
   const { moves } = evacuate(draftOf(model, { background: true }), full, movesPerPass);
   const first = moves.filter(({ from }, at) => moves.findIndex((move) => move.from === from) === at);
-  return begin(
+  return beginMoves(
     model,
     first,
     "move_replica",
@@ -112,7 +62,7 @@ export const balanceReplicas: Checker = (model) => {
   const draft = draftOf(model, { background: true });
   const before = new Map([...draft.nodes.keys()].map((node) => [node, draft.load(node)]));
   const moves = evenReplicas(draft, calm, movesPerPass);
-  return begin(model, moves, "move_replica", (move) => evenReason(model, move, before));
+  return beginMoves(model, moves, "move_replica", (move) => evenReason(model, move, before));
 };
 
 export function evenReason(

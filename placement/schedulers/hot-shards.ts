@@ -1,8 +1,6 @@
 import type { NodeId } from "#proto";
-import { type GroupModel, isCaughtUp, type Model, nameOf } from "../model/model.ts";
-import type { Checker } from "../operators/checker.ts";
+import { type Checker, type GroupModel, isCaughtUp, isIdle, type Model, nameOf } from "../model/model.ts";
 import { beginTransfer } from "../operators/create.ts";
-import { isIdle } from "../planner/from-model.ts";
 import type { Command } from "../state/commands.ts";
 
 /** Requests per second on led shards above which a node is worth relieving. */

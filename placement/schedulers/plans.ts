@@ -3,11 +3,12 @@ import { newTask } from "../checkers/jobs.ts";
 import { placementFits } from "../checkers/membership.ts";
 import { tooFewNodes } from "../checkers/replica-count.ts";
 import { type GroupModel, isLedSoon, isStaying, isVoter, type Model, nameOf } from "../model/model.ts";
-import { Draft, type ReplicaMove, spread } from "../planner/cluster-model.ts";
-import { draftOf } from "../planner/from-model.ts";
+import { draftOf } from "../planner/build-layout.ts";
+import { Draft, type ReplicaMove, spread } from "../planner/layout.ts";
 import { leaderMoves, type Seat } from "../planner/leader-moves.ts";
 import { type Evacuation, evacuate, evenReplicas, partReplicas } from "../planner/replica-moves.ts";
 import type { Task } from "../state/records.ts";
+import { leaderBalanceReason } from "./balance-leaders.ts";
 import { evenReason, partingReason } from "./balance-replicas.ts";
 import type { Blocker, Plan, PlannedStep } from "./plan-cache.ts";
 
@@ -90,12 +91,12 @@ function seatsAfter(model: Model, draft: Draft): Seat[] {
 
 function transferSteps(model: Model, draft: Draft, seats: readonly Seat[]): PlannedStep[] {
   const nodes = [...draft.nodes.values()].filter((node) => node.takes).map((node) => node.id);
-  return leaderMoves(nodes, seats, Number.POSITIVE_INFINITY).map(({ group, from, to, most, fewest }) => ({
+  return leaderMoves(nodes, seats, Number.POSITIVE_INFINITY).map((move) => ({
     action: "transfer_leader",
-    shard: group,
-    from,
-    to,
-    reason: `leaders are unbalanced (${most} on one node, ${fewest} on another): transfer from ${nameOf(model, from)} to ${nameOf(model, to)}`,
+    shard: move.group,
+    from: move.from,
+    to: move.to,
+    reason: leaderBalanceReason(model, move),
     bytes: 0,
     etaMs: transferEtaMs,
   }));

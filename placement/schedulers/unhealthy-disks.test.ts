@@ -2,13 +2,14 @@ import { describe, expect, it } from "vitest";
 import type { Ailment, NodeId } from "#proto";
 import { newTask, waitsFor } from "../checkers/jobs.ts";
 import { planKeyspace } from "../checkers/keyspaces.ts";
+import { checkRepair } from "../checkers/repair.ts";
 import type { Model } from "../model/model.ts";
 import { MoveRoom } from "../operators/move-limiter.ts";
 import type { Command } from "../state/commands.ts";
 import type { OperationRow } from "../state/records.ts";
 import { modelOf, operationOf, type ShardWish } from "../testing/model-fixture.ts";
 import { balanceLeaders } from "./balance-leaders.ts";
-import { balanceReplicas, checkRepair, relieveDisks } from "./balance-replicas.ts";
+import { balanceReplicas, relieveDisks } from "./balance-replicas.ts";
 
 interface Wish {
   readonly shards: readonly ShardWish[];

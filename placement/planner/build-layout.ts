@@ -1,18 +1,18 @@
 import type { NodeId } from "#proto";
 import { lowRoomBytes } from "#storage";
-import { waitedFor } from "../checkers/keyspaces.ts";
 import {
   ageOf,
+  bytesOf,
+  deadNodes,
   type GroupModel,
-  isExpectedBack,
-  isJoint,
   isLedSoon,
+  isRepairable,
   isVoter,
   type Model,
   type NodeModel,
 } from "../model/model.ts";
 import type { OperationRow } from "../state/records.ts";
-import { Draft, type DraftNode, type DraftShard } from "./cluster-model.ts";
+import { Draft, type DraftNode, type DraftShard } from "./layout.ts";
 
 /** A shard of which a move failed is left alone by background work for this long, ms. */
 const restAfterFailureMs = 60_000;
@@ -67,25 +67,6 @@ function draftNode({ row, heard, settled }: NodeModel, spare: number): Omit<Draf
   };
 }
 
-export function bytesOf(shard: GroupModel): number {
-  return Math.round(shard.lead?.bytes ?? 0);
-}
-
-/** Nothing is under way there, and something could be. */
-export function isIdle(group: GroupModel): boolean {
-  return group.creation === undefined && isQuiet(group);
-}
-
-/** As `isIdle`, or all it waits for are first replicas that never come: the nodes they belong on are dead. */
-export function isRepairable(group: GroupModel, dead: ReadonlySet<NodeId>): boolean {
-  return isQuiet(group) && waitedFor(group).every(({ nodeId }) => dead.has(nodeId));
-}
-
-function isQuiet({ descriptor, operation, leader }: GroupModel): boolean {
-  if (operation !== undefined || leader === undefined) return false;
-  return !isJoint(descriptor) && descriptor.replicas.every((r) => r.role === "voter");
-}
-
 /** Nodes of the voters once the running operation is done. */
 function nodesAfter({ descriptor, operation }: GroupModel): NodeId[] {
   const { from, to } = operation?.move ?? {};
@@ -101,16 +82,4 @@ function failedLately(model: Model, restMs: number): OperationRow[] {
   return [...model.state.operations.values()].filter(
     (row) => row.state === "failed" && row.move !== undefined && ageOf(model, row) < restMs,
   );
-}
-
-/** Nodes whose replicas are lost for good, as far as the time that passed can tell; deleted ones too. */
-export function deadNodes(model: Model): Set<NodeId> {
-  const dead = new Set<NodeId>();
-  for (const { descriptor } of model.shards.values()) {
-    for (const { nodeId } of descriptor.replicas) {
-      const node = model.nodes.get(nodeId);
-      if (node === undefined || (node.liveness === "down" && !isExpectedBack(model, node))) dead.add(nodeId);
-    }
-  }
-  return dead;
 }
