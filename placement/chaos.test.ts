@@ -31,28 +31,28 @@ function check(h: PlacementHarness): void {
 it.each(Array.from({ length: 6 }, (_, i) => i + 1))(
   "orders of all kinds under faults, then none: it ends whole, with no replica astray (seed %i)",
   (seed) => {
-    const h = new PlacementHarness({ seed, wish: { shards } });
+    const h = new PlacementHarness({ seed, defaultKeyspace: { shards } });
     const random = seededRandom(`chaos ${seed}`);
     h.cluster(names);
     h.run(2_000);
-    h.ask("config.set", { changes: { down_after_ms: 3_000 } });
+    h.adminOk("config.set", { changes: { down_after_ms: 3_000 } });
     h.network.setDefaultLink({ loss: 0.02, reorder: 0.05, duplicate: 0.02, delayMsMax: 8 });
     const any = (): string => names[random.below(names.length)] ?? "n1";
     const shard = (): number => 1 + random.below(shards);
     const order = (): void => {
       if (h.leader() === undefined) return;
       const kind = random.below(11);
-      if (kind === 0) h.tell("shards.move", { id: shard(), from: any(), to: any() });
-      if (kind === 1) h.tell("shards.transferLeader", { id: shard(), to: any() });
-      if (kind === 2) h.tell("shards.scatter", { id: shard() });
-      if (kind === 3) h.tell("rebalance", {});
-      if (kind === 4) h.tell("nodes.drain", { name: any() });
-      if (kind === 5) h.tell("nodes.decommission", { name: any() });
-      if (kind === 6) for (const name of names) h.tell("nodes.undrain", { name });
-      if (kind === 7) for (const name of names) h.tell("nodes.recommission", { name });
-      if (kind === 8) h.tell("operations.cancel", { id: 1 + random.below(60) });
-      if (kind === 9) h.tell("config.set", { changes: { replicas: 3 + 2 * random.below(2) } });
-      if (kind === 10) h.tell("snapshot", {});
+      if (kind === 0) h.send("shards.move", { id: shard(), from: any(), to: any() });
+      if (kind === 1) h.send("shards.transferLeader", { id: shard(), to: any() });
+      if (kind === 2) h.send("shards.scatter", { id: shard() });
+      if (kind === 3) h.send("rebalance", {});
+      if (kind === 4) h.send("nodes.drain", { name: any() });
+      if (kind === 5) h.send("nodes.decommission", { name: any() });
+      if (kind === 6) for (const name of names) h.send("nodes.undrain", { name });
+      if (kind === 7) for (const name of names) h.send("nodes.recommission", { name });
+      if (kind === 8) h.send("operations.cancel", { id: 1 + random.below(60) });
+      if (kind === 9) h.send("config.set", { changes: { replicas: 3 + 2 * random.below(2) } });
+      if (kind === 10) h.send("snapshot", {});
     };
     for (let round = 0; round < 15; round++) {
       for (let i = 0; i < 3; i++) order();
@@ -75,18 +75,18 @@ it.each(Array.from({ length: 6 }, (_, i) => i + 1))(
     h.network.setDefaultLink({ loss: 0, reorder: 0, duplicate: 0, delayMsMax: 1 });
     for (const name of names) if (!h.nodes.has(name)) h.start(name);
     h.until("a placement leader", () => h.leader()?.placement.model?.warm === true, 60_000);
-    h.tell("config.set", { changes: { replicas: 3 } });
+    h.send("config.set", { changes: { replicas: 3 } });
     for (const name of names) {
-      h.tell("nodes.undrain", { name });
-      h.tell("nodes.recommission", { name });
+      h.send("nodes.undrain", { name });
+      h.send("nodes.recommission", { name });
     }
     h.run(2_000);
     const three = (): boolean =>
       [...(h.leader()?.placement.model?.shards.values() ?? [])].every(
         (s) => s.descriptor.replicas.length === 3,
       );
-    h.poll("whole", () => h.whole && three(), 300_000);
-    h.poll("no strays", () => h.strays.length === 0, 120_000);
+    h.poll("whole", () => h.isStable && three(), 300_000);
+    h.poll("no strays", () => h.orphans.length === 0, 120_000);
     check(h);
     h.run(5_000);
     const table = h.leader()?.placement.routes;

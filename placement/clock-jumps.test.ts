@@ -6,10 +6,10 @@ const dayMicros = 86_400_000_000;
 
 /** A merge whose source never says that it stands still: nobody can write there until it is given up. */
 function freezing(): { h: PlacementHarness; row: () => OperationRow | undefined } {
-  const h = new PlacementHarness({ wish: { shards: 4, partition: "range" } });
+  const h = new PlacementHarness({ defaultKeyspace: { shards: 4, partition: "range" } });
   h.cluster();
   h.run(5_000);
-  const { operation: id } = h.ask<{ operation: string }>("shards.merge", { id: 1, with: 2 });
+  const { operation: id } = h.adminOk<{ operation: string }>("shards.merge", { id: 1, with: 2 });
   const row = (): OperationRow | undefined => h.leader()?.placement.model?.state.operations.get(Number(id));
   h.until("the freeze", () => row()?.steps[row()?.at ?? 0]?.kind === "freeze");
   return { h, row };
@@ -29,7 +29,7 @@ it.each([
   h.run(1_000);
   if (who === "healed") {
     // Something is written while they are, so that the log's own clock stays ahead.
-    h.ask("config.set", { changes: { split_qps: 5_000 } });
+    h.adminOk("config.set", { changes: { split_qps: 5_000 } });
     for (const name of jumping) h.wallSkewMicros.delete(name);
   }
   h.run(2_500);

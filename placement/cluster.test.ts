@@ -31,14 +31,16 @@ describe("a new cluster", () => {
   it("spreads shards and leaders evenly, and placement's voters go from one to three", () => {
     const h = new PlacementHarness();
     h.cluster();
-    const { items } = h.ask<{ items: ShardBody[] }>("shards.list");
+    const { items } = h.adminOk<{ items: ShardBody[] }>("shards.list");
     expect(items).toHaveLength(16);
     for (const shard of items) {
       expect(new Set(shard.replicas.map((r) => r.node)).size).toBe(3);
       expect(shard.replicas.every((r) => r.role === "voter")).toBe(true);
     }
     expect(Object.values(leadersOf(items)).sort()).toEqual([5, 5, 6]);
-    const cluster = h.ask<{ placement: { members: string[] }; can_lose: { nodes: number } }>("cluster.get");
+    const cluster = h.adminOk<{ placement: { members: string[] }; can_lose: { nodes: number } }>(
+      "cluster.get",
+    );
     expect([...cluster.placement.members].sort()).toEqual(["n1", "n2", "n3"]);
     expect(cluster.can_lose.nodes).toBe(1);
     const shards = [...(h.leader()?.placement.model?.shards.values() ?? [])].map((s) => s.descriptor);
@@ -46,19 +48,19 @@ describe("a new cluster", () => {
   });
 
   it("does it with one replica on one node", () => {
-    const h = new PlacementHarness({ wish: { replicas: 1, shards: 4 } });
+    const h = new PlacementHarness({ defaultKeyspace: { replicas: 1, shards: 4 } });
     h.cluster(["n1"]);
-    expect(h.ask<{ items: unknown[] }>("shards.list").items).toHaveLength(4);
-    expect(h.ask<{ can_lose: { nodes: number } }>("cluster.get").can_lose.nodes).toBe(0);
+    expect(h.adminOk<{ items: unknown[] }>("shards.list").items).toHaveLength(4);
+    expect(h.adminOk<{ can_lose: { nodes: number } }>("cluster.get").can_lose.nodes).toBe(0);
   });
 
   it("makes as many range shards as were asked for, and they tile", () => {
-    const h = new PlacementHarness({ wish: { partition: "range", shards: 5 } });
+    const h = new PlacementHarness({ defaultKeyspace: { partition: "range", shards: 5 } });
     h.cluster();
     const shards = [...(h.leader()?.placement.model?.shards.values() ?? [])].map((s) => s.descriptor);
     expect(shards).toHaveLength(5);
     expect(tiles(shards)).toBe(true);
-    expect(h.ask<{ items: unknown[] }>("keyspaces.list").items).toEqual([
+    expect(h.adminOk<{ items: unknown[] }>("keyspaces.list").items).toEqual([
       { name: "default", partition: "range", shards: 5, replicas: 3 },
     ]);
   });
@@ -78,9 +80,9 @@ describe("a new cluster", () => {
     const h = new PlacementHarness();
     h.cluster();
     h.run(10_000);
-    const before = h.ask<{ items: unknown[] }>("operations.list").items.length;
+    const before = h.adminOk<{ items: unknown[] }>("operations.list").items.length;
     h.run(30_000);
-    expect(h.ask<{ items: unknown[] }>("operations.list").items).toHaveLength(before);
+    expect(h.adminOk<{ items: unknown[] }>("operations.list").items).toHaveLength(before);
   });
 });
 
@@ -121,19 +123,19 @@ describe("a node that goes", () => {
     const gone = [...h.nodes.values()].find((node) => node !== h.leader())?.name ?? "";
     h.crash(gone);
     h.until("suspect", () => {
-      const { items } = h.ask<{ items: { name: string; liveness: string }[] }>("nodes.list");
+      const { items } = h.adminOk<{ items: { name: string; liveness: string }[] }>("nodes.list");
       return items.find((node) => node.name === gone)?.liveness === "suspect";
     });
     h.until("other leaders", () => {
-      const { items } = h.ask<{ items: ShardBody[] }>("shards.list");
+      const { items } = h.adminOk<{ items: ShardBody[] }>("shards.list");
       return items.every((shard) => shard.health === "under_replicated" && shard.leader !== gone);
     });
-    expect(h.ask<{ can_lose: { nodes: number } }>("cluster.get").can_lose.nodes).toBe(0);
+    expect(h.adminOk<{ can_lose: { nodes: number } }>("cluster.get").can_lose.nodes).toBe(0);
     h.start(gone);
     h.until(
       "healthy and even",
       () => {
-        const { items } = h.ask<{ items: ShardBody[] }>("shards.list");
+        const { items } = h.adminOk<{ items: ShardBody[] }>("shards.list");
         const counts = Object.values(leadersOf(items));
         const even = counts.length === 3 && Math.max(...counts) - Math.min(...counts) <= 1;
         return even && items.every((shard) => shard.health === "healthy");
@@ -141,11 +143,13 @@ describe("a node that goes", () => {
       60_000,
     );
     h.run(2_000);
-    const { items } = h.ask<{ items: { kind: string; reason: string; state: string }[] }>("operations.list");
+    const { items } = h.adminOk<{ items: { kind: string; reason: string; state: string }[] }>(
+      "operations.list",
+    );
     const transfers = items.filter((operation) => operation.kind === "transfer_leader");
     expect(transfers.length).toBeGreaterThan(0);
     expect(transfers.every((t) => t.state === "done" && /unbalanced/.test(t.reason))).toBe(true);
-    const events = h.ask<{ items: { kind: string }[] }>("events.list").items.map((event) => event.kind);
+    const events = h.adminOk<{ items: { kind: string }[] }>("events.list").items.map((event) => event.kind);
     expect(events).toContain("node_suspect");
     expect(events).toContain("leader_change");
   });
@@ -164,10 +168,10 @@ describe("a node that goes", () => {
       );
     });
     expect(h.clock.nowMs() - atMs).toBeLessThan(6_000);
-    expect(h.ask<{ items: ShardBody[] }>("shards.list").items).toHaveLength(16);
+    expect(h.adminOk<{ items: ShardBody[] }>("shards.list").items).toHaveLength(16);
     h.start(old);
     h.until("healthy", () =>
-      h.ask<{ items: ShardBody[] }>("shards.list").items.every((shard) => shard.health === "healthy"),
+      h.adminOk<{ items: ShardBody[] }>("shards.list").items.every((shard) => shard.health === "healthy"),
     );
     h.run(2_000);
     const table = h.leader()?.placement.routes;
@@ -227,7 +231,7 @@ describe("placement's own voters (R10)", () => {
     (who) => {
       const h = new PlacementHarness();
       h.cluster(["n1", "n2", "n3", "n4"]);
-      h.ask("config.set", { changes: { down_after_ms: 3_000 } });
+      h.adminOk("config.set", { changes: { down_after_ms: 3_000 } });
       const leader = h.leader()?.name ?? "";
       const gone = who === "the leader" ? leader : (voters(h).find((name) => name !== leader) ?? "");
       h.crash(gone);
@@ -239,9 +243,9 @@ describe("placement's own voters (R10)", () => {
   it("five by the setting, and back to three", () => {
     const h = new PlacementHarness();
     h.cluster(["n1", "n2", "n3", "n4", "n5"]);
-    h.ask("config.set", { changes: { placement_replicas: 5 } });
+    h.adminOk("config.set", { changes: { placement_replicas: 5 } });
     h.until("five", () => voters(h).length === 5);
-    h.ask("config.set", { changes: { placement_replicas: 3 } });
+    h.adminOk("config.set", { changes: { placement_replicas: 3 } });
     h.until("three", () => voters(h).length === 3);
     // Those that left are told, and their rows go (R34).
     h.until(

@@ -20,7 +20,7 @@ import {
 } from "#proto";
 import type { GroupView, StateMachine } from "#raft/host";
 import type { Sender } from "#transport";
-import { answerAdmin } from "./admin/admin.ts";
+import { handleAdmin } from "./admin/admin.ts";
 import { Agent } from "./agent/agent.ts";
 import { serveJoins } from "./agent/join.ts";
 import type { PlacementParts } from "./dependencies.ts";
@@ -73,7 +73,7 @@ export class Placement {
     rpc.serve(placementMethods.register, (from, body, reply) => this.#onRegister(from, body, reply));
     rpc.serve(placementMethods.nudge, (_from, _body, reply) => {
       reply(new Uint8Array(0));
-      this.#agent.soon();
+      this.#agent.reportSoon();
     });
     rpc.serve(placementMethods.compact, (_from, body, reply) => {
       compactHere(this.#parts.host(), readCompaction(body), (count) => reply(encode([count])));
@@ -192,7 +192,7 @@ export class Placement {
       reply(encodeReportReply(this.#leader.onReport(from, node, report)));
       return;
     }
-    const leader = this.#elsewhere();
+    const leader = this.#remoteLeader();
     reply(encodeReportReply({ kind: "not_leader", ...(leader === undefined ? {} : { leader }) }));
   }
 
@@ -202,21 +202,21 @@ export class Placement {
       reply(encodeRegisterReply(this.#leader.onRegister(from, request)));
       return;
     }
-    const leader = this.#elsewhere();
+    const leader = this.#remoteLeader();
     reply(encodeRegisterReply({ kind: "not_leader", ...(leader === undefined ? {} : { leader }) }));
   }
 
   #onAdmin(body: Uint8Array, reply: (body: Uint8Array) => void): void {
     const request = decodeAdminRequest(body);
-    const answer = (response: AdminResponse): void => reply(encodeAdminResponse(response));
-    const notHere = (): void => {
-      const leader = this.#elsewhere();
-      answer({ kind: "not_leader", ...(leader === undefined ? {} : { leader }) });
+    const respond = (response: AdminResponse): void => reply(encodeAdminResponse(response));
+    const redirect = (): void => {
+      const leader = this.#remoteLeader();
+      respond({ kind: "not_leader", ...(leader === undefined ? {} : { leader }) });
     };
     const leader = this.#leader;
-    if (leader === undefined) return notHere();
+    if (leader === undefined) return redirect();
     leader.whenCurrent((model) => {
-      if (model === undefined) return notHere();
+      if (model === undefined) return redirect();
       const context = {
         model,
         events: this.#ring,
@@ -225,12 +225,12 @@ export class Placement {
         compact: leader.compact.bind(leader),
         waitFor: leader.waitFor.bind(leader),
       };
-      answerAdmin(context, request.operation, request.parameters, answer);
+      handleAdmin(context, request.operation, request.parameters, respond);
     });
   }
 
   /** The leader, where it is another node. */
-  #elsewhere(): NodeId | undefined {
+  #remoteLeader(): NodeId | undefined {
     const { leader } = this;
     return leader === this.#parts.nodeId ? undefined : leader;
   }

@@ -13,7 +13,7 @@ describe("bodies", () => {
   const h = healthyCluster();
 
   it("cluster.get", () => {
-    const body = h.ask("cluster.get");
+    const body = h.adminOk("cluster.get");
     expect(body).toMatchObject({
       cluster: "test",
       cluster_id: "c".repeat(32),
@@ -27,10 +27,10 @@ describe("bodies", () => {
   });
 
   it("nodes.list and nodes.get", () => {
-    const { items, cursor } = h.ask<{ items: unknown[]; cursor: null }>("nodes.list");
+    const { items, cursor } = h.adminOk<{ items: unknown[]; cursor: null }>("nodes.list");
     expect(items).toHaveLength(3);
     expect(cursor).toBeNull();
-    const node = h.ask("nodes.get", { name: "n2" });
+    const node = h.adminOk("nodes.get", { name: "n2" });
     expect(node).toEqual({
       name: "n2",
       id: 2,
@@ -57,7 +57,7 @@ describe("bodies", () => {
   });
 
   it("shards.get: keys as hex of the encoded key, open ends empty", () => {
-    const shard = h.ask("shards.get", { id: 2 });
+    const shard = h.adminOk("shards.get", { id: 2 });
     expect(shard).toMatchObject({
       id: 2,
       keyspace: "default",
@@ -73,8 +73,8 @@ describe("bodies", () => {
       reads_per_s: 6,
       health: "healthy",
     });
-    expect(h.ask("shards.get", { id: "1" })["start"]).toBe("");
-    expect(h.ask("shards.get", { id: 16 })["end"]).toBe("");
+    expect(h.adminOk("shards.get", { id: "1" })["start"]).toBe("");
+    expect(h.adminOk("shards.get", { id: 16 })["end"]).toBe("");
     const states = (shard["replicas"] as { state: string; match_lag: number }[]).map((r) => r.state).sort();
     expect(states).toEqual(["follower", "follower", "leader"]);
   });
@@ -84,34 +84,34 @@ describe("bodies", () => {
       items: { id: number }[];
       cursor: string | null;
     }
-    const first = h.ask<Page>("shards.list", { limit: 10 });
+    const first = h.adminOk<Page>("shards.list", { limit: 10 });
     expect(first.items.map((s) => s.id)).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
     expect(first.cursor).toBe("10");
-    const rest = h.ask<Page>("shards.list", { limit: "10", cursor: first.cursor });
+    const rest = h.adminOk<Page>("shards.list", { limit: "10", cursor: first.cursor });
     expect(rest.items).toHaveLength(6);
     expect(rest.cursor).toBeNull();
-    expect(h.ask<Page>("shards.list", { state: "leaderless" }).items).toEqual([]);
-    expect(h.ask<Page>("shards.list", { node: "n3", keyspace: "default" }).items).toHaveLength(16);
+    expect(h.adminOk<Page>("shards.list", { state: "leaderless" }).items).toEqual([]);
+    expect(h.adminOk<Page>("shards.list", { node: "n3", keyspace: "default" }).items).toHaveLength(16);
   });
 
   it("locate finds the shard of a key, whatever its bytes", () => {
-    const byText = h.ask("locate", { key: "a" });
-    const byBytes = h.ask("locate", { key: Uint8Array.of(0x61), keyspace: "default" });
+    const byText = h.adminOk("locate", { key: "a" });
+    const byBytes = h.adminOk("locate", { key: Uint8Array.of(0x61), keyspace: "default" });
     expect(byText).toEqual(byBytes);
     expect(byText).toMatchObject({ shard: expect.any(Number), epoch: { version: 1, conf_version: 1 } });
     expect(byText["replicas"]).toHaveLength(3);
-    expect(h.ask("locate", { key: Uint8Array.of(0, 0xff) })).toMatchObject({ shard: expect.any(Number) });
+    expect(h.adminOk("locate", { key: Uint8Array.of(0, 0xff) })).toMatchObject({ shard: expect.any(Number) });
   });
 
   it("keyspaces.list, config.get, operations, events", () => {
-    expect(h.ask<{ items: unknown[] }>("keyspaces.list").items).toEqual([
+    expect(h.adminOk<{ items: unknown[] }>("keyspaces.list").items).toEqual([
       { name: "default", partition: "hash", slots: 256, shards: 16, replicas: 3 },
     ]);
-    expect(h.ask("config.get")).toMatchObject({ max_value_bytes: 1_048_576, merge_enabled: false });
-    const { items } = h.ask<{ items: Record<string, unknown>[] }>("operations.list", { state: "done" });
+    expect(h.adminOk("config.get")).toMatchObject({ max_value_bytes: 1_048_576, merge_enabled: false });
+    const { items } = h.adminOk<{ items: Record<string, unknown>[] }>("operations.list", { state: "done" });
     const voters = items.find((row) => row["kind"] === "placement_voters");
     expect(voters).toMatchObject({ id: "1", progress: 1, steps_done: 5, steps_total: 5 });
-    expect(h.ask("operations.get", { id: "1" })).toEqual(voters);
+    expect(h.adminOk("operations.get", { id: "1" })).toEqual(voters);
     interface Event {
       id: number;
       at: string;
@@ -119,13 +119,13 @@ describe("bodies", () => {
       reason: string;
       shard?: number;
     }
-    const events = h.ask<{ items: Event[] }>("events.list").items;
+    const events = h.adminOk<{ items: Event[] }>("events.list").items;
     const ids = events.map((event) => event.id);
     expect([...ids].sort((a, b) => a - b)).toEqual(ids);
     expect(events.find((event) => event.kind === "shard_created")?.reason).toMatch(/n1/);
-    const later = h.ask<{ items: Event[] }>("events.list", { since: ids.at(-3) }).items;
+    const later = h.adminOk<{ items: Event[] }>("events.list", { since: ids.at(-3) }).items;
     expect(later.map((event) => event.id)).toEqual(ids.slice(-2));
-    expect(h.ask<{ items: Event[] }>("events.list", { shard: 3 }).items.every((e) => e.shard === 3)).toBe(
+    expect(h.adminOk<{ items: Event[] }>("events.list", { shard: 3 }).items.every((e) => e.shard === 3)).toBe(
       true,
     );
   });
@@ -149,8 +149,8 @@ describe("bodies", () => {
 
   it("another node names the leader", () => {
     const other = [...h.nodes.values()].find((node) => node !== h.leader())?.name;
-    const answer: AdminResponse = h.admin("cluster.get", {}, other);
-    expect(answer).toEqual({ kind: "not_leader", leader: h.leader()?.nodeId });
+    const response: AdminResponse = h.admin("cluster.get", {}, other);
+    expect(response).toEqual({ kind: "not_leader", leader: h.leader()?.nodeId });
   });
 });
 
@@ -159,7 +159,7 @@ describe("can_lose says what is so", () => {
     const h = new PlacementHarness();
     h.bootstrap("n1");
     h.until("leads", () => h.leader() !== undefined);
-    const alone = h.ask<{ can_lose: { nodes: number; reason: string } }>("cluster.get").can_lose;
+    const alone = h.adminOk<{ can_lose: { nodes: number; reason: string } }>("cluster.get").can_lose;
     expect(alone).toEqual({ nodes: 0, reason: expect.stringMatching(/placement has 1 of 1 voter up/) });
   });
 });

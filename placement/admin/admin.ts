@@ -1,19 +1,19 @@
 import type { AdminResponse } from "#proto";
 import { mismatchDetail } from "../state/apply/apply.ts";
 import { stateSchema } from "../state/records.ts";
-import { setConfig, whenTold } from "./config.ts";
+import { awaitSettingsDelivered, setConfig } from "./config.ts";
 import {
   type AdminContext,
-  type Answer,
   type Handler,
   list,
+  type Respond,
+  readOnly,
   replayOf,
   takeNode,
   takeShard,
-  viewing,
 } from "./context.ts";
 import { fingerprint } from "./fingerprint.ts";
-import { createKeyspace, deleteKeyspace, whenBorn } from "./keyspaces.ts";
+import { awaitKeyspaceCreated, createKeyspace, deleteKeyspace } from "./keyspaces.ts";
 import { findShard, listShards } from "./lookup.ts";
 import {
   decommissionNode,
@@ -24,7 +24,7 @@ import {
   undrainNode,
 } from "./nodes.ts";
 import { cancelOperation } from "./operations.ts";
-import { Parameters, Refusal } from "./parameters.ts";
+import { AdminError, Parameters } from "./parameters.ts";
 import { rebalance } from "./rebalance.ts";
 import { mergeShards, moveReplica, scatterShard, splitShard, transferLeader } from "./shards.ts";
 import { takeSnapshots } from "./snapshot.ts";
@@ -41,65 +41,65 @@ import {
 } from "./views.ts";
 
 /** Answers one admin operation from a model that holds everything decided before it was asked. */
-export function answerAdmin(
+export function handleAdmin(
   context: AdminContext,
   operation: string,
   parameters: Readonly<Record<string, unknown>>,
-  answer: Answer,
+  respond: Respond,
 ): void {
   const handler = handlers.get(operation);
   if (handler === undefined) {
-    return answer({ kind: "error", code: "no_such_route", detail: `unknown admin operation ${operation}` });
+    return respond({ kind: "error", code: "no_such_route", detail: `unknown admin operation ${operation}` });
   }
   try {
-    const { idempotency_key: given, ...asked } = parameters;
+    const { idempotency_key: given, ...requested } = parameters;
     const once =
-      given == null ? undefined : { key: keyOf(given), fingerprint: fingerprint([operation, asked]) };
+      given == null ? undefined : { key: keyOf(given), fingerprint: fingerprint([operation, requested]) };
     const earlier = once === undefined ? undefined : replay(context, once);
-    const reply = effects.get(operation)?.(context, asked, answer) ?? answer;
+    const reply = effects.get(operation)?.(context, requested, respond) ?? respond;
     if (earlier !== undefined) return reply(earlier);
-    handler({ ...context, ...(once === undefined ? {} : { once }) }, new Parameters(asked), reply);
+    handler({ ...context, ...(once === undefined ? {} : { once }) }, new Parameters(requested), reply);
   } catch (error) {
-    if (!(error instanceof Refusal)) throw error;
+    if (!(error instanceof AdminError)) throw error;
     const { code, message: detail, extra } = error;
-    answer({ kind: "error", code, detail, ...(extra === undefined ? {} : { extra }) });
+    respond({ kind: "error", code, detail, ...(extra === undefined ? {} : { extra }) });
   }
 }
 
 function keyOf(given: unknown): string {
   if (typeof given === "string" && /^[\x21-\x7e]{1,128}$/.test(given)) return given;
-  throw new Refusal("bad_parameter", "Idempotency-Key: must be 1 to 128 visible ASCII characters");
+  throw new AdminError("bad_parameter", "Idempotency-Key: must be 1 to 128 visible ASCII characters");
 }
 
 /** Looked up before all else: what was asked then may be refused now for its own success (R22). */
 function replay(
   context: AdminContext,
-  { key, fingerprint: print }: { readonly key: string; readonly fingerprint: string },
+  { key, fingerprint: expected }: { readonly key: string; readonly fingerprint: string },
 ): AdminResponse | undefined {
   const row = context.model.state.once.get(key);
-  if (row !== undefined && row.fingerprint !== print) {
-    throw new Refusal("idempotency_conflict", mismatchDetail(key));
+  if (row !== undefined && row.fingerprint !== expected) {
+    throw new AdminError("idempotency_conflict", mismatchDetail(key));
   }
   return replayOf(context, key);
 }
 
 /** Answers that wait until what they say is in effect, of repeats too. */
-const effects: ReadonlyMap<string, typeof whenBorn> = new Map([
-  ["keyspaces.create", whenBorn],
-  ["config.set", whenTold],
+const effects: ReadonlyMap<string, typeof awaitKeyspaceCreated> = new Map([
+  ["keyspaces.create", awaitKeyspaceCreated],
+  ["config.set", awaitSettingsDelivered],
 ]);
 
 const handlers: ReadonlyMap<string, Handler> = new Map(
   Object.entries({
-    "cluster.get": viewing(({ model }, parameters) => {
+    "cluster.get": readOnly(({ model }, parameters) => {
       parameters.end();
       return clusterView(model);
     }),
-    "nodes.list": viewing(({ model }, parameters) => {
+    "nodes.list": readOnly(({ model }, parameters) => {
       parameters.end();
       return list([...model.nodes.values()].map((node) => nodeView(model, node)));
     }),
-    "nodes.get": viewing(({ model }, parameters) => {
+    "nodes.get": readOnly(({ model }, parameters) => {
       const node = takeNode(model, parameters);
       parameters.end();
       return nodeView(model, node);
@@ -110,8 +110,8 @@ const handlers: ReadonlyMap<string, Handler> = new Map(
     "nodes.decommission": decommissionNode,
     "nodes.recommission": recommissionNode,
     "nodes.delete": deleteNode,
-    "shards.list": viewing(listShards),
-    "shards.get": viewing(({ model }, parameters) => {
+    "shards.list": readOnly(listShards),
+    "shards.get": readOnly(({ model }, parameters) => {
       const shard = takeShard(model, parameters);
       parameters.end();
       return shardView(model, shard);
@@ -121,22 +121,22 @@ const handlers: ReadonlyMap<string, Handler> = new Map(
     "shards.scatter": scatterShard,
     "shards.split": splitShard,
     "shards.merge": mergeShards,
-    "shards.why": viewing(({ model }, parameters) => whyView(model, findShard(model, parameters))),
-    locate: viewing(({ model }, parameters) => locateView(model, findShard(model, parameters))),
+    "shards.why": readOnly(({ model }, parameters) => whyView(model, findShard(model, parameters))),
+    locate: readOnly(({ model }, parameters) => locateView(model, findShard(model, parameters))),
     rebalance,
     snapshot: takeSnapshots,
-    "keyspaces.list": viewing(({ model }, parameters) => {
+    "keyspaces.list": readOnly(({ model }, parameters) => {
       parameters.end();
       return list([...model.state.keyspaces.values()].map((keyspace) => keyspaceView(model, keyspace)));
     }),
     "keyspaces.create": createKeyspace,
     "keyspaces.delete": deleteKeyspace,
-    "config.get": viewing(({ model }, parameters) => {
+    "config.get": readOnly(({ model }, parameters) => {
       parameters.end();
       return model.settings;
     }),
     "config.set": setConfig,
-    "operations.list": viewing(({ model }, parameters) => {
+    "operations.list": readOnly(({ model }, parameters) => {
       const state = parameters.choice("state", stateSchema.OperationState);
       parameters.end();
       const { operations, jobs } = model.state;
@@ -144,22 +144,22 @@ const handlers: ReadonlyMap<string, Handler> = new Map(
       const wanted = rows.filter((row) => state === undefined || row.state === state);
       return list(wanted.map((row) => ("tasks" in row ? jobView(model, row) : operationView(model, row))));
     }),
-    "operations.get": viewing(({ model }, parameters) => {
-      const id = parameters.whole("id", 1);
+    "operations.get": readOnly(({ model }, parameters) => {
+      const id = parameters.integer("id", 1);
       parameters.end();
       const operation = id === undefined ? undefined : model.state.operations.get(id);
       if (operation !== undefined) return operationView(model, operation);
       const job = id === undefined ? undefined : model.state.jobs.get(id);
-      if (job === undefined) throw new Refusal("not_found", `operation ${id} not found`);
+      if (job === undefined) throw new AdminError("not_found", `operation ${id} not found`);
       return jobView(model, job, { steps: true });
     }),
     "operations.cancel": cancelOperation,
-    "events.list": viewing(({ model, events }, parameters) => {
-      const since = parameters.whole("since", 0) ?? 0;
-      const shard = parameters.whole("shard", 1);
+    "events.list": readOnly(({ model, events }, parameters) => {
+      const since = parameters.integer("since", 0) ?? 0;
+      const shard = parameters.integer("shard", 1);
       parameters.end();
       if (shard !== undefined && shard >= model.state.counters.shard) {
-        throw new Refusal("not_found", `shard ${shard} has never existed`);
+        throw new AdminError("not_found", `shard ${shard} has never existed`);
       }
       const found = events.after(since).filter((event) => shard === undefined || event.shard === shard);
       return list(found.map((event) => eventView(model, event)));

@@ -1,7 +1,7 @@
 import { encodeKey, inRange } from "#proto";
 import { type GroupModel, type Health, type Model, nameOf } from "../model/model.ts";
-import { type AdminContext, demandKeyspace, list } from "./context.ts";
-import { type Parameters, Refusal } from "./parameters.ts";
+import { type AdminContext, list, requireKeyspace } from "./context.ts";
+import { AdminError, type Parameters } from "./parameters.ts";
 import { shardView } from "./views.ts";
 
 const pageDefault = 1_000;
@@ -13,13 +13,13 @@ export function listShards({ model }: AdminContext, parameters: Parameters): unk
   const node = parameters.text("node");
   const keyspace = parameters.text("keyspace");
   const state = parameters.choice("state", healths);
-  const limit = parameters.whole("limit", 1, pageMax) ?? pageDefault;
-  const cursor = parameters.whole("cursor", 0) ?? 0;
+  const limit = parameters.integer("limit", 1, pageMax) ?? pageDefault;
+  const cursor = parameters.integer("cursor", 0) ?? 0;
   parameters.end();
   if (node !== undefined && ![...model.nodes.values()].some(({ row }) => row.name === node)) {
-    throw new Refusal("not_found", `node ${node} not found`);
+    throw new AdminError("not_found", `node ${node} not found`);
   }
-  if (keyspace !== undefined) demandKeyspace(model, keyspace);
+  if (keyspace !== undefined) requireKeyspace(model, keyspace);
   const found = [...model.shards.values()]
     .filter((shard) => shard.id > cursor)
     .filter((shard) => state === undefined || shard.health === state)
@@ -42,13 +42,13 @@ export function findShard(model: Model, parameters: Parameters): GroupModel {
   const key = parameters.key("key");
   const name = parameters.text("keyspace") ?? "default";
   parameters.end();
-  if (key === undefined) throw new Refusal("bad_parameter", "key: missing");
-  const keyspace = demandKeyspace(model, name);
+  if (key === undefined) throw new AdminError("bad_parameter", "key: missing");
+  const keyspace = requireKeyspace(model, name);
   const encoded = encodeKey(key, keyspace.partition, keyspace.slots);
   for (const shard of model.shards.values()) {
     const { descriptor } = shard;
     if (descriptor.keyspace !== keyspace.id) continue;
     if (inRange(encoded, descriptor.start, descriptor.end)) return shard;
   }
-  throw new Refusal("internal", "no shard covers the key");
+  throw new AdminError("internal", "no shard covers the key");
 }

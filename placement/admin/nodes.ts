@@ -1,23 +1,23 @@
-import { leadersToGive } from "../checkers/jobs.ts";
+import { transferableLeaders } from "../checkers/jobs.ts";
 import { halves, isVoter, type Model, type NodeModel } from "../model/model.ts";
 import { planDecommission, tasksOf } from "../schedulers/plans.ts";
 import { groupsOn } from "../state/state.ts";
-import { type AdminContext, type Answer, carryOut, takeNode } from "./context.ts";
-import { type Parameters, Refusal } from "./parameters.ts";
-import { answerPlan, blockersView, planView, takePlan } from "./rebalance.ts";
+import { type AdminContext, type Respond, submit, takeNode } from "./context.ts";
+import { AdminError, type Parameters } from "./parameters.ts";
+import { blockersView, planView, respondWithPlan, takePlan } from "./rebalance.ts";
 
 const labelsMax = 32;
 const labelTextMax = 128;
 const weightMax = 1_000;
 
 /** `{name, labels?, weight?}`; labels replace those there are. */
-export function patchNode(context: AdminContext, parameters: Parameters, answer: Answer): void {
+export function patchNode(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { row } = takeNode(context.model, parameters);
   const labels = readLabels(parameters.take("labels"));
   const weight = readWeight(parameters.take("weight"));
   parameters.end();
   if (labels === undefined && weight === undefined) {
-    throw new Refusal("bad_request", "specify labels or weight");
+    throw new AdminError("bad_request", "specify labels or weight");
   }
   const command = {
     name: "node.update",
@@ -25,13 +25,13 @@ export function patchNode(context: AdminContext, parameters: Parameters, answer:
     ...(labels === undefined ? {} : { labels }),
     ...(weight === undefined ? {} : { weight }),
   } as const;
-  carryOut(context, { command, status: 202, body: {}, isOperation: true }, answer);
+  submit(context, { command, status: 202, body: {}, isOperation: true }, respond);
 }
 
 function readLabels(value: unknown): Record<string, string> | undefined {
   if (value === undefined) return undefined;
   const wrong = (why: string): never => {
-    throw new Refusal("bad_parameter", `labels: ${why}`);
+    throw new AdminError("bad_parameter", `labels: ${why}`);
   };
   if (typeof value !== "object" || value === null || Array.isArray(value)) return wrong("must be an object");
   const entries = Object.entries(value);
@@ -50,28 +50,28 @@ function readLabels(value: unknown): Record<string, string> | undefined {
 function readWeight(value: unknown): number | undefined {
   if (value === undefined) return undefined;
   if (typeof value === "number" && value > 0 && value <= weightMax) return value;
-  throw new Refusal("bad_parameter", `weight: must be a number greater than 0 and at most ${weightMax}`);
+  throw new AdminError("bad_parameter", `weight: must be a number greater than 0 and at most ${weightMax}`);
 }
 
 /** `{name, for?}`: leaders leave, replicas stay; until `for` is over its being down starts no repair. */
-export function drainNode(context: AdminContext, parameters: Parameters, answer: Answer): void {
+export function drainNode(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { model } = context;
   const node = takeNode(model, parameters);
   const forMs = parameters.durationMs("for");
   parameters.end();
   const { id, name, membership } = node.row;
   if (membership !== "active" && membership !== "draining") {
-    throw new Refusal("conflict", `${name} is ${membership}`);
+    throw new AdminError("conflict", `${name} is ${membership}`);
   }
   const blockers = drainBlockers(model, node);
   if (blockers.length > 0) {
-    throw new Refusal("blocked", `${name} cannot be drained now`, {
+    throw new AdminError("blocked", `${name} cannot be drained now`, {
       blockers: blockersView(model, blockers),
     });
   }
   const until = forMs === undefined ? "" : ` and suspend repair for ${forMs / 1000} s`;
   const reason = `drain ${name}: transfer its leaders${until}`;
-  const total = leadersToGive(model, id);
+  const total = transferableLeaders(model, id);
   const command = {
     name: "node.membership",
     id,
@@ -79,12 +79,12 @@ export function drainNode(context: AdminContext, parameters: Parameters, answer:
     ...(forMs === undefined ? {} : { untilMicros: model.wallMicros + forMs * 1_000 }),
     job: { kind: "drain", reason, node: id, shards: [], total, tasks: [] },
   } as const;
-  carryOut(context, { command, status: 202, body: {}, isOperation: true }, answer);
+  submit(context, { command, status: 202, body: {}, isOperation: true }, respond);
 }
 
 /** Groups that would have fewer than a quorum of voters on nodes that neither drain nor are down. */
 function drainBlockers(model: Model, { row }: NodeModel): { shard?: number; node: number; reason: string }[] {
-  const stays = (id: number): boolean => {
+  const isAvailable = (id: number): boolean => {
     const node = model.nodes.get(id);
     return (
       id !== row.id && node !== undefined && node.liveness !== "down" && node.row.membership !== "draining"
@@ -93,7 +93,7 @@ function drainBlockers(model: Model, { row }: NodeModel): { shard?: number; node
   const short = [model.placement, ...model.shards.values()].filter(({ descriptor }) => {
     if (!descriptor.replicas.some((r) => isVoter(r) && r.nodeId === row.id)) return false;
     return halves(descriptor).some(
-      (half) => half.length > 1 && half.filter((r) => stays(r.nodeId)).length * 2 <= half.length,
+      (half) => half.length > 1 && half.filter((r) => isAvailable(r.nodeId)).length * 2 <= half.length,
     );
   });
   const [first] = short;
@@ -105,23 +105,23 @@ function drainBlockers(model: Model, { row }: NodeModel): { shard?: number; node
 }
 
 /** `{name}` */
-export function undrainNode(context: AdminContext, parameters: Parameters, answer: Answer): void {
+export function undrainNode(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { row } = takeNode(context.model, parameters);
   parameters.end();
   if (row.membership !== "active" && row.membership !== "draining") {
-    throw new Refusal("conflict", `${row.name} is ${row.membership}`);
+    throw new AdminError("conflict", `${row.name} is ${row.membership}`);
   }
-  activate(context, row.id, "undrain", `undrain ${row.name}: it can be a leader again`, answer);
+  activate(context, row.id, "undrain", `undrain ${row.name}: it can be a leader again`, respond);
 }
 
 /** `{name}`: it may have replicas again; those that have left come back as the balance asks for. */
-export function recommissionNode(context: AdminContext, parameters: Parameters, answer: Answer): void {
+export function recommissionNode(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { row } = takeNode(context.model, parameters);
   parameters.end();
   if (row.membership !== "decommissioning" && row.membership !== "decommissioned") {
-    throw new Refusal("conflict", `${row.name} is ${row.membership}`);
+    throw new AdminError("conflict", `${row.name} is ${row.membership}`);
   }
-  activate(context, row.id, "recommission", `recommission ${row.name}: it can hold replicas again`, answer);
+  activate(context, row.id, "recommission", `recommission ${row.name}: it can hold replicas again`, respond);
 }
 
 function activate(
@@ -129,29 +129,31 @@ function activate(
   id: number,
   kind: "undrain" | "recommission",
   reason: string,
-  answer: Answer,
+  respond: Respond,
 ): void {
   const job = { kind, reason, node: id, shards: [], total: 0, tasks: [] } as const;
   const command = { name: "node.membership", id, membership: "active", job } as const;
-  carryOut(context, { command, status: 202, body: {}, isOperation: true }, answer);
+  submit(context, { command, status: 202, body: {}, isOperation: true }, respond);
 }
 
 /** `{name, dry_run?, plan?}`: every replica leaves; nothing is begun while something is in the way. */
-export function decommissionNode(context: AdminContext, parameters: Parameters, answer: Answer): void {
+export function decommissionNode(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { model } = context;
   const { row } = takeNode(model, parameters);
-  const dryRun = parameters.truth("dry_run") ?? false;
-  const asked = parameters.text("plan");
+  const dryRun = parameters.boolean("dry_run") ?? false;
+  const requested = parameters.text("plan");
   parameters.end();
   if (row.membership !== "active" && row.membership !== "draining") {
-    throw new Refusal("conflict", `${row.name} is ${row.membership}`);
+    throw new AdminError("conflict", `${row.name} is ${row.membership}`);
   }
   const plan =
-    asked === undefined ? planDecommission(model, row.id) : takePlan(context, asked, "decommission", row.id);
-  const planId = asked ?? context.plans.remember(plan, model);
+    requested === undefined
+      ? planDecommission(model, row.id)
+      : takePlan(context, requested, "decommission", row.id);
+  const planId = requested ?? context.plans.remember(plan, model);
   const body = planView(model, planId, plan);
-  if (dryRun) return answerPlan(body, answer);
-  if (plan.blockers.length > 0) throw new Refusal("blocked", plan.reason, body);
+  if (dryRun) return respondWithPlan(body, respond);
+  if (plan.blockers.length > 0) throw new AdminError("blocked", plan.reason, body);
   const tasks = tasksOf(plan.steps);
   const total = groupsOn(model.state, row.id).length;
   const reason = `decommission ${row.name}: move its ${total} replicas`;
@@ -161,21 +163,21 @@ export function decommissionNode(context: AdminContext, parameters: Parameters, 
     membership: "decommissioning",
     job: { kind: "decommission", reason, node: row.id, shards: [], total, tasks, plan: planId },
   } as const;
-  carryOut(context, { command, status: 202, body, isOperation: true }, answer);
+  submit(context, { command, status: 202, body, isOperation: true }, respond);
 }
 
 /** `{name, force?}`: its id is never given again, its name may be. */
-export function deleteNode(context: AdminContext, parameters: Parameters, answer: Answer): void {
+export function deleteNode(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { model } = context;
   const { row, liveness } = takeNode(model, parameters);
-  const force = parameters.truth("force") ?? false;
+  const force = parameters.boolean("force") ?? false;
   parameters.end();
   const replicas = groupsOn(model.state, row.id).length;
   const isEmpty = row.membership === "decommissioned" && replicas === 0;
   const isLost = force && liveness === "down" && row.downSinceMicros !== undefined;
   if (!isEmpty && !isLost) {
     const how = force ? "force only deletes a node that is down" : "decommission it first";
-    throw new Refusal(
+    throw new AdminError(
       "conflict",
       `${row.name} is ${row.membership} and ${liveness}, and holds ${replicas} replicas: ${how}`,
     );
@@ -187,5 +189,5 @@ export function deleteNode(context: AdminContext, parameters: Parameters, answer
       : `${row.name} was deleted while down: its ${replicas} replicas will be rebuilt on other nodes`;
   const command = { name: "node.delete", id: row.id, force, reason } as const;
   const body = { name: row.name, id: row.id, deleted: true };
-  carryOut(context, { command, status: 200, body, isOperation: false }, answer);
+  submit(context, { command, status: 200, body, isOperation: false }, respond);
 }

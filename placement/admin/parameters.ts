@@ -3,7 +3,7 @@ import { type Code, keyBytesMax, parseDurationMs } from "#proto";
 const durationMsMax = 365 * 86_400_000;
 
 /** A request that cannot be answered as asked. */
-export class Refusal extends Error {
+export class AdminError extends Error {
   readonly code: Code;
   readonly extra: Readonly<Record<string, unknown>> | undefined;
 
@@ -31,39 +31,39 @@ export class Parameters {
   text(name: string): string | undefined {
     const value = this.take(name);
     if (value === undefined || typeof value === "string") return value;
-    throw new Refusal("bad_parameter", `${name}: must be a string`);
+    throw new AdminError("bad_parameter", `${name}: must be a string`);
   }
 
   /** A whole number of at least `min`, as such or in decimal. */
-  whole(name: string, min: number, max: number = Number.MAX_SAFE_INTEGER): number | undefined {
+  integer(name: string, min: number, max: number = Number.MAX_SAFE_INTEGER): number | undefined {
     const value = this.take(name);
     if (value === undefined) return undefined;
     const number = typeof value === "string" && /^\d{1,16}$/.test(value) ? Number(value) : value;
     if (typeof number === "number" && Number.isSafeInteger(number) && number >= min && number <= max) {
       return number;
     }
-    throw new Refusal("bad_parameter", `${name}: must be an integer of at least ${min}`);
+    throw new AdminError("bad_parameter", `${name}: must be an integer of at least ${min}`);
   }
 
   choice<T extends string>(name: string, choices: readonly T[]): T | undefined {
     const value = this.text(name);
     const found = choices.find((choice) => choice === value);
     if (value === undefined || found !== undefined) return found;
-    throw new Refusal("bad_parameter", `${name}: must be one of ${choices.join(", ")}`);
+    throw new AdminError("bad_parameter", `${name}: must be one of ${choices.join(", ")}`);
   }
 
   /** Text that must be there. */
-  need(name: string): string {
+  requiredText(name: string): string {
     const value = this.text(name);
-    if (value === undefined) throw new Refusal("bad_parameter", `${name}: missing`);
+    if (value === undefined) throw new AdminError("bad_parameter", `${name}: missing`);
     return value;
   }
 
-  truth(name: string): boolean | undefined {
+  boolean(name: string): boolean | undefined {
     const value = this.take(name);
     if (value === undefined || typeof value === "boolean") return value;
     if (value === "true" || value === "false") return value === "true";
-    throw new Refusal("bad_parameter", `${name}: must be true or false`);
+    throw new AdminError("bad_parameter", `${name}: must be true or false`);
   }
 
   /** A length of time such as `30m`, in ms. */
@@ -72,7 +72,10 @@ export class Parameters {
     if (value === undefined) return undefined;
     const ms = parseDurationMs(value) ?? 0;
     if (ms > 0 && ms <= durationMsMax) return ms;
-    throw new Refusal("bad_parameter", `${name}: must be a duration such as 30s, 30m or 12h, at most 365d`);
+    throw new AdminError(
+      "bad_parameter",
+      `${name}: must be a duration such as 30s, 30m or 12h, at most 365d`,
+    );
   }
 
   /** A user's key: text, bytes, or bytes as JSON has them. */
@@ -80,10 +83,10 @@ export class Parameters {
     const value = this.take(name);
     if (value === undefined) return undefined;
     const bytes = keyBytes(value);
-    if (bytes === undefined) throw new Refusal("bad_parameter", `${name}: must be a key`);
-    if (bytes.length === 0) throw new Refusal("key_empty", "the key is empty");
+    if (bytes === undefined) throw new AdminError("bad_parameter", `${name}: must be a key`);
+    if (bytes.length === 0) throw new AdminError("key_empty", "the key is empty");
     if (bytes.length > keyBytesMax)
-      throw new Refusal(
+      throw new AdminError(
         "key_too_large",
         `the key is ${bytes.length} bytes long; the limit is ${keyBytesMax}`,
       );
@@ -91,7 +94,7 @@ export class Parameters {
   }
 
   end(): void {
-    for (const name of this.#left.keys()) throw new Refusal("bad_parameter", `${name}: unknown parameter`);
+    for (const name of this.#left.keys()) throw new AdminError("bad_parameter", `${name}: unknown parameter`);
   }
 }
 

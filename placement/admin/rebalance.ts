@@ -2,40 +2,40 @@ import type { ApiType, NodeId } from "#proto";
 import { type Model, nameOf } from "../model/model.ts";
 import type { Blocker, Plan } from "../schedulers/plan-cache.ts";
 import { planRebalance, tasksOf } from "../schedulers/plans.ts";
-import { type AdminContext, type Answer, carryOut } from "./context.ts";
-import { type Parameters, Refusal } from "./parameters.ts";
+import { type AdminContext, type Respond, submit } from "./context.ts";
+import { AdminError, type Parameters } from "./parameters.ts";
 
 /** `{dry_run?, plan?}` */
-export function rebalance(context: AdminContext, parameters: Parameters, answer: Answer): void {
+export function rebalance(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { model, plans } = context;
-  const dryRun = parameters.truth("dry_run") ?? false;
-  const asked = parameters.text("plan");
+  const dryRun = parameters.boolean("dry_run") ?? false;
+  const requested = parameters.text("plan");
   parameters.end();
-  const plan = asked === undefined ? planRebalance(model) : takePlan(context, asked, "rebalance");
-  const planId = asked ?? plans.remember(plan, model);
+  const plan = requested === undefined ? planRebalance(model) : takePlan(context, requested, "rebalance");
+  const planId = requested ?? plans.remember(plan, model);
   const body = planView(model, planId, plan);
-  if (dryRun) return answerPlan(body, answer);
+  if (dryRun) return respondWithPlan(body, respond);
   const running = [...model.state.jobs.values()].find(
     (job) => job.kind === "rebalance" && job.state === "running",
   );
   if (running !== undefined)
-    throw new Refusal("conflict", `a rebalance is already running (operation ${running.id})`);
+    throw new AdminError("conflict", `a rebalance is already running (operation ${running.id})`);
   const tasks = tasksOf(plan.steps);
   const { reason } = plan;
   const job = { kind: "rebalance", reason, shards: [], total: tasks.length, tasks, plan: planId } as const;
-  carryOut(context, { command: { name: "job.begin", job }, status: 202, body, isOperation: true }, answer);
+  submit(context, { command: { name: "job.begin", job }, status: 202, body, isOperation: true }, respond);
 }
 
-export function answerPlan(body: ApiType<"Plan">, answer: Answer): void {
-  answer({ kind: "ok", status: 200, body });
+export function respondWithPlan(body: ApiType<"Plan">, respond: Respond): void {
+  respond({ kind: "ok", status: 200, body });
 }
 
 /** A plan that was shown, still of the cluster as it is. @throws Refusal */
 export function takePlan(context: AdminContext, id: string, kind: Plan["kind"], node?: NodeId): Plan {
   const found = context.plans.find(id, context.model);
-  if (found.kind === "changed") throw new Refusal("conflict", found.detail);
+  if (found.kind === "changed") throw new AdminError("conflict", found.detail);
   if (found.kind === "unknown" || found.plan.kind !== kind || found.plan.node !== node) {
-    throw new Refusal("not_found", `plan ${id} not found`);
+    throw new AdminError("not_found", `plan ${id} not found`);
   }
   return found.plan;
 }

@@ -1,16 +1,16 @@
-import { type AdminContext, type Answer, carryOut } from "./context.ts";
-import { type Parameters, Refusal } from "./parameters.ts";
+import { type AdminContext, type Respond, submit } from "./context.ts";
+import { AdminError, type Parameters } from "./parameters.ts";
 
 /**
  * `{shard?}`: each replica's log is forgotten up to what it has applied, so that who needs more of it gets a
  * snapshot of now. Answers how many replicas did; those on nodes that are not up do not count.
  */
-export function takeSnapshots(context: AdminContext, parameters: Parameters, answer: Answer): void {
+export function takeSnapshots(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { model } = context;
-  const shard = parameters.whole("shard", 1);
+  const shard = parameters.integer("shard", 1);
   parameters.end();
   if (shard !== undefined && !model.shards.has(shard)) {
-    throw new Refusal("not_found", `shard ${shard} not found`);
+    throw new AdminError("not_found", `shard ${shard} not found`);
   }
   const shards = shard === undefined ? [...model.shards.keys()] : [shard];
   context.compact(shards, (snapshots) => {
@@ -22,6 +22,6 @@ export function takeSnapshots(context: AdminContext, parameters: Parameters, ans
       reason,
       ...(shard === undefined ? {} : { shard }),
     } as const;
-    carryOut(context, { command, status: 200, body: { snapshots }, isOperation: false }, answer);
+    submit(context, { command, status: 200, body: { snapshots }, isOperation: false }, respond);
   });
 }

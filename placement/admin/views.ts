@@ -1,8 +1,8 @@
 import { type ApiType, hexOf, type KeyspaceDescriptor, type ReplicaDescriptor } from "#proto";
-import { leftOf, waitsFor } from "../checkers/jobs.ts";
+import { remainingWork, taskBlocker } from "../checkers/jobs.ts";
 import { loadOf } from "../model/load.ts";
 import { type GroupModel, type Model, type NodeModel, nameOf } from "../model/model.ts";
-import { MoveRoom } from "../operators/move-limiter.ts";
+import { MoveLimiter } from "../operators/move-limiter.ts";
 import { groupOf } from "../operators/progress.ts";
 import { etaOf, planDecommission } from "../schedulers/plans.ts";
 import type { PlacementEvent } from "../state/events.ts";
@@ -31,7 +31,7 @@ export function clusterView(model: Model): ApiType<"Cluster"> {
       suspect: live("suspect"),
       down: live("down"),
       draining: nodes.filter((node) => node.row.membership === "draining").length,
-      sick: nodes.filter((node) => node.heard?.ailment !== undefined).length,
+      sick: nodes.filter((node) => node.reported?.ailment !== undefined).length,
     },
     shards: {
       total: shards.length,
@@ -45,7 +45,7 @@ export function clusterView(model: Model): ApiType<"Cluster"> {
 }
 
 export function nodeView(model: Model, node: NodeModel): ApiType<"Node"> {
-  const { row, heard, liveness } = node;
+  const { row, reported, liveness } = node;
   const groups = [...model.shards.values()];
   return {
     name: row.name,
@@ -53,22 +53,22 @@ export function nodeView(model: Model, node: NodeModel): ApiType<"Node"> {
     state: row.membership === "active" ? liveness : row.membership,
     liveness,
     membership: row.membership,
-    http: heard?.info.http ?? row.http,
-    pid: heard?.info.pid ?? null,
+    http: reported?.info.http ?? row.http,
+    pid: reported?.info.pid ?? null,
     labels: row.labels,
     weight: row.weight,
-    version: heard?.info.version ?? row.version,
-    supports: heard?.info.supports ?? row.supports,
+    version: reported?.info.version ?? row.version,
+    supports: reported?.info.supports ?? row.supports,
     replicas: groups.filter((g) => g.descriptor.replicas.some((r) => r.nodeId === row.id)).length,
     leaders: groups.filter((g) => g.leader?.nodeId === row.id).length,
-    bytes: heard?.bytes ?? null,
-    disk_free_bytes: heard?.diskFreeBytes ?? null,
-    heartbeat_age_ms: heard === undefined ? null : Math.round(model.nowMs - heard.lastHeardMs),
-    fsync_p99_ms: heard?.fsyncP99Ms ?? null,
-    started_at: heard === undefined ? null : isoOf(heard.info.startedAtMs * 1000),
+    bytes: reported?.bytes ?? null,
+    disk_free_bytes: reported?.diskFreeBytes ?? null,
+    heartbeat_age_ms: reported === undefined ? null : Math.round(model.nowMs - reported.lastSeenMs),
+    fsync_p99_ms: reported?.fsyncP99Ms ?? null,
+    started_at: reported === undefined ? null : isoOf(reported.info.startedAtMs * 1000),
     joined_at: isoOf(row.joinedMicros),
     clock_off: node.clockBad,
-    ailment: heard?.ailment ?? null,
+    ailment: reported?.ailment ?? null,
   };
 }
 
@@ -207,15 +207,15 @@ function blockedOn(model: Model, row: OperationRow): string | undefined {
   if (step?.kind === "freeze")
     return "waiting for all replicas of both shards to catch up and for the source to freeze";
   if (step?.kind === "turn" && row.move !== undefined) {
-    const full = new MoveRoom(model).full(row.move).map((node) => nameOf(model, node));
+    const full = new MoveLimiter(model).full(row.move).map((node) => nameOf(model, node));
     return full.length === 0 ? undefined : `max_concurrent_moves is reached on ${full.join(" and ")}`;
   }
   if (step?.kind !== "caughtUp") return undefined;
-  const behind = step.replicas.flatMap((id) => {
+  const lagging = step.replicas.flatMap((id) => {
     const replica = group.descriptor.replicas.find((r) => r.replicaId === id);
     return replica === undefined ? [] : [nameOf(model, replica.nodeId)];
   });
-  return `waiting for ${behind.join(", ")} to catch up`;
+  return `waiting for ${lagging.join(", ")} to catch up`;
 }
 
 /** Work on many groups; with `steps` each of them too. */
@@ -251,19 +251,19 @@ function jobProgress(model: Model, row: JobRow): { readonly done: number; readon
   if (row.state === "done") return { done: total, total };
   if (byTasks) return { done: row.tasks.filter((task) => task.state === "done").length, total };
   // Leaders and replicas may come in the meantime.
-  return { done: Math.max(0, total - leftOf(model, row)), total };
+  return { done: Math.max(0, total - remainingWork(model, row)), total };
 }
 
 function jobBlockedOn(model: Model, row: JobRow): string | undefined {
   const waiting = row.tasks.filter((task) => task.state === "waiting");
-  const underWay = row.tasks.some((task) => task.state === "running");
-  if (waiting.length === 0 || underWay) {
-    const stuck = row.kind === "decommission" && !underWay && waiting.length === 0;
+  const hasRunningTask = row.tasks.some((task) => task.state === "running");
+  if (waiting.length === 0 || hasRunningTask) {
+    const stuck = row.kind === "decommission" && !hasRunningTask && waiting.length === 0;
     return stuck ? decommissionBlockedOn(model, row) : undefined;
   }
-  const room = new MoveRoom(model);
+  const limiter = new MoveLimiter(model);
   for (const task of waiting) {
-    const why = waitsFor(model, task, room);
+    const why = taskBlocker(model, task, limiter);
     if (why !== undefined) return why;
   }
   return undefined;

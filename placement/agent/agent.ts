@@ -22,9 +22,9 @@ import type { Cancel } from "#runtime";
 import type { RpcResult } from "#transport";
 import type { PlacementParts } from "../dependencies.ts";
 import type { PlacementMachine } from "../state/machine.ts";
-import { ReplicaWatch } from "./replica-reporter.ts";
+import { ReplicaReporter } from "./replica-reporter.ts";
 
-const reportEveryMs = 500;
+const reportIntervalMs = 500;
 /** Reports asked for in between keep this distance. */
 const reportGapMs = 20;
 const reportTimeoutMs = 1_000;
@@ -33,11 +33,11 @@ const retryMs = 100;
 /** A node that did not answer, or does not lead, is not asked again for this long where there are others, ms. */
 const avoidMs = 1_000;
 /** The first leader of a new shard tries again after these, since its peers may not be there yet, ms. */
-const campaignAgainMs = [30, 60, 120, 240, 480];
+const campaignRetryMs = [30, 60, 120, 240, 480];
 
 /** How often, and for how long, it is looked whether a frozen shard is so on all its replicas. */
-const freezeLookMs = 10;
-const freezeLooks = 500;
+const freezePollMs = 10;
+const freezePollsMax = 500;
 
 interface Acknowledged {
   readonly term: number;
@@ -47,32 +47,32 @@ interface Acknowledged {
 /** Every node's side of placement: reports, and does what the answers order. */
 export class Agent {
   readonly #parts: PlacementParts;
-  readonly #watch: ReplicaWatch;
+  readonly #reporter: ReplicaReporter;
   #sequence = 0;
   #acknowledged: Acknowledged | undefined;
   #reachedQuorum = false;
   #inFlight = false;
-  #again = false;
+  #reportAgain = false;
   #sentAtMs = Number.NEGATIVE_INFINITY;
   #stopped = false;
   #cancel: Cancel = () => {};
   /** Of the looks that wait, besides the next report. */
-  readonly #cancelLooks = new Set<Cancel>();
+  readonly #timers = new Set<Cancel>();
   #hint: NodeId | undefined;
   readonly #avoidUntilMs = new Map<NodeId, number>();
   #rotation = 0;
   #members: readonly NodeId[] = [];
-  #asked: readonly NodeId[] = [];
+  #nodesToCheck: readonly NodeId[] = [];
   #settings: Settings = defaultSettings;
   #settingsVersion = 0;
-  #standing: NodeStatus = { membership: "active", clockBad: false };
+  #status: NodeStatus = { membership: "active", clockBad: false };
   #clusterVersion: number;
 
   /** @param machine - group 0's state machine here, where there is one */
   constructor(parts: PlacementParts, machine: () => PlacementMachine | undefined) {
     this.#parts = parts;
     this.#clusterVersion = parts.clusterVersion;
-    this.#watch = new ReplicaWatch(parts, (group) =>
+    this.#reporter = new ReplicaReporter(parts, (group) =>
       group === placementGroup ? machine()?.state.own : parts.shards.descriptorOf(group),
     );
   }
@@ -84,7 +84,7 @@ export class Agent {
   stop(): void {
     this.#stopped = true;
     this.#cancel();
-    for (const cancel of this.#cancelLooks) cancel();
+    for (const cancel of this.#timers) cancel();
   }
 
   get settings(): Settings {
@@ -97,7 +97,7 @@ export class Agent {
 
   /** How placement sees this node (R25: whether its clock is off). */
   get standing(): NodeStatus {
-    return this.#standing;
+    return this.#status;
   }
 
   /** What may be proposed in this cluster (R11): as last told, by a placement leader of an earlier process too. */
@@ -121,10 +121,10 @@ export class Agent {
   }
 
   /** There is something to tell, or to fetch: report at once. */
-  soon(): void {
+  reportSoon(): void {
     if (this.#stopped) return;
     if (this.#inFlight) {
-      this.#again = true;
+      this.#reportAgain = true;
       return;
     }
     const waitMs = this.#sentAtMs + reportGapMs - this.#parts.clock.nowMs();
@@ -134,8 +134,8 @@ export class Agent {
 
   /** Role, term or known leader of a group here changed. */
   leadershipChanged(view: GroupView): void {
-    this.#watch.touch(view.group);
-    this.soon();
+    this.#reporter.touch(view.group);
+    this.reportSoon();
   }
 
   // ── Reports ──
@@ -144,11 +144,11 @@ export class Agent {
     if (this.#stopped) return;
     const { clock, rpc, host, capacity, routes, info } = this.#parts;
     const to = this.#target();
-    if (to === undefined) return this.#later();
+    if (to === undefined) return this.#scheduleReport();
     const base = this.#acknowledged;
     this.#sequence += 1;
     const sequence = this.#sequence;
-    const { replicas, removed } = this.#watch.look(base === undefined);
+    const { replicas, removed } = this.#reporter.collect(base === undefined);
     const { ailment, ...disk } = capacity();
     const body = encodeNodeReport({
       sequence,
@@ -160,7 +160,7 @@ export class Agent {
       ...(ailment === undefined ? {} : { ailment }),
       routes: routes.version(),
       settingsVersion: this.#settingsVersion,
-      absent: this.#asked.filter((node) => host().suspected(node)),
+      absent: this.#nodesToCheck.filter((node) => host().suspected(node)),
       replicas,
       removed,
     });
@@ -169,11 +169,11 @@ export class Agent {
     rpc.call(addressOf(to), placementMethods.report, body, reportTimeoutMs, (result) => {
       this.#inFlight = false;
       if (this.#stopped) return;
-      this.#answered(to, sequence, replicas, removed, result);
+      this.#onResult(to, sequence, replicas, removed, result);
     });
   }
 
-  #later(waitMs = reportEveryMs): void {
+  #scheduleReport(waitMs = reportIntervalMs): void {
     this.#cancel();
     this.#cancel = this.#parts.clock.after(waitMs, () => this.#report());
   }
@@ -186,14 +186,14 @@ export class Agent {
       (node) => node !== undefined,
     );
     const known = [...this.#members, ...seeds().flatMap((address) => nodeOf(address) ?? []), nodeId];
-    const rest = [...new Set(known)];
+    const others = [...new Set(known)];
     this.#rotation += 1;
-    const turned = rest.map((_, i) => rest[(i + this.#rotation) % rest.length] as NodeId);
-    const candidates = [...ranked, ...turned];
+    const rotated = others.map((_, i) => others[(i + this.#rotation) % others.length] as NodeId);
+    const candidates = [...ranked, ...rotated];
     return candidates.find((node) => (this.#avoidUntilMs.get(node) ?? 0) <= nowMs) ?? candidates[0];
   }
 
-  #answered(
+  #onResult(
     to: NodeId,
     sequence: number,
     replicas: readonly ReplicaReport[],
@@ -204,21 +204,21 @@ export class Agent {
     if (reply?.kind === "ok") {
       this.#hint = to;
       this.#avoidUntilMs.delete(to);
-      this.#taken(reply, sequence, replicas, removed);
+      this.#onAccepted(reply, sequence, replicas, removed);
     } else if (reply?.kind === "not_a_member") {
       this.#parts.events.onRemoved(reply.detail);
     } else {
       this.#avoidUntilMs.set(to, this.#parts.clock.nowMs() + avoidMs);
       const leader = reply?.leader;
-      const news = leader !== undefined && leader !== to;
-      if (this.#hint === to || news) this.#hint = news ? leader : undefined;
+      const isNewHint = leader !== undefined && leader !== to;
+      if (this.#hint === to || isNewHint) this.#hint = isNewHint ? leader : undefined;
       // A hint is followed at once; other guesses come with the next turn.
-      if (news) this.#again = true;
+      if (isNewHint) this.#reportAgain = true;
     }
-    const again = this.#again;
-    this.#again = false;
-    if (again) this.soon();
-    else this.#later(reply?.kind === "ok" ? reportEveryMs : retryMs);
+    const reportAgain = this.#reportAgain;
+    this.#reportAgain = false;
+    if (reportAgain) this.reportSoon();
+    else this.#scheduleReport(reply?.kind === "ok" ? reportIntervalMs : retryMs);
   }
 
   #decode(from: NodeId, body: Uint8Array): ReportReply | undefined {
@@ -231,7 +231,7 @@ export class Agent {
     }
   }
 
-  #taken(
+  #onAccepted(
     reply: Extract<ReportReply, { kind: "ok" }>,
     sequence: number,
     replicas: readonly ReplicaReport[],
@@ -240,14 +240,14 @@ export class Agent {
     const sameTerm = this.#acknowledged === undefined || this.#acknowledged.term === reply.term;
     if (reply.wantFull || !sameTerm) {
       this.#acknowledged = undefined;
-      this.#again = true;
+      this.#reportAgain = true;
     } else {
-      this.#watch.acknowledged(replicas, removed, this.#acknowledged === undefined);
+      this.#reporter.acknowledged(replicas, removed, this.#acknowledged === undefined);
       this.#acknowledged = { term: reply.term, sequence };
       this.#reachedQuorum = true;
     }
     this.#members = reply.members;
-    this.#asked = reply.ask;
+    this.#nodesToCheck = reply.ask;
     if (reply.clusterVersion > this.#clusterVersion) {
       this.#clusterVersion = reply.clusterVersion;
       this.#parts.events.onClusterVersion(reply.clusterVersion);
@@ -256,12 +256,12 @@ export class Agent {
       this.#settings = reply.settings.values;
       this.#settingsVersion = reply.settings.version;
       // Somebody may wait for the word that this node has them.
-      this.#again = true;
+      this.#reportAgain = true;
       this.#parts.events.onSettings(this.#settings);
     }
     const { membership, clockBad } = reply.standing;
-    if (membership !== this.#standing.membership || clockBad !== this.#standing.clockBad) {
-      this.#standing = reply.standing;
+    if (membership !== this.#status.membership || clockBad !== this.#status.clockBad) {
+      this.#status = reply.standing;
       this.#parts.events.onStanding(reply.standing);
     }
     for (const order of reply.orders) this.#execute(order);
@@ -285,31 +285,31 @@ export class Agent {
         host.proposeConfChange(order.group, change, (outcome) => {
           const { group } = order;
           this.#parts.logger.info({ group, changes, outcome: outcome.kind }, "proposed a membership change");
-          this.#watch.touch(group);
-          this.soon();
+          this.#reporter.touch(group);
+          this.reportSoon();
         });
         return;
       }
       case "suggest": {
         const { group, by, ways, partition, slots } = order;
-        this.#watch.suggest(group, { by, ways, partition, slots });
-        this.soon();
+        this.#reporter.suggest(group, { by, ways, partition, slots });
+        this.reportSoon();
         return;
       }
       case "split":
         this.#parts.orders.split(order.group, order.split, (outcome) => {
           const { group } = order;
           this.#parts.logger.info({ group, outcome }, "proposed a split");
-          for (const child of order.split.children) this.#watch.touch(child.id);
-          this.#watch.touch(group);
-          this.soon();
+          for (const child of order.split.children) this.#reporter.touch(child.id);
+          this.#reporter.touch(group);
+          this.reportSoon();
         });
         return;
       case "merge":
         this.#parts.orders.merge(order.group, order.step, (outcome) => {
           const { group, step } = order;
           this.#parts.logger.info({ group, step: step.kind, outcome }, "proposed a merge step");
-          this.#tellFreeze(group, 0);
+          this.#reportFreeze(group, 0);
         });
         return;
       default: {
@@ -318,7 +318,7 @@ export class Agent {
         const { group, replicaId, reason, into } = order;
         if (into !== undefined && this.#isNeededBy(into)) return;
         this.#parts.logger.warn({ group, replicaId, reason }, "destroying a replica");
-        host.destroy(group, () => this.soon());
+        host.destroy(group, () => this.reportSoon());
       }
     }
   }
@@ -332,24 +332,24 @@ export class Agent {
     return target !== undefined && target.epoch.version < into.version;
   }
 
-  #look(waitMs: number, look: () => void): void {
+  #schedule(waitMs: number, callback: () => void): void {
     const cancel = this.#parts.clock.after(waitMs, () => {
-      this.#cancelLooks.delete(cancel);
-      look();
+      this.#timers.delete(cancel);
+      callback();
     });
-    this.#cancelLooks.add(cancel);
+    this.#timers.add(cancel);
   }
 
   /** Reports once now, and as soon as the last replica has acknowledged: writers wait for it. */
-  #tellFreeze(group: GroupId, attempt: number): void {
+  #reportFreeze(group: GroupId, attempt: number): void {
     if (this.#stopped) return;
-    if (attempt > 0 && attempt < freezeLooks && this.#watch.isFreezing(group)) {
-      this.#look(freezeLookMs, () => this.#tellFreeze(group, attempt + 1));
+    if (attempt > 0 && attempt < freezePollsMax && this.#reporter.isFreezing(group)) {
+      this.#schedule(freezePollMs, () => this.#reportFreeze(group, attempt + 1));
       return;
     }
-    this.#watch.touch(group);
-    this.soon();
-    if (attempt === 0) this.#look(freezeLookMs, () => this.#tellFreeze(group, 1));
+    this.#reporter.touch(group);
+    this.reportSoon();
+    if (attempt === 0) this.#schedule(freezePollMs, () => this.#reportFreeze(group, 1));
   }
 
   #create(order: Extract<Order, { kind: "create" }>): void {
@@ -368,8 +368,8 @@ export class Agent {
       },
       (result) => {
         this.#parts.logger.debug({ group: shard.id, replicaId, result }, "created an initial replica");
-        this.#watch.touch(shard.id);
-        this.soon();
+        this.#reporter.touch(shard.id);
+        this.reportSoon();
         if (result === "created" && campaign) this.#campaign(shard.id, 0);
       },
     );
@@ -379,7 +379,7 @@ export class Agent {
     const host = this.#parts.host();
     if (this.#stopped || host.view(group)?.leaderReplica !== undefined) return;
     host.campaign(group);
-    const waitMs = campaignAgainMs[attempt];
-    if (waitMs !== undefined) this.#look(waitMs, () => this.#campaign(group, attempt + 1));
+    const waitMs = campaignRetryMs[attempt];
+    if (waitMs !== undefined) this.#schedule(waitMs, () => this.#campaign(group, attempt + 1));
   }
 }

@@ -33,9 +33,9 @@ export interface JoinMember {
 /** Answers those who do not know the cluster yet. */
 export function serveJoins(joins: Pick<JoinExchange, "serve">, member: JoinMember): void {
   joins.serve((from, body, replyBytes) => {
-    const reply = (answer: JoinReply): void => replyBytes(encodeJoinReply(answer));
+    const reply = (response: JoinReply): void => replyBytes(encodeJoinReply(response));
     const request = readRequest(member, from, body);
-    if (request !== undefined) answerJoin(member, from, request, reply);
+    if (request !== undefined) handleJoin(member, from, request, reply);
   });
 }
 
@@ -49,7 +49,7 @@ function readRequest(member: JoinMember, from: Address, body: Uint8Array): JoinR
   }
 }
 
-function answerJoin(
+function handleJoin(
   member: JoinMember,
   from: Address,
   request: JoinRequest,
@@ -78,7 +78,7 @@ export interface AskParts {
   readonly clock: Clock;
 }
 
-const askAgainMs = 500;
+const retryMs = 500;
 
 /**
  * R30: is there a cluster under this name? Asks several times within `listenMs`; silence, or the network's
@@ -91,7 +91,7 @@ export function probeCluster(
   done: (found: ClusterId | undefined) => void,
 ): Cancel {
   let found: ClusterId | undefined;
-  const repeat = askRepeatedly(parts, { kind: "probe" }, listenMs, {
+  const repeat = requestRepeatedly(parts, { kind: "probe" }, listenMs, {
     onlyWhileConnected: true,
     onReply: (reply) => {
       found = reply.clusterId;
@@ -107,9 +107,9 @@ export function askForClusters(
   joins: AskParts["joins"],
   onCluster: (from: Address, cluster: ClusterId) => void,
 ): Cancel {
-  const stop = joins.ask(encodeJoinRequest({ kind: "probe" }), (answer) => {
-    const reply = answer.kind === "answer" ? readReply(answer.body) : undefined;
-    if (answer.kind === "answer" && reply !== undefined) onCluster(answer.from, reply.clusterId);
+  const stop = joins.ask(encodeJoinRequest({ kind: "probe" }), (response) => {
+    const reply = response.kind === "answer" ? readReply(response.body) : undefined;
+    if (response.kind === "answer" && reply !== undefined) onCluster(response.from, reply.clusterId);
   });
   return stop ?? (() => {});
 }
@@ -133,7 +133,7 @@ export function askToJoin(
   done: (outcome: JoinOutcome) => void,
 ): Cancel {
   let outcome: JoinOutcome = { kind: "no_answer", heard: false };
-  return askRepeatedly(parts, { kind: "node", ...request }, timeoutMs, {
+  return requestRepeatedly(parts, { kind: "node", ...request }, timeoutMs, {
     onReply: (reply) => {
       if (reply.kind === "joined") outcome = reply;
       else if (reply.kind === "refused") outcome = { kind: "refused", detail: reply.detail };
@@ -153,7 +153,7 @@ export function askAsRouter(
   done: (welcome: RouterWelcome | undefined) => void,
 ): Cancel {
   let welcome: RouterWelcome | undefined;
-  return askRepeatedly(parts, { kind: "router" }, timeoutMs, {
+  return requestRepeatedly(parts, { kind: "router" }, timeoutMs, {
     onReply: (reply) => {
       // A node that has only just begun knows no members yet; a router without any would have nobody to ask.
       if (reply.kind !== "router" || reply.members.length === 0) return false;
@@ -165,7 +165,7 @@ export function askAsRouter(
 }
 
 /** Asks every half second until `onReply` is content or the time is over; then `onEnd`, once. */
-function askRepeatedly(
+function requestRepeatedly(
   { joins, clock }: AskParts,
   request: JoinRequest,
   timeoutMs: number,
@@ -178,17 +178,17 @@ function askRepeatedly(
 ): Cancel {
   const body = encodeJoinRequest(request);
   let untilMs = clock.nowMs() + timeoutMs;
-  let over = false;
+  let isFinished = false;
   let cancelTimer: Cancel = () => {};
   let stopListening: (() => void) | undefined;
   const end = (): void => {
-    over = true;
+    isFinished = true;
     cancelTimer();
     stopListening?.();
   };
-  const onAnswer = (answer: JoinAnswer): void => {
-    if (over || answer.kind !== "answer") return;
-    const reply = readReply(answer.body);
+  const onResponse = (response: JoinAnswer): void => {
+    if (isFinished || response.kind !== "answer") return;
+    const reply = readReply(response.body);
     if (reply === undefined || !on.onReply(reply)) return;
     end();
     on.onEnd();
@@ -201,8 +201,8 @@ function askRepeatedly(
     }
     // Answers to the question before may still come: they are listened to until the next is sent.
     stopListening?.();
-    stopListening = joins.ask(body, onAnswer);
-    const waitMs = Math.min(askAgainMs, Math.max(1, untilMs - clock.nowMs()));
+    stopListening = joins.ask(body, onResponse);
+    const waitMs = Math.min(retryMs, Math.max(1, untilMs - clock.nowMs()));
     if (stopListening === undefined && on.onlyWhileConnected === true) untilMs += waitMs;
     cancelTimer = clock.after(waitMs, ask);
   };

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import type { ReplicaReport } from "#proto";
 import type { GroupHost, GroupView } from "#raft/host";
 import { VirtualClock } from "#runtime";
-import { differs, ReplicaWatch } from "./replica-reporter.ts";
+import { differs, ReplicaReporter } from "./replica-reporter.ts";
 
 const descriptor = {
   id: 1,
@@ -18,14 +18,14 @@ const descriptor = {
 
 class FakeHost {
   readonly views = new Map<number, Partial<GroupView>>();
-  looks = 0;
+  viewCalls = 0;
 
   groups(): readonly number[] {
     return [...this.views.keys()];
   }
 
   view(group: number): GroupView | undefined {
-    this.looks += 1;
+    this.viewCalls += 1;
     const view = this.views.get(group);
     return view === undefined
       ? undefined
@@ -40,7 +40,7 @@ class FakeHost {
 function setUp(shard = { descriptor, bytes: 1, keys: 1 }): {
   host: FakeHost;
   clock: VirtualClock;
-  watch: ReplicaWatch;
+  reporter: ReplicaReporter;
 } {
   const host = new FakeHost();
   const clock = new VirtualClock();
@@ -51,11 +51,11 @@ function setUp(shard = { descriptor, bytes: 1, keys: 1 }): {
     statsOf: () => ({ ...shard }),
     ratesOf: () => undefined,
   };
-  const watch = new ReplicaWatch(
+  const reporter = new ReplicaReporter(
     { host: () => host as unknown as GroupHost, clock, shards },
     () => shard.descriptor,
   );
-  return { host, clock, watch };
+  return { host, clock, reporter };
 }
 
 const follower: Partial<GroupView> = { role: "follower", leaderReplica: 2, leaderNode: 2 };
@@ -82,9 +82,9 @@ const leading: Partial<GroupView> = {
 
 describe("what a node tells (R33)", () => {
   it("all at first, then only what changed, until it is acknowledged", () => {
-    const { host, watch } = setUp();
+    const { host, reporter } = setUp();
     host.views.set(1, follower).set(2, leading);
-    const full = watch.look(true);
+    const full = reporter.collect(true);
     expect(full.replicas.map((r) => [r.group, r.state])).toEqual([
       [1, "follower"],
       [2, "leader"],
@@ -92,67 +92,67 @@ describe("what a node tells (R33)", () => {
     expect(full.replicas[1]?.lead?.peers).toEqual([
       { replicaId: 2, lag: 10, active: true, state: "Replicate" },
     ]);
-    watch.acknowledged(full.replicas, full.removed, true);
-    expect(watch.look(false)).toEqual({ replicas: [], removed: [] });
+    reporter.acknowledged(full.replicas, full.removed, true);
+    expect(reporter.collect(false)).toEqual({ replicas: [], removed: [] });
     host.views.set(1, leaderless);
-    watch.touch(1);
-    expect(watch.look(false).replicas.map((r) => r.state)).toEqual(["leaderless"]);
-    expect(watch.look(false).replicas).toHaveLength(1);
-    const told = watch.look(false);
-    watch.acknowledged(told.replicas, told.removed, false);
-    expect(watch.look(false).replicas).toEqual([]);
+    reporter.touch(1);
+    expect(reporter.collect(false).replicas.map((r) => r.state)).toEqual(["leaderless"]);
+    expect(reporter.collect(false).replicas).toHaveLength(1);
+    const previous = reporter.collect(false);
+    reporter.acknowledged(previous.replicas, previous.removed, false);
+    expect(reporter.collect(false).replicas).toEqual([]);
     host.views.delete(1);
-    expect(watch.look(false).removed).toEqual([1]);
+    expect(reporter.collect(false).removed).toEqual([1]);
   });
 
   it("a leader's membership only when it stands for good, what was told before until then (R10)", () => {
-    const { host, watch } = setUp();
+    const { host, reporter } = setUp();
     host.views.set(1, { ...leading, settled: false });
-    const first = watch.look(true);
+    const first = reporter.collect(true);
     expect(first.replicas.map((r) => [r.state, r.lead])).toEqual([["leader", undefined]]);
-    watch.acknowledged(first.replicas, first.removed, true);
-    expect(watch.look(false).replicas).toEqual([]);
+    reporter.acknowledged(first.replicas, first.removed, true);
+    expect(reporter.collect(false).replicas).toEqual([]);
     host.views.set(1, leading);
-    const settled = watch.look(false);
+    const settled = reporter.collect(false);
     expect(settled.replicas[0]?.lead?.descriptor).toBe(descriptor);
-    watch.acknowledged(settled.replicas, settled.removed, false);
+    reporter.acknowledged(settled.replicas, settled.removed, false);
     host.views.set(1, { ...leading, settled: false, lastIndex: 1_000 });
-    expect(watch.look(false).replicas).toEqual([]);
+    expect(reporter.collect(false).replicas).toEqual([]);
   });
 
   it("the size of the new range at once after a split", () => {
     const shard = { descriptor, bytes: 1_000, keys: 1 };
-    const { host, watch } = setUp(shard);
+    const { host, reporter } = setUp(shard);
     host.views.set(1, leading);
-    watch.look(true);
+    reporter.collect(true);
     Object.assign(shard, {
       descriptor: { ...descriptor, epoch: { version: 2, confVersion: 1 } },
       bytes: 500,
     });
-    expect(watch.look(true).replicas[0]?.lead?.bytes).toBe(500);
+    expect(reporter.collect(true).replicas[0]?.lead?.bytes).toBe(500);
   });
 
   it("a blocked split not for ever: the next attempt gets a new suggestion", () => {
-    const { host, clock, watch } = setUp();
+    const { host, clock, reporter } = setUp();
     host.views.set(1, leading);
-    watch.suggest(1, { by: "load", ways: 2, partition: "range", slots: 0 });
-    expect(watch.look(true).replicas[0]?.lead?.splitHint).toMatchObject({ boundaries: [] });
+    reporter.suggest(1, { by: "load", ways: 2, partition: "range", slots: 0 });
+    expect(reporter.collect(true).replicas[0]?.lead?.splitHint).toMatchObject({ boundaries: [] });
     clock.advance(60_000);
-    expect(watch.look(true).replicas[0]?.lead?.splitHint).toBeUndefined();
+    expect(reporter.collect(true).replicas[0]?.lead?.splitHint).toBeUndefined();
   });
 
   it("does not look at followers nothing happened to, but for a sweep now and then", () => {
-    const { host, clock, watch } = setUp();
+    const { host, clock, reporter } = setUp();
     for (let group = 1; group <= 100; group++) host.views.set(group, follower);
-    const full = watch.look(true);
-    watch.acknowledged(full.replicas, full.removed, true);
-    watch.look(false);
-    host.looks = 0;
-    watch.look(false);
-    expect(host.looks).toBe(0);
+    const full = reporter.collect(true);
+    reporter.acknowledged(full.replicas, full.removed, true);
+    reporter.collect(false);
+    host.viewCalls = 0;
+    reporter.collect(false);
+    expect(host.viewCalls).toBe(0);
     host.views.set(7, leaderless);
     clock.advance(6_000);
-    expect(watch.look(false).replicas.map((r) => r.group)).toEqual([7]);
+    expect(reporter.collect(false).replicas.map((r) => r.group)).toEqual([7]);
   });
 });
 

@@ -1,8 +1,8 @@
 import type { NodeId } from "#proto";
 import { type Checker, isCaughtUp, isIdle, isStaying, isVoter, type Model, nameOf } from "../model/model.ts";
 import { beginMove, beginTransfer } from "../operators/create.ts";
-import { MoveRoom } from "../operators/move-limiter.ts";
-import { draftOf } from "../planner/build-layout.ts";
+import { MoveLimiter } from "../operators/move-limiter.ts";
+import { buildLayout } from "../planner/build-layout.ts";
 import { evacuate } from "../planner/replica-moves.ts";
 import type { Command } from "../state/commands.ts";
 import type { JobRow, Task } from "../state/records.ts";
@@ -14,56 +14,56 @@ const transfersMax = 8;
 /** Moves every running job on: begins the tasks whose turn has come, and ends what is done. */
 export const checkJobs: Checker = (model) => {
   const commands: Command[] = [];
-  const room = new MoveRoom(model);
+  const limiter = new MoveLimiter(model);
   for (const job of model.state.jobs.values()) {
-    if (job.state === "running") commands.push(...progress(model, job, room));
+    if (job.state === "running") commands.push(...progress(model, job, limiter));
   }
   return commands;
 };
 
-function progress(model: Model, job: JobRow, room: MoveRoom): Command[] {
+function progress(model: Model, job: JobRow, limiter: MoveLimiter): Command[] {
   const { id } = job;
-  const over: Command = { name: "job.end", id, state: "done", detail: "" };
+  const complete: Command = { name: "job.end", id, state: "done", detail: "" };
   const isFixed = job.kind === "rebalance" || job.kind === "scatter";
   // What is under way ends by itself: a membership may be complete before its last steps are.
-  const underWay = job.tasks.some((task) => task.state === "running");
-  if (!isFixed && !underWay && leftOf(model, job) === 0) return [over];
-  const begun = beginTasks(model, job, room);
-  if (begun.length > 0 || job.tasks.some((task) => !isOver(task))) return begun;
-  if (job.kind === "decommission") return planRest(model, job);
+  const hasRunningTask = job.tasks.some((task) => task.state === "running");
+  if (!isFixed && !hasRunningTask && remainingWork(model, job) === 0) return [complete];
+  const begun = beginTasks(model, job, limiter);
+  if (begun.length > 0 || job.tasks.some((task) => !isFinished(task))) return begun;
+  if (job.kind === "decommission") return planRemainingMoves(model, job);
   if (!isFixed) return [];
   const failures = job.tasks.filter((task) => task.state === "failed");
   const [first] = failures;
-  if (first === undefined) return [over];
+  if (first === undefined) return [complete];
   const why = first.detail === undefined ? "" : `, for example shard ${first.shard}: ${first.detail}`;
   const detail = `${failures.length} of ${job.tasks.length} steps failed${why}`;
   return [{ name: "job.end", id, state: "failed", detail }];
 }
 
-function isOver({ state }: Task): boolean {
+function isFinished({ state }: Task): boolean {
   return state === "done" || state === "failed";
 }
 
 /** What a job still has to do: leaders to give away, replicas to move off or to destroy, tasks. */
-export function leftOf(model: Model, job: JobRow): number {
+export function remainingWork(model: Model, job: JobRow): number {
   const { node } = job;
   switch (job.kind) {
     case "drain":
-      return node === undefined ? 0 : leadersToGive(model, node);
+      return node === undefined ? 0 : transferableLeaders(model, node);
     case "decommission":
       return node === undefined ? 0 : groupsOn(model.state, node).length;
     case "delete_keyspace": {
       const shards = new Set(job.shards);
-      const replicas = [...model.nodes.values()].flatMap((n) => [...(n.heard?.replicas.keys() ?? [])]);
+      const replicas = [...model.nodes.values()].flatMap((n) => [...(n.reported?.replicas.keys() ?? [])]);
       return replicas.filter((group) => shards.has(group)).length;
     }
     default:
-      return job.tasks.filter((task) => !isOver(task)).length;
+      return job.tasks.filter((task) => !isFinished(task)).length;
   }
 }
 
 /** Groups led there that another voter could lead. */
-export function leadersToGive(model: Model, node: NodeId): number {
+export function transferableLeaders(model: Model, node: NodeId): number {
   const led = [model.placement, ...model.shards.values()].filter((group) => group.leader?.nodeId === node);
   return led.filter(({ descriptor }) =>
     descriptor.replicas.some((r) => {
@@ -74,13 +74,13 @@ export function leadersToGive(model: Model, node: NodeId): number {
   ).length;
 }
 
-function beginTasks(model: Model, job: JobRow, room: MoveRoom): Command[] {
+function beginTasks(model: Model, job: JobRow, limiter: MoveLimiter): Command[] {
   const commands: Command[] = [];
   // Steps of one shard follow each other; those of others need not wait.
   const busy = new Set<number>();
   let transfers = job.tasks.filter((t) => t.state === "running" && t.action === "transfer_leader").length;
   for (const [at, task] of job.tasks.entries()) {
-    if (isOver(task)) continue;
+    if (isFinished(task)) continue;
     const first = !busy.has(task.shard);
     busy.add(task.shard);
     if (!first || task.state !== "waiting") continue;
@@ -89,12 +89,12 @@ function beginTasks(model: Model, job: JobRow, room: MoveRoom): Command[] {
       commands.push({ name: "job.task", id: job.id, task: at, ...settled });
       continue;
     }
-    if (waitsFor(model, task, room) !== undefined) continue;
+    if (taskBlocker(model, task, limiter) !== undefined) continue;
     if (task.action === "transfer_leader" && transfers >= transfersMax) continue;
     const command = commandOf(model, job, at, task);
     if (command === undefined) continue;
     commands.push(command);
-    if (task.action === "move") room.take(task);
+    if (task.action === "move") limiter.take(task);
     else transfers += 1;
   }
   return commands;
@@ -141,7 +141,7 @@ function failed(detail: string): { readonly state: "failed"; readonly detail: st
 }
 
 /** What a waiting task waits for, in words; undefined when it may begin. */
-export function waitsFor(model: Model, task: Task, room: MoveRoom): string | undefined {
+export function taskBlocker(model: Model, task: Task, limiter: MoveLimiter): string | undefined {
   const shard = model.shards.get(task.shard);
   if (shard === undefined) return undefined;
   if (shard.leader === undefined) return `shard ${task.shard} has no leader`;
@@ -150,23 +150,23 @@ export function waitsFor(model: Model, task: Task, room: MoveRoom): string | und
   if (!isIdle(shard)) return `the membership of shard ${task.shard} is changing`;
   const target = model.nodes.get(task.to);
   if (target?.usable !== true) return `${nameOf(model, task.to)} is ${target?.liveness ?? "deleted"}`;
-  const ailment = target.heard?.ailment;
+  const ailment = target.reported?.ailment;
   if (ailment !== undefined) return `${nameOf(model, task.to)} has an unhealthy disk (${ailment})`;
   if (task.action === "move") {
-    const full = room.full(task).map((node) => nameOf(model, node));
+    const full = limiter.full(task).map((node) => nameOf(model, node));
     return full.length === 0 ? undefined : `max_concurrent_moves is reached on ${full.join(" and ")}`;
   }
   const replica = shard.descriptor.replicas.find((r) => r.nodeId === task.to);
-  const level = replica !== undefined && isCaughtUp(shard, replica.replicaId);
-  return level
+  const isReady = replica !== undefined && isCaughtUp(shard, replica.replicaId);
+  return isReady
     ? undefined
     : `the replica of shard ${task.shard} on ${nameOf(model, task.to)} has not caught up`;
 }
 
 /** What is left when all steps of a decommissioning are over, because some failed or shards were added. */
-function planRest(model: Model, { id, node }: JobRow): Command[] {
+function planRemainingMoves(model: Model, { id, node }: JobRow): Command[] {
   if (node === undefined) return [];
-  const { moves } = evacuate(draftOf(model, { background: true }), new Set([node]));
+  const { moves } = evacuate(buildLayout(model, { background: true }), new Set([node]));
   if (moves.length === 0) return [];
   const reason = `${nameOf(model, node)} is being decommissioned`;
   const tasks = moves.map((move): Task => ({ ...move, ...newTask, reason, action: "move" }));

@@ -1,5 +1,5 @@
 import { defaultSlots, evenBoundaries, type Partition } from "#proto";
-import { type Checker, type Model, nameOf, waitedFor } from "../model/model.ts";
+import { type Checker, type Model, missingInitialReplicas, nameOf } from "../model/model.ts";
 import { type Site, spreadShards } from "../planner/initial-placement.ts";
 import type { Command } from "../state/commands.ts";
 import { findKeyspace } from "../state/state.ts";
@@ -14,9 +14,9 @@ const joinTogetherMs = 500;
 /** A node that has joined is waited for that long. */
 const firstReportMs = 3_000;
 
-function isStillComing(model: Model): boolean {
-  return [...model.nodes.values()].some(({ row, heard }) => {
-    const waitMs = heard === undefined ? firstReportMs : joinTogetherMs;
+function areNodesJoining(model: Model): boolean {
+  return [...model.nodes.values()].some(({ row, reported }) => {
+    const waitMs = reported === undefined ? firstReportMs : joinTogetherMs;
     return (model.ages.nodes.get(row.id) ?? 0) < waitMs;
   });
 }
@@ -25,7 +25,7 @@ function isStillComing(model: Model): boolean {
 export const checkDefaultKeyspace: Checker = (model) => {
   const { cluster } = model.state;
   if (cluster === undefined || findKeyspace(model.state, defaultKeyspace) !== undefined) return [];
-  if (isStillComing(model)) return [];
+  if (areNodesJoining(model)) return [];
   const { partition, shards } = cluster.defaultKeyspace;
   const plan = planKeyspace(model, {
     keyspace: defaultKeyspace,
@@ -43,7 +43,7 @@ export const checkDefaultKeyspace: Checker = (model) => {
  */
 export function planKeyspace(
   model: Model,
-  wish: {
+  spec: {
     readonly keyspace: string;
     readonly partition: Partition;
     readonly shards: number;
@@ -52,17 +52,17 @@ export function planKeyspace(
     readonly ownReplicas?: true;
   },
 ): Command | string {
-  const sites = usableSites(model, wish.replicas);
-  const placements = spreadShards(sites, wish.shards, wish.replicas);
+  const sites = usableSites(model, spec.replicas);
+  const placements = spreadShards(sites, spec.shards, spec.replicas);
   if (placements === undefined) {
-    return `keyspace ${wish.keyspace} needs ${wish.replicas} nodes, but only ${sites.length} are available`;
+    return `keyspace ${spec.keyspace} needs ${spec.replicas} nodes, but only ${sites.length} are available`;
   }
-  const { keyspace, partition, slots, replicas } = wish;
+  const { keyspace, partition, slots, replicas } = spec;
   // Nobody knows a range keyspace's keys before they come: even over their first two bytes, then splits.
-  const bounds = evenBoundaries(partition === "hash" ? slots : prefixes, wish.shards);
+  const bounds = evenBoundaries(partition === "hash" ? slots : prefixes, spec.shards);
   const names = sites.map((site) => nameOf(model, site.id)).join(", ");
-  const reason = `keyspace ${keyspace}: ${wish.shards} shards with ${replicas} replicas each on ${names}`;
-  const own = wish.ownReplicas === true ? ({ ownReplicas: true } as const) : {};
+  const reason = `keyspace ${keyspace}: ${spec.shards} shards with ${replicas} replicas each on ${names}`;
+  const own = spec.ownReplicas === true ? ({ ownReplicas: true } as const) : {};
   const command = { keyspace, partition, slots, replicas, bounds, placements, reason, ...own };
   return { name: "keyspace.create", ...command };
 }
@@ -74,8 +74,8 @@ function usableSites(model: Model, replicas: number): Site[] {
     for (const { nodeId } of descriptor.replicas) counts.set(nodeId, (counts.get(nodeId) ?? 0) + 1);
   }
   const usable = [...model.nodes.values()].filter((node) => node.usable);
-  const well = usable.filter((node) => node.heard?.ailment === undefined);
-  return (well.length < replicas ? usable : well).map(({ row }) => ({
+  const healthy = usable.filter((node) => node.reported?.ailment === undefined);
+  return (healthy.length < replicas ? usable : healthy).map(({ row }) => ({
     id: row.id,
     labels: row.labels,
     replicas: counts.get(row.id) ?? 0,
@@ -83,10 +83,14 @@ function usableSites(model: Model, replicas: number): Site[] {
 }
 
 /** A shard is born when every replica of its first membership that still belongs to it has been seen. */
-export const checkBirths: Checker = (model) => {
+export const recordCreatedShards: Checker = (model) => {
   const ids: number[] = [];
   for (const shard of model.shards.values()) {
-    if (shard.creation !== undefined && shard.leader !== undefined && waitedFor(shard).length === 0) {
+    if (
+      shard.creation !== undefined &&
+      shard.leader !== undefined &&
+      missingInitialReplicas(shard).length === 0
+    ) {
       ids.push(shard.id);
     }
   }

@@ -77,7 +77,7 @@ export const checkPlacementVoters: Checker = (model) => {
 };
 
 /** Could placement's voters do without this node? */
-export function placementFits(model: Model, without: NodeId): boolean {
+export function canReplacePlacementVoter(model: Model, without: NodeId): boolean {
   const { placement } = model;
   const voters = placement.descriptor.replicas.filter(isVoter).map((r) => r.nodeId);
   return chooseVoters(model, placement, voters, without) !== undefined;
@@ -101,7 +101,7 @@ function chooseVoters(
   const kept = voters.filter(stays).sort((a, b) => Number(b === leader) - Number(a === leader) || a - b);
   const fresh = [...model.nodes.values()]
     .filter((node) => node.usable && !voters.includes(node.row.id) && node.row.id !== without)
-    .sort((a, b) => Number(a.heard?.ailment !== undefined) - Number(b.heard?.ailment !== undefined))
+    .sort((a, b) => Number(a.reported?.ailment !== undefined) - Number(b.reported?.ailment !== undefined))
     .map((node) => node.row.id);
   const there = kept.length + fresh.length;
   const possible = Math.min(wanted, there % 2 === 0 ? there - 1 : there);

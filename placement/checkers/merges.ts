@@ -4,9 +4,9 @@ import { ageOf, bytesOf, type Checker, type GroupModel, isIdle, type Model } fro
 import { beginMerge } from "../operators/create.ts";
 
 /** A shard that was split or merged is left as it is for this long, ms: what made it so may come again. */
-const restMs = 600_000;
+const cooldownMs = 600_000;
 /** Two that are merged by themselves are together below this part of what would split them again. */
-const calm = 0.5;
+const splitHeadroom = 0.5;
 
 /**
  * Neighbours that are small and idle become one, where the operator has allowed it: one merge at a time, and
@@ -15,9 +15,9 @@ const calm = 0.5;
 export const checkMerges: Checker = (model) => {
   const { merge_enabled, merge_bytes: bytesMax, split_bytes, split_qps } = model.settings;
   if (!merge_enabled || isMerging(model)) return [];
-  const resting = restingShards(model);
+  const coolingDown = shardsInCooldown(model);
   const isFree = (shard: GroupModel): boolean =>
-    isIdle(shard) && shard.lead !== undefined && shard.health === "healthy" && !resting.has(shard.id);
+    isIdle(shard) && shard.lead !== undefined && shard.health === "healthy" && !coolingDown.has(shard.id);
   for (const [keyspace, shards] of byKeyspace(model)) {
     if (shards.length <= Math.max(1, usableNodes(model))) continue;
     for (const [i, first] of shards.entries()) {
@@ -31,7 +31,8 @@ export const checkMerges: Checker = (model) => {
         continue;
       const bytes = bytesOf(first) + bytesOf(second);
       const rate = rateOf(model, first) + rateOf(model, second);
-      if (bytes >= Math.min(bytesMax, calm * split_bytes) || rate >= calm * split_qps) continue;
+      if (bytes >= Math.min(bytesMax, splitHeadroom * split_bytes) || rate >= splitHeadroom * split_qps)
+        continue;
       const [source, target] = bytesOf(first) < bytesOf(second) ? [first, second] : [second, first];
       const together = `${bytes} bytes and ${Math.round(rate)} requests/s combined`;
       const reason = `shards ${source.id} and ${target.id} of keyspace ${keyspace} are small: ${together}`;
@@ -45,16 +46,17 @@ function isMerging(model: Model): boolean {
   return [...model.state.operations.values()].some((row) => row.kind === "merge" && row.state === "running");
 }
 
-function restingShards(model: Model): Set<GroupId> {
-  const resting = new Set<GroupId>();
+function shardsInCooldown(model: Model): Set<GroupId> {
+  const coolingDown = new Set<GroupId>();
   for (const row of model.state.operations.values()) {
     if (row.kind !== "split" && row.kind !== "merge") continue;
-    if (row.state !== "running" && ageOf(model, row) >= restMs) continue;
-    resting.add(row.group);
-    if (row.target !== undefined) resting.add(row.target);
-    for (const step of row.steps) if (step.kind === "split") for (const c of step.children) resting.add(c.id);
+    if (row.state !== "running" && ageOf(model, row) >= cooldownMs) continue;
+    coolingDown.add(row.group);
+    if (row.target !== undefined) coolingDown.add(row.target);
+    for (const step of row.steps)
+      if (step.kind === "split") for (const c of step.children) coolingDown.add(c.id);
   }
-  return resting;
+  return coolingDown;
 }
 
 /** In key order. */

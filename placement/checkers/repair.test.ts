@@ -16,7 +16,7 @@ describe("a replica on a node that is no more", () => {
   ])("$name", ({ operations, want }) => {
     const model = modelOf(4, [{ id: 1, on: [1, 2, 9] }], { operations });
     for (const node of model.nodes.values())
-      Object.assign(node, { heard: { diskFreeBytes: 1e12, diskTotalBytes: 1e12, replicas: new Map() } });
+      Object.assign(node, { reported: { diskFreeBytes: 1e12, diskTotalBytes: 1e12, replicas: new Map() } });
     expect(checkRepair(model)).toHaveLength(want);
   });
 
@@ -27,7 +27,7 @@ describe("a replica on a node that is no more", () => {
   ])("$name", ({ seen, want }) => {
     const model = modelOf(4, [{ id: 1, on: [1, 2, 9] }]);
     for (const node of model.nodes.values())
-      Object.assign(node, { heard: { diskFreeBytes: 1e12, diskTotalBytes: 1e12, replicas: new Map() } });
+      Object.assign(node, { reported: { diskFreeBytes: 1e12, diskTotalBytes: 1e12, replicas: new Map() } });
     const shard = model.shards.get(1)!;
     const creation = { descriptor: shard.descriptor, leader: 11 };
     Object.assign(shard, { creation, present: new Set(seen) });

@@ -9,89 +9,89 @@ import {
   nameOf,
 } from "../model/model.ts";
 import { beginMove, stepsTo } from "../operators/create.ts";
-import { MoveRoom } from "../operators/move-limiter.ts";
-import { draftOf } from "../planner/build-layout.ts";
-import type { Draft } from "../planner/layout.ts";
+import { MoveLimiter } from "../operators/move-limiter.ts";
+import { buildLayout } from "../planner/build-layout.ts";
+import type { Layout } from "../planner/layout.ts";
 import type { Command } from "../state/commands.ts";
 
 /**
  * As many voters as the keyspace asks for, two more or two fewer by one joint change, so that a shard goes
  * from odd to odd (R10). Runs whatever the settings are: too few is a danger, too many cost their writes.
  */
-export const checkCount: Checker = (model) => {
+export const checkReplicaCount: Checker = (model) => {
   const wrong = [...model.shards.values()].filter(
     ({ keyspace, descriptor }) => keyspace !== undefined && descriptor.replicas.length !== keyspace.replicas,
   );
   if (wrong.length === 0) return [];
-  const draft = draftOf(model, { background: true });
-  const room = new MoveRoom(model);
+  const layout = buildLayout(model, { background: true });
+  const limiter = new MoveLimiter(model);
   const commands: Command[] = [];
   for (const shard of wrong) {
-    if (!isIdle(shard) || draft.shards.get(shard.id)?.movable !== true) continue;
+    if (!isIdle(shard) || layout.shards.get(shard.id)?.movable !== true) continue;
     const wanted = shard.keyspace?.replicas ?? 0;
-    const held = draft.on(shard.id);
+    const held = layout.on(shard.id);
     if ((wanted - held.length) % 2 !== 0) continue;
     const command =
-      held.length < wanted ? grow(model, draft, shard, room) : shrink(model, draft, shard, room);
+      held.length < wanted ? grow(model, layout, shard, limiter) : shrink(model, layout, shard, limiter);
     if (command !== undefined) commands.push(command);
   }
   return commands;
 };
 
-function grow(model: Model, draft: Draft, shard: GroupModel, room: MoveRoom): Command | undefined {
-  const held = draft.on(shard.id);
-  const piece = draft.shards.get(shard.id);
-  if (piece === undefined) return undefined;
-  const [first, second] = [...draft.nodes.keys()]
-    .filter((node) => draft.fits(piece, node))
+function grow(model: Model, layout: Layout, shard: GroupModel, limiter: MoveLimiter): Command | undefined {
+  const held = layout.on(shard.id);
+  const layoutShard = layout.shards.get(shard.id);
+  if (layoutShard === undefined) return undefined;
+  const [first, second] = [...layout.nodes.keys()]
+    .filter((node) => layout.fits(layoutShard, node))
     .sort(
       (a, b) =>
-        draft.conflicts([...held, a]) - draft.conflicts([...held, b]) || draft.load(a) - draft.load(b),
+        layout.conflicts([...held, a]) - layout.conflicts([...held, b]) || layout.load(a) - layout.load(b),
     );
   if (first === undefined || second === undefined) return undefined;
-  const moves = [first, second].map((to) => ({ to, bytes: piece.bytes }));
-  if (!moves.every((move) => room.has(move))) return undefined;
-  for (const move of moves) room.take(move);
+  const moves = [first, second].map((to) => ({ to, bytes: layoutShard.bytes }));
+  if (!moves.every((move) => limiter.has(move))) return undefined;
+  for (const move of moves) limiter.take(move);
   const names = `${nameOf(model, first)} and ${nameOf(model, second)}`;
   const reason = `shard ${shard.id} has ${held.length} of ${shard.keyspace?.replicas} replicas: add replicas on ${names}`;
   const begun = beginMove(shard, { to: first }, { kind: "replica_count", reason });
   return { ...begun, steps: stepsTo(shard, new Set([...held, first, second])) };
 }
 
-function shrink(model: Model, draft: Draft, shard: GroupModel, room: MoveRoom): Command | undefined {
-  const held = draft.on(shard.id);
-  const going = leastNeeded(model, draft, shard);
-  const kept = held.filter((node) => !going.includes(node));
+function shrink(model: Model, layout: Layout, shard: GroupModel, limiter: MoveLimiter): Command | undefined {
+  const held = layout.on(shard.id);
+  const removed = leastNeeded(model, layout, shard);
+  const kept = held.filter((node) => !removed.includes(node));
   // R10: those that stay must be there, or the leader would refuse the change.
-  if (kept.some((node) => !isThere(model, shard, node))) return undefined;
-  const [first] = going;
-  if (first === undefined || going.length < 2 || !room.has({ from: first, bytes: 0 })) return undefined;
-  room.take({ from: first, bytes: 0 });
-  const names = going.map((node) => nameOf(model, node)).join(" and ");
+  if (kept.some((node) => !isAvailable(model, shard, node))) return undefined;
+  const [first] = removed;
+  if (first === undefined || removed.length < 2 || !limiter.has({ from: first, bytes: 0 })) return undefined;
+  limiter.take({ from: first, bytes: 0 });
+  const names = removed.map((node) => nameOf(model, node)).join(" and ");
   const reason = `shard ${shard.id} has ${held.length} replicas and needs ${shard.keyspace?.replicas}: remove the replicas on ${names}`;
   const begun = beginMove(shard, { from: first }, { kind: "replica_count", reason });
   return { ...begun, steps: stepsTo(shard, new Set(kept)) };
 }
 
 /** The two that a shard can do without best: lost or leaving ones, then those that fail with others, then by load. */
-function leastNeeded(model: Model, draft: Draft, shard: GroupModel): NodeId[] {
-  const going: NodeId[] = [];
+function leastNeeded(model: Model, layout: Layout, shard: GroupModel): NodeId[] {
+  const removed: NodeId[] = [];
   const rank = (node: NodeId): readonly number[] => {
-    const rest = draft.on(shard.id).filter((other) => other !== node && !going.includes(other));
-    const there = isThere(model, shard, node);
+    const rest = layout.on(shard.id).filter((other) => other !== node && !removed.includes(other));
+    const there = isAvailable(model, shard, node);
     const stays = isStaying(model.nodes.get(node)?.row.membership ?? "decommissioned");
     const leads = shard.leader?.nodeId === node;
-    return [Number(there), Number(stays), draft.conflicts(rest), Number(leads), -draft.load(node), node];
+    return [Number(there), Number(stays), layout.conflicts(rest), Number(leads), -layout.load(node), node];
   };
-  while (going.length < 2) {
-    const left = draft.on(shard.id).filter((node) => !going.includes(node));
+  while (removed.length < 2) {
+    const left = layout.on(shard.id).filter((node) => !removed.includes(node));
     const ranked = left.map((node) => ({ node, rank: rank(node) }));
     ranked.sort((a, b) => compare(a.rank, b.rank));
     const [least] = ranked;
     if (least === undefined) break;
-    going.push(least.node);
+    removed.push(least.node);
   }
-  return going;
+  return removed;
 }
 
 function compare(a: readonly number[], b: readonly number[]): number {
@@ -102,7 +102,7 @@ function compare(a: readonly number[], b: readonly number[]): number {
   return 0;
 }
 
-function isThere(model: Model, shard: GroupModel, node: NodeId): boolean {
+function isAvailable(model: Model, shard: GroupModel, node: NodeId): boolean {
   const replica = shard.descriptor.replicas.find((r) => r.nodeId === node && isVoter(r));
   const isUp = model.nodes.get(node)?.liveness === "up";
   return replica !== undefined && isUp && shard.present.has(replica.replicaId);

@@ -8,7 +8,7 @@ import type { OperationRow, Step } from "../state/records.ts";
 /** Shards that split by themselves at once: each costs every node that has it an opening. */
 const splitsMax = 4;
 /** A shard that could not be split is asked again only after this, ms. */
-const restAfterFailureMs = 300_000;
+const failureCooldownMs = 300_000;
 
 /** A leader reports a newer range than the log has: the split ordered for the present one was applied. */
 export const recordSplits: Checker = (model) => {
@@ -53,7 +53,8 @@ export const checkSplits: Checker = (model) => {
   for (const shard of model.shards.values()) {
     if (running + commands.length >= splitsMax) break;
     const { lead } = shard;
-    if (lead === undefined || !isIdle(shard) || staysWhole(shard) || couldNot(model, shard)) continue;
+    if (lead === undefined || !isIdle(shard) || isUnsplittable(shard) || failedRecently(model, shard))
+      continue;
     const rate = loadOf(model, shard)?.sustainedPerSecond ?? 0;
     if (lead.bytes > bytesMax) {
       const reason = `shard ${shard.id} has ${lead.bytes} bytes, more than split_bytes (${bytesMax})`;
@@ -66,17 +67,17 @@ export const checkSplits: Checker = (model) => {
   return commands;
 };
 
-function couldNot(model: Model, { id }: GroupModel): boolean {
+function failedRecently(model: Model, { id }: GroupModel): boolean {
   return [...model.state.operations.values()].some(
     (row) =>
       row.group === id &&
       row.kind === "split" &&
       row.state === "failed" &&
-      ageOf(model, row) < restAfterFailureMs,
+      ageOf(model, row) < failureCooldownMs,
   );
 }
 
-function staysWhole(shard: GroupModel): boolean {
+function isUnsplittable(shard: GroupModel): boolean {
   return isOneSlot(shard) || shard.keyspace?.name === consulKeyspace;
 }
 

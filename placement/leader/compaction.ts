@@ -18,7 +18,7 @@ import type { Model } from "../model/model.ts";
  */
 
 /** A node that has not answered by then is not counted, ms. */
-const answerMs = 3_000;
+const timeoutMs = 3_000;
 
 /** @returns how many of these groups' replicas here begin their log behind what they have applied */
 export function compactHere(
@@ -50,7 +50,7 @@ export function compactEverywhere(
   let count = 0;
   if (left === 0) return done(0);
   for (const [node, groups] of wanted) {
-    rpc.call(addressOf(node), placementMethods.compact, encode([groups]), answerMs, (result) => {
+    rpc.call(addressOf(node), placementMethods.compact, encode([groups]), timeoutMs, (result) => {
       left -= 1;
       if (result.ok) count += readCount(result.body);
       if (left === 0) done(count);

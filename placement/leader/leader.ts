@@ -19,23 +19,23 @@ import {
 } from "#proto";
 import type { Cancel } from "#runtime";
 import type { Sender } from "#transport";
-import type { Missing } from "../admin/context.ts";
+import type { PendingCheck } from "../admin/context.ts";
 import { fingerprint } from "../admin/fingerprint.ts";
 import type { PlacementParts } from "../dependencies.ts";
-import { AgeBook } from "../model/ages.ts";
+import { AgeTracker } from "../model/ages.ts";
 import type { Liveness } from "../model/liveness.ts";
 import { buildModel, buildNodes, type Model, type ModelInput, nameOf } from "../model/model.ts";
-import { ReportBook } from "../model/reports.ts";
+import { ReportStore } from "../model/reports.ts";
 import { planOrders } from "../operators/orders.ts";
-import { PlanBook } from "../schedulers/plan-cache.ts";
-import { whyNotYet } from "../state/command-versions.ts";
+import { PlanCache } from "../schedulers/plan-cache.ts";
+import { checkClusterVersion } from "../state/command-versions.ts";
 import { type Command, type CommandResult, encodeCommand, type ProposalOutcome } from "../state/commands.ts";
 import type { EventRing } from "../state/events.ts";
 import type { PlacementMachine } from "../state/machine.ts";
 import { compactEverywhere } from "./compaction.ts";
 import { RoutePublisher } from "./routes.ts";
 import { plan } from "./schedule.ts";
-import { Waiting } from "./waiters.ts";
+import { Waiters } from "./waiters.ts";
 
 /** Nodes' states are looked at this often, ms. */
 const tickMs = 250;
@@ -64,21 +64,21 @@ export class Leader {
   readonly #parts: PlacementParts;
   readonly #machine: PlacementMachine;
   readonly #ring: EventRing;
-  readonly #book: ReportBook;
-  readonly #ages = new AgeBook();
+  readonly #reports: ReportStore;
+  readonly #ages = new AgeTracker();
   readonly #routes: RoutePublisher;
   /** Plans shown in this term. */
-  readonly plans: PlanBook;
+  readonly plans: PlanCache;
   #active = false;
   #stopped = false;
   #termStartMs = 0;
   /** Decisions on their way into the log. */
   #outstanding = 0;
-  readonly #waiting: Waiting;
+  readonly #waiters: Waiters;
   #passAtMs = Number.NEGATIVE_INFINITY;
   #dirty = true;
-  #seenNodes = "";
-  #toldSettings: number | undefined;
+  #lastNodesFingerprint = "";
+  #announcedSettings: number | undefined;
   #orders: ReadonlyMap<NodeId, readonly Order[]> = new Map();
   readonly #sentAtMs = new Map<string, number>();
   readonly #liveness = new Map<NodeId, Liveness>();
@@ -93,9 +93,9 @@ export class Leader {
     this.#machine = machine;
     this.#ring = ring;
     this.term = term;
-    this.#book = new ReportBook(term);
-    this.#waiting = new Waiting(parts.clock);
-    this.plans = new PlanBook(term, (text) => fingerprint([parts.clusterId, text]));
+    this.#reports = new ReportStore(term);
+    this.#waiters = new Waiters(parts.clock);
+    this.plans = new PlanCache(term, (text) => fingerprint([parts.clusterId, text]));
     this.#routes = new RoutePublisher({
       clusterId: parts.clusterId,
       term,
@@ -122,7 +122,7 @@ export class Leader {
     this.#active = false;
     this.#cancelTick();
     this.#cancelPass?.();
-    this.#waiting.stop();
+    this.#waiters.stop();
   }
 
   get active(): boolean {
@@ -153,7 +153,7 @@ export class Leader {
         this.#dirty ||
         idleMs >= idlePassMs ||
         this.#hasRunning() ||
-        this.#nodesSeen() !== this.#seenNodes
+        this.#nodesFingerprint() !== this.#lastNodesFingerprint
       ) {
         this.#pass();
       }
@@ -166,7 +166,7 @@ export class Leader {
   }
 
   /** States of all nodes in one text, to see whether any has changed. */
-  #nodesSeen(): string {
+  #nodesFingerprint(): string {
     let seen = "";
     for (const [id, node] of buildNodes(this.#input())) {
       seen += `${id}${node.liveness}${Number(node.settled)}${Number(node.clockBad)} `;
@@ -182,7 +182,7 @@ export class Leader {
       self: nodeId,
       termStartMs: this.#termStartMs,
       state: this.#machine.state,
-      book: this.#book,
+      reports: this.#reports,
       linkLost: (node) => this.#isLinkLost(node),
     };
   }
@@ -199,12 +199,12 @@ export class Leader {
     }
     const sinceMs = this.#lostSinceMs.get(node) ?? clock.nowMs();
     this.#lostSinceMs.set(node, sinceMs);
-    return (this.#book.get(node)?.lastHeardMs ?? Number.NEGATIVE_INFINITY) <= sinceMs;
+    return (this.#reports.get(node)?.lastSeenMs ?? Number.NEGATIVE_INFINITY) <= sinceMs;
   }
 
   model(): Model {
     const input = this.#input();
-    return buildModel({ ...input, ages: this.#ages.look(input.state, input.nowMs) });
+    return buildModel({ ...input, ages: this.#ages.update(input.state, input.nowMs) });
   }
 
   /** Something was reported or applied: look at it soon, together with what else comes. */
@@ -227,18 +227,18 @@ export class Leader {
     this.#passAtMs = this.#parts.clock.nowMs();
     this.#dirty = false;
     const model = this.model();
-    this.#seenNodes = this.#nodesSeen();
-    this.#noteEvents(model);
-    this.#tellSettings(model);
+    this.#lastNodesFingerprint = this.#nodesFingerprint();
+    this.#emitEvents(model);
+    this.#announceSettings(model);
     this.#routes.update(model);
     // While decisions are on their way into the log, a plan would be made from what is no longer true.
     if (this.#outstanding === 0) for (const command of plan(model)) this.#propose(command);
-    this.#orders = this.#withoutHaste(planOrders(model));
+    this.#orders = this.#deferPlacementDestroys(planOrders(model));
     this.#nudgeForNew();
   }
 
   /** R10: whoever left placement's own group is needed until that stands for good, which is soon. */
-  #withoutHaste(orders: Map<NodeId, Order[]>): Map<NodeId, Order[]> {
+  #deferPlacementDestroys(orders: Map<NodeId, Order[]>): Map<NodeId, Order[]> {
     if (this.#parts.host().view(placementGroup)?.settled !== false) return orders;
     this.#changed();
     const waits = (order: Order): boolean => order.kind === "destroy" && order.group === placementGroup;
@@ -250,8 +250,8 @@ export class Leader {
   }
 
   #propose(command: Command, done?: (result: ProposalOutcome) => void): void {
-    const notYet = whyNotYet(command, this.#clusterVersion);
-    if (notYet !== undefined) return done?.({ ok: false, detail: notYet });
+    const versionError = checkClusterVersion(command, this.#clusterVersion);
+    if (versionError !== undefined) return done?.({ ok: false, detail: versionError });
     this.#outstanding += 1;
     this.#parts.host().propose(placementGroup, encodeCommand(command), (outcome) => {
       this.#outstanding -= 1;
@@ -264,7 +264,7 @@ export class Leader {
       this.#dirty = true;
       if (result?.ok === true) this.#changed();
       done?.(result ?? (outcome.kind === "unknown" ? "unknown" : "never"));
-      if (this.#outstanding === 0) this.#waiting.wake();
+      if (this.#outstanding === 0) this.#waiters.wake();
     });
   }
 
@@ -286,14 +286,14 @@ export class Leader {
     const row = state.nodes.get(node);
     if (row === undefined)
       return { kind: "not_a_member", detail: `node ${node} is not a member of this cluster` };
-    const { supports } = report.info ?? this.#book.get(node)?.info ?? row;
+    const { supports } = report.info ?? this.#reports.get(node)?.info ?? row;
     const tooOld = whyTooOld(supports, this.#clusterVersion);
     if (tooOld !== undefined) return { kind: "not_a_member", detail: tooOld };
     const nowMs = this.#parts.clock.nowMs();
     const gapMs = state.settings.suspect_after_ms;
-    const { wantFull, changed } = this.#book.take(node, from.boot, report, nowMs, gapMs);
+    const { wantFull, changed } = this.#reports.take(node, from.boot, report, nowMs, gapMs);
     if (changed) this.#changed();
-    this.#routes.heard(from.address, report.routes);
+    this.#routes.onVersionReported(from.address, report.routes);
     const current = report.settingsVersion === state.settingsVersion;
     return {
       kind: "ok",
@@ -315,7 +315,7 @@ export class Leader {
   #silentNodes(nowMs: number): NodeId[] {
     const afterMs = this.#machine.state.settings.suspect_after_ms;
     return [...this.#machine.state.nodes.keys()].filter(
-      (id) => nowMs - (this.#book.get(id)?.lastHeardMs ?? this.#termStartMs) >= afterMs,
+      (id) => nowMs - (this.#reports.get(id)?.lastSeenMs ?? this.#termStartMs) >= afterMs,
     );
   }
 
@@ -347,9 +347,9 @@ export class Leader {
   }
 
   /** What holds from now on should hold everywhere at once, at routers too. */
-  #tellSettings({ state: { settingsVersion, nodes } }: Model): void {
-    if (this.#toldSettings === settingsVersion) return;
-    this.#toldSettings = settingsVersion;
+  #announceSettings({ state: { settingsVersion, nodes } }: Model): void {
+    if (this.#announcedSettings === settingsVersion) return;
+    this.#announcedSettings = settingsVersion;
     for (const address of [...[...nodes.keys()].map(addressOf), ...this.#routes.routers])
       this.#nudge(address);
   }
@@ -368,16 +368,16 @@ export class Leader {
   ): void {
     if (!this.#active) return;
     const { clusterId } = this.#parts;
-    const { kind: _, name: node, ...said } = request;
+    const { kind: _, name: node, ...fields } = request;
     const wanted = nodeOf(from);
     if (wanted !== undefined) {
       // Ids are given in turn: this one's comes when nothing that is on its way into the log can take it.
       if (this.#outstanding > 0) return;
-      const next = this.#nextIdOf(said.nonce);
+      const next = this.#nextIdOf(fields.nonce);
       if (wanted > next) return reply({ kind: "member", clusterId, leader: this.#parts.nodeId });
-      if (wanted < next) return reply({ kind: "refused", clusterId, detail: takenId(wanted, next) });
+      if (wanted < next) return reply({ kind: "refused", clusterId, detail: idTakenMessage(wanted, next) });
     }
-    this.#propose({ name: "node.join", node, ...said }, (result) => {
+    this.#propose({ name: "node.join", node, ...fields }, (result) => {
       // Not known: the joiner asks again, and the same nonce gets the same answer.
       if (typeof result === "string") return;
       if (!result.ok) return reply({ kind: "refused", clusterId, detail: result.detail });
@@ -394,11 +394,11 @@ export class Leader {
 
   onRegister(from: Sender, request: RegisterRequest): RegisterReply {
     if (!this.#active) return { kind: "not_leader" };
-    this.#routes.heard(from.address, request.routes);
+    this.#routes.onVersionReported(from.address, request.routes);
     const { settings, settingsVersion } = this.#machine.state;
     const current = request.settingsVersion === settingsVersion;
-    const news = current ? {} : { settings: { version: settingsVersion, values: settings } };
-    return { kind: "ok", ...news, clusterVersion: this.#clusterVersion };
+    const update = current ? {} : { settings: { version: settingsVersion, values: settings } };
+    return { kind: "ok", ...update, clusterVersion: this.#clusterVersion };
   }
 
   /**
@@ -414,31 +414,31 @@ export class Leader {
       return model?.warm === true ? model : undefined;
     };
     this.#parts.host().read(placementGroup, { lease: false, timeoutMs: readTimeoutMs }, (outcome) => {
-      if (outcome.kind === "ready") this.#waiting.until(find, warmWaitMs, done);
+      if (outcome.kind === "ready") this.#waiters.until(find, warmWaitMs, done);
       else done(undefined);
     });
   }
 
   /** Calls back when nothing is missing any more, or after a while with what still is. */
-  waitFor(missing: Missing, done: (missing: string | undefined) => void): void {
+  waitFor(missing: PendingCheck, done: (missing: string | undefined) => void): void {
     const find = (): true | undefined => (missing(this.model()) === undefined ? true : undefined);
-    this.#waiting.until(find, effectWaitMs, (found) => {
+    this.#waiters.until(find, effectWaitMs, (found) => {
       done(found === true ? undefined : missing(this.model()));
     });
   }
 
   // ── What happened ──
 
-  #noteEvents(model: Model): void {
-    for (const [id, { liveness, heard, row }] of model.nodes) {
+  #emitEvents(model: Model): void {
+    for (const [id, { liveness, reported, row }] of model.nodes) {
       const before = this.#liveness.get(id);
       if (before === liveness) continue;
       this.#liveness.set(id, liveness);
       // In a new term a node that is up is no news.
       if (before === undefined && liveness === "up") continue;
-      const silentMs = Math.round(model.nowMs - (heard?.lastHeardMs ?? this.#termStartMs));
-      const isCut = silentMs < model.settings.suspect_after_ms;
-      const silence = isCut ? "has disconnected" : `has not reported for ${silentMs} ms`;
+      const silentMs = Math.round(model.nowMs - (reported?.lastSeenMs ?? this.#termStartMs));
+      const isDisconnected = silentMs < model.settings.suspect_after_ms;
+      const silence = isDisconnected ? "has disconnected" : `has not reported for ${silentMs} ms`;
       const reason = `${row.name} ${liveness === "up" ? "is reporting again" : silence}`;
       this.#ring.add({ atMicros: model.wallMicros, kind: `node_${liveness}`, reason, node: id });
     }
@@ -481,6 +481,6 @@ function orderKey(node: NodeId, order: Order): string {
   }
 }
 
-function takenId(wanted: NodeId, next: NodeId): string {
+function idTakenMessage(wanted: NodeId, next: NodeId): string {
   return `node id ${wanted} was assigned to another node and ids are never reused: this node can join with id ${next}`;
 }

@@ -15,9 +15,9 @@ import type { Transport } from "#transport";
 import type { Model } from "../model/model.ts";
 
 /** A push that is younger may still be on its way when a report says that the routes are old, ms. */
-const pushPatienceMs = 300;
+const pushGraceMs = 300;
 /** A stateless router that has not registered again is forgotten, ms. */
-const routerKeepMs = 15_000;
+const subscriberTimeoutMs = 15_000;
 
 interface Subscriber {
   /** What it has, as far as we know: reported, or pushed since. */
@@ -74,7 +74,7 @@ export class RoutePublisher {
     const changed = changedRoutes(before, next);
     const kept = new Set(next.routes.map((route) => route.shard.id));
     const removed = (before?.routes ?? []).map((route) => route.shard.id).filter((id) => !kept.has(id));
-    if (before !== undefined && changed.length === 0 && removed.length === 0 && sameFrame(before, next)) {
+    if (before !== undefined && changed.length === 0 && removed.length === 0 && sameMetadata(before, next)) {
       return;
     }
     this.#table = next;
@@ -86,7 +86,7 @@ export class RoutePublisher {
    * A node or router told which table it has: it is sent the whole where that is an old one. An older delta
    * may still be under way to it, so not at once after a push.
    */
-  heard(address: Address, version: RouteVersion): void {
+  onVersionReported(address: Address, version: RouteVersion): void {
     const nowMs = this.#options.clock.nowMs();
     const subscriber = this.#subscribers.get(address) ?? {
       version,
@@ -100,7 +100,7 @@ export class RoutePublisher {
       subscriber.version = version;
       return;
     }
-    if (nowMs - subscriber.pushedAtMs < pushPatienceMs) return;
+    if (nowMs - subscriber.pushedAtMs < pushGraceMs) return;
     subscriber.version = version;
     this.#send(address, subscriber, version, this.#table, []);
   }
@@ -108,7 +108,7 @@ export class RoutePublisher {
   #push(base: RouteVersion, table: RouteTable, removed: readonly GroupId[]): void {
     const nowMs = this.#options.clock.nowMs();
     for (const [address, subscriber] of this.#subscribers) {
-      if (nowMs - subscriber.seenAtMs > routerKeepMs) this.#subscribers.delete(address);
+      if (nowMs - subscriber.seenAtMs > subscriberTimeoutMs) this.#subscribers.delete(address);
       else if (sameVersion(subscriber.version, base)) this.#send(address, subscriber, base, table, removed);
     }
   }
@@ -133,10 +133,10 @@ function sameVersion(a: RouteVersion, b: RouteVersion): boolean {
 }
 
 function routeNodes(model: Model): RouteNode[] {
-  return [...model.nodes.values()].map(({ row, heard }) => ({
+  return [...model.nodes.values()].map(({ row, reported }) => ({
     id: row.id,
     name: row.name,
-    http: heard?.info.http ?? row.http,
+    http: reported?.info.http ?? row.http,
   }));
 }
 
@@ -148,16 +148,16 @@ function routesOf(model: Model): Route[] {
 }
 
 function changedRoutes(before: RouteTable | undefined, next: RouteTable): Route[] {
-  const held = new Map((before?.routes ?? []).map((route) => [route.shard.id, route]));
+  const previous = new Map((before?.routes ?? []).map((route) => [route.shard.id, route]));
   return next.routes.filter((route) => {
-    const old = held.get(route.shard.id);
+    const old = previous.get(route.shard.id);
     // A descriptor that changes is replaced, never edited.
     return old === undefined || old.shard !== route.shard || old.leader !== route.leader;
   });
 }
 
 /** Members, nodes and keyspaces. */
-function sameFrame(a: RouteTable, b: RouteTable): boolean {
+function sameMetadata(a: RouteTable, b: RouteTable): boolean {
   return (
     a.placementLeader === b.placementLeader &&
     sameList(a.placementMembers, b.placementMembers, (x, y) => x === y) &&

@@ -1,12 +1,12 @@
 import type { Cancel, Clock } from "#runtime";
 
 /** What is waited for may come with time alone: it is looked for again after this at the latest, ms. */
-const lookEveryMs = 50;
+const pollIntervalMs = 50;
 
 /** Those who wait on placement's leader for something to come about. */
-export class Waiting {
+export class Waiters {
   readonly #clock: Clock;
-  readonly #looks = new Set<() => void>();
+  readonly #checks = new Set<() => void>();
   #stopped = false;
 
   constructor(clock: Clock) {
@@ -20,23 +20,23 @@ export class Waiting {
   until<T>(find: () => T | undefined, limitMs: number, done: (found: T | undefined) => void): void {
     const untilMs = this.#clock.nowMs() + limitMs;
     let cancel: Cancel = () => {};
-    const look = (): void => {
+    const check = (): void => {
       const found = this.#stopped ? undefined : find();
       cancel();
       if (found === undefined && !this.#stopped && this.#clock.nowMs() < untilMs) {
-        cancel = this.#clock.after(lookEveryMs, look);
+        cancel = this.#clock.after(pollIntervalMs, check);
         return;
       }
-      this.#looks.delete(look);
+      this.#checks.delete(check);
       done(found);
     };
-    this.#looks.add(look);
-    look();
+    this.#checks.add(check);
+    check();
   }
 
   /** Something has changed. */
   wake(): void {
-    for (const look of this.#looks) look();
+    for (const check of this.#checks) check();
   }
 
   stop(): void {

@@ -11,7 +11,7 @@ export interface Ages {
 
 interface Seen {
   /** Stamp of its last change. */
-  readonly stamp: number;
+  readonly changedAtMicros: number;
   readonly sinceMs: number;
 }
 
@@ -20,13 +20,13 @@ interface Seen {
  * clocks, and one that jumped by days would hold every time limit up for days, or let all of them pass at once.
  * The next leader counts anew, so what takes too long is given up later after a change of leaders, never sooner.
  */
-export class AgeBook {
+export class AgeTracker {
   #operations: ReadonlyMap<number, Seen> = new Map();
   #nodes: ReadonlyMap<number, Seen> = new Map();
 
-  look({ operations, nodes }: PlacementState, nowMs: number): Ages {
-    this.#operations = renew(this.#operations, operations.values(), changedMicros, nowMs);
-    this.#nodes = renew(this.#nodes, nodes.values(), ({ joinedMicros }) => joinedMicros, nowMs);
+  update({ operations, nodes }: PlacementState, nowMs: number): Ages {
+    this.#operations = refresh(this.#operations, operations.values(), changedMicros, nowMs);
+    this.#nodes = refresh(this.#nodes, nodes.values(), ({ joinedMicros }) => joinedMicros, nowMs);
     return { operations: agesOf(this.#operations, nowMs), nodes: agesOf(this.#nodes, nowMs) };
   }
 }
@@ -36,17 +36,20 @@ export function changedMicros({ finishedMicros, stepStartedMicros }: OperationRo
   return finishedMicros ?? stepStartedMicros;
 }
 
-function renew<T extends { readonly id: number }>(
+function refresh<T extends { readonly id: number }>(
   known: ReadonlyMap<number, Seen>,
   rows: Iterable<T>,
-  stampOf: (row: T) => number,
+  timestampOf: (row: T) => number,
   nowMs: number,
 ): ReadonlyMap<number, Seen> {
   const seen = new Map<number, Seen>();
   for (const row of rows) {
     const before = known.get(row.id);
-    const stamp = stampOf(row);
-    seen.set(row.id, before?.stamp === stamp ? before : { stamp, sinceMs: nowMs });
+    const changedAtMicros = timestampOf(row);
+    seen.set(
+      row.id,
+      before?.changedAtMicros === changedAtMicros ? before : { changedAtMicros, sinceMs: nowMs },
+    );
   }
   return seen;
 }

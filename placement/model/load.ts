@@ -43,7 +43,7 @@ function loadsByNode({ nodes }: Pick<Model, "nodes">, shard: GroupModel): Map<No
   const sustainedPerSecond = writesPerSecond + readsPerSecond;
   loads.set(leader.nodeId, { version, writesPerSecond, readsPerSecond, sustainedPerSecond, ...hint });
   for (const { nodeId, replicaId } of descriptor.replicas) {
-    const load = nodes.get(nodeId)?.heard?.replicas.get(shard.id)?.load;
+    const load = nodes.get(nodeId)?.reported?.replicas.get(shard.id)?.load;
     if (load?.version === version && shard.present.has(replicaId)) loads.set(nodeId, load);
   }
   return loads;

@@ -14,7 +14,7 @@ import type { NodeRow, OperationRow, ShardCreation } from "../state/records.ts";
 import type { PlacementState } from "../state/state.ts";
 import type { Ages } from "./ages.ts";
 import { type Liveness, livenessOf } from "./liveness.ts";
-import { clockOffset, clocksOff, type HeardNode, type ReportBook } from "./reports.ts";
+import { clockOffset, type ReportedNode, type ReportStore, skewedClocks } from "./reports.ts";
 
 /** A node that has been back for this long may be given leaders again. */
 const settledAfterMs = 3_000;
@@ -25,7 +25,7 @@ export interface NodeModel {
   readonly row: NodeRow;
   readonly liveness: Liveness;
   /** Undefined until its first report in this placement term. */
-  readonly heard?: HeardNode;
+  readonly reported?: ReportedNode;
   readonly clockBad: boolean;
   /** Up, heard, active, its clock right: new replicas and learners may go there. */
   readonly usable: boolean;
@@ -84,7 +84,7 @@ export interface ModelInput {
   /** When this leader began, monotonic ms. */
   readonly termStartMs: number;
   readonly state: PlacementState;
-  readonly book: ReportBook;
+  readonly reports: ReportStore;
   readonly linkLost: (node: NodeId) => boolean;
 }
 
@@ -97,7 +97,7 @@ export function buildModel(input: ModelInput & { readonly ages: Ages }): Model {
     operations.set(row.group, row);
     if (row.target !== undefined) operations.set(row.target, row);
   }
-  const seen = gather(nodes);
+  const seen = collectGroupReports(nodes);
   const shards = new Map<GroupId, GroupModel>();
   for (const row of state.shards.values()) {
     const { id, keyspace } = row.descriptor;
@@ -109,9 +109,9 @@ export function buildModel(input: ModelInput & { readonly ages: Ages }): Model {
     shards.set(id, buildGroup(row.descriptor, parts, seen.get(id), nodes));
   }
   const placement = buildGroup(state.own, { operation: operations.get(0) }, seen.get(0), nodes);
-  const young = nowMs - input.termStartMs < Math.min(state.settings.suspect_after_ms, graceMsMax);
+  const isInGracePeriod = nowMs - input.termStartMs < Math.min(state.settings.suspect_after_ms, graceMsMax);
   // Of a node whose link is lost nothing will be heard; of others, soon.
-  const heardAll = [...nodes.values()].every((n) => n.heard !== undefined || n.liveness !== "up");
+  const allReported = [...nodes.values()].every((n) => n.reported !== undefined || n.liveness !== "up");
   return {
     nowMs,
     wallMicros,
@@ -119,7 +119,7 @@ export function buildModel(input: ModelInput & { readonly ages: Ages }): Model {
     settings: state.settings,
     state,
     ages: input.ages,
-    warm: heardAll || !young,
+    warm: allReported || !isInGracePeriod,
     nodes,
     shards,
     placement,
@@ -128,21 +128,21 @@ export function buildModel(input: ModelInput & { readonly ages: Ages }): Model {
 
 /** What is known of the nodes alone; cheap. */
 export function buildNodes(input: ModelInput): Map<NodeId, NodeModel> {
-  const { nowMs, state, book } = input;
+  const { nowMs, state, reports } = input;
   const { settings } = state;
   const ages = new Map<NodeId, number>();
   for (const id of state.nodes.keys()) {
-    ages.set(id, nowMs - (book.get(id)?.lastHeardMs ?? input.termStartMs));
+    ages.set(id, nowMs - (reports.get(id)?.lastSeenMs ?? input.termStartMs));
   }
   const live = [...state.nodes.keys()].filter(
-    (id) => book.get(id) !== undefined && (ages.get(id) ?? 0) < settings.suspect_after_ms,
+    (id) => reports.get(id) !== undefined && (ages.get(id) ?? 0) < settings.suspect_after_ms,
   );
-  const offsets = new Map(live.map((id) => [id, clockOffset(book.get(id) as HeardNode)]));
-  const off = clocksOff(offsets, settings.max_clock_skew_ms);
+  const offsets = new Map(live.map((id) => [id, clockOffset(reports.get(id) as ReportedNode)]));
+  const off = skewedClocks(offsets, settings.max_clock_skew_ms);
   let sharing: Map<NodeId, Set<NodeId>> | undefined;
   const nodes = new Map<NodeId, NodeModel>();
   for (const row of state.nodes.values()) {
-    const heard = book.get(row.id);
+    const reported = reports.get(row.id);
     const ageMs = ages.get(row.id) ?? 0;
     const silent = ageMs >= settings.down_after_ms;
     // Only a long silence asks for witnesses, and finding them walks all shards.
@@ -151,24 +151,24 @@ export function buildNodes(input: ModelInput): Map<NodeId, NodeModel> {
     const liveness = livenessOf({
       ageMs,
       linkLost: row.id !== input.self && input.linkLost(row.id),
-      loggedDown: row.downSinceMicros !== undefined && heard === undefined,
+      loggedDown: row.downSinceMicros !== undefined && reported === undefined,
       witnesses: witnesses.length,
-      missedBy: witnesses.filter((id) => id === input.self || book.get(id)?.absent.has(row.id)).length,
+      missedBy: witnesses.filter((id) => id === input.self || reports.get(id)?.absent.has(row.id)).length,
       suspectAfterMs: settings.suspect_after_ms,
       downAfterMs: settings.down_after_ms,
     });
     const clockBad = off.has(row.id);
     const usable =
-      liveness === "up" && heard !== undefined && row.membership === "active" && clockBad === false;
-    const isWell = heard?.ailment === undefined;
-    const settled = usable && isWell && nowMs - heard.sinceMs >= settledAfterMs;
+      liveness === "up" && reported !== undefined && row.membership === "active" && clockBad === false;
+    const hasHealthyDisk = reported?.ailment === undefined;
+    const settled = usable && hasHealthyDisk && nowMs - reported.sinceMs >= settledAfterMs;
     nodes.set(row.id, {
       row,
       liveness,
       clockBad,
       usable,
       settled,
-      ...(heard === undefined ? {} : { heard }),
+      ...(reported === undefined ? {} : { reported }),
     });
   }
   return nodes;
@@ -196,11 +196,11 @@ interface Seen {
 }
 
 /** What nodes that are up say, by group. The leader of the highest term wins (R32). */
-function gather(nodes: ReadonlyMap<NodeId, NodeModel>): Map<GroupId, Seen> {
+function collectGroupReports(nodes: ReadonlyMap<NodeId, NodeModel>): Map<GroupId, Seen> {
   const groups = new Map<GroupId, Seen>();
-  for (const [nodeId, { heard, liveness }] of nodes) {
-    if (heard === undefined || liveness !== "up") continue;
-    for (const report of heard.replicas.values()) {
+  for (const [nodeId, { reported, liveness }] of nodes) {
+    if (reported === undefined || liveness !== "up") continue;
+    for (const report of reported.replicas.values()) {
       const seen: Seen = groups.get(report.group) ?? { on: new Map(), term: 0 };
       groups.set(report.group, seen);
       seen.on.set(nodeId, report.replicaId);
@@ -237,14 +237,15 @@ function buildGroup(
       : new Set([...present].filter((id) => !inactive.some((peer) => peer.replicaId === id)));
   const wanted = keyspace?.replicas ?? 0;
   const voters = descriptor.replicas.filter(isVoter);
-  const living = voters.filter((r) => working.has(r.replicaId) && nodes.get(r.nodeId)?.liveness === "up");
-  const short = creation !== undefined || living.length < voters.length || living.length < wanted;
+  const liveVoters = voters.filter((r) => working.has(r.replicaId) && nodes.get(r.nodeId)?.liveness === "up");
+  const isUnderReplicated =
+    creation !== undefined || liveVoters.length < voters.length || liveVoters.length < wanted;
   return {
     id: descriptor.id,
     descriptor,
     present,
     working,
-    health: leader === undefined ? "leaderless" : short ? "under_replicated" : "healthy",
+    health: leader === undefined ? "leaderless" : isUnderReplicated ? "under_replicated" : "healthy",
     ...(keyspace === undefined ? {} : { keyspace }),
     ...(creation === undefined ? {} : { creation }),
     ...(leader === undefined ? {} : { leader }),
@@ -302,7 +303,7 @@ export function quorumsOf(model: Pick<Model, "nodes">, group: GroupModel): reado
 }
 
 /** It has a leader, or its voters are about to elect one. */
-export function isLedSoon(model: Pick<Model, "nodes">, group: GroupModel): boolean {
+export function canHaveLeader(model: Pick<Model, "nodes">, group: GroupModel): boolean {
   return group.leader !== undefined || quorumsOf(model, group).every(({ margin }) => margin >= 0);
 }
 
@@ -318,11 +319,11 @@ export function isCaughtUp(group: GroupModel, replica: ReplicaId): boolean {
 
 /** Its name, of a deleted one too. */
 export function nameOf(model: Model, node: NodeId): string {
-  return model.nodes.get(node)?.row.name ?? model.state.formerNodes.get(node) ?? `node ${node}`;
+  return model.nodes.get(node)?.row.name ?? model.state.deletedNodes.get(node) ?? `node ${node}`;
 }
 
 /** First replicas that were not seen yet. */
-export function waitedFor(shard: GroupModel): readonly { replicaId: number; nodeId: number }[] {
+export function missingInitialReplicas(shard: GroupModel): readonly { replicaId: number; nodeId: number }[] {
   const { creation, descriptor, present } = shard;
   if (creation === undefined) return [];
   const still = new Set(descriptor.replicas.map((r) => r.replicaId));
@@ -335,15 +336,15 @@ export function bytesOf(shard: GroupModel): number {
 
 /** Nothing is under way there, and something could be. */
 export function isIdle(group: GroupModel): boolean {
-  return group.creation === undefined && isQuiet(group);
+  return group.creation === undefined && isStable(group);
 }
 
 /** As `isIdle`, or all it waits for are first replicas that never come: the nodes they belong on are dead. */
 export function isRepairable(group: GroupModel, dead: ReadonlySet<NodeId>): boolean {
-  return isQuiet(group) && waitedFor(group).every(({ nodeId }) => dead.has(nodeId));
+  return isStable(group) && missingInitialReplicas(group).every(({ nodeId }) => dead.has(nodeId));
 }
 
-function isQuiet({ descriptor, operation, leader }: GroupModel): boolean {
+function isStable({ descriptor, operation, leader }: GroupModel): boolean {
   if (operation !== undefined || leader === undefined) return false;
   return !isJoint(descriptor) && descriptor.replicas.every((r) => r.role === "voter");
 }

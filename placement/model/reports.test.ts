@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { decodeNodeReport, encodeNodeReport, type NodeReport, type ReplicaReport } from "#proto";
 import { livenessOf } from "./liveness.ts";
-import { clockOffset, clocksOff, ReportBook } from "./reports.ts";
+import { clockOffset, ReportStore, skewedClocks } from "./reports.ts";
 
 const info = {
   name: "n2",
@@ -41,8 +41,8 @@ const gapMs = 2_000;
 
 describe("reports (R33)", () => {
   it("a full one, then deltas over it", () => {
-    const book = new ReportBook(term);
-    book.take(2, "b", report({ info, replicas: [replica(1), replica(2)] }), 0, gapMs);
+    const reports = new ReportStore(term);
+    reports.take(2, "b", report({ info, replicas: [replica(1), replica(2)] }), 0, gapMs);
     const delta = report({
       sequence: 2,
       baseTerm: term,
@@ -50,21 +50,21 @@ describe("reports (R33)", () => {
       replicas: [replica(3)],
       removed: [1],
     });
-    expect(book.take(2, "b", delta, 500, gapMs)).toEqual({ wantFull: false, changed: true });
-    expect([...(book.get(2)?.replicas.keys() ?? [])].sort()).toEqual([2, 3]);
+    expect(reports.take(2, "b", delta, 500, gapMs)).toEqual({ wantFull: false, changed: true });
+    expect([...(reports.get(2)?.replicas.keys() ?? [])].sort()).toEqual([2, 3]);
     const quiet = report({ sequence: 3, baseTerm: term, baseSequence: 2 });
-    expect(book.take(2, "b", quiet, 1_000, gapMs)).toEqual({ wantFull: false, changed: false });
+    expect(reports.take(2, "b", quiet, 1_000, gapMs)).toEqual({ wantFull: false, changed: false });
   });
 
   it("R40: a wrong number shuts no node out: its own reports count again once that one is old", () => {
-    const book = new ReportBook(term);
+    const reports = new ReportStore(term);
     const first = report({ sequence: Number.MAX_SAFE_INTEGER, info, replicas: [replica(1)] });
-    book.take(2, "b", first, 0, gapMs);
+    reports.take(2, "b", first, 0, gapMs);
     const delta = report({ sequence: 2, baseTerm: term, baseSequence: 1 });
-    expect(book.take(2, "b", delta, gapMs, gapMs)).toEqual({ wantFull: false, changed: false });
-    expect(book.take(2, "b", delta, gapMs + 1, gapMs)).toEqual({ wantFull: true, changed: false });
-    book.take(2, "b", report({ sequence: 3, info, replicas: [replica(2)] }), gapMs + 2, gapMs);
-    expect([...(book.get(2)?.replicas.keys() ?? [])]).toEqual([2]);
+    expect(reports.take(2, "b", delta, gapMs, gapMs)).toEqual({ wantFull: false, changed: false });
+    expect(reports.take(2, "b", delta, gapMs + 1, gapMs)).toEqual({ wantFull: true, changed: false });
+    reports.take(2, "b", report({ sequence: 3, info, replicas: [replica(2)] }), gapMs + 2, gapMs);
+    expect([...(reports.get(2)?.replicas.keys() ?? [])]).toEqual([2]);
   });
 
   it.each([
@@ -72,29 +72,29 @@ describe("reports (R33)", () => {
     { name: "on a report we never had", boot: "b", delta: { baseTerm: term, baseSequence: 5 } },
     { name: "of another process", boot: "c", delta: { baseTerm: term, baseSequence: 1 } },
   ])("a delta $name asks for a full one", ({ boot, delta }) => {
-    const book = new ReportBook(term);
-    book.take(2, "b", report({ info, replicas: [replica(1)] }), 0, gapMs);
+    const reports = new ReportStore(term);
+    reports.take(2, "b", report({ info, replicas: [replica(1)] }), 0, gapMs);
     const late = report({ sequence: 7, replicas: [replica(4)], ...delta });
-    expect(book.take(2, boot, late, 500, gapMs)).toEqual({ wantFull: true, changed: false });
-    expect(book.get(2)?.replicas.has(4)).toBe(false);
+    expect(reports.take(2, boot, late, 500, gapMs)).toEqual({ wantFull: true, changed: false });
+    expect(reports.get(2)?.replicas.has(4)).toBe(false);
   });
 
   it("a report that was overtaken changes nothing", () => {
-    const book = new ReportBook(term);
-    book.take(2, "b", report({ sequence: 4, info, replicas: [replica(1)] }), 0, gapMs);
-    book.take(2, "b", report({ sequence: 3, info }), 10, gapMs);
-    expect(book.get(2)?.replicas.has(1)).toBe(true);
+    const reports = new ReportStore(term);
+    reports.take(2, "b", report({ sequence: 4, info, replicas: [replica(1)] }), 0, gapMs);
+    reports.take(2, "b", report({ sequence: 3, info }), 10, gapMs);
+    expect(reports.get(2)?.replicas.has(1)).toBe(true);
   });
 
   it("counts the time since it is there without a gap", () => {
-    const book = new ReportBook(term);
+    const reports = new ReportStore(term);
     const at = (sequence: number, nowMs: number): void =>
-      void book.take(2, "b", report({ sequence, info }), nowMs, gapMs);
+      void reports.take(2, "b", report({ sequence, info }), nowMs, gapMs);
     at(1, 100);
     at(2, 1_000);
-    expect(book.get(2)?.sinceMs).toBe(100);
+    expect(reports.get(2)?.sinceMs).toBe(100);
     at(3, 9_000);
-    expect(book.get(2)?.sinceMs).toBe(9_000);
+    expect(reports.get(2)?.sinceMs).toBe(9_000);
   });
 
   it("come through the wire whole", () => {
@@ -137,15 +137,15 @@ describe("clocks (R25)", () => {
     { name: "two against three", offsets: [0, 0, 0, 900_000, 900_000], off: [4, 5] },
   ])("$name", ({ offsets, off }) => {
     const map = new Map(offsets.map((offset, i) => [i + 1, offset]));
-    expect([...clocksOff(map, 500)]).toEqual(off);
+    expect([...skewedClocks(map, 500)]).toEqual(off);
   });
 
   it("a delayed report alone makes no clock look slow", () => {
-    const book = new ReportBook(term);
-    book.take(2, "b", report({ info, wallMicros: 1_000_000 }), 1_000, gapMs);
-    book.take(2, "b", report({ sequence: 2, info, wallMicros: 1_500_000 }), 9_000, gapMs);
-    const heard = book.get(2);
-    expect(heard === undefined ? undefined : clockOffset(heard)).toBe(0);
+    const reports = new ReportStore(term);
+    reports.take(2, "b", report({ info, wallMicros: 1_000_000 }), 1_000, gapMs);
+    reports.take(2, "b", report({ sequence: 2, info, wallMicros: 1_500_000 }), 9_000, gapMs);
+    const reported = reports.get(2);
+    expect(reported === undefined ? undefined : clockOffset(reported)).toBe(0);
   });
 });
 

@@ -13,11 +13,11 @@ import type {
 const clockSamples = 3;
 
 /** What a node last said of itself in this placement term. */
-export interface HeardNode {
+export interface ReportedNode {
   readonly boot: BootId;
   readonly sequence: number;
   readonly info: NodeInfo;
-  readonly lastHeardMs: number;
+  readonly lastSeenMs: number;
   /** Since when it has been reporting without a gap, monotonic ms. */
   readonly sinceMs: number;
   /** Last readings of its wall clock against our monotonic one, µs, the newest last. */
@@ -33,7 +33,7 @@ export interface HeardNode {
   readonly replicas: ReadonlyMap<GroupId, ReplicaReport>;
 }
 
-export interface Intake {
+export interface IngestResult {
   /** The delta fits nothing we hold: the next report must be full (R33). */
   readonly wantFull: boolean;
   /** Replicas, process or info changed. */
@@ -41,15 +41,15 @@ export interface Intake {
 }
 
 /** The reports of one placement term; a new leader starts with an empty book. */
-export class ReportBook {
+export class ReportStore {
   readonly #term: number;
-  readonly #nodes = new Map<NodeId, HeardNode>();
+  readonly #nodes = new Map<NodeId, ReportedNode>();
 
   constructor(term: number) {
     this.#term = term;
   }
 
-  get(node: NodeId): HeardNode | undefined {
+  get(node: NodeId): ReportedNode | undefined {
     return this.#nodes.get(node);
   }
 
@@ -58,25 +58,25 @@ export class ReportBook {
    * than the last one taken may be laid over it; one based on anything else asks for a full report.
    * @param gapMs - silence after which a node counts as newly there
    */
-  take(node: NodeId, boot: BootId, report: NodeReport, nowMs: number, gapMs: number): Intake {
-    const held = this.#nodes.get(node);
-    const isBehind = held?.boot === boot && report.sequence <= held.sequence;
-    const isSilent = held !== undefined && nowMs - held.lastHeardMs > gapMs;
+  take(node: NodeId, boot: BootId, report: NodeReport, nowMs: number, gapMs: number): IngestResult {
+    const previous = this.#nodes.get(node);
+    const isOutdated = previous?.boot === boot && report.sequence <= previous.sequence;
+    const isSilent = previous !== undefined && nowMs - previous.lastSeenMs > gapMs;
     // An older one that was overtaken on its way.
-    if (isBehind && !isSilent) return { wantFull: false, changed: false };
+    if (isOutdated && !isSilent) return { wantFull: false, changed: false };
     // Nothing overtakes for so long: the one held was none of this node's own, and it begins anew (R40).
-    const same = held?.boot === boot && !isBehind ? held : undefined;
+    const same = previous?.boot === boot && !isOutdated ? previous : undefined;
     const full = report.info !== undefined && report.baseTerm === 0;
     const fits = same !== undefined && report.baseTerm === this.#term && report.baseSequence <= same.sequence;
     const info = report.info ?? (fits ? same.info : undefined);
     if (info === undefined || !(full || fits)) return { wantFull: true, changed: false };
     const offset = report.wallMicros - Math.round(nowMs * 1000);
-    const steady = same !== undefined && nowMs - same.lastHeardMs <= gapMs;
+    const steady = same !== undefined && nowMs - same.lastSeenMs <= gapMs;
     this.#nodes.set(node, {
       boot,
       sequence: report.sequence,
       info,
-      lastHeardMs: nowMs,
+      lastSeenMs: nowMs,
       sinceMs: steady ? same.sinceMs : nowMs,
       clockOffsets: [...(same?.clockOffsets ?? []), offset].slice(-clockSamples),
       diskFreeBytes: report.diskFreeBytes,
@@ -110,15 +110,15 @@ function mergeReplicas(
  * How far a node's wall clock is from our monotonic one, µs: a delayed report makes it look slow, so the
  * largest of the last readings counts. A clock that was set back shows after three reports.
  */
-export function clockOffset(heard: HeardNode): number {
-  return heard.clockOffsets.reduce((max, offset) => Math.max(max, offset), Number.NEGATIVE_INFINITY);
+export function clockOffset(reported: ReportedNode): number {
+  return reported.clockOffsets.reduce((max, offset) => Math.max(max, offset), Number.NEGATIVE_INFINITY);
 }
 
 /**
  * R25: nodes whose clock is within `maxSkewMs` of fewer than half of the live nodes, themselves counted.
  * @param offsets - of the live nodes, µs
  */
-export function clocksOff(offsets: ReadonlyMap<NodeId, number>, maxSkewMs: number): Set<NodeId> {
+export function skewedClocks(offsets: ReadonlyMap<NodeId, number>, maxSkewMs: number): Set<NodeId> {
   const off = new Set<NodeId>();
   for (const [node, own] of offsets) {
     let near = 0;

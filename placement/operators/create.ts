@@ -11,7 +11,7 @@ import {
 import type { ReplicaMove } from "../planner/layout.ts";
 import type { Command } from "../state/commands.ts";
 import type { MemberStep, MoveInfo, OperationKind, Step } from "../state/records.ts";
-import { MoveRoom } from "./move-limiter.ts";
+import { MoveLimiter } from "./move-limiter.ts";
 
 /** The voters' nodes with `from` replaced by `to`. */
 function targetOf({ descriptor }: GroupModel, { from, to }: Omit<MoveInfo, "bytes">): Set<NodeId> {
@@ -31,13 +31,13 @@ export function beginMove(
   parts: {
     readonly kind: OperationKind;
     readonly reason: string;
-    readonly turn?: boolean;
+    readonly waitForLimiter?: boolean;
     readonly job?: number;
     readonly task?: number;
   },
 ): Extract<Command, { name: "operation.begin" }> {
-  const { kind, reason, turn, job, task } = parts;
-  const wait: Step[] = turn === true ? [{ kind: "turn" }] : [];
+  const { kind, reason, waitForLimiter, job, task } = parts;
+  const wait: Step[] = waitForLimiter === true ? [{ kind: "turn" }] : [];
   return {
     name: "operation.begin",
     kind,
@@ -160,18 +160,18 @@ export function beginMoves(
   kind: "repair" | "move_replica",
   reasonOf: (move: ReplicaMove) => string,
 ): Command[] {
-  const room = new MoveRoom(model);
+  const limiter = new MoveLimiter(model);
   const dead = deadNodes(model);
   const isFree = (shard: GroupModel): boolean =>
     kind === "repair" ? isRepairable(shard, dead) : isIdle(shard);
-  const begun = new Set<number>();
+  const started = new Set<number>();
   const commands: Command[] = [];
   for (const move of moves) {
     const shard = model.shards.get(move.shard);
-    if (shard === undefined || begun.has(shard.id) || !isFree(shard) || !room.has(move)) continue;
+    if (shard === undefined || started.has(shard.id) || !isFree(shard) || !limiter.has(move)) continue;
     if (!shard.descriptor.replicas.filter(isVoter).some((r) => r.nodeId === move.from)) continue;
-    begun.add(shard.id);
-    room.take(move);
+    started.add(shard.id);
+    limiter.take(move);
     const { from, to } = move;
     commands.push(beginMove(shard, { from, to }, { kind, reason: reasonOf(move) }));
   }

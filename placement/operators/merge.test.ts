@@ -6,15 +6,15 @@ import type { GroupModel, Model } from "../model/model.ts";
 import type { Command, CommandResult } from "../state/commands.ts";
 import type { OperationRow, Step } from "../state/records.ts";
 import { loadState } from "../state/tables.ts";
-import { ReplicaRig } from "../testing/machine-fixture.ts";
-import { modelOf, type ShardWish } from "../testing/model-fixture.ts";
+import { MachineFixture } from "../testing/machine-fixture.ts";
+import { modelOf, type ShardSpec } from "../testing/model-fixture.ts";
 import { beginMerge } from "./create.ts";
 import { mergeOf, mergeOrder, recordMerges } from "./merge.ts";
 import { planOrders } from "./orders.ts";
 import { checkOperations } from "./progress.ts";
 
 /** Three nodes and a keyspace of three shards; commands are applied one an entry. */
-class Replica extends ReplicaRig {
+class Replica extends MachineFixture {
   #stampMicros = 2_000;
 
   constructor() {
@@ -179,10 +179,10 @@ describe("a merge in placement's log", () => {
 });
 
 /** Neighbours 1, 2, 3 … on nodes 1 to 3, each a byte of keys wide. */
-function row(wishes: readonly Partial<ShardWish>[], settings: Readonly<Record<string, unknown>> = {}): Model {
-  const shards = wishes.map((wish, i): ShardWish => ({ id: i + 1, on: [1, 2, 3], ...wish }));
+function row(specs: readonly Partial<ShardSpec>[], settings: Readonly<Record<string, unknown>> = {}): Model {
+  const shards = specs.map((spec, i): ShardSpec => ({ id: i + 1, on: [1, 2, 3], ...spec }));
   const model = modelOf(3, shards, { settings: { merge_enabled: true, ...settings } });
-  const last = wishes.length;
+  const last = specs.length;
   for (const [id, group] of model.shards) {
     const start = id === 1 ? new Uint8Array(0) : Uint8Array.of(id);
     const end = id === last ? new Uint8Array(0) : Uint8Array.of(id + 1);
@@ -261,7 +261,7 @@ describe("the steps of a merge, from what leaders report", () => {
     startedMicros: 1e12,
   } as const;
 
-  function scene(steps: readonly Step[]): { model: Model; operation: OperationRow; source: GroupModel } {
+  function fixture(steps: readonly Step[]): { model: Model; operation: OperationRow; source: GroupModel } {
     const model = row([{}, {}]);
     const operation: OperationRow = { ...base, steps, at: steps.length - 1 };
     model.state.operations.set(5, operation);
@@ -270,7 +270,7 @@ describe("the steps of a merge, from what leaders report", () => {
   }
 
   it("a freeze is ordered only while every replica of both is there and level", () => {
-    const { model, operation, source } = scene([{ kind: "freeze" }]);
+    const { model, operation, source } = fixture([{ kind: "freeze" }]);
     const step = { kind: "freeze" } as const;
     expect(mergeOrder(model, operation, source, step)).toMatchObject({ node: 1, order: { group: 1 } });
     Object.assign(groupIn(model, 2), { present: new Set([21, 22]) });
@@ -278,7 +278,7 @@ describe("the steps of a merge, from what leaders report", () => {
   });
 
   it("the target is asked only once the freeze is on every replica's disk", () => {
-    const { model, operation, source } = scene([{ kind: "freeze" }]);
+    const { model, operation, source } = fixture([{ kind: "freeze" }]);
     const lead = source.lead;
     Object.assign(source, { lead: { ...lead, frozen: { ...frozen, everywhere: false } } });
     expect(mergeOf(model, operation, source)).toBeUndefined();
@@ -289,14 +289,14 @@ describe("the steps of a merge, from what leaders report", () => {
   });
 
   it("a freeze that takes too long is given up: nobody can write meanwhile", () => {
-    const { model, operation } = scene([{ kind: "freeze" }]);
+    const { model, operation } = fixture([{ kind: "freeze" }]);
     Object.assign(model.ages, { operations: new Map([[operation.id, 6_000]]) });
     expect(checkOperations(model)).toMatchObject([{ name: "operation.end", state: "failed" }]);
   });
 
   it("a merge is over when the target reports both ranges, in a roll-back too; a split is not taken for one", () => {
     const { start } = row([{}, {}]).shards.get(1)?.descriptor ?? {};
-    const { model } = scene([
+    const { model } = fixture([
       { kind: "freeze" },
       {
         kind: "merge",
@@ -325,11 +325,11 @@ describe("the steps of a merge, from what leaders report", () => {
   });
 
   it("a replica of what was merged is destroyed with a word of where it went (R34)", () => {
-    const { model } = scene([{ kind: "freeze" }]);
+    const { model } = fixture([{ kind: "freeze" }]);
     model.state.retired.add(9);
     model.state.merged.set(9, { group: 2, version: 7 });
     const replicas = new Map([[9, { group: 9, replicaId: 91, term: 1, state: "follower", confVersion: 1 }]]);
-    Object.assign(model.nodes.get(2) ?? {}, { heard: { replicas } });
+    Object.assign(model.nodes.get(2) ?? {}, { reported: { replicas } });
     expect(planOrders(model).get(2)).toContainEqual({
       kind: "destroy",
       group: 9,

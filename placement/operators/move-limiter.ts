@@ -6,7 +6,7 @@ import type { MoveInfo } from "../state/records.ts";
  * Counts moves under way by node, and says whether another may begin: `max_concurrent_moves` binds each node
  * as source and as target. A node that is down is no source: its replicas come from others.
  */
-export class MoveRoom {
+export class MoveLimiter {
   readonly #model: Model;
   readonly #counts = new Map<NodeId, number>();
 

@@ -1,7 +1,7 @@
 import type { NodeId, Order } from "#proto";
 import type { Model } from "../model/model.ts";
-import { waitedFor } from "../model/model.ts";
-import { firstIndex, firstTerm, isOrphan } from "../state/machine.ts";
+import { missingInitialReplicas } from "../model/model.ts";
+import { firstIndex, firstTerm, orphanReason } from "../state/machine.ts";
 import { orderOf } from "./progress.ts";
 
 /** Everything nodes have to do now, by node, in the order it should be done. At most one per group and node. */
@@ -15,7 +15,7 @@ export function planOrders(model: Model): Map<NodeId, Order[]> {
   for (const shard of model.shards.values()) {
     const { creation, keyspace } = shard;
     if (creation === undefined || keyspace === undefined) continue;
-    for (const { nodeId, replicaId } of waitedFor(shard)) {
+    for (const { nodeId, replicaId } of missingInitialReplicas(shard)) {
       give(nodeId, {
         kind: "create",
         shard: creation.descriptor,
@@ -38,9 +38,9 @@ export function planOrders(model: Model): Map<NodeId, Order[]> {
 
 /** R34: only of a retired shard, or under a newer membership without the replica. */
 function* planDestroys(model: Model): Generator<[NodeId, Order]> {
-  for (const [node, { heard }] of model.nodes) {
-    for (const { group, replicaId, confVersion } of heard?.replicas.values() ?? []) {
-      const reason = isOrphan(model.state, group, replicaId, confVersion);
+  for (const [node, { reported }] of model.nodes) {
+    for (const { group, replicaId, confVersion } of reported?.replicas.values() ?? []) {
+      const reason = orphanReason(model.state, group, replicaId, confVersion);
       if (reason === undefined) continue;
       const into = model.state.merged.get(group);
       yield [node, { kind: "destroy", group, replicaId, reason, ...(into === undefined ? {} : { into }) }];

@@ -41,7 +41,7 @@ it("a leader that leaves waits for another to lead, unless all others are sick o
     startedMicros: 1e12,
   });
   const model = modelOf(3, [{ id: 1, on: [1, 2, 3] }], { operations: [row] });
-  Object.assign(model.nodes.get(2) ?? {}, { heard: { ailment: "slow_disk" } });
+  Object.assign(model.nodes.get(2) ?? {}, { reported: { ailment: "slow_disk" } });
   expect(checkOperations(model)).toEqual([]);
   Object.assign(model.nodes.get(3) ?? {}, { liveness: "down" });
   expect(checkOperations(model)).toEqual([{ name: "operation.advance", id: 5, at: 1 }]);
@@ -65,7 +65,7 @@ it("a copy ends at once where the new node's disk has filled (R39)", () => {
   const behind = { replicaId: 12, lag: 9, active: true, state: "Snapshot" };
   if (shard?.lead !== undefined) Object.assign(shard.lead, { peers: [behind] });
   expect(checkOperations(model)).toEqual([]);
-  Object.assign(model.nodes.get(2) ?? {}, { heard: { ailment: "no_space" } });
+  Object.assign(model.nodes.get(2) ?? {}, { reported: { ailment: "no_space" } });
   const detail = "n2 has no disk space left";
   expect(checkOperations(model)).toEqual([{ name: "operation.end", id: 5, state: "failed", detail }]);
 });

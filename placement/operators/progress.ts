@@ -13,7 +13,7 @@ import {
 import type { Command } from "../state/commands.ts";
 import type { OperationRow, Step } from "../state/records.ts";
 import { isSealed, isThawed, mergeOf, mergeOrder } from "./merge.ts";
-import { MoveRoom } from "./move-limiter.ts";
+import { MoveLimiter } from "./move-limiter.ts";
 
 /** How long a step may take before its operation fails, ms. Waiting for one's turn has no end. */
 const stepTimeoutMs: Readonly<Record<Step["kind"], number>> = {
@@ -40,16 +40,16 @@ export function groupOf(model: Model, operation: OperationRow): GroupModel | und
 /** Moves every running operation on: to its next step, to its end, or to failure when it takes too long. */
 export const checkOperations: Checker = (model) => {
   const commands: Command[] = [];
-  const room = new MoveRoom(model);
+  const limiter = new MoveLimiter(model);
   for (const operation of model.state.operations.values()) {
     if (operation.state !== "running") continue;
-    const command = progress(model, operation, room);
+    const command = progress(model, operation, limiter);
     if (command !== undefined) commands.push(command);
   }
   return commands;
 };
 
-function progress(model: Model, operation: OperationRow, room: MoveRoom): Command | undefined {
+function progress(model: Model, operation: OperationRow, limiter: MoveLimiter): Command | undefined {
   const { id, at, steps, move } = operation;
   const group = groupOf(model, operation);
   if (group === undefined) {
@@ -58,8 +58,8 @@ function progress(model: Model, operation: OperationRow, room: MoveRoom): Comman
   const step = steps[at];
   const next: Command = { name: "operation.advance", id, at: at + 1 };
   if (step?.kind === "turn") {
-    if (move !== undefined && !(model.warm && room.has(move))) return undefined;
-    if (move !== undefined) room.take(move);
+    if (move !== undefined && !(model.warm && limiter.has(move))) return undefined;
+    if (move !== undefined) limiter.take(move);
     return next;
   }
   if (step === undefined || isDone(model, group, step)) return next;
@@ -74,7 +74,7 @@ function progress(model: Model, operation: OperationRow, room: MoveRoom): Comman
     const ready = mergeOf(model, operation, group);
     if (ready !== undefined) return ready;
   }
-  const failed = whyFailed(model, group, operation, step);
+  const failed = failureReason(model, group, operation, step);
   if (failed === undefined) return undefined;
   // What was ordered to be destroyed is an orphan now, operation or none: it is ordered until it is gone.
   if (step.kind === "gone") return next;
@@ -108,7 +108,7 @@ function isDone(model: Model, group: GroupModel, step: Step): boolean {
       return step.replicas.every(({ nodeId, replicaId }) => {
         const node = model.nodes.get(nodeId);
         if (node?.liveness !== "up") return true;
-        return node.heard !== undefined && node.heard.replicas.get(group.id)?.replicaId !== replicaId;
+        return node.reported !== undefined && node.reported.replicas.get(group.id)?.replicaId !== replicaId;
       });
     case "split":
       return group.descriptor.epoch.version > step.expected.version;
@@ -134,24 +134,30 @@ function isConfDone(group: GroupModel, step: Extract<Step, { kind: "conf" }>): b
   });
 }
 
-function whyFailed(model: Model, group: GroupModel, operation: OperationRow, step: Step): string | undefined {
+function failureReason(
+  model: Model,
+  group: GroupModel,
+  operation: OperationRow,
+  step: Step,
+): string | undefined {
   const ageMs = ageOf(model, operation);
-  const lost = whyLost(model, group, step, ageMs);
+  const lost = impossibleReason(model, group, step, ageMs);
   if (lost !== undefined) return lost;
-  const limitMs = stepTimeoutMs[step.kind] + (step.kind === "caughtUp" ? patienceMs(model, operation) : 0);
+  const limitMs =
+    stepTimeoutMs[step.kind] + (step.kind === "caughtUp" ? copyAllowanceMs(model, operation) : 0);
   const limit = `${Math.round(limitMs / 1000)} s`;
   return ageMs > limitMs ? `step ${operation.at + 1} did not finish within ${limit}` : undefined;
 }
 
 /** Streams that give way to users are waited for; what they have is shared with others. */
-const patience = 4 / slowestStreamShare;
+const copyTimeFactor = 4 / slowestStreamShare;
 
-function patienceMs(model: Model, operation: OperationRow): number {
-  return (patience * 1_000 * (operation.move?.bytes ?? 0)) / model.settings.move_bytes_per_s;
+function copyAllowanceMs(model: Model, operation: OperationRow): number {
+  return (copyTimeFactor * 1_000 * (operation.move?.bytes ?? 0)) / model.settings.move_bytes_per_s;
 }
 
 /** What can no longer come true, without waiting for the time to pass. */
-function whyLost(model: Model, group: GroupModel, step: Step, ageMs: number): string | undefined {
+function impossibleReason(model: Model, group: GroupModel, step: Step, ageMs: number): string | undefined {
   const replicaOf = (id: ReplicaId) => group.descriptor.replicas.find((r) => r.replicaId === id);
   if (step.kind === "transfer") {
     const target = replicaOf(step.to);
@@ -168,7 +174,7 @@ function whyLost(model: Model, group: GroupModel, step: Step, ageMs: number): st
       const node = model.nodes.get(replica.nodeId);
       if (node === undefined || node.liveness === "down") return `${nameOf(model, replica.nodeId)} is down`;
       // Its leader keeps all from it while that lasts (ADR 12).
-      if (node.heard?.ailment === "no_space") return `${node.row.name} has no disk space left`;
+      if (node.reported?.ailment === "no_space") return `${node.row.name} has no disk space left`;
       // A node has one replica of a shard at a time: what an ended operation left there has to go first.
       const isTaken = group.descriptor.replicas.some((r) => r.nodeId === replica.nodeId && r.replicaId < id);
       if (isTaken) return `${node.row.name} has another replica of the shard`;
@@ -200,7 +206,7 @@ export function orderOf(
       if (!isCaughtUp(group, step.to) || !isUp(model, group, step.to)) return undefined;
       return { node, order: { kind: "transfer", group: group.id, to: step.to } };
     case "handOver": {
-      const to = heir(model, group, new Set(step.from));
+      const to = chooseSuccessor(model, group, new Set(step.from));
       return to === undefined ? undefined : { node, order: { kind: "transfer", group: group.id, to } };
     }
     case "conf": {
@@ -238,7 +244,7 @@ export function orderOf(
 /** Now or soon. */
 function mayLead({ nodes }: Model, id: NodeId): boolean {
   const node = nodes.get(id);
-  return node !== undefined && node.liveness !== "down" && node.heard?.ailment === undefined;
+  return node !== undefined && node.liveness !== "down" && node.reported?.ailment === undefined;
 }
 
 function isUp(model: Model, group: GroupModel, id: ReplicaId): boolean {
@@ -247,7 +253,11 @@ function isUp(model: Model, group: GroupModel, id: ReplicaId): boolean {
 }
 
 /** Who should lead when those may not: a caught-up voter, on the settled node with the fewest leaders. */
-function heir(model: Model, group: GroupModel, without: ReadonlySet<ReplicaId>): ReplicaId | undefined {
+function chooseSuccessor(
+  model: Model,
+  group: GroupModel,
+  without: ReadonlySet<ReplicaId>,
+): ReplicaId | undefined {
   const leaders = (node: NodeId): number =>
     [...model.shards.values()].filter((shard) => shard.leader?.nodeId === node).length;
   const fit = group.descriptor.replicas

@@ -3,19 +3,19 @@ import { lowRoomBytes } from "#storage";
 import {
   ageOf,
   bytesOf,
+  canHaveLeader,
   deadNodes,
   type GroupModel,
-  isLedSoon,
   isRepairable,
   isVoter,
   type Model,
   type NodeModel,
 } from "../model/model.ts";
 import type { OperationRow } from "../state/records.ts";
-import { Draft, type DraftNode, type DraftShard } from "./layout.ts";
+import { Layout, type LayoutNode, type LayoutShard } from "./layout.ts";
 
 /** A shard of which a move failed is left alone by background work for this long, ms. */
-const restAfterFailureMs = 60_000;
+const failureCooldownMs = 60_000;
 /**
  * Background work leaves this many times the room free below which a disk is nearly full (R36): what has left such a
  * disk must not come back at once.
@@ -26,25 +26,26 @@ const spareFactor = 2;
  * The cluster as plans see it. `background`: shards that are busy, or of which a move failed within the last
  * `restMs`, stay where they are, and nothing goes where one failed to go. `slowToo`: a slow disk is better than none.
  */
-export function draftOf(
+export function buildLayout(
   model: Model,
-  options: { readonly background: boolean; readonly restMs?: number; readonly slowToo?: boolean },
-): Draft {
-  const restMs = options.restMs ?? restAfterFailureMs;
-  const failed = options.background ? failedLately(model, restMs) : [];
-  const resting = new Set(failed.map(({ group }) => group));
+  options: { readonly background: boolean; readonly cooldownMs?: number; readonly allowSlowDisks?: boolean },
+): Layout {
+  const cooldownMs = options.cooldownMs ?? failureCooldownMs;
+  const failed = options.background ? recentFailedMoves(model, cooldownMs) : [];
+  const coolingDown = new Set(failed.map(({ group }) => group));
   const targets = new Set(failed.map(({ move }) => move?.to));
   const dead = deadNodes(model);
   const nodes = [...model.nodes.values()].map((node) => {
-    const ailment = node.heard?.ailment;
-    const isFit = ailment === undefined || (ailment === "slow_disk" && options.slowToo === true);
-    const takes = node.usable && isFit && !targets.has(node.row.id);
-    return { ...draftNode(node, options.background ? spareFactor : 1), takes };
+    const ailment = node.reported?.ailment;
+    const hasUsableDisk =
+      ailment === undefined || (ailment === "slow_disk" && options.allowSlowDisks === true);
+    const acceptsReplicas = node.usable && hasUsableDisk && !targets.has(node.row.id);
+    return { ...layoutNode(node, options.background ? spareFactor : 1), acceptsReplicas };
   });
-  const shards = [...model.shards.values()].map((shard): DraftShard => {
+  const shards = [...model.shards.values()].map((shard): LayoutShard => {
     const free = options.background
-      ? isRepairable(shard, dead) && !resting.has(shard.id)
-      : isLedSoon(model, shard);
+      ? isRepairable(shard, dead) && !coolingDown.has(shard.id)
+      : canHaveLeader(model, shard);
     return {
       id: shard.id,
       on: nodesAfter(shard),
@@ -53,17 +54,20 @@ export function draftOf(
       movable: free,
     };
   });
-  return new Draft(nodes, shards);
+  return new Layout(nodes, shards);
 }
 
-function draftNode({ row, heard, settled }: NodeModel, spare: number): Omit<DraftNode, "takes"> {
+function layoutNode(
+  { row, reported, settled }: NodeModel,
+  spare: number,
+): Omit<LayoutNode, "acceptsReplicas"> {
   return {
     id: row.id,
     name: row.name,
     weight: row.weight,
     labels: row.labels,
     leads: settled,
-    freeBytes: (heard?.diskFreeBytes ?? 0) - spare * lowRoomBytes(heard?.diskTotalBytes ?? 0),
+    freeBytes: (reported?.diskFreeBytes ?? 0) - spare * lowRoomBytes(reported?.diskTotalBytes ?? 0),
   };
 }
 
@@ -78,8 +82,8 @@ function nodesAfter({ descriptor, operation }: GroupModel): NodeId[] {
 }
 
 /** Only moves count: a leader that could not go to a dying node is no reason to let its replica wait. */
-function failedLately(model: Model, restMs: number): OperationRow[] {
+function recentFailedMoves(model: Model, cooldownMs: number): OperationRow[] {
   return [...model.state.operations.values()].filter(
-    (row) => row.state === "failed" && row.move !== undefined && ageOf(model, row) < restMs,
+    (row) => row.state === "failed" && row.move !== undefined && ageOf(model, row) < cooldownMs,
   );
 }

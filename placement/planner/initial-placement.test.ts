@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { spreadShards } from "./initial-placement.ts";
-import { leaderMoves, type Seat } from "./leader-moves.ts";
+import { type Leadership, leaderMoves } from "./leader-moves.ts";
 
 function counts(values: readonly number[]): Map<number, number> {
   const found = new Map<number, number>();
@@ -78,30 +78,32 @@ const cluster = fc
     });
     return fc.array(members, { maxLength: 40 }).map((groups) => ({
       ids,
-      seats: groups.map((on, group): Seat => ({ group, leader: on[0] ?? 0, candidates: on.slice(1) })),
+      leaderships: groups.map(
+        (on, group): Leadership => ({ group, leader: on[0] ?? 0, candidates: on.slice(1) }),
+      ),
     }));
   });
 
-function after(seats: readonly Seat[], moves: ReturnType<typeof leaderMoves>): Seat[] {
+function after(leaderships: readonly Leadership[], moves: ReturnType<typeof leaderMoves>): Leadership[] {
   const to = new Map(moves.map((move) => [move.group, move.to]));
-  return seats.map((seat) => {
-    const leader = to.get(seat.group) ?? seat.leader;
-    const all = [seat.leader, ...seat.candidates];
-    return { ...seat, leader, candidates: all.filter((node) => node !== leader) };
+  return leaderships.map((leadership) => {
+    const leader = to.get(leadership.group) ?? leadership.leader;
+    const all = [leadership.leader, ...leadership.candidates];
+    return { ...leadership, leader, candidates: all.filter((node) => node !== leader) };
   });
 }
 
 describe("moving leaders", () => {
   it("converges: a second plan is empty, and nothing goes where it cannot", () => {
     fc.assert(
-      fc.property(cluster, ({ ids, seats }) => {
-        const moves = leaderMoves(ids, seats, Number.POSITIVE_INFINITY);
+      fc.property(cluster, ({ ids, leaderships }) => {
+        const moves = leaderMoves(ids, leaderships, Number.POSITIVE_INFINITY);
         for (const { group, from, to } of moves) {
-          const seat = seats.find((s) => s.group === group);
-          expect(seat?.leader).toBe(from);
-          expect(seat?.candidates).toContain(to);
+          const leadership = leaderships.find((s) => s.group === group);
+          expect(leadership?.leader).toBe(from);
+          expect(leadership?.candidates).toContain(to);
         }
-        expect(leaderMoves(ids, after(seats, moves), Number.POSITIVE_INFINITY)).toEqual([]);
+        expect(leaderMoves(ids, after(leaderships, moves), Number.POSITIVE_INFINITY)).toEqual([]);
       }),
     );
   });
@@ -110,15 +112,15 @@ describe("moving leaders", () => {
     fc.assert(
       fc.property(fc.integer({ min: 2, max: 6 }), fc.array(fc.nat()), (nodes, leaders) => {
         const ids = Array.from({ length: nodes }, (_, i) => i + 1);
-        const seats = leaders.map((n, group): Seat => {
+        const leaderships = leaders.map((n, group): Leadership => {
           const leader = (n % nodes) + 1;
           return { group, leader, candidates: ids.filter((id) => id !== leader) };
         });
-        const moved = after(seats, leaderMoves(ids, seats, Number.POSITIVE_INFINITY));
+        const moved = after(leaderships, leaderMoves(ids, leaderships, Number.POSITIVE_INFINITY));
         expect(
           spreadOf(
             ids,
-            moved.map((seat) => seat.leader),
+            moved.map((leadership) => leadership.leader),
           ),
         ).toBeLessThanOrEqual(1);
       }),
@@ -132,29 +134,29 @@ describe("moving leaders", () => {
     { name: "all on one node", leaders: [1, 1, 1, 1, 1, 1], want: 4 },
   ])("$name", ({ leaders, want }) => {
     const ids = [1, 2, 3];
-    const seats = leaders.map((leader, group) => ({
+    const leaderships = leaders.map((leader, group) => ({
       group,
       leader,
       candidates: ids.filter((id) => id !== leader),
     }));
-    expect(leaderMoves(ids, seats, 100)).toHaveLength(want);
+    expect(leaderMoves(ids, leaderships, 100)).toHaveLength(want);
   });
 
   it("goes by way of a third node where there is no direct one", () => {
-    const seats = [
+    const leaderships = [
       { group: 1, leader: 1, candidates: [2] },
       { group: 2, leader: 1, candidates: [2] },
       { group: 3, leader: 2, candidates: [3] },
     ];
-    expect(leaderMoves([1, 2, 3], seats, 10).map(({ group, to }) => [group, to])).toEqual([
+    expect(leaderMoves([1, 2, 3], leaderships, 10).map(({ group, to }) => [group, to])).toEqual([
       [1, 2],
       [3, 3],
     ]);
   });
 
   it("keeps to its limit, and a draining node is no target", () => {
-    const seats = Array.from({ length: 9 }, (_, group) => ({ group, leader: 1, candidates: [2, 3] }));
-    expect(leaderMoves([1, 2, 3], seats, 2)).toHaveLength(2);
-    expect(leaderMoves([1, 2], seats, 100).every((move) => move.to === 2)).toBe(true);
+    const leaderships = Array.from({ length: 9 }, (_, group) => ({ group, leader: 1, candidates: [2, 3] }));
+    expect(leaderMoves([1, 2, 3], leaderships, 2)).toHaveLength(2);
+    expect(leaderMoves([1, 2], leaderships, 100).every((move) => move.to === 2)).toBe(true);
   });
 });

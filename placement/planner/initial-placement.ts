@@ -75,10 +75,14 @@ function isLess(a: readonly number[], b: readonly number[]): boolean {
 
 /** Moves first leaders between the chosen nodes until no node has more than one above another it could. */
 function withEvenLeaders(sites: readonly Site[], chosen: readonly NodeId[][]): NodeId[][] {
-  const seats = chosen.map((nodes, group) => ({ group, leader: nodes[0] ?? 0, candidates: nodes.slice(1) }));
+  const leaderships = chosen.map((nodes, group) => ({
+    group,
+    leader: nodes[0] ?? 0,
+    candidates: nodes.slice(1),
+  }));
   const moves = leaderMoves(
     sites.map((site) => site.id),
-    seats,
+    leaderships,
     Number.POSITIVE_INFINITY,
   );
   const leaders = new Map(moves.map((move) => [move.group, move.to]));

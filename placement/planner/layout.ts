@@ -1,14 +1,14 @@
 import type { GroupId, NodeId } from "#proto";
 
 /** A node as plans see it. */
-export interface DraftNode {
+export interface LayoutNode {
   readonly id: NodeId;
   readonly name: string;
   /** Its share of replicas, relative to the others'. */
   readonly weight: number;
   readonly labels: Readonly<Record<string, string>>;
   /** New replicas may go there. */
-  readonly takes: boolean;
+  readonly acceptsReplicas: boolean;
   /** Leaders may go there. */
   readonly leads: boolean;
   /** What may still be put there. */
@@ -16,7 +16,7 @@ export interface DraftNode {
 }
 
 /** A shard as plans see it. */
-export interface DraftShard {
+export interface LayoutShard {
   readonly id: GroupId;
   /** Nodes of its voters, as they will be after what is under way. */
   readonly on: readonly NodeId[];
@@ -39,26 +39,26 @@ const failureLabels = ["zone", "host"] as const;
 const labelWeights = [1_000, 1] as const;
 
 /** Below this mean size, shards count by their number alone, bytes. */
-const leastUnit = 1024 * 1024;
+const sizeUnitMinBytes = 1024 * 1024;
 
 /**
  * A cluster on paper: moves are tried out here before they are planned. Each replica costs its node one for
  * being there and one more for each mean shard's size of data; a node's load is its cost for its weight.
  */
-export class Draft {
-  readonly nodes: ReadonlyMap<NodeId, DraftNode>;
-  readonly shards: ReadonlyMap<GroupId, DraftShard>;
+export class Layout {
+  readonly nodes: ReadonlyMap<NodeId, LayoutNode>;
+  readonly shards: ReadonlyMap<GroupId, LayoutShard>;
   readonly #on = new Map<GroupId, NodeId[]>();
   readonly #cost = new Map<NodeId, number>();
   readonly #free = new Map<NodeId, number>();
   readonly #held = new Map<NodeId, Set<GroupId>>();
   readonly #unit: number;
 
-  constructor(nodes: readonly DraftNode[], shards: readonly DraftShard[]) {
+  constructor(nodes: readonly LayoutNode[], shards: readonly LayoutShard[]) {
     this.nodes = new Map(nodes.map((node) => [node.id, node]));
     this.shards = new Map(shards.map((shard) => [shard.id, shard]));
     const bytes = shards.reduce((sum, shard) => sum + shard.bytes, 0);
-    this.#unit = Math.max(leastUnit, bytes / Math.max(1, shards.length));
+    this.#unit = Math.max(sizeUnitMinBytes, bytes / Math.max(1, shards.length));
     for (const node of nodes) {
       this.#cost.set(node.id, 0);
       this.#held.set(node.id, new Set());
@@ -70,13 +70,13 @@ export class Draft {
     }
   }
 
-  #put(shard: DraftShard, node: NodeId): void {
+  #put(shard: LayoutShard, node: NodeId): void {
     this.#cost.set(node, (this.#cost.get(node) ?? 0) + this.costOf(shard));
     const held = this.#held.get(node) ?? new Set();
     this.#held.set(node, held.add(shard.id));
   }
 
-  costOf(shard: DraftShard): number {
+  costOf(shard: LayoutShard): number {
     return 1 + shard.bytes / this.#unit;
   }
 
@@ -94,17 +94,19 @@ export class Draft {
   }
 
   /** What one replica of the shard adds to the load of a node. */
-  share(shard: DraftShard, node: NodeId): number {
+  share(shard: LayoutShard, node: NodeId): number {
     return this.costOf(shard) / (this.nodes.get(node)?.weight ?? 1);
   }
 
   /** May a replica of the shard be put on the node, beside or instead of those it has? */
-  fits(shard: DraftShard, node: NodeId): boolean {
+  fits(shard: LayoutShard, node: NodeId): boolean {
     const there = this.nodes.get(node);
-    return there?.takes === true && !this.on(shard.id).includes(node) && this.#room(shard, node);
+    return (
+      there?.acceptsReplicas === true && !this.on(shard.id).includes(node) && this.#hasSpace(shard, node)
+    );
   }
 
-  #room(shard: DraftShard, node: NodeId): boolean {
+  #hasSpace(shard: LayoutShard, node: NodeId): boolean {
     return (this.#free.get(node) ?? 0) > shard.bytes;
   }
 
@@ -126,12 +128,12 @@ export class Draft {
   conflicts(on: readonly NodeId[]): number {
     let sum = 0;
     for (const [i, a] of on.entries()) {
-      for (const b of on.slice(i + 1)) sum += this.#together(a, b);
+      for (const b of on.slice(i + 1)) sum += this.#pairConflicts(a, b);
     }
     return sum;
   }
 
-  #together(a: NodeId, b: NodeId): number {
+  #pairConflicts(a: NodeId, b: NodeId): number {
     const [one, other] = [this.nodes.get(a)?.labels ?? {}, this.nodes.get(b)?.labels ?? {}];
     return failureLabels.reduce((sum, label, i) => {
       const same = one[label] !== undefined && one[label] === other[label];
@@ -145,7 +147,7 @@ export class Draft {
   }
 
   /** The node that should take over the replica on `from`: the fewest conflicts, then the least load. */
-  bestFor(shard: DraftShard, from: NodeId): NodeId | undefined {
+  bestFor(shard: LayoutShard, from: NodeId): NodeId | undefined {
     let best: { node: NodeId; conflicts: number; load: number } | undefined;
     for (const node of this.nodes.keys()) {
       if (!this.fits(shard, node)) continue;
@@ -162,7 +164,9 @@ export class Draft {
 
   /** (most − least) of the mean load of the nodes that may take replicas; 0 is perfect. */
   imbalance(): number {
-    const loads = [...this.nodes.values()].filter((node) => node.takes).map((node) => this.load(node.id));
+    const loads = [...this.nodes.values()]
+      .filter((node) => node.acceptsReplicas)
+      .map((node) => this.load(node.id));
     return spread(loads);
   }
 }

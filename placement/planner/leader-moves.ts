@@ -1,7 +1,7 @@
 import type { GroupId, NodeId } from "#proto";
 
 /** A group that has a leader, and where else it could be led. */
-export interface Seat {
+export interface Leadership {
   readonly group: GroupId;
   readonly leader: NodeId;
   /** Nodes of caught-up voters that may lead, without the leader's. */
@@ -23,13 +23,17 @@ export interface LeaderMove {
  * leader from a node with many to one with at least two fewer, so it ends, and a second plan is empty.
  * @param limit - moves at most; a chain is never cut
  */
-export function leaderMoves(nodes: readonly NodeId[], seats: readonly Seat[], limit: number): LeaderMove[] {
+export function leaderMoves(
+  nodes: readonly NodeId[],
+  leaderships: readonly Leadership[],
+  limit: number,
+): LeaderMove[] {
   const counts = new Map(nodes.map((node) => [node, 0]));
-  const led = new Map<NodeId, Map<GroupId, Seat>>(nodes.map((node) => [node, new Map()]));
-  for (const seat of seats) {
-    if (!counts.has(seat.leader)) continue;
-    counts.set(seat.leader, (counts.get(seat.leader) ?? 0) + 1);
-    led.get(seat.leader)?.set(seat.group, seat);
+  const led = new Map<NodeId, Map<GroupId, Leadership>>(nodes.map((node) => [node, new Map()]));
+  for (const leadership of leaderships) {
+    if (!counts.has(leadership.leader)) continue;
+    counts.set(leadership.leader, (counts.get(leadership.leader) ?? 0) + 1);
+    led.get(leadership.leader)?.set(leadership.group, leadership);
   }
   const moves = new Map<GroupId, LeaderMove>();
   for (;;) {
@@ -37,22 +41,22 @@ export function leaderMoves(nodes: readonly NodeId[], seats: readonly Seat[], li
     if (chain === undefined || moves.size + chain.length > limit) return [...moves.values()];
     const most = counts.get(chain[0]?.from ?? 0) ?? 0;
     const fewest = counts.get(chain.at(-1)?.to ?? 0) ?? 0;
-    for (const { seat, from, to } of chain) {
+    for (const { leadership, from, to } of chain) {
       counts.set(from, (counts.get(from) ?? 0) - 1);
       counts.set(to, (counts.get(to) ?? 0) + 1);
-      led.get(from)?.delete(seat.group);
-      const candidates = [...seat.candidates.filter((node) => node !== to), from];
-      led.get(to)?.set(seat.group, { group: seat.group, leader: to, candidates });
-      const earlier = moves.get(seat.group);
+      led.get(from)?.delete(leadership.group);
+      const candidates = [...leadership.candidates.filter((node) => node !== to), from];
+      led.get(to)?.set(leadership.group, { group: leadership.group, leader: to, candidates });
+      const earlier = moves.get(leadership.group);
       const origin = earlier?.from ?? from;
-      if (origin === to) moves.delete(seat.group);
-      else moves.set(seat.group, { group: seat.group, from: origin, to, most, fewest });
+      if (origin === to) moves.delete(leadership.group);
+      else moves.set(leadership.group, { group: leadership.group, from: origin, to, most, fewest });
     }
   }
 }
 
 interface Link {
-  readonly seat: Seat;
+  readonly leadership: Leadership;
   readonly from: NodeId;
   readonly to: NodeId;
 }
@@ -63,7 +67,7 @@ interface Link {
  */
 function findChain(
   counts: ReadonlyMap<NodeId, number>,
-  led: ReadonlyMap<NodeId, ReadonlyMap<GroupId, Seat>>,
+  led: ReadonlyMap<NodeId, ReadonlyMap<GroupId, Leadership>>,
 ): Link[] | undefined {
   const byLeaders = [...counts].sort((a, b) => b[1] - a[1] || a[0] - b[0]);
   const fewest = byLeaders.at(-1)?.[1] ?? 0;
@@ -83,14 +87,14 @@ function nextLevel(
   level: readonly NodeId[],
   reached: Map<NodeId, Link | undefined>,
   counts: ReadonlyMap<NodeId, number>,
-  led: ReadonlyMap<NodeId, ReadonlyMap<GroupId, Seat>>,
+  led: ReadonlyMap<NodeId, ReadonlyMap<GroupId, Leadership>>,
 ): NodeId[] {
   const next: NodeId[] = [];
   for (const from of level) {
-    for (const seat of led.get(from)?.values() ?? []) {
-      for (const to of seat.candidates) {
+    for (const leadership of led.get(from)?.values() ?? []) {
+      for (const to of leadership.candidates) {
         if (!counts.has(to) || reached.has(to)) continue;
-        reached.set(to, { seat, from, to });
+        reached.set(to, { leadership, from, to });
         next.push(to);
       }
     }

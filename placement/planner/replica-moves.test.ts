@@ -1,22 +1,31 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { Draft, type DraftNode, type DraftShard, type ReplicaMove } from "./layout.ts";
-import { calm, evacuate, evenReplicas, partReplicas } from "./replica-moves.ts";
+import { Layout, type LayoutNode, type LayoutShard, type ReplicaMove } from "./layout.ts";
+import { backgroundTolerance, evacuate, planReplicaBalance, planSeparation } from "./replica-moves.ts";
 
 const mib = 1024 * 1024;
 
-function node(id: number, parts: Partial<DraftNode> = {}): DraftNode {
+function node(id: number, parts: Partial<LayoutNode> = {}): LayoutNode {
   const freeBytes = 1e12;
-  return { id, name: `n${id}`, weight: 1, labels: {}, takes: true, leads: true, freeBytes, ...parts };
+  return {
+    id,
+    name: `n${id}`,
+    weight: 1,
+    labels: {},
+    acceptsReplicas: true,
+    leads: true,
+    freeBytes,
+    ...parts,
+  };
 }
 
-function shard(id: number, on: readonly number[], parts: Partial<DraftShard> = {}): DraftShard {
+function shard(id: number, on: readonly number[], parts: Partial<LayoutShard> = {}): LayoutShard {
   return { id, on, leader: on[0] ?? 1, bytes: 0, movable: true, ...parts };
 }
 
 interface Cluster {
-  readonly nodes: readonly DraftNode[];
-  readonly shards: readonly DraftShard[];
+  readonly nodes: readonly LayoutNode[];
+  readonly shards: readonly LayoutShard[];
 }
 
 /** Random clusters: weights, zones, sizes, nodes that take nothing, shards that must stay. */
@@ -34,35 +43,40 @@ const cluster: fc.Arbitrary<Cluster> = fc
         fc
           .record({
             weight: fc.constantFrom(1, 1, 1, 2, 0.5),
-            takes: fc.integer({ min: 0, max: 9 }).map((n) => n > 0),
+            acceptsReplicas: fc.integer({ min: 0, max: 9 }).map((n) => n > 0),
             zone: fc.nat(Math.max(0, zones - 1)),
           })
-          .map(({ weight, takes, zone }) =>
-            node(id, { weight, takes, leads: takes, labels: zones === 0 ? {} : { zone: `z${zone}` } }),
+          .map(({ weight, acceptsReplicas, zone }) =>
+            node(id, {
+              weight,
+              acceptsReplicas,
+              leads: acceptsReplicas,
+              labels: zones === 0 ? {} : { zone: `z${zone}` },
+            }),
           ),
       ),
     );
     const on = fc.shuffledSubarray(ids, { minLength: size, maxLength: size });
     const shards = fc
-      .array(fc.record({ on, bytes: fc.constantFrom(0, 0, mib, 16 * mib, 200 * mib), still: fc.nat(9) }), {
+      .array(fc.record({ on, bytes: fc.constantFrom(0, 0, mib, 16 * mib, 200 * mib), isPinned: fc.nat(9) }), {
         maxLength: 40,
       })
       .map((rows) =>
-        rows.map((row, i) => shard(i + 1, row.on, { bytes: row.bytes, movable: row.still > 0 })),
+        rows.map((row, i) => shard(i + 1, row.on, { bytes: row.bytes, movable: row.isPinned > 0 })),
       );
-    return fc.record({ nodes: nodes as fc.Arbitrary<DraftNode[]>, shards });
+    return fc.record({ nodes: nodes as fc.Arbitrary<LayoutNode[]>, shards });
   });
 
 /** The cluster after a plan, and a check that each of its steps was safe where it was taken. */
-function carryOut({ nodes, shards }: Cluster, moves: readonly ReplicaMove[]): Cluster {
-  const takes = new Set(nodes.filter((n) => n.takes).map((n) => n.id));
+function applyMoves({ nodes, shards }: Cluster, moves: readonly ReplicaMove[]): Cluster {
+  const acceptsReplicas = new Set(nodes.filter((n) => n.acceptsReplicas).map((n) => n.id));
   const on = new Map(shards.map((s) => [s.id, [...s.on]]));
   for (const move of moves) {
     const held = on.get(move.shard) ?? [];
     expect(shards.find((s) => s.id === move.shard)?.movable).toBe(true);
     expect(held).toContain(move.from);
     expect(held).not.toContain(move.to);
-    expect(takes.has(move.to)).toBe(true);
+    expect(acceptsReplicas.has(move.to)).toBe(true);
     on.set(
       move.shard,
       held.map((id) => (id === move.from ? move.to : id)),
@@ -73,13 +87,13 @@ function carryOut({ nodes, shards }: Cluster, moves: readonly ReplicaMove[]): Cl
 }
 
 function conflicts({ nodes, shards }: Cluster): number[] {
-  const draft = new Draft(nodes, shards);
-  return shards.map((s) => draft.conflicts(s.on));
+  const layout = new Layout(nodes, shards);
+  return shards.map((s) => layout.conflicts(s.on));
 }
 
 describe("plans over random clusters", () => {
   it.each([
-    { name: "background, a few moves at a time", tolerance: calm, limit: 3 },
+    { name: "background, a few moves at a time", tolerance: backgroundTolerance, limit: 3 },
     { name: "all at once", tolerance: 0, limit: Number.POSITIVE_INFINITY },
   ])("converge and never hurt a shard: $name", ({ tolerance, limit }) => {
     fc.assert(
@@ -87,12 +101,12 @@ describe("plans over random clusters", () => {
         let now = start;
         let rounds = 0;
         for (; rounds < 500; rounds++) {
-          const draft = new Draft(now.nodes, now.shards);
+          const layout = new Layout(now.nodes, now.shards);
           const before = conflicts(now);
-          const parted = partReplicas(draft, limit);
-          const moves = parted.length > 0 ? parted : evenReplicas(draft, tolerance, limit);
+          const separations = planSeparation(layout, limit);
+          const moves = separations.length > 0 ? separations : planReplicaBalance(layout, tolerance, limit);
           if (moves.length === 0) break;
-          now = carryOut(now, moves);
+          now = applyMoves(now, moves);
           for (const [i, after] of conflicts(now).entries()) {
             expect(after).toBeLessThanOrEqual(before[i] ?? 0);
           }
@@ -106,13 +120,13 @@ describe("plans over random clusters", () => {
   it("evacuation empties the nodes or says which shards are stuck", () => {
     fc.assert(
       fc.property(cluster, fc.integer({ min: 1, max: 8 }), (start, gone) => {
-        const nodes = start.nodes.map((n) => (n.id === gone ? { ...n, takes: false } : n));
-        const { moves, stuck } = evacuate(new Draft(nodes, start.shards), new Set([gone]));
-        const after = carryOut({ nodes, shards: start.shards }, moves);
+        const nodes = start.nodes.map((n) => (n.id === gone ? { ...n, acceptsReplicas: false } : n));
+        const { moves, stuck } = evacuate(new Layout(nodes, start.shards), new Set([gone]));
+        const after = applyMoves({ nodes, shards: start.shards }, moves);
         const left = after.shards.filter((s) => s.on.includes(gone)).map((s) => s.id);
         expect(left).toEqual(stuck.map((s) => s.shard.id));
         for (const { shard: s } of stuck.filter((x) => x.shard.movable)) {
-          const free = nodes.filter((n) => n.takes && !s.on.includes(n.id));
+          const free = nodes.filter((n) => n.acceptsReplicas && !s.on.includes(n.id));
           expect(free).toEqual([]);
         }
       }),
@@ -122,7 +136,7 @@ describe("plans over random clusters", () => {
 });
 
 const three = [node(1), node(2), node(3)];
-const full = (count: number, bytes = 0): DraftShard[] =>
+const full = (count: number, bytes = 0): LayoutShard[] =>
   Array.from({ length: count }, (_, i) => shard(i + 1, [1, 2, 3], { bytes }));
 
 describe("evening out", () => {
@@ -137,7 +151,7 @@ describe("evening out", () => {
     },
     {
       name: "one that takes nothing gets nothing",
-      nodes: [...three, node(4, { takes: false })],
+      nodes: [...three, node(4, { acceptsReplicas: false })],
       shards: full(8),
       want: 0,
     },
@@ -149,22 +163,22 @@ describe("evening out", () => {
     },
     { name: "no shards", nodes: three, shards: [], want: 0 },
   ])("$name", ({ nodes, shards, want }) => {
-    const draft = new Draft(nodes, shards);
-    expect(evenReplicas(draft, 0, 1_000)).toHaveLength(want);
-    expect(evenReplicas(draft, 0, 1_000)).toEqual([]);
+    const layout = new Layout(nodes, shards);
+    expect(planReplicaBalance(layout, 0, 1_000)).toHaveLength(want);
+    expect(planReplicaBalance(layout, 0, 1_000)).toEqual([]);
   });
 
   it("from three nodes to five and back within a tenth, with no more bytes than needed", () => {
     const shards = full(64, 16 * mib);
     const nodes = [...three, node(4), node(5)];
-    const draft = new Draft(nodes, shards);
-    const out = evenReplicas(draft, calm, 1_000);
-    expect(draft.imbalance()).toBeLessThanOrEqual(0.1);
+    const layout = new Layout(nodes, shards);
+    const out = planReplicaBalance(layout, backgroundTolerance, 1_000);
+    expect(layout.imbalance()).toBeLessThanOrEqual(0.1);
     // 192 replicas over five nodes: two new ones with 38 each.
     expect(out.length).toBeLessThanOrEqual(78);
-    const spreadOut = shards.map((s) => ({ ...s, on: draft.on(s.id) }));
-    const less = nodes.map((n) => (n.id > 3 ? { ...n, takes: false } : n));
-    const back = new Draft(less, spreadOut);
+    const spreadOut = shards.map((s) => ({ ...s, on: layout.on(s.id) }));
+    const less = nodes.map((n) => (n.id > 3 ? { ...n, acceptsReplicas: false } : n));
+    const back = new Layout(less, spreadOut);
     const { stuck } = evacuate(back, new Set([4, 5]));
     expect(stuck).toEqual([]);
     expect(back.imbalance()).toBeLessThanOrEqual(0.1);
@@ -172,7 +186,7 @@ describe("evening out", () => {
 
   it("prefers replicas that do not lead where they are", () => {
     const shards = [shard(1, [1], { leader: 1 }), shard(2, [1], { leader: 2 }), shard(3, [1], { leader: 1 })];
-    const [move] = evenReplicas(new Draft([node(1), node(2)], shards), 0, 1);
+    const [move] = planReplicaBalance(new Layout([node(1), node(2)], shards), 0, 1);
     expect(move?.shard).toBe(2);
   });
 
@@ -181,7 +195,7 @@ describe("evening out", () => {
       shard(id, [id === 1 ? 1 : 2], { bytes: id === 1 ? 300 * mib : mib }),
     );
     // Three small ones are less than the large one: nothing to gain.
-    expect(evenReplicas(new Draft([node(1), node(2)], shards), 0, 10)).toEqual([]);
+    expect(planReplicaBalance(new Layout([node(1), node(2)], shards), 0, 10)).toEqual([]);
   });
 });
 
@@ -190,19 +204,19 @@ describe("parting replicas that would fail together", () => {
   const nodes = zones.map((zone, i) => node(i + 1, { labels: { zone } }));
 
   it("moves one of two in a zone to a zone that has none", () => {
-    expect(partReplicas(new Draft(nodes, [shard(1, [1, 2, 3])]), 10)).toEqual([
+    expect(planSeparation(new Layout(nodes, [shard(1, [1, 2, 3])]), 10)).toEqual([
       { shard: 1, from: 1, to: 4, bytes: 0 },
     ]);
   });
 
   it("leaves what no node could make better", () => {
     const two = nodes.slice(0, 3);
-    expect(partReplicas(new Draft(two, [shard(1, [1, 2, 3])]), 10)).toEqual([]);
+    expect(planSeparation(new Layout(two, [shard(1, [1, 2, 3])]), 10)).toEqual([]);
   });
 
   it("a zone is worse than a host", () => {
     const here = { zone: "a", host: "x" };
-    const draft = new Draft(
+    const layout = new Layout(
       [
         node(1, { labels: here }),
         node(2, { labels: { zone: "b", host: "y" } }),
@@ -211,7 +225,7 @@ describe("parting replicas that would fail together", () => {
       ],
       [shard(1, [1, 2, 3])],
     );
-    const [move] = partReplicas(draft, 10);
+    const [move] = planSeparation(layout, 10);
     expect(move?.to).toBe(4);
   });
 });

@@ -1,12 +1,12 @@
 import { ageOf, type Checker, isCaughtUp, isJoint, type Model, nameOf } from "../model/model.ts";
-import { type LeaderMove, leaderMoves, type Seat } from "../planner/leader-moves.ts";
+import { type LeaderMove, type Leadership, leaderMoves } from "../planner/leader-moves.ts";
 import type { Command } from "../state/commands.ts";
 
 /** Leader transfers under way at once: each is a short pause of one shard. */
 const transfersMax = 8;
 /** A shard whose leader was moved is left alone for this long, or longer after a failure. */
-const restMs = 5_000;
-const restAfterFailureMs = 60_000;
+const cooldownMs = 5_000;
+const failureCooldownMs = 60_000;
 
 /** Spreads leaders over the nodes that may lead. Balanced, it plans nothing. */
 export const balanceLeaders: Checker = (model) => {
@@ -16,23 +16,28 @@ export const balanceLeaders: Checker = (model) => {
   ).length;
   // One at a time would do, but a whole plan is only right while nothing of an earlier one is under way.
   if (running > 0) return [];
-  const resting = restingGroups(model);
-  const targets = restingTargets(model);
+  const coolingDown = groupsInCooldown(model);
+  const targets = targetsInCooldown(model);
   const nodes = [...model.nodes.values()]
     .filter((node) => node.settled && !targets.has(node.row.id))
     .map((node) => node.row.id);
-  const seats: Seat[] = [];
+  const leaderships: Leadership[] = [];
   for (const shard of model.shards.values()) {
     if (shard.leader === undefined) continue;
     const leader = shard.leader.nodeId;
-    const still = shard.operation !== undefined || resting.has(shard.id) || shard.creation !== undefined;
+    const isPinned =
+      shard.operation !== undefined || coolingDown.has(shard.id) || shard.creation !== undefined;
     const candidates = shard.descriptor.replicas
       .filter((r) => r.role === "voter" && r.nodeId !== leader && shard.present.has(r.replicaId))
       .filter((r) => isCaughtUp(shard, r.replicaId))
       .map((r) => r.nodeId);
-    seats.push({ group: shard.id, leader, candidates: still || isJoint(shard.descriptor) ? [] : candidates });
+    leaderships.push({
+      group: shard.id,
+      leader,
+      candidates: isPinned || isJoint(shard.descriptor) ? [] : candidates,
+    });
   }
-  const moves = leaderMoves(nodes, seats, transfersMax);
+  const moves = leaderMoves(nodes, leaderships, transfersMax);
   return moves.flatMap((move): Command[] => {
     const { group, to } = move;
     const target = model.shards.get(group)?.descriptor.replicas.find((r) => r.nodeId === to);
@@ -45,26 +50,27 @@ export const balanceLeaders: Checker = (model) => {
 };
 
 /** Nodes that a leader failed to go to lately: the next would fail there too (R39). */
-function restingTargets(model: Model): Set<number> {
-  const resting = new Set<number>();
+function targetsInCooldown(model: Model): Set<number> {
+  const coolingDown = new Set<number>();
   for (const row of model.state.operations.values()) {
-    if (row.state !== "failed" || ageOf(model, row) >= restAfterFailureMs) continue;
+    if (row.state !== "failed" || ageOf(model, row) >= failureCooldownMs) continue;
     for (const step of row.steps) {
       if (step.kind !== "transfer") continue;
       const { replicas = [] } = model.shards.get(row.group)?.descriptor ?? {};
-      for (const { replicaId, nodeId } of replicas) if (replicaId === step.to) resting.add(nodeId);
+      for (const { replicaId, nodeId } of replicas) if (replicaId === step.to) coolingDown.add(nodeId);
     }
   }
-  return resting;
+  return coolingDown;
 }
 
-function restingGroups(model: Model): Set<number> {
-  const resting = new Set<number>();
+function groupsInCooldown(model: Model): Set<number> {
+  const coolingDown = new Set<number>();
   for (const row of model.state.operations.values()) {
     if (row.kind !== "transfer_leader" || row.state === "running") continue;
-    if (ageOf(model, row) < (row.state === "failed" ? restAfterFailureMs : restMs)) resting.add(row.group);
+    if (ageOf(model, row) < (row.state === "failed" ? failureCooldownMs : cooldownMs))
+      coolingDown.add(row.group);
   }
-  return resting;
+  return coolingDown;
 }
 
 export function leaderBalanceReason(model: Model, { from, to, most, fewest }: LeaderMove): string {

@@ -1,48 +1,53 @@
 import { ageOf, type Checker, isStaying, type Model, nameOf } from "../model/model.ts";
 import { beginMoves } from "../operators/create.ts";
-import { draftOf } from "../planner/build-layout.ts";
+import { buildLayout } from "../planner/build-layout.ts";
 import type { ReplicaMove } from "../planner/layout.ts";
-import { calm, evacuate, evenReplicas, partReplicas } from "../planner/replica-moves.ts";
+import {
+  backgroundTolerance,
+  evacuate,
+  planReplicaBalance,
+  planSeparation,
+} from "../planner/replica-moves.ts";
 
 /** Moves that one pass looks at; what does not fit the limits is planned again later. */
 const movesPerPass = 32;
 /** What an operator asked for goes first, undisturbed. */
-function isAtWork(model: Model): boolean {
+function isUserJobRunning(model: Model): boolean {
   const kinds = new Set(["rebalance", "scatter", "decommission"]);
   return [...model.state.jobs.values()].some((job) => job.state === "running" && kinds.has(job.kind));
 }
 
 /** Replicas that would fail together are parted, where labels and nodes allow it. */
-export const checkParting: Checker = (model) => {
-  if (!model.settings.rebalance_enabled || isAtWork(model) || !anyLabels(model)) return [];
-  const moves = partReplicas(draftOf(model, { background: true }), movesPerPass);
-  return beginMoves(model, moves, "move_replica", (move) => partingReason(model, move));
+export const separateReplicas: Checker = (model) => {
+  if (!model.settings.rebalance_enabled || isUserJobRunning(model) || !anyLabels(model)) return [];
+  const moves = planSeparation(buildLayout(model, { background: true }), movesPerPass);
+  return beginMoves(model, moves, "move_replica", (move) => separationReason(model, move));
 };
 
 function anyLabels(model: Model): boolean {
   return [...model.nodes.values()].some(({ row }) => Object.keys(row.labels).length > 0);
 }
 
-export function partingReason(model: Model, { shard, from, to }: ReplicaMove): string {
+export function separationReason(model: Model, { shard, from, to }: ReplicaMove): string {
   return `replicas of shard ${shard} share a zone or host: move one from ${nameOf(model, from)} to ${nameOf(model, to)}`;
 }
 
 /** After a replica left a full disk the next one waits, ms: its room is free only once the disk's tables are rewritten. */
-const reliefRestMs = 30_000;
+const evacuationCooldownMs = 30_000;
 
 /** From a disk with hardly any room left replicas go where there is more (R39). */
-export const relieveDisks: Checker = (model) => {
-  if (!model.settings.rebalance_enabled || isAtWork(model)) return [];
+export const evacuateFullDisks: Checker = (model) => {
+  if (!model.settings.rebalance_enabled || isUserJobRunning(model)) return [];
   const full = new Set<number>();
-  for (const [id, { heard }] of model.nodes) {
-    if (heard?.ailment === "low_space" || heard?.ailment === "no_space") full.add(id);
+  for (const [id, { reported }] of model.nodes) {
+    if (reported?.ailment === "low_space" || reported?.ailment === "no_space") full.add(id);
   }
   for (const row of model.state.operations.values()) {
     if (row.move?.from === undefined) continue;
-    if (row.state === "running" || ageOf(model, row) < reliefRestMs) full.delete(row.move.from);
+    if (row.state === "running" || ageOf(model, row) < evacuationCooldownMs) full.delete(row.move.from);
   }
   if (full.size === 0) return [];
-  const { moves } = evacuate(draftOf(model, { background: true }), full, movesPerPass);
+  const { moves } = evacuate(buildLayout(model, { background: true }), full, movesPerPass);
   const first = moves.filter(({ from }, at) => moves.findIndex((move) => move.from === from) === at);
   return beginMoves(
     model,
@@ -55,17 +60,17 @@ export const relieveDisks: Checker = (model) => {
 
 /** Evens out replicas by number, size and the nodes' weights. Balanced, it plans nothing. */
 export const balanceReplicas: Checker = (model) => {
-  if (!model.settings.rebalance_enabled || isAtWork(model)) return [];
+  if (!model.settings.rebalance_enabled || isUserJobRunning(model)) return [];
   const staying = [...model.nodes.values()].filter(({ row }) => isStaying(row.membership));
   // Whether a silent node comes back is not known yet: evening out without it may be for nothing.
   if (staying.some((node) => node.liveness === "suspect")) return [];
-  const draft = draftOf(model, { background: true });
-  const before = new Map([...draft.nodes.keys()].map((node) => [node, draft.load(node)]));
-  const moves = evenReplicas(draft, calm, movesPerPass);
-  return beginMoves(model, moves, "move_replica", (move) => evenReason(model, move, before));
+  const layout = buildLayout(model, { background: true });
+  const before = new Map([...layout.nodes.keys()].map((node) => [node, layout.load(node)]));
+  const moves = planReplicaBalance(layout, backgroundTolerance, movesPerPass);
+  return beginMoves(model, moves, "move_replica", (move) => replicaBalanceReason(model, move, before));
 };
 
-export function evenReason(
+export function replicaBalanceReason(
   model: Model,
   { from, to }: ReplicaMove,
   loads: ReadonlyMap<number, number>,

@@ -12,7 +12,7 @@ const shards = [
 function roomy(nodes: number): Model {
   const model = modelOf(nodes, shards);
   for (const node of model.nodes.values())
-    Object.assign(node, { heard: { diskFreeBytes: 1e12, diskTotalBytes: 1e12, replicas: new Map() } });
+    Object.assign(node, { reported: { diskFreeBytes: 1e12, diskTotalBytes: 1e12, replicas: new Map() } });
   return model;
 }
 

@@ -8,7 +8,7 @@ const hotPerSecond = 500;
 /** And so much above the mean of all. */
 const hotFactor = 1.5;
 /** What a move must take off the difference, at least. */
-const worthwhile = 0.2;
+const minimumGain = 0.2;
 
 /** What the leader serves. Reads that followers serve stay where they are when leadership moves. */
 function loadOf(shard: GroupModel): number {
@@ -27,7 +27,7 @@ interface Swap {
  * Takes the lead of a busy shard from a node that serves far more than the others to one that serves less,
  * against that of a quiet one where numbers would become uneven. The gap shrinks each time, so it ends.
  */
-export const coolHotShards: Checker = (model) => {
+export const balanceHotShards: Checker = (model) => {
   if (!model.settings.rebalance_enabled) return [];
   if ([...model.state.operations.values()].some((row) => row.state === "running")) return [];
   const nodes = [...model.nodes.values()].filter((node) => node.settled).map((node) => node.row.id);
@@ -66,7 +66,7 @@ function bestSwap(
   for (const shard of hot) {
     const moved = loadOf(shard) - (needsSwap && cold !== undefined ? loadOf(cold) : 0);
     // Moving more than half the gap only turns it round.
-    if (moved <= 0 || moved > gap * (1 - worthwhile) || 2 * moved < gap * worthwhile) continue;
+    if (moved <= 0 || moved > gap * (1 - minimumGain) || 2 * moved < gap * minimumGain) continue;
     return { hot: shard, from, to, ...(needsSwap && cold !== undefined ? { cold } : {}) };
   }
   return undefined;

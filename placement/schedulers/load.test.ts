@@ -2,10 +2,10 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { checkSplits } from "../checkers/splits.ts";
 import type { Command } from "../state/commands.ts";
-import { modelOf, operationOf, type ShardWish } from "../testing/model-fixture.ts";
-import { coolHotShards } from "./hot-shards.ts";
+import { modelOf, operationOf, type ShardSpec } from "../testing/model-fixture.ts";
+import { balanceHotShards } from "./hot-shards.ts";
 
-const three = (id: number, leader: number, rate = 0): ShardWish => {
+const three = (id: number, leader: number, rate = 0): ShardSpec => {
   const on = [leader, ...[1, 2, 3].filter((node) => node !== leader)];
   return { id, on, rate };
 };
@@ -39,17 +39,17 @@ describe("hot shards", () => {
       want: [],
     },
   ])("$name", ({ shards, want }) => {
-    expect(transfers(coolHotShards(modelOf(3, shards)))).toEqual(want);
+    expect(transfers(balanceHotShards(modelOf(3, shards)))).toEqual(want);
   });
 
   it("over random loads it ends, and numbers of leaders stay even", () => {
-    const wish = fc.record({ rate: fc.constantFrom(0, 10, 500, 2_000, 9_000) });
+    const spec = fc.record({ rate: fc.constantFrom(0, 10, 500, 2_000, 9_000) });
     fc.assert(
-      fc.property(fc.array(wish, { maxLength: 18 }), (wishes) => {
-        let shards = wishes.map(({ rate }, i) => three(i + 1, (i % 3) + 1, rate));
+      fc.property(fc.array(spec, { maxLength: 18 }), (specs) => {
+        let shards = specs.map(({ rate }, i) => three(i + 1, (i % 3) + 1, rate));
         let rounds = 0;
         for (; rounds < 100; rounds++) {
-          const moves = new Map(transfers(coolHotShards(modelOf(3, shards))));
+          const moves = new Map(transfers(balanceHotShards(modelOf(3, shards))));
           if (moves.size === 0) break;
           shards = shards.map((s) => three(s.id, moves.get(s.id) ?? s.on[0] ?? 1, s.rate));
           const counts = [1, 2, 3].map((node) => shards.filter((s) => s.on[0] === node).length);

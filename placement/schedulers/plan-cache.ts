@@ -31,11 +31,11 @@ export interface Plan {
 }
 
 /** Plans remembered by one leader of placement. */
-const kept = 64;
+const plansMax = 64;
 
 interface Entry {
   readonly plan: Plan;
-  readonly sight: string;
+  readonly modelFingerprint: string;
 }
 
 /** Found, or why not: another plan's id is `unknown`, one of a cluster that is no more as it was `changed`. */
@@ -48,43 +48,43 @@ export type Found =
  * Plans that were shown. Each is remembered together with what it was made from: carried out is exactly what
  * was shown, or nothing. Only in this leader's memory; the id itself tells that an earlier leader made it.
  */
-export class PlanBook {
+export class PlanCache {
   readonly #term: number;
-  readonly #seal: (text: string) => string;
+  readonly #checksum: (text: string) => string;
   readonly #plans = new Map<string, Entry>();
   #count = 0;
 
   /** @param seal - a short check of a text, different in each cluster */
-  constructor(term: number, seal: (text: string) => string) {
+  constructor(term: number, checksum: (text: string) => string) {
     this.#term = term;
-    this.#seal = seal;
+    this.#checksum = checksum;
   }
 
   remember(plan: Plan, model: Model): string {
     this.#count += 1;
     const name = `p${this.#term}-${this.#count}`;
-    const id = `${name}-${this.#seal(name)}`;
-    this.#plans.set(id, { plan, sight: sightOf(model, plan) });
+    const id = `${name}-${this.#checksum(name)}`;
+    this.#plans.set(id, { plan, modelFingerprint: fingerprintOf(model, plan) });
     const [oldest] = this.#plans.keys();
-    if (this.#plans.size > kept && oldest !== undefined) this.#plans.delete(oldest);
+    if (this.#plans.size > plansMax && oldest !== undefined) this.#plans.delete(oldest);
     return id;
   }
 
   find(id: string, model: Model): Found {
     const entry = this.#plans.get(id);
     if (entry !== undefined) {
-      return sightOf(model, entry.plan) === entry.sight
+      return fingerprintOf(model, entry.plan) === entry.modelFingerprint
         ? { kind: "plan", plan: entry.plan }
         : { kind: "changed", detail: "the cluster has changed since the plan was created" };
     }
-    const [name = "", seal] = /^(p\d+-\d+)-([0-9a-f]+)$/.exec(id)?.slice(1) ?? [];
-    if (seal === undefined || seal !== this.#seal(name)) return { kind: "unknown" };
+    const [name = "", checksum] = /^(p\d+-\d+)-([0-9a-f]+)$/.exec(id)?.slice(1) ?? [];
+    if (checksum === undefined || checksum !== this.#checksum(name)) return { kind: "unknown" };
     return { kind: "changed", detail: "the plan has expired or was created by a previous placement leader" };
   }
 }
 
 /** What a plan is made from, but for sizes and rates, which never stand still. */
-function sightOf(model: Model, plan: Plan): string {
+function fingerprintOf(model: Model, plan: Plan): string {
   const nodes = [...model.nodes.values()].map(({ row, liveness }) => {
     const labels = Object.entries(row.labels).map(([name, value]) => `${name}=${value}`);
     return [row.id, row.membership, liveness, row.weight, ...labels.sort()].join();

@@ -1,15 +1,15 @@
 import type { NodeId } from "#proto";
 import { newTask } from "../checkers/jobs.ts";
-import { placementFits } from "../checkers/membership.ts";
+import { canReplacePlacementVoter } from "../checkers/membership.ts";
 import { tooFewNodes } from "../checkers/replica-count.ts";
-import { type GroupModel, isLedSoon, isStaying, isVoter, type Model, nameOf } from "../model/model.ts";
-import { draftOf } from "../planner/build-layout.ts";
-import { Draft, type ReplicaMove, spread } from "../planner/layout.ts";
-import { leaderMoves, type Seat } from "../planner/leader-moves.ts";
-import { type Evacuation, evacuate, evenReplicas, partReplicas } from "../planner/replica-moves.ts";
+import { canHaveLeader, type GroupModel, isStaying, isVoter, type Model, nameOf } from "../model/model.ts";
+import { buildLayout } from "../planner/build-layout.ts";
+import { Layout, type ReplicaMove, spread } from "../planner/layout.ts";
+import { type Leadership, leaderMoves } from "../planner/leader-moves.ts";
+import { type Evacuation, evacuate, planReplicaBalance, planSeparation } from "../planner/replica-moves.ts";
 import type { Task } from "../state/records.ts";
 import { leaderBalanceReason } from "./balance-leaders.ts";
-import { evenReason, partingReason } from "./balance-replicas.ts";
+import { replicaBalanceReason, separationReason } from "./balance-replicas.ts";
 import type { Blocker, Plan, PlannedStep } from "./plan-cache.ts";
 
 /** What a move takes besides its bytes: the learner's entry, the joint change and its end, ms. */
@@ -18,22 +18,22 @@ const transferEtaMs = 500;
 
 /** Replicas parted, replicas even, leaders even: what the background does bit by bit, all at once. */
 export function planRebalance(model: Model): Plan {
-  const draft = draftOf(model, { background: false });
-  const before = Math.max(draft.imbalance(), leaderSpread(model, leadersNow(model)));
-  const loads = new Map([...draft.nodes.keys()].map((node) => [node, draft.load(node)]));
+  const layout = buildLayout(model, { background: false });
+  const before = Math.max(layout.imbalance(), leaderSpread(model, leadersNow(model)));
+  const loads = new Map([...layout.nodes.keys()].map((node) => [node, layout.load(node)]));
   const unlimited = Number.POSITIVE_INFINITY;
-  const parted = partReplicas(draft, unlimited).map((move) =>
-    moveStep(model, move, partingReason(model, move)),
+  const separations = planSeparation(layout, unlimited).map((move) =>
+    moveStep(model, move, separationReason(model, move)),
   );
-  const evened = evenReplicas(draft, 0, unlimited).map((move) =>
-    moveStep(model, move, evenReason(model, move, loads)),
+  const balancing = planReplicaBalance(layout, 0, unlimited).map((move) =>
+    moveStep(model, move, replicaBalanceReason(model, move, loads)),
   );
-  const seats = seatsAfter(model, draft);
-  const transfers = transferSteps(model, draft, seats);
-  const steps = [...parted, ...evened, ...transfers];
-  const leaders = new Map(seats.map((seat) => [seat.group, seat.leader]));
+  const leaderships = leadershipsAfter(model, layout);
+  const transfers = transferSteps(model, layout, leaderships);
+  const steps = [...separations, ...balancing, ...transfers];
+  const leaders = new Map(leaderships.map((leadership) => [leadership.group, leadership.leader]));
   for (const { shard, to } of transfers) leaders.set(shard, to);
-  const after = Math.max(draft.imbalance(), leaderSpread(model, leaders));
+  const after = Math.max(layout.imbalance(), leaderSpread(model, leaders));
   return {
     kind: "rebalance",
     steps,
@@ -42,8 +42,8 @@ export function planRebalance(model: Model): Plan {
     etaMs: etaOf(model, steps),
     reason:
       steps.length === 0
-        ? `nothing to do: replicas and leaders are balanced across ${draft.nodes.size} nodes`
-        : `move ${parted.length + evened.length} replicas and transfer ${transfers.length} leaders to balance the nodes`,
+        ? `nothing to do: replicas and leaders are balanced across ${layout.nodes.size} nodes`
+        : `move ${separations.length + balancing.length} replicas and transfer ${transfers.length} leaders to balance the nodes`,
   };
 }
 
@@ -72,15 +72,15 @@ function moveStep(model: Model, move: ReplicaMove, reason: string): PlannedStep 
 }
 
 /** Leaders once the replicas have moved: who loses its replica hands over to the one with the fewest. */
-function seatsAfter(model: Model, draft: Draft): Seat[] {
+function leadershipsAfter(model: Model, layout: Layout): Leadership[] {
   const counts = new Map<NodeId, number>();
   for (const node of leadersNow(model).values()) counts.set(node, (counts.get(node) ?? 0) + 1);
-  return [...model.shards.values()].flatMap((shard): Seat[] => {
+  return [...model.shards.values()].flatMap((shard): Leadership[] => {
     const { leader } = shard;
     if (leader === undefined) return [];
-    const on = draft.on(shard.id);
-    const heirs = [...on].sort((a, b) => (counts.get(a) ?? 0) - (counts.get(b) ?? 0) || a - b);
-    const next = on.includes(leader.nodeId) ? leader.nodeId : (heirs[0] ?? leader.nodeId);
+    const on = layout.on(shard.id);
+    const successors = [...on].sort((a, b) => (counts.get(a) ?? 0) - (counts.get(b) ?? 0) || a - b);
+    const next = on.includes(leader.nodeId) ? leader.nodeId : (successors[0] ?? leader.nodeId);
     if (next !== leader.nodeId) {
       counts.set(next, (counts.get(next) ?? 0) + 1);
       counts.set(leader.nodeId, (counts.get(leader.nodeId) ?? 0) - 1);
@@ -89,9 +89,9 @@ function seatsAfter(model: Model, draft: Draft): Seat[] {
   });
 }
 
-function transferSteps(model: Model, draft: Draft, seats: readonly Seat[]): PlannedStep[] {
-  const nodes = [...draft.nodes.values()].filter((node) => node.takes).map((node) => node.id);
-  return leaderMoves(nodes, seats, Number.POSITIVE_INFINITY).map((move) => ({
+function transferSteps(model: Model, layout: Layout, leaderships: readonly Leadership[]): PlannedStep[] {
+  const nodes = [...layout.nodes.values()].filter((node) => node.acceptsReplicas).map((node) => node.id);
+  return leaderMoves(nodes, leaderships, Number.POSITIVE_INFINITY).map((move) => ({
     action: "transfer_leader",
     shard: move.group,
     from: move.from,
@@ -104,8 +104,8 @@ function transferSteps(model: Model, draft: Draft, seats: readonly Seat[]): Plan
 
 function rebalanceBlockers(model: Model): Blocker[] {
   const blockers: Blocker[] = [];
-  for (const { row, liveness, usable, clockBad, heard } of model.nodes.values()) {
-    const ailment = heard?.ailment;
+  for (const { row, liveness, usable, clockBad, reported } of model.nodes.values()) {
+    const ailment = reported?.ailment;
     if ((usable && ailment === undefined) || !isStaying(row.membership)) continue;
     const why =
       row.membership === "draining"
@@ -124,7 +124,7 @@ function rebalanceBlockers(model: Model): Blocker[] {
 /** Not those between two leaders: by the time their step is due they have one. */
 function leaderless(model: Model, shards: readonly GroupModel[]): Blocker[] {
   return shards
-    .filter((shard) => !isLedSoon(model, shard))
+    .filter((shard) => !canHaveLeader(model, shard))
     .map(({ id }) => ({
       shard: id,
       reason: `shard ${id} has no leader: it can move after a majority of its voters are up`,
@@ -133,10 +133,10 @@ function leaderless(model: Model, shards: readonly GroupModel[]): Blocker[] {
 
 /** Every replica off one node, each to where it makes the least uneven. */
 export function planDecommission(model: Model, node: NodeId): Plan {
-  const full = draftOf(model, { background: false });
-  const nodes = [...full.nodes.values()].map((n) => (n.id === node ? { ...n, takes: false } : n));
-  const draft = new Draft(nodes, [...full.shards.values()]);
-  const evacuation = evacuate(draft, new Set([node]));
+  const full = buildLayout(model, { background: false });
+  const nodes = [...full.nodes.values()].map((n) => (n.id === node ? { ...n, acceptsReplicas: false } : n));
+  const layout = new Layout(nodes, [...full.shards.values()]);
+  const evacuation = evacuate(layout, new Set([node]));
   const name = nameOf(model, node);
   const steps = evacuation.moves.map((move) =>
     moveStep(model, move, `decommission ${name}: move shard ${move.shard} to ${nameOf(model, move.to)}`),
@@ -147,7 +147,7 @@ export function planDecommission(model: Model, node: NodeId): Plan {
     node,
     steps,
     blockers,
-    imbalance: { before: rounded(full.imbalance()), after: rounded(draft.imbalance()) },
+    imbalance: { before: rounded(full.imbalance()), after: rounded(layout.imbalance()) },
     etaMs: etaOf(model, steps),
     reason:
       blockers.length > 0
@@ -173,14 +173,14 @@ function decommissionBlockers(model: Model, node: NodeId, { stuck }: Evacuation)
   for (const { shard } of stuck) {
     const group = model.shards.get(shard.id);
     if (group === undefined || short.some((s) => s.shard === shard)) continue;
-    if (!isLedSoon(model, group)) blockers.push(...leaderless(model, [group]));
+    if (!canHaveLeader(model, group)) blockers.push(...leaderless(model, [group]));
     else {
       const reason = `shard ${shard.id} has ${shard.bytes} bytes, and no eligible node has enough free space: free disk space or start another node`;
       blockers.push({ shard: shard.id, reason });
     }
   }
-  const seat = model.placement.descriptor.replicas.some((r) => isVoter(r) && r.nodeId === node);
-  if (seat && !placementFits(model, node)) {
+  const isPlacementVoter = model.placement.descriptor.replicas.some((r) => isVoter(r) && r.nodeId === node);
+  if (isPlacementVoter && !canReplacePlacementVoter(model, node)) {
     const voters = model.placement.descriptor.replicas.filter(isVoter).length;
     blockers.push({
       node,
@@ -195,7 +195,7 @@ function decommissionBlockers(model: Model, node: NodeId, { stuck }: Evacuation)
  * way at once.
  */
 export function etaOf(model: Model, steps: readonly PlannedStep[]): number {
-  const { max_concurrent_moves: lanes, move_bytes_per_s: rate } = model.settings;
+  const { max_concurrent_moves: concurrency, move_bytes_per_s: rate } = model.settings;
   const busy = new Map<NodeId, { count: number; bytes: number }>();
   for (const { action, from, to, bytes } of steps) {
     if (action !== "move") continue;
@@ -205,7 +205,7 @@ export function etaOf(model: Model, steps: readonly PlannedStep[]): number {
     }
   }
   const times = [...busy.values()].map(
-    ({ count, bytes }) => (bytes / rate) * 1_000 + Math.ceil(count / lanes) * moveOverheadMs,
+    ({ count, bytes }) => (bytes / rate) * 1_000 + Math.ceil(count / concurrency) * moveOverheadMs,
   );
   const transfers = steps.filter((step) => step.action === "transfer_leader").length;
   return Math.round(Math.max(0, ...times) + Math.ceil(transfers / 8) * transferEtaMs);
@@ -225,23 +225,23 @@ export function tasksOf(steps: readonly PlannedStep[]): Task[] {
 
 /** One shard's replicas on the nodes with the least to do, its leader where the fewest are. */
 export function planScatter(model: Model, shard: GroupModel): PlannedStep[] {
-  const draft = draftOf(model, { background: false });
-  const piece = draft.shards.get(shard.id);
-  if (piece === undefined) return [];
+  const layout = buildLayout(model, { background: false });
+  const layoutShard = layout.shards.get(shard.id);
+  if (layoutShard === undefined) return [];
   const steps: PlannedStep[] = [];
-  for (const from of [...draft.on(shard.id)].sort((a, b) => draft.load(b) - draft.load(a) || a - b)) {
-    const to = draft.bestFor(piece, from);
+  for (const from of [...layout.on(shard.id)].sort((a, b) => layout.load(b) - layout.load(a) || a - b)) {
+    const to = layout.bestFor(layoutShard, from);
     if (to === undefined) continue;
-    const lighter = draft.load(to) + draft.share(piece, to) < draft.load(from);
-    const safer = draft.conflictsAfter(shard.id, from, to) - draft.conflicts(draft.on(shard.id));
+    const lighter = layout.load(to) + layout.share(layoutShard, to) < layout.load(from);
+    const safer = layout.conflictsAfter(shard.id, from, to) - layout.conflicts(layout.on(shard.id));
     if (safer > 0 || (safer === 0 && !lighter)) continue;
     const reason = `scatter shard ${shard.id}: move a replica from ${nameOf(model, from)} to ${nameOf(model, to)}`;
-    steps.push(moveStep(model, draft.move({ shard: shard.id, from, to }), reason));
+    steps.push(moveStep(model, layout.move({ shard: shard.id, from, to }), reason));
   }
   const counts = (node: NodeId): number =>
     [...leadersNow(model).values()].filter((leader) => leader === node).length;
   const from = shard.leader?.nodeId;
-  const [to] = [...draft.on(shard.id)].sort((a, b) => counts(a) - counts(b) || a - b);
+  const [to] = [...layout.on(shard.id)].sort((a, b) => counts(a) - counts(b) || a - b);
   if (to !== undefined && from !== undefined && to !== from && counts(to) < counts(from)) {
     const reason = `scatter shard ${shard.id}: transfer its leader to ${nameOf(model, to)}, which has the fewest leaders`;
     steps.push({

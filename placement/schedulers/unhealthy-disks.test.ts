@@ -1,29 +1,34 @@
 import { describe, expect, it } from "vitest";
 import type { Ailment, NodeId } from "#proto";
-import { newTask, waitsFor } from "../checkers/jobs.ts";
+import { newTask, taskBlocker } from "../checkers/jobs.ts";
 import { planKeyspace } from "../checkers/keyspaces.ts";
 import { checkRepair } from "../checkers/repair.ts";
 import type { Model } from "../model/model.ts";
-import { MoveRoom } from "../operators/move-limiter.ts";
+import { MoveLimiter } from "../operators/move-limiter.ts";
 import type { Command } from "../state/commands.ts";
 import type { OperationRow } from "../state/records.ts";
-import { modelOf, operationOf, type ShardWish } from "../testing/model-fixture.ts";
+import { modelOf, operationOf, type ShardSpec } from "../testing/model-fixture.ts";
 import { balanceLeaders } from "./balance-leaders.ts";
-import { balanceReplicas, relieveDisks } from "./balance-replicas.ts";
+import { balanceReplicas, evacuateFullDisks } from "./balance-replicas.ts";
 
-interface Wish {
-  readonly shards: readonly ShardWish[];
-  readonly sick?: Readonly<Record<NodeId, Ailment>>;
+interface Spec {
+  readonly shards: readonly ShardSpec[];
+  readonly ailments?: Readonly<Record<NodeId, Ailment>>;
   readonly operations?: readonly OperationRow[];
   readonly nodes?: number;
 }
 
 /** As the model has it: a sick node does not settle. */
-function clusterOf({ shards, sick = {}, operations = [], nodes = 5 }: Wish): Model {
+function clusterOf({ shards, ailments = {}, operations = [], nodes = 5 }: Spec): Model {
   const model = modelOf(nodes, shards, { operations });
   for (const [id, node] of model.nodes) {
-    const heard = { diskFreeBytes: 1e12, diskTotalBytes: 1e12, replicas: new Map(), ailment: sick[id] };
-    Object.assign(node, { heard, settled: sick[id] === undefined });
+    const reported = {
+      diskFreeBytes: 1e12,
+      diskTotalBytes: 1e12,
+      replicas: new Map(),
+      ailment: ailments[id],
+    };
+    Object.assign(node, { reported, settled: ailments[id] === undefined });
   }
   return model;
 }
@@ -39,26 +44,26 @@ describe("a node with a sick disk (R39)", () => {
 
   it("gets no replicas that even out the load", () => {
     expect(new Set(nodesTo(balanceReplicas(clusterOf({ shards: crowded }))))).toContain(5);
-    const sick = { 5: "slow_disk" } as const;
-    expect(new Set(nodesTo(balanceReplicas(clusterOf({ shards: crowded, sick }))))).toEqual(new Set([4]));
+    const ailments = { 5: "slow_disk" } as const;
+    expect(new Set(nodesTo(balanceReplicas(clusterOf({ shards: crowded, ailments }))))).toEqual(new Set([4]));
   });
 
   it.each([
-    { name: "not where another is well", sick: { 3: "slow_disk", 4: "slow_disk" }, want: [5] },
+    { name: "not where another is well", ailments: { 3: "slow_disk", 4: "slow_disk" }, want: [5] },
     {
       name: "where no other is: a slow disk is better than none",
-      sick: { 3: "low_space", 4: "slow_disk", 5: "no_space" },
+      ailments: { 3: "low_space", 4: "slow_disk", 5: "no_space" },
       want: [4],
     },
-    { name: "never a full one", sick: { 3: "low_space", 4: "low_space", 5: "no_space" }, want: [] },
-  ] as const)("gets what a dead node had $name", ({ sick, want }) => {
-    expect(nodesTo(checkRepair(clusterOf({ shards: [{ id: 1, on: [1, 2, 9] }], sick })))).toEqual(want);
+    { name: "never a full one", ailments: { 3: "low_space", 4: "low_space", 5: "no_space" }, want: [] },
+  ] as const)("gets what a dead node had $name", ({ ailments, want }) => {
+    expect(nodesTo(checkRepair(clusterOf({ shards: [{ id: 1, on: [1, 2, 9] }], ailments })))).toEqual(want);
   });
 
   it("gets no shards of a new keyspace while others suffice", () => {
-    const born = (sick: Wish["sick"]): NodeId[] => {
-      const model = clusterOf({ shards: [], ...(sick === undefined ? {} : { sick }) });
-      const wish = {
+    const born = (ailments: Spec["ailments"]): NodeId[] => {
+      const model = clusterOf({ shards: [], ...(ailments === undefined ? {} : { ailments }) });
+      const spec = {
         keyspace: "k",
         partition: "range",
         slots: 0,
@@ -66,7 +71,7 @@ describe("a node with a sick disk (R39)", () => {
         replicas: 3,
         reason: "",
       } as const;
-      const command = planKeyspace(model, wish);
+      const command = planKeyspace(model, spec);
       if (typeof command === "string" || command.name !== "keyspace.create") throw new Error("not planned");
       return command.placements.flat().sort();
     };
@@ -77,9 +82,11 @@ describe("a node with a sick disk (R39)", () => {
   it("has moves to it wait until it is well", () => {
     const shards = [{ id: 1, on: [1, 2, 3] }];
     const task = { action: "move", shard: 1, from: 1, to: 4, bytes: 0, reason: "", ...newTask } as const;
-    const wait = (model: Model): string | undefined => waitsFor(model, task, new MoveRoom(model));
+    const wait = (model: Model): string | undefined => taskBlocker(model, task, new MoveLimiter(model));
     expect(wait(clusterOf({ shards }))).toBeUndefined();
-    expect(wait(clusterOf({ shards, sick: { 4: "no_space" } }))).toBe("n4 has an unhealthy disk (no_space)");
+    expect(wait(clusterOf({ shards, ailments: { 4: "no_space" } }))).toBe(
+      "n4 has an unhealthy disk (no_space)",
+    );
   });
 });
 
@@ -89,16 +96,26 @@ describe("a disk with hardly any room left (R36, R39)", () => {
     failed(agoMs, { state: "done", move: { from: 1, to: 4, bytes: 0 } });
 
   it.each([
-    { name: "gives replicas away, one at a time", sick: { 1: "low_space" }, operations: [], want: 1 },
-    { name: "waits for the last one's room", sick: { 1: "low_space" }, operations: [moved(10_000)], want: 0 },
-    { name: "gives the next one away then", sick: { 1: "no_space" }, operations: [moved(40_000)], want: 1 },
-    { name: "that is merely slow keeps them", sick: { 1: "slow_disk" }, operations: [], want: 0 },
-  ] as const)("$name", ({ sick, operations, want }) => {
-    expect(relieveDisks(clusterOf({ shards, sick, operations }))).toHaveLength(want);
+    { name: "gives replicas away, one at a time", ailments: { 1: "low_space" }, operations: [], want: 1 },
+    {
+      name: "waits for the last one's room",
+      ailments: { 1: "low_space" },
+      operations: [moved(10_000)],
+      want: 0,
+    },
+    {
+      name: "gives the next one away then",
+      ailments: { 1: "no_space" },
+      operations: [moved(40_000)],
+      want: 1,
+    },
+    { name: "that is merely slow keeps them", ailments: { 1: "slow_disk" }, operations: [], want: 0 },
+  ] as const)("$name", ({ ailments, operations, want }) => {
+    expect(evacuateFullDisks(clusterOf({ shards, ailments, operations }))).toHaveLength(want);
   });
 
   it("keeps them where nobody else could have them", () => {
-    expect(relieveDisks(clusterOf({ shards, sick: { 1: "low_space" }, nodes: 3 }))).toEqual([]);
+    expect(evacuateFullDisks(clusterOf({ shards, ailments: { 1: "low_space" }, nodes: 3 }))).toEqual([]);
   });
 });
 

@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
-import { checkVersion } from "../checkers/reports.ts";
-import { ReplicaRig } from "../testing/machine-fixture.ts";
+import { raiseClusterVersion } from "../checkers/reports.ts";
+import { MachineFixture } from "../testing/machine-fixture.ts";
 import { modelOf } from "../testing/model-fixture.ts";
-import { whyNotYet } from "./command-versions.ts";
+import { checkClusterVersion } from "./command-versions.ts";
 import type { Command, CommandResult } from "./commands.ts";
 import { loadState } from "./tables.ts";
 
@@ -15,10 +15,10 @@ const refresh = (id: number, supports: number): Command => {
 
 /** Node 1 and, with id 2, one that supports cluster version 3; the cluster is at 1. */
 function two(): { one: (command: Command) => CommandResult; version: () => number | undefined } {
-  const rig = new ReplicaRig({ shards: 1, replicas: 1, partition: "hash" });
-  const one = (command: Command): CommandResult => rig.one(command, 2_000);
+  const fixture = new MachineFixture({ shards: 1, replicas: 1, partition: "hash" });
+  const one = (command: Command): CommandResult => fixture.one(command, 2_000);
   expect(one(join("n2", 3))).toEqual({ ok: true, value: 2 });
-  return { one, version: () => loadState(rig.engine).cluster?.version };
+  return { one, version: () => loadState(fixture.engine).cluster?.version };
 }
 
 describe("the cluster's version (R11)", () => {
@@ -47,28 +47,30 @@ describe("the cluster's version (R11)", () => {
     { name: "it is there already", said: [1, 1, 1], want: undefined },
   ])("is planned from what nodes last said: $name", ({ said, want }) => {
     const model = modelOf(3, []);
-    const wish = { shards: 1, replicas: 1, partition: "hash" } as const;
+    const spec = { shards: 1, replicas: 1, partition: "hash" } as const;
     model.state.cluster = {
       id: "c",
       name: "test",
       createdMicros: 0,
       version: 1,
-      defaultKeyspace: wish,
+      defaultKeyspace: spec,
       secret: "",
     };
     for (const [i, supports] of said.entries()) {
       const node = model.nodes.get(i + 1);
       Object.assign(node ?? {}, { liveness: i === 1 ? "down" : "up", row: { ...node?.row, supports } });
     }
-    expect(checkVersion(model)).toEqual(want === undefined ? [] : [{ name: "cluster.raise", version: want }]);
+    expect(raiseClusterVersion(model)).toEqual(
+      want === undefined ? [] : [{ name: "cluster.raise", version: want }],
+    );
   });
 
   it("below what a command needs it is not proposed, under an idempotency key neither", () => {
     const command: Command = { name: "config.set", changes: {} };
     const once: Command = { name: "once", key: "k", fingerprint: "f", status: 200, body: null, command };
     for (const wanted of [command, once]) {
-      expect(whyNotYet(wanted, 0)).toMatch(/config.set needs cluster version 1/);
-      expect(whyNotYet(wanted, 1)).toBeUndefined();
+      expect(checkClusterVersion(wanted, 0)).toMatch(/config.set needs cluster version 1/);
+      expect(checkClusterVersion(wanted, 1)).toBeUndefined();
     }
   });
 });

@@ -36,8 +36,8 @@ const since: Readonly<Record<Command["name"], number>> = {
 };
 
 /** Why a command may not be proposed yet; undefined: it may. */
-export function whyNotYet(command: Command, clusterVersion: number): string | undefined {
-  if (command.name === "once") return whyNotYet(command.command, clusterVersion);
+export function checkClusterVersion(command: Command, clusterVersion: number): string | undefined {
+  if (command.name === "once") return checkClusterVersion(command.command, clusterVersion);
   const needed = since[command.name];
   if (needed <= clusterVersion) return undefined;
   return `${command.name} needs cluster version ${needed}, but the cluster is at version ${clusterVersion}: upgrade every node first`;

@@ -136,7 +136,7 @@ function decodeEntry(data: Uint8Array): {
  * @param confVersion - by the replica's own descriptor; 0: it has none yet, so that its shard's log may be
  *   about to bring it in, and only the end of the operation that made it condemns it
  */
-export function isOrphan(
+export function orphanReason(
   state: PlacementState,
   group: GroupId,
   replica: ReplicaId,
@@ -146,7 +146,7 @@ export function isOrphan(
   const descriptor = group === placementGroup ? state.own : state.shards.get(group)?.descriptor;
   if (descriptor === undefined) return undefined;
   if (descriptor.replicas.some((r) => r.replicaId === replica)) return undefined;
-  if (confVersion === 0) return isAbandoned(state, group, replica);
+  if (confVersion === 0) return abandonedReason(state, group, replica);
   // At its own membership's number it has applied its removal itself; below, the removal came after.
   return descriptor.epoch.confVersion >= confVersion
     ? `configuration ${descriptor.epoch.confVersion} of group ${group} does not include replica ${replica}`
@@ -158,7 +158,7 @@ export function isOrphan(
  * split's child, and the membership has gone on without it. It would keep its place from the next one of its
  * group on that node, so it does not wait for the end of an operation that has nothing to do with it.
  */
-function isAbandoned(state: PlacementState, group: GroupId, replica: ReplicaId): string | undefined {
+function abandonedReason(state: PlacementState, group: GroupId, replica: ReplicaId): string | undefined {
   for (const row of state.operations.values()) {
     if (row.group !== group || row.state !== "running") continue;
     const isComing = row.steps.some(

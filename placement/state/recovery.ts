@@ -100,7 +100,7 @@ export function recoverPlacement(
   // Without what was left of its birth: replicas that were never made will not be.
   for (const descriptor of recovery.shards) tables.putShard({ descriptor });
   for (const node of recovery.left) if (!state.nodes.has(node.id)) putNode(tables, node, wallMicros);
-  const commands = [...recovery.lost.flatMap(deletionOf), ...recovery.manifest.map(noteOf)].map(
+  const commands = [...recovery.lost.flatMap(deletionOf), ...recovery.manifest.map(manifestCommand)].map(
     encodeCommand,
   );
   const entries: Uint8Array[] = [];
@@ -124,6 +124,6 @@ function deletionOf(id: NodeId): readonly Command[] {
   ];
 }
 
-function noteOf(note: PlacementRecovery["manifest"][number]): Command {
+function manifestCommand(note: PlacementRecovery["manifest"][number]): Command {
   return { name: "cluster.recovered", ...note };
 }

@@ -33,7 +33,7 @@ export interface PlacementState {
   own: ShardDescriptor;
   readonly nodes: Map<NodeId, NodeRow>;
   /** Names of deleted nodes, for those who look at what was. */
-  readonly formerNodes: Map<NodeId, string>;
+  readonly deletedNodes: Map<NodeId, string>;
   readonly keyspaces: Map<number, KeyspaceDescriptor>;
   readonly shards: Map<GroupId, ShardRow>;
   /** Shards that are no more: a replica of one is an orphan (R34). */
@@ -70,7 +70,7 @@ export function emptyState(): PlacementState {
     settingsVersion: 0,
     own: ownDescriptor(0, []),
     nodes: new Map(),
-    formerNodes: new Map(),
+    deletedNodes: new Map(),
     keyspaces: new Map(),
     shards: new Map(),
     retired: new Set(),

@@ -50,7 +50,7 @@ const tables = {
   job: { tag: 11, ...codecOf(stateSchema, "JobRow") },
   decisions: { tag: 12, ...codecOf(stateSchema, "Decision[]") },
   once: { tag: 13, ...codecOf(stateSchema, "IdempotencyRow") },
-  formerNode: { tag: 14, ...codecOf(stateSchema, "DeletedNodeRow") },
+  deletedNode: { tag: 14, ...codecOf(stateSchema, "DeletedNodeRow") },
 };
 
 interface Table<T> extends Codec<T> {
@@ -123,8 +123,8 @@ export class Tables {
 
   /** Its name stays known. */
   deleteNode({ id, name }: NodeRow): void {
-    this.state.formerNodes.set(id, name);
-    this.#put(tables.formerNode, id, { name });
+    this.state.deletedNodes.set(id, name);
+    this.#put(tables.deletedNode, id, { name });
     this.state.nodes.delete(id);
     this.#delete(tables.node, id);
   }
@@ -174,19 +174,19 @@ export class Tables {
   }
 
   /** Keeps why something was done to a shard; the oldest reasons go. */
-  noteDecision(shard: GroupId, decision: Decision): void {
+  recordDecision(shard: GroupId, decision: Decision): void {
     if (!this.state.shards.has(shard)) return;
     const kept = [...(this.state.decisions.get(shard) ?? []), decision].slice(-decisionsMax);
     this.state.decisions.set(shard, kept);
     this.#put(tables.decisions, shard, kept);
   }
 
-  putOnce(row: IdempotencyRow): void {
+  putIdempotencyRow(row: IdempotencyRow): void {
     this.state.once.set(row.key, row);
     this.#put(tables.once, row.sequence, row);
   }
 
-  deleteOnce(row: IdempotencyRow): void {
+  deleteIdempotencyRow(row: IdempotencyRow): void {
     this.state.once.delete(row.key);
     this.#delete(tables.once, row.sequence);
   }
@@ -239,8 +239,8 @@ function readRow(state: PlacementState, key: Uint8Array, value: Uint8Array): voi
       return;
     case tables.node.tag:
       return setById(state.nodes, tables.node.decode(value));
-    case tables.formerNode.tag:
-      state.formerNodes.set(idOf(key), tables.formerNode.decode(value).name);
+    case tables.deletedNode.tag:
+      state.deletedNodes.set(idOf(key), tables.deletedNode.decode(value).name);
       return;
     case tables.keyspace.tag:
       return setById(state.keyspaces, tables.keyspace.decode(value));

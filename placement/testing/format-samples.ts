@@ -191,11 +191,11 @@ const running = { id: 6, state: "running", startedMicros: 11 } as const;
 const finished = { ...running, state: "failed", finishedMicros: 13, detail: "d" } as const;
 const progress = { at: 1, stepStartedMicros: 12 };
 const rollback = { state: "cancelled", detail: "e" } as const;
-const wish = { shards: 16, replicas: 3, partition: "hash" } as const;
+const spec = { shards: 16, replicas: 3, partition: "hash" } as const;
 
 export const rows: Readonly<Record<string, (tables: Tables) => void>> = {
   cluster: (t) =>
-    t.putCluster({ id: "c", name: "n", createdMicros: 11, version: 2, defaultKeyspace: wish, secret: "s" }),
+    t.putCluster({ id: "c", name: "n", createdMicros: 11, version: 2, defaultKeyspace: spec, secret: "s" }),
   counters: (t) => t.putCounters({ node: 2, keyspace: 3, shard: 4, replica: 5, operation: 6 }),
   clock: (t) => t.putClock(1.7e15),
   settings: (t) => t.putSettings(settings.values, 3),
@@ -217,7 +217,7 @@ export const rows: Readonly<Record<string, (tables: Tables) => void>> = {
   "job, finished": (t) => t.putJob({ ...fullJob, ...finished }),
   decisions: (t) => {
     t.putShard({ descriptor: shard });
-    t.noteDecision(4, { atMicros: 11, kind: "split", reason: "r" });
+    t.recordDecision(4, { atMicros: 11, kind: "split", reason: "r" });
   },
-  once: (t) => t.putOnce({ ...request, sequence: 2, atMicros: 11, value: 6 }),
+  once: (t) => t.putIdempotencyRow({ ...request, sequence: 2, atMicros: 11, value: 6 }),
 };

@@ -99,7 +99,6 @@ class BareShard implements StateMachine {
 /** What a router's cache does with deltas, in small. */
 class Routes {
   table: RouteTable | undefined;
-  whole = 0;
   deltas = 0;
 
   version(): RouteVersion {
@@ -108,7 +107,6 @@ class Routes {
 
   take(table: RouteTable): void {
     this.table = table;
-    this.whole += 1;
   }
 
   onDelta(body: Uint8Array): void {
@@ -152,7 +150,7 @@ export interface TestNode {
 type OwnParts = Pick<PlacementParts, "info" | "capacity" | "shards" | "orders" | "routes">;
 
 /** What a node hands in about itself. */
-function partsOf(name: string, shards: ReadonlyMap<GroupId, BareShard>, routes: Routes): OwnParts {
+function ownPartsOf(name: string, shards: ReadonlyMap<GroupId, BareShard>, routes: Routes): OwnParts {
   return {
     info: {
       name,
@@ -205,12 +203,12 @@ export class PlacementHarness {
   readonly fatal: Error[] = [];
   readonly #random: ReturnType<typeof seededRandom>;
   readonly #logger: Logger;
-  readonly #wish: KeyspaceSpec;
+  readonly #spec: KeyspaceSpec;
   #boots = 0;
 
-  constructor(options: { seed?: number; wish?: Partial<KeyspaceSpec>; logger?: Logger } = {}) {
+  constructor(options: { seed?: number; defaultKeyspace?: Partial<KeyspaceSpec>; logger?: Logger } = {}) {
     this.#random = seededRandom(options.seed ?? 1);
-    this.#wish = { shards: 16, replicas: 3, partition: "hash", ...options.wish };
+    this.#spec = { shards: 16, replicas: 3, partition: "hash", ...options.defaultKeyspace };
     this.#logger = options.logger ?? silentLogger;
     this.network = new SimNetwork({ clock: this.clock, random: this.#random.fork("network") });
   }
@@ -223,7 +221,7 @@ export class PlacementHarness {
     const init = bootstrapReplica({
       clusterId,
       clusterName,
-      wish: this.#wish,
+      wish: this.#spec,
       node: { name, http: `${name}:7401`, labels: {}, version: "0.1.0", supports: 1, nonce: `nonce-${name}` },
       wallMicros: this.clock.wallMicros(),
     });
@@ -272,7 +270,7 @@ export class PlacementHarness {
     const base = { clusterId, nodeId, boot, engine, clock, logger, ...network };
     const placement: Placement = new Placement({
       ...base,
-      ...partsOf(name, shards, routes),
+      ...ownPartsOf(name, shards, routes),
       clusterVersion: 1,
       host: () => host,
       seeds: () => [...this.ids.values()].map(addressOf),
@@ -384,33 +382,33 @@ export class PlacementHarness {
   }
 
   admin(operation: string, parameters: Record<string, unknown> = {}, at?: string): AdminResponse {
-    const asker = at === undefined ? this.leader() : this.node(at);
-    if (asker === undefined) throw new Error("no placement leader");
-    let answer: AdminResponse | undefined;
+    const caller = at === undefined ? this.leader() : this.node(at);
+    if (caller === undefined) throw new Error("no placement leader");
+    let response: AdminResponse | undefined;
     const body = encodeAdminRequest({ operation, parameters });
-    asker.rpc.call(asker.mesh.self, adminMethod, body, 10_000, (result) => {
-      if (result.ok) answer = decodeAdminResponse(result.body);
+    caller.rpc.call(caller.mesh.self, adminMethod, body, 10_000, (result) => {
+      if (result.ok) response = decodeAdminResponse(result.body);
       else throw new Error(`admin: ${result.reason}`);
     });
-    this.until(`answer to ${operation}`, () => answer !== undefined);
-    return answer as AdminResponse;
+    this.until(`answer to ${operation}`, () => response !== undefined);
+    return response as AdminResponse;
   }
 
   /** Asks without waiting for the answer, whatever it is. */
-  tell(operation: string, parameters: Record<string, unknown>): void {
-    const asker = this.leader();
+  send(operation: string, parameters: Record<string, unknown>): void {
+    const caller = this.leader();
     const body = encodeAdminRequest({ operation, parameters });
-    asker?.rpc.call(asker.mesh.self, adminMethod, body, 5_000, () => {});
+    caller?.rpc.call(caller.mesh.self, adminMethod, body, 5_000, () => {});
   }
 
   /** An operation that is begun now, when it is over. */
   operation(operation: string, parameters: Record<string, unknown> = {}, limitMs = 60_000): OperationBody {
-    const { operation: id } = this.ask<{ operation: string }>(operation, parameters);
+    const { operation: id } = this.adminOk<{ operation: string }>(operation, parameters);
     let body: OperationBody | undefined;
     this.poll(
       `the end of ${operation}`,
       () => {
-        body = this.look(id);
+        body = this.operationBody(id);
         return body !== undefined && body.state !== "running";
       },
       limitMs,
@@ -419,7 +417,7 @@ export class PlacementHarness {
   }
 
   /** An operation or job as placement's leader has it, without asking over the network. */
-  look(id: string): OperationBody | undefined {
+  operationBody(id: string): OperationBody | undefined {
     const model = this.leader()?.placement.model;
     if (model === undefined) return undefined;
     const operation = model.state.operations.get(Number(id));
@@ -429,7 +427,7 @@ export class PlacementHarness {
   }
 
   /** Whether nothing is under way and every group has all its voters, and nothing more, on live nodes. */
-  get whole(): boolean {
+  get isStable(): boolean {
     const model = this.leader()?.placement.model;
     if (model === undefined) return false;
     const { operations, jobs } = model.state;
@@ -443,7 +441,7 @@ export class PlacementHarness {
   }
 
   /** Replicas that live on hosts of running nodes, but in no membership. */
-  get strays(): string[] {
+  get orphans(): string[] {
     const model = this.leader()?.placement.model;
     return [...this.nodes.values()].flatMap((node) =>
       node.host.groups().flatMap((group) => {
@@ -464,9 +462,9 @@ export class PlacementHarness {
   }
 
   /** The body of an answer that must be ok. */
-  ask<T = Record<string, unknown>>(operation: string, parameters: Record<string, unknown> = {}): T {
-    const answer = this.admin(operation, parameters);
-    if (answer.kind !== "ok") throw new Error(`${operation}: ${JSON.stringify(answer)}`);
-    return answer.body as T;
+  adminOk<T = Record<string, unknown>>(operation: string, parameters: Record<string, unknown> = {}): T {
+    const response = this.admin(operation, parameters);
+    if (response.kind !== "ok") throw new Error(`${operation}: ${JSON.stringify(response)}`);
+    return response.body as T;
   }
 }

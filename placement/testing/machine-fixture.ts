@@ -11,7 +11,7 @@ import { placementRange } from "../state/tables.ts";
 const nothing = (): void => {};
 
 /** One replica of placement's state machine over an engine in memory, for this room's own tests. */
-export class ReplicaRig {
+export class MachineFixture {
   readonly engine: Engine = openMemory(new MemoryDisk());
   readonly machine: PlacementMachine;
   /** Kinds of the events so far. */

@@ -6,7 +6,7 @@ import { emptyState } from "../state/state.ts";
 
 /** Models made by hand, for tables of what checkers say. @module */
 
-export interface ShardWish {
+export interface ShardSpec {
   readonly id: GroupId;
   /** The leader's first. */
   readonly on: readonly NodeId[];
@@ -20,7 +20,7 @@ const nowMicros = 1e12;
 /** Settled nodes 1 to `nodes`, and shards all of whose replicas have caught up. */
 export function modelOf(
   nodes: number,
-  shards: readonly ShardWish[],
+  shards: readonly ShardSpec[],
   parts: { readonly settings?: Partial<Settings>; readonly operations?: readonly OperationRow[] } = {},
 ): Model {
   const state = emptyState();
@@ -39,7 +39,7 @@ export function modelOf(
     },
     warm: true,
     nodes: new Map(ids.map((id) => [id, nodeOf(id)])),
-    shards: new Map(shards.map((wish) => [wish.id, groupOf(wish)])),
+    shards: new Map(shards.map((spec) => [spec.id, groupOf(spec)])),
     placement: groupOf({ id: 0, on: ids.slice(0, 1) }),
   };
 }
@@ -81,7 +81,7 @@ function nodeOf(id: NodeId): NodeModel {
   return { row, liveness: "up", clockBad: false, usable: true, settled: true };
 }
 
-function groupOf({ id, on, bytes = 0, rate = 0, slots = 0 }: ShardWish): GroupModel {
+function groupOf({ id, on, bytes = 0, rate = 0, slots = 0 }: ShardSpec): GroupModel {
   const replicas = on.map((nodeId) => ({ replicaId: id * 10 + nodeId, nodeId, role: "voter" as const }));
   const [nodeId = 1] = on;
   const descriptor = {

@@ -1,15 +1,15 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { encode } from "#proto";
-import { ReplicaRig } from "../../testing/machine-fixture.ts";
+import { MachineFixture } from "../../testing/machine-fixture.ts";
 import type { Command, CommandResult } from "../commands.ts";
-import { isOrphan } from "../machine.ts";
+import { orphanReason } from "../machine.ts";
 import type { Step } from "../records.ts";
 import { emptyState } from "../state.ts";
 import { loadState, Tables } from "../tables.ts";
-import { onceMax } from "./apply.ts";
+import { idempotencyRowsMax } from "./apply.ts";
 
-class Replica extends ReplicaRig {
+class Replica extends MachineFixture {
   constructor() {
     super({ shards: 4, replicas: 3, partition: "hash" });
   }
@@ -120,20 +120,20 @@ describe("orphans (R34)", () => {
     if (held === undefined) throw new Error("no shard");
     const [gone, ...rest] = held.replicas;
     const id = gone?.replicaId ?? 0;
-    expect(isOrphan(r.machine.state, 1, id, 1)).toBeUndefined();
+    expect(orphanReason(r.machine.state, 1, id, 1)).toBeUndefined();
     r.one({
       name: "shards.report",
       descriptors: [{ ...held, replicas: rest, epoch: { version: 1, confVersion: 3 } }],
     });
-    expect(isOrphan(r.machine.state, 1, id, 1)).toMatch(/does not include replica/);
-    expect(isOrphan(r.machine.state, 1, id, 3)).toMatch(/does not include replica/);
-    expect(isOrphan(r.machine.state, 1, id, 4)).toBeUndefined();
+    expect(orphanReason(r.machine.state, 1, id, 1)).toMatch(/does not include replica/);
+    expect(orphanReason(r.machine.state, 1, id, 3)).toMatch(/does not include replica/);
+    expect(orphanReason(r.machine.state, 1, id, 4)).toBeUndefined();
     // A split's child may have been waiting for its rows when the membership went on without it.
-    expect(isOrphan(r.machine.state, 1, id, 0)).toMatch(/before it had data/);
-    expect(isOrphan(r.machine.state, 77, 5, 1)).toBeUndefined();
-    expect(isOrphan(r.machine.state, 77, 5, 0)).toBeUndefined();
+    expect(orphanReason(r.machine.state, 1, id, 0)).toMatch(/before it had data/);
+    expect(orphanReason(r.machine.state, 77, 5, 1)).toBeUndefined();
+    expect(orphanReason(r.machine.state, 77, 5, 0)).toBeUndefined();
     r.one({ name: "shards.retire", ids: [1], reason: "merged" });
-    expect(isOrphan(r.machine.state, 1, rest[0]?.replicaId ?? 0, 9)).toMatch(/no longer exists/);
+    expect(orphanReason(r.machine.state, 1, rest[0]?.replicaId ?? 0, 9)).toMatch(/no longer exists/);
   });
 });
 
@@ -148,7 +148,7 @@ it("a replica without data is condemned unless an operation is bringing it in (R
   r.one({ name: "operation.begin", kind: "move_replica", group: 1, reason: "test", steps });
   const [first] = r.machine.state.operations.get(1)?.steps ?? [];
   const id = first?.kind === "conf" ? (first.added[0]?.replicaId ?? 0) : 0;
-  const condemned = (replica: number): boolean => isOrphan(r.machine.state, 1, replica, 0) !== undefined;
+  const condemned = (replica: number): boolean => orphanReason(r.machine.state, 1, replica, 0) !== undefined;
   expect([condemned(id), condemned(99)]).toEqual([false, true]);
   r.one({ name: "operation.advance", id: 1, at: 1 });
   expect(condemned(id)).toBe(false);
@@ -333,8 +333,8 @@ describe("idempotency keys", () => {
     expect(once("a")).toEqual({ ok: true, value: 1 });
     expect(once("a")).toEqual({ ok: true, value: 1, replayed: true });
     expect(once("a", "g")).toMatchObject({ ok: false, mismatch: true });
-    for (let i = 0; i < onceMax; i++) once(`k${i}`);
-    expect(r.machine.state.once.size).toBe(onceMax);
+    for (let i = 0; i < idempotencyRowsMax; i++) once(`k${i}`);
+    expect(r.machine.state.once.size).toBe(idempotencyRowsMax);
     expect(once("a", "g")).toMatchObject({ ok: true });
     expect(loadState(r.engine)).toEqual(r.machine.state);
   });

@@ -6,11 +6,11 @@ import { beginJob, endJob, extendJob, settleTask } from "./jobs.ts";
 import { decideMerge } from "./merges.ts";
 import { changeMembership, deleteNode, join, liveness, raiseVersion, refresh, update } from "./nodes.ts";
 import { advanceOperation, beginOperation, decideSplit, endOperation, finish } from "./operations.ts";
-import { type Applied, done, refused } from "./result.ts";
+import { type Applied, done, rejected } from "./result.ts";
 import {
-  bearShards,
   createKeyspace,
   deleteKeyspace,
+  markShardsCreated,
   mergeShards,
   reportShards,
   retireShards,
@@ -18,8 +18,8 @@ import {
 } from "./shards.ts";
 
 /** Answers under idempotency keys are kept for this long, and so many at most. */
-const onceKeepMicros = 24 * 3_600_000_000;
-export const onceMax = 1_000;
+const idempotencyRetentionMicros = 24 * 3_600_000_000;
+export const idempotencyRowsMax = 1_000;
 
 /**
  * Applies one command at a stamp. A function of rows and command alone; what does not fit the present state
@@ -29,11 +29,11 @@ export function applyCommand(tables: Tables, command: Command, stampMicros: numb
   const applied = applyOne(tables, command, stampMicros);
   const endsJobs = command.name === "job.end" || command.name.startsWith("node.");
   if (!endsJobs || !applied.result.ok) return applied;
-  return { ...applied, events: [...applied.events, ...endPartsOfEndedJobs(tables, stampMicros)] };
+  return { ...applied, events: [...applied.events, ...cancelOperationsOfEndedJobs(tables, stampMicros)] };
 }
 
 /** What a job had under way ends with it; what it leaves half done is tidied up as after any failure. */
-function endPartsOfEndedJobs(tables: Tables, stampMicros: number): NewEvent[] {
+function cancelOperationsOfEndedJobs(tables: Tables, stampMicros: number): NewEvent[] {
   const { operations, jobs } = tables.state;
   return [...operations.values()].flatMap((row) => {
     const orphaned = row.job !== undefined && jobs.get(row.job)?.state !== "running";
@@ -63,7 +63,7 @@ function applyOne(tables: Tables, command: Command, stampMicros: number): Applie
     case "shards.report":
       return reportShards(tables, command);
     case "shards.born":
-      return bearShards(tables, command);
+      return markShardsCreated(tables, command);
     case "shards.retire":
       return retireShards(tables, command, stampMicros);
     case "shards.split":
@@ -76,7 +76,7 @@ function applyOne(tables: Tables, command: Command, stampMicros: number): Applie
       const { reason, shard } = command;
       const event = { atMicros: stampMicros, kind: "recovered", reason };
       if (shard === undefined) return done(0, event);
-      tables.noteDecision(shard, event);
+      tables.recordDecision(shard, event);
       return done(0, { ...event, shard });
     }
     case "logs.compacted": {
@@ -112,22 +112,23 @@ function applyOne(tables: Tables, command: Command, stampMicros: number): Applie
 /** What was refused leaves no record: asked again, it may be possible by then. */
 function once(tables: Tables, c: CommandOf<"once">, stampMicros: number): Applied {
   const known = tables.state.once.get(c.key);
-  if (known !== undefined && known.atMicros + onceKeepMicros > stampMicros) {
+  if (known !== undefined && known.atMicros + idempotencyRetentionMicros > stampMicros) {
     return known.fingerprint === c.fingerprint
       ? { result: { ok: true, value: known.value, replayed: true }, events: [] }
       : { result: { ok: false, mismatch: true, detail: mismatchDetail(c.key) }, events: [] };
   }
   const applied = applyCommand(tables, c.command, stampMicros);
   if (!applied.result.ok) return applied;
-  if (known !== undefined) tables.deleteOnce(known);
+  if (known !== undefined) tables.deleteIdempotencyRow(known);
   const { key, fingerprint, status, body } = c;
   const rows = [...tables.state.once.values()];
   const sequence = rows.reduce((max, row) => Math.max(max, row.sequence), 0) + 1;
   const { value } = applied.result;
-  tables.putOnce({ key, sequence, atMicros: stampMicros, fingerprint, status, body, value });
+  tables.putIdempotencyRow({ key, sequence, atMicros: stampMicros, fingerprint, status, body, value });
   rows.sort((a, b) => a.sequence - b.sequence);
   for (const [i, row] of rows.entries()) {
-    if (row.atMicros + onceKeepMicros <= stampMicros || i < rows.length + 1 - onceMax) tables.deleteOnce(row);
+    if (row.atMicros + idempotencyRetentionMicros <= stampMicros || i < rows.length + 1 - idempotencyRowsMax)
+      tables.deleteIdempotencyRow(row);
   }
   return applied;
 }
@@ -140,7 +141,7 @@ function setConfig(tables: Tables, c: CommandOf<"config.set">, stampMicros: numb
   const { state } = tables;
   const changes = knownSettings(c.changes);
   const settings = changeSettings(state.settings, changes);
-  if (typeof settings === "string") return refused(settings);
+  if (typeof settings === "string") return rejected(settings);
   tables.putSettings(settings, state.settingsVersion + 1);
   // As TiKV's max-replicas: it holds for what is there, too. The replica checker does the rest.
   for (const keyspace of [...state.keyspaces.values()]) {

@@ -4,7 +4,7 @@ import type { NewEvent } from "../events.ts";
 import type { JobRow, OperationRow, OperationState, Task } from "../records.ts";
 import { groupsOn, jobOf } from "../state.ts";
 import type { Tables } from "../tables.ts";
-import { type Applied, done, refused } from "./result.ts";
+import { type Applied, done, rejected } from "./result.ts";
 
 /** Commands about jobs: work on many groups. @module */
 
@@ -14,7 +14,7 @@ const finishedJobsMax = 200;
 const taskAttemptsMax = 3;
 
 /** What has nothing to wait for is done when it is begun. */
-const atOnce: ReadonlySet<JobRow["kind"]> = new Set(["update_node", "undrain", "recommission"]);
+const immediateKinds: ReadonlySet<JobRow["kind"]> = new Set(["update_node", "undrain", "recommission"]);
 
 export function beginJob(tables: Tables, job: NewJob, stampMicros: number): Applied {
   const { counters } = tables.state;
@@ -23,7 +23,7 @@ export function beginJob(tables: Tables, job: NewJob, stampMicros: number): Appl
   const row: JobRow = { ...job, id, state: "running", startedMicros: stampMicros };
   tables.putJob(row);
   const event = jobEvent(job.kind, row, job.reason, stampMicros);
-  if (!atOnce.has(job.kind)) return done(id, event);
+  if (!immediateKinds.has(job.kind)) return done(id, event);
   return done(id, event, ...finishJob(tables, row, "done", "", stampMicros));
 }
 
@@ -66,7 +66,7 @@ export function cancelJobOf(tables: Tables, node: NodeId, detail: string, stampM
 
 export function extendJob(tables: Tables, c: CommandOf<"job.extend">): Applied {
   const job = tables.state.jobs.get(c.id);
-  if (job?.state !== "running") return refused(`operation ${c.id} is not running`);
+  if (job?.state !== "running") return rejected(`operation ${c.id} is not running`);
   tables.putJob({ ...job, tasks: [...job.tasks, ...c.tasks] });
   return done(c.id);
 }
@@ -75,10 +75,10 @@ export function extendJob(tables: Tables, c: CommandOf<"job.extend">): Applied {
 export function endJob(tables: Tables, c: CommandOf<"job.end">, stampMicros: number): Applied {
   const { state } = tables;
   const job = state.jobs.get(c.id);
-  if (job?.state !== "running") return refused(`operation ${c.id} is not running`);
+  if (job?.state !== "running") return rejected(`operation ${c.id} is not running`);
   const node = job.node === undefined ? undefined : state.nodes.get(job.node);
   if (job.kind === "decommission" && c.state === "done" && node !== undefined) {
-    if (groupsOn(state, node.id).length > 0) return refused(`${node.name} still holds replicas`);
+    if (groupsOn(state, node.id).length > 0) return rejected(`${node.name} still holds replicas`);
     if (node.membership === "decommissioning") tables.putNode({ ...node, membership: "decommissioned" });
   }
   const isLeaving = node?.membership === "decommissioning" || node?.membership === "draining";
@@ -93,7 +93,7 @@ export function endJob(tables: Tables, c: CommandOf<"job.end">, stampMicros: num
 export function settleTask(tables: Tables, c: CommandOf<"job.task">, stampMicros: number): Applied {
   const job = tables.state.jobs.get(c.id);
   const task = job?.tasks[c.task];
-  if (job?.state !== "running" || task?.state !== "waiting") return refused(`task ${c.task} is not waiting`);
+  if (job?.state !== "running" || task?.state !== "waiting") return rejected(`task ${c.task} is not waiting`);
   putTask(tables, job, c.task, { ...task, state: c.state, ...(c.detail === "" ? {} : { detail: c.detail }) });
   if (c.state === "done") return done(c.id);
   const reason = `shard ${task.shard}: ${c.detail}`;
@@ -105,7 +105,7 @@ function putTask(tables: Tables, job: JobRow, at: number, task: Task): void {
 }
 
 /** Marks the task that operation `id` is about to carry out. @returns why it cannot */
-export function taskBegun(tables: Tables, c: CommandOf<"operation.begin">, id: number): string | undefined {
+export function startTask(tables: Tables, c: CommandOf<"operation.begin">, id: number): string | undefined {
   if (c.job === undefined || c.task === undefined) return undefined;
   const job = tables.state.jobs.get(c.job);
   const task = job?.tasks[c.task];
@@ -115,7 +115,7 @@ export function taskBegun(tables: Tables, c: CommandOf<"operation.begin">, id: n
 }
 
 /** The operation of a task has ended; what failed waits to be tried again, a few times. */
-export function taskEnded(
+export function finishTask(
   tables: Tables,
   { id, job: jobId }: OperationRow,
   state: Exclude<OperationState, "running">,

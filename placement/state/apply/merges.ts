@@ -1,7 +1,7 @@
 import type { CommandOf } from "../commands.ts";
 import type { OperationRow, Step } from "../records.ts";
 import type { Tables } from "../tables.ts";
-import { type Applied, done, refused } from "./result.ts";
+import { type Applied, done, rejected } from "./result.ts";
 
 /** Commands about merges. @module */
 
@@ -11,7 +11,7 @@ export function decideMerge(tables: Tables, c: CommandOf<"operation.merge">, sta
   const row = state.operations.get(c.id);
   const target = row?.target === undefined ? undefined : state.shards.get(row.target)?.descriptor;
   if (row?.state !== "running" || row.steps[row.at]?.kind !== "freeze" || target === undefined)
-    return refused(`operation ${c.id} is not waiting for a freeze`);
+    return rejected(`operation ${c.id} is not waiting for a freeze`);
   const step: Step = { kind: "merge", expected: target.epoch, source: c.source, frozen: c.frozen };
   const steps = [...row.steps.slice(0, row.at + 1), step];
   tables.putOperation({ ...row, steps, at: row.at + 1, stepStartedMicros: stampMicros });
@@ -29,13 +29,13 @@ export function rollBack(
   { state, detail }: CommandOf<"operation.end">,
   stampMicros: number,
 ): Applied | undefined {
-  const under = row.steps[row.at];
+  const current = row.steps[row.at];
   const source = tables.state.shards.get(row.group)?.descriptor;
-  if (row.kind !== "merge" || source === undefined || under === undefined) return undefined;
-  if (row.rollback !== undefined) return refused(`operation ${row.id} is being rolled back`);
-  if (under.kind !== "freeze" && under.kind !== "merge") return undefined;
+  if (row.kind !== "merge" || source === undefined || current === undefined) return undefined;
+  if (row.rollback !== undefined) return rejected(`operation ${row.id} is being rolled back`);
+  if (current.kind !== "freeze" && current.kind !== "merge") return undefined;
   // Without a merge's step nothing can stand in the target's log.
-  const seal: Step[] = under.kind === "merge" ? [{ kind: "seal", version: under.expected.version }] : [];
+  const seal: Step[] = current.kind === "merge" ? [{ kind: "seal", version: current.expected.version }] : [];
   const steps: Step[] = [
     ...row.steps.slice(0, row.at + 1),
     ...seal,

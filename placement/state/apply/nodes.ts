@@ -3,25 +3,25 @@ import type { CommandOf } from "../commands.ts";
 import { findNode, groupsOn } from "../state.ts";
 import type { Tables } from "../tables.ts";
 import { beginJob, cancelJobOf } from "./jobs.ts";
-import { type Applied, done, nameRule, refused } from "./result.ts";
+import { type Applied, done, nameRule, rejected } from "./result.ts";
 
 /** Commands about nodes. @module */
 
 export function join(tables: Tables, c: CommandOf<"node.join">, stampMicros: number): Applied {
   const { state } = tables;
   const tooOld = whyTooOld(c.supports, state.cluster?.version ?? 1);
-  if (tooOld !== undefined) return refused(tooOld);
+  if (tooOld !== undefined) return rejected(tooOld);
   const known = [...state.nodes.values()].find((node) => node.nonce === c.nonce);
   if (known !== undefined) {
     return known.name === c.node
       ? done(known.id)
-      : refused(`this data directory already joined as ${known.name}`);
+      : rejected(`this data directory already joined as ${known.name}`);
   }
-  if (!isName(c.node)) return refused(`invalid node name ${JSON.stringify(c.node)}: must be ${nameRule}`);
+  if (!isName(c.node)) return rejected(`invalid node name ${JSON.stringify(c.node)}: must be ${nameRule}`);
   const holder = findNode(state, c.node);
   if (holder !== undefined) {
     // R1: with its disk it lost its votes; under its old id it could vote twice in a term.
-    return refused(
+    return rejected(
       `the name ${c.node} belongs to node ${holder.id}, whose data is not in this directory: ` +
         `delete that node first or join under another name`,
     );
@@ -47,7 +47,7 @@ export function join(tables: Tables, c: CommandOf<"node.join">, stampMicros: num
 
 export function refresh(tables: Tables, c: CommandOf<"node.refresh">): Applied {
   const row = tables.state.nodes.get(c.id);
-  if (row === undefined) return refused(`node ${c.id} not found`);
+  if (row === undefined) return rejected(`node ${c.id} not found`);
   const labels = sameLabels(row.startLabels, c.labels) ? row.labels : c.labels;
   const { http, version, supports } = c;
   tables.putNode({ ...row, http, version, supports, labels, startLabels: c.labels });
@@ -58,9 +58,10 @@ export function refresh(tables: Tables, c: CommandOf<"node.refresh">): Applied {
 export function raiseVersion(tables: Tables, c: CommandOf<"cluster.raise">, stampMicros: number): Applied {
   const { cluster, nodes } = tables.state;
   if (cluster === undefined || c.version <= cluster.version)
-    return refused(`the cluster version is already ${cluster?.version}`);
-  const behind = [...nodes.values()].find((row) => row.supports < c.version);
-  if (behind !== undefined) return refused(`${behind.name} only supports cluster version ${behind.supports}`);
+    return rejected(`the cluster version is already ${cluster?.version}`);
+  const outdated = [...nodes.values()].find((row) => row.supports < c.version);
+  if (outdated !== undefined)
+    return rejected(`${outdated.name} only supports cluster version ${outdated.supports}`);
   tables.putCluster({ ...cluster, version: c.version });
   const reason = `cluster version raised from ${cluster.version} to ${c.version}, which all nodes support`;
   return done(c.version, { atMicros: stampMicros, kind: "cluster_version_raised", reason });
@@ -76,7 +77,7 @@ export function sameLabels(
 
 export function liveness(tables: Tables, c: CommandOf<"node.liveness">, stampMicros: number): Applied {
   const row = tables.state.nodes.get(c.id);
-  if (row === undefined) return refused(`node ${c.id} not found`);
+  if (row === undefined) return rejected(`node ${c.id} not found`);
   const { downSinceMicros, ...rest } = row;
   tables.putNode(c.down ? { ...rest, downSinceMicros: downSinceMicros ?? stampMicros } : rest);
   return done();
@@ -84,16 +85,16 @@ export function liveness(tables: Tables, c: CommandOf<"node.liveness">, stampMic
 
 export function update(tables: Tables, c: CommandOf<"node.update">, stampMicros: number): Applied {
   const row = tables.state.nodes.get(c.id);
-  if (row === undefined) return refused(`node ${c.id} not found`);
+  if (row === undefined) return rejected(`node ${c.id} not found`);
   const labels = c.labels ?? row.labels;
   const weight = c.weight ?? row.weight;
   tables.putNode({ ...row, labels, weight });
   const shown = Object.entries(labels).map(([name, value]) => `${name}=${value}`);
   const reason = `${row.name} has labels ${shown.join(", ") || "none"} and weight ${weight}`;
-  return beginJob(tables, { ...nothingToDo, kind: "update_node", reason, node: row.id }, stampMicros);
+  return beginJob(tables, { ...emptyJob, kind: "update_node", reason, node: row.id }, stampMicros);
 }
 
-const nothingToDo = { shards: [], total: 0, tasks: [] };
+const emptyJob = { shards: [], total: 0, tasks: [] };
 
 /** From which memberships each may be reached. */
 const before: Readonly<Record<Membership, readonly Membership[]>> = {
@@ -109,9 +110,9 @@ export function changeMembership(
   stampMicros: number,
 ): Applied {
   const row = tables.state.nodes.get(c.id);
-  if (row === undefined) return refused(`node ${c.id} not found`);
+  if (row === undefined) return rejected(`node ${c.id} not found`);
   if (!before[c.membership].includes(row.membership)) {
-    return refused(`${row.name} is ${row.membership}`);
+    return rejected(`${row.name} is ${row.membership}`);
   }
   const cancelled = cancelJobOf(tables, row.id, `superseded by: ${c.job.reason}`, stampMicros);
   const { drainUntilMicros: _, ...rest } = row;
@@ -124,11 +125,11 @@ export function changeMembership(
 export function deleteNode(tables: Tables, c: CommandOf<"node.delete">, stampMicros: number): Applied {
   const { state } = tables;
   const row = state.nodes.get(c.id);
-  if (row === undefined) return refused(`node ${c.id} not found`);
+  if (row === undefined) return rejected(`node ${c.id} not found`);
   const left = groupsOn(state, c.id).length;
   const empty = row.membership === "decommissioned" && left === 0;
   if (!empty && !(c.force && row.downSinceMicros !== undefined)) {
-    return refused(`${row.name} is ${row.membership} and holds ${left} replicas`);
+    return rejected(`${row.name} is ${row.membership} and holds ${left} replicas`);
   }
   const cancelled = cancelJobOf(tables, row.id, "the node was deleted", stampMicros);
   tables.deleteNode(row);

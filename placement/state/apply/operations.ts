@@ -11,9 +11,9 @@ import type { NewEvent } from "../events.ts";
 import type { OperationRow, Step } from "../records.ts";
 import { operationOf, type PlacementState } from "../state.ts";
 import type { Tables } from "../tables.ts";
-import { taskBegun, taskEnded } from "./jobs.ts";
+import { finishTask, startTask } from "./jobs.ts";
 import { rollBack } from "./merges.ts";
-import { type Applied, done, refused } from "./result.ts";
+import { type Applied, done, rejected } from "./result.ts";
 
 /** Commands about operations: work on one group. @module */
 
@@ -26,23 +26,23 @@ export function beginOperation(
   stampMicros: number,
 ): Applied {
   const { state } = tables;
-  if (c.group !== 0 && !state.shards.has(c.group)) return refused(`shard ${c.group} not found`);
+  if (c.group !== 0 && !state.shards.has(c.group)) return rejected(`shard ${c.group} not found`);
   const running = operationOf(state, c.group);
-  const givesWay = running?.background === true && c.background !== true;
-  if (running !== undefined && !givesWay) {
-    return refused(`operation ${running.id} is running on the same group`);
+  const isPreempted = running?.background === true && c.background !== true;
+  if (running !== undefined && !isPreempted) {
+    return rejected(`operation ${running.id} is running on the same group`);
   }
   if (c.target !== undefined) {
-    if (!state.shards.has(c.target)) return refused(`shard ${c.target} not found`);
+    if (!state.shards.has(c.target)) return rejected(`shard ${c.target} not found`);
     const other = operationOf(state, c.target);
-    if (other !== undefined) return refused(`operation ${other.id} is running on shard ${c.target}`);
+    if (other !== undefined) return rejected(`operation ${other.id} is running on shard ${c.target}`);
   }
   const id = state.counters.operation;
-  const wrong = taskBegun(tables, c, id);
-  if (wrong !== undefined) return refused(wrong);
+  const error = startTask(tables, c, id);
+  if (error !== undefined) return rejected(error);
   const why = "preempted by a higher-priority operation";
   const ended = running === undefined ? [] : finish(tables, running, "cancelled", why, stampMicros).events;
-  const steps = giveIds(tables, c.group, c.steps);
+  const steps = assignIds(tables, c.group, c.steps);
   tables.putCounters({ ...state.counters, operation: id + 1 });
   tables.putOperation({
     id,
@@ -59,7 +59,7 @@ export function beginOperation(
     state: "running",
     startedMicros: stampMicros,
   });
-  tables.noteDecision(c.group, { atMicros: stampMicros, kind: c.kind, reason: c.reason });
+  tables.recordDecision(c.group, { atMicros: stampMicros, kind: c.kind, reason: c.reason });
   return done(id, ...ended, operationEvent(c.kind, c.group, c.reason, stampMicros));
 }
 
@@ -71,8 +71,8 @@ function operationEvent(kind: string, shard: GroupId, reason: string, atMicros: 
  * New replicas stand in a plan as minus their node's id, since ids are given only here, in the log; all
  * mentions of one node become one replica. A split's children get theirs here too.
  */
-function giveIds(tables: Tables, group: GroupId, steps: readonly Step[]): Step[] {
-  const given = new Map<NodeId, ReplicaId>();
+function assignIds(tables: Tables, group: GroupId, steps: readonly Step[]): Step[] {
+  const assigned = new Map<NodeId, ReplicaId>();
   const next = (): ReplicaId => {
     const { counters } = tables.state;
     tables.putCounters({ ...counters, replica: counters.replica + 1 });
@@ -80,8 +80,8 @@ function giveIds(tables: Tables, group: GroupId, steps: readonly Step[]): Step[]
   };
   const resolve = (id: number): ReplicaId => {
     if (id >= 0) return id;
-    const replica = given.get(-id) ?? next();
-    given.set(-id, replica);
+    const replica = assigned.get(-id) ?? next();
+    assigned.set(-id, replica);
     return replica;
   };
   return steps.map((step): Step => {
@@ -99,7 +99,7 @@ function giveIds(tables: Tables, group: GroupId, steps: readonly Step[]): Step[]
       case "split": {
         const parent = tables.state.shards.get(group)?.descriptor;
         if (parent === undefined) return step;
-        return { ...step, children: step.boundaries.map(() => giveChild(tables, parent, next)) };
+        return { ...step, children: step.boundaries.map(() => assignChildIds(tables, parent, next)) };
       }
       default:
         return step;
@@ -107,7 +107,7 @@ function giveIds(tables: Tables, group: GroupId, steps: readonly Step[]): Step[]
   });
 }
 
-function giveChild(tables: Tables, parent: ShardDescriptor, next: () => ReplicaId): SplitChild {
+function assignChildIds(tables: Tables, parent: ShardDescriptor, next: () => ReplicaId): SplitChild {
   const { shard } = tables.state.counters;
   tables.putCounters({ ...tables.state.counters, shard: shard + 1 });
   const replicas = parent.replicas.map(({ replicaId }) => ({ parent: replicaId, child: next() }));
@@ -121,7 +121,7 @@ export function advanceOperation(
 ): Applied {
   const row = tables.state.operations.get(c.id);
   if (row?.state !== "running" || row.at + 1 !== c.at)
-    return refused(`operation ${c.id} is not at the expected step`);
+    return rejected(`operation ${c.id} is not at the expected step`);
   if (c.at >= row.steps.length) {
     const { state, detail } = row.rollback ?? { state: "done", detail: "" };
     return finish(tables, row, state, detail, stampMicros);
@@ -137,11 +137,11 @@ export function decideSplit(tables: Tables, c: CommandOf<"operation.split">, sta
   const row = state.operations.get(c.id);
   const parent = row === undefined ? undefined : state.shards.get(row.group)?.descriptor;
   if (row?.state !== "running" || row.steps[row.at]?.kind !== "suggest" || parent === undefined) {
-    return refused(`operation ${c.id} is not waiting for split boundaries`);
+    return rejected(`operation ${c.id} is not waiting for split boundaries`);
   }
   const split = { kind: "split", expected: parent.epoch, boundaries: c.boundaries, children: [] } as const;
-  const [step] = giveIds(tables, row.group, [split]);
-  if (step === undefined) return refused("the split step is missing");
+  const [step] = assignIds(tables, row.group, [split]);
+  if (step === undefined) return rejected("the split step is missing");
   const steps = row.steps.map((other, at) => (at === row.at ? step : other));
   tables.putOperation({ ...row, steps, stepStartedMicros: stampMicros });
   return done(row.id);
@@ -149,7 +149,7 @@ export function decideSplit(tables: Tables, c: CommandOf<"operation.split">, sta
 
 export function endOperation(tables: Tables, c: CommandOf<"operation.end">, stampMicros: number): Applied {
   const row = tables.state.operations.get(c.id);
-  if (row?.state !== "running") return refused(`operation ${c.id} is not running`);
+  if (row?.state !== "running") return rejected(`operation ${c.id} is not running`);
   return rollBack(tables, row, c, stampMicros) ?? finish(tables, row, c.state, c.detail, stampMicros);
 }
 
@@ -168,11 +168,11 @@ export function finish(
     finishedMicros: stampMicros,
     ...(detail === "" ? {} : { detail }),
   });
-  taskEnded(tables, row, state, detail);
+  finishTask(tables, row, state, detail);
   trimOperations(tables);
   const reason = detail === "" ? row.reason : `${row.reason}: ${detail}`;
   if (state !== "done") {
-    tables.noteDecision(row.group, { atMicros: stampMicros, kind: `${row.kind}_${state}`, reason });
+    tables.recordDecision(row.group, { atMicros: stampMicros, kind: `${row.kind}_${state}`, reason });
   }
   return done(row.id, operationEvent(`${row.kind}_${state}`, row.group, reason, stampMicros));
 }

@@ -11,7 +11,7 @@ export function done(value = 0, ...events: readonly NewEvent[]): Applied {
   return { result: { ok: true, value }, events };
 }
 
-export function refused(detail: string): Applied {
+export function rejected(detail: string): Applied {
   return { result: { ok: false, detail }, events: [] };
 }
 

@@ -14,7 +14,7 @@ import { findKeyspace } from "../state.ts";
 import type { Tables } from "../tables.ts";
 import { beginJob } from "./jobs.ts";
 import { finish } from "./operations.ts";
-import { type Applied, done, nameRule, refused } from "./result.ts";
+import { type Applied, done, nameRule, rejected } from "./result.ts";
 
 /** Commands about keyspaces and shards. @module */
 
@@ -25,10 +25,10 @@ export function createKeyspace(
 ): Applied {
   const { state } = tables;
   if (!isName(c.keyspace))
-    return refused(`invalid keyspace name ${JSON.stringify(c.keyspace)}: must be ${nameRule}`);
-  if (findKeyspace(state, c.keyspace) !== undefined) return refused(`keyspace ${c.keyspace} already exists`);
-  const wrong = badPlacement(tables, c);
-  if (wrong !== undefined) return refused(wrong);
+    return rejected(`invalid keyspace name ${JSON.stringify(c.keyspace)}: must be ${nameRule}`);
+  if (findKeyspace(state, c.keyspace) !== undefined) return rejected(`keyspace ${c.keyspace} already exists`);
+  const error = validatePlacements(tables, c);
+  if (error !== undefined) return rejected(error);
   const id = state.counters.keyspace;
   tables.putCounters({ ...state.counters, keyspace: id + 1 });
   tables.putKeyspace({
@@ -55,13 +55,13 @@ export function createKeyspace(
     tables.putShard({ descriptor, creation: { descriptor, leader: replica } });
     const names = nodes.map((node) => state.nodes.get(node)?.name ?? node).join(", ");
     const reason = `shard ${shard} was created on ${names}, the nodes with the fewest replicas`;
-    tables.noteDecision(shard, { atMicros: stampMicros, kind: "shard_created", reason });
+    tables.recordDecision(shard, { atMicros: stampMicros, kind: "shard_created", reason });
     events.push({ atMicros: stampMicros, kind: "shard_created", reason, shard });
   }
   return done(id, ...events);
 }
 
-function badPlacement(tables: Tables, c: CommandOf<"keyspace.create">): string | undefined {
+function validatePlacements(tables: Tables, c: CommandOf<"keyspace.create">): string | undefined {
   const { nodes } = tables.state;
   if (c.placements.length === 0 || c.bounds.length !== c.placements.length + 1) {
     return "boundaries and placements do not match";
@@ -87,12 +87,12 @@ export function deleteKeyspace(
 ): Applied {
   const { state } = tables;
   const keyspace = state.keyspaces.get(c.id);
-  if (keyspace === undefined) return refused(`keyspace ${c.id} not found`);
+  if (keyspace === undefined) return rejected(`keyspace ${c.id} not found`);
   const merge = [...state.operations.values()].find(
     (row) => row.kind === "merge" && row.state === "running" && isOf(tables, row.group, c.id),
   );
   // Its target's replicas need the source's until they have taken it over.
-  if (merge !== undefined) return refused(`operation ${merge.id} is merging shards of this keyspace`);
+  if (merge !== undefined) return rejected(`operation ${merge.id} is merging shards of this keyspace`);
   const shards = [...state.shards.values()]
     .map((row) => row.descriptor)
     .filter((shard) => shard.keyspace === c.id)
@@ -115,7 +115,7 @@ export function reportShards(tables: Tables, c: CommandOf<"shards.report">): App
   let taken = 0;
   for (const reported of c.descriptors) {
     const row = tables.state.shards.get(reported.id);
-    if (row === undefined || !isNewsOf(reported, row.descriptor)) continue;
+    if (row === undefined || !isNewerDescriptor(reported, row.descriptor)) continue;
     const { epoch, replicas } = reported;
     tables.putShard({ ...row, descriptor: { ...row.descriptor, epoch, replicas } });
     taken += 1;
@@ -127,7 +127,7 @@ export function reportShards(tables: Tables, c: CommandOf<"shards.report">): App
  * A newer epoch of the same range: a membership change (R32), or what a merge did that has not come about. Ranges
  * change by commands of their own.
  */
-export function isNewsOf(reported: ShardDescriptor, known: ShardDescriptor): boolean {
+export function isNewerDescriptor(reported: ShardDescriptor, known: ShardDescriptor): boolean {
   const { version, confVersion } = known.epoch;
   if (reported.epoch.version === version) return reported.epoch.confVersion > confVersion;
   return (
@@ -137,7 +137,7 @@ export function isNewsOf(reported: ShardDescriptor, known: ShardDescriptor): boo
   );
 }
 
-export function bearShards(tables: Tables, c: CommandOf<"shards.born">): Applied {
+export function markShardsCreated(tables: Tables, c: CommandOf<"shards.born">): Applied {
   for (const id of c.ids) {
     const row = tables.state.shards.get(id);
     if (row?.creation !== undefined) tables.putShard({ descriptor: row.descriptor });
@@ -165,17 +165,17 @@ export function splitShard(tables: Tables, c: CommandOf<"shards.split">, stampMi
   const step = operation?.steps.find((s) => s.kind === "split");
   const row = operation === undefined ? undefined : state.shards.get(operation.group);
   if (operation === undefined || step === undefined || row === undefined) {
-    return refused(`split ${c.id} not found`);
+    return rejected(`split ${c.id} not found`);
   }
   const { descriptor: parent } = row;
-  if (parent.epoch.version !== step.expected.version) return refused(`split ${c.id} is already recorded`);
+  if (parent.epoch.version !== step.expected.version) return rejected(`split ${c.id} is already recorded`);
   const split = splitDescriptors(step, parent);
   tables.putShard({ ...row, descriptor: split.parent });
   const events: NewEvent[] = [];
   for (const descriptor of split.children) {
     tables.putShard({ descriptor });
     const reason = `split from shard ${parent.id}: ${operation.reason}`;
-    tables.noteDecision(descriptor.id, { atMicros: stampMicros, kind: "shard_created", reason });
+    tables.recordDecision(descriptor.id, { atMicros: stampMicros, kind: "shard_created", reason });
     events.push({ atMicros: stampMicros, kind: "shard_created", reason, shard: descriptor.id });
   }
   return done(step.children.length, ...events);
@@ -189,7 +189,7 @@ export function mergeShards(tables: Tables, c: CommandOf<"shards.merge">, stampM
   const target = row?.target === undefined ? undefined : state.shards.get(row.target);
   const source = row === undefined ? undefined : state.shards.get(row.group)?.descriptor;
   if (row?.state !== "running" || step === undefined || target === undefined || source === undefined)
-    return refused(`merge ${c.id} not found`);
+    return rejected(`merge ${c.id} not found`);
   // Newer than what the step expected of both; later reports may have moved the record on.
   const descriptor = mergedDescriptor(
     { ...source, epoch: step.source.epoch },
@@ -198,7 +198,7 @@ export function mergeShards(tables: Tables, c: CommandOf<"shards.merge">, stampM
   tables.putShard({ ...target, descriptor });
   tables.retireShard(source.id, { group: descriptor.id, version: descriptor.epoch.version });
   const reason = `shard ${source.id} was merged into shard ${descriptor.id}: ${row.reason}`;
-  tables.noteDecision(descriptor.id, { atMicros: stampMicros, kind: "merge", reason });
+  tables.recordDecision(descriptor.id, { atMicros: stampMicros, kind: "merge", reason });
   const ended = finish(tables, row, "done", "", stampMicros);
   const events = [
     { atMicros: stampMicros, kind: "shard_retired", reason, shard: source.id },
