@@ -7,7 +7,7 @@ import { PlacementHarness } from "./testing/harness.ts";
 const names = ["n1", "n2", "n3", "n4", "n5"];
 const shards = 8;
 
-/** What must hold at every moment, whatever is under way. */
+/** Checks the invariants that hold at every moment. */
 function check(h: PlacementHarness): void {
   const model = h.leader()?.placement.model;
   if (model === undefined) return;
@@ -17,7 +17,7 @@ function check(h: PlacementHarness): void {
   for (const descriptor of [model.state.own, ...descriptors]) {
     const nodes = descriptor.replicas.map((r) => r.nodeId);
     expect(new Set(nodes).size, `nodes of ${descriptor.id}`).toBe(nodes.length);
-    // R10: no half is of an even size, and shards never have fewer than they should.
+    // Each half of a configuration has an odd size, and no shard has too few voters (R10).
     for (const half of halves(descriptor)) {
       expect(half.length % 2, `voters of ${descriptor.id}`).toBe(1);
       if (descriptor.id !== 0) expect([3, 5]).toContain(half.length);
@@ -29,7 +29,7 @@ function check(h: PlacementHarness): void {
 }
 
 it.each(Array.from({ length: 6 }, (_, i) => i + 1))(
-  "orders of all kinds under faults, then none: it ends whole, with no replica astray (seed %i)",
+  "random admin requests under faults end in a stable cluster without orphans (seed %i)",
   (seed) => {
     const h = new PlacementHarness({ seed, defaultKeyspace: { shards } });
     const random = seededRandom(`chaos ${seed}`);
@@ -85,8 +85,8 @@ it.each(Array.from({ length: 6 }, (_, i) => i + 1))(
       [...(h.leader()?.placement.model?.shards.values() ?? [])].every(
         (s) => s.descriptor.replicas.length === 3,
       );
-    h.poll("whole", () => h.isStable && three(), 300_000);
-    h.poll("no strays", () => h.orphans.length === 0, 120_000);
+    h.poll("a stable cluster", () => h.isStable && three(), 300_000);
+    h.poll("no orphans", () => h.orphans.length === 0, 120_000);
     check(h);
     h.run(5_000);
     const table = h.leader()?.placement.routes;

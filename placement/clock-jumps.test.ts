@@ -4,7 +4,7 @@ import { PlacementHarness } from "./testing/harness.ts";
 
 const dayMicros = 86_400_000_000;
 
-/** A merge whose source never says that it stands still: nobody can write there until it is given up. */
+/** Starts a merge whose source never reports its freeze, so that the step times out. */
 function freezing(): { h: PlacementHarness; row: () => OperationRow | undefined } {
   const h = new PlacementHarness({ defaultKeyspace: { shards: 4, partition: "range" } });
   h.cluster();
@@ -21,28 +21,28 @@ it.each([
   { what: "all clocks jump back", who: "all", days: -3 },
   { what: "all clocks jump ahead", who: "all", days: 3 },
   { what: "all clocks were ahead until now", who: "healed", days: 3 },
-] as const)("a step is given up after its time, no sooner and no later: $what (R25)", ({ who, days }) => {
+] as const)("a step times out neither early nor late: $what (R25)", ({ who, days }) => {
   const { h, row } = freezing();
   const leader = h.leader()?.name ?? "";
   const jumping = who === "leader" ? [leader] : [...h.nodes.keys()];
   for (const name of jumping) h.wallSkewMicros.set(name, days * dayMicros);
   h.run(1_000);
   if (who === "healed") {
-    // Something is written while they are, so that the log's own clock stays ahead.
+    // Write an entry while the clocks are ahead, so that the log's timestamp stays ahead.
     h.adminOk("config.set", { changes: { split_qps: 5_000 } });
     for (const name of jumping) h.wallSkewMicros.delete(name);
   }
   h.run(2_500);
   expect(row()?.rollback).toBeUndefined();
-  // A leader whose clock is off gives way: the next one counts anew.
-  h.until("it is given up", () => row()?.rollback !== undefined, 10_000);
+  // A leader with a skewed clock steps down, and the next leader restarts the timeout.
+  h.until("the rollback", () => row()?.rollback !== undefined, 10_000);
 });
 
-it("a step is given up though placement's leader changed meanwhile, and the next one's clock is days behind", () => {
+it("a step times out after a change to a placement leader whose clock is days behind", () => {
   const { h, row } = freezing();
   const first = h.leader()?.name ?? "";
   for (const name of h.nodes.keys()) if (name !== first) h.wallSkewMicros.set(name, -2 * dayMicros);
   h.crash(first);
   h.until("another leader", () => h.leader() !== undefined);
-  h.until("it is given up", () => row()?.rollback !== undefined, 10_000);
+  h.until("the rollback", () => row()?.rollback !== undefined, 10_000);
 });

@@ -17,7 +17,7 @@ function leadersOf(shards: readonly ShardBody[]): Record<string, number> {
 }
 
 describe("a new cluster", () => {
-  it("makes no shards before as many nodes are there as a shard has replicas (R31)", () => {
+  it("creates no shards until there is a node for each replica (R31)", () => {
     const h = new PlacementHarness();
     h.bootstrap("n1");
     h.join("n2");
@@ -47,14 +47,14 @@ describe("a new cluster", () => {
     expect(tiles(shards)).toBe(true);
   });
 
-  it("does it with one replica on one node", () => {
+  it("works with one replica on one node", () => {
     const h = new PlacementHarness({ defaultKeyspace: { replicas: 1, shards: 4 } });
     h.cluster(["n1"]);
     expect(h.adminOk<{ items: unknown[] }>("shards.list").items).toHaveLength(4);
     expect(h.adminOk<{ can_lose: { nodes: number } }>("cluster.get").can_lose.nodes).toBe(0);
   });
 
-  it("makes as many range shards as were asked for, and they tile", () => {
+  it("creates the requested number of range shards, which tile the keyspace", () => {
     const h = new PlacementHarness({ defaultKeyspace: { partition: "range", shards: 5 } });
     h.cluster();
     const shards = [...(h.leader()?.placement.model?.shards.values() ?? [])].map((s) => s.descriptor);
@@ -87,7 +87,7 @@ describe("a new cluster", () => {
 });
 
 describe("joining", () => {
-  it("gives the same nonce the same answer, and refuses a name that is taken (R1)", () => {
+  it("assigns the same id to the same nonce, and rejects a name that is taken (R1)", () => {
     const h = new PlacementHarness();
     h.bootstrap("n1");
     const outcomes: JoinOutcome[] = [];
@@ -104,7 +104,7 @@ describe("joining", () => {
     expect(outcomes[2]?.kind === "refused" && outcomes[2].detail).toMatch(/n2 belongs to node 2/);
   });
 
-  it("gives up when nobody answers", () => {
+  it("times out if no node responds", () => {
     const h = new PlacementHarness();
     let outcome: JoinOutcome | undefined;
     h.join("n2", "x", (o) => {
@@ -115,8 +115,8 @@ describe("joining", () => {
   });
 });
 
-describe("a node that goes", () => {
-  it("is suspect soon, its shards under-replicated, and after its return leaders are even again", () => {
+describe("node failures", () => {
+  it("a failed node becomes suspect and its shards under-replicated; after its return, leaders are rebalanced", () => {
     const h = new PlacementHarness();
     h.cluster();
     h.run(2_000);
@@ -154,7 +154,7 @@ describe("a node that goes", () => {
     expect(events).toContain("leader_change");
   });
 
-  it("was placement's leader: the next one knows all and schedules within 3 s", () => {
+  it("after the placement leader fails, the next one knows all shards and publishes routes", () => {
     const h = new PlacementHarness();
     h.cluster();
     h.run(2_000);
@@ -178,7 +178,7 @@ describe("a node that goes", () => {
     for (const node of h.nodes.values()) expect(node.routes.table).toEqual(table);
   });
 
-  it("all of them, and all come back: the state is there", () => {
+  it("the state survives a restart of all nodes", () => {
     const h = new PlacementHarness();
     h.cluster();
     for (const name of ["n1", "n2", "n3"]) h.crash(name);
@@ -190,35 +190,35 @@ describe("a node that goes", () => {
   });
 });
 
-it("a node whose clock is far from the others' is told so (R25)", () => {
+it("a node is notified of its clock skew (R25)", () => {
   const h = new PlacementHarness();
   h.cluster();
   const off = [...h.nodes.values()].find((node) => node !== h.leader());
   h.wallSkewMicros.set(off?.name ?? "", 3_000_000);
-  h.until("told", () => off?.placement.standing.clockBad === true);
-  for (const node of h.nodes.values()) expect(node.placement.standing.clockBad).toBe(node === off);
+  h.until("the notification", () => off?.placement.status.clockBad === true);
+  for (const node of h.nodes.values()) expect(node.placement.status.clockBad).toBe(node === off);
   h.wallSkewMicros.clear();
-  h.until("told that it is right again", () => off?.placement.standing.clockBad === false);
+  h.until("the skew is cleared", () => off?.placement.status.clockBad === false);
 });
 
 it("settings reach every node", () => {
   const h = new PlacementHarness();
   h.cluster();
   expect(h.admin("config.set", { changes: { max_value_bytes: 2_000_000 } })).toMatchObject({ status: 200 });
-  h.until("told", () =>
+  h.until("the notification", () =>
     [...h.nodes.values()].every((n) => n.placement.settings.max_value_bytes === 2_000_000),
   );
   expect(h.admin("config.set", { changes: { nonsense: 1 } })).toMatchObject({ code: "bad_parameter" });
 });
 
-describe("placement's own voters (R10)", () => {
+describe("the voters of the placement group (R10)", () => {
   function voters(h: PlacementHarness): string[] {
     const own = h.leader()?.placement.model?.placement.descriptor.replicas ?? [];
     const names = new Map([...h.ids].map(([name, id]) => [id, name]));
     return own.filter((r) => r.role === "voter").map((r) => names.get(r.nodeId) ?? "");
   }
 
-  it("are never two: with two nodes one goes on alone", () => {
+  it("are never two: a cluster of two nodes has one voter", () => {
     const h = new PlacementHarness();
     h.bootstrap("n1");
     h.join("n2");
@@ -227,7 +227,7 @@ describe("placement's own voters (R10)", () => {
   });
 
   it.each(["a follower", "the leader"])(
-    "a member that is down is replaced where another node is there: %s",
+    "a voter that is down is replaced if another node is available: %s",
     (who) => {
       const h = new PlacementHarness();
       h.cluster(["n1", "n2", "n3", "n4"]);
@@ -240,14 +240,14 @@ describe("placement's own voters (R10)", () => {
     },
   );
 
-  it("five by the setting, and back to three", () => {
+  it("follow the setting from three to five and back", () => {
     const h = new PlacementHarness();
     h.cluster(["n1", "n2", "n3", "n4", "n5"]);
     h.adminOk("config.set", { changes: { placement_replicas: 5 } });
     h.until("five", () => voters(h).length === 5);
     h.adminOk("config.set", { changes: { placement_replicas: 3 } });
     h.until("three", () => voters(h).length === 3);
-    // Those that left are told, and their rows go (R34).
+    // The removed replicas are destroyed (R34).
     h.until(
       "no orphans",
       () => [...h.nodes.values()].filter((n) => n.host.view(0) !== undefined).length === 3,

@@ -25,27 +25,27 @@ import type { JoinExchange, Rpc, Transport } from "#transport";
 
 export interface ShardStats {
   readonly descriptor: ShardDescriptor;
-  /** Estimates. */
+  /** The size and the number of keys are estimates. */
   readonly bytes: number;
   readonly keys: number;
 }
 
-/** What this node's shards say of themselves, from memory, waking nothing (R33). */
+/** Provides the state of this node's shards from memory, without waking a quiesced group (R33). */
 export interface ShardReporter {
-  /** Undefined before the replica's first rows have come. */
+  /** Undefined while the replica is uninitialised. */
   descriptorOf(group: GroupId): ShardDescriptor | undefined;
   statsOf(group: GroupId): ShardStats | undefined;
-  /** Undefined while the replica here has no load. Cheap. */
+  /** Undefined while the local replica has no load. Cheap to call. */
   ratesOf(group: GroupId): ShardRates | undefined;
-  /** Set while a shard stands still to be merged. */
+  /** Defined while the shard is frozen for a merge. */
   frozenOf(group: GroupId): Frozen | undefined;
-  /** Where to part a shard with a replica here; looks at its data, so only when asked for. */
+  /** Finds split keys in the local replica. It reads the shard's data, so call it only for an order. */
   suggestSplit(group: GroupId, wish: SplitQuestion): SplitAnswer;
 }
 
 export interface SplitQuestion {
   readonly by: "size" | "load";
-  /** Shards there shall be, at least 2. */
+  /** The number of resulting shards, at least 2. */
   readonly ways: number;
   readonly partition: Partition;
   readonly slots: number;
@@ -55,52 +55,52 @@ export type SplitAnswer =
   | { readonly kind: "at"; readonly boundaries: readonly Uint8Array[] }
   | { readonly kind: "blocked"; readonly reason: string };
 
-/** The pieces of orders that only the shard room can make. */
+/** The parts of order execution that the shard module implements. */
 export interface ShardOrders {
-  /** The rows a shard begins with. */
+  /** Returns the initial rows of a new shard. */
   initialRows(shard: ShardDescriptor, keyspace: KeyspaceDescriptor): ReplicaInit["rows"];
-  /** Splits a shard led here. Asked twice it does no harm: the epoch it expects is gone then (R6). */
+  /** Proposes a split to a shard led here. A repeat is a no-op, because the expected epoch has changed (R6). */
   split(group: GroupId, split: SplitCommand, done: (outcome: unknown) => void): void;
-  /** One step of a merge, in the log of a shard led here. Asked twice it does no harm either. */
+  /** Proposes one step of a merge to a shard led here. A repeat is a no-op. */
   merge(group: GroupId, step: MergeStep, done: (outcome: unknown) => void): void;
 }
 
 export interface Capacity {
   readonly diskFreeBytes: number;
   readonly diskTotalBytes: number;
-  /** Of this node's data. */
+  /** The size of this node's data. */
   readonly bytes: number;
   readonly fsyncP99Ms: number;
   readonly ailment?: Ailment | undefined;
 }
 
-/** This node's route cache, as far as placement feeds it. */
+/** This node's route cache. */
 export interface RouteSink {
   version(): RouteVersion;
-  /** The last leader of placement that the routes name; a hint. */
+  /** The placement leader according to the cached routes. It may be out of date. */
   placementLeader(): NodeId | undefined;
-  /** On placement's leader only: the whole table whenever it has changed. */
+  /** Receives the complete table after every change. Called only on the placement leader. */
   take(table: RouteTable): void;
-  /** The whole table, if there is one: for stateless routers that come in. */
+  /** The cached table, if any. It is sent to stateless routers that join. */
   table(): RouteTable | undefined;
 }
 
-/** What a node hears from placement. */
+/** Notifications from placement to its node. */
 export interface PlacementEvents {
   onSettings(settings: Settings): void;
   onStanding(standing: NodeStatus): void;
-  /** It rose. To be kept: a start with an older build must be refused. */
+  /** The cluster version has increased. The node must persist it, so that an older build refuses to start. */
   onClusterVersion(version: number): void;
-  /** Its id is no member's, or its build is too old: the node must stop. */
+  /** The node must stop, because it is not a member or its build is too old. */
   onRemoved(detail: string): void;
 }
 
-/** Everything placement needs of its node. */
+/** The dependencies that a node injects into placement. */
 export interface PlacementParts {
   readonly clusterId: ClusterId;
   readonly nodeId: NodeId;
   readonly boot: BootId;
-  /** Asked only after `start`: the host needs placement's state machine, and placement the host. */
+  /** Called only after `start`, because the host and placement's state machine depend on each other. */
   readonly host: () => GroupHost;
   readonly engine: Engine;
   readonly transport: Pick<Transport, "send">;
@@ -109,13 +109,13 @@ export interface PlacementParts {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly info: NodeInfo;
-  /** As this node last knew it. */
+  /** The cluster version that this node last persisted. */
   readonly clusterVersion: number;
   readonly capacity: () => Capacity;
   readonly shards: ShardReporter;
   readonly orders: ShardOrders;
   readonly routes: RouteSink;
-  /** Members met at joining, and those of the last routes: where to look for placement's leader. */
+  /** Nodes through which to find the placement leader: the members at join time and those in the last routes. */
   readonly seeds: () => readonly Address[];
   readonly events: PlacementEvents;
 }

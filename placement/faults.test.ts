@@ -5,7 +5,7 @@ import { PlacementHarness } from "./testing/harness.ts";
 
 const names = ["n1", "n2", "n3", "n4"];
 
-/** What must hold of the replicated state whenever it is looked at. */
+/** Checks the invariants of the replicated state. */
 function checkState(h: PlacementHarness): void {
   const model = h.leader()?.placement.model;
   if (model === undefined) return;
@@ -29,7 +29,7 @@ function isHealed(h: PlacementHarness): boolean {
 }
 
 it.each([1, 2, 3, 4, 5, 6, 7, 8])(
-  "faults from the first moment on, then none: it heals (seed %i)",
+  "the cluster heals after faults that start at bootstrap (seed %i)",
   (seed) => {
     const h = new PlacementHarness({ seed });
     const random = seededRandom(`faults ${seed}`);

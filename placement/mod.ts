@@ -1,6 +1,6 @@
 /**
- * Which node holds which shard: the replicated state of group 0, the leader's planning, every node's agent,
- * and the read side of the admin API. See README.md.
+ * Decides which node holds which shard: the replicated state of group 0, the leader's scheduling, the agent on
+ * every node, and the admin operations. See README.md.
  * @module
  */
 

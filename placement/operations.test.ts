@@ -13,17 +13,17 @@ interface PlanBody {
   reason: string;
 }
 
-/** Four nodes with everything even, and nothing that moves by itself from now on. */
+/** Creates a balanced cluster and turns automatic rebalancing off. */
 function stableCluster(names: readonly string[] = four, shards = 8): PlacementHarness {
   const h = new PlacementHarness({ defaultKeyspace: { shards } });
   h.cluster(names);
   h.run(3_000);
-  h.poll("whole", () => h.isStable, 60_000);
+  h.poll("a stable cluster", () => h.isStable, 60_000);
   h.adminOk("config.set", { changes: { rebalance_enabled: false } });
   return h;
 }
 
-/** A shard, a node that has it and one that does not. */
+/** Picks a node that has a replica of the shard and a node that does not. */
 function someMove(h: PlacementHarness, shard = 1): { id: number; from: string; to: string } {
   const on = h.on(shard);
   const to = four.find((name) => !on.includes(name)) ?? "";
@@ -32,12 +32,12 @@ function someMove(h: PlacementHarness, shard = 1): { id: number; from: string; t
 }
 
 function settle(h: PlacementHarness): void {
-  h.poll("whole again", () => h.isStable, 180_000);
-  h.poll("no strays", () => h.orphans.length === 0, 60_000);
+  h.poll("a stable cluster", () => h.isStable, 180_000);
+  h.poll("no orphans", () => h.orphans.length === 0, 60_000);
 }
 
 describe("moving a replica", () => {
-  it("ends with three voters, the old one destroyed, and says why", () => {
+  it("ends with three voters, destroys the old replica and records the reason", () => {
     const h = stableCluster();
     const { id, from, to } = someMove(h);
     const done = h.operation("shards.move", { id, from, to });
@@ -51,7 +51,7 @@ describe("moving a replica", () => {
     expect(items.map((event) => event.kind)).toContain("move_replica_done");
   });
 
-  it("of the leader: it hands over first (R10)", () => {
+  it("transfers leadership first if the source is the leader (R10)", () => {
     const h = stableCluster();
     const model = h.leader()?.placement.model;
     const led = [...(model?.shards.values() ?? [])].find((shard) => shard.leader?.nodeId === h.ids.get("n2"));
@@ -71,7 +71,7 @@ describe("moving a replica", () => {
     expect(h.admin("shards.move", parameters)).toMatchObject({ kind: "error", code });
   });
 
-  it("not where one is already, nor twice at once", () => {
+  it("rejects an occupied target, a source without a replica, and a concurrent move", () => {
     const h = stableCluster();
     const { id, from, to } = someMove(h);
     const other = h.on(id).find((name) => name !== from) ?? "";
@@ -82,11 +82,11 @@ describe("moving a replica", () => {
     settle(h);
   });
 
-  it("keeps to the limit of moves of a node, the others wait their turn", () => {
+  it("queues moves beyond max_concurrent_moves", () => {
     const h = stableCluster(["n1", "n2", "n3"], 6);
     h.adminOk("config.set", { changes: { max_concurrent_moves: 1 } });
     h.join("n4");
-    h.until("n4 is there", () => h.leader()?.placement.model?.nodes.get(4)?.usable === true);
+    h.until("n4 is usable", () => h.leader()?.placement.model?.nodes.get(4)?.usable === true);
     const ids = [1, 2, 3, 4].map((id) => {
       const from = ["n1", "n2", "n3"][id % 3] ?? "n1";
       return h.adminOk<{ operation: string }>("shards.move", { id, from, to: "n4" }).operation;
@@ -107,7 +107,7 @@ describe("moving a replica", () => {
     expect(most).toBe(1);
   });
 
-  it("cancelled at any moment it leaves a whole shard", () => {
+  it("leaves a healthy shard whenever it is cancelled", () => {
     for (let waitMs = 0; waitMs <= 600; waitMs += 60) {
       const h = stableCluster(four, 4);
       const { id, from, to } = someMove(h);
@@ -122,7 +122,7 @@ describe("moving a replica", () => {
   });
 });
 
-describe("a crash in the middle of a move ends in a whole shard", () => {
+describe("a crash during a move leaves a healthy shard", () => {
   const victims = ["source", "target", "shard leader", "placement leader"] as const;
   const waits = [0, 40, 90, 150, 250, 400, 700];
   it.each(victims.flatMap((victim) => waits.map((waitMs) => ({ victim, waitMs }))))(
@@ -146,7 +146,7 @@ describe("a crash in the middle of a move ends in a whole shard", () => {
     },
   );
 
-  it("the target never comes back: the move fails and the learner goes", () => {
+  it("if the target never returns, the move fails and the learner is removed", () => {
     const h = stableCluster();
     h.adminOk("config.set", { changes: { down_after_ms: 3_000 } });
     const { id, from, to } = someMove(h);
@@ -165,8 +165,8 @@ describe("a crash in the middle of a move ends in a whole shard", () => {
   });
 });
 
-describe("a node that is lost for good", () => {
-  it("has its replicas made again elsewhere after down_after_ms, and nothing before", () => {
+describe("a permanently lost node", () => {
+  it("has its replicas rebuilt elsewhere after down_after_ms, and not earlier", () => {
     const h = stableCluster();
     h.adminOk("config.set", { changes: { down_after_ms: 5_000 } });
     const gone = four.find((name) => name !== h.leader()?.name) ?? "";
@@ -188,12 +188,12 @@ describe("a node that is lost for good", () => {
     const { items } = h.adminOk<{ items: { kind: string; reason: string }[] }>("operations.list");
     expect(items.find((o) => o.kind === "repair")?.reason).toMatch(new RegExp(`${gone} has been down`));
     h.until("placement too", () => !h.on(0).includes(gone) && h.on(0).length === 3, 60_000);
-    // Back again, it finds that it was replaced, and its replicas go (R34).
+    // After it returns, its replaced replicas are destroyed (R34).
     h.start(gone);
     settle(h);
   });
 
-  it("drained for a time, is waited for; past it, not", () => {
+  it("is not repaired until the duration of its drain has passed", () => {
     const h = stableCluster();
     h.adminOk("config.set", { changes: { down_after_ms: 2_000 } });
     const gone = four.find((name) => name !== h.leader()?.name) ?? "";
@@ -206,7 +206,7 @@ describe("a node that is lost for good", () => {
     h.until("repaired", () => !h.on(1).includes(gone) || h.on(1).length !== 3, 60_000);
   });
 
-  it("deleted by force while down: its name is free, its replicas are made again at once", () => {
+  it("can be deleted by force, which frees its name and rebuilds its replicas at once", () => {
     const h = stableCluster();
     h.adminOk("config.set", { changes: { down_after_ms: 2_000, rebalance_enabled: true } });
     const gone = four.find((name) => name !== h.leader()?.name) ?? "";
@@ -221,7 +221,7 @@ describe("a node that is lost for good", () => {
       deleted: true,
     });
     expect(h.admin("nodes.get", { name: gone })).toMatchObject({ code: "not_found" });
-    h.poll("whole", () => h.isStable, 120_000);
+    h.poll("a stable cluster", () => h.isStable, 120_000);
     h.join(gone, "another-directory");
     h.until("a node of the same name and another id", () => h.nodes.has(gone));
     expect(h.adminOk<{ id: number }>("nodes.get", { name: gone }).id).toBe(5);
@@ -230,7 +230,7 @@ describe("a node that is lost for good", () => {
 });
 
 describe("draining", () => {
-  it("moves the leaders away, keeps the replicas; undrained, it leads again", () => {
+  it("moves the leaders away and keeps the replicas; after an undrain the node leads again", () => {
     const h = stableCluster();
     const before = [1, 2, 3].map((id) => h.on(id));
     expect(h.operation("nodes.drain", { name: "n2" })).toMatchObject({ state: "done", kind: "drain" });
@@ -248,7 +248,7 @@ describe("draining", () => {
     );
   });
 
-  it("is blocked where too few voters would be left, and says what would lift it", () => {
+  it("is blocked if too few voters would remain, and names the remedy", () => {
     const h = stableCluster(["n1", "n2", "n3"]);
     expect(h.operation("nodes.drain", { name: "n2" })).toMatchObject({ state: "done" });
     const response = h.admin("nodes.drain", { name: "n3" });
@@ -261,7 +261,7 @@ describe("draining", () => {
 });
 
 describe("decommissioning", () => {
-  it("shown first, then exactly that; the node ends without replicas and may be deleted", () => {
+  it("executes exactly the dry run's plan, after which the node is empty and can be deleted", () => {
     const h = stableCluster();
     const name = h.leader()?.name ?? "n1";
     const plan = h.adminOk<PlanBody>("nodes.decommission", { name, dry_run: true });
@@ -281,15 +281,15 @@ describe("decommissioning", () => {
     const node = h.node(name);
     expect(h.adminOk("nodes.delete", { name })).toMatchObject({ deleted: true });
     const events = h.adminOk<{ items: { kind: string; node?: string }[] }>("events.list").items;
-    // What was done to the end is not told as cancelled, and a node that is gone keeps its name.
+    // No completed operation is reported as cancelled, and events keep the name of the deleted node.
     expect(events.filter(({ kind }) => /_(cancelled|failed)$/.test(kind))).toEqual([]);
     expect(events.find(({ kind }) => kind === "decommission_done")?.node).toBe(name);
     expect(events.find(({ kind }) => kind === "node_deleted")?.node).toBe(name);
     expect(h.adminOk("operations.get", { id: done.id })).toMatchObject({ node: name });
-    h.until("it is told to stop", () => node.removed !== undefined);
+    h.until("the node is notified of its removal", () => node.removed !== undefined);
   });
 
-  it("with too few nodes left says so at once, and nothing is begun", () => {
+  it("is blocked and starts nothing if too few nodes would remain", () => {
     const h = stableCluster(["n1", "n2", "n3"]);
     const plan = h.adminOk<PlanBody>("nodes.decommission", { name: "n2", dry_run: true });
     expect(plan.blockers.map((b) => b.reason).join()).toMatch(/start another node/);
@@ -298,7 +298,7 @@ describe("decommissioning", () => {
     expect(h.adminOk("nodes.get", { name: "n2" })).toMatchObject({ membership: "active" });
   });
 
-  it("cancelled, the node stays; recommissioned, it has replicas again", () => {
+  it("a cancellation reactivates the node, and a recommissioned node receives replicas again", () => {
     const h = stableCluster();
     const { operation } = h.adminOk<{ operation: string }>("nodes.decommission", { name: "n3" });
     h.run(300);
@@ -316,7 +316,7 @@ describe("decommissioning", () => {
     settle(h);
   });
 
-  it("goes on under another placement leader, who schedules within 3 s", () => {
+  it("continues under a new placement leader, which schedules within 3 s", () => {
     const h = stableCluster();
     const name = four.find((n) => n !== h.leader()?.name) ?? "";
     const { operation } = h.adminOk<{ operation: string }>("nodes.decommission", { name });
@@ -342,11 +342,11 @@ describe("rebalancing", () => {
   function uneven(): PlacementHarness {
     const h = stableCluster(["n1", "n2", "n3"], 12);
     h.join("n4");
-    h.until("n4 is there", () => h.leader()?.placement.model?.nodes.get(4)?.settled === true);
+    h.until("n4 is usable", () => h.leader()?.placement.model?.nodes.get(4)?.settled === true);
     return h;
   }
 
-  it("a plan changes nothing; posted, it is done exactly; then there is nothing to do", () => {
+  it("a dry run changes nothing, its plan is executed exactly, and the next plan is empty", () => {
     const h = uneven();
     const plan = h.adminOk<PlanBody>("rebalance", { dry_run: true });
     expect(plan.steps.filter((step) => step.action === "move")).toHaveLength(9);
@@ -365,7 +365,7 @@ describe("rebalancing", () => {
     expect(h.admin("rebalance", { plan: plan.plan })).toMatchObject({ code: "conflict" });
   });
 
-  it("a plan of a cluster that has changed is refused, an unknown one not found", () => {
+  it("rejects a stale plan as a conflict and an unknown plan as not found", () => {
     const h = uneven();
     const { plan } = h.adminOk<PlanBody>("rebalance", { dry_run: true });
     expect(h.operation("shards.move", { id: 1, from: "n1", to: "n4" })).toMatchObject({ state: "done" });
@@ -374,14 +374,14 @@ describe("rebalancing", () => {
     expect(h.admin("nodes.decommission", { name: "n1", plan })).toMatchObject({ code: "conflict" });
   });
 
-  it("asked for while the background's own moves are on their way into the log, it is planned with them", () => {
+  it("takes background moves into account whose proposals are in flight", () => {
     for (let waitMs = 8; waitMs <= 12; waitMs += 0.2) {
       const h = uneven();
       h.adminOk("config.set", { changes: { rebalance_enabled: true } });
       h.run(waitMs);
       const done = h.operation("rebalance", {}, 180_000);
       expect(done, `after ${waitMs} ms`).toMatchObject({ state: "done" });
-      // Each is carried out by this plan itself: none was begun by anybody else in the meantime.
+      // This job executed every step itself. No other operation got there first.
       const { steps = [] } = done;
       expect(
         steps.filter((step) => !("operation" in step)),
@@ -390,7 +390,7 @@ describe("rebalancing", () => {
     }
   });
 
-  it("happens by itself, and stops", () => {
+  it("runs automatically and converges", () => {
     const h = uneven();
     h.adminOk("config.set", { changes: { rebalance_enabled: true } });
     h.poll(
@@ -412,7 +412,7 @@ describe("rebalancing", () => {
     expect(h.orphans).toEqual([]);
   });
 
-  it("labels part replicas that would fail together", () => {
+  it("separates replicas that share a zone", () => {
     const h = stableCluster();
     for (const [name, zone] of [
       ["n1", "a"],
@@ -433,14 +433,14 @@ describe("rebalancing", () => {
     );
   });
 
-  it("a shard is scattered", () => {
+  it("scatters a shard", () => {
     const h = uneven();
     const done = h.operation("shards.scatter", { id: 2 });
     expect(done).toMatchObject({ state: "done", kind: "scatter" });
     expect(h.on(2)).toContain("n4");
   });
 
-  it("a leader is transferred, only to a caught-up voter", () => {
+  it("transfers a leader only to a voter", () => {
     const h = stableCluster();
     const { leader, replicas } = h.adminOk<{ leader: string; replicas: { node: string }[] }>("shards.get", {
       id: 1,
@@ -454,7 +454,7 @@ describe("rebalancing", () => {
 });
 
 describe("keyspaces", () => {
-  it("are made and deleted, and nothing of them stays (R31)", () => {
+  it("can be created and deleted, and leave no replica behind (R31)", () => {
     const h = stableCluster();
     expect(h.adminOk("keyspaces.create", { name: "logs", partition: "range", shards: 3 })).toEqual({
       name: "logs",
@@ -463,14 +463,14 @@ describe("keyspaces", () => {
       replicas: 3,
     });
     expect(h.admin("keyspaces.create", { name: "logs" })).toMatchObject({ code: "conflict" });
-    h.until("born", () => h.isStable);
+    h.until("the keyspace is created", () => h.isStable);
     expect(h.operation("keyspaces.delete", { name: "logs" })).toMatchObject({ state: "done" });
     expect(h.orphans).toEqual([]);
     expect(h.adminOk<{ items: unknown[] }>("keyspaces.list").items).toHaveLength(1);
     expect(h.admin("keyspaces.delete", { name: "default" })).toMatchObject({ code: "conflict" });
   });
 
-  it("of few slots has no more shards than those, where no number is asked for", () => {
+  it("default to no more shards than slots", () => {
     const h = new PlacementHarness({ defaultKeyspace: { shards: 8 } });
     h.cluster();
     expect(h.adminOk("keyspaces.create", { name: "few", slots: 4 })).toMatchObject({ slots: 4, shards: 4 });
@@ -497,7 +497,7 @@ describe("the number of replicas", () => {
     health: string;
     replicas: { node: string; role: string }[];
   }
-  /** Voters of each shard of a keyspace, when all are the same many and at rest. */
+  /** Returns the replica count of a keyspace's shards if all are healthy and have the same count. */
   function sizeOf(h: PlacementHarness, keyspace: string): number | undefined {
     const { items } = h.adminOk<{ items: ShardBody[] }>("shards.list", { keyspace });
     const sizes = new Set(items.map((shard) => shard.replicas.length));
@@ -505,7 +505,7 @@ describe("the number of replicas", () => {
     return sizes.size === 1 && items.every((shard) => shard.health === "healthy") ? size : undefined;
   }
 
-  it("follows the setting from odd to odd, where the keyspace was not made with one of its own (R10)", () => {
+  it("follows the setting through odd counts, unless the keyspace has its own count (R10)", () => {
     const h = stableCluster([...four, "n5"], 4);
     expect(h.adminOk("keyspaces.create", { name: "own", shards: 2, replicas: 3 })).toMatchObject({
       replicas: 3,
@@ -530,7 +530,7 @@ describe("the number of replicas", () => {
     expect(counts.every((operation) => operation.state === "done")).toBe(true);
   });
 
-  it("more than there are nodes: accepted, shown as lacking with what would lift it, made good by new nodes", () => {
+  it("may exceed the number of nodes: a blocker names the remedy, and new nodes resolve it", () => {
     const h = stableCluster(["n1", "n2", "n3"], 4);
     h.adminOk("config.set", { changes: { replicas: 5 } });
     h.run(3_000);
@@ -545,7 +545,7 @@ describe("the number of replicas", () => {
     h.poll("five each", () => sizeOf(h, "default") === 5, 120_000);
   });
 
-  it("is brought down by the replica that is lost first", () => {
+  it("is reduced by removing an unavailable replica first", () => {
     const h = stableCluster(four, 4);
     const gone = four.find((name) => name !== h.leader()?.name) ?? "";
     h.crash(gone);
@@ -556,14 +556,14 @@ describe("the number of replicas", () => {
   });
 });
 
-describe("snapshots that were asked for", () => {
+describe("requested snapshots", () => {
   const firstIndexes = (h: PlacementHarness, shard: number): number[] =>
     h.on(shard).map((name) => (h.node(name).host.view(shard) as unknown as Log).log.firstIndex());
   interface Log {
     readonly log: { firstIndex(): number };
   }
 
-  it("every replica's log begins behind what it has applied; answered alike under its key", () => {
+  it("compact every replica's log up to its applied index, and replay under an idempotency key", () => {
     const h = stableCluster();
     const applied = h.on(3).map((name) => h.node(name).host.view(3)?.applied ?? 0);
     expect(h.adminOk("snapshot", { shard: 3 })).toEqual({ snapshots: 3 });
@@ -585,7 +585,7 @@ describe("snapshots that were asked for", () => {
 });
 
 describe("an idempotency key", () => {
-  it("gets the first answer again, from any leader; another request under it is refused", () => {
+  it("replays the first response from any leader, and rejects a different request", () => {
     const h = stableCluster();
     const parameters = { name: "logs", shards: 2, idempotency_key: "k1" };
     const first = h.admin("keyspaces.create", parameters);
@@ -600,7 +600,7 @@ describe("an idempotency key", () => {
     expect(h.admin("keyspaces.create", parameters)).toEqual({ ...first, replayed: true });
   });
 
-  it("serves every POST there is", () => {
+  it("works for every POST operation", () => {
     const h = stableCluster();
     const on = h.on(2);
     const spare = four.find((name) => !on.includes(name)) ?? "";
@@ -629,7 +629,7 @@ describe("an idempotency key", () => {
     }
   });
 
-  it("gives the operation's id again", () => {
+  it("replays the operation id", () => {
     const h = stableCluster();
     const move = { ...someMove(h), idempotency_key: "m" };
     const first = h.adminOk("shards.move", move);

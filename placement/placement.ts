@@ -31,8 +31,8 @@ import { EventRing, type PlacementEvent } from "./state/events.ts";
 import { PlacementMachine } from "./state/machine.ts";
 
 /**
- * One node's placement: group 0's state machine where this node is a member, the leader's work while it
- * leads, and on every node the agent that reports and carries out orders.
+ * Placement on one node. It runs the agent on every node, the state machine on members of group 0, and the `Leader`
+ * while this node leads that group.
  */
 export class Placement {
   readonly #parts: PlacementParts;
@@ -47,7 +47,7 @@ export class Placement {
     this.#agent = new Agent(parts, () => this.#machine);
   }
 
-  /** Group 0's state machine, for the host's factory. */
+  /** Creates the state machine of group 0 for the Raft host. */
   make(): StateMachine {
     const machine: PlacementMachine = new PlacementMachine({
       engine: this.#parts.engine,
@@ -65,7 +65,7 @@ export class Placement {
     return machine;
   }
 
-  /** Begins to serve and to report; the host must be there. */
+  /** Starts serving requests and sending reports. The Raft host must exist. */
   start(): void {
     const { rpc, joins, clusterId, logger, routes } = this.#parts;
     this.#started = true;
@@ -103,62 +103,65 @@ export class Placement {
     this.#agent.stop();
   }
 
-  /** To be told of every group's change of role, term or known leader. */
+  /** Call after the role, term or known leader of any local group has changed. */
   leadershipChanged(view: GroupView): void {
     if (this.#started) this.#agent.leadershipChanged(view);
   }
 
-  /** Live settings, as last told. */
+  /** The cluster settings, as last received. */
   get settings(): Settings {
     return this.#agent.settings;
   }
 
-  /** What may be proposed in this cluster (R11). It only grows. */
+  /** The cluster version, which determines what may be proposed (R11). It never decreases. */
   get clusterVersion(): number {
     return this.#agent.clusterVersion;
   }
 
-  /** How placement sees this node; `clockBad` is R25's. */
-  get standing(): NodeStatus {
-    return this.#agent.standing;
+  /** This node's membership and whether its clock is skewed (R25). */
+  get status(): NodeStatus {
+    return this.#agent.status;
   }
 
-  /** Placement's leader, as far as known here. */
+  /** The placement leader, if known. */
   get leader(): NodeId | undefined {
     return this.#leader === undefined ? this.#agent.leader : this.#parts.nodeId;
   }
 
-  /** Does this node lead placement and know the present state? */
+  /** Whether this node is the placement leader and has applied all earlier entries. */
   get leads(): boolean {
     return this.#leader?.active === true;
   }
 
-  /** Has this process been in touch with a quorum of placement since its start (R30)? */
+  /** Whether this process has reached a placement quorum since it started (R30). */
   get reachedQuorum(): boolean {
     return this.#agent.reachedQuorum;
   }
 
-  /** The cluster's nodes as of this node's replica of group 0, led or not; none without one. */
+  /**
+   * The cluster's nodes according to the local replica of group 0, with or without a leader. Empty without a
+   * replica.
+   */
   get knownNodes(): readonly RouteNode[] {
     return [...(this.#machine?.state.nodes.values() ?? [])].map(({ id, name, http }) => ({ id, name, http }));
   }
 
-  /** Group 0's own replicas, as of the one here. */
+  /** The members of group 0 according to its local replica. */
   get ownReplicas(): readonly ReplicaDescriptor[] {
     return this.#machine?.state.own.replicas ?? [];
   }
 
-  /** On the leader: the routes it publishes. */
+  /** The published route table. Defined only on the leader. */
   get routes(): RouteTable | undefined {
     return this.#leader?.table;
   }
 
-  /** On the leader: the cluster as it sees it now. */
+  /** The current model of the cluster. Defined only on the leader. */
   get model(): Model | undefined {
     return this.#leader?.active === true ? this.#leader.model() : undefined;
   }
 
-  /** Events of this process; what the log causes is seen on every member of group 0. */
+  /** Subscribes to the events of this process. An event caused by a log entry occurs on every member of group 0. */
   onEvent(listener: (event: PlacementEvent) => void): () => void {
     return this.#ring.listen(listener);
   }
@@ -175,7 +178,7 @@ export class Placement {
     this.#stopLeading();
     const leader = new Leader(this.#parts, this.#machine, this.#ring, term);
     this.#leader = leader;
-    // The host is in the middle of a turn: what the leader asks of it comes after.
+    // The host is in the middle of a turn, so the leader must call it later.
     this.#parts.clock.after(0, () => leader.start());
   }
 
@@ -229,7 +232,7 @@ export class Placement {
     });
   }
 
-  /** The leader, where it is another node. */
+  /** Returns the placement leader, unless it is this node. */
   #remoteLeader(): NodeId | undefined {
     const { leader } = this;
     return leader === this.#parts.nodeId ? undefined : leader;

@@ -56,7 +56,7 @@ describe("bodies", () => {
     });
   });
 
-  it("shards.get: keys as hex of the encoded key, open ends empty", () => {
+  it("shards.get returns encoded keys as hex, and open ends as empty strings", () => {
     const shard = h.adminOk("shards.get", { id: 2 });
     expect(shard).toMatchObject({
       id: 2,
@@ -68,7 +68,7 @@ describe("bodies", () => {
       term: expect.any(Number),
       bytes: 1_000,
       keys: 10,
-      // Of three replicas.
+      // Summed over three replicas.
       writes_per_s: 3,
       reads_per_s: 6,
       health: "healthy",
@@ -147,15 +147,15 @@ describe("bodies", () => {
     expect(h.admin(operation, parameters)).toMatchObject({ kind: "error", code });
   });
 
-  it("another node names the leader", () => {
+  it("a follower redirects to the leader", () => {
     const other = [...h.nodes.values()].find((node) => node !== h.leader())?.name;
     const response: AdminResponse = h.admin("cluster.get", {}, other);
     expect(response).toEqual({ kind: "not_leader", leader: h.leader()?.nodeId });
   });
 });
 
-describe("can_lose says what is so", () => {
-  it("before there are shards, and with one node gone", () => {
+describe("can_lose", () => {
+  it("is 0 for a single node without shards", () => {
     const h = new PlacementHarness();
     h.bootstrap("n1");
     h.until("leads", () => h.leader() !== undefined);

@@ -40,7 +40,7 @@ import {
   whyView,
 } from "./views.ts";
 
-/** Answers one admin operation from a model that holds everything decided before it was asked. */
+/** Handles one admin request. The context's model reflects every decision made before the request arrived. */
 export function handleAdmin(
   context: AdminContext,
   operation: string,
@@ -71,7 +71,7 @@ function keyOf(given: unknown): string {
   throw new AdminError("bad_parameter", "Idempotency-Key: must be 1 to 128 visible ASCII characters");
 }
 
-/** Looked up before all else: what was asked then may be refused now for its own success (R22). */
+/** Looks up the idempotency key before validation; otherwise a retry could fail because of its own success (R22). */
 function replay(
   context: AdminContext,
   { key, fingerprint: expected }: { readonly key: string; readonly fingerprint: string },
@@ -83,7 +83,9 @@ function replay(
   return replayOf(context, key);
 }
 
-/** Answers that wait until what they say is in effect, of repeats too. */
+/**
+ * Operations whose response is delayed until the change has taken effect. This also applies to replayed responses.
+ */
 const effects: ReadonlyMap<string, typeof awaitKeyspaceCreated> = new Map([
   ["keyspaces.create", awaitKeyspaceCreated],
   ["config.set", awaitSettingsDelivered],

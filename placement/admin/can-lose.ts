@@ -1,12 +1,12 @@
 import { type GroupModel, type Model, nameOf, type Quorum, quorumsOf } from "../model/model.ts";
 
 export interface CanLose {
-  /** However chosen, so many of the nodes that are up may die now and every group still has its quorum. */
+  /** How many of the live nodes can fail, in any combination, while every group keeps its quorum. */
   readonly nodes: number;
   readonly reason: string;
 }
 
-/** Placement's group counts like the shards': without it nothing heals. */
+/** Computes the cluster's fault tolerance. The placement group counts too, because nothing is repaired without it. */
 export function canLose(model: Model): CanLose {
   let worst: (Quorum & { readonly group: GroupModel }) | undefined;
   for (const group of [model.placement, ...model.shards.values()]) {

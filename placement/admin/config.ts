@@ -3,8 +3,8 @@ import { type AdminContext, type PendingCheck, type RawParameters, type Respond,
 import { AdminError, type Parameters } from "./parameters.ts";
 
 /**
- * The answer, held back until the nodes that are up have the settings of now: who was told that values may be
- * larger may write one through any of them. One that does not say so in time hears of it when it can.
+ * Delays the response until all live nodes have the new settings, so that a client that raised a limit can rely on
+ * it through any node. A node that does not confirm in time receives the settings with a later report.
  */
 export function awaitSettingsDelivered(
   { waitFor }: AdminContext,
@@ -26,7 +26,7 @@ export function awaitSettingsDelivered(
   };
 }
 
-/** `{changes}`: all of them or none. */
+/** `{changes}`: applies all changes or none. */
 export function setConfig(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const changes = parameters.take("changes");
   parameters.end();

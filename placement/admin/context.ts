@@ -9,26 +9,26 @@ import { AdminError, type Parameters } from "./parameters.ts";
 export interface AdminContext {
   readonly model: Model;
   readonly events: EventRing;
-  /** Plans that were shown and may be asked for. */
+  /** Plans that were returned by a dry run and can be executed by id. */
   readonly plans: PlanCache;
   readonly command: (command: Command, done: (result: ProposalOutcome) => void) => void;
-  /** Compacts the logs of these shards' replicas; `done` with how many did. */
+  /** Compacts the logs of these shards' replicas. `done` receives the number of compacted replicas. */
   readonly compact: (shards: readonly GroupId[], done: (count: number) => void) => void;
-  /** Waits a while until nothing is missing; `done` with what still is. */
+  /** Waits briefly until `missing` returns undefined. `done` receives its last result. */
   readonly waitFor: (missing: PendingCheck, done: (missing: string | undefined) => void) => void;
-  /** Of the request: its idempotency key and what it asked for. */
+  /** The request's idempotency key and fingerprint. */
   readonly once?: { readonly key: string; readonly fingerprint: string };
 }
 
-/** What the cluster lacks for something that was asked for to be in effect, in words; undefined: nothing. */
+/** Describes what is still missing before a change is in effect, or returns undefined if nothing is. */
 export type PendingCheck = (model: Model) => string | undefined;
 
-/** Parameters as they came. */
+/** The unvalidated parameters of a request. */
 export type RawParameters = Readonly<Record<string, unknown>>;
 export type Respond = (response: AdminResponse) => void;
 export type Handler = (context: AdminContext, parameters: Parameters, respond: Respond) => void;
 
-/** Handlers that only look. */
+/** Creates a handler that changes nothing. */
 export function readOnly(view: (context: AdminContext, parameters: Parameters) => unknown): Handler {
   return (context, parameters, respond) => {
     respond({ kind: "ok", status: 200, body: view(context, parameters) });
@@ -42,16 +42,16 @@ export function list(items: readonly unknown[], cursor: string | null = null): u
 export interface AdminChange {
   readonly command: Command;
   readonly status: number;
-  /** What is known before: with an operation's work its id is added. */
+  /** The response body. If `isOperation` is set, the operation id is added after apply. */
   readonly body: Readonly<Record<string, unknown>>;
   readonly isOperation: boolean;
 }
 
-/** Writes what was asked for, once for its idempotency key, and answers. */
+/** Proposes a change, at most once per idempotency key, and responds with the result. */
 export function submit(context: AdminContext, change: AdminChange, respond: Respond): void {
   const { command, status, body, isOperation } = change;
   const { once } = context;
-  // The record says by itself whether the operation's id belongs into the body.
+  // `operation: null` marks where a replay must insert the operation id.
   const stored = isOperation ? { ...body, operation: null } : body;
   const proposed: Command =
     once === undefined ? command : { name: "once", ...once, status, body: stored, command };
@@ -66,14 +66,14 @@ export function submit(context: AdminContext, change: AdminChange, respond: Resp
   });
 }
 
-/** The answer that was given under this key, where there is one. */
+/** Returns the response recorded under an idempotency key, if any. */
 export function replayOf({ model }: AdminContext, key: string): AdminResponse | undefined {
   const row = model.state.once.get(key);
   if (row === undefined) return undefined;
   return { kind: "ok", status: row.status, body: bodyOf(row.body, row.value), replayed: true };
 }
 
-/** Who asks goes on to the next leader, or hears that nobody knows. */
+/** Redirects the caller if the command was certainly not applied; otherwise reports an unknown outcome. */
 export function uncommittedResponse(why: "never" | "unknown"): AdminResponse {
   if (why === "never") return { kind: "not_leader" };
   return {
@@ -83,14 +83,14 @@ export function uncommittedResponse(why: "never" | "unknown"): AdminResponse {
   };
 }
 
-/** The body of an answer as it was kept, with the operation's id in its place. */
+/** Inserts the operation id into a stored response body. */
 function bodyOf(body: unknown, value: number): unknown {
   const isPending =
     typeof body === "object" && body !== null && "operation" in body && body.operation === null;
   return isPending ? { ...body, operation: String(value) } : body;
 }
 
-/** @throws Refusal not_found */
+/** @throws AdminError not_found */
 export function takeNode(model: Model, parameters: Parameters, name = "name"): NodeModel {
   const wanted = parameters.requiredText(name);
   const node = [...model.nodes.values()].find(({ row }) => row.name === wanted);
@@ -98,7 +98,7 @@ export function takeNode(model: Model, parameters: Parameters, name = "name"): N
   return node;
 }
 
-/** @throws Refusal not_found */
+/** @throws AdminError not_found */
 export function takeShard(model: Model, parameters: Parameters): GroupModel {
   const id = parameters.integer("id", 0);
   const shard = id === undefined ? undefined : model.shards.get(id);
@@ -106,7 +106,7 @@ export function takeShard(model: Model, parameters: Parameters): GroupModel {
   return shard;
 }
 
-/** @throws Refusal no_such_keyspace */
+/** @throws AdminError no_such_keyspace */
 export function requireKeyspace(model: Model, name: string): NonNullable<ReturnType<typeof findKeyspace>> {
   const keyspace = findKeyspace(model.state, name);
   if (keyspace === undefined) throw new AdminError("no_such_keyspace", `keyspace ${name} not found`);

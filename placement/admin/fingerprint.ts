@@ -1,4 +1,4 @@
-/** A short text that is the same for the same value, whatever the order of its fields; not cryptographic. */
+/** Returns a short non-cryptographic hash of a value, independent of the order of its properties. */
 export function fingerprint(value: unknown): string {
   const text = stable(value);
   return fnv1a(text, 0x811c9dc5) + fnv1a(text, 0x050c5d1f);

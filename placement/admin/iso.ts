@@ -1,4 +1,4 @@
-/** µs since 1970 as ISO 8601 in UTC, to the millisecond; by hand, since decisions' rooms have no `Date`. */
+/** Formats µs since 1970 as ISO 8601 in UTC, to the millisecond. Deterministic code does not use `Date` (R37). */
 export function isoOf(micros: number): string {
   const ms = Math.floor(micros / 1000);
   const days = Math.floor(ms / 86_400_000);
@@ -11,8 +11,8 @@ export function isoOf(micros: number): string {
 }
 
 /**
- * The Gregorian date of a day counted from 1970-01-01: years begin in March, so that the leap day is the
- * last of its year, and 400 of them have 146,097 days.
+ * Converts days since 1970-01-01 to a Gregorian date. The calculation starts each year in March, so that the leap
+ * day is the last day of its year. An era of 400 years has 146,097 days.
  */
 function civilOf(daysSince1970: number): { year: number; month: number; day: number } {
   const days = daysSince1970 + 719_468;

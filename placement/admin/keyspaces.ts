@@ -13,10 +13,10 @@ import {
 import { AdminError, type Parameters } from "./parameters.ts";
 
 const slotsMax = 65_536;
-/** Range keyspaces begin with bounds of two bytes. */
+/** The initial boundaries of a range keyspace are two bytes long. */
 const shardsMax = 65_536;
 
-/** `{name, partition?, slots?, shards?, replicas?}`; what is left out is as at the bootstrap. */
+/** `{name, partition?, slots?, shards?, replicas?}`. Defaults come from the bootstrap and the `replicas` setting. */
 export function createKeyspace(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { model } = context;
   const defaults = model.state.cluster?.defaultKeyspace;
@@ -46,7 +46,7 @@ export function createKeyspace(context: AdminContext, parameters: Parameters, re
   submit(context, { command, status: 201, body, isOperation: false }, respond);
 }
 
-/** The answer that a keyspace is made, held back until each of its shards has a leader and all its replicas. */
+/** Delays the response until every shard of the new keyspace has a leader and all its replicas. */
 export function awaitKeyspaceCreated(
   { waitFor }: AdminContext,
   { name }: RawParameters,
@@ -77,7 +77,7 @@ function slotsOf(partition: "hash" | "range", requested: number | undefined, sha
   return slots;
 }
 
-/** `{name}`: all its data goes. */
+/** `{name}`: deletes the keyspace and all its data. */
 export function deleteKeyspace(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { model } = context;
   const name = parameters.requiredText("name");

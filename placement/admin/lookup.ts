@@ -37,7 +37,7 @@ export function listShards({ model }: AdminContext, parameters: Parameters): unk
   );
 }
 
-/** The shard of a user's key. */
+/** Finds the shard that holds a user key. */
 export function findShard(model: Model, parameters: Parameters): GroupModel {
   const key = parameters.key("key");
   const name = parameters.text("keyspace") ?? "default";

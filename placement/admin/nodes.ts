@@ -10,7 +10,7 @@ const labelsMax = 32;
 const labelTextMax = 128;
 const weightMax = 1_000;
 
-/** `{name, labels?, weight?}`; labels replace those there are. */
+/** `{name, labels?, weight?}`. The given labels replace all existing labels. */
 export function patchNode(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { row } = takeNode(context.model, parameters);
   const labels = readLabels(parameters.take("labels"));
@@ -53,7 +53,9 @@ function readWeight(value: unknown): number | undefined {
   throw new AdminError("bad_parameter", `weight: must be a number greater than 0 and at most ${weightMax}`);
 }
 
-/** `{name, for?}`: leaders leave, replicas stay; until `for` is over its being down starts no repair. */
+/**
+ * `{name, for?}`: moves the node's leaders away and keeps its replicas. Repair is suspended for the duration `for`.
+ */
 export function drainNode(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { model } = context;
   const node = takeNode(model, parameters);
@@ -82,7 +84,7 @@ export function drainNode(context: AdminContext, parameters: Parameters, respond
   submit(context, { command, status: 202, body: {}, isOperation: true }, respond);
 }
 
-/** Groups that would have fewer than a quorum of voters on nodes that neither drain nor are down. */
+/** Reports the groups that would have no quorum without this node and the nodes that are draining or down. */
 function drainBlockers(model: Model, { row }: NodeModel): { shard?: number; node: number; reason: string }[] {
   const isAvailable = (id: number): boolean => {
     const node = model.nodes.get(id);
@@ -114,7 +116,7 @@ export function undrainNode(context: AdminContext, parameters: Parameters, respo
   activate(context, row.id, "undrain", `undrain ${row.name}: it can be a leader again`, respond);
 }
 
-/** `{name}`: it may have replicas again; those that have left come back as the balance asks for. */
+/** `{name}`: lets the node hold replicas again. The balancer moves replicas back to it. */
 export function recommissionNode(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { row } = takeNode(context.model, parameters);
   parameters.end();
@@ -136,7 +138,7 @@ function activate(
   submit(context, { command, status: 202, body: {}, isOperation: true }, respond);
 }
 
-/** `{name, dry_run?, plan?}`: every replica leaves; nothing is begun while something is in the way. */
+/** `{name, dry_run?, plan?}`: moves every replica off the node. Nothing starts if the plan has blockers. */
 export function decommissionNode(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { model } = context;
   const { row } = takeNode(model, parameters);
@@ -166,7 +168,7 @@ export function decommissionNode(context: AdminContext, parameters: Parameters, 
   submit(context, { command, status: 202, body, isOperation: true }, respond);
 }
 
-/** `{name, force?}`: its id is never given again, its name may be. */
+/** `{name, force?}`: removes the node from the cluster. Its name can be reused, but its id cannot. */
 export function deleteNode(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { model } = context;
   const { row, liveness } = takeNode(model, parameters);

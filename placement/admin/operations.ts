@@ -3,15 +3,15 @@ import { type AdminContext, type Respond, submit } from "./context.ts";
 import { AdminError, type Parameters } from "./parameters.ts";
 import { jobView, operationView } from "./views.ts";
 
-/** From its freeze on a merge ends only when what it did is undone. */
+/** After its freeze has started, a merge can only be cancelled by a rollback. */
 function needsRollback({ kind, steps, at }: OperationRow): boolean {
   const under = steps[at]?.kind;
   return kind === "merge" && (under === "freeze" || under === "merge");
 }
 
 /**
- * `{id}`: ends it where it stands. What is half done is tidied up: a learner is removed, a joint change is
- * completed, a node that was leaving stays.
+ * `{id}`: stops an operation or job at its current step. The checkers then clean up: they remove a leftover learner
+ * and complete a joint change. A node that was being drained or decommissioned becomes active again.
  */
 export function cancelOperation(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { state } = context.model;

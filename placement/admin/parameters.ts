@@ -2,7 +2,7 @@ import { type Code, keyBytesMax, parseDurationMs } from "#proto";
 
 const durationMsMax = 365 * 86_400_000;
 
-/** A request that cannot be answered as asked. */
+/** Rejects an admin request with an API error code. */
 export class AdminError extends Error {
   readonly code: Code;
   readonly extra: Readonly<Record<string, unknown>> | undefined;
@@ -14,7 +14,10 @@ export class AdminError extends Error {
   }
 }
 
-/** Reads the parameters of one request; whatever is left over or of another type is refused by name. */
+/**
+ * Validates the parameters of one request. An unknown parameter or a wrong type throws an `AdminError` that names
+ * it.
+ */
 export class Parameters {
   readonly #left: Map<string, unknown>;
 
@@ -34,7 +37,7 @@ export class Parameters {
     throw new AdminError("bad_parameter", `${name}: must be a string`);
   }
 
-  /** A whole number of at least `min`, as such or in decimal. */
+  /** Reads an integer in [min, max], given as a number or as a decimal string. */
   integer(name: string, min: number, max: number = Number.MAX_SAFE_INTEGER): number | undefined {
     const value = this.take(name);
     if (value === undefined) return undefined;
@@ -52,7 +55,6 @@ export class Parameters {
     throw new AdminError("bad_parameter", `${name}: must be one of ${choices.join(", ")}`);
   }
 
-  /** Text that must be there. */
   requiredText(name: string): string {
     const value = this.text(name);
     if (value === undefined) throw new AdminError("bad_parameter", `${name}: missing`);
@@ -66,7 +68,7 @@ export class Parameters {
     throw new AdminError("bad_parameter", `${name}: must be true or false`);
   }
 
-  /** A length of time such as `30m`, in ms. */
+  /** Reads a duration such as `30m`. */
   durationMs(name: string): number | undefined {
     const value = this.text(name);
     if (value === undefined) return undefined;
@@ -78,7 +80,7 @@ export class Parameters {
     );
   }
 
-  /** A user's key: text, bytes, or bytes as JSON has them. */
+  /** Reads a user key, given as a string, as bytes, or as `{base64}`. */
   key(name: string): Uint8Array | undefined {
     const value = this.take(name);
     if (value === undefined) return undefined;
@@ -105,6 +107,6 @@ function keyBytes(value: unknown): Uint8Array | undefined {
   const text: unknown = Reflect.get(value, "base64");
   if (typeof text !== "string" || Object.keys(value).length !== 1) return undefined;
   const bytes = Buffer.from(text, "base64");
-  // What is no base64 is dropped without a word: only what comes out the same again was whole.
+  // Buffer.from silently skips invalid characters, so the input is valid only if it survives a round trip.
   return bytes.toString("base64").replace(/=+$/, "") === text.replace(/=+$/, "") ? bytes : undefined;
 }

@@ -30,7 +30,7 @@ export function respondWithPlan(body: ApiType<"Plan">, respond: Respond): void {
   respond({ kind: "ok", status: 200, body });
 }
 
-/** A plan that was shown, still of the cluster as it is. @throws Refusal */
+/** Returns a cached plan that is still valid for the cluster. @throws AdminError conflict or not_found */
 export function takePlan(context: AdminContext, id: string, kind: Plan["kind"], node?: NodeId): Plan {
   const found = context.plans.find(id, context.model);
   if (found.kind === "changed") throw new AdminError("conflict", found.detail);

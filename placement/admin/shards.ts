@@ -8,10 +8,10 @@ import type { Step } from "../state/records.ts";
 import { type AdminContext, type Respond, submit, takeNode, takeShard } from "./context.ts";
 import { AdminError, type Parameters } from "./parameters.ts";
 
-/** Shards of one split, at most. */
+/** The maximum number of shards that one split produces. */
 const waysMax = 64;
 
-/** Only one operation at a time works on a shard; what evens out leaders gives way. @throws Refusal */
+/** A shard runs one operation at a time. A background operation is no obstacle, because it is preempted. */
 function requireNoOperation({ id, operation, creation }: GroupModel): void {
   if (operation !== undefined && operation.background !== true) {
     throw new AdminError(
@@ -99,7 +99,7 @@ export function scatterShard(context: AdminContext, parameters: Parameters, resp
   submit(context, { command, status: 202, body: {}, isOperation: true }, respond);
 }
 
-/** `{id, at?, ways?}`: at a user's key, or in so many parts of about equal size. */
+/** `{id, at?, ways?}`: splits at a user key, or into `ways` shards of about equal size. */
 export function splitShard(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { model } = context;
   const shard = takeShard(model, parameters);
@@ -122,7 +122,7 @@ export function splitShard(context: AdminContext, parameters: Parameters, respon
   submit(context, { command, status: 202, body: {}, isOperation: true }, respond);
 }
 
-/** `{id, with}`: shard `id` takes over the range of its neighbour `with`. */
+/** `{id, with}`: shard `id` takes over the range of the adjacent shard `with`. */
 export function mergeShards(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { model } = context;
   const target = takeShard(model, parameters);
@@ -140,7 +140,7 @@ export function mergeShards(context: AdminContext, parameters: Parameters, respo
   submit(context, { command, status: 202, body: {}, isOperation: true }, respond);
 }
 
-/** A merge waits for every replica: begun without one, it could only fail. */
+/** A merge waits for every replica, so it would only time out if one were missing. */
 function requireAllReplicas({ id, health, descriptor }: GroupModel): void {
   const isComplete = health === "healthy" && descriptor.replicas.every((r) => r.role === "voter");
   if (isComplete) return;
@@ -148,7 +148,7 @@ function requireAllReplicas({ id, health, descriptor }: GroupModel): void {
   throw new AdminError("blocked", reason, { blockers: [{ shard: id, reason }] });
 }
 
-/** In a hash keyspace the boundary of the key's slot, or the next one inside the shard. */
+/** Returns the split boundary for a key. In a hash keyspace, this is the nearest slot boundary inside the shard. */
 function boundaryAt(shard: GroupModel, key: Uint8Array): Uint8Array {
   const { descriptor, keyspace } = shard;
   const { partition, slots } = keyspace ?? { partition: "range", slots: 0 };
@@ -157,7 +157,7 @@ function boundaryAt(shard: GroupModel, key: Uint8Array): Uint8Array {
     throw new AdminError("bad_parameter", `at: the key is not in shard ${shard.id}`);
   }
   if (partition === "hash") {
-    // A shard of one slot was refused before.
+    // The caller has already rejected a shard with a single slot.
     return boundaryNear(slotOf(key, slots), descriptor, slots) ?? encoded;
   }
   if (Buffer.compare(encoded, descriptor.start) === 0) {

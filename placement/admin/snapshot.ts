@@ -2,8 +2,8 @@ import { type AdminContext, type Respond, submit } from "./context.ts";
 import { AdminError, type Parameters } from "./parameters.ts";
 
 /**
- * `{shard?}`: each replica's log is forgotten up to what it has applied, so that who needs more of it gets a
- * snapshot of now. Answers how many replicas did; those on nodes that are not up do not count.
+ * `{shard?}`: compacts each replica's log up to its applied index, so that a replica that needs older entries gets
+ * a snapshot. Responds with the number of compacted replicas. Replicas on nodes that are not up are skipped.
  */
 export function takeSnapshots(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { model } = context;

@@ -142,7 +142,7 @@ export function keyspaceView(model: Model, keyspace: KeyspaceDescriptor): ApiTyp
   };
 }
 
-/** What a step takes when nothing is in the way, ms, besides its bytes. */
+/** The estimated duration of each kind of step, excluding the time to copy data. */
 const stepEtaMs: Readonly<Record<Step["kind"], number>> = {
   turn: 0,
   transfer: 500,
@@ -218,7 +218,7 @@ function blockedOn(model: Model, row: OperationRow): string | undefined {
   return `waiting for ${lagging.join(", ")} to catch up`;
 }
 
-/** Work on many groups; with `steps` each of them too. */
+/** Presents a job as an operation. With `steps`, the result also lists its tasks. */
 export function jobView(
   model: Model,
   row: JobRow,
@@ -250,7 +250,7 @@ function jobProgress(model: Model, row: JobRow): { readonly done: number; readon
   const total = byTasks ? row.tasks.length : row.total;
   if (row.state === "done") return { done: total, total };
   if (byTasks) return { done: row.tasks.filter((task) => task.state === "done").length, total };
-  // Leaders and replicas may come in the meantime.
+  // The node may have gained leaders or replicas since the job started.
   return { done: Math.max(0, total - remainingWork(model, row)), total };
 }
 
@@ -288,7 +288,7 @@ function taskView(model: Model, task: Task): ApiType<"Task"> {
   };
 }
 
-/** Where a key lives, and the reasons of the decisions that put it there, the last ones, oldest first. */
+/** Returns a shard's location and the latest decisions about it, oldest first. */
 export function whyView(model: Model, shard: GroupModel): ApiType<"Why"> {
   const decisions = model.state.decisions.get(shard.id) ?? [];
   return {

@@ -25,17 +25,17 @@ import type { PlacementMachine } from "../state/machine.ts";
 import { ReplicaReporter } from "./replica-reporter.ts";
 
 const reportIntervalMs = 500;
-/** Reports asked for in between keep this distance. */
+/** The minimum interval between two reports. */
 const reportGapMs = 20;
 const reportTimeoutMs = 1_000;
-/** Until the next try, elsewhere, after a report that nobody took. */
+/** The delay before retrying a report that was not accepted. */
 const retryMs = 100;
-/** A node that did not answer, or does not lead, is not asked again for this long where there are others, ms. */
+/** A node that did not respond, or is not the leader, is skipped for this long if there are other candidates. */
 const avoidMs = 1_000;
-/** The first leader of a new shard tries again after these, since its peers may not be there yet, ms. */
+/** Back-off for the campaign of a new shard's first leader, whose peers may not exist yet. */
 const campaignRetryMs = [30, 60, 120, 240, 480];
 
-/** How often, and for how long, it is looked whether a frozen shard is so on all its replicas. */
+/** The interval and the maximum number of polls for a freeze to reach all replicas. */
 const freezePollMs = 10;
 const freezePollsMax = 500;
 
@@ -44,7 +44,7 @@ interface Acknowledged {
   readonly sequence: number;
 }
 
-/** Every node's side of placement: reports, and does what the answers order. */
+/** Runs on every node. Sends reports to the placement leader and executes the orders in its replies. */
 export class Agent {
   readonly #parts: PlacementParts;
   readonly #reporter: ReplicaReporter;
@@ -56,7 +56,7 @@ export class Agent {
   #sentAtMs = Number.NEGATIVE_INFINITY;
   #stopped = false;
   #cancel: Cancel = () => {};
-  /** Of the looks that wait, besides the next report. */
+  /** Pending timers other than the one for the next report. */
   readonly #timers = new Set<Cancel>();
   #hint: NodeId | undefined;
   readonly #avoidUntilMs = new Map<NodeId, number>();
@@ -68,7 +68,7 @@ export class Agent {
   #status: NodeStatus = { membership: "active", clockBad: false };
   #clusterVersion: number;
 
-  /** @param machine - group 0's state machine here, where there is one */
+  /** @param machine - returns the local state machine of group 0, if this node has a replica of it */
   constructor(parts: PlacementParts, machine: () => PlacementMachine | undefined) {
     this.#parts = parts;
     this.#clusterVersion = parts.clusterVersion;
@@ -95,32 +95,32 @@ export class Agent {
     return this.#settingsVersion;
   }
 
-  /** How placement sees this node (R25: whether its clock is off). */
-  get standing(): NodeStatus {
+  /** This node's membership and whether its clock is skewed (R25), as last received. */
+  get status(): NodeStatus {
     return this.#status;
   }
 
-  /** What may be proposed in this cluster (R11): as last told, by a placement leader of an earlier process too. */
+  /** The highest cluster version received, including by earlier processes of this node (R11). */
   get clusterVersion(): number {
     return this.#clusterVersion;
   }
 
-  /** Placement's leader has answered this process: a quorum stood behind it (R30). */
+  /** Whether a placement leader, and thus a quorum, has accepted a report of this process (R30). */
   get reachedQuorum(): boolean {
     return this.#reachedQuorum;
   }
 
-  /** Placement members, as last told. */
+  /** The nodes of the placement group, as last received. */
   get members(): readonly NodeId[] {
     return this.#members;
   }
 
-  /** Where placement's leader is, as far as known here. */
+  /** The placement leader, if known. */
   get leader(): NodeId | undefined {
     return this.#parts.host().view(placementGroup)?.leaderNode ?? this.#hint;
   }
 
-  /** There is something to tell, or to fetch: report at once. */
+  /** Sends the next report as early as possible. */
   reportSoon(): void {
     if (this.#stopped) return;
     if (this.#inFlight) {
@@ -132,7 +132,7 @@ export class Agent {
     this.#cancel = this.#parts.clock.after(Math.max(0, waitMs), () => this.#report());
   }
 
-  /** Role, term or known leader of a group here changed. */
+  /** Call after the role, term or known leader of a local group has changed. */
   leadershipChanged(view: GroupView): void {
     this.#reporter.touch(view.group);
     this.reportSoon();
@@ -178,7 +178,10 @@ export class Agent {
     this.#cancel = this.#parts.clock.after(waitMs, () => this.#report());
   }
 
-  /** Own view of group 0 first, then hints, then whoever may know. */
+  /**
+   * Chooses the recipient of a report: the leader of the local replica of group 0, then hints, then other nodes in
+   * rotation.
+   */
   #target(): NodeId | undefined {
     const { host, routes, seeds, clock, nodeId } = this.#parts;
     const nowMs = clock.nowMs();
@@ -212,7 +215,7 @@ export class Agent {
       const leader = reply?.leader;
       const isNewHint = leader !== undefined && leader !== to;
       if (this.#hint === to || isNewHint) this.#hint = isNewHint ? leader : undefined;
-      // A hint is followed at once; other guesses come with the next turn.
+      // A leader hint is followed at once. Other candidates are tried after the retry delay.
       if (isNewHint) this.#reportAgain = true;
     }
     const reportAgain = this.#reportAgain;
@@ -255,7 +258,7 @@ export class Agent {
     if (reply.settings !== undefined) {
       this.#settings = reply.settings.values;
       this.#settingsVersion = reply.settings.version;
-      // Somebody may wait for the word that this node has them.
+      // An admin request may be waiting for this node to confirm the settings.
       this.#reportAgain = true;
       this.#parts.events.onSettings(this.#settings);
     }
@@ -313,7 +316,7 @@ export class Agent {
         });
         return;
       default: {
-        // The order is about that replica: a newer one of the same group is none of its business.
+        // The order names one replica. It must not destroy a newer replica of the same group.
         if (host.view(order.group)?.replica !== order.replicaId) return;
         const { group, replicaId, reason, into } = order;
         if (into !== undefined && this.#isNeededBy(into)) return;
@@ -324,8 +327,9 @@ export class Agent {
   }
 
   /**
-   * Whether the shard that took over another has yet to do so here: it needs that one's rows (R34). All replicas
-   * that took part had state of their own before: one without any came later, and its state will come whole.
+   * Whether the local replica of a merge target has yet to apply the merge, and so still needs the source's rows
+   * (R34). An uninitialised target replica does not need them: it was added after the merge and will receive a
+   * snapshot.
    */
   #isNeededBy(into: MergedInto): boolean {
     const target = this.#parts.shards.descriptorOf(into.group);
@@ -340,7 +344,7 @@ export class Agent {
     this.#timers.add(cancel);
   }
 
-  /** Reports once now, and as soon as the last replica has acknowledged: writers wait for it. */
+  /** Reports now, and again as soon as the last replica has acknowledged the freeze. Writes are blocked meanwhile. */
   #reportFreeze(group: GroupId, attempt: number): void {
     if (this.#stopped) return;
     if (attempt > 0 && attempt < freezePollsMax && this.#reporter.isFreezing(group)) {

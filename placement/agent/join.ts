@@ -17,20 +17,20 @@ import type { JoinAnswer, JoinExchange } from "#transport";
 
 type NodeRequest = Extract<JoinRequest, { readonly kind: "node" }>;
 
-/** What a member's answers are made of. */
+/** What a cluster member needs to respond to join requests. */
 export interface JoinMember {
   readonly clusterId: ClusterId;
   readonly logger: Logger;
-  /** Placement's leader, as far as known here. */
+  /** The placement leader, if known. */
   leader(): NodeId | undefined;
   members(): readonly NodeId[];
-  /** Only placement's leader lets nodes in. @returns false when this is not it */
+  /** Admits a node. @returns false if this node is not the placement leader */
   admit(from: Address, request: NodeRequest, reply: (reply: JoinReply) => void): boolean;
   routes(): RouteTable | undefined;
   settings(): VersionedSettings;
 }
 
-/** Answers those who do not know the cluster yet. */
+/** Responds to probes and to the join requests of nodes and routers. */
 export function serveJoins(joins: Pick<JoinExchange, "serve">, member: JoinMember): void {
   joins.serve((from, body, replyBytes) => {
     const reply = (response: JoinReply): void => replyBytes(encodeJoinReply(response));
@@ -68,7 +68,7 @@ function handleJoin(
     return;
   }
   if (request.kind === "node" && member.admit(from, request, reply)) return;
-  // R30: any answer under the cluster's name tells that there is a cluster.
+  // Any response under the cluster's name proves that the cluster exists (R30).
   const leader = member.leader();
   reply({ kind: "member", clusterId, ...(leader === undefined ? {} : { leader }) });
 }
@@ -81,9 +81,9 @@ export interface AskParts {
 const retryMs = 500;
 
 /**
- * R30: is there a cluster under this name? Asks several times within `listenMs`; silence, or the network's
- * word that nobody listens, means that there is none. Time without a connection does not count: whoever could
- * not ask has not heard silence.
+ * Checks whether a cluster with this name exists (R30). Probes repeatedly for `listenMs`; if nothing responds,
+ * there is none. Time without a connection does not count, because silence proves nothing while no probe can be
+ * sent.
  */
 export function probeCluster(
   parts: AskParts,
@@ -102,7 +102,10 @@ export function probeCluster(
   return repeat;
 }
 
-/** Asks all who go by the cluster's name for its id, once; everybody answers. @returns ends the wait for answers */
+/**
+ * Sends one probe, to which every node under the cluster name responds with its cluster id.
+ * @returns a function that stops listening
+ */
 export function askForClusters(
   joins: AskParts["joins"],
   onCluster: (from: Address, cluster: ClusterId) => void,
@@ -122,10 +125,10 @@ export type JoinOutcome =
       readonly members: readonly NodeId[];
     }
   | { readonly kind: "refused"; readonly detail: string }
-  /** Nobody let it in within the time. `heard`: there is a cluster, its placement has no leader to ask. */
+  /** The request timed out. `heard`: the cluster exists, but no placement leader admitted the node. */
   | { readonly kind: "no_answer"; readonly heard: boolean };
 
-/** Asks to be let in until placement's leader answers, or for `timeoutMs`. The nonce must outlive a crash. */
+/** Requests to join until the placement leader responds or `timeoutMs` passes. The nonce must survive a crash. */
 export function askToJoin(
   parts: AskParts,
   request: Omit<NodeRequest, "kind">,
@@ -146,7 +149,7 @@ export function askToJoin(
 
 export type RouterWelcome = Extract<JoinReply, { readonly kind: "router" }>;
 
-/** A stateless router's way in: any member will do. Undefined when none answered within the time. */
+/** Fetches a stateless router's initial state from any member. `done` receives undefined on timeout. */
 export function askAsRouter(
   parts: AskParts,
   timeoutMs: number,
@@ -155,7 +158,7 @@ export function askAsRouter(
   let welcome: RouterWelcome | undefined;
   return requestRepeatedly(parts, { kind: "router" }, timeoutMs, {
     onReply: (reply) => {
-      // A node that has only just begun knows no members yet; a router without any would have nobody to ask.
+      // A node that has just started knows no members yet, and a router needs at least one to contact.
       if (reply.kind !== "router" || reply.members.length === 0) return false;
       welcome = reply;
       return true;
@@ -164,7 +167,7 @@ export function askAsRouter(
   });
 }
 
-/** Asks every half second until `onReply` is content or the time is over; then `onEnd`, once. */
+/** Repeats a request until `onReply` returns true or the timeout passes. Then calls `onEnd` once. */
 function requestRepeatedly(
   { joins, clock }: AskParts,
   request: JoinRequest,
@@ -172,7 +175,7 @@ function requestRepeatedly(
   on: {
     readonly onReply: (reply: JoinReply) => boolean;
     readonly onEnd: () => void;
-    /** The time stands still while nothing can be asked. */
+    /** Pauses the timeout while there is no connection. */
     readonly onlyWhileConnected?: boolean;
   },
 ): Cancel {
@@ -199,7 +202,7 @@ function requestRepeatedly(
       on.onEnd();
       return;
     }
-    // Answers to the question before may still come: they are listened to until the next is sent.
+    // Responses to the previous request are accepted until the next request is sent.
     stopListening?.();
     stopListening = joins.ask(body, onResponse);
     const waitMs = Math.min(retryMs, Math.max(1, untilMs - clock.nowMs()));

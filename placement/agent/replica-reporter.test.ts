@@ -80,8 +80,8 @@ const leading: Partial<GroupView> = {
   ]),
 };
 
-describe("what a node tells (R33)", () => {
-  it("all at first, then only what changed, until it is acknowledged", () => {
+describe("replica reports (R33)", () => {
+  it("lists all replicas first, then repeats each change until it is acknowledged", () => {
     const { host, reporter } = setUp();
     host.views.set(1, follower).set(2, leading);
     const full = reporter.collect(true);
@@ -105,7 +105,7 @@ describe("what a node tells (R33)", () => {
     expect(reporter.collect(false).removed).toEqual([1]);
   });
 
-  it("a leader's membership only when it stands for good, what was told before until then (R10)", () => {
+  it("withholds a leader's membership until it is settled (R10)", () => {
     const { host, reporter } = setUp();
     host.views.set(1, { ...leading, settled: false });
     const first = reporter.collect(true);
@@ -120,7 +120,7 @@ describe("what a node tells (R33)", () => {
     expect(reporter.collect(false).replicas).toEqual([]);
   });
 
-  it("the size of the new range at once after a split", () => {
+  it("reports the new size immediately after a split", () => {
     const shard = { descriptor, bytes: 1_000, keys: 1 };
     const { host, reporter } = setUp(shard);
     host.views.set(1, leading);
@@ -132,7 +132,7 @@ describe("what a node tells (R33)", () => {
     expect(reporter.collect(true).replicas[0]?.lead?.bytes).toBe(500);
   });
 
-  it("a blocked split not for ever: the next attempt gets a new suggestion", () => {
+  it("expires a blocked split hint, so that the next attempt gets a new one", () => {
     const { host, clock, reporter } = setUp();
     host.views.set(1, leading);
     reporter.suggest(1, { by: "load", ways: 2, partition: "range", slots: 0 });
@@ -141,7 +141,7 @@ describe("what a node tells (R33)", () => {
     expect(reporter.collect(true).replicas[0]?.lead?.splitHint).toBeUndefined();
   });
 
-  it("does not look at followers nothing happened to, but for a sweep now and then", () => {
+  it("inspects idle followers only in periodic sweeps", () => {
     const { host, clock, reporter } = setUp();
     for (let group = 1; group <= 100; group++) host.views.set(group, follower);
     const full = reporter.collect(true);
@@ -177,7 +177,7 @@ const peer = (lag: number): Partial<NonNullable<ReplicaReport["lead"]>> => ({
   peers: [{ replicaId: 2, lag, active: true, state: "Replicate" }],
 });
 
-describe("worth telling", () => {
+describe("significant changes", () => {
   it.each([
     { name: "nothing", a: led({}), b: led({}), want: false },
     { name: "a few bytes", a: led({ bytes: 1e6 }), b: led({ bytes: 1e6 + 100 }), want: false },

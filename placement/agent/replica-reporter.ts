@@ -15,24 +15,24 @@ import type { GroupView } from "#raft/host";
 import type { PlacementParts, ShardStats, SplitQuestion } from "../dependencies.ts";
 import { Stalls } from "./stalls.ts";
 
-/** Sizes of a shard are asked for this often, ms; they cost more than the rest. */
+/** How long a shard's size is cached. It is more expensive to obtain than the rest of a report. */
 const statsIntervalMs = 2_000;
-/** A suggestion is reported for this long, ms. A later split needs a new one: data and load have changed by then. */
+/** How long a split hint is reported. A later split needs a new hint, because data and load have changed by then. */
 const hintRetentionMs = 30_000;
-/** All replicas are looked at this often, ms, should a change have come without word. */
+/** How often all replicas are inspected, in case one has changed without a notification. */
 const sweepIntervalMs = 5_000;
 
-/** Crossing this many entries is told, so that "caught up" is not missed for being near. */
+/** A lag that crosses this number of entries is always reported, so that a replica that catches up is noticed. */
 const nearlyCaughtUpLag = 64;
 
 /**
- * What this node has to say of its replicas, and what of it placement has already. Looks only at groups led
- * here and at those something happened to, so that idle groups cost nothing (R33).
+ * Builds the replica section of a node's reports and tracks what placement has acknowledged. It inspects only
+ * groups that are led here, have load or have changed, so that idle followers cost almost nothing (R33).
  */
 export class ReplicaReporter {
   readonly #parts: Pick<PlacementParts, "host" | "clock" | "shards">;
   readonly #descriptorOf: (group: GroupId) => ShardDescriptor | undefined;
-  /** As placement has acknowledged it. */
+  /** The last report of each replica that placement acknowledged. */
   readonly #acknowledged = new Map<GroupId, ReplicaReport>();
   readonly #touched = new Set<GroupId>();
   readonly #stats = new Map<GroupId, { readonly atMs: number; readonly stats: ShardStats | undefined }>();
@@ -52,7 +52,7 @@ export class ReplicaReporter {
     this.#touched.add(group);
   }
 
-  /** Placement wants to know where this shard should be split. */
+  /** Computes a split hint for the next reports. */
   suggest(group: GroupId, question: SplitQuestion): void {
     const version = this.#descriptorOf(group)?.epoch.version;
     if (version === undefined) return;
@@ -67,7 +67,7 @@ export class ReplicaReporter {
     this.touch(group);
   }
 
-  /** Replicas that are not as placement has them, or all. */
+  /** Returns the replicas that changed since they were last acknowledged, or all replicas if `full` is set. */
   collect(full: boolean): { readonly replicas: ReplicaReport[]; readonly removed: GroupId[] } {
     const host = this.#parts.host();
     const groups = host.groups();
@@ -97,7 +97,7 @@ export class ReplicaReporter {
     return { replicas, removed };
   }
 
-  /** Placement has taken these in; `full`: they are all there is. */
+  /** Records that placement has accepted a report. */
   acknowledged(replicas: readonly ReplicaReport[], removed: readonly GroupId[], full: boolean): void {
     if (full) this.#acknowledged.clear();
     for (const group of removed) {
@@ -123,7 +123,8 @@ export class ReplicaReporter {
       confVersion: descriptor?.epoch.confVersion ?? 0,
     } as const;
     if (state !== "leader" || descriptor === undefined) return head;
-    // R10: whom a membership leaves out is destroyed on the word of it, so it is told only when it stands for good.
+    // Placement destroys the replicas that a reported membership omits, so a membership is reported only after it
+    // can no longer be reverted (R10).
     if (!view.settled) return previous?.lead !== undefined && previous.term === term ? undefined : head;
     return { ...head, lead: this.#lead(view, descriptor, load, nowMs) };
   }
@@ -156,14 +157,14 @@ export class ReplicaReporter {
     };
   }
 
-  /** What is acknowledged is durable (R2), and the own log is where what is applied stands. */
+  /** An acknowledged entry is durable on the follower (R2), and an applied entry is durable on the leader. */
   #frozenOf(view: GroupView, descriptor: ShardDescriptor): LeadReport["frozen"] {
     const frozen = this.#parts.shards.frozenOf(view.group);
     if (frozen === undefined) return undefined;
     return { ...frozen, everywhere: isOnAllReplicas(view, descriptor, frozen.index) };
   }
 
-  /** A shard led here stands still, and not all of its replicas are known to. */
+  /** Whether a shard led here is frozen, but not all its replicas have acknowledged the freeze. */
   isFreezing(group: GroupId): boolean {
     const view = this.#parts.host().view(group);
     const descriptor = this.#descriptorOf(group);
@@ -195,7 +196,7 @@ export class ReplicaReporter {
 
   #statsOf(group: GroupId, { epoch }: ShardDescriptor, nowMs: number): ShardStats | undefined {
     const cached = this.#stats.get(group);
-    // The size from before a split would have the shard split again.
+    // The size from before a split would trigger another split.
     if (cached?.stats?.descriptor.epoch.version === epoch.version && nowMs - cached.atMs < statsIntervalMs)
       return cached.stats;
     const stats = this.#parts.shards.statsOf(group);
@@ -204,7 +205,7 @@ export class ReplicaReporter {
   }
 }
 
-/** Has every replica what the leader has up to `index`, durably? */
+/** Whether every replica has durably stored the log up to `index`. */
 function isOnAllReplicas(
   { progress, replica }: GroupView,
   { replicas }: ShardDescriptor,
@@ -215,7 +216,7 @@ function isOnAllReplicas(
   );
 }
 
-/** Is it worth telling? Sizes, rates and lags count by their order of magnitude only. */
+/** Whether a change is worth reporting. Small changes of sizes, rates and lags are not. */
 export function differs(previous: ReplicaReport, now: ReplicaReport): boolean {
   if (previous.replicaId !== now.replicaId || previous.term !== now.term || previous.state !== now.state)
     return true;
@@ -258,7 +259,7 @@ function hintDiffers(previous: SplitHint | undefined, now: SplitHint | undefined
 function peerDiffers(previous: PeerReport | undefined, now: PeerReport): boolean {
   if (previous === undefined || previous.replicaId !== now.replicaId) return true;
   if (previous.active !== now.active || previous.state !== now.state) return true;
-  // Having caught up is news of its own, told once: who asks whether all is replicated must not wait for load.
+  // A lag that reaches zero is always reported, so that a check for full replication does not wait for more load.
   const hasCaughtUp = now.lag === 0 && previous.lag > 0;
   return (
     hasCaughtUp ||
@@ -267,7 +268,7 @@ function peerDiffers(previous: PeerReport | undefined, now: PeerReport): boolean
   );
 }
 
-/** Further apart than a tenth of the larger, and than `least`. */
+/** Whether two values differ by more than `minimum` and by more than a tenth of the larger one. */
 function differsEnough(a: number, b: number, minimum: number): boolean {
   return Math.abs(a - b) > Math.max(minimum, Math.max(a, b) / 10);
 }

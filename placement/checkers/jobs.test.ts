@@ -6,7 +6,7 @@ import { checkJobs, newTask } from "./jobs.ts";
 
 const task: Task = { ...newTask, action: "transfer_leader", shard: 1, from: 1, to: 4, reason: "", bytes: 0 };
 
-/** Shard 1 on these nodes, and a rebalancing that would have node 4 lead it. */
+/** Shard 1 on these nodes, and a rebalance job that transfers its leader to node 4. */
 function rebalancing(on: readonly number[]): Model {
   const model = modelOf(4, [{ id: 1, on }]);
   model.state.jobs.set(7, {
@@ -22,7 +22,7 @@ function rebalancing(on: readonly number[]): Model {
   return model;
 }
 
-/** The replica on node 3 is on its way to node 4. */
+/** Adds a running move from node 3 to node 4. */
 function moving(model: Model): Model {
   const operation = operationOf({
     id: 6,
@@ -35,7 +35,7 @@ function moving(model: Model): Model {
   return model;
 }
 
-/** Shard 1 is to go from node 3 to node 4. */
+/** A job that moves shard 1 from node 3 to node 4. */
 function toMove(on: readonly number[]): Model {
   const model = rebalancing(on);
   const job = model.state.jobs.get(7);
@@ -43,16 +43,16 @@ function toMove(on: readonly number[]): Model {
   return model;
 }
 
-describe("a move that somebody else has begun", () => {
+describe("a task whose move another operation has started", () => {
   it.each([
-    { stands: "the new replica is not there yet", on: [1, 2, 3] },
-    { stands: "both are there", on: [1, 2, 3, 4] },
-    { stands: "the old replica has left the membership, and is being destroyed", on: [1, 2, 4] },
-  ])("waits for its end while $stands", ({ on }) => {
+    { phase: "the new replica does not exist yet", on: [1, 2, 3] },
+    { phase: "both replicas exist", on: [1, 2, 3, 4] },
+    { phase: "the old replica has left the membership, and is being destroyed", on: [1, 2, 4] },
+  ])("waits while $phase", ({ on }) => {
     expect(checkJobs(moving(toMove(on)))).toEqual([]);
   });
 
-  it("is done when it has ended well", () => {
+  it("is done after that move has succeeded", () => {
     expect(checkJobs(toMove([1, 2, 4]))).toMatchObject([{ name: "job.task", state: "done" }]);
   });
 
@@ -64,7 +64,7 @@ describe("a move that somebody else has begun", () => {
   });
 });
 
-it("a rebalancing that failed says why", () => {
+it("a failed rebalance reports the reason", () => {
   const model = toMove([1, 2, 3]);
   const job = model.state.jobs.get(7);
   const failed = { ...task, state: "failed", detail: "n3 is down" } as const;
@@ -79,18 +79,18 @@ it("a rebalancing that failed says why", () => {
   ]);
 });
 
-describe("a leader that goes to a node whose replica is planned, too", () => {
-  it("waits for the replica while it is on its way", () => {
+describe("a leader transfer to a node whose replica is also planned", () => {
+  it("waits while the replica is being moved", () => {
     expect(checkJobs(moving(rebalancing([1, 2, 3])))).toEqual([]);
   });
 
-  it("goes once it is there", () => {
+  it("starts after the replica has arrived", () => {
     expect(checkJobs(rebalancing([1, 2, 4]))).toMatchObject([
       { name: "operation.begin", kind: "transfer_leader", group: 1, job: 7 },
     ]);
   });
 
-  it("fails when it never came", () => {
+  it("fails if the replica never arrived", () => {
     expect(checkJobs(rebalancing([1, 2, 3]))).toMatchObject([{ name: "job.task", id: 7, state: "failed" }]);
   });
 });

@@ -8,10 +8,10 @@ import type { Command } from "../state/commands.ts";
 import type { JobRow, Task } from "../state/records.ts";
 import { groupsOn } from "../state/state.ts";
 
-/** Leader transfers of jobs under way at once. */
+/** The maximum number of concurrent leader transfers of a job. */
 const transfersMax = 8;
 
-/** Moves every running job on: begins the tasks whose turn has come, and ends what is done. */
+/** Advances every running job: starts the tasks that can start, and finishes the jobs that are complete. */
 export const checkJobs: Checker = (model) => {
   const commands: Command[] = [];
   const limiter = new MoveLimiter(model);
@@ -25,7 +25,7 @@ function progress(model: Model, job: JobRow, limiter: MoveLimiter): Command[] {
   const { id } = job;
   const complete: Command = { name: "job.end", id, state: "done", detail: "" };
   const isFixed = job.kind === "rebalance" || job.kind === "scatter";
-  // What is under way ends by itself: a membership may be complete before its last steps are.
+  // A running task is left to finish, because the membership can be final before its last steps are done.
   const hasRunningTask = job.tasks.some((task) => task.state === "running");
   if (!isFixed && !hasRunningTask && remainingWork(model, job) === 0) return [complete];
   const begun = beginTasks(model, job, limiter);
@@ -44,7 +44,7 @@ function isFinished({ state }: Task): boolean {
   return state === "done" || state === "failed";
 }
 
-/** What a job still has to do: leaders to give away, replicas to move off or to destroy, tasks. */
+/** Counts a job's remaining work: leaders to transfer, replicas to move or destroy, or tasks. */
 export function remainingWork(model: Model, job: JobRow): number {
   const { node } = job;
   switch (job.kind) {
@@ -62,7 +62,7 @@ export function remainingWork(model: Model, job: JobRow): number {
   }
 }
 
-/** Groups led there that another voter could lead. */
+/** Counts the groups led by `node` that another voter could lead. */
 export function transferableLeaders(model: Model, node: NodeId): number {
   const led = [model.placement, ...model.shards.values()].filter((group) => group.leader?.nodeId === node);
   return led.filter(({ descriptor }) =>
@@ -76,7 +76,7 @@ export function transferableLeaders(model: Model, node: NodeId): number {
 
 function beginTasks(model: Model, job: JobRow, limiter: MoveLimiter): Command[] {
   const commands: Command[] = [];
-  // Steps of one shard follow each other; those of others need not wait.
+  // The tasks of one shard run in order. Tasks of different shards run concurrently.
   const busy = new Set<number>();
   let transfers = job.tasks.filter((t) => t.state === "running" && t.action === "transfer_leader").length;
   for (const [at, task] of job.tasks.entries()) {
@@ -110,7 +110,7 @@ function commandOf(model: Model, { id: job }: JobRow, at: number, task: Task): C
     : beginTransfer(shard, to, parts);
 }
 
-/** A task that needs no operation any more, or cannot have one. */
+/** Returns the final state of a task that no longer needs an operation or cannot have one. */
 function settle(
   model: Model,
   { action, shard: id, from, to }: Task,
@@ -119,7 +119,7 @@ function settle(
   if (shard === undefined) return { state: "failed", detail: "the shard no longer exists" };
   const held = shard.descriptor.replicas.map((r) => r.nodeId);
   const target = model.nodes.get(to);
-  // What is under way there may be what the plan counted with, or the very same by other hands: its end tells.
+  // A running operation may be one that the plan relied on, or may do the same work, so wait for its outcome.
   const idle = isIdle(shard);
   if (action === "transfer_leader") {
     if (shard.leader?.nodeId === to) return { state: "done", detail: "" };
@@ -140,7 +140,7 @@ function failed(detail: string): { readonly state: "failed"; readonly detail: st
   return { state: "failed", detail };
 }
 
-/** What a waiting task waits for, in words; undefined when it may begin. */
+/** Describes what a task is waiting for, or returns undefined if it can start. */
 export function taskBlocker(model: Model, task: Task, limiter: MoveLimiter): string | undefined {
   const shard = model.shards.get(task.shard);
   if (shard === undefined) return undefined;
@@ -163,7 +163,9 @@ export function taskBlocker(model: Model, task: Task, limiter: MoveLimiter): str
     : `the replica of shard ${task.shard} on ${nameOf(model, task.to)} has not caught up`;
 }
 
-/** What is left when all steps of a decommissioning are over, because some failed or shards were added. */
+/**
+ * Plans moves for the replicas that remain after a decommission's tasks, because some failed or shards were added.
+ */
 function planRemainingMoves(model: Model, { id, node }: JobRow): Command[] {
   if (node === undefined) return [];
   const { moves } = evacuate(buildLayout(model, { background: true }), new Set([node]));

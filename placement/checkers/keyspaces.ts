@@ -6,12 +6,12 @@ import { findKeyspace } from "../state/state.ts";
 
 export const defaultKeyspace = "default";
 
-/** Values of a key's first two bytes. */
+/** The number of two-byte key prefixes. */
 const prefixes = 65_536;
 
-/** Nodes that are started together join within this time; shards should begin on all of them. */
+/** Nodes that are started together join within this time. The first shards should be spread over all of them. */
 const joinTogetherMs = 500;
-/** A node that has joined is waited for that long. */
+/** How long to wait for the first report of a node that has joined. */
 const firstReportMs = 3_000;
 
 function areNodesJoining(model: Model): boolean {
@@ -21,7 +21,7 @@ function areNodesJoining(model: Model): boolean {
   });
 }
 
-/** R31: the default keyspace is made when as many nodes are there as a shard has replicas. */
+/** Creates the default keyspace after enough nodes have joined to hold all replicas of a shard (R31). */
 export const checkDefaultKeyspace: Checker = (model) => {
   const { cluster } = model.state;
   if (cluster === undefined || findKeyspace(model.state, defaultKeyspace) !== undefined) return [];
@@ -38,8 +38,8 @@ export const checkDefaultKeyspace: Checker = (model) => {
 };
 
 /**
- * The command that makes a keyspace, its replicas on the usable nodes with the fewest.
- * @returns text that says why it cannot be made now
+ * Builds the command that creates a keyspace, with its replicas on the usable nodes that hold the fewest.
+ * @returns the command, or the reason why the keyspace cannot be created now
  */
 export function planKeyspace(
   model: Model,
@@ -58,7 +58,8 @@ export function planKeyspace(
     return `keyspace ${spec.keyspace} needs ${spec.replicas} nodes, but only ${sites.length} are available`;
   }
   const { keyspace, partition, slots, replicas } = spec;
-  // Nobody knows a range keyspace's keys before they come: even over their first two bytes, then splits.
+  // The keys of a range keyspace are not known yet, so the first two bytes are divided evenly. Splits adjust this
+  // later.
   const bounds = evenBoundaries(partition === "hash" ? slots : prefixes, spec.shards);
   const names = sites.map((site) => nameOf(model, site.id)).join(", ");
   const reason = `keyspace ${keyspace}: ${spec.shards} shards with ${replicas} replicas each on ${names}`;
@@ -67,7 +68,7 @@ export function planKeyspace(
   return { name: "keyspace.create", ...command };
 }
 
-/** Those with a sick disk only where the others are fewer than `replicas`. */
+/** Returns the usable nodes. Nodes with an unhealthy disk are included only if fewer than `replicas` others exist. */
 function usableSites(model: Model, replicas: number): Site[] {
   const counts = new Map<number, number>();
   for (const { descriptor } of model.shards.values()) {
@@ -82,7 +83,7 @@ function usableSites(model: Model, replicas: number): Site[] {
   }));
 }
 
-/** A shard is born when every replica of its first membership that still belongs to it has been seen. */
+/** Marks a shard as created after it has a leader and all its remaining initial replicas have been reported. */
 export const recordCreatedShards: Checker = (model) => {
   const ids: number[] = [];
   for (const shard of model.shards.values()) {

@@ -13,7 +13,7 @@ import { goneSteps, leave, stepsTo } from "../operators/create.ts";
 import type { Command } from "../state/commands.ts";
 import type { Step } from "../state/records.ts";
 
-/** A group that nobody works on must not stay in a joint configuration: it needs two quorums. */
+/** Takes a group without an operation out of its joint configuration, in which it needs two quorums. */
 export const checkJoint: Checker = (model) => {
   const commands: Command[] = [];
   for (const group of [model.placement, ...model.shards.values()]) {
@@ -29,10 +29,7 @@ export const checkJoint: Checker = (model) => {
   return commands;
 };
 
-/**
- * A learner that nobody is about to promote was left by a move that failed or was cancelled: it is removed,
- * so that every such end is a whole state.
- */
+/** Removes learners that no operation is going to promote. A failed or cancelled move leaves them behind. */
 export const checkLearners: Checker = (model) => {
   const commands: Command[] = [];
   for (const group of [model.placement, ...model.shards.values()]) {
@@ -58,8 +55,8 @@ export const checkLearners: Checker = (model) => {
 };
 
 /**
- * Placement's own voters: 1, 3 or 5, as many as `placement_replicas` and the nodes allow. Members on nodes
- * that are down or leaving are replaced where another node is there; nothing is removed before that.
+ * Keeps the placement group at 1, 3 or 5 voters: as many as `placement_replicas` and the available nodes allow. A
+ * voter on a node that is down or leaving is removed only when another node can replace it.
  */
 export const checkPlacementVoters: Checker = (model) => {
   const { placement } = model;
@@ -76,7 +73,7 @@ export const checkPlacementVoters: Checker = (model) => {
   return [{ name: "operation.begin", kind: "placement_voters", group: 0, reason, steps }];
 };
 
-/** Could placement's voters do without this node? */
+/** Whether the placement group can keep its size without this node. */
 export function canReplacePlacementVoter(model: Model, without: NodeId): boolean {
   const { placement } = model;
   const voters = placement.descriptor.replicas.filter(isVoter).map((r) => r.nodeId);
@@ -94,7 +91,7 @@ function chooseVoters(
   const stays = (node: NodeId): boolean => {
     if (node === without) return false;
     const held = model.nodes.get(node);
-    // A draining node keeps its replicas, and while it is expected back its being down is no reason either.
+    // A draining node keeps its replicas, even if it is down, for as long as it is expected back.
     if (held?.row.membership === "draining" && isExpectedBack(model, held)) return true;
     return held !== undefined && held.liveness !== "down" && isStaying(held.row.membership);
   };
@@ -105,7 +102,7 @@ function chooseVoters(
     .map((node) => node.row.id);
   const there = kept.length + fresh.length;
   const possible = Math.min(wanted, there % 2 === 0 ? there - 1 : there);
-  // Fewer voters only because fewer are wanted: while nodes are missing, their seats wait for them.
+  // The group shrinks only if the setting is lowered, never because nodes are missing.
   const size = Math.max(possible, Math.min(voters.length, wanted));
   return there < size || size < 1 ? undefined : new Set([...kept, ...fresh].slice(0, size));
 }

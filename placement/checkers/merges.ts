@@ -3,14 +3,14 @@ import { loadOf } from "../model/load.ts";
 import { ageOf, bytesOf, type Checker, type GroupModel, isIdle, type Model } from "../model/model.ts";
 import { beginMerge } from "../operators/create.ts";
 
-/** A shard that was split or merged is left as it is for this long, ms: what made it so may come again. */
+/** A shard is not merged for this long after a split or merge, because the load that caused it may return. */
 const cooldownMs = 600_000;
-/** Two that are merged by themselves are together below this part of what would split them again. */
+/** Two shards are merged automatically only if together they stay below this fraction of the split thresholds. */
 const splitHeadroom = 0.5;
 
 /**
- * Neighbours that are small and idle become one, where the operator has allowed it: one merge at a time, and
- * never to fewer shards of a keyspace than there are nodes.
+ * Merges small, idle, adjacent shards if `merge_enabled` is set. One merge runs at a time, and a keyspace keeps at
+ * least as many shards as there are usable nodes.
  */
 export const checkMerges: Checker = (model) => {
   const { merge_enabled, merge_bytes: bytesMax, split_bytes, split_qps } = model.settings;
@@ -59,7 +59,7 @@ function shardsInCooldown(model: Model): Set<GroupId> {
   return coolingDown;
 }
 
-/** In key order. */
+/** Groups the shards by keyspace, in key order. */
 function byKeyspace(model: Model): Map<string, GroupModel[]> {
   const keyspaces = new Map<string, GroupModel[]>();
   for (const shard of model.shards.values()) {

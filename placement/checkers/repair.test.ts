@@ -7,12 +7,16 @@ const failed = (agoMs: number, parts: Partial<OperationRow>): OperationRow =>
   operationOf({ kind: "repair", state: "failed", finishedMicros: 1e12 - agoMs * 1_000, ...parts });
 const move = { from: 9, to: 4, bytes: 0 };
 
-describe("a replica on a node that is no more", () => {
+describe("repair of a replica on a deleted node", () => {
   it.each([
-    { name: "is made again", operations: [], want: 1 },
-    { name: "whatever became of a transfer", operations: [failed(10, { kind: "transfer_leader" })], want: 1 },
-    { name: "not at once after a repair that failed", operations: [failed(1_000, { move })], want: 0 },
-    { name: "soon after it", operations: [failed(6_000, { move })], want: 1 },
+    { name: "starts at once", operations: [], want: 1 },
+    {
+      name: "is not delayed by a failed transfer",
+      operations: [failed(10, { kind: "transfer_leader" })],
+      want: 1,
+    },
+    { name: "cools down after a failed repair", operations: [failed(1_000, { move })], want: 0 },
+    { name: "is retried after the cool-down", operations: [failed(6_000, { move })], want: 1 },
   ])("$name", ({ operations, want }) => {
     const model = modelOf(4, [{ id: 1, on: [1, 2, 9] }], { operations });
     for (const node of model.nodes.values())
@@ -21,9 +25,9 @@ describe("a replica on a node that is no more", () => {
   });
 
   it.each([
-    { name: "that was there", seen: [11, 12, 19], want: 1 },
-    { name: "that never came: the shard's birth does not wait for it", seen: [11, 12], want: 1 },
-    { name: "while another first replica may still come", seen: [11], want: 0 },
+    { name: "starts for a new shard whose replicas all existed", seen: [11, 12, 19], want: 1 },
+    { name: "starts if that initial replica was never created", seen: [11, 12], want: 1 },
+    { name: "waits while another initial replica may still be created", seen: [11], want: 0 },
   ])("$name", ({ seen, want }) => {
     const model = modelOf(4, [{ id: 1, on: [1, 2, 9] }]);
     for (const node of model.nodes.values())

@@ -3,10 +3,10 @@ import { beginMoves } from "../operators/create.ts";
 import { buildLayout } from "../planner/build-layout.ts";
 import { evacuate } from "../planner/replica-moves.ts";
 
-/** A repair that failed is tried again after this, ms: the next death may be the last one too many. */
+/** The delay before a failed repair is retried. It is short, because one more failure may cost the quorum. */
 const repairCooldownMs = 5_000;
 
-/** Replicas on nodes that are gone for good are made again elsewhere. Runs whatever the settings are. */
+/** Rebuilds the replicas of dead nodes on other nodes. It runs even if `rebalance_enabled` is off. */
 export const checkRepair: Checker = (model) => {
   const dead = deadNodes(model);
   if (dead.size === 0) return [];

@@ -15,8 +15,9 @@ import type { Layout } from "../planner/layout.ts";
 import type { Command } from "../state/commands.ts";
 
 /**
- * As many voters as the keyspace asks for, two more or two fewer by one joint change, so that a shard goes
- * from odd to odd (R10). Runs whatever the settings are: too few is a danger, too many cost their writes.
+ * Brings each shard to its keyspace's replica count. One joint change adds or removes two voters, so the count
+ * stays odd (R10). It runs even if `rebalance_enabled` is off: too few replicas risk data, and too many cost
+ * writes.
  */
 export const checkReplicaCount: Checker = (model) => {
   const wrong = [...model.shards.values()].filter(
@@ -62,7 +63,7 @@ function shrink(model: Model, layout: Layout, shard: GroupModel, limiter: MoveLi
   const held = layout.on(shard.id);
   const removed = leastNeeded(model, layout, shard);
   const kept = held.filter((node) => !removed.includes(node));
-  // R10: those that stay must be there, or the leader would refuse the change.
+  // The remaining voters must be available, or the leader would reject the change (R10).
   if (kept.some((node) => !isAvailable(model, shard, node))) return undefined;
   const [first] = removed;
   if (first === undefined || removed.length < 2 || !limiter.has({ from: first, bytes: 0 })) return undefined;
@@ -73,7 +74,10 @@ function shrink(model: Model, layout: Layout, shard: GroupModel, limiter: MoveLi
   return { ...begun, steps: stepsTo(shard, new Set(kept)) };
 }
 
-/** The two that a shard can do without best: lost or leaving ones, then those that fail with others, then by load. */
+/**
+ * Chooses two replicas to remove: first unavailable or leaving ones, then those that share a zone or host, then by
+ * load.
+ */
 function leastNeeded(model: Model, layout: Layout, shard: GroupModel): NodeId[] {
   const removed: NodeId[] = [];
   const rank = (node: NodeId): readonly number[] => {
@@ -108,7 +112,7 @@ function isAvailable(model: Model, shard: GroupModel, node: NodeId): boolean {
   return replica !== undefined && isUp && shard.present.has(replica.replicaId);
 }
 
-/** Keyspaces that ask for more replicas than there are nodes to have them, in words. */
+/** Describes each keyspace that needs more replicas than there are nodes to hold them. */
 export function tooFewNodes(model: Model): string[] {
   const nodes = [...model.nodes.values()].filter(({ row }) => isStaying(row.membership)).length;
   return [...model.state.keyspaces.values()]

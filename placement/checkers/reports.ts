@@ -3,7 +3,7 @@ import { sameLabels } from "../state/apply/nodes.ts";
 import { isNewerDescriptor } from "../state/apply/shards.ts";
 import type { Command } from "../state/commands.ts";
 
-/** Newer memberships than the log has, as leaders report them (R32). */
+/** Records the newer epochs that shard leaders report (R32). */
 export const recordEpochs: Checker = (model) => {
   const descriptors = [];
   for (const { descriptor, lead } of model.shards.values()) {
@@ -13,7 +13,10 @@ export const recordEpochs: Checker = (model) => {
   return descriptors.length === 0 ? [] : [{ name: "shards.report", descriptors }];
 };
 
-/** Who is down, or back, is in the log, so that the next placement leader need not find out again. */
+/**
+ * Records which nodes are down, so that the next placement leader knows at once, and changes of their addresses,
+ * builds and labels.
+ */
 export const recordNodes: Checker = (model) => {
   const commands: Command[] = [];
   for (const { row, liveness, reported } of model.nodes.values()) {
@@ -35,8 +38,8 @@ export const recordNodes: Checker = (model) => {
 };
 
 /**
- * R11: the cluster is at what all its nodes support. One that is down counts with what it last said: it comes back
- * with the build it had.
+ * Raises the cluster version to the lowest that any node supports (R11). A node that is down counts with the
+ * version it last reported, because it will return with the same build.
  */
 export const raiseClusterVersion: Checker = ({ state, nodes }) => {
   const supported = [...nodes.values()].map(({ row, reported }) =>

@@ -5,17 +5,17 @@ import { beginSplit } from "../operators/create.ts";
 import type { Command } from "../state/commands.ts";
 import type { OperationRow, Step } from "../state/records.ts";
 
-/** Shards that split by themselves at once: each costs every node that has it an opening. */
+/** The maximum number of concurrent splits. Each one opens a new group on every node of the shard. */
 const splitsMax = 4;
-/** A shard that could not be split is asked again only after this, ms. */
+/** The delay before a failed split is retried. */
 const failureCooldownMs = 300_000;
 
-/** A leader reports a newer range than the log has: the split ordered for the present one was applied. */
+/** Records a split after the shard's leader reports the range that results from it. */
 export const recordSplits: Checker = (model) => {
   const commands: Command[] = [];
   for (const { id, descriptor, lead } of model.shards.values()) {
     if (lead === undefined || lead.descriptor.epoch.version <= descriptor.epoch.version) continue;
-    // An operation given up on counts too: its order may have been in the shard's log by then.
+    // A failed or cancelled operation counts too, because its split may already have been in the shard's log.
     const operation = [...model.state.operations.values()].find(
       (row) => row.group === id && isDoneBy(splitStep(row), descriptor, lead.descriptor),
     );
@@ -24,7 +24,9 @@ export const recordSplits: Checker = (model) => {
   return commands;
 };
 
-/** Merges move versions on too: the parent ends where the first child begins. */
+/**
+ * Compares the ranges, because merges also raise the version. After a split, the parent ends at the first boundary.
+ */
 function isDoneBy(
   step: ReturnType<typeof splitStep>,
   before: ShardDescriptor,

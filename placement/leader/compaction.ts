@@ -12,15 +12,15 @@ import type { PlacementParts } from "../dependencies.ts";
 import type { Model } from "../model/model.ts";
 
 /**
- * Logs compacted because somebody asked: the leader asks every node that holds a replica, each node its host.
- * Nothing of it is in placement's log but that it was done: done twice it does no harm.
+ * Log compaction on request. The placement leader calls every node that holds a replica, and each node calls its
+ * Raft host. Compaction is idempotent, so placement's log records only that it took place.
  * @module
  */
 
-/** A node that has not answered by then is not counted, ms. */
+/** A node that does not respond within this time is not counted. */
 const timeoutMs = 3_000;
 
-/** @returns how many of these groups' replicas here begin their log behind what they have applied */
+/** Compacts the local logs of these groups. `done` receives the number of compacted replicas. */
 export function compactHere(
   host: Pick<GroupHost, "compact">,
   groups: readonly GroupId[],
@@ -38,7 +38,7 @@ export function compactHere(
   }
 }
 
-/** Asks every node that is up for its replicas of these shards. */
+/** Requests compaction of these shards from every node that is up. */
 export function compactEverywhere(
   rpc: PlacementParts["rpc"],
   model: Model,
@@ -71,7 +71,7 @@ function holders(model: Model, shards: readonly GroupId[]): Map<NodeId, GroupId[
   return held;
 }
 
-/** What cannot be read counts for nothing. */
+/** A malformed response counts as zero. */
 function readCount(body: Uint8Array): number {
   try {
     return FieldReader.of(body, "compaction response").integer();

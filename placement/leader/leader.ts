@@ -37,27 +37,27 @@ import { RoutePublisher } from "./routes.ts";
 import { plan } from "./schedule.ts";
 import { Waiters } from "./waiters.ts";
 
-/** Nodes' states are looked at this often, ms. */
+/** How often the leader checks whether a scheduling pass is needed. */
 const tickMs = 250;
-/** With nothing to do, the whole model is built this often all the same, ms. */
+/** The maximum interval between two passes. */
 const idlePassMs = 2_000;
-/** Changes that come together share one pass, ms; more, the more shards a pass has to look at. */
+/** Changes within this time share one pass. The time grows with the number of shards, as the cost of a pass does. */
 const coalesceMs = 10;
 const coalesceMsPerShard = 0.05;
-/** An order is sent again when no report has shown it done by then, ms. */
+/** An order is resent if no report has shown its effect within this time. */
 const resendMs = 1_000;
 const ordersPerReplyMax = 256;
 const nudgeTimeoutMs = 1_000;
 const readTimeoutMs = 700;
 const retryReadMs = 100;
-/** Waiting for the first reports of a term, ms; with the read before it, within a router's patience. */
+/** How long a request waits for the first reports of a term. With the preceding read, it fits a router's timeout. */
 const warmWaitMs = 700;
-/** Waiting for a change to take effect, ms; who asked is told then, and asks again. */
+/** How long a request waits for its change to take effect before the leader responds anyway. */
 const effectWaitMs = 1_000;
 
 /**
- * Placement's leader in one term: hears reports, keeps the model, plans, writes decisions into the log, and
- * hands out what was decided. Another term makes another of these, with nothing carried over but the log.
+ * The placement leader for one term. It receives reports, builds the model, proposes the commands that `plan`
+ * returns, and sends orders to the nodes. Each term has a new instance, which inherits only the replicated state.
  */
 export class Leader {
   readonly term: number;
@@ -67,12 +67,12 @@ export class Leader {
   readonly #reports: ReportStore;
   readonly #ages = new AgeTracker();
   readonly #routes: RoutePublisher;
-  /** Plans shown in this term. */
+  /** The plans that dry runs returned in this term. */
   readonly plans: PlanCache;
   #active = false;
   #stopped = false;
   #termStartMs = 0;
-  /** Decisions on their way into the log. */
+  /** The number of proposals in flight. */
   #outstanding = 0;
   readonly #waiters: Waiters;
   #passAtMs = Number.NEGATIVE_INFINITY;
@@ -82,7 +82,7 @@ export class Leader {
   #orders: ReadonlyMap<NodeId, readonly Order[]> = new Map();
   readonly #sentAtMs = new Map<string, number>();
   readonly #liveness = new Map<NodeId, Liveness>();
-  /** Since when the host misses a node, as far as noticed here. */
+  /** When the leader first noticed that the Raft host suspects each node. */
   readonly #lostSinceMs = new Map<NodeId, number>();
   readonly #leaders = new Map<GroupId, NodeId>();
   #cancelTick: Cancel = () => {};
@@ -106,7 +106,7 @@ export class Leader {
     });
   }
 
-  /** Waits until all that earlier leaders decided is applied here, then begins. */
+  /** Activates the leader after all entries of earlier terms have been applied locally. */
   start(): void {
     if (this.#stopped) return;
     const { host, clock } = this.#parts;
@@ -140,7 +140,7 @@ export class Leader {
     logger.info({ term: this.term }, "became placement leader");
     for (const node of this.#machine.state.nodes.keys()) if (node !== nodeId) this.#nudge(addressOf(node));
     this.#tick();
-    this.#changed();
+    this.changed();
   }
 
   #tick(): void {
@@ -165,7 +165,7 @@ export class Leader {
     return false;
   }
 
-  /** States of all nodes in one text, to see whether any has changed. */
+  /** Summarises the states of all nodes in a string, to detect changes. */
   #nodesFingerprint(): string {
     let seen = "";
     for (const [id, node] of buildNodes(this.#input())) {
@@ -188,8 +188,9 @@ export class Leader {
   }
 
   /**
-   * The host misses a node's heartbeats (R21). It may be that the node has no reason to send us any: a replica
-   * of ours that was replaced still takes it for a peer. What it has reported since then is the better word.
+   * Whether the Raft host misses a node's heartbeats (R21) and the node has not reported since. A report overrides
+   * the suspicion, because the node may have no reason to send heartbeats: a replaced local replica still counts it
+   * as a peer.
    */
   #isLinkLost(node: NodeId): boolean {
     const { clock, host } = this.#parts;
@@ -207,12 +208,8 @@ export class Leader {
     return buildModel({ ...input, ages: this.#ages.update(input.state, input.nowMs) });
   }
 
-  /** Something was reported or applied: look at it soon, together with what else comes. */
+  /** Schedules a pass after a report or an applied entry. Changes in quick succession share one pass. */
   changed(): void {
-    this.#changed();
-  }
-
-  #changed(): void {
     this.#dirty = true;
     if (!this.#active || this.#cancelPass !== undefined) return;
     const waitMs = Math.max(coalesceMs, coalesceMsPerShard * this.#machine.state.shards.size);
@@ -231,16 +228,19 @@ export class Leader {
     this.#emitEvents(model);
     this.#announceSettings(model);
     this.#routes.update(model);
-    // While decisions are on their way into the log, a plan would be made from what is no longer true.
+    // While proposals are in flight, the model is about to change, so planning would use stale state.
     if (this.#outstanding === 0) for (const command of plan(model)) this.#propose(command);
     this.#orders = this.#deferPlacementDestroys(planOrders(model));
     this.#nudgeForNew();
   }
 
-  /** R10: whoever left placement's own group is needed until that stands for good, which is soon. */
+  /**
+   * Withholds destroy orders for group 0 until its membership is settled. A removed member is needed until then
+   * (R10).
+   */
   #deferPlacementDestroys(orders: Map<NodeId, Order[]>): Map<NodeId, Order[]> {
     if (this.#parts.host().view(placementGroup)?.settled !== false) return orders;
-    this.#changed();
+    this.changed();
     const waits = (order: Order): boolean => order.kind === "destroy" && order.group === placementGroup;
     return new Map([...orders].map(([node, list]) => [node, list.filter((order) => !waits(order))]));
   }
@@ -262,18 +262,18 @@ export class Leader {
         this.#parts.logger.info({ command: command.name, why }, "placement command was not applied");
       }
       this.#dirty = true;
-      if (result?.ok === true) this.#changed();
+      if (result?.ok === true) this.changed();
       done?.(result ?? (outcome.kind === "unknown" ? "unknown" : "never"));
       if (this.#outstanding === 0) this.#waiters.wake();
     });
   }
 
-  /** Writes one command for somebody who waits for it. */
+  /** Proposes a command for an admin request. */
   command(command: Command, done: (result: ProposalOutcome) => void): void {
     this.#propose(command, done);
   }
 
-  /** Has the logs of these shards' replicas compacted. */
+  /** Compacts the logs of these shards' replicas. */
   compact(shards: readonly GroupId[], done: (count: number) => void): void {
     compactEverywhere(this.#parts.rpc, this.model(), shards, done);
   }
@@ -292,7 +292,7 @@ export class Leader {
     const nowMs = this.#parts.clock.nowMs();
     const gapMs = state.settings.suspect_after_ms;
     const { wantFull, changed } = this.#reports.take(node, from.boot, report, nowMs, gapMs);
-    if (changed) this.#changed();
+    if (changed) this.changed();
     this.#routes.onVersionReported(from.address, report.routes);
     const current = report.settingsVersion === state.settingsVersion;
     return {
@@ -331,7 +331,7 @@ export class Leader {
     return due;
   }
 
-  /** Who has something new to do should not wait for its next report. */
+  /** Prompts each node that has new orders to report at once. */
   #nudgeForNew(): void {
     const wanted = new Set<string>();
     for (const [node, orders] of this.#orders) {
@@ -346,7 +346,7 @@ export class Leader {
     for (const key of this.#sentAtMs.keys()) if (!wanted.has(key)) this.#sentAtMs.delete(key);
   }
 
-  /** What holds from now on should hold everywhere at once, at routers too. */
+  /** Prompts all nodes and routers to fetch changed settings at once. */
   #announceSettings({ state: { settingsVersion, nodes } }: Model): void {
     if (this.#announcedSettings === settingsVersion) return;
     this.#announcedSettings = settingsVersion;
@@ -358,9 +358,9 @@ export class Leader {
     this.#parts.rpc.call(to, placementMethods.nudge, encode([this.term]), nudgeTimeoutMs, () => {});
   }
 
-  // ── Join, routers ──
+  // ── Joining nodes and routers ──
 
-  /** @param from - a node's address asks for that very id: NATS may let the joiner speak under no other */
+  /** @param from - a node address requests that exact id, because NATS permissions may allow the node no other */
   onJoin(
     from: Address,
     request: Extract<JoinRequest, { kind: "node" }>,
@@ -371,14 +371,14 @@ export class Leader {
     const { kind: _, name: node, ...fields } = request;
     const wanted = nodeOf(from);
     if (wanted !== undefined) {
-      // Ids are given in turn: this one's comes when nothing that is on its way into the log can take it.
+      // Ids are assigned in sequence, so the next id is known only while no proposal is in flight.
       if (this.#outstanding > 0) return;
       const next = this.#nextIdOf(fields.nonce);
       if (wanted > next) return reply({ kind: "member", clusterId, leader: this.#parts.nodeId });
       if (wanted < next) return reply({ kind: "refused", clusterId, detail: idTakenMessage(wanted, next) });
     }
     this.#propose({ name: "node.join", node, ...fields }, (result) => {
-      // Not known: the joiner asks again, and the same nonce gets the same answer.
+      // The outcome is unknown. The node retries, and its nonce gets the same id.
       if (typeof result === "string") return;
       if (!result.ok) return reply({ kind: "refused", clusterId, detail: result.detail });
       const members = this.#machine.state.own.replicas.map((r) => r.nodeId);
@@ -386,7 +386,7 @@ export class Leader {
     });
   }
 
-  /** The id that whoever joins under this nonce gets. */
+  /** Returns the id that a node with this nonce has or would get. */
   #nextIdOf(nonce: string): NodeId {
     const { nodes, counters } = this.#machine.state;
     return [...nodes.values()].find((row) => row.nonce === nonce)?.id ?? counters.node;
@@ -402,14 +402,13 @@ export class Leader {
   }
 
   /**
-   * Calls back with a model that holds all that was decided before, what is still on its way into the log
-   * included: a plan that did not know of it would move the same shards elsewhere. Only once the nodes have
-   * been heard in this term, so that silence means something; undefined when there is none in time, or this is
-   * no leader any more.
+   * Provides a model that reflects every earlier decision. It waits for proposals in flight, because a plan that
+   * missed them would move the same shards elsewhere. It also waits until the model is warm, so that a missing
+   * report is meaningful. `done` receives undefined on timeout or loss of leadership.
    */
   whenCurrent(done: (model: Model | undefined) => void): void {
     const find = (): Model | undefined => {
-      // Who was called back before may have decided something in its turn.
+      // An earlier waiter may have proposed a command from its callback.
       const model = this.#active && this.#outstanding === 0 ? this.model() : undefined;
       return model?.warm === true ? model : undefined;
     };
@@ -419,7 +418,7 @@ export class Leader {
     });
   }
 
-  /** Calls back when nothing is missing any more, or after a while with what still is. */
+  /** Waits until `missing` returns undefined or the wait times out. `done` receives its last result. */
   waitFor(missing: PendingCheck, done: (missing: string | undefined) => void): void {
     const find = (): true | undefined => (missing(this.model()) === undefined ? true : undefined);
     this.#waiters.until(find, effectWaitMs, (found) => {
@@ -427,14 +426,14 @@ export class Leader {
     });
   }
 
-  // ── What happened ──
+  // ── Events ──
 
   #emitEvents(model: Model): void {
     for (const [id, { liveness, reported, row }] of model.nodes) {
       const before = this.#liveness.get(id);
       if (before === liveness) continue;
       this.#liveness.set(id, liveness);
-      // In a new term a node that is up is no news.
+      // At the start of a term, a node that is up is not an event.
       if (before === undefined && liveness === "up") continue;
       const silentMs = Math.round(model.nowMs - (reported?.lastSeenMs ?? this.#termStartMs));
       const isDisconnected = silentMs < model.settings.suspect_after_ms;

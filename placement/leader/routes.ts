@@ -14,13 +14,13 @@ import type { Clock } from "#runtime";
 import type { Transport } from "#transport";
 import type { Model } from "../model/model.ts";
 
-/** A push that is younger may still be on its way when a report says that the routes are old, ms. */
+/** For this long after a push, an old reported version is ignored, because the push may still be in flight. */
 const pushGraceMs = 300;
-/** A stateless router that has not registered again is forgotten, ms. */
+/** A subscriber that has not reported or registered for this long is dropped. */
 const subscriberTimeoutMs = 15_000;
 
 interface Subscriber {
-  /** What it has, as far as we know: reported, or pushed since. */
+  /** The version that the subscriber last reported or was last sent. */
   version: RouteVersion;
   pushedAtMs: number;
   seenAtMs: number;
@@ -32,13 +32,13 @@ export interface PublisherOptions {
   readonly self: NodeId;
   readonly clock: Clock;
   readonly transport: Pick<Transport, "send">;
-  /** The own node's cache gets each new table whole. */
+  /** Passes each new table to the local route cache. */
   readonly take: (table: RouteTable) => void;
 }
 
 /**
- * Makes the route table of one placement term and pushes its changes: a delta to whoever has the table
- * before it, the whole to whoever reports another version.
+ * Builds the route table for one placement term and pushes its changes. A subscriber with the previous version gets
+ * a delta; a subscriber that reports any other version gets the full table.
  */
 export class RoutePublisher {
   readonly #options: PublisherOptions;
@@ -53,12 +53,12 @@ export class RoutePublisher {
     return this.#table;
   }
 
-  /** Stateless routers that said lately that they are there. */
+  /** The stateless routers that are subscribed. */
   get routers(): Address[] {
     return [...this.#subscribers.keys()].filter((address) => nodeOf(address) === undefined);
   }
 
-  /** Takes the model's routes; what has changed is pushed. */
+  /** Rebuilds the table from the model and pushes any changes. */
   update(model: Model): void {
     const { term, clusterId, self } = this.#options;
     const before = this.#table;
@@ -83,8 +83,8 @@ export class RoutePublisher {
   }
 
   /**
-   * A node or router told which table it has: it is sent the whole where that is an old one. An older delta
-   * may still be under way to it, so not at once after a push.
+   * Records the table version of a node or router. If it is out of date, sends the full table, unless a push may
+   * still be in flight.
    */
   onVersionReported(address: Address, version: RouteVersion): void {
     const nowMs = this.#options.clock.nowMs();
@@ -151,12 +151,12 @@ function changedRoutes(before: RouteTable | undefined, next: RouteTable): Route[
   const previous = new Map((before?.routes ?? []).map((route) => [route.shard.id, route]));
   return next.routes.filter((route) => {
     const old = previous.get(route.shard.id);
-    // A descriptor that changes is replaced, never edited.
+    // Descriptors are immutable, so comparing their identity is enough.
     return old === undefined || old.shard !== route.shard || old.leader !== route.leader;
   });
 }
 
-/** Members, nodes and keyspaces. */
+/** Compares everything but the routes: the leader, members, nodes and keyspaces. */
 function sameMetadata(a: RouteTable, b: RouteTable): boolean {
   return (
     a.placementLeader === b.placementLeader &&

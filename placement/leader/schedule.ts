@@ -14,7 +14,7 @@ import { balanceReplicas, evacuateFullDisks, separateReplicas } from "../schedul
 import { balanceHotShards } from "../schedulers/hot-shards.ts";
 import type { Command } from "../state/commands.ts";
 
-/** What is written down as it happens, whatever else is going on. */
+/** These record reported facts in the log. All of them run in every pass. */
 const recorders: readonly Checker[] = [
   recordNodes,
   raiseClusterVersion,
@@ -24,7 +24,10 @@ const recorders: readonly Checker[] = [
   recordCreatedShards,
 ];
 
-/** In order: what is begun is finished before anything new, safety comes before evenness. */
+/**
+ * The checkers and schedulers by priority: cleanup, then safety, then user jobs, then shard sizes, then balance.
+ * The first one that returns commands ends the pass.
+ */
 const checkers: readonly Checker[] = [
   checkDefaultKeyspace,
   checkJoint,
@@ -43,8 +46,8 @@ const checkers: readonly Checker[] = [
 ];
 
 /**
- * One pass: what to write into placement's log now. While something is recorded or moved on, the plan waits
- * for the pass after it, so that it is made from what is true.
+ * Runs one scheduling pass and returns the commands to propose. If there is a fact to record or an operation to
+ * advance, new work waits for the next pass, so that it is planned from current state.
  */
 export function plan(model: Model): readonly Command[] {
   const updates = [...recorders, checkOperations].flatMap((check) => [...check(model)]);

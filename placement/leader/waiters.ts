@@ -1,9 +1,9 @@
 import type { Cancel, Clock } from "#runtime";
 
-/** What is waited for may come with time alone: it is looked for again after this at the latest, ms. */
+/** A condition can become true by the passage of time alone, so it is also polled. */
 const pollIntervalMs = 50;
 
-/** Those who wait on placement's leader for something to come about. */
+/** Requests that wait on the placement leader for a condition. */
 export class Waiters {
   readonly #clock: Clock;
   readonly #checks = new Set<() => void>();
@@ -13,10 +13,7 @@ export class Waiters {
     this.#clock = clock;
   }
 
-  /**
-   * Calls back with what `find` finds, as soon as it does; with undefined when it has not after `limitMs`, or
-   * when this leader stops.
-   */
+  /** Calls `done` as soon as `find` returns a value, or with undefined after `limitMs` or when the leader stops. */
   until<T>(find: () => T | undefined, limitMs: number, done: (found: T | undefined) => void): void {
     const untilMs = this.#clock.nowMs() + limitMs;
     let cancel: Cancel = () => {};
@@ -34,7 +31,7 @@ export class Waiters {
     check();
   }
 
-  /** Something has changed. */
+  /** Checks all conditions now. */
   wake(): void {
     for (const check of this.#checks) check();
   }

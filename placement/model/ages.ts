@@ -1,24 +1,24 @@
 import type { OperationRow } from "../state/records.ts";
 import type { PlacementState } from "../state/state.ts";
 
-/** How long things have been as they are, in ms, as far as this leader of placement has seen it. */
+/** Ages in ms, counted from when this placement leader first observed the current state. */
 export interface Ages {
-  /** At their step, or over. */
+  /** Time since each operation started its current step or finished. */
   readonly operations: ReadonlyMap<number, number>;
-  /** Members of the cluster. */
+  /** Time since each node joined. */
   readonly nodes: ReadonlyMap<number, number>;
 }
 
 interface Seen {
-  /** Stamp of its last change. */
+  /** The log timestamp of the row's last change. */
   readonly changedAtMicros: number;
   readonly sinceMs: number;
 }
 
 /**
- * Tells how much time has passed by the leader's monotonic clock. The log's stamps cannot: they follow wall
- * clocks, and one that jumped by days would hold every time limit up for days, or let all of them pass at once.
- * The next leader counts anew, so what takes too long is given up later after a change of leaders, never sooner.
+ * Measures ages on the leader's monotonic clock. Log timestamps are unsuitable because they follow wall clocks: a
+ * jump by days would delay every timeout for days or fire all of them at once. A new leader counts from zero, so a
+ * leader change can delay a timeout but never shorten it.
  */
 export class AgeTracker {
   #operations: ReadonlyMap<number, Seen> = new Map();
@@ -31,7 +31,7 @@ export class AgeTracker {
   }
 }
 
-/** When it came to its step, or to its end. */
+/** When the operation started its current step or finished. */
 export function changedMicros({ finishedMicros, stepStartedMicros }: OperationRow): number {
   return finishedMicros ?? stepStartedMicros;
 }

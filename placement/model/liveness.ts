@@ -1,13 +1,13 @@
 export type Liveness = "up" | "suspect" | "down";
 
 export interface LivenessFacts {
-  /** Since its last report, or since the placement term began. */
+  /** Time since the node's last report, or since the start of the placement term. */
   readonly ageMs: number;
-  /** Placement's own link to it is gone (R21). */
+  /** The placement leader has lost its own link to the node (R21). */
   readonly linkLost: boolean;
-  /** It is down by the log, and has not reported since. */
+  /** The log records the node as down, and it has not reported since. */
   readonly loggedDown: boolean;
-  /** Live nodes that share a group with it, placement's included, and how many of them miss it too. */
+  /** The number of live nodes that share a group with the node, and how many of them cannot reach it either. */
   readonly witnesses: number;
   readonly missedBy: number;
   readonly suspectAfterMs: number;
@@ -15,9 +15,9 @@ export interface LivenessFacts {
 }
 
 /**
- * `suspect` at once when its link is lost, or when it is silent for a while: nothing new is put there.
- * `down`, which starts repair, takes long silence and the word of most who would notice (R32): otherwise a
- * broken link of placement alone would move every replica of a healthy node.
+ * Classifies a node. It is `suspect` as soon as its link is lost or its reports stop, and then receives nothing
+ * new. It is `down`, which starts repair, only after a long silence that most witnesses confirm (R32). Otherwise a
+ * broken link to the placement leader alone would move every replica off a healthy node.
  */
 export function livenessOf(f: LivenessFacts): Liveness {
   if (f.loggedDown) return "down";

@@ -21,7 +21,7 @@ export function loadOf(model: Pick<Model, "nodes">, shard: GroupModel): Load | u
   return sum;
 }
 
-/** The node whose replica serves most requests, and so has the best sample of their keys, with its suggestion. */
+/** Returns the node whose replica serves the most requests, and so has the best key sample, with its split hint. */
 export function busiestReplica(
   model: Pick<Model, "nodes">,
   shard: GroupModel,
@@ -31,7 +31,9 @@ export function busiestReplica(
   return first && { node: first[0], splitHint: first[1].splitHint };
 }
 
-/** The leader first. A replica that has not applied the last split or merge is left out: its load is of another range. */
+/**
+ * Lists the leader first. Omits a replica that has not applied the last split or merge, because its range differs.
+ */
 function loadsByNode({ nodes }: Pick<Model, "nodes">, shard: GroupModel): Map<NodeId, LoadReport> {
   const loads = new Map<NodeId, LoadReport>();
   const { lead, leader, descriptor } = shard;

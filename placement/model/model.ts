@@ -16,9 +16,9 @@ import type { Ages } from "./ages.ts";
 import { type Liveness, livenessOf } from "./liveness.ts";
 import { clockOffset, type ReportedNode, type ReportStore, skewedClocks } from "./reports.ts";
 
-/** A node that has been back for this long may be given leaders again. */
+/** A node must have been reporting for this long before it receives leaders. */
 const settledAfterMs = 3_000;
-/** By then at the latest a new leader takes silence for an answer. */
+/** The longest time that a new leader waits for the first report of every node. */
 const graceMsMax = 3_000;
 
 export interface NodeModel {
@@ -27,9 +27,9 @@ export interface NodeModel {
   /** Undefined until its first report in this placement term. */
   readonly reported?: ReportedNode;
   readonly clockBad: boolean;
-  /** Up, heard, active, its clock right: new replicas and learners may go there. */
+  /** Up, reporting, active and without clock skew. The node can receive new replicas. */
   readonly usable: boolean;
-  /** Usable, for a while, and with nothing wrong with its disk: leaders may go there. */
+  /** Usable for some time, with a healthy disk. The node can receive leaders. */
   readonly settled: boolean;
 }
 
@@ -46,19 +46,23 @@ export interface GroupModel {
   readonly descriptor: ShardDescriptor;
   readonly keyspace?: KeyspaceDescriptor;
   readonly creation?: ShardCreation;
-  /** Undefined when none is known on a node that is up. */
+  /** Undefined if no node that is up reports a leader. */
   readonly leader?: LeaderModel;
-  /** What that leader says. */
+  /** That leader's report. */
   readonly lead?: LeadReport;
-  /** Replicas of the descriptor that are there, on nodes that are up. */
+  /** The members of the descriptor that nodes which are up have reported. */
   readonly present: ReadonlySet<ReplicaId>;
-  /** Those of `present` that the leader does not report as unreachable or stalled. Only they count for health. */
+  /**
+   * The members of `present` that the leader does not report as unreachable or stalled. Only they count for health.
+   */
   readonly working: ReadonlySet<ReplicaId>;
   readonly health: Health;
   readonly operation?: OperationRow;
 }
 
-/** The cluster as placement's leader sees it at one moment: what was decided, and what was reported. */
+/**
+ * The placement leader's view of the cluster at one moment: the replicated state combined with the nodes' reports.
+ */
 export interface Model {
   readonly nowMs: number;
   readonly wallMicros: number;
@@ -67,12 +71,12 @@ export interface Model {
   readonly state: PlacementState;
   readonly ages: Ages;
   /**
-   * Every node was heard in this placement term, or had the time to be. Before that, silence means nothing
-   * and nothing is scheduled.
+   * Every node has reported in this placement term or has had time to. Until then a missing report means nothing,
+   * and no new work is scheduled.
    */
   readonly warm: boolean;
   readonly nodes: ReadonlyMap<NodeId, NodeModel>;
-  /** Shards, without placement's own group. */
+  /** All groups except the placement group. */
   readonly shards: ReadonlyMap<GroupId, GroupModel>;
   readonly placement: GroupModel;
 }
@@ -81,7 +85,7 @@ export interface ModelInput {
   readonly nowMs: number;
   readonly wallMicros: number;
   readonly self: NodeId;
-  /** When this leader began, monotonic ms. */
+  /** When this leader became active, on the monotonic clock. */
   readonly termStartMs: number;
   readonly state: PlacementState;
   readonly reports: ReportStore;
@@ -110,7 +114,7 @@ export function buildModel(input: ModelInput & { readonly ages: Ages }): Model {
   }
   const placement = buildGroup(state.own, { operation: operations.get(0) }, seen.get(0), nodes);
   const isInGracePeriod = nowMs - input.termStartMs < Math.min(state.settings.suspect_after_ms, graceMsMax);
-  // Of a node whose link is lost nothing will be heard; of others, soon.
+  // Only nodes that are up are worth waiting for. A node whose link is lost will not report.
   const allReported = [...nodes.values()].every((n) => n.reported !== undefined || n.liveness !== "up");
   return {
     nowMs,
@@ -126,7 +130,7 @@ export function buildModel(input: ModelInput & { readonly ages: Ages }): Model {
   };
 }
 
-/** What is known of the nodes alone; cheap. */
+/** Builds only the node part of the model, which is cheap. */
 export function buildNodes(input: ModelInput): Map<NodeId, NodeModel> {
   const { nowMs, state, reports } = input;
   const { settings } = state;
@@ -145,7 +149,7 @@ export function buildNodes(input: ModelInput): Map<NodeId, NodeModel> {
     const reported = reports.get(row.id);
     const ageMs = ages.get(row.id) ?? 0;
     const silent = ageMs >= settings.down_after_ms;
-    // Only a long silence asks for witnesses, and finding them walks all shards.
+    // Finding witnesses visits every shard, so it is done only after a long silence.
     if (silent) sharing ??= neighbours(state);
     const witnesses = live.filter((id) => id !== row.id && sharing?.get(row.id)?.has(id) === true);
     const liveness = livenessOf({
@@ -174,7 +178,7 @@ export function buildNodes(input: ModelInput): Map<NodeId, NodeModel> {
   return nodes;
 }
 
-/** For each node, those that share a group with it. */
+/** Maps each node to the nodes that share a group with it. */
 function neighbours(state: PlacementState): Map<NodeId, Set<NodeId>> {
   const sharing = new Map<NodeId, Set<NodeId>>();
   for (const { replicas } of [state.own, ...[...state.shards.values()].map((row) => row.descriptor)]) {
@@ -189,13 +193,13 @@ function neighbours(state: PlacementState): Map<NodeId, Set<NodeId>> {
 
 interface Seen {
   readonly on: Map<NodeId, ReplicaId>;
-  /** The highest term any live replica is in. */
+  /** The highest term of any live replica. */
   term: number;
   leader?: LeaderModel;
   lead?: LeadReport;
 }
 
-/** What nodes that are up say, by group. The leader of the highest term wins (R32). */
+/** Collects the reports of the nodes that are up, by group. The leader with the highest term wins (R32). */
 function collectGroupReports(nodes: ReadonlyMap<NodeId, NodeModel>): Map<GroupId, Seen> {
   const groups = new Map<GroupId, Seen>();
   for (const [nodeId, { reported, liveness }] of nodes) {
@@ -228,7 +232,7 @@ function buildGroup(
   const present = new Set(
     descriptor.replicas.filter((r) => seen?.on.get(r.nodeId) === r.replicaId).map((r) => r.replicaId),
   );
-  // A live replica in a higher term than the claim: its voters have moved on to elect another.
+  // If a live replica is in a higher term, the reported leader is stale.
   const leader = seen?.leader !== undefined && seen.leader.term >= seen.term ? seen.leader : undefined;
   const inactive = leader === undefined ? [] : (seen?.lead?.peers.filter((peer) => !peer.active) ?? []);
   const working =
@@ -254,17 +258,17 @@ function buildGroup(
   };
 }
 
-/** How long an operation has been at its step, or over, ms. */
+/** Time since an operation started its current step or finished, in ms. */
 export function ageOf({ ages }: Model, { id }: OperationRow): number {
   return ages.operations.get(id) ?? 0;
 }
 
-/** Is it meant to hold replicas in future? */
+/** Whether a node with this membership keeps its replicas. */
 export function isStaying(membership: Membership): boolean {
   return membership === "active" || membership === "draining";
 }
 
-/** Drained for a time that has not passed: its being down starts no repair. */
+/** Whether the node is within the duration of its drain, during which it is not repaired. */
 export function isExpectedBack({ wallMicros }: Pick<Model, "wallMicros">, { row }: NodeModel): boolean {
   return row.membership === "draining" && (row.drainUntilMicros ?? 0) > wallMicros;
 }
@@ -277,22 +281,22 @@ export function isJoint(descriptor: ShardDescriptor): boolean {
   return descriptor.replicas.some((r) => r.role === "incoming" || r.role === "outgoing");
 }
 
-/** The two halves of a configuration; both the same when it is not joint. */
+/** Returns the two voter sets of a joint configuration, or the single set of a simple one. */
 export function halves(descriptor: ShardDescriptor): readonly (readonly ReplicaDescriptor[])[] {
   const incoming = descriptor.replicas.filter((r) => r.role === "voter" || r.role === "incoming");
   if (!isJoint(descriptor)) return [incoming];
   return [incoming, descriptor.replicas.filter((r) => r.role === "voter" || r.role === "outgoing")];
 }
 
-/** Voters that are up and make progress in one half of a configuration, and how many more than its quorum they are. */
+/** The voters of one half of a configuration. `live` counts those that are up and make progress. */
 export interface Quorum {
   readonly live: number;
   readonly voters: number;
-  /** Below zero: no quorum. */
+  /** Live voters beyond a majority. Negative if there is no quorum. */
   readonly margin: number;
 }
 
-/** Of each half of the configuration. */
+/** Returns the quorum of each half of the group's configuration. */
 export function quorumsOf(model: Pick<Model, "nodes">, group: GroupModel): readonly Quorum[] {
   return halves(group.descriptor).map((half) => {
     const isUp = ({ replicaId, nodeId }: ReplicaDescriptor): boolean =>
@@ -302,27 +306,27 @@ export function quorumsOf(model: Pick<Model, "nodes">, group: GroupModel): reado
   });
 }
 
-/** It has a leader, or its voters are about to elect one. */
+/** Whether the group has a leader or enough live voters to elect one. */
 export function canHaveLeader(model: Pick<Model, "nodes">, group: GroupModel): boolean {
   return group.leader !== undefined || quorumsOf(model, group).every(({ margin }) => margin >= 0);
 }
 
-/** Entries a replica may be behind and still count as caught up. */
+/** The number of entries that a replica may lag and still count as caught up. */
 const caughtUpLag = 256;
 
-/** Does the leader find this replica in step with its log? */
+/** Whether the group's leader reports this replica as caught up. */
 export function isCaughtUp(group: GroupModel, replica: ReplicaId): boolean {
   if (group.leader?.replicaId === replica) return true;
   const peer = group.lead?.peers.find((p) => p.replicaId === replica);
   return peer?.active === true && peer.state === "Replicate" && peer.lag <= caughtUpLag;
 }
 
-/** Its name, of a deleted one too. */
+/** Returns the name of a node, even of a deleted one. */
 export function nameOf(model: Model, node: NodeId): string {
   return model.nodes.get(node)?.row.name ?? model.state.deletedNodes.get(node) ?? `node ${node}`;
 }
 
-/** First replicas that were not seen yet. */
+/** Returns the initial replicas of a new shard that are still members and have not been reported. */
 export function missingInitialReplicas(shard: GroupModel): readonly { replicaId: number; nodeId: number }[] {
   const { creation, descriptor, present } = shard;
   if (creation === undefined) return [];
@@ -334,12 +338,12 @@ export function bytesOf(shard: GroupModel): number {
   return Math.round(shard.lead?.bytes ?? 0);
 }
 
-/** Nothing is under way there, and something could be. */
+/** Whether an operation can start: the group is created, has a leader and only voters, and runs no operation. */
 export function isIdle(group: GroupModel): boolean {
   return group.creation === undefined && isStable(group);
 }
 
-/** As `isIdle`, or all it waits for are first replicas that never come: the nodes they belong on are dead. */
+/** Like `isIdle`, but also true of a new shard whose missing initial replicas are all on dead nodes. */
 export function isRepairable(group: GroupModel, dead: ReadonlySet<NodeId>): boolean {
   return isStable(group) && missingInitialReplicas(group).every(({ nodeId }) => dead.has(nodeId));
 }
@@ -349,7 +353,7 @@ function isStable({ descriptor, operation, leader }: GroupModel): boolean {
   return !isJoint(descriptor) && descriptor.replicas.every((r) => r.role === "voter");
 }
 
-/** Nodes whose replicas are lost for good, as far as the time that passed can tell; deleted ones too. */
+/** Returns the nodes that hold shard replicas and are deleted, or are down and not expected back. */
 export function deadNodes(model: Model): Set<NodeId> {
   const dead = new Set<NodeId>();
   for (const { descriptor } of model.shards.values()) {
@@ -362,7 +366,7 @@ export function deadNodes(model: Model): Set<NodeId> {
 }
 
 /**
- * Looks at the cluster and says what to write into placement's log now; reads no clock, sends nothing. An
- * empty answer means that all is well, or that the time has not come.
+ * Inspects the model and returns the commands to propose now, if any. A checker is pure: it reads no clock and
+ * sends nothing.
  */
 export type Checker = (model: Model) => readonly Command[];

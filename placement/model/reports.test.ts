@@ -40,7 +40,7 @@ const term = 9;
 const gapMs = 2_000;
 
 describe("reports (R33)", () => {
-  it("a full one, then deltas over it", () => {
+  it("applies deltas on top of a full report", () => {
     const reports = new ReportStore(term);
     reports.take(2, "b", report({ info, replicas: [replica(1), replica(2)] }), 0, gapMs);
     const delta = report({
@@ -56,7 +56,7 @@ describe("reports (R33)", () => {
     expect(reports.take(2, "b", quiet, 1_000, gapMs)).toEqual({ wantFull: false, changed: false });
   });
 
-  it("R40: a wrong number shuts no node out: its own reports count again once that one is old", () => {
+  it("accepts a node's reports again after a forged sequence number has aged (R40)", () => {
     const reports = new ReportStore(term);
     const first = report({ sequence: Number.MAX_SAFE_INTEGER, info, replicas: [replica(1)] });
     reports.take(2, "b", first, 0, gapMs);
@@ -69,9 +69,9 @@ describe("reports (R33)", () => {
 
   it.each([
     { name: "of another term", boot: "b", delta: { baseTerm: term - 1, baseSequence: 1 } },
-    { name: "on a report we never had", boot: "b", delta: { baseTerm: term, baseSequence: 5 } },
+    { name: "with an unknown base", boot: "b", delta: { baseTerm: term, baseSequence: 5 } },
     { name: "of another process", boot: "c", delta: { baseTerm: term, baseSequence: 1 } },
-  ])("a delta $name asks for a full one", ({ boot, delta }) => {
+  ])("a delta $name triggers a full report", ({ boot, delta }) => {
     const reports = new ReportStore(term);
     reports.take(2, "b", report({ info, replicas: [replica(1)] }), 0, gapMs);
     const late = report({ sequence: 7, replicas: [replica(4)], ...delta });
@@ -79,14 +79,14 @@ describe("reports (R33)", () => {
     expect(reports.get(2)?.replicas.has(4)).toBe(false);
   });
 
-  it("a report that was overtaken changes nothing", () => {
+  it("ignores a report that arrives out of order", () => {
     const reports = new ReportStore(term);
     reports.take(2, "b", report({ sequence: 4, info, replicas: [replica(1)] }), 0, gapMs);
     reports.take(2, "b", report({ sequence: 3, info }), 10, gapMs);
     expect(reports.get(2)?.replicas.has(1)).toBe(true);
   });
 
-  it("counts the time since it is there without a gap", () => {
+  it("tracks since when a node has reported without a gap", () => {
     const reports = new ReportStore(term);
     const at = (sequence: number, nowMs: number): void =>
       void reports.take(2, "b", report({ sequence, info }), nowMs, gapMs);
@@ -97,7 +97,7 @@ describe("reports (R33)", () => {
     expect(reports.get(2)?.sinceMs).toBe(9_000);
   });
 
-  it("come through the wire whole", () => {
+  it("survive encoding and decoding", () => {
     const lead = {
       descriptor: {
         id: 3,
@@ -128,11 +128,11 @@ describe("reports (R33)", () => {
 
 describe("clocks (R25)", () => {
   it.each([
-    { name: "all together", offsets: [0, 100, -100], off: [] },
+    { name: "all agree", offsets: [0, 100, -100], off: [] },
     { name: "one of three ahead", offsets: [0, 100, 900_000], off: [3] },
-    { name: "two of two apart: half is enough", offsets: [0, 900_000], off: [] },
+    { name: "two nodes disagree: each is half of the cluster", offsets: [0, 900_000], off: [] },
     { name: "alone", offsets: [5], off: [] },
-    { name: "three of three apart", offsets: [0, 900_000, 1_800_000], off: [1, 2, 3] },
+    { name: "all three disagree", offsets: [0, 900_000, 1_800_000], off: [1, 2, 3] },
     { name: "two against two", offsets: [0, 0, 900_000, 900_000], off: [] },
     { name: "two against three", offsets: [0, 0, 0, 900_000, 900_000], off: [4, 5] },
   ])("$name", ({ offsets, off }) => {
@@ -140,7 +140,7 @@ describe("clocks (R25)", () => {
     expect([...skewedClocks(map, 500)]).toEqual(off);
   });
 
-  it("a delayed report alone makes no clock look slow", () => {
+  it("one delayed report does not make a clock look slow", () => {
     const reports = new ReportStore(term);
     reports.take(2, "b", report({ info, wallMicros: 1_000_000 }), 1_000, gapMs);
     reports.take(2, "b", report({ sequence: 2, info, wallMicros: 1_500_000 }), 9_000, gapMs);
@@ -149,7 +149,7 @@ describe("clocks (R25)", () => {
   });
 });
 
-describe("who is down (R32)", () => {
+describe("liveness (R32)", () => {
   const facts = {
     ageMs: 400_000,
     linkLost: true,
@@ -160,17 +160,21 @@ describe("who is down (R32)", () => {
     downAfterMs: 300_000,
   };
   it.each([
-    { name: "long silent, missed by all", change: {}, want: "down" },
-    { name: "long silent, but half of the others hear it", change: { missedBy: 1 }, want: "suspect" },
+    { name: "silent for long, unreachable from all witnesses", change: {}, want: "down" },
     {
-      name: "long silent, nobody shares a group with it",
+      name: "silent for long, reachable from half of the witnesses",
+      change: { missedBy: 1 },
+      want: "suspect",
+    },
+    {
+      name: "silent for long, without witnesses",
       change: { witnesses: 0, missedBy: 0 },
       want: "down",
     },
-    { name: "not silent for long", change: { ageMs: 5_000 }, want: "suspect" },
+    { name: "briefly silent", change: { ageMs: 5_000 }, want: "suspect" },
     { name: "link lost a moment ago", change: { ageMs: 100 }, want: "suspect" },
     { name: "reporting", change: { ageMs: 100, linkLost: false }, want: "up" },
-    { name: "down by the log", change: { ageMs: 0, linkLost: false, loggedDown: true }, want: "down" },
+    { name: "recorded as down", change: { ageMs: 0, linkLost: false, loggedDown: true }, want: "down" },
   ])("$name: $want", ({ change, want }) => {
     expect(livenessOf({ ...facts, ...change })).toBe(want);
   });

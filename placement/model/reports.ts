@@ -9,18 +9,18 @@ import type {
   RouteVersion,
 } from "#proto";
 
-/** Reports whose clocks are looked at together: the least delayed of them tells the clock best. */
+/** The number of reports over which a clock is estimated. The least delayed one gives the best estimate. */
 const clockSamples = 3;
 
-/** What a node last said of itself in this placement term. */
+/** A node's latest reported state in this placement term. */
 export interface ReportedNode {
   readonly boot: BootId;
   readonly sequence: number;
   readonly info: NodeInfo;
   readonly lastSeenMs: number;
-  /** Since when it has been reporting without a gap, monotonic ms. */
+  /** Since when the node has reported without a gap, on the monotonic clock. */
   readonly sinceMs: number;
-  /** Last readings of its wall clock against our monotonic one, µs, the newest last. */
+  /** The latest offsets of its wall clock from the leader's monotonic clock, in µs, oldest first. */
   readonly clockOffsets: readonly number[];
   readonly diskFreeBytes: number;
   readonly diskTotalBytes: number;
@@ -34,13 +34,13 @@ export interface ReportedNode {
 }
 
 export interface IngestResult {
-  /** The delta fits nothing we hold: the next report must be full (R33). */
+  /** The base of the delta is unknown, so the next report must be full (R33). */
   readonly wantFull: boolean;
-  /** Replicas, process or info changed. */
+  /** The report changed something that scheduling depends on. */
   readonly changed: boolean;
 }
 
-/** The reports of one placement term; a new leader starts with an empty book. */
+/** Holds the reports of one placement term. A new leader starts with an empty store. */
 export class ReportStore {
   readonly #term: number;
   readonly #nodes = new Map<NodeId, ReportedNode>();
@@ -54,17 +54,17 @@ export class ReportStore {
   }
 
   /**
-   * Takes a report in. A delta says how things are, not how they changed, so one based on an older report
-   * than the last one taken may be laid over it; one based on anything else asks for a full report.
-   * @param gapMs - silence after which a node counts as newly there
+   * Ingests a report. A delta holds absolute values, so it applies to its base report or any later one. A delta
+   * with any other base triggers a full report.
+   * @param gapMs - after this long without a report, the node counts as newly arrived
    */
   take(node: NodeId, boot: BootId, report: NodeReport, nowMs: number, gapMs: number): IngestResult {
     const previous = this.#nodes.get(node);
     const isOutdated = previous?.boot === boot && report.sequence <= previous.sequence;
     const isSilent = previous !== undefined && nowMs - previous.lastSeenMs > gapMs;
-    // An older one that was overtaken on its way.
+    // The report arrived out of order.
     if (isOutdated && !isSilent) return { wantFull: false, changed: false };
-    // Nothing overtakes for so long: the one held was none of this node's own, and it begins anew (R40).
+    // No report is delayed for this long, so the stored sequence number was not the node's own. Start over (R40).
     const same = previous?.boot === boot && !isOutdated ? previous : undefined;
     const full = report.info !== undefined && report.baseTerm === 0;
     const fits = same !== undefined && report.baseTerm === this.#term && report.baseSequence <= same.sequence;
@@ -107,16 +107,16 @@ function mergeReplicas(
 }
 
 /**
- * How far a node's wall clock is from our monotonic one, µs: a delayed report makes it look slow, so the
- * largest of the last readings counts. A clock that was set back shows after three reports.
+ * Estimates the offset of a node's wall clock from the leader's monotonic clock, in µs. A delayed report makes the
+ * clock look slow, so the largest recent sample counts. A clock that was set back is detected after three reports.
  */
 export function clockOffset(reported: ReportedNode): number {
   return reported.clockOffsets.reduce((max, offset) => Math.max(max, offset), Number.NEGATIVE_INFINITY);
 }
 
 /**
- * R25: nodes whose clock is within `maxSkewMs` of fewer than half of the live nodes, themselves counted.
- * @param offsets - of the live nodes, µs
+ * Returns the nodes whose clock is within `maxSkewMs` of fewer than half of the live nodes, including itself (R25).
+ * @param offsets - the clock offsets of the live nodes, in µs
  */
 export function skewedClocks(offsets: ReadonlyMap<NodeId, number>, maxSkewMs: number): Set<NodeId> {
   const off = new Set<NodeId>();

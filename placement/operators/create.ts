@@ -13,7 +13,7 @@ import type { Command } from "../state/commands.ts";
 import type { MemberStep, MoveInfo, OperationKind, Step } from "../state/records.ts";
 import { MoveLimiter } from "./move-limiter.ts";
 
-/** The voters' nodes with `from` replaced by `to`. */
+/** Returns the nodes of the voters, with `from` replaced by `to`. */
 function targetOf({ descriptor }: GroupModel, { from, to }: Omit<MoveInfo, "bytes">): Set<NodeId> {
   const target = new Set(descriptor.replicas.filter(isVoter).map((r) => r.nodeId));
   if (from !== undefined) target.delete(from);
@@ -22,8 +22,8 @@ function targetOf({ descriptor }: GroupModel, { from, to }: Omit<MoveInfo, "byte
 }
 
 /**
- * The operation that moves a replica: a learner more, caught up, one joint change, the old one destroyed.
- * @param turn - it waits by itself until the nodes may have another move
+ * Builds the operation that moves a replica: add a learner, wait until it catches up, make one joint change, and
+ * destroy the old replica. With `waitForLimiter`, the operation first waits until `max_concurrent_moves` admits it.
  */
 export function beginMove(
   group: GroupModel,
@@ -69,8 +69,8 @@ export function beginTransfer(
 export const leave: Step = { kind: "conf", changes: [], joint: false, added: [] };
 
 /**
- * The steps from the present membership to voters on exactly the nodes of `target`: new ones as learners,
- * then, caught up, all changes in one joint step, so that the group is never of an even size (R10).
+ * Returns the steps that make the nodes of `target` the only voters. New replicas catch up as learners, and then
+ * one joint change swaps the voters, so the group never has an even size (R10).
  */
 export function stepsTo(group: GroupModel, target: ReadonlySet<NodeId>): Step[] {
   const { replicas } = group.descriptor;
@@ -79,7 +79,7 @@ export function stepsTo(group: GroupModel, target: ReadonlySet<NodeId>): Step[] 
   const id = (node: NodeId): number => held.get(node)?.replicaId ?? -node;
   const promoted = [...target].filter((node) => !isVoterAt(held.get(node)));
   const removed = replicas.filter((r) => !target.has(r.nodeId));
-  // Raft takes learners one change at a time outside a joint configuration.
+  // Outside a joint configuration, Raft allows only one change at a time.
   const learners = promoted.filter(isNew).map((node): Step => {
     const added = { replicaId: -node, nodeId: node };
     return { kind: "conf", changes: [{ kind: "learner", id: -node }], joint: false, added: [added] };
@@ -91,7 +91,7 @@ export function stepsTo(group: GroupModel, target: ReadonlySet<NodeId>): Step[] 
   if (changes.length === 0) return [];
   const wait: Step[] = promoted.length === 0 ? [] : [{ kind: "caughtUp", replicas: promoted.map(id) }];
   const leaving = removed.filter(isVoter).map((r) => r.replicaId);
-  // R10: a leader does not remove itself.
+  // A leader does not remove itself (R10).
   const handOver: Step[] = leaving.length === 0 ? [] : [{ kind: "handOver", from: leaving }];
   return [
     ...learners,
@@ -113,8 +113,8 @@ function isVoterAt(replica: ReplicaDescriptor | undefined): boolean {
 }
 
 /**
- * The operation by which `target` takes over `source`: the source's replicas go where the target's are, then it
- * stands still.
+ * Builds the operation that merges `source` into `target`. It moves the source's replicas to the target's nodes and
+ * then freezes the source.
  */
 export function beginMerge(source: GroupModel, target: GroupModel, reason: string): Command {
   const nodes = new Set<NodeId>(target.descriptor.replicas.filter(isVoter).map((r) => r.nodeId));
@@ -139,7 +139,8 @@ export function beginMerge(source: GroupModel, target: GroupModel, reason: strin
     group: source.id,
     target: target.id,
     reason,
-    // Which waits until all replicas of both are level, but not for long: a dead node's are to be replaced.
+    // The freeze waits for all replicas of both shards to catch up. It times out soon, so that it does not block
+    // repair.
     steps: [...wait, ...moves, { kind: "freeze" }],
     ...move,
   };
@@ -149,7 +150,7 @@ export function beginSplit(shard: GroupModel, reason: string, step: Step): Comma
   return { name: "operation.begin", kind: "split", group: shard.id, reason, steps: [step] };
 }
 
-/** Split at known boundaries. */
+/** Returns the step that splits a shard at known boundaries. */
 export function splitAt(shard: GroupModel, boundaries: readonly Uint8Array[]): Step {
   return { kind: "split", expected: shard.descriptor.epoch, boundaries, children: [] };
 }

@@ -13,7 +13,7 @@ import { mergeOf, mergeOrder, recordMerges } from "./merge.ts";
 import { planOrders } from "./orders.ts";
 import { checkOperations } from "./progress.ts";
 
-/** Three nodes and a keyspace of three shards; commands are applied one an entry. */
+/** Three nodes and a keyspace of three shards. Each command is applied in its own entry. */
 class Replica extends MachineFixture {
   #stampMicros = 2_000;
 
@@ -45,7 +45,7 @@ class Replica extends MachineFixture {
   override one(command: Command): CommandResult {
     this.#stampMicros += 1;
     const result = super.one(command, this.#stampMicros);
-    // What is on disk is what is in memory.
+    // The rows on disk match the state in memory.
     expect(loadState(this.engine)).toEqual(this.machine.state);
     return result;
   }
@@ -66,7 +66,7 @@ class Replica extends MachineFixture {
     return this.machine.state.operations.get(id);
   }
 
-  /** Shard 3 into shard 2, as far as its freeze. */
+  /** Starts a merge of shard 3 into shard 2, at its freeze step. */
   begin(): void {
     const steps: Step[] = [{ kind: "freeze" }];
     const command: Command = {
@@ -98,7 +98,7 @@ const transfer = (group: number): Command => ({
 });
 
 describe("a merge in placement's log", () => {
-  it("keeps both shards to itself, and its keyspace", () => {
+  it("blocks other operations on both shards and the deletion of the keyspace", () => {
     const r = new Replica();
     r.begin();
     for (const group of [2, 3]) expect(r.one(transfer(group))).toMatchObject({ ok: false });
@@ -116,7 +116,7 @@ describe("a merge in placement's log", () => {
     expect(r.one(remove)).toMatchObject({ ok: false });
   });
 
-  it("ends with one shard in place of two: they tile at every moment, the other's id is retired", () => {
+  it("replaces two shards with one atomically and retires the source's id", () => {
     const r = new Replica();
     r.begin();
     expect(r.decide()).toMatchObject({ ok: true });
@@ -135,7 +135,7 @@ describe("a merge in placement's log", () => {
     expect(r.one({ name: "shards.merge", id: 1 })).toMatchObject({ ok: false });
   });
 
-  it("given up before anything was ordered of the target, it thaws the source alone", () => {
+  it("only thaws the source if it is aborted before the merge step", () => {
     const r = new Replica();
     r.begin();
     expect(r.one(fail)).toMatchObject({ ok: true });
@@ -147,7 +147,7 @@ describe("a merge in placement's log", () => {
     expect(r.operation()).toMatchObject({ state: "failed", detail: "too slow" });
   });
 
-  it("given up after that, it seals the target first; and stands if the merge was there before", () => {
+  it("seals the target first if it is aborted later, and completes if the merge was already applied", () => {
     const r = new Replica();
     r.begin();
     r.decide();
@@ -163,7 +163,7 @@ describe("a merge in placement's log", () => {
     expect(tiles(r.ranges())).toBe(true);
   });
 
-  it("versions that a merge moved on are taken in, other ranges are not (R32)", () => {
+  it("accepts a reported newer version of the same range, but not of another range (R32)", () => {
     const r = new Replica();
     const { epoch, ...shard } = r.shard(2);
     const report = (change: Partial<ShardDescriptor>): CommandResult =>
@@ -178,7 +178,7 @@ describe("a merge in placement's log", () => {
   });
 });
 
-/** Neighbours 1, 2, 3 … on nodes 1 to 3, each a byte of keys wide. */
+/** Adjacent shards 1, 2, 3 … on nodes 1 to 3. Each covers one value of the first key byte. */
 function row(specs: readonly Partial<ShardSpec>[], settings: Readonly<Record<string, unknown>> = {}): Model {
   const shards = specs.map((spec, i): ShardSpec => ({ id: i + 1, on: [1, 2, 3], ...spec }));
   const model = modelOf(3, shards, { settings: { merge_enabled: true, ...settings } });
@@ -198,7 +198,7 @@ const groupIn = (model: Model, id: number): GroupModel => {
   return group;
 };
 
-describe("merges by themselves", () => {
+describe("automatic merges", () => {
   const small = { bytes: 1_000 };
   const large = { bytes: 20 * 1024 * 1024 };
   const merges = (model: Model): unknown[] =>
@@ -206,13 +206,13 @@ describe("merges by themselves", () => {
 
   it.each<{ what: string; model: Model; want: unknown[] }>([
     { what: "small neighbours, one pair at a time", model: row([{}, small, {}, {}]), want: [[1, 2]] },
-    { what: "not unless allowed", model: row([{}, {}, {}, {}], { merge_enabled: false }), want: [] },
-    { what: "not the large", model: row([large, large, large, large]), want: [] },
+    { what: "not without merge_enabled", model: row([{}, {}, {}, {}], { merge_enabled: false }), want: [] },
+    { what: "not large shards", model: row([large, large, large, large]), want: [] },
     { what: "not a small one with a large one", model: row([small, large, small, large]), want: [] },
-    { what: "not the busy", model: row(Array.from({ length: 4 }, () => ({ rate: 1_000 }))), want: [] },
-    { what: "not below one for each node", model: row([{}, {}, {}]), want: [] },
+    { what: "not busy shards", model: row(Array.from({ length: 4 }, () => ({ rate: 1_000 }))), want: [] },
+    { what: "not below one shard per node", model: row([{}, {}, {}]), want: [] },
     {
-      what: "not what would be split again",
+      what: "not if the result would be split again",
       model: row([{ bytes: 600 }, { bytes: 600 }, { bytes: 600 }, { bytes: 600 }], { split_bytes: 2_000 }),
       want: [],
     },
@@ -220,7 +220,7 @@ describe("merges by themselves", () => {
     expect(merges(model)).toEqual(want);
   });
 
-  it("not what was split lately: it would go back and forth", () => {
+  it("skip recently split shards, to avoid oscillation", () => {
     const model = row([{}, {}, {}, {}]);
     const ended = { state: "done", startedMicros: 0, finishedMicros: model.wallMicros - 1_000_000 } as const;
     const base = { kind: "split", reason: "", steps: [], at: 0, stepStartedMicros: 0, ...ended } as const;
@@ -229,7 +229,7 @@ describe("merges by themselves", () => {
     expect(merges(model)).toEqual([]);
   });
 
-  it("begin with the source's replicas going where the target's are", () => {
+  it("first move the source's replicas to the target's nodes", () => {
     const model = row([{ on: [1, 2, 4] }, {}]);
     const command = beginMerge(groupIn(model, 1), groupIn(model, 2), "t");
     if (command.name !== "operation.begin") throw new Error("no operation");
@@ -247,7 +247,7 @@ describe("merges by themselves", () => {
   });
 });
 
-describe("the steps of a merge, from what leaders report", () => {
+describe("merge steps", () => {
   const frozen = { operation: 5, target: 2, index: 20, term: 6, clockMicros: 9, everywhere: true };
   const base = {
     id: 5,
@@ -269,7 +269,7 @@ describe("the steps of a merge, from what leaders report", () => {
     return { model, operation, source: groupIn(model, 1) };
   }
 
-  it("a freeze is ordered only while every replica of both is there and level", () => {
+  it("a freeze is ordered only while all replicas of both shards are present and caught up", () => {
     const { model, operation, source } = fixture([{ kind: "freeze" }]);
     const step = { kind: "freeze" } as const;
     expect(mergeOrder(model, operation, source, step)).toMatchObject({ node: 1, order: { group: 1 } });
@@ -277,7 +277,7 @@ describe("the steps of a merge, from what leaders report", () => {
     expect(mergeOrder(model, operation, source, step)).toBeUndefined();
   });
 
-  it("the target is asked only once the freeze is on every replica's disk", () => {
+  it("the merge is ordered only after the freeze is durable on every replica", () => {
     const { model, operation, source } = fixture([{ kind: "freeze" }]);
     const lead = source.lead;
     Object.assign(source, { lead: { ...lead, frozen: { ...frozen, everywhere: false } } });
@@ -288,13 +288,13 @@ describe("the steps of a merge, from what leaders report", () => {
     expect(mergeOf(model, operation, source)).toBeUndefined();
   });
 
-  it("a freeze that takes too long is given up: nobody can write meanwhile", () => {
+  it("a slow freeze times out, because it blocks writes", () => {
     const { model, operation } = fixture([{ kind: "freeze" }]);
     Object.assign(model.ages, { operations: new Map([[operation.id, 6_000]]) });
     expect(checkOperations(model)).toMatchObject([{ name: "operation.end", state: "failed" }]);
   });
 
-  it("a merge is over when the target reports both ranges, in a roll-back too; a split is not taken for one", () => {
+  it("a merge completes when the target reports both ranges, even during a rollback, and is not mistaken for a split", () => {
     const { start } = row([{}, {}]).shards.get(1)?.descriptor ?? {};
     const { model } = fixture([
       { kind: "freeze" },
@@ -313,7 +313,7 @@ describe("the steps of a merge, from what leaders report", () => {
     expect(recordMerges(model)).toEqual([]);
     Object.assign(target, { lead: { ...target.lead, descriptor: { ...sealed, start } } });
     expect(recordMerges(model)).toEqual([{ name: "shards.merge", id: 5 }]);
-    // An old split of the same version that never came about.
+    // An old split at the same version that was never applied.
     const old: Step = {
       kind: "split",
       expected: { version: 1, confVersion: 1 },
@@ -324,7 +324,7 @@ describe("the steps of a merge, from what leaders report", () => {
     expect(recordSplits(model)).toEqual([]);
   });
 
-  it("a replica of what was merged is destroyed with a word of where it went (R34)", () => {
+  it("the destroy order for a merged replica names the merge target (R34)", () => {
     const { model } = fixture([{ kind: "freeze" }]);
     model.state.retired.add(9);
     model.state.merged.set(9, { group: 2, version: 7 });

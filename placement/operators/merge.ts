@@ -11,17 +11,17 @@ import { type Checker, type GroupModel, isCaughtUp, type Model } from "../model/
 import type { Command } from "../state/commands.ts";
 import type { OperationRow, Step } from "../state/records.ts";
 
-/** How a merge goes on: see the shard room's account of it, and docs/adr. @module */
+/** The steps of a merge operation. ADR 3 describes the protocol. @module */
 
 type StepOf<K extends Step["kind"]> = Extract<Step, { kind: K }>;
 
-/** Its leader reports that the source stands still everywhere: the next step may be written down. */
+/** Returns the command that starts the merge step, after the source's leader reports the freeze on all replicas. */
 export function mergeOf(model: Model, operation: OperationRow, source: GroupModel): Command | undefined {
   const { frozen, descriptor } = source.lead ?? {};
   const target = targetOf(model, operation);
   if (frozen?.operation !== operation.id || !frozen.everywhere || descriptor === undefined) return undefined;
-  // The replicas of the target must all be there for good, or one could come into being behind the merge, by a
-  // split that its node applies late, and need what has been destroyed by then.
+  // Every replica of the target must exist durably. Otherwise a node could create one after the merge, by applying
+  // a split late, and that replica would need source rows that have been destroyed by then.
   if (target?.lead?.rooted !== true || !isAsReported(target)) return undefined;
   const { everywhere: _, ...rest } = frozen;
   return { name: "operation.merge", id: operation.id, source: descriptor, frozen: rest };
@@ -31,12 +31,12 @@ function targetOf(model: Model, { target }: OperationRow): GroupModel | undefine
   return target === undefined ? undefined : model.shards.get(target);
 }
 
-/** What would be expected of it is what it is. */
+/** Whether the recorded epoch, which the merge step will expect, equals the reported one. */
 function isAsReported({ descriptor, lead }: GroupModel): boolean {
   return lead !== undefined && isSameEpoch(lead.descriptor.epoch, descriptor.epoch);
 }
 
-/** No merge that the operation ordered can be applied any more: had one been, the operation would be over. */
+/** Whether the operation's merge can no longer be applied. Had it been applied, the operation would have finished. */
 export function isSealed(model: Model, { operation }: GroupModel, step: StepOf<"seal">): boolean {
   const target = operation === undefined ? undefined : targetOf(model, operation);
   return target !== undefined && target.descriptor.epoch.version > step.version;
@@ -47,7 +47,7 @@ export function isThawed({ lead, operation }: GroupModel, { version }: StepOf<"t
   return lead.frozen?.operation !== operation.id && lead.descriptor.epoch.version > version;
 }
 
-/** The order that a step of a merge is, to the leader of the shard in whose log it is to stand. */
+/** Returns the order for a merge step, addressed to the leader of the shard whose log takes that step. */
 export function mergeOrder(
   model: Model,
   operation: OperationRow,
@@ -71,7 +71,7 @@ function contentOf(
   switch (step.kind) {
     case "freeze":
       if (target === undefined) return undefined;
-      // The epoch held now: were it old, the freeze is void at apply (R6).
+      // If the recorded epoch is stale, the freeze is a no-op at apply (R6).
       return { kind: "freeze", operation, target, expected: source.descriptor.epoch };
     case "merge": {
       const { expected, source: ended, frozen } = step;
@@ -83,7 +83,7 @@ function contentOf(
   }
 }
 
-/** From the freeze on nobody can write, so everybody has to be there. */
+/** A freeze blocks writes until every replica has it, so all replicas must be available and caught up. */
 function mayFreeze(source: GroupModel, target: GroupModel): boolean {
   const ready = [source, target].every(
     (group) =>
@@ -95,7 +95,7 @@ function mayFreeze(source: GroupModel, target: GroupModel): boolean {
   return ready && areOnSameNodes(source.descriptor, target.descriptor);
 }
 
-/** The target's leader reports a range with the source's in it: the merge was applied. */
+/** Records a merge after the target's leader reports a range that includes the source's. */
 export const recordMerges: Checker = (model) => {
   const commands: Command[] = [];
   for (const operation of model.state.operations.values()) {

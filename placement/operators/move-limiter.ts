@@ -3,8 +3,8 @@ import type { Model } from "../model/model.ts";
 import type { MoveInfo } from "../state/records.ts";
 
 /**
- * Counts moves under way by node, and says whether another may begin: `max_concurrent_moves` binds each node
- * as source and as target. A node that is down is no source: its replicas come from others.
+ * Enforces `max_concurrent_moves`, which counts the moves that a node takes part in as source or as target. A node
+ * that is not up does not count as a source, because its replicas are copied from other nodes.
  */
 export class MoveLimiter {
   readonly #model: Model;
@@ -18,7 +18,7 @@ export class MoveLimiter {
     }
   }
 
-  /** The nodes of this move that have as many under way as they may. */
+  /** Returns the nodes of this move that are at their limit. */
   full(move: MoveInfo): NodeId[] {
     const max = this.#model.settings.max_concurrent_moves;
     return this.#nodesOf(move).filter((node) => (this.#counts.get(node) ?? 0) >= max);
@@ -28,7 +28,7 @@ export class MoveLimiter {
     return this.full(move).length === 0;
   }
 
-  /** Counts one more. */
+  /** Counts a move as running. */
   take(move: MoveInfo): void {
     for (const node of this.#nodesOf(move)) this.#counts.set(node, (this.#counts.get(node) ?? 0) + 1);
   }

@@ -4,7 +4,7 @@ import { missingInitialReplicas } from "../model/model.ts";
 import { firstIndex, firstTerm, orphanReason } from "../state/machine.ts";
 import { orderOf } from "./progress.ts";
 
-/** Everything nodes have to do now, by node, in the order it should be done. At most one per group and node. */
+/** Returns the orders that each node must execute now, in sequence. A node gets at most one order per group. */
 export function planOrders(model: Model): Map<NodeId, Order[]> {
   const orders = new Map<NodeId, Order[]>();
   const give = (node: NodeId, order: Order): void => {
@@ -36,7 +36,9 @@ export function planOrders(model: Model): Map<NodeId, Order[]> {
   return orders;
 }
 
-/** R34: only of a retired shard, or under a newer membership without the replica. */
+/**
+ * Orders the destruction of orphans: replicas of a retired shard, and replicas that a newer membership omits (R34).
+ */
 function* planDestroys(model: Model): Generator<[NodeId, Order]> {
   for (const [node, { reported }] of model.nodes) {
     for (const { group, replicaId, confVersion } of reported?.replicas.values() ?? []) {

@@ -4,7 +4,7 @@ import type { OperationRow } from "../state/records.ts";
 import { modelOf, operationOf } from "../testing/model-fixture.ts";
 import { checkOperations, orderOf } from "./progress.ts";
 
-/** Shard 1 on nodes 1 to 3, whose leader on node 1 is to hand over to node 2 for so long already. */
+/** Shard 1 on nodes 1 to 3, with a transfer from node 1 to node 2 that started `ageMs` ago. */
 function transferring(ageMs: number, liveness: "up" | "suspect" | "down"): [Model, OperationRow] {
   const startedMicros = 1e12 - ageMs * 1_000;
   const row = operationOf({
@@ -19,12 +19,12 @@ function transferring(ageMs: number, liveness: "up" | "suspect" | "down"): [Mode
   return [model, row];
 }
 
-describe("a leader that is to go to a node", () => {
+describe("a leader transfer to a node", () => {
   it.each([
-    { name: "that is up, goes", ageMs: 0, liveness: "up", ordered: true, fails: false },
-    { name: "silent for a moment, waits", ageMs: 500, liveness: "suspect", ordered: false, fails: false },
-    { name: "silent for long, stays", ageMs: 2_000, liveness: "suspect", ordered: false, fails: true },
-    { name: "that is down, stays at once", ageMs: 0, liveness: "down", ordered: false, fails: true },
+    { name: "that is up is ordered", ageMs: 0, liveness: "up", ordered: true, fails: false },
+    { name: "that is briefly silent waits", ageMs: 500, liveness: "suspect", ordered: false, fails: false },
+    { name: "that stays silent fails", ageMs: 2_000, liveness: "suspect", ordered: false, fails: true },
+    { name: "that is down fails at once", ageMs: 0, liveness: "down", ordered: false, fails: true },
   ] as const)("$name", ({ ageMs, liveness, ordered, fails }) => {
     const [model, row] = transferring(ageMs, liveness);
     expect(orderOf(model, row) !== undefined).toBe(ordered);
@@ -33,7 +33,7 @@ describe("a leader that is to go to a node", () => {
   });
 });
 
-it("a leader that leaves waits for another to lead, unless all others are sick or down (R10, R39)", () => {
+it("a leader that is being removed waits for a successor, unless all others are unhealthy or down (R10, R39)", () => {
   const row = operationOf({
     kind: "move_replica",
     steps: [{ kind: "handOver", from: [11] }],
@@ -47,7 +47,7 @@ it("a leader that leaves waits for another to lead, unless all others are sick o
   expect(checkOperations(model)).toEqual([{ name: "operation.advance", id: 5, at: 1 }]);
 });
 
-/** Shard 1 on nodes 1 to 3, that waits for a copy since this moment. */
+/** Shard 1 on nodes 1 to 3, with a move that has just started to wait for a replica to catch up. */
 function copying(replicaId: number): Model {
   const nowMicros = 1e12;
   const row = operationOf({
@@ -59,7 +59,7 @@ function copying(replicaId: number): Model {
   return modelOf(3, [{ id: 1, on: [1, 2, 3] }], { operations: [row] });
 }
 
-it("a copy ends at once where the new node's disk has filled (R39)", () => {
+it("a copy fails at once if the target's disk is full (R39)", () => {
   const model = copying(12);
   const shard = model.shards.get(1);
   const behind = { replicaId: 12, lag: 9, active: true, state: "Snapshot" };
@@ -70,7 +70,7 @@ it("a copy ends at once where the new node's disk has filled (R39)", () => {
   expect(checkOperations(model)).toEqual([{ name: "operation.end", id: 5, state: "failed", detail }]);
 });
 
-it("a copy ends at once where the new node has another replica of the shard", () => {
+it("a copy fails at once if the target has another replica of the shard", () => {
   const model = copying(99);
   const descriptor = model.shards.get(1)?.descriptor;
   const replicas = [...(descriptor?.replicas ?? []), { replicaId: 99, nodeId: 2, role: "learner" }];
@@ -79,14 +79,14 @@ it("a copy ends at once where the new node has another replica of the shard", ()
   expect(checkOperations(model)).toEqual([{ name: "operation.end", id: 5, state: "failed", detail }]);
 });
 
-describe("a copy that takes long", () => {
+describe("a slow copy", () => {
   const gibibyte = 2 ** 30;
-  // 1 GiB at 1 MiB/s: 1,024 s at full rate, 8 times that where it gives way to users.
+  // 1 GiB at 1 MiB/s takes 1,024 s, or 8 times as long when the copy yields to user traffic.
   const fullRateS = 1_024;
   it.each([
-    { name: "at the rate of one that gives way to users, is waited for", ageS: 8 * fullRateS, fails: false },
-    { name: "that shares this rate with another, too", ageS: 16 * fullRateS, fails: false },
-    { name: "without an end fails", ageS: 40 * fullRateS, fails: true },
+    { name: "may yield to user traffic", ageS: 8 * fullRateS, fails: false },
+    { name: "may also share its rate with another copy", ageS: 16 * fullRateS, fails: false },
+    { name: "times out eventually", ageS: 40 * fullRateS, fails: true },
   ])("$name", ({ ageS, fails }) => {
     const startedMicros = 1e12 - ageS * 1e6;
     const row = operationOf({

@@ -15,7 +15,7 @@ import type { OperationRow, Step } from "../state/records.ts";
 import { isSealed, isThawed, mergeOf, mergeOrder } from "./merge.ts";
 import { MoveLimiter } from "./move-limiter.ts";
 
-/** How long a step may take before its operation fails, ms. Waiting for one's turn has no end. */
+/** How long a step may take before its operation fails. The wait for the move limiter has no timeout. */
 const stepTimeoutMs: Readonly<Record<Step["kind"], number>> = {
   turn: Number.POSITIVE_INFINITY,
   transfer: 10_000,
@@ -25,10 +25,10 @@ const stepTimeoutMs: Readonly<Record<Step["kind"], number>> = {
   gone: 60_000,
   suggest: 15_000,
   split: 30_000,
-  // Nobody can write meanwhile.
+  // Writes are blocked during these steps.
   freeze: 5_000,
   merge: 5_000,
-  // There is no other way on.
+  // A rollback must complete.
   seal: Number.POSITIVE_INFINITY,
   thaw: Number.POSITIVE_INFINITY,
 };
@@ -37,7 +37,7 @@ export function groupOf(model: Model, operation: OperationRow): GroupModel | und
   return operation.group === 0 ? model.placement : model.shards.get(operation.group);
 }
 
-/** Moves every running operation on: to its next step, to its end, or to failure when it takes too long. */
+/** Advances every running operation to its next step or its end, or fails it after a timeout. */
 export const checkOperations: Checker = (model) => {
   const commands: Command[] = [];
   const limiter = new MoveLimiter(model);
@@ -76,12 +76,12 @@ function progress(model: Model, operation: OperationRow, limiter: MoveLimiter): 
   }
   const failed = failureReason(model, group, operation, step);
   if (failed === undefined) return undefined;
-  // What was ordered to be destroyed is an orphan now, operation or none: it is ordered until it is gone.
+  // The removed replica is now an orphan, so its destroy order is repeated even after the operation ends.
   if (step.kind === "gone") return next;
   return { name: "operation.end", id, state: "failed", detail: failed };
 }
 
-/** The suggestion of the replica that was asked, where it is for the range the shard has now. */
+/** Returns the split hint of the replica that received the order, if it is for the shard's current range. */
 function hintFor(model: Model, group: GroupModel, step: Extract<Step, { kind: "suggest" }>) {
   const hint = (step.by === "load" ? busiestReplica(model, group) : group.lead)?.splitHint;
   const fits =
@@ -89,14 +89,15 @@ function hintFor(model: Model, group: GroupModel, step: Extract<Step, { kind: "s
   return fits ? hint : undefined;
 }
 
-/** Judged by what is, not by what was sent: a step done by anyone, twice or before is done. */
+/** Judges a step by the reported state, not by the orders sent. It does not matter who did it, when, or how often. */
 function isDone(model: Model, group: GroupModel, step: Step): boolean {
   switch (step.kind) {
     case "transfer":
       return group.leader?.replicaId === step.to;
     case "handOver": {
       const others = group.descriptor.replicas.filter((r) => isVoter(r) && !step.from.includes(r.replicaId));
-      // With the change itself a leader gives way even to a sick node (R10), to which no order would move it (R39).
+      // No order transfers leadership to an unhealthy node (R39), but the membership change itself does if it must
+      // (R10).
       if (!others.some(({ nodeId }) => mayLead(model, nodeId))) return true;
       return group.leader !== undefined && !step.from.includes(group.leader.replicaId);
     }
@@ -149,21 +150,24 @@ function failureReason(
   return ageMs > limitMs ? `step ${operation.at + 1} did not finish within ${limit}` : undefined;
 }
 
-/** Streams that give way to users are waited for; what they have is shared with others. */
+/**
+ * Multiplies the nominal copy time. A snapshot stream slows down for user traffic and shares its rate with other
+ * streams.
+ */
 const copyTimeFactor = 4 / slowestStreamShare;
 
 function copyAllowanceMs(model: Model, operation: OperationRow): number {
   return (copyTimeFactor * 1_000 * (operation.move?.bytes ?? 0)) / model.settings.move_bytes_per_s;
 }
 
-/** What can no longer come true, without waiting for the time to pass. */
+/** Returns the reason why a step can no longer succeed, so that it fails without waiting for its timeout. */
 function impossibleReason(model: Model, group: GroupModel, step: Step, ageMs: number): string | undefined {
   const replicaOf = (id: ReplicaId) => group.descriptor.replicas.find((r) => r.replicaId === id);
   if (step.kind === "transfer") {
     const target = replicaOf(step.to);
     if (target === undefined || target.role === "learner") return "the target is no longer a voter";
     const liveness = model.nodes.get(target.nodeId)?.liveness ?? "down";
-    // One that is silent for a moment, on a machine that was busy, is waited for.
+    // A node that is only briefly silent, perhaps because its machine is busy, gets time to return.
     const isLost = liveness === "down" || ageMs >= model.settings.suspect_after_ms;
     if (model.warm && liveness !== "up" && isLost) return `${nameOf(model, target.nodeId)} is not up`;
   }
@@ -173,9 +177,10 @@ function impossibleReason(model: Model, group: GroupModel, step: Step, ageMs: nu
       if (replica === undefined) return "the new replica is no longer a member";
       const node = model.nodes.get(replica.nodeId);
       if (node === undefined || node.liveness === "down") return `${nameOf(model, replica.nodeId)} is down`;
-      // Its leader keeps all from it while that lasts (ADR 12).
+      // The leader sends nothing to a replica whose disk is full (ADR 12).
       if (node.reported?.ailment === "no_space") return `${node.row.name} has no disk space left`;
-      // A node has one replica of a shard at a time: what an ended operation left there has to go first.
+      // A node holds one replica of a shard at a time, so the leftover of an earlier operation must be removed
+      // first.
       const isTaken = group.descriptor.replicas.some((r) => r.nodeId === replica.nodeId && r.replicaId < id);
       if (isTaken) return `${node.row.name} has another replica of the shard`;
     }
@@ -183,7 +188,7 @@ function impossibleReason(model: Model, group: GroupModel, step: Step, ageMs: nu
   if (step.kind === "split") {
     const { epoch } = group.descriptor;
     const { version, confVersion } = step.expected;
-    // Epochs only grow: at another membership the order is void for good (R6).
+    // Epochs only increase, so after a membership change the split can never apply (R6).
     if (epoch.version === version && epoch.confVersion !== confVersion) {
       return "the shard's membership changed before it was split";
     }
@@ -191,7 +196,7 @@ function impossibleReason(model: Model, group: GroupModel, step: Step, ageMs: nu
   return undefined;
 }
 
-/** The order that a running operation's step is, and for whom: its group's leader. */
+/** Returns the order for the current step of an operation, and the node to execute it, usually the group's leader. */
 export function orderOf(
   model: Model,
   operation: OperationRow,
@@ -202,7 +207,7 @@ export function orderOf(
   const node = group.leader.nodeId;
   switch (step.kind) {
     case "transfer":
-      // To one that is behind or silent, the shard would stand still until it is not.
+      // A transfer to a lagging or silent replica would block the shard until that replica recovers.
       if (!isCaughtUp(group, step.to) || !isUp(model, group, step.to)) return undefined;
       return { node, order: { kind: "transfer", group: group.id, to: step.to } };
     case "handOver": {
@@ -210,7 +215,7 @@ export function orderOf(
       return to === undefined ? undefined : { node, order: { kind: "transfer", group: group.id, to } };
     }
     case "conf": {
-      // The membership held now: were it old, or the change already made, it is void at apply (R6).
+      // If the recorded version is stale, or the change is already made, the order is a no-op at apply (R6).
       const { confVersion } = group.descriptor.epoch;
       const context = { expectedConfVersion: confVersion, replicas: step.added };
       const change = { changes: step.changes, joint: step.joint, context };
@@ -241,7 +246,7 @@ export function orderOf(
   }
 }
 
-/** Now or soon. */
+/** Whether a node can lead now or soon. */
 function mayLead({ nodes }: Model, id: NodeId): boolean {
   const node = nodes.get(id);
   return node !== undefined && node.liveness !== "down" && node.reported?.ailment === undefined;
@@ -252,7 +257,7 @@ function isUp(model: Model, group: GroupModel, id: ReplicaId): boolean {
   return replica !== undefined && model.nodes.get(replica.nodeId)?.liveness === "up";
 }
 
-/** Who should lead when those may not: a caught-up voter, on the settled node with the fewest leaders. */
+/** Chooses a leader outside `without`: a caught-up voter, preferably on the settled node with the fewest leaders. */
 function chooseSuccessor(
   model: Model,
   group: GroupModel,

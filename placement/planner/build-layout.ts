@@ -14,17 +14,19 @@ import {
 import type { OperationRow } from "../state/records.ts";
 import { Layout, type LayoutNode, type LayoutShard } from "./layout.ts";
 
-/** A shard of which a move failed is left alone by background work for this long, ms. */
+/** Background work leaves a shard alone for this long after a failed move. */
 const failureCooldownMs = 60_000;
 /**
- * Background work leaves this many times the room free below which a disk is nearly full (R36): what has left such a
- * disk must not come back at once.
+ * Background work keeps this multiple of the low-space threshold free (R36), so that a replica that left a full
+ * disk does not return at once.
  */
 const spareFactor = 2;
 
 /**
- * The cluster as plans see it. `background`: shards that are busy, or of which a move failed within the last
- * `restMs`, stay where they are, and nothing goes where one failed to go. `slowToo`: a slow disk is better than none.
+ * Builds the layout on which moves are planned.
+ * - `background`: pins shards that are busy or had a failed move within `cooldownMs`, and excludes the targets of
+ * those moves.
+ * - `allowSlowDisks`: accepts nodes with a slow disk as targets.
  */
 export function buildLayout(
   model: Model,
@@ -71,7 +73,7 @@ function layoutNode(
   };
 }
 
-/** Nodes of the voters once the running operation is done. */
+/** Returns the nodes of the voters as they will be after the running operation. */
 function nodesAfter({ descriptor, operation }: GroupModel): NodeId[] {
   const { from, to } = operation?.move ?? {};
   const now = descriptor.replicas
@@ -81,7 +83,7 @@ function nodesAfter({ descriptor, operation }: GroupModel): NodeId[] {
   return to === undefined || now.includes(to) ? now : [...now, to];
 }
 
-/** Only moves count: a leader that could not go to a dying node is no reason to let its replica wait. */
+/** Only moves count. A failed leader transfer to a dying node must not delay the repair of its replica. */
 function recentFailedMoves(model: Model, cooldownMs: number): OperationRow[] {
   return [...model.state.operations.values()].filter(
     (row) => row.state === "failed" && row.move !== undefined && ageOf(model, row) < cooldownMs,

@@ -15,8 +15,8 @@ function spreadOf(nodes: readonly number[], values: readonly number[]): number {
   return Math.max(...each) - Math.min(...each);
 }
 
-describe("where new shards go", () => {
-  it("replicas on different nodes, counts within one, leaders within one", () => {
+describe("initial placement", () => {
+  it("uses distinct nodes, and balances replica and leader counts to within one", () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 9 }),
@@ -44,7 +44,7 @@ describe("where new shards go", () => {
     );
   });
 
-  it("fills nodes that have fewer first", () => {
+  it("fills the nodes with the fewest replicas first", () => {
     const sites = [
       { id: 1, labels: {}, replicas: 10 },
       { id: 2, labels: {}, replicas: 0 },
@@ -58,7 +58,7 @@ describe("where new shards go", () => {
     );
   });
 
-  it("keeps a shard's replicas in different zones where there are enough", () => {
+  it("keeps a shard's replicas in different zones if there are enough", () => {
     const zones = ["a", "a", "b", "b", "c", "c"];
     const sites = zones.map((zone, i) => ({ id: i + 1, labels: { zone }, replicas: 0 }));
     for (const on of spreadShards(sites, 12, 3) ?? []) {
@@ -67,7 +67,7 @@ describe("where new shards go", () => {
   });
 });
 
-/** Random seats: each group on `replicas` of the nodes, led by one of them. */
+/** Random groups, each on `replicas` of the nodes and led by one of them. */
 const cluster = fc
   .record({ nodes: fc.integer({ min: 1, max: 7 }), replicas: fc.constantFrom(1, 3, 5) })
   .chain(({ nodes, replicas }) => {
@@ -94,7 +94,7 @@ function after(leaderships: readonly Leadership[], moves: ReturnType<typeof lead
 }
 
 describe("moving leaders", () => {
-  it("converges: a second plan is empty, and nothing goes where it cannot", () => {
+  it("converges, and transfers only to candidates", () => {
     fc.assert(
       fc.property(cluster, ({ ids, leaderships }) => {
         const moves = leaderMoves(ids, leaderships, Number.POSITIVE_INFINITY);
@@ -108,7 +108,7 @@ describe("moving leaders", () => {
     );
   });
 
-  it("with every group on every node, they end within one of each other", () => {
+  it("balances to within one if every group is on every node", () => {
     fc.assert(
       fc.property(fc.integer({ min: 2, max: 6 }), fc.array(fc.nat()), (nodes, leaders) => {
         const ids = Array.from({ length: nodes }, (_, i) => i + 1);
@@ -128,9 +128,9 @@ describe("moving leaders", () => {
   });
 
   it.each([
-    { name: "even: nothing", leaders: [1, 2, 3], want: 0 },
-    { name: "one more is even enough", leaders: [1, 1, 2, 3], want: 0 },
-    { name: "two more is not", leaders: [1, 1, 1, 2], want: 1 },
+    { name: "balanced: no transfer", leaders: [1, 2, 3], want: 0 },
+    { name: "a difference of one: no transfer", leaders: [1, 1, 2, 3], want: 0 },
+    { name: "a difference of two: one transfer", leaders: [1, 1, 1, 2], want: 1 },
     { name: "all on one node", leaders: [1, 1, 1, 1, 1, 1], want: 4 },
   ])("$name", ({ leaders, want }) => {
     const ids = [1, 2, 3];
@@ -142,7 +142,7 @@ describe("moving leaders", () => {
     expect(leaderMoves(ids, leaderships, 100)).toHaveLength(want);
   });
 
-  it("goes by way of a third node where there is no direct one", () => {
+  it("chains transfers through a third node if no direct transfer exists", () => {
     const leaderships = [
       { group: 1, leader: 1, candidates: [2] },
       { group: 2, leader: 1, candidates: [2] },
@@ -154,7 +154,7 @@ describe("moving leaders", () => {
     ]);
   });
 
-  it("keeps to its limit, and a draining node is no target", () => {
+  it("respects the limit and never targets an excluded node", () => {
     const leaderships = Array.from({ length: 9 }, (_, group) => ({ group, leader: 1, candidates: [2, 3] }));
     expect(leaderMoves([1, 2, 3], leaderships, 2)).toHaveLength(2);
     expect(leaderMoves([1, 2], leaderships, 100).every((move) => move.to === 2)).toBe(true);

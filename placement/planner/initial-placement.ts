@@ -4,19 +4,19 @@ import { leaderMoves } from "./leader-moves.ts";
 export interface Site {
   readonly id: NodeId;
   readonly labels: Readonly<Record<string, string>>;
-  /** Replicas it has already. */
+  /** The number of replicas that the node already holds. */
   readonly replicas: number;
 }
 
-/** Labels that tell failing together, the worst first: two replicas in one zone are worse than on one host. */
+/** The labels that define failure domains, largest first. Sharing a zone is worse than sharing a host. */
 const failureLabels = ["zone", "host"];
 
 /**
- * Chooses the nodes of `shards` new shards, `replicas` different ones each, the first leader's first: every
- * replica goes to the site with the fewest, preferring other zones and hosts than its shard's others have.
- * Without labels the counts end within one of each other where they began so; leaders always as even as the
+ * Chooses `replicas` distinct nodes for each of `shards` new shards, and lists each shard's first leader first. A
+ * replica prefers a zone and host that its shard does not use yet, and then the node with the fewest replicas.
+ * Without labels, replica counts that start within one of each other stay so. Leaders are as balanced as the
  * replicas allow.
- * @returns undefined when there are fewer sites than replicas
+ * @returns undefined if there are fewer sites than replicas
  */
 export function spreadShards(
   sites: readonly Site[],
@@ -49,7 +49,7 @@ function pick(
   for (const [i, site] of sites.entries()) {
     if (taken.includes(site)) continue;
     const together = failureLabels.map((label) => taken.filter((other) => shares(site, other, label)).length);
-    // The last number turns the start with the shard, so that equals take turns.
+    // The last element breaks ties in round-robin order.
     const rank = [
       ...together,
       counts.get(site.id) ?? 0,
@@ -73,7 +73,7 @@ function isLess(a: readonly number[], b: readonly number[]): boolean {
   return false;
 }
 
-/** Moves first leaders between the chosen nodes until no node has more than one above another it could. */
+/** Reassigns the first leaders among each shard's nodes to balance the leader counts. */
 function withEvenLeaders(sites: readonly Site[], chosen: readonly NodeId[][]): NodeId[][] {
   const leaderships = chosen.map((nodes, group) => ({
     group,

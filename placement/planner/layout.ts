@@ -1,28 +1,25 @@
 import type { GroupId, NodeId } from "#proto";
 
-/** A node as plans see it. */
 export interface LayoutNode {
   readonly id: NodeId;
   readonly name: string;
-  /** Its share of replicas, relative to the others'. */
+  /** The node's share of replicas, relative to other nodes. */
   readonly weight: number;
   readonly labels: Readonly<Record<string, string>>;
-  /** New replicas may go there. */
   readonly acceptsReplicas: boolean;
-  /** Leaders may go there. */
+  /** The node can receive leaders. */
   readonly leads: boolean;
-  /** What may still be put there. */
+  /** The space available for new replicas. */
   readonly freeBytes: number;
 }
 
-/** A shard as plans see it. */
 export interface LayoutShard {
   readonly id: GroupId;
-  /** Nodes of its voters, as they will be after what is under way. */
+  /** The nodes of its voters, as they will be after the running operation. */
   readonly on: readonly NodeId[];
   readonly leader?: NodeId;
   readonly bytes: number;
-  /** False while something is under way there, or it can have no leader: plans leave it where it is. */
+  /** False if the shard is busy or cannot have a leader. Plans do not move it. */
   readonly movable: boolean;
 }
 
@@ -33,17 +30,17 @@ export interface ReplicaMove {
   readonly bytes: number;
 }
 
-/** Labels that tell failing together, the worst first: two replicas in one zone are worse than on one host. */
+/** The labels that define failure domains, largest first. Sharing a zone is worse than sharing a host. */
 const failureLabels = ["zone", "host"] as const;
-/** Pairs in one zone outweigh any number of pairs on one host. */
+/** A pair in one zone outweighs any number of pairs on one host. */
 const labelWeights = [1_000, 1] as const;
 
-/** Below this mean size, shards count by their number alone, bytes. */
+/** The lower bound of the size unit. Much smaller shards are balanced by count alone. */
 const sizeUnitMinBytes = 1024 * 1024;
 
 /**
- * A cluster on paper: moves are tried out here before they are planned. Each replica costs its node one for
- * being there and one more for each mean shard's size of data; a node's load is its cost for its weight.
+ * A mutable copy of the replica layout, on which the planner simulates moves. A replica costs 1, plus 1 for each
+ * mean shard size of data. The load of a node is the cost of its replicas divided by its weight.
  */
 export class Layout {
   readonly nodes: ReadonlyMap<NodeId, LayoutNode>;
@@ -84,7 +81,7 @@ export class Layout {
     return this.#on.get(shard) ?? [];
   }
 
-  /** Shards with a replica there. */
+  /** Returns the shards that have a replica on the node. */
   held(node: NodeId): ReadonlySet<GroupId> {
     return this.#held.get(node) ?? new Set();
   }
@@ -93,12 +90,12 @@ export class Layout {
     return (this.#cost.get(node) ?? 0) / (this.nodes.get(node)?.weight ?? 1);
   }
 
-  /** What one replica of the shard adds to the load of a node. */
+  /** Returns the load that one replica of the shard adds to a node. */
   share(shard: LayoutShard, node: NodeId): number {
     return this.costOf(shard) / (this.nodes.get(node)?.weight ?? 1);
   }
 
-  /** May a replica of the shard be put on the node, beside or instead of those it has? */
+  /** Whether the node accepts replicas, has no replica of this shard, and has space for one. */
   fits(shard: LayoutShard, node: NodeId): boolean {
     const there = this.nodes.get(node);
     return (
@@ -124,7 +121,7 @@ export class Layout {
     return { shard: id, from, to, bytes };
   }
 
-  /** How much these nodes would fail together: 0 is best. */
+  /** Scores how much these nodes share failure domains. 0 means not at all. */
   conflicts(on: readonly NodeId[]): number {
     let sum = 0;
     for (const [i, a] of on.entries()) {
@@ -141,12 +138,12 @@ export class Layout {
     }, 0);
   }
 
-  /** Conflicts of the shard were its replica on `from` on `to` instead. */
+  /** Returns the shard's conflict score after a move from `from` to `to`. */
   conflictsAfter(shard: GroupId, from: NodeId, to: NodeId): number {
     return this.conflicts(this.on(shard).map((node) => (node === from ? to : node)));
   }
 
-  /** The node that should take over the replica on `from`: the fewest conflicts, then the least load. */
+  /** Chooses the target for the replica on `from`: the node with the fewest conflicts, then with the lowest load. */
   bestFor(shard: LayoutShard, from: NodeId): NodeId | undefined {
     let best: { node: NodeId; conflicts: number; load: number } | undefined;
     for (const node of this.nodes.keys()) {
@@ -162,7 +159,7 @@ export class Layout {
     return best?.node;
   }
 
-  /** (most − least) of the mean load of the nodes that may take replicas; 0 is perfect. */
+  /** Returns the `spread` of the loads of the nodes that accept replicas. 0 is perfect balance. */
   imbalance(): number {
     const loads = [...this.nodes.values()]
       .filter((node) => node.acceptsReplicas)
@@ -171,7 +168,7 @@ export class Layout {
   }
 }
 
-/** (most − least) / mean; 0 of nothing. */
+/** Returns (max − min) / mean, or 0 if the mean is 0. */
 export function spread(values: readonly number[]): number {
   const mean = values.reduce((sum, value) => sum + value, 0) / Math.max(1, values.length);
   return mean === 0 ? 0 : (Math.max(...values) - Math.min(...values)) / mean;

@@ -1,10 +1,10 @@
 import type { GroupId, NodeId } from "#proto";
 
-/** A group that has a leader, and where else it could be led. */
+/** A group's leader and its possible successors. */
 export interface Leadership {
   readonly group: GroupId;
   readonly leader: NodeId;
-  /** Nodes of caught-up voters that may lead, without the leader's. */
+  /** The nodes of the other voters that are caught up and can lead. */
   readonly candidates: readonly NodeId[];
 }
 
@@ -12,16 +12,16 @@ export interface LeaderMove {
   readonly group: GroupId;
   readonly from: NodeId;
   readonly to: NodeId;
-  /** Leaders on the node that had most, and on the one that gets one more, when this was planned. */
+  /** The leader counts of the first and last node of the chain, at planning time. */
   readonly most: number;
   readonly fewest: number;
 }
 
 /**
- * Transfers that make numbers of leaders even over `nodes`. Nothing while no node leads two more than one
- * that could take over from it, directly or by way of others (A to B, and B's to C). Each round takes one
- * leader from a node with many to one with at least two fewer, so it ends, and a second plan is empty.
- * @param limit - moves at most; a chain is never cut
+ * Plans transfers that balance the leader counts of `nodes`. Each round moves one leader from a node to a node with
+ * at least two fewer, directly or along a chain (A to B, and one of B's to C). The algorithm therefore terminates,
+ * and a second plan is empty.
+ * @param limit - the maximum number of transfers; a chain is never cut short
  */
 export function leaderMoves(
   nodes: readonly NodeId[],
@@ -62,8 +62,8 @@ interface Link {
 }
 
 /**
- * The shortest chain from a node with the most leaders to one with at least two fewer; of those it reaches
- * in as many steps, the one with the fewest.
+ * Finds by breadth-first search the shortest chain from the node with the most leaders to a node with at least two
+ * fewer. Among equally near nodes, it picks the one with the fewest leaders.
  */
 function findChain(
   counts: ReadonlyMap<NodeId, number>,
@@ -82,7 +82,7 @@ function findChain(
   return undefined;
 }
 
-/** Nodes one transfer further, with the transfer that reaches each. */
+/** Returns the nodes that are one transfer further, and records in `reached` the transfer to each. */
 function nextLevel(
   level: readonly NodeId[],
   reached: Map<NodeId, Link | undefined>,

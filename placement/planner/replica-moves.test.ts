@@ -28,7 +28,7 @@ interface Cluster {
   readonly shards: readonly LayoutShard[];
 }
 
-/** Random clusters: weights, zones, sizes, nodes that take nothing, shards that must stay. */
+/** Random clusters with weights, zones, sizes, nodes that accept no replicas, and pinned shards. */
 const cluster: fc.Arbitrary<Cluster> = fc
   .record({
     count: fc.integer({ min: 1, max: 8 }),
@@ -67,7 +67,7 @@ const cluster: fc.Arbitrary<Cluster> = fc
     return fc.record({ nodes: nodes as fc.Arbitrary<LayoutNode[]>, shards });
   });
 
-/** The cluster after a plan, and a check that each of its steps was safe where it was taken. */
+/** Applies a plan and checks that each move was safe. */
 function applyMoves({ nodes, shards }: Cluster, moves: readonly ReplicaMove[]): Cluster {
   const acceptsReplicas = new Set(nodes.filter((n) => n.acceptsReplicas).map((n) => n.id));
   const on = new Map(shards.map((s) => [s.id, [...s.on]]));
@@ -95,7 +95,7 @@ describe("plans over random clusters", () => {
   it.each([
     { name: "background, a few moves at a time", tolerance: backgroundTolerance, limit: 3 },
     { name: "all at once", tolerance: 0, limit: Number.POSITIVE_INFINITY },
-  ])("converge and never hurt a shard: $name", ({ tolerance, limit }) => {
+  ])("converge and never add conflicts: $name", ({ tolerance, limit }) => {
     fc.assert(
       fc.property(cluster, (start) => {
         let now = start;
@@ -117,7 +117,7 @@ describe("plans over random clusters", () => {
     );
   });
 
-  it("evacuation empties the nodes or says which shards are stuck", () => {
+  it("evacuation empties the node or lists the stuck shards", () => {
     fc.assert(
       fc.property(cluster, fc.integer({ min: 1, max: 8 }), (start, gone) => {
         const nodes = start.nodes.map((n) => (n.id === gone ? { ...n, acceptsReplicas: false } : n));
@@ -139,7 +139,7 @@ const three = [node(1), node(2), node(3)];
 const full = (count: number, bytes = 0): LayoutShard[] =>
   Array.from({ length: count }, (_, i) => shard(i + 1, [1, 2, 3], { bytes }));
 
-describe("evening out", () => {
+describe("replica balance", () => {
   it.each([
     { name: "every replica on every node: nothing", nodes: three, shards: full(8), want: 0 },
     { name: "a fourth node takes its share", nodes: [...three, node(4)], shards: full(8), want: 6 },
@@ -150,7 +150,7 @@ describe("evening out", () => {
       want: 6,
     },
     {
-      name: "one that takes nothing gets nothing",
+      name: "a node that accepts no replicas gets none",
       nodes: [...three, node(4, { acceptsReplicas: false })],
       shards: full(8),
       want: 0,
@@ -168,13 +168,13 @@ describe("evening out", () => {
     expect(planReplicaBalance(layout, 0, 1_000)).toEqual([]);
   });
 
-  it("from three nodes to five and back within a tenth, with no more bytes than needed", () => {
+  it("stays within a tenth from three nodes to five and back, without needless moves", () => {
     const shards = full(64, 16 * mib);
     const nodes = [...three, node(4), node(5)];
     const layout = new Layout(nodes, shards);
     const out = planReplicaBalance(layout, backgroundTolerance, 1_000);
     expect(layout.imbalance()).toBeLessThanOrEqual(0.1);
-    // 192 replicas over five nodes: two new ones with 38 each.
+    // 192 replicas on five nodes: each of the two new nodes gets 38.
     expect(out.length).toBeLessThanOrEqual(78);
     const spreadOut = shards.map((s) => ({ ...s, on: layout.on(s.id) }));
     const less = nodes.map((n) => (n.id > 3 ? { ...n, acceptsReplicas: false } : n));
@@ -184,7 +184,7 @@ describe("evening out", () => {
     expect(back.imbalance()).toBeLessThanOrEqual(0.1);
   });
 
-  it("prefers replicas that do not lead where they are", () => {
+  it("prefers to move followers", () => {
     const shards = [shard(1, [1], { leader: 1 }), shard(2, [1], { leader: 2 }), shard(3, [1], { leader: 1 })];
     const [move] = planReplicaBalance(new Layout([node(1), node(2)], shards), 0, 1);
     expect(move?.shard).toBe(2);
@@ -194,27 +194,27 @@ describe("evening out", () => {
     const shards = [1, 2, 3, 4].map((id) =>
       shard(id, [id === 1 ? 1 : 2], { bytes: id === 1 ? 300 * mib : mib }),
     );
-    // Three small ones are less than the large one: nothing to gain.
+    // The three small shards cost less than the large one, so no move helps.
     expect(planReplicaBalance(new Layout([node(1), node(2)], shards), 0, 10)).toEqual([]);
   });
 });
 
-describe("parting replicas that would fail together", () => {
+describe("separating replicas that share a failure domain", () => {
   const zones = ["a", "a", "b", "c"];
   const nodes = zones.map((zone, i) => node(i + 1, { labels: { zone } }));
 
-  it("moves one of two in a zone to a zone that has none", () => {
+  it("moves one of two replicas in a zone to an unused zone", () => {
     expect(planSeparation(new Layout(nodes, [shard(1, [1, 2, 3])]), 10)).toEqual([
       { shard: 1, from: 1, to: 4, bytes: 0 },
     ]);
   });
 
-  it("leaves what no node could make better", () => {
+  it("moves nothing if no node is better", () => {
     const two = nodes.slice(0, 3);
     expect(planSeparation(new Layout(two, [shard(1, [1, 2, 3])]), 10)).toEqual([]);
   });
 
-  it("a zone is worse than a host", () => {
+  it("ranks a shared zone as worse than a shared host", () => {
     const here = { zone: "a", host: "x" };
     const layout = new Layout(
       [

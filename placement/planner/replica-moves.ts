@@ -2,19 +2,20 @@ import type { GroupId, NodeId } from "#proto";
 import type { Layout, LayoutShard, ReplicaMove } from "./layout.ts";
 
 /**
- * How much of a replica's share the difference must be on both sides, at least. Below 1 a move would swap the
- * two nodes' places and could be planned back; sizes are estimates to a tenth.
+ * A move needs a load difference of at least this fraction of the replica's shares on both nodes together. With
+ * much less, the move would only swap the two loads and could be planned back. It is below 1 because sizes are
+ * estimates, accurate to a tenth.
  */
 const minimumGain = 0.9;
-/** A background move is not worth its bytes while the difference is a smaller part of the mean load. */
+/** Background balancing ignores load differences below this fraction of the mean load. */
 export const backgroundTolerance = 0.05;
 
 /**
- * Moves that even out the load, the most loaded node's replicas going to the least loaded ones that may have
- * them. Each lowers the sum of squared loads, so there is an end, and a second plan is empty. None makes
- * replicas fail together more than before. Changes `draft`.
- * @param tolerance - of the mean load; smaller differences are left
- * @param limit - moves at most
+ * Plans moves from the most loaded nodes to the least loaded ones, and applies them to `layout`. Each move lowers
+ * the sum of squared loads, so the algorithm terminates and a second plan is empty. No move adds a failure domain
+ * conflict.
+ * @param tolerance - differences below this fraction of the mean load are ignored
+ * @param limit - the maximum number of moves
  */
 export function planReplicaBalance(layout: Layout, tolerance: number, limit: number): ReplicaMove[] {
   const moves: ReplicaMove[] = [];
@@ -36,7 +37,7 @@ function nextMove(
   tolerance: number,
   arrived: ReadonlyMap<GroupId, ReadonlySet<NodeId>>,
 ): Move | undefined {
-  // A node that takes nothing new is no source either: it is drained or emptied by other rules.
+  // A node that accepts no replicas is not a source either. Other checkers drain or empty it.
   const nodes = [...layout.nodes.values()].filter((node) => node.acceptsReplicas).map((node) => node.id);
   const byLoad = nodes.sort((a, b) => layout.load(b) - layout.load(a) || a - b);
   const mean = byLoad.reduce((sum, node) => sum + layout.load(node), 0) / Math.max(1, byLoad.length);
@@ -51,7 +52,10 @@ function nextMove(
   return undefined;
 }
 
-/** The replica on `from` whose move to `to` evens out the most; one that does not lead there, of equals. */
+/**
+ * Picks the replica to move from `from` to `to`: a follower if possible, then the one that best balances the two
+ * nodes.
+ */
 function pick(
   layout: Layout,
   from: NodeId,
@@ -77,7 +81,7 @@ function pick(
   return best?.shard;
 }
 
-/** Moves that part replicas which would fail together, where another node allows it. Changes `draft`. */
+/** Plans moves that separate replicas which share a zone or host, and applies them to `layout`. */
 export function planSeparation(layout: Layout, limit: number): ReplicaMove[] {
   const moves: ReplicaMove[] = [];
   for (const shard of layout.shards.values()) {
@@ -107,11 +111,11 @@ function bestSeparation(layout: Layout, shard: LayoutShard, before: number): Mov
 
 export interface Evacuation {
   readonly moves: readonly ReplicaMove[];
-  /** Shards that have nowhere to go. */
+  /** The replicas for which no target exists. */
   readonly stuck: readonly { readonly shard: LayoutShard; readonly from: NodeId }[];
 }
 
-/** Moves every replica off these nodes. Changes `draft`. */
+/** Plans moves of every replica off these nodes, and applies them to `layout`. */
 export function evacuate(
   layout: Layout,
   leaving: ReadonlySet<NodeId>,

@@ -2,19 +2,19 @@ import { ageOf, type Checker, isCaughtUp, isJoint, type Model, nameOf } from "..
 import { type LeaderMove, type Leadership, leaderMoves } from "../planner/leader-moves.ts";
 import type { Command } from "../state/commands.ts";
 
-/** Leader transfers under way at once: each is a short pause of one shard. */
+/** The maximum number of concurrent leader transfers. Each one pauses its shard briefly. */
 const transfersMax = 8;
-/** A shard whose leader was moved is left alone for this long, or longer after a failure. */
+/** A shard's leader is not transferred again for this long, or for longer after a failure. */
 const cooldownMs = 5_000;
 const failureCooldownMs = 60_000;
 
-/** Spreads leaders over the nodes that may lead. Balanced, it plans nothing. */
+/** Balances leader counts across the settled nodes. It plans nothing for a balanced cluster. */
 export const balanceLeaders: Checker = (model) => {
   if (!model.settings.rebalance_enabled || !model.warm) return [];
   const running = [...model.state.operations.values()].filter(
     (row) => row.kind === "transfer_leader" && row.state === "running",
   ).length;
-  // One at a time would do, but a whole plan is only right while nothing of an earlier one is under way.
+  // A plan is correct only if no transfer of an earlier plan is still running.
   if (running > 0) return [];
   const coolingDown = groupsInCooldown(model);
   const targets = targetsInCooldown(model);
@@ -49,7 +49,7 @@ export const balanceLeaders: Checker = (model) => {
   });
 };
 
-/** Nodes that a leader failed to go to lately: the next would fail there too (R39). */
+/** Returns the targets of recently failed transfers. Another transfer to them would probably fail too (R39). */
 function targetsInCooldown(model: Model): Set<number> {
   const coolingDown = new Set<number>();
   for (const row of model.state.operations.values()) {

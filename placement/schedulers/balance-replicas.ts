@@ -9,15 +9,17 @@ import {
   planSeparation,
 } from "../planner/replica-moves.ts";
 
-/** Moves that one pass looks at; what does not fit the limits is planned again later. */
+/**
+ * The maximum number of moves planned in one pass. Moves that exceed the concurrency limit are planned again later.
+ */
 const movesPerPass = 32;
-/** What an operator asked for goes first, undisturbed. */
+/** Background balancing pauses while a job requested by a user is moving replicas. */
 function isUserJobRunning(model: Model): boolean {
   const kinds = new Set(["rebalance", "scatter", "decommission"]);
   return [...model.state.jobs.values()].some((job) => job.state === "running" && kinds.has(job.kind));
 }
 
-/** Replicas that would fail together are parted, where labels and nodes allow it. */
+/** Separates replicas that share a zone or host, if a better node exists. */
 export const separateReplicas: Checker = (model) => {
   if (!model.settings.rebalance_enabled || isUserJobRunning(model) || !anyLabels(model)) return [];
   const moves = planSeparation(buildLayout(model, { background: true }), movesPerPass);
@@ -32,10 +34,10 @@ export function separationReason(model: Model, { shard, from, to }: ReplicaMove)
   return `replicas of shard ${shard} share a zone or host: move one from ${nameOf(model, from)} to ${nameOf(model, to)}`;
 }
 
-/** After a replica left a full disk the next one waits, ms: its room is free only once the disk's tables are rewritten. */
+/** The delay between two moves off a full disk. The space is freed only after RocksDB has compacted its files. */
 const evacuationCooldownMs = 30_000;
 
-/** From a disk with hardly any room left replicas go where there is more (R39). */
+/** Moves replicas off nodes that are low on disk space, one at a time per node (R39). */
 export const evacuateFullDisks: Checker = (model) => {
   if (!model.settings.rebalance_enabled || isUserJobRunning(model)) return [];
   const full = new Set<number>();
@@ -58,11 +60,11 @@ export const evacuateFullDisks: Checker = (model) => {
   );
 };
 
-/** Evens out replicas by number, size and the nodes' weights. Balanced, it plans nothing. */
+/** Balances replicas by count, size and node weight. It plans nothing for a balanced cluster. */
 export const balanceReplicas: Checker = (model) => {
   if (!model.settings.rebalance_enabled || isUserJobRunning(model)) return [];
   const staying = [...model.nodes.values()].filter(({ row }) => isStaying(row.membership));
-  // Whether a silent node comes back is not known yet: evening out without it may be for nothing.
+  // A suspect node may return, which would make any balancing without it wasted work.
   if (staying.some((node) => node.liveness === "suspect")) return [];
   const layout = buildLayout(model, { background: true });
   const before = new Map([...layout.nodes.keys()].map((node) => [node, layout.load(node)]));

@@ -8,7 +8,7 @@ const shards = [
   { id: 2, on: [2, 3, 4] },
 ];
 
-/** All nodes up, with room on their disks. */
+/** All nodes are up and have free disk space. */
 function roomy(nodes: number): Model {
   const model = modelOf(nodes, shards);
   for (const node of model.nodes.values())
@@ -16,7 +16,7 @@ function roomy(nodes: number): Model {
   return model;
 }
 
-/** As while its voters elect another leader. */
+/** Removes a shard's leader, as during an election. */
 function leaderless(model: Model, id: number): Model {
   const shard = model.shards.get(id);
   if (shard === undefined) throw new Error("no such shard");
@@ -33,20 +33,20 @@ function silent(model: Model, ...ids: readonly number[]): Model {
 }
 
 describe("planDecommission", () => {
-  it("counts with a shard between two leaders: its voters are up", () => {
+  it("includes a shard that is electing a leader", () => {
     const { blockers, steps } = planDecommission(leaderless(roomy(4), 1), 1);
     expect(blockers).toEqual([]);
     expect(steps.map(({ shard, from, to }) => ({ shard, from, to }))).toEqual([{ shard: 1, from: 1, to: 4 }]);
   });
 
-  it("is blocked by a shard most of whose voters are gone", () => {
+  it("is blocked by a shard without a quorum", () => {
     const { blockers } = planDecommission(silent(leaderless(roomy(5), 1), 2, 3), 1);
     expect(blockers).toMatchObject([{ shard: 1, reason: expect.stringContaining("no leader") }]);
   });
 });
 
 describe("planRebalance", () => {
-  it("names a shard without leader only where it can have none", () => {
+  it("lists a leaderless shard as a blocker only if it has no quorum", () => {
     const between = leaderless(roomy(4), 1);
     expect(planRebalance(between).blockers).toEqual([]);
     expect(planRebalance(silent(between, 2, 3)).blockers).toContainEqual(

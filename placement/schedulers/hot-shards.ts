@@ -3,29 +3,30 @@ import { type Checker, type GroupModel, isCaughtUp, isIdle, type Model, nameOf }
 import { beginTransfer } from "../operators/create.ts";
 import type { Command } from "../state/commands.ts";
 
-/** Requests per second on led shards above which a node is worth relieving. */
+/** A node is hot if its leaders serve at least this many requests per second, … */
 const hotPerSecond = 500;
-/** And so much above the mean of all. */
+/** … and at least this multiple of the mean of all nodes. */
 const hotFactor = 1.5;
-/** What a move must take off the difference, at least. */
+/** The minimum fraction of the load gap that a transfer must close. */
 const minimumGain = 0.2;
 
-/** What the leader serves. Reads that followers serve stay where they are when leadership moves. */
+/** The load on the leader. Reads that followers serve do not move with the leadership. */
 function loadOf(shard: GroupModel): number {
   return (shard.lead?.writesPerSecond ?? 0) + (shard.lead?.readsPerSecond ?? 0);
 }
 
 interface Swap {
   readonly hot: GroupModel;
-  /** Goes the other way, so that the numbers of leaders stay even. */
+  /** A shard whose leader moves the other way, to keep the leader counts balanced. */
   readonly cold?: GroupModel;
   readonly from: NodeId;
   readonly to: NodeId;
 }
 
 /**
- * Takes the lead of a busy shard from a node that serves far more than the others to one that serves less,
- * against that of a quiet one where numbers would become uneven. The gap shrinks each time, so it ends.
+ * Transfers the leader of a busy shard from a hot node to a less loaded one. If that would unbalance the leader
+ * counts, the leader of a quiet shard moves the other way. Each step narrows the load gap, so the process
+ * converges.
  */
 export const balanceHotShards: Checker = (model) => {
   if (!model.settings.rebalance_enabled) return [];
@@ -65,7 +66,7 @@ function bestSwap(
   if (needsSwap && cold === undefined) return undefined;
   for (const shard of hot) {
     const moved = loadOf(shard) - (needsSwap && cold !== undefined ? loadOf(cold) : 0);
-    // Moving more than half the gap only turns it round.
+    // Too large a transfer only reverses the gap, and too small a transfer is not worth its pause.
     if (moved <= 0 || moved > gap * (1 - minimumGain) || 2 * moved < gap * minimumGain) continue;
     return { hot: shard, from, to, ...(needsSwap && cold !== undefined ? { cold } : {}) };
   }

@@ -21,12 +21,12 @@ describe("hot shards", () => {
   it.each([
     { name: "all quiet: nothing", shards: [three(1, 1), three(2, 2), three(3, 3)], want: [] },
     {
-      name: "one busy shard alone on its node: nowhere better",
+      name: "a single busy shard: no transfer helps",
       shards: [three(1, 1, 5_000), three(2, 2), three(3, 3)],
       want: [],
     },
     {
-      name: "two busy ones on a node: one changes places with a quiet one",
+      name: "two busy shards on a node: one swaps with a quiet shard",
       shards: [three(1, 1, 3_000), three(2, 1, 2_000), three(3, 2), three(4, 2), three(5, 3), three(6, 3)],
       want: [
         [1, 3],
@@ -34,7 +34,7 @@ describe("hot shards", () => {
       ],
     },
     {
-      name: "a little more than the others is left",
+      name: "a small excess is ignored",
       shards: [three(1, 1, 400), three(2, 1, 400), three(3, 2, 700), three(4, 3, 700)],
       want: [],
     },
@@ -42,7 +42,7 @@ describe("hot shards", () => {
     expect(transfers(balanceHotShards(modelOf(3, shards)))).toEqual(want);
   });
 
-  it("over random loads it ends, and numbers of leaders stay even", () => {
+  it("converges under random loads and keeps leader counts balanced", () => {
     const spec = fc.record({ rate: fc.constantFrom(0, 10, 500, 2_000, 9_000) });
     fc.assert(
       fc.property(fc.array(spec, { maxLength: 18 }), (specs) => {
@@ -61,7 +61,7 @@ describe("hot shards", () => {
   });
 });
 
-describe("splits by themselves", () => {
+describe("automatic splits", () => {
   const settings = { split_bytes: 1_000_000, split_qps: 100 };
   const failed = operationOf({
     kind: "split",
@@ -75,7 +75,7 @@ describe("splits by themselves", () => {
     { name: "large", shard: { bytes: 2e6, rate: 1 }, operations: [], want: "size" },
     { name: "busy", shard: { bytes: 10, rate: 101 }, operations: [], want: "load" },
     {
-      name: "large, but it could not be a moment ago",
+      name: "large, but a split just failed",
       shard: { bytes: 2e6 },
       operations: [failed],
       want: undefined,

@@ -15,11 +15,11 @@ export interface PlannedStep {
 export interface Blocker {
   readonly shard?: GroupId;
   readonly node?: NodeId;
-  /** With what would lift it. */
+  /** Names the obstacle and its remedy. */
   readonly reason: string;
 }
 
-/** What would be done, and why, and what it would bring. */
+/** The steps of a rebalance or decommission, with their reasons and the expected result. */
 export interface Plan {
   readonly kind: "rebalance" | "decommission";
   readonly node?: NodeId;
@@ -30,7 +30,6 @@ export interface Plan {
   readonly reason: string;
 }
 
-/** Plans remembered by one leader of placement. */
 const plansMax = 64;
 
 interface Entry {
@@ -38,15 +37,18 @@ interface Entry {
   readonly modelFingerprint: string;
 }
 
-/** Found, or why not: another plan's id is `unknown`, one of a cluster that is no more as it was `changed`. */
+/**
+ * The result of a lookup. `changed`: the plan is stale or was evicted. `unknown`: this cluster never issued the id.
+ */
 export type Found =
   | { readonly kind: "plan"; readonly plan: Plan }
   | { readonly kind: "changed"; readonly detail: string }
   | { readonly kind: "unknown" };
 
 /**
- * Plans that were shown. Each is remembered together with what it was made from: carried out is exactly what
- * was shown, or nothing. Only in this leader's memory; the id itself tells that an earlier leader made it.
+ * Caches the plans of dry runs, each with a fingerprint of the model it was built from, so that a plan is executed
+ * exactly as shown or not at all. The cache is in the leader's memory. A checksum in the id identifies the plans of
+ * earlier leaders.
  */
 export class PlanCache {
   readonly #term: number;
@@ -54,7 +56,7 @@ export class PlanCache {
   readonly #plans = new Map<string, Entry>();
   #count = 0;
 
-  /** @param seal - a short check of a text, different in each cluster */
+  /** @param checksum - a short hash that differs between clusters */
   constructor(term: number, checksum: (text: string) => string) {
     this.#term = term;
     this.#checksum = checksum;
@@ -83,7 +85,7 @@ export class PlanCache {
   }
 }
 
-/** What a plan is made from, but for sizes and rates, which never stand still. */
+/** Summarises the inputs of a plan, except for sizes and rates, which change constantly. */
 function fingerprintOf(model: Model, plan: Plan): string {
   const nodes = [...model.nodes.values()].map(({ row, liveness }) => {
     const labels = Object.entries(row.labels).map(([name, value]) => `${name}=${value}`);

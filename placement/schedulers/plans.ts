@@ -12,11 +12,13 @@ import { leaderBalanceReason } from "./balance-leaders.ts";
 import { replicaBalanceReason, separationReason } from "./balance-replicas.ts";
 import type { Blocker, Plan, PlannedStep } from "./plan-cache.ts";
 
-/** What a move takes besides its bytes: the learner's entry, the joint change and its end, ms. */
+/**
+ * The time a move takes besides copying data: adding the learner, and entering and leaving the joint configuration.
+ */
 const moveOverheadMs = 2_000;
 const transferEtaMs = 500;
 
-/** Replicas parted, replicas even, leaders even: what the background does bit by bit, all at once. */
+/** Plans all the work of the background schedulers at once: separate replicas, balance replicas, balance leaders. */
 export function planRebalance(model: Model): Plan {
   const layout = buildLayout(model, { background: false });
   const before = Math.max(layout.imbalance(), leaderSpread(model, leadersNow(model)));
@@ -71,7 +73,10 @@ function moveStep(model: Model, move: ReplicaMove, reason: string): PlannedStep 
   return { ...move, action: "move", reason, etaMs };
 }
 
-/** Leaders once the replicas have moved: who loses its replica hands over to the one with the fewest. */
+/**
+ * Predicts the leaders after the moves. A leader whose replica moves is succeeded by the voter with the fewest
+ * leaders.
+ */
 function leadershipsAfter(model: Model, layout: Layout): Leadership[] {
   const counts = new Map<NodeId, number>();
   for (const node of leadersNow(model).values()) counts.set(node, (counts.get(node) ?? 0) + 1);
@@ -121,7 +126,7 @@ function rebalanceBlockers(model: Model): Blocker[] {
   return [...blockers, ...leaderless(model, [...model.shards.values()])];
 }
 
-/** Not those between two leaders: by the time their step is due they have one. */
+/** Reports shards without a quorum. A shard that is only electing a leader will have one when its step is due. */
 function leaderless(model: Model, shards: readonly GroupModel[]): Blocker[] {
   return shards
     .filter((shard) => !canHaveLeader(model, shard))
@@ -131,7 +136,7 @@ function leaderless(model: Model, shards: readonly GroupModel[]): Blocker[] {
     }));
 }
 
-/** Every replica off one node, each to where it makes the least uneven. */
+/** Plans a move for every replica of a node, each to its best target. */
 export function planDecommission(model: Model, node: NodeId): Plan {
   const full = buildLayout(model, { background: false });
   const nodes = [...full.nodes.values()].map((n) => (n.id === node ? { ...n, acceptsReplicas: false } : n));
@@ -191,8 +196,8 @@ function decommissionBlockers(model: Model, node: NodeId, { stuck }: Evacuation)
 }
 
 /**
- * As long as the busiest node takes: a sender shares its rate over its moves, and each node has a few under
- * way at once.
+ * Estimates a plan's duration as that of its busiest node. A sender shares its rate among its moves, and each node
+ * runs `max_concurrent_moves` at a time.
  */
 export function etaOf(model: Model, steps: readonly PlannedStep[]): number {
   const { max_concurrent_moves: concurrency, move_bytes_per_s: rate } = model.settings;
@@ -223,7 +228,10 @@ export function tasksOf(steps: readonly PlannedStep[]): Task[] {
   }));
 }
 
-/** One shard's replicas on the nodes with the least to do, its leader where the fewest are. */
+/**
+ * Plans moves of one shard's replicas to the least loaded nodes, and of its leader to the node with the fewest
+ * leaders.
+ */
 export function planScatter(model: Model, shard: GroupModel): PlannedStep[] {
   const layout = buildLayout(model, { background: false });
   const layoutShard = layout.shards.get(shard.id);

@@ -18,7 +18,7 @@ interface Spec {
   readonly nodes?: number;
 }
 
-/** As the model has it: a sick node does not settle. */
+/** As in the real model, a node with an unhealthy disk is not settled. */
 function clusterOf({ shards, ailments = {}, operations = [], nodes = 5 }: Spec): Model {
   const model = modelOf(nodes, shards, { operations });
   for (const [id, node] of model.nodes) {
@@ -39,28 +39,28 @@ const nodesTo = (commands: readonly Command[]): (NodeId | undefined)[] =>
 const failed = (agoMs: number, parts: Partial<OperationRow>): OperationRow =>
   operationOf({ kind: "move_replica", state: "failed", finishedMicros: 1e12 - agoMs * 1_000, ...parts });
 
-describe("a node with a sick disk (R39)", () => {
+describe("a node with an unhealthy disk (R39)", () => {
   const crowded = [1, 2, 3, 4].map((id) => ({ id, on: [1, 2, 3] }));
 
-  it("gets no replicas that even out the load", () => {
+  it("receives no replicas from the balancer", () => {
     expect(new Set(nodesTo(balanceReplicas(clusterOf({ shards: crowded }))))).toContain(5);
     const ailments = { 5: "slow_disk" } as const;
     expect(new Set(nodesTo(balanceReplicas(clusterOf({ shards: crowded, ailments }))))).toEqual(new Set([4]));
   });
 
   it.each([
-    { name: "not where another is well", ailments: { 3: "slow_disk", 4: "slow_disk" }, want: [5] },
+    { name: "not if a healthy node exists", ailments: { 3: "slow_disk", 4: "slow_disk" }, want: [5] },
     {
-      name: "where no other is: a slow disk is better than none",
+      name: "a slow disk as a last resort",
       ailments: { 3: "low_space", 4: "slow_disk", 5: "no_space" },
       want: [4],
     },
-    { name: "never a full one", ailments: { 3: "low_space", 4: "low_space", 5: "no_space" }, want: [] },
-  ] as const)("gets what a dead node had $name", ({ ailments, want }) => {
+    { name: "never a full disk", ailments: { 3: "low_space", 4: "low_space", 5: "no_space" }, want: [] },
+  ] as const)("as a repair target: $name", ({ ailments, want }) => {
     expect(nodesTo(checkRepair(clusterOf({ shards: [{ id: 1, on: [1, 2, 9] }], ailments })))).toEqual(want);
   });
 
-  it("gets no shards of a new keyspace while others suffice", () => {
+  it("receives no shards of a new keyspace if other nodes suffice", () => {
     const born = (ailments: Spec["ailments"]): NodeId[] => {
       const model = clusterOf({ shards: [], ...(ailments === undefined ? {} : { ailments }) });
       const spec = {
@@ -79,7 +79,7 @@ describe("a node with a sick disk (R39)", () => {
     expect(born({ 1: "slow_disk", 2: "low_space", 3: "no_space" })).toHaveLength(3);
   });
 
-  it("has moves to it wait until it is well", () => {
+  it("delays moves to it until it recovers", () => {
     const shards = [{ id: 1, on: [1, 2, 3] }];
     const task = { action: "move", shard: 1, from: 1, to: 4, bytes: 0, reason: "", ...newTask } as const;
     const wait = (model: Model): string | undefined => taskBlocker(model, task, new MoveLimiter(model));
@@ -90,37 +90,37 @@ describe("a node with a sick disk (R39)", () => {
   });
 });
 
-describe("a disk with hardly any room left (R36, R39)", () => {
+describe("a nearly full disk (R36, R39)", () => {
   const shards = [1, 2, 3].map((id) => ({ id, on: [1, 2, 3] }));
   const moved = (agoMs: number): OperationRow =>
     failed(agoMs, { state: "done", move: { from: 1, to: 4, bytes: 0 } });
 
   it.each([
-    { name: "gives replicas away, one at a time", ailments: { 1: "low_space" }, operations: [], want: 1 },
+    { name: "is evacuated one replica at a time", ailments: { 1: "low_space" }, operations: [], want: 1 },
     {
-      name: "waits for the last one's room",
+      name: "waits for the last move to free its space",
       ailments: { 1: "low_space" },
       operations: [moved(10_000)],
       want: 0,
     },
     {
-      name: "gives the next one away then",
+      name: "moves the next replica after the cool-down",
       ailments: { 1: "no_space" },
       operations: [moved(40_000)],
       want: 1,
     },
-    { name: "that is merely slow keeps them", ailments: { 1: "slow_disk" }, operations: [], want: 0 },
+    { name: "is not confused with a slow disk", ailments: { 1: "slow_disk" }, operations: [], want: 0 },
   ] as const)("$name", ({ ailments, operations, want }) => {
     expect(evacuateFullDisks(clusterOf({ shards, ailments, operations }))).toHaveLength(want);
   });
 
-  it("keeps them where nobody else could have them", () => {
+  it("keeps its replicas if no other node can take them", () => {
     expect(evacuateFullDisks(clusterOf({ shards, ailments: { 1: "low_space" }, nodes: 3 }))).toEqual([]);
   });
 });
 
-describe("a node that something failed to go to rests (R39)", () => {
-  it("replicas of other shards do not go there either", () => {
+describe("the target of a failed operation cools down (R39)", () => {
+  it("it receives no replicas of other shards", () => {
     const shards = [1, 2, 3, 4].map((id) => ({ id, on: [1, 2, 3] }));
     const to = (agoMs: number): Set<NodeId | undefined> => {
       const operations = [failed(agoMs, { group: 9, move: { from: 1, to: 5, bytes: 0 } })];
@@ -130,7 +130,7 @@ describe("a node that something failed to go to rests (R39)", () => {
     expect(to(70_000)).toContain(5);
   });
 
-  it("leaders of other shards do not go there either", () => {
+  it("it receives no leaders of other shards", () => {
     const shards = [1, 2, 3, 4, 5, 6].map((id) => ({ id, on: [1, 2, 3] }));
     const to = (agoMs: number): Set<number> => {
       const steps = [{ kind: "transfer", to: 62 } as const];

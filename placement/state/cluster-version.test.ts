@@ -13,7 +13,7 @@ const refresh = (id: number, supports: number): Command => {
   return { name: "node.refresh", id, http: "h:1", labels: {}, version: "1", supports };
 };
 
-/** Node 1 and, with id 2, one that supports cluster version 3; the cluster is at 1. */
+/** A cluster at version 1 with two nodes, of which node 2 supports version 3. */
 function two(): { one: (command: Command) => CommandResult; version: () => number | undefined } {
   const fixture = new MachineFixture({ shards: 1, replicas: 1, partition: "hash" });
   const one = (command: Command): CommandResult => fixture.one(command, 2_000);
@@ -21,8 +21,8 @@ function two(): { one: (command: Command) => CommandResult; version: () => numbe
   return { one, version: () => loadState(fixture.engine).cluster?.version };
 }
 
-describe("the cluster's version (R11)", () => {
-  it("rises to what every node supports, never beyond, and never goes back", () => {
+describe("the cluster version (R11)", () => {
+  it("rises only to what every node supports, and never decreases", () => {
     const { one, version } = two();
     expect(one({ name: "cluster.raise", version: 2 })).toMatchObject({ ok: false });
     one(refresh(1, 2));
@@ -32,7 +32,7 @@ describe("the cluster's version (R11)", () => {
     expect(version()).toBe(2);
   });
 
-  it("an older build is refused at joining, with a word of what to do", () => {
+  it("an older build cannot join, and the error names the remedy", () => {
     const { one } = two();
     one(refresh(1, 2));
     one({ name: "cluster.raise", version: 2 });
@@ -42,10 +42,10 @@ describe("the cluster's version (R11)", () => {
   });
 
   it.each([
-    { name: "nobody is behind", said: [3, 2, 2], want: 2 },
+    { name: "all support a newer version", said: [3, 2, 2], want: 2 },
     { name: "one is down, and had an older build", said: [3, 1, 3], want: undefined },
-    { name: "it is there already", said: [1, 1, 1], want: undefined },
-  ])("is planned from what nodes last said: $name", ({ said, want }) => {
+    { name: "the version is current", said: [1, 1, 1], want: undefined },
+  ])("is planned from the nodes' last reports: $name", ({ said, want }) => {
     const model = modelOf(3, []);
     const spec = { shards: 1, replicas: 1, partition: "hash" } as const;
     model.state.cluster = {
@@ -65,7 +65,7 @@ describe("the cluster's version (R11)", () => {
     );
   });
 
-  it("below what a command needs it is not proposed, under an idempotency key neither", () => {
+  it("gates each command, with or without an idempotency key", () => {
     const command: Command = { name: "config.set", changes: {} };
     const once: Command = { name: "once", key: "k", fingerprint: "f", status: 200, body: null, command };
     for (const wanted of [command, once]) {

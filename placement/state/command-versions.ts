@@ -1,9 +1,9 @@
 import type { Command } from "./commands.ts";
 
 /**
- * The cluster version from which on each command may be proposed: below it some member could not apply it, and
- * would have to stop (R11). What a new command, or a new meaning of an old one, needs is the version that the build
- * bringing it supports (`supportedClusterVersion`).
+ * The cluster version from which each command may be proposed. Below it, some member could not apply the command
+ * and would have to stop (R11). A new command, or a new meaning of an existing one, needs the
+ * `supportedClusterVersion` of the build that introduces it.
  */
 const since: Readonly<Record<Command["name"], number>> = {
   "node.join": 1,
@@ -35,7 +35,7 @@ const since: Readonly<Record<Command["name"], number>> = {
   once: 1,
 };
 
-/** Why a command may not be proposed yet; undefined: it may. */
+/** Returns the reason why a command may not be proposed yet, or undefined if it may. */
 export function checkClusterVersion(command: Command, clusterVersion: number): string | undefined {
   if (command.name === "once") return checkClusterVersion(command.command, clusterVersion);
   const needed = since[command.name];

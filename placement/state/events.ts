@@ -1,8 +1,11 @@
 import type { GroupId, NodeId } from "#proto";
 
-/** Something that happened to the cluster, with the reason in words. */
+/** A change in the cluster, with a human-readable reason. */
 export interface PlacementEvent {
-  /** Grows; of an event's time in µs, so that ids of successive placement leaders sort too. */
+  /**
+   * Increasing, and derived from the event's time in µs, so that the ids of successive placement leaders are
+   * ordered too.
+   */
   readonly id: number;
   readonly atMicros: number;
   readonly kind: string;
@@ -13,7 +16,10 @@ export interface PlacementEvent {
 
 export type NewEvent = Omit<PlacementEvent, "id">;
 
-/** The last events of this process, in memory. What a log entry causes is in the ring of every member. */
+/**
+ * An in-memory ring buffer of this process's latest events. An event caused by a log entry is in every member's
+ * ring.
+ */
 export class EventRing {
   readonly #events: PlacementEvent[] = [];
   readonly #limit: number;
@@ -37,7 +43,7 @@ export class EventRing {
     for (const listener of this.#listeners) listener(kept);
   }
 
-  /** Events after `since`, oldest first, at most the last 10,000. */
+  /** Returns the buffered events with an id above `since`, oldest first. */
   after(since: number): PlacementEvent[] {
     const ordered = [...this.#events.slice(this.#start), ...this.#events.slice(0, this.#start)];
     return ordered.filter((event) => event.id > since);

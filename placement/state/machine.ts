@@ -20,26 +20,26 @@ import type { KeyspaceSpec } from "./records.ts";
 import { emptyState, ownDescriptor, type PlacementState } from "./state.ts";
 import { loadState, placementRange, Tables } from "./tables.ts";
 
-/** Version of an entry's data: `[format, stamp µs, [command…]]`. */
+/** The format version of an entry's data: `[format, timestamp in µs, [command…]]`. */
 const entryFormat = 1;
 
-/** The fixed first state of every new group (R5): its log begins behind this index and term, as TiKV's do. */
+/** The fixed initial state of every new group (R5). As in TiKV, its log starts after this index and term. */
 export const firstIndex = 10;
 export const firstTerm = 5;
 
 export interface MachineOptions {
   readonly engine: Engine;
   readonly clock: Clock;
-  /** After an entry was applied. Runs inside the host's turn: only note it there. */
+  /** Called after an entry is applied. It runs inside the host's turn, so it must defer any real work. */
   readonly onApplied: () => void;
   readonly onEvent: (event: NewEvent) => void;
   readonly onLeadership: (view: GroupView) => void;
   readonly onClosed: () => void;
 }
 
-/** Group 0's state machine: what placement has decided, the same on each of its members. */
+/** The state machine of group 0, which holds placement's decisions. */
 export class PlacementMachine implements StateMachine {
-  /** Replaced as a whole by `load`; hold the machine, not this. */
+  /** `load` replaces this object, so keep a reference to the machine instead. */
   state: PlacementState;
   readonly #options: MachineOptions;
 
@@ -79,7 +79,7 @@ export class PlacementMachine implements StateMachine {
   applyConfChange(_entry: Entry, change: ConfChange, conf: ConfState, tx: OverlayBatch): boolean {
     const { own } = this.state;
     const context = change.context.length === 0 ? undefined : decodeConfContext(change.context);
-    // Only leaving a joint state may come without an epoch: it means the same whenever it is applied (R6).
+    // Only leaving a joint configuration needs no epoch, because it means the same whenever it is applied (R6).
     if (context === undefined && change.changes.length > 0) return false;
     if (context !== undefined && context.expectedConfVersion !== own.epoch.confVersion) return false;
     const replicas = replicasOfConf(conf, own.replicas, context?.replicas ?? []);
@@ -111,7 +111,6 @@ export class PlacementMachine implements StateMachine {
   }
 }
 
-/** @param commands - encoded */
 export function encodeEntry(stampMicros: number, commands: readonly Uint8Array[]): Uint8Array {
   return encode([entryFormat, stampMicros, commands]);
 }
@@ -132,9 +131,10 @@ function decodeEntry(data: Uint8Array): {
 }
 
 /**
- * Is `group` a shard that is gone, or does a membership not older than the replica's own lack it? (R34)
- * @param confVersion - by the replica's own descriptor; 0: it has none yet, so that its shard's log may be
- *   about to bring it in, and only the end of the operation that made it condemns it
+ * Returns the reason why a replica is an orphan, if it is one: its shard is retired, or a membership at least as
+ * new as its own omits it (R34).
+ * @param confVersion - from the replica's own descriptor. 0 means uninitialised: the shard's log may be about to
+ * add the replica, so it is an orphan only after the operation that created it has ended.
  */
 export function orphanReason(
   state: PlacementState,
@@ -147,16 +147,16 @@ export function orphanReason(
   if (descriptor === undefined) return undefined;
   if (descriptor.replicas.some((r) => r.replicaId === replica)) return undefined;
   if (confVersion === 0) return abandonedReason(state, group, replica);
-  // At its own membership's number it has applied its removal itself; below, the removal came after.
+  // At an equal version, the replica has applied its own removal. At a lower version, it was removed later.
   return descriptor.epoch.confVersion >= confVersion
     ? `configuration ${descriptor.epoch.confVersion} of group ${group} does not include replica ${replica}`
     : undefined;
 }
 
 /**
- * A replica without rows is a learner that a running operation brings in; or it was one, or a first replica of a
- * split's child, and the membership has gone on without it. It would keep its place from the next one of its
- * group on that node, so it does not wait for the end of an operation that has nothing to do with it.
+ * Judges an uninitialised replica that is not a member. Either a running operation is adding it as a learner, or it
+ * is a former learner or split child that was removed. A removed replica blocks the next replica of its group on
+ * that node, so it must not wait for an unrelated operation to end.
  */
 function abandonedReason(state: PlacementState, group: GroupId, replica: ReplicaId): string | undefined {
   for (const row of state.operations.values()) {
@@ -174,14 +174,14 @@ export interface BootstrapNode {
   readonly http: string;
   readonly labels: Readonly<Record<string, string>>;
   readonly version: string;
-  /** The cluster version that its build supports, with which the cluster begins. */
+  /** The highest cluster version that its build supports. The new cluster starts at this version. */
   readonly supports: number;
   readonly nonce: string;
 }
 
 export const bootstrapNodeId: NodeId = 1;
 
-/** Group 0's first replica, on the bootstrap node alone: it is node 1, replica 1, and the only voter. */
+/** Returns the first replica of group 0. The bootstrap node becomes node 1 with replica 1, the only voter. */
 export function bootstrapReplica(options: {
   readonly clusterId: string;
   readonly clusterName: string;
@@ -217,7 +217,7 @@ function writeBootstrapRows(
   });
   tables.putCounters({ node: nodeId + 1, keyspace: 1, shard: 1, replica: replicaId + 1, operation: 1 });
   tables.putClock(wallMicros);
-  // New keyspaces, later ones too, have the bootstrap's number of replicas until an operator says otherwise.
+  // New keyspaces get the bootstrap's replica count until the setting is changed.
   tables.putSettings({ ...tables.state.settings, replicas: options.wish.replicas }, 1);
   tables.putOwn(ownDescriptor(1, [{ replicaId, nodeId, role: "voter" }]));
   tables.putNode({

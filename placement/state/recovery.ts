@@ -13,15 +13,14 @@ import type { Counters } from "./records.ts";
 import { loadState, Tables } from "./tables.ts";
 
 /**
- * Placement's state on the disk of a node that does not run: what it says, and how it goes on after too many nodes
- * were lost.
+ * Reads and rewrites placement's state on the disk of a stopped node, to recover from the loss of a quorum (R43).
  * @module
  */
 
 export interface StoredNode {
   readonly id: NodeId;
   readonly name: string;
-  /** Where it served, "host:port". */
+  /** The host:port of its HTTP listener. */
   readonly http: string;
 }
 
@@ -32,15 +31,15 @@ export interface StoredPlacement {
   readonly shards: readonly ShardDescriptor[];
   readonly retired: readonly GroupId[];
   readonly counters: Counters;
-  /** The last stamp of its log that is applied, µs. */
+  /** The timestamp of the last applied entry. */
   readonly clockMicros: number;
-  /** What the cluster's ids are made from. */
+  /** The secret from which cluster ids are derived. */
   readonly secret: string;
   /** The setting `max_clock_skew_ms`. Absent in surveys written by builds of cluster version 4. */
   readonly clockSkewMs?: number;
 }
 
-/** @throws ProtocolError where it cannot be read */
+/** @throws ProtocolError if a row is malformed */
 export function storedPlacement(engine: Engine): StoredPlacement {
   const { nodes, keyspaces, own, shards, retired, counters, clockMicros, cluster, settings } =
     loadState(engine);
@@ -60,25 +59,25 @@ export function storedPlacement(engine: Engine): StoredPlacement {
 export interface PlacementRecovery {
   readonly clusterId: ClusterId;
   readonly secret: string;
-  /** With one voter, on this node. */
+  /** The new descriptor of group 0, with this node as its only voter. */
   readonly own: ShardDescriptor;
-  /** All there are from now on: the others are retired. */
+  /** All shards of the recovered cluster. Any other shard is retired. */
   readonly shards: readonly ShardDescriptor[];
   readonly counters: Counters;
   readonly left: readonly { readonly id: NodeId; readonly name: string; readonly nonce: string }[];
   readonly lost: readonly NodeId[];
   /** Above every revision that the lost replicas may have issued, µs. */
   readonly recoveredMicros: number;
-  /** What is told to those who ask later: of one shard, or of all. */
+  /** Notes on what the recovery did to one shard or to the cluster. They become events and decisions. */
   readonly manifest: readonly { readonly shard?: GroupId; readonly reason: string }[];
 }
 
-/** Commands of one entry: it must be small enough for every follower. */
+/** The maximum number of commands per entry, which keeps entries small enough for every follower. */
 const commandsMax = 100;
 
 /**
- * Puts the cluster as it is from now on into `batch`.
- * @returns entries for placement's log: the lost nodes are deleted by them, and events tell what was done
+ * Writes the state of the recovered cluster into `batch`.
+ * @returns entries to append to placement's log, which delete the lost nodes and record the manifest
  */
 export function recoverPlacement(
   engine: Engine,
@@ -97,7 +96,7 @@ export function recoverPlacement(
   for (const keyspace of [...state.keyspaces.values()]) tables.putKeyspace({ ...keyspace, recoveredMicros });
   const shards = new Set(recovery.shards.map(({ id }) => id));
   for (const id of [...state.shards.keys()]) if (!shards.has(id)) tables.retireShard(id);
-  // Without what was left of its birth: replicas that were never made will not be.
+  // This drops `creation`, because initial replicas that do not exist yet will never be created.
   for (const descriptor of recovery.shards) tables.putShard({ descriptor });
   for (const node of recovery.left) if (!state.nodes.has(node.id)) putNode(tables, node, wallMicros);
   const commands = [...recovery.lost.flatMap(deletionOf), ...recovery.manifest.map(manifestCommand)].map(
@@ -109,7 +108,7 @@ export function recoverPlacement(
   return entries;
 }
 
-/** One that joined so late that placement's replica here had not heard of it; the rest it says itself when it starts. */
+/** Adds a survivor that joined too late for this replica to know it. The node reports its details when it starts. */
 function putNode(tables: Tables, node: PlacementRecovery["left"][number], wallMicros: number): void {
   const labels = {};
   const unknown = { http: "", labels, startLabels: labels, weight: 1, version: "", joinedMicros: wallMicros };

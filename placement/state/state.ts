@@ -19,37 +19,37 @@ import type {
   ShardRow,
 } from "./records.ts";
 
-/** All that placement's log decides, in memory; the rows of `rows.ts` are the same on disk. */
+/** Placement's replicated state in memory. `Tables` keeps it identical to the rows on disk. */
 export interface PlacementState {
-  /** Undefined on a member that has not had its first snapshot yet. */
+  /** Undefined on a member that has not received its first snapshot. */
   cluster: ClusterRow | undefined;
   counters: Counters;
-  /** Stamp of the last entry; stamps only grow. */
+  /** The timestamp of the last entry. Timestamps strictly increase. */
   clockMicros: number;
   settings: Settings;
-  /** Counts changes of settings. */
+  /** Increases with every change of the settings. */
   settingsVersion: number;
-  /** Group 0's own replicas. */
+  /** The descriptor of group 0. */
   own: ShardDescriptor;
   readonly nodes: Map<NodeId, NodeRow>;
-  /** Names of deleted nodes, for those who look at what was. */
+  /** The names of deleted nodes, for events and finished operations. */
   readonly deletedNodes: Map<NodeId, string>;
   readonly keyspaces: Map<number, KeyspaceDescriptor>;
   readonly shards: Map<GroupId, ShardRow>;
-  /** Shards that are no more: a replica of one is an orphan (R34). */
+  /** Shards that no longer exist. A replica of one is an orphan (R34). */
   readonly retired: Set<GroupId>;
-  /** Those of them that another took over. */
+  /** The retired shards that were merged, with their targets. */
   readonly merged: Map<GroupId, MergedInto>;
   readonly operations: Map<number, OperationRow>;
   readonly jobs: Map<number, JobRow>;
-  /** The last decisions about each shard, oldest first. */
+  /** The latest decisions about each shard, oldest first. */
   readonly decisions: Map<GroupId, readonly Decision[]>;
   readonly once: Map<string, IdempotencyRow>;
 }
 
 const nothing = new Uint8Array(0);
 
-/** The descriptor of group 0 with these replicas. */
+/** Builds the descriptor of group 0. */
 export function ownDescriptor(confVersion: number, replicas: readonly ReplicaDescriptor[]): ShardDescriptor {
   return {
     id: 0,
@@ -92,7 +92,7 @@ export function findKeyspace(state: PlacementState, name: string): KeyspaceDescr
   return undefined;
 }
 
-/** The running operation of a group; there is at most one. */
+/** Returns the running operation of a group. There is at most one. */
 export function operationOf(state: PlacementState, group: GroupId): OperationRow | undefined {
   for (const operation of state.operations.values()) {
     const works = operation.group === group || operation.target === group;
@@ -101,13 +101,13 @@ export function operationOf(state: PlacementState, group: GroupId): OperationRow
   return undefined;
 }
 
-/** The running job about a node; there is at most one. */
+/** Returns the running job of a node. There is at most one. */
 export function jobOf(state: PlacementState, node: NodeId): JobRow | undefined {
   for (const job of state.jobs.values()) if (job.node === node && job.state === "running") return job;
   return undefined;
 }
 
-/** Groups with a replica on the node, placement's own included. */
+/** Returns the groups that have a replica on the node, including the placement group. */
 export function groupsOn(state: PlacementState, node: NodeId): GroupId[] {
   const held = (descriptor: ShardDescriptor): boolean => descriptor.replicas.some((r) => r.nodeId === node);
   const shards = [...state.shards.values()].filter((row) => held(row.descriptor));

@@ -33,8 +33,8 @@ const retiredCodec: Codec<MergedInto | undefined> = {
 };
 
 /**
- * Placement's rows in the `meta` family: `[metaTags.placement][table][id, 8 bytes big-endian]`, one object
- * each, so that all of the state is one range and a command writes only what it changes.
+ * Placement's rows in the `meta` family have the key `[metaTags.placement][table tag][id, 8 bytes big-endian]` and
+ * hold one object each. The whole state is thus one key range, and a command writes only what it changes.
  */
 const tables = {
   cluster: { tag: 1, ...codecOf(stateSchema, "ClusterRow") },
@@ -57,7 +57,7 @@ interface Table<T> extends Codec<T> {
   readonly tag: number;
 }
 
-/** Reasons kept of each shard. */
+/** The number of decisions that are kept for each shard. */
 const decisionsMax = 16;
 
 export const placementRange: Range = {
@@ -74,13 +74,12 @@ function rowKey(table: number, id: number): Uint8Array {
   return key;
 }
 
-/** What rows are written to. */
 export interface RowWriter {
   put(family: Family, key: Uint8Array, value: Uint8Array): void;
   delete(family: Family, key: Uint8Array): void;
 }
 
-/** Changes memory and rows together, so that they cannot differ. */
+/** Updates the in-memory state and its rows together, so that they cannot diverge. */
 export class Tables {
   readonly state: PlacementState;
   readonly #tx: RowWriter;
@@ -121,7 +120,7 @@ export class Tables {
     this.#put(tables.node, row.id, row);
   }
 
-  /** Its name stays known. */
+  /** Deletes a node but remembers its name. */
   deleteNode({ id, name }: NodeRow): void {
     this.state.deletedNodes.set(id, name);
     this.#put(tables.deletedNode, id, { name });
@@ -173,7 +172,7 @@ export class Tables {
     this.#delete(tables.job, id);
   }
 
-  /** Keeps why something was done to a shard; the oldest reasons go. */
+  /** Records the reason for a change to a shard, and drops the oldest beyond the limit. */
   recordDecision(shard: GroupId, decision: Decision): void {
     if (!this.state.shards.has(shard)) return;
     const kept = [...(this.state.decisions.get(shard) ?? []), decision].slice(-decisionsMax);
@@ -200,10 +199,7 @@ export class Tables {
   }
 }
 
-/**
- * Reads all of placement's rows.
- * @throws ProtocolError when one cannot be read: this replica must stop (R11)
- */
+/** Reads all of placement's rows. @throws ProtocolError if a row is malformed. The replica must then stop (R11). */
 export function loadState(engine: Engine): PlacementState {
   const state = emptyState();
   const cursor = engine.cursor([placementRange]);

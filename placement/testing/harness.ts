@@ -37,8 +37,8 @@ import { bootstrapNodeId, bootstrapReplica } from "../state/machine.ts";
 import type { KeyspaceSpec } from "../state/records.ts";
 
 /**
- * Several nodes with real hosts, transports and placement in one process under a virtual clock, for this
- * room's own tests. Shards are stand-ins that hold nothing but their descriptor.
+ * Runs several nodes with real Raft hosts, transports and placement in one process, under a virtual clock. Shards
+ * are stubs that hold only their descriptor.
  * @module
  */
 
@@ -96,7 +96,7 @@ class BareShard implements StateMachine {
   closed(): void {}
 }
 
-/** What a router's cache does with deltas, in small. */
+/** A minimal route cache that applies deltas. */
 class Routes {
   table: RouteTable | undefined;
   deltas = 0;
@@ -149,7 +149,7 @@ export interface TestNode {
 
 type OwnParts = Pick<PlacementParts, "info" | "capacity" | "shards" | "orders" | "routes">;
 
-/** What a node hands in about itself. */
+/** Builds the dependencies that describe a node and its shards. */
 function ownPartsOf(name: string, shards: ReadonlyMap<GroupId, BareShard>, routes: Routes): OwnParts {
   return {
     info: {
@@ -176,7 +176,7 @@ function ownPartsOf(name: string, shards: ReadonlyMap<GroupId, BareShard>, route
           : { version, writesPerSecond: 1, readsPerSecond: 2, sustainedPerSecond: 3 };
       },
       frozenOf: () => undefined,
-      suggestSplit: () => ({ kind: "blocked", reason: "there is nothing in it" }),
+      suggestSplit: () => ({ kind: "blocked", reason: "the shard is empty" }),
     },
     orders: {
       initialRows: (shard) => (tx) =>
@@ -213,7 +213,7 @@ export class PlacementHarness {
     this.network = new SimNetwork({ clock: this.clock, random: this.#random.fork("network") });
   }
 
-  /** The first node of the cluster. */
+  /** Starts the first node of the cluster. */
   bootstrap(name: string): TestNode {
     this.disks.set(name, new MemoryDisk());
     this.ids.set(name, bootstrapNodeId);
@@ -229,7 +229,7 @@ export class PlacementHarness {
     return node;
   }
 
-  /** Asks to be let in; `outcome` is called with what came of it, after the node runs where it was let in. */
+  /** Requests to join. If the node is admitted, it is started before `outcome` is called. */
   join(name: string, nonce: string = `nonce-${name}`, outcome: (o: JoinOutcome) => void = () => {}): void {
     const wire = this.network.wire(`joiner-${name}-${this.#boots++}`);
     const self = `x${this.#random.hex(8)}`;
@@ -247,7 +247,7 @@ export class PlacementHarness {
     });
   }
 
-  /** Starts, or starts again, a node that has an id. */
+  /** Starts or restarts a node that has an id. */
   start(name: string): TestNode {
     const nodeId = this.ids.get(name);
     const disk = this.disks.get(name);
@@ -322,7 +322,7 @@ export class PlacementHarness {
     });
   }
 
-  /** Power is cut. */
+  /** Simulates a power failure. */
   crash(name: string): void {
     const node = this.node(name);
     node.placement.stop();
@@ -335,7 +335,7 @@ export class PlacementHarness {
 
   node(name: string): TestNode {
     const node = this.nodes.get(name);
-    if (node === undefined) throw new Error(`${name} does not run`);
+    if (node === undefined) throw new Error(`${name} is not running`);
     return node;
   }
 
@@ -351,7 +351,7 @@ export class PlacementHarness {
     }
   }
 
-  /** As `until`, but looks only now and then: for conditions that cost something to look at. */
+  /** Like `until`, but checks only every 50 ms. Use it for expensive conditions. */
   poll(what: string, holds: () => boolean, limitMs = 60_000): void {
     const endMs = this.clock.nowMs() + limitMs;
     while (!holds()) {
@@ -365,7 +365,7 @@ export class PlacementHarness {
     if (this.fatal.length > 0) throw this.fatal[0];
   }
 
-  /** Three nodes, the default keyspace made and healthy, placement with three voters. */
+  /** Starts a cluster and waits until the default keyspace is healthy and the placement group has its voters. */
   cluster(names: readonly string[] = ["n1", "n2", "n3"]): void {
     const [first = "n1", ...others] = names;
     this.bootstrap(first);
@@ -390,18 +390,18 @@ export class PlacementHarness {
       if (result.ok) response = decodeAdminResponse(result.body);
       else throw new Error(`admin: ${result.reason}`);
     });
-    this.until(`answer to ${operation}`, () => response !== undefined);
+    this.until(`the response to ${operation}`, () => response !== undefined);
     return response as AdminResponse;
   }
 
-  /** Asks without waiting for the answer, whatever it is. */
+  /** Sends an admin request and ignores the response. */
   send(operation: string, parameters: Record<string, unknown>): void {
     const caller = this.leader();
     const body = encodeAdminRequest({ operation, parameters });
     caller?.rpc.call(caller.mesh.self, adminMethod, body, 5_000, () => {});
   }
 
-  /** An operation that is begun now, when it is over. */
+  /** Starts an operation and returns it after it has ended. */
   operation(operation: string, parameters: Record<string, unknown> = {}, limitMs = 60_000): OperationBody {
     const { operation: id } = this.adminOk<{ operation: string }>(operation, parameters);
     let body: OperationBody | undefined;
@@ -416,7 +416,7 @@ export class PlacementHarness {
     return body as OperationBody;
   }
 
-  /** An operation or job as placement's leader has it, without asking over the network. */
+  /** Reads an operation or job directly from the placement leader's model. */
   operationBody(id: string): OperationBody | undefined {
     const model = this.leader()?.placement.model;
     if (model === undefined) return undefined;
@@ -426,7 +426,7 @@ export class PlacementHarness {
     return job === undefined ? undefined : (jobView(model, job, { steps: true }) as unknown as OperationBody);
   }
 
-  /** Whether nothing is under way and every group has all its voters, and nothing more, on live nodes. */
+  /** Whether nothing is running and every group is healthy and has only voters. */
   get isStable(): boolean {
     const model = this.leader()?.placement.model;
     if (model === undefined) return false;
@@ -440,7 +440,7 @@ export class PlacementHarness {
     );
   }
 
-  /** Replicas that live on hosts of running nodes, but in no membership. */
+  /** The replicas on running nodes that no membership includes. */
   get orphans(): string[] {
     const model = this.leader()?.placement.model;
     return [...this.nodes.values()].flatMap((node) =>
@@ -453,7 +453,7 @@ export class PlacementHarness {
     );
   }
 
-  /** Nodes' names of a group's replicas. */
+  /** Returns the names of the nodes that hold a group's replicas. */
   on(group: GroupId): string[] {
     const model = this.leader()?.placement.model;
     const descriptor = group === placementGroup ? model?.state.own : model?.shards.get(group)?.descriptor;
@@ -461,7 +461,7 @@ export class PlacementHarness {
     return (descriptor?.replicas ?? []).map((r) => names.get(r.nodeId) ?? String(r.nodeId)).sort();
   }
 
-  /** The body of an answer that must be ok. */
+  /** Sends an admin request that must succeed, and returns the response body. */
   adminOk<T = Record<string, unknown>>(operation: string, parameters: Record<string, unknown> = {}): T {
     const response = this.admin(operation, parameters);
     if (response.kind !== "ok") throw new Error(`${operation}: ${JSON.stringify(response)}`);

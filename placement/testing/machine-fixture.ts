@@ -10,11 +10,11 @@ import { placementRange } from "../state/tables.ts";
 
 const nothing = (): void => {};
 
-/** One replica of placement's state machine over an engine in memory, for this room's own tests. */
+/** One replica of placement's state machine on an in-memory engine. */
 export class MachineFixture {
   readonly engine: Engine = openMemory(new MemoryDisk());
   readonly machine: PlacementMachine;
-  /** Kinds of the events so far. */
+  /** The kinds of the events emitted so far. */
   readonly events: string[] = [];
   #index = 10;
 
@@ -44,7 +44,7 @@ export class MachineFixture {
     return result;
   }
 
-  /** Applies one entry stamped `stampMicros`. */
+  /** Applies one entry with the given timestamp. */
   entry(commands: readonly Command[], stampMicros = 2_000): readonly CommandResult[] {
     return this.raw(encode([1, stampMicros, commands.map(encodeCommand)]));
   }

@@ -4,11 +4,11 @@ import type { GroupModel, Model, NodeModel } from "../model/model.ts";
 import type { NodeRow, OperationRow } from "../state/records.ts";
 import { emptyState } from "../state/state.ts";
 
-/** Models made by hand, for tables of what checkers say. @module */
+/** Builds models directly, for table-driven tests of the checkers. @module */
 
 export interface ShardSpec {
   readonly id: GroupId;
-  /** The leader's first. */
+  /** The nodes of the replicas, starting with the leader's. */
   readonly on: readonly NodeId[];
   readonly bytes?: number;
   readonly rate?: number;
@@ -17,7 +17,7 @@ export interface ShardSpec {
 
 const nowMicros = 1e12;
 
-/** Settled nodes 1 to `nodes`, and shards all of whose replicas have caught up. */
+/** Builds a model with settled nodes 1 to `nodes` and shards whose replicas have all caught up. */
 export function modelOf(
   nodes: number,
   shards: readonly ShardSpec[],
@@ -44,12 +44,12 @@ export function modelOf(
   };
 }
 
-/** No clock has jumped here: what the log's stamps say is true. */
+/** No clock jumps in these models, so ages follow from the log's timestamps. */
 function agoMs(row: OperationRow): number {
   return (nowMicros - changedMicros(row)) / 1000;
 }
 
-/** A running one on shard 1, begun at 0. */
+/** Builds an operation. By default it runs on shard 1 and started at time 0. */
 export function operationOf(parts: Pick<OperationRow, "kind"> & Partial<OperationRow>): OperationRow {
   return {
     id: 5,

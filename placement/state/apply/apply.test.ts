@@ -44,14 +44,14 @@ function threeNodes(): Replica {
 }
 
 describe("joining", () => {
-  it("the same nonce gets the same id; ids are never given twice", () => {
+  it("the same nonce gets the same id, and ids are never reused", () => {
     const r = new Replica();
     expect(r.one(join("n2", "b"))).toEqual({ ok: true, value: 2 });
     expect(r.one(join("n2", "b"))).toEqual({ ok: true, value: 2 });
     expect(r.one(join("n3", "c"))).toEqual({ ok: true, value: 3 });
   });
 
-  it("a name that is taken is refused another directory (R1)", () => {
+  it("rejects a taken name for a different data directory (R1)", () => {
     const r = new Replica();
     expect(r.one(join("n1", "other"))).toMatchObject({ ok: false });
     expect(r.one(join("Bad Name", "x"))).toMatchObject({ ok: false });
@@ -59,8 +59,8 @@ describe("joining", () => {
   });
 });
 
-describe("making a keyspace", () => {
-  it("gives ids, epochs and a first leader, and refuses a second of the name", () => {
+describe("creating a keyspace", () => {
+  it("assigns ids, epochs and a first leader, and rejects a duplicate name", () => {
     const r = threeNodes();
     expect(
       r.one(
@@ -81,10 +81,10 @@ describe("making a keyspace", () => {
 
   it.each([
     { name: "a node twice", placements: [[1, 1, 2]] },
-    { name: "a node that is not there", placements: [[1, 2, 9]] },
-    { name: "too few", placements: [[1, 2]] },
+    { name: "an unknown node", placements: [[1, 2, 9]] },
+    { name: "too few nodes", placements: [[1, 2]] },
     { name: "no shard at all", placements: [] },
-  ])("refuses $name", ({ placements }) => {
+  ])("rejects $name", ({ placements }) => {
     const r = threeNodes();
     const before = r.machine.state.counters;
     expect(r.one(keyspace(placements))).toMatchObject({ ok: false });
@@ -92,8 +92,8 @@ describe("making a keyspace", () => {
   });
 });
 
-describe("reports of memberships (R32)", () => {
-  it("only newer ones are taken, and ranges never come this way", () => {
+describe("membership reports (R32)", () => {
+  it("accepts only newer epochs, and never changes a range", () => {
     const r = threeNodes();
     r.one(keyspace([[1, 2, 3]]));
     const held = r.machine.state.shards.get(1)?.descriptor;
@@ -113,7 +113,7 @@ describe("reports of memberships (R32)", () => {
 });
 
 describe("orphans (R34)", () => {
-  it("only a newer membership without the replica, or a retired shard, condemns it", () => {
+  it("a replica is an orphan only if a newer membership omits it or its shard is retired", () => {
     const r = threeNodes();
     r.one(keyspace([[1, 2, 3]]));
     const held = r.machine.state.shards.get(1)?.descriptor;
@@ -128,7 +128,7 @@ describe("orphans (R34)", () => {
     expect(orphanReason(r.machine.state, 1, id, 1)).toMatch(/does not include replica/);
     expect(orphanReason(r.machine.state, 1, id, 3)).toMatch(/does not include replica/);
     expect(orphanReason(r.machine.state, 1, id, 4)).toBeUndefined();
-    // A split's child may have been waiting for its rows when the membership went on without it.
+    // A split's child may have been uninitialised when it was removed from the membership.
     expect(orphanReason(r.machine.state, 1, id, 0)).toMatch(/before it had data/);
     expect(orphanReason(r.machine.state, 77, 5, 1)).toBeUndefined();
     expect(orphanReason(r.machine.state, 77, 5, 0)).toBeUndefined();
@@ -137,7 +137,7 @@ describe("orphans (R34)", () => {
   });
 });
 
-it("a replica without data is condemned unless an operation is bringing it in (R34)", () => {
+it("an uninitialised non-member is an orphan unless an operation is adding it (R34)", () => {
   const r = threeNodes();
   r.one(keyspace([[1, 2, 3]]));
   const added = [{ replicaId: -1, nodeId: 3 }];
@@ -148,17 +148,17 @@ it("a replica without data is condemned unless an operation is bringing it in (R
   r.one({ name: "operation.begin", kind: "move_replica", group: 1, reason: "test", steps });
   const [first] = r.machine.state.operations.get(1)?.steps ?? [];
   const id = first?.kind === "conf" ? (first.added[0]?.replicaId ?? 0) : 0;
-  const condemned = (replica: number): boolean => orphanReason(r.machine.state, 1, replica, 0) !== undefined;
-  expect([condemned(id), condemned(99)]).toEqual([false, true]);
+  const isOrphan = (replica: number): boolean => orphanReason(r.machine.state, 1, replica, 0) !== undefined;
+  expect([isOrphan(id), isOrphan(99)]).toEqual([false, true]);
   r.one({ name: "operation.advance", id: 1, at: 1 });
-  expect(condemned(id)).toBe(false);
+  expect(isOrphan(id)).toBe(false);
   r.one({ name: "operation.end", id: 1, state: "failed", detail: "the node is down" });
-  expect(condemned(id)).toBe(true);
-  // One that waits for such a replica's end would else wait for ever.
+  expect(isOrphan(id)).toBe(true);
+  // Otherwise an operation that waits for its destruction would wait forever.
   const replicas = [{ replicaId: id, nodeId: 3 }];
   const gone: Step[] = [{ kind: "gone", replicas }];
   r.one({ name: "operation.begin", kind: "remove_learner", group: 1, reason: "test", steps: gone });
-  expect(condemned(id)).toBe(true);
+  expect(isOrphan(id)).toBe(true);
 });
 
 describe("operations", () => {
@@ -179,7 +179,7 @@ describe("operations", () => {
     ],
   };
 
-  it("new replicas get one id for all their mentions, in the log (R32)", () => {
+  it("apply assigns one id to all mentions of a new replica (R32)", () => {
     const r = threeNodes();
     expect(r.one(begin)).toEqual({ ok: true, value: 1 });
     const steps = r.machine.state.operations.get(1)?.steps;
@@ -188,7 +188,7 @@ describe("operations", () => {
     expect(r.machine.state.counters.replica).toBe(3);
   });
 
-  it("what runs in the background gives way to what is asked for, and to nothing else", () => {
+  it("only a foreground operation preempts a background operation", () => {
     const r = threeNodes();
     expect(r.one({ ...begin, background: true })).toMatchObject({ ok: true });
     expect(r.one({ ...begin, background: true })).toMatchObject({ ok: false });
@@ -198,7 +198,7 @@ describe("operations", () => {
     expect(r.one(begin)).toMatchObject({ ok: false });
   });
 
-  it("one at a time for a group; steps advance one by one; the last ends it", () => {
+  it("a group runs one operation at a time, step by step", () => {
     const r = threeNodes();
     r.one(begin);
     expect(r.one(begin)).toMatchObject({ ok: false });
@@ -240,7 +240,7 @@ describe("jobs", () => {
 
   const stateOf = (r: Replica): unknown => r.machine.state.jobs.get(1)?.tasks[0]?.state;
 
-  it("a task follows its operation, and what fails is tried three times", () => {
+  it("a task tracks its operation and is attempted three times", () => {
     const r = withJob();
     for (const id of [2, 3, 4]) {
       expect(r.one(begin)).toEqual({ ok: true, value: id });
@@ -251,7 +251,7 @@ describe("jobs", () => {
     expect(r.one(begin)).toMatchObject({ ok: false });
   });
 
-  it("ended, it ends what it has under way", () => {
+  it("ending a job cancels its running operations", () => {
     const r = withJob();
     r.one(begin);
     r.one({ name: "job.end", id: 1, state: "cancelled", detail: "" });
@@ -271,7 +271,7 @@ describe("memberships", () => {
     job: { ...noWork, kind, reason: "r", node: 2 },
   });
 
-  it("a newer order takes the place of the one under way", () => {
+  it("a newer request supersedes the running job", () => {
     const r = threeNodes();
     expect(r.one(change("draining", "drain"))).toMatchObject({ ok: true, value: 1 });
     expect(r.one(change("decommissioning", "decommission"))).toMatchObject({ ok: true, value: 2 });
@@ -281,7 +281,7 @@ describe("memberships", () => {
     expect(r.machine.state.nodes.get(2)?.membership).toBe("active");
   });
 
-  it("decommissioned only without a replica, and only then deleted; its id is never given again", () => {
+  it("a node is decommissioned only when empty and deleted only then, and its id is never reused", () => {
     const r = threeNodes();
     r.one(keyspace([[1, 2, 3]]));
     r.one(change("decommissioning", "decommission"));
@@ -295,7 +295,7 @@ describe("memberships", () => {
 });
 
 describe("splits", () => {
-  it("children get their ids in the log, and take their ranges in one go with the parent (R5)", () => {
+  it("apply assigns the children's ids and updates all ranges atomically (R5)", () => {
     const r = threeNodes();
     r.one(keyspace([[1, 2, 3]]));
     const steps = [{ kind: "suggest", by: "size", ways: 3 }] as const;
@@ -303,7 +303,7 @@ describe("splits", () => {
     const boundaries = [Uint8Array.of(5), Uint8Array.of(9)];
     expect(r.one({ name: "operation.split", id: 1, boundaries })).toMatchObject({ ok: true });
     expect(r.one({ name: "operation.split", id: 1, boundaries })).toMatchObject({ ok: false });
-    // Given up on, it may still stand in the shard's log.
+    // The split of a failed operation may still be in the shard's log.
     r.one({ name: "operation.end", id: 1, state: "failed", detail: "late" });
     expect(r.one({ name: "shards.split", id: 1 })).toEqual({ ok: true, value: 2 });
     expect(r.one({ name: "shards.split", id: 1 })).toMatchObject({ ok: false });
@@ -319,7 +319,7 @@ describe("splits", () => {
 });
 
 describe("idempotency keys", () => {
-  it("are kept in order of coming, the oldest go", () => {
+  it("are evicted oldest first", () => {
     const r = threeNodes();
     const once = (key: string, fingerprint = "f"): CommandResult =>
       r.one({
@@ -351,7 +351,7 @@ describe("the log", () => {
     expect(r.rows()).toBe(before);
   });
 
-  it("stamps only grow, whatever the leader's clock says", () => {
+  it("timestamps increase even if the leader's clock goes back", () => {
     const r = new Replica();
     r.entry([], 5_000);
     r.entry([], 3_000);
@@ -366,7 +366,7 @@ describe("the log", () => {
     expect(r.machine.state.settings.replicas).toBe(5);
   });
 
-  it("settings that an earlier build had are left out, of its log and its rows (R11)", () => {
+  it("ignores the unknown settings of another build in the log and in rows (R11)", () => {
     const r = new Replica();
     const { settings } = r.machine.state;
     expect(r.one({ name: "config.set", changes: { gossip_ms: 5_000 } })).toMatchObject({ ok: true });
@@ -452,7 +452,7 @@ it("the same entries give the same rows, and a reload the same state (R38)", () 
         const [a, b] = [new Replica(), new Replica()];
         for (const [commands, stamp] of entries) {
           expect(a.entry(commands, stamp)).toEqual(b.entry(commands, stamp));
-          // The second one forgets everything but its rows in between.
+          // The second replica reloads its state from its rows after every entry.
           b.machine.load();
         }
         expect(a.rows()).toBe(b.rows());

@@ -17,13 +17,13 @@ import {
   splitShard,
 } from "./shards.ts";
 
-/** Answers under idempotency keys are kept for this long, and so many at most. */
+/** How long, and how many, idempotency records are kept. */
 const idempotencyRetentionMicros = 24 * 3_600_000_000;
 export const idempotencyRowsMax = 1_000;
 
 /**
- * Applies one command at a stamp. A function of rows and command alone; what does not fit the present state
- * is refused and changes nothing.
+ * Applies one command. The result depends only on the state, the command and the timestamp. A command that the
+ * state does not allow is rejected and changes nothing.
  */
 export function applyCommand(tables: Tables, command: Command, stampMicros: number): Applied {
   const applied = applyOne(tables, command, stampMicros);
@@ -32,7 +32,7 @@ export function applyCommand(tables: Tables, command: Command, stampMicros: numb
   return { ...applied, events: [...applied.events, ...cancelOperationsOfEndedJobs(tables, stampMicros)] };
 }
 
-/** What a job had under way ends with it; what it leaves half done is tidied up as after any failure. */
+/** Cancels the running operations of jobs that have ended. The checkers clean up after them as after any failure. */
 function cancelOperationsOfEndedJobs(tables: Tables, stampMicros: number): NewEvent[] {
   const { operations, jobs } = tables.state;
   return [...operations.values()].flatMap((row) => {
@@ -109,7 +109,7 @@ function applyOne(tables: Tables, command: Command, stampMicros: number): Applie
   }
 }
 
-/** What was refused leaves no record: asked again, it may be possible by then. */
+/** Applies a command at most once per idempotency key. A rejection is not recorded, because a retry may succeed. */
 function once(tables: Tables, c: CommandOf<"once">, stampMicros: number): Applied {
   const known = tables.state.once.get(c.key);
   if (known !== undefined && known.atMicros + idempotencyRetentionMicros > stampMicros) {
@@ -143,7 +143,8 @@ function setConfig(tables: Tables, c: CommandOf<"config.set">, stampMicros: numb
   const settings = changeSettings(state.settings, changes);
   if (typeof settings === "string") return rejected(settings);
   tables.putSettings(settings, state.settingsVersion + 1);
-  // As TiKV's max-replicas: it holds for what is there, too. The replica checker does the rest.
+  // As with TiKV's max-replicas, the setting also applies to existing keyspaces. `checkReplicaCount` adjusts their
+  // shards.
   for (const keyspace of [...state.keyspaces.values()]) {
     if (keyspace.ownReplicas === true || keyspace.replicas === settings.replicas) continue;
     tables.putKeyspace({ ...keyspace, replicas: settings.replicas });

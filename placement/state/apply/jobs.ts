@@ -6,14 +6,14 @@ import { groupsOn, jobOf } from "../state.ts";
 import type { Tables } from "../tables.ts";
 import { type Applied, done, rejected } from "./result.ts";
 
-/** Commands about jobs: work on many groups. @module */
+/** Applies the commands for jobs, which span many groups. @module */
 
-/** Finished jobs that are kept to be looked at. */
+/** The number of finished jobs that are kept for inspection. */
 const finishedJobsMax = 200;
-/** A task is tried so often before it counts as failed. */
+/** The number of attempts after which a task fails. */
 const taskAttemptsMax = 3;
 
-/** What has nothing to wait for is done when it is begun. */
+/** Jobs of these kinds have no work to wait for and finish immediately. */
 const immediateKinds: ReadonlySet<JobRow["kind"]> = new Set(["update_node", "undrain", "recommission"]);
 
 export function beginJob(tables: Tables, job: NewJob, stampMicros: number): Applied {
@@ -58,7 +58,7 @@ function finishJob(
   return [jobEvent(`${row.kind}_${state}`, row, reason, stampMicros)];
 }
 
-/** A newer order about a node takes the place of what is under way there. */
+/** Cancels the running job of a node, which a newer request supersedes. */
 export function cancelJobOf(tables: Tables, node: NodeId, detail: string, stampMicros: number): NewEvent[] {
   const job = jobOf(tables.state, node);
   return job === undefined ? [] : finishJob(tables, job, "cancelled", detail, stampMicros);
@@ -71,7 +71,9 @@ export function extendJob(tables: Tables, c: CommandOf<"job.extend">): Applied {
   return done(c.id);
 }
 
-/** Work that is not finished must end in a state that nobody has to repair. */
+/**
+ * Ends a job. An unfinished drain or decommission makes its node active again, so that no manual repair is needed.
+ */
 export function endJob(tables: Tables, c: CommandOf<"job.end">, stampMicros: number): Applied {
   const { state } = tables;
   const job = state.jobs.get(c.id);
@@ -104,7 +106,7 @@ function putTask(tables: Tables, job: JobRow, at: number, task: Task): void {
   tables.putJob({ ...job, tasks: job.tasks.map((other, i) => (i === at ? task : other)) });
 }
 
-/** Marks the task that operation `id` is about to carry out. @returns why it cannot */
+/** Marks the task of operation `id` as running. @returns the reason if the task cannot start */
 export function startTask(tables: Tables, c: CommandOf<"operation.begin">, id: number): string | undefined {
   if (c.job === undefined || c.task === undefined) return undefined;
   const job = tables.state.jobs.get(c.job);
@@ -114,7 +116,7 @@ export function startTask(tables: Tables, c: CommandOf<"operation.begin">, id: n
   return undefined;
 }
 
-/** The operation of a task has ended; what failed waits to be tried again, a few times. */
+/** Records the result of a task's operation. A failed task is retried until it has used all its attempts. */
 export function finishTask(
   tables: Tables,
   { id, job: jobId }: OperationRow,

@@ -3,9 +3,9 @@ import type { OperationRow, Step } from "../records.ts";
 import type { Tables } from "../tables.ts";
 import { type Applied, done, rejected } from "./result.ts";
 
-/** Commands about merges. @module */
+/** Applies the commands for merges. @module */
 
-/** What the target is to take over stands still: that becomes the step under way, logged whole (R32). */
+/** Appends the merge step after the source is frozen. The step is logged in full before it is ordered (R32). */
 export function decideMerge(tables: Tables, c: CommandOf<"operation.merge">, stampMicros: number): Applied {
   const { state } = tables;
   const row = state.operations.get(c.id);
@@ -20,8 +20,8 @@ export function decideMerge(tables: Tables, c: CommandOf<"operation.merge">, sta
 }
 
 /**
- * From its freeze on a merge cannot just be left: whoever ends it has it taken back. Undefined: there is nothing
- * to take back.
+ * Starts the rollback of a merge. After its freeze has started, a merge cannot simply be abandoned.
+ * @returns undefined if there is nothing to roll back
  */
 export function rollBack(
   tables: Tables,
@@ -34,7 +34,7 @@ export function rollBack(
   if (row.kind !== "merge" || source === undefined || current === undefined) return undefined;
   if (row.rollback !== undefined) return rejected(`operation ${row.id} is being rolled back`);
   if (current.kind !== "freeze" && current.kind !== "merge") return undefined;
-  // Without a merge's step nothing can stand in the target's log.
+  // Without a merge step, the target's log cannot hold a merge, so no seal is needed.
   const seal: Step[] = current.kind === "merge" ? [{ kind: "seal", version: current.expected.version }] : [];
   const steps: Step[] = [
     ...row.steps.slice(0, row.at + 1),

@@ -5,7 +5,7 @@ import type { Tables } from "../tables.ts";
 import { beginJob, cancelJobOf } from "./jobs.ts";
 import { type Applied, done, nameRule, rejected } from "./result.ts";
 
-/** Commands about nodes. @module */
+/** Applies the commands for nodes. @module */
 
 export function join(tables: Tables, c: CommandOf<"node.join">, stampMicros: number): Applied {
   const { state } = tables;
@@ -20,7 +20,7 @@ export function join(tables: Tables, c: CommandOf<"node.join">, stampMicros: num
   if (!isName(c.node)) return rejected(`invalid node name ${JSON.stringify(c.node)}: must be ${nameRule}`);
   const holder = findNode(state, c.node);
   if (holder !== undefined) {
-    // R1: with its disk it lost its votes; under its old id it could vote twice in a term.
+    // A node that lost its disk lost its votes. Under its old id it could vote twice in a term (R1).
     return rejected(
       `the name ${c.node} belongs to node ${holder.id}, whose data is not in this directory: ` +
         `delete that node first or join under another name`,
@@ -54,7 +54,7 @@ export function refresh(tables: Tables, c: CommandOf<"node.refresh">): Applied {
   return done();
 }
 
-/** Never back: what is in the logs by then, older builds cannot read (R11). */
+/** The version never decreases, because older builds cannot read what the logs hold by then (R11). */
 export function raiseVersion(tables: Tables, c: CommandOf<"cluster.raise">, stampMicros: number): Applied {
   const { cluster, nodes } = tables.state;
   if (cluster === undefined || c.version <= cluster.version)
@@ -96,7 +96,7 @@ export function update(tables: Tables, c: CommandOf<"node.update">, stampMicros:
 
 const emptyJob = { shards: [], total: 0, tasks: [] };
 
-/** From which memberships each may be reached. */
+/** The memberships from which each membership can be reached. */
 const before: Readonly<Record<Membership, readonly Membership[]>> = {
   active: ["active", "draining", "decommissioning", "decommissioned"],
   draining: ["active", "draining"],

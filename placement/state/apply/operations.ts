@@ -15,9 +15,9 @@ import { finishTask, startTask } from "./jobs.ts";
 import { rollBack } from "./merges.ts";
 import { type Applied, done, rejected } from "./result.ts";
 
-/** Commands about operations: work on one group. @module */
+/** Applies the commands for operations, which change one group. @module */
 
-/** Finished operations that are kept to be looked at. */
+/** The number of finished operations that are kept for inspection. */
 const finishedOperationsMax = 400;
 
 export function beginOperation(
@@ -68,8 +68,8 @@ function operationEvent(kind: string, shard: GroupId, reason: string, atMicros: 
 }
 
 /**
- * New replicas stand in a plan as minus their node's id, since ids are given only here, in the log; all
- * mentions of one node become one replica. A split's children get theirs here too.
+ * Assigns the ids of new replicas and of a split's children. Ids are assigned only at apply, so a command names a
+ * new replica by the negated id of its node. All mentions of one node become the same replica.
  */
 function assignIds(tables: Tables, group: GroupId, steps: readonly Step[]): Step[] {
   const assigned = new Map<NodeId, ReplicaId>();
@@ -131,7 +131,7 @@ export function advanceOperation(
   return done(0, operationEvent(`${row.kind}_progress`, row.group, reason, stampMicros));
 }
 
-/** The leader has said where: the children get their ids, and the split itself becomes the step under way. */
+/** Replaces the `suggest` step with a split at the suggested boundaries, and assigns the children's ids. */
 export function decideSplit(tables: Tables, c: CommandOf<"operation.split">, stampMicros: number): Applied {
   const { state } = tables;
   const row = state.operations.get(c.id);
@@ -188,7 +188,7 @@ function trimOperations(tables: Tables): void {
   }
 }
 
-/** A split given up on may stand in its shard's log all the same: until the epoch moves on, its ids are needed. */
+/** The split of an ended operation may still be in its shard's log. Its ids are needed until the epoch changes. */
 function mayStillSplit(state: PlacementState, row: OperationRow): boolean {
   const step = row.steps[row.at];
   if (step?.kind !== "split") return false;

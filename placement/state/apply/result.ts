@@ -1,7 +1,7 @@
 import type { CommandResult } from "../commands.ts";
 import type { NewEvent } from "../events.ts";
 
-/** What came of one command. */
+/** The result of one command and the events that it caused. */
 export interface Applied {
   readonly result: CommandResult;
   readonly events: readonly NewEvent[];

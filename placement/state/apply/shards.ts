@@ -16,7 +16,7 @@ import { beginJob } from "./jobs.ts";
 import { finish } from "./operations.ts";
 import { type Applied, done, nameRule, rejected } from "./result.ts";
 
-/** Commands about keyspaces and shards. @module */
+/** Applies the commands for keyspaces and shards. @module */
 
 export function createKeyspace(
   tables: Tables,
@@ -91,7 +91,7 @@ export function deleteKeyspace(
   const merge = [...state.operations.values()].find(
     (row) => row.kind === "merge" && row.state === "running" && isOf(tables, row.group, c.id),
   );
-  // Its target's replicas need the source's until they have taken it over.
+  // The target's replicas need the source's replicas until they have applied the merge.
   if (merge !== undefined) return rejected(`operation ${merge.id} is merging shards of this keyspace`);
   const shards = [...state.shards.values()]
     .map((row) => row.descriptor)
@@ -124,8 +124,8 @@ export function reportShards(tables: Tables, c: CommandOf<"shards.report">): App
 }
 
 /**
- * A newer epoch of the same range: a membership change (R32), or what a merge did that has not come about. Ranges
- * change by commands of their own.
+ * Whether a report has a newer epoch of the same range, after a membership change (R32) or a step of an incomplete
+ * merge. Only the split and merge commands change ranges.
  */
 export function isNewerDescriptor(reported: ShardDescriptor, known: ShardDescriptor): boolean {
   const { version, confVersion } = known.epoch;
@@ -156,8 +156,8 @@ export function retireShards(tables: Tables, c: CommandOf<"shards.retire">, stam
 }
 
 /**
- * The parent keeps what is before the first boundary; each child begins at one. All of them change in this
- * one command, so that the shards tile their keyspace at every moment.
+ * Records a split. The parent keeps the keys before the first boundary, and a child starts at each boundary. One
+ * command updates all of them, so the shards always tile their keyspace.
  */
 export function splitShard(tables: Tables, c: CommandOf<"shards.split">, stampMicros: number): Applied {
   const { state } = tables;
@@ -181,7 +181,9 @@ export function splitShard(tables: Tables, c: CommandOf<"shards.split">, stampMi
   return done(step.children.length, ...events);
 }
 
-/** One shard is no more, the other has both ranges, in this one command: they tile at every moment. */
+/**
+ * Records a merge. One command retires the source and extends the target, so the shards always tile their keyspace.
+ */
 export function mergeShards(tables: Tables, c: CommandOf<"shards.merge">, stampMicros: number): Applied {
   const { state } = tables;
   const row = state.operations.get(c.id);
@@ -190,7 +192,7 @@ export function mergeShards(tables: Tables, c: CommandOf<"shards.merge">, stampM
   const source = row === undefined ? undefined : state.shards.get(row.group)?.descriptor;
   if (row?.state !== "running" || step === undefined || target === undefined || source === undefined)
     return rejected(`merge ${c.id} not found`);
-  // Newer than what the step expected of both; later reports may have moved the record on.
+  // Use the versions that the step expected, because later reports may have raised the recorded ones.
   const descriptor = mergedDescriptor(
     { ...source, epoch: step.source.epoch },
     { ...target.descriptor, epoch: { ...target.descriptor.epoch, version: step.expected.version } },
