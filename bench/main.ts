@@ -4,14 +4,25 @@ import { dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { CommanderError } from "commander";
 import { seededRandom } from "#runtime";
-import { measureBeside } from "./beside.ts";
-import { dataGrowth, type Growth, growthReport, measureGrowth, type Size, shardGrowth } from "./growth.ts";
 import { type Workload, ycsbWorkloads } from "./load/mixes.ts";
-import { describeEnvironment, type Environment, findRoot, versionOf } from "./machine.ts";
-import { measureRedis, type RedisTarget, redisReport } from "./redis.ts";
-import { shardsReport, throughputReport } from "./report.ts";
-import { measureReshape } from "./reshape/measure.ts";
-import { reshapeReport } from "./reshape/report.ts";
+import { describeEnvironment, type Environment, findRoot, versionOf } from "./report/machine.ts";
+import { shardsReport, throughputReport } from "./report/report.ts";
+import { replaceSection } from "./report/table.ts";
+import { measureBeside } from "./scenarios/beside.ts";
+import {
+  dataGrowth,
+  type Growth,
+  growthReport,
+  measureGrowth,
+  type Size,
+  shardGrowth,
+} from "./scenarios/growth.ts";
+import { measureRedis, type RedisTarget, redisReport } from "./scenarios/redis.ts";
+import { measureReshape } from "./scenarios/reshape/measure.ts";
+import { reshapeReport } from "./scenarios/reshape/report.ts";
+import { measureShards, type ShardsResult } from "./scenarios/shards.ts";
+import { measureThroughput, type ThroughputOptions } from "./scenarios/throughput.ts";
+import { measureWatchers, watchersReport } from "./scenarios/watchers.ts";
 import { etcdVersion, startEtcd } from "./servers/etcd.ts";
 import { type Kvorum, startKvorum } from "./servers/kvorum.ts";
 import { freePorts } from "./servers/ports.ts";
@@ -29,10 +40,6 @@ import {
   type Settings,
   workloads,
 } from "./settings.ts";
-import { measureShards, type ShardsResult } from "./shards.ts";
-import { replaceSection } from "./table.ts";
-import { measureThroughput, type ThroughputOptions } from "./throughput.ts";
-import { measureWatchers, watchersReport } from "./watchers.ts";
 
 const root = findRoot(dirname(fileURLToPath(import.meta.url)));
 const documentPath = join(root, "docs/benchmarks.md");

@@ -1,10 +1,10 @@
 import { createServer, type RequestListener, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { afterEach, describe, expect, it } from "vitest";
-import { leadsMost } from "./failover.ts";
 import { Caller } from "./load/caller.ts";
 import type { HostPort } from "./load/requests.ts";
 import { MixedLoad, numberIn, outcomeOf } from "./mixed-load.ts";
+import { leadsMost } from "./scenarios/failover.ts";
 
 const servers: Server[] = [];
 

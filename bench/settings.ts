@@ -3,7 +3,7 @@ import { Command } from "commander";
 import { atMost, count, counts, positive, someOf } from "./arguments.ts";
 import { type Workload, ycsbWorkloads } from "./load/mixes.ts";
 import { keysMax, type System } from "./load/requests.ts";
-import type { ReshapePart } from "./reshape/measure.ts";
+import type { ReshapePart } from "./scenarios/reshape/measure.ts";
 
 export type Part =
   | Workload

@@ -2,7 +2,7 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
-import { circlesOf } from "./support/circles.ts";
+import { circlesOf } from "./support/cycles.ts";
 import { importsOf, withoutTexts } from "./support/source.ts";
 
 const root = fileURLToPath(new URL("..", import.meta.url));

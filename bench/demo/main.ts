@@ -5,9 +5,9 @@
  */
 import { setTimeout as delay } from "node:timers/promises";
 import { Kvorum } from "#client";
-import { findProbeKeys, leadsMost, untilWhole } from "../failover.ts";
-import { parentOf } from "../proc.ts";
+import { findProbeKeys, leadsMost, untilWhole } from "../scenarios/failover.ts";
 import { Admin, type Asked } from "../servers/kvorum.ts";
+import { parentOf } from "../servers/proc.ts";
 import { Clients, type Findings } from "./clients.ts";
 
 /** Before the kill, and behind the healing. */

@@ -1,6 +1,6 @@
 /** Closed-loop load: each connection sends its next request when the last one is answered. @module */
 import { type Random, seededRandom } from "#runtime";
-import { Histogram } from "../histogram.ts";
+import { Histogram } from "../report/histogram.ts";
 import { Connection, type Tls } from "./connection.ts";
 import { drawOperation, KeyChooser, type Mix, mixes, type Operation, type Workload } from "./mixes.ts";
 import {

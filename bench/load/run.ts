@@ -1,7 +1,7 @@
 import { type ChildProcess, fork } from "node:child_process";
 import { extname } from "node:path";
 import { fileURLToPath } from "node:url";
-import { Histogram } from "../histogram.ts";
+import { Histogram } from "../report/histogram.ts";
 import type { LoadSpec } from "./generator.ts";
 import type { FromLoad, LoadResult, ToLoad } from "./process.ts";
 

@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Command, CommanderError } from "commander";
 import { count, counts, positive, someOf } from "../arguments.ts";
-import { findRoot } from "../machine.ts";
+import { findRoot } from "../report/machine.ts";
 import { budgetsFor, measureBudgeted } from "./budgets.ts";
 import { type Operation, operations } from "./clients.ts";
 import { type Load, measureCounts, measureCpu, measureProfile, nameOf } from "./measure.ts";

@@ -1,4 +1,4 @@
-import { type Column, formatNumber, markdownTable } from "../table.ts";
+import { type Column, formatNumber, markdownTable } from "../report/table.ts";
 import { type Cell, type Counts, countNames, nameOf } from "./measure.ts";
 
 export interface PathRow {

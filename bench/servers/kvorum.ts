@@ -2,9 +2,9 @@ import { randomUUID } from "node:crypto";
 import { dirname, join } from "node:path";
 import type { ApiType } from "#proto";
 import type { Random } from "#runtime";
-import { processTree } from "../proc.ts";
 import { Child } from "./child.ts";
 import { freePorts } from "./ports.ts";
+import { processTree } from "./proc.ts";
 import { type Keep, type Served, urlOf } from "./served.ts";
 import { slowSyncEnvironment } from "./slow-sync.ts";
 

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from "node:timers/promises";
 import type { Random } from "#runtime";
-import type { Cluster, Member } from "../integration/support/cluster.ts";
+import type { Cluster, Member } from "../support/launcher/cluster.ts";
 
 /** What can be done to a cluster, and undone. */
 export interface Fault {

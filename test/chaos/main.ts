@@ -7,17 +7,17 @@
 import process from "node:process";
 import { parseArgs } from "node:util";
 import { cryptoRandom, type Random, seededRandom } from "#runtime";
-import { Cluster } from "../integration/support/cluster.ts";
-import type { HttpClient } from "../integration/support/http.ts";
-import { Scope } from "../integration/support/scope.ts";
-import { until } from "../integration/support/wait.ts";
-import { Watcher } from "../integration/support/watcher.ts";
+import type { HttpClient } from "../support/client/http.ts";
+import { Cluster } from "../support/launcher/cluster.ts";
+import { Scope } from "../support/launcher/scope.ts";
+import { until } from "../support/wait.ts";
+import { Watcher } from "../support/workload/watcher.ts";
+import { clocks } from "./environments/clocks.ts";
+import { disks } from "./environments/disks.ts";
+import type { MakeRig } from "./environments/environment.ts";
+import { network } from "./environments/network.ts";
+import { power } from "./environments/power.ts";
 import { type Fault, processFaults } from "./faults.ts";
-import { clocks } from "./rigs/clocks.ts";
-import { disks } from "./rigs/disks.ts";
-import { network } from "./rigs/network.ts";
-import { power } from "./rigs/power.ts";
-import type { MakeRig } from "./rigs/rig.ts";
 import { loggedErrors, runRound } from "./round.ts";
 
 const rigs: Readonly<Record<string, MakeRig>> = {

@@ -1,11 +1,11 @@
 import { readFileSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Random } from "#runtime";
-import type { Cluster, Member } from "../integration/support/cluster.ts";
-import { Load } from "../integration/support/load.ts";
-import { Recorder } from "../integration/support/recorder.ts";
-import { until } from "../integration/support/wait.ts";
-import { acknowledged, complaints, untilLevel, Watcher } from "../integration/support/watcher.ts";
+import type { Cluster, Member } from "../support/launcher/cluster.ts";
+import { until } from "../support/wait.ts";
+import { Recorder } from "../support/workload/recorder.ts";
+import { acknowledged, complaints, untilLevel, Watcher } from "../support/workload/watcher.ts";
+import { Load } from "../support/workload/workload.ts";
 import { drawFault, type Fault, type Target } from "./faults.ts";
 
 export interface RoundResult {

@@ -1,8 +1,8 @@
 import { randomBytes } from "node:crypto";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { Cluster } from "./support/cluster.ts";
-import { type RawReply, raw } from "./support/raw.ts";
-import { Scope } from "./support/scope.ts";
+import { type RawReply, raw } from "../support/client/raw.ts";
+import { Cluster } from "../support/launcher/cluster.ts";
+import { Scope } from "../support/launcher/scope.ts";
 
 const scope = new Scope();
 let port: number;

@@ -1,12 +1,12 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { Kvorum } from "#client";
-import { browserPath, runPage } from "./support/browser.ts";
-import { Cluster } from "./support/cluster.ts";
-import { tell } from "./support/figures.ts";
-import { Scope } from "./support/scope.ts";
-import { until } from "./support/wait.ts";
-import { complaints, type Done } from "./support/watcher.ts";
+import { tell } from "../support/figures.ts";
+import { browserPath, runPage } from "../support/launcher/browser.ts";
+import { Cluster } from "../support/launcher/cluster.ts";
+import { Scope } from "../support/launcher/scope.ts";
+import { until } from "../support/wait.ts";
+import { complaints, type Done } from "../support/workload/watcher.ts";
 
 /** Two nodes are killed, or one after the other for so long. */
 const killMs = Number(process.env["KILL_SECONDS"] ?? 0) * 1_000;

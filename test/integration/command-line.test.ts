@@ -2,11 +2,11 @@ import { randomBytes } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { Cluster } from "./support/cluster.ts";
-import { type Ran, runCommand } from "./support/command.ts";
-import { kvorumMain } from "./support/root.ts";
-import { Scope } from "./support/scope.ts";
-import { until } from "./support/wait.ts";
+import { Cluster } from "../support/launcher/cluster.ts";
+import { type Ran, runCommand } from "../support/launcher/command.ts";
+import { kvorumMain } from "../support/launcher/root.ts";
+import { Scope } from "../support/launcher/scope.ts";
+import { until } from "../support/wait.ts";
 
 const scope = new Scope();
 let folder: string;

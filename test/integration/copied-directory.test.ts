@@ -1,11 +1,11 @@
 import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { Cluster } from "./support/cluster.ts";
-import { kvorum } from "./support/command.ts";
-import { Load } from "./support/load.ts";
-import { fileScope } from "./support/test-scope.ts";
-import { until } from "./support/wait.ts";
+import { Cluster } from "../support/launcher/cluster.ts";
+import { kvorum } from "../support/launcher/command.ts";
+import { fileScope } from "../support/launcher/test-scope.ts";
+import { until } from "../support/wait.ts";
+import { Load } from "../support/workload/workload.ts";
 
 const scope = fileScope();
 

@@ -1,10 +1,17 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { decode, encode } from "#proto";
-import { Cluster } from "./support/cluster.ts";
-import { tell } from "./support/figures.ts";
-import { type CallOptions, type HttpClient, header, type Reply, revisionOf, textOf } from "./support/http.ts";
-import { Scope } from "./support/scope.ts";
-import { until } from "./support/wait.ts";
+import {
+  type CallOptions,
+  type HttpClient,
+  header,
+  type Reply,
+  revisionOf,
+  textOf,
+} from "../support/client/http.ts";
+import { tell } from "../support/figures.ts";
+import { Cluster } from "../support/launcher/cluster.ts";
+import { Scope } from "../support/launcher/scope.ts";
+import { until } from "../support/wait.ts";
 
 const scope = new Scope();
 let n1: HttpClient;

@@ -2,12 +2,12 @@ import { createHash, randomBytes } from "node:crypto";
 import { existsSync, readFileSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, expect, it } from "vitest";
-import { Cluster, type Member } from "./support/cluster.ts";
-import { tell } from "./support/figures.ts";
-import { header, revisionOf, textOf } from "./support/http.ts";
-import { hindrance, traceSyncs } from "./support/syncs.ts";
-import { fileScope } from "./support/test-scope.ts";
-import { until } from "./support/wait.ts";
+import { header, revisionOf, textOf } from "../support/client/http.ts";
+import { tell } from "../support/figures.ts";
+import { Cluster, type Member } from "../support/launcher/cluster.ts";
+import { hindrance, traceSyncs } from "../support/launcher/syncs.ts";
+import { fileScope } from "../support/launcher/test-scope.ts";
+import { until } from "../support/wait.ts";
 
 /** One cluster for all: each test leaves it whole. */
 const scope = fileScope();

@@ -1,10 +1,10 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, expect, it } from "vitest";
-import { runCommand } from "./support/command.ts";
-import { freePorts } from "./support/ports.ts";
-import { demandBuilt, kvorumMain, root } from "./support/root.ts";
-import { Scope } from "./support/scope.ts";
+import { runCommand } from "../support/launcher/command.ts";
+import { freePorts } from "../support/launcher/ports.ts";
+import { demandBuilt, kvorumMain, root } from "../support/launcher/root.ts";
+import { Scope } from "../support/launcher/scope.ts";
 
 const scope = new Scope();
 afterAll(() => scope.end());

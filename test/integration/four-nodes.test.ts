@@ -7,16 +7,16 @@ import {
   nodesOf,
   type ShardView,
   shardsOf,
-} from "./support/admin.ts";
-import { Cluster } from "./support/cluster.ts";
-import { spread, tell } from "./support/figures.ts";
-import { problemOf, textOf } from "./support/http.ts";
-import { Load } from "./support/load.ts";
-import { describeMachine, type MachineWatch, watchMachine } from "./support/machine.ts";
-import { Operator, type PlanView, type Work } from "./support/operator.ts";
-import { ShapeWatch } from "./support/shape.ts";
-import { fileScope, testScope } from "./support/test-scope.ts";
-import { until } from "./support/wait.ts";
+} from "../support/client/admin.ts";
+import { problemOf, textOf } from "../support/client/http.ts";
+import { Operator, type PlanView, type Work } from "../support/client/operator.ts";
+import { spread, tell } from "../support/figures.ts";
+import { Cluster } from "../support/launcher/cluster.ts";
+import { fileScope, testScope } from "../support/launcher/test-scope.ts";
+import { describeMachine, type MachineWatch, watchMachine } from "../support/machine.ts";
+import { until } from "../support/wait.ts";
+import { ShapeWatch } from "../support/workload/shard-monitor.ts";
+import { Load } from "../support/workload/workload.ts";
 
 /** One cluster for both: the first test leaves it whole, the second with three nodes. */
 const shared = fileScope();

@@ -4,9 +4,9 @@ import { join } from "node:path";
 import { Ajv } from "ajv";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { openApi } from "#router/http";
-import { Cluster, type Member } from "./support/cluster.ts";
-import { type DocumentedOperation, errorsOf, operationsOf } from "./support/openapi.ts";
-import { Scope } from "./support/scope.ts";
+import { type DocumentedOperation, errorsOf, operationsOf } from "../support/client/openapi.ts";
+import { Cluster, type Member } from "../support/launcher/cluster.ts";
+import { Scope } from "../support/launcher/scope.ts";
 
 const document = openApi("0.0.0");
 const operations = operationsOf(document);

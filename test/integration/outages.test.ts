@@ -1,14 +1,14 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { beforeAll, expect, it } from "vitest";
-import { busiestLeader, leadersPerNode, nodesOf, type ShardView } from "./support/admin.ts";
-import { Cluster } from "./support/cluster.ts";
-import { spread, tell } from "./support/figures.ts";
-import { header, textOf } from "./support/http.ts";
-import { isFine, Load } from "./support/load.ts";
-import { describeMachine, type MachineWatch, watchMachine } from "./support/machine.ts";
-import { keyPerShard, Probes } from "./support/probes.ts";
-import { fileScope, testScope } from "./support/test-scope.ts";
-import { until } from "./support/wait.ts";
+import { busiestLeader, leadersPerNode, nodesOf, type ShardView } from "../support/client/admin.ts";
+import { header, textOf } from "../support/client/http.ts";
+import { spread, tell } from "../support/figures.ts";
+import { Cluster } from "../support/launcher/cluster.ts";
+import { fileScope, testScope } from "../support/launcher/test-scope.ts";
+import { describeMachine, type MachineWatch, watchMachine } from "../support/machine.ts";
+import { until } from "../support/wait.ts";
+import { keyPerShard, Probes } from "../support/workload/probes.ts";
+import { isFine, Load } from "../support/workload/workload.ts";
 
 /** One cluster for all: each test leaves it whole. */
 const shared = fileScope();

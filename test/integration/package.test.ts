@@ -10,13 +10,13 @@ import {
 } from "node:fs";
 import { basename, join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { tell } from "../support/figures.ts";
+import { runCommand } from "../support/launcher/command.ts";
+import { devPorts } from "../support/launcher/dev.ts";
+import { OwnProcess } from "../support/launcher/processes.ts";
+import { root } from "../support/launcher/root.ts";
 import { importsOf } from "../support/source.ts";
-import { runCommand } from "./support/command.ts";
-import { devPorts } from "./support/dev.ts";
-import { tell } from "./support/figures.ts";
-import { OwnProcess } from "./support/processes.ts";
-import { root } from "./support/root.ts";
-import { until } from "./support/wait.ts";
+import { until } from "../support/wait.ts";
 
 /** Inside the repository, whose node_modules have what the package depends on: the network is not needed. */
 const folder = join(root, ".cache/test/package");

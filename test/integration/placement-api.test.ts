@@ -1,10 +1,10 @@
 import { expect, it } from "vitest";
-import { nodesOf, shardsOf } from "./support/admin.ts";
-import { Cluster } from "./support/cluster.ts";
-import { tell } from "./support/figures.ts";
-import { type HttpClient, header, type Reply } from "./support/http.ts";
-import { testScope } from "./support/test-scope.ts";
-import { until } from "./support/wait.ts";
+import { nodesOf, shardsOf } from "../support/client/admin.ts";
+import { type HttpClient, header, type Reply } from "../support/client/http.ts";
+import { tell } from "../support/figures.ts";
+import { Cluster } from "../support/launcher/cluster.ts";
+import { testScope } from "../support/launcher/test-scope.ts";
+import { until } from "../support/wait.ts";
 
 const scope = testScope();
 

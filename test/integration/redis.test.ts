@@ -6,9 +6,9 @@ import { Redis } from "ioredis";
 import { createClient } from "redis";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { Kvorum } from "#client";
-import { Dev, devPorts } from "./support/dev.ts";
-import { freePorts } from "./support/ports.ts";
-import { Scope } from "./support/scope.ts";
+import { Dev, devPorts } from "../support/launcher/dev.ts";
+import { freePorts } from "../support/launcher/ports.ts";
+import { Scope } from "../support/launcher/scope.ts";
 
 const scope = new Scope();
 /** `KVORUM_TEST_REDIS=6379` asks a real Redis instead; `-u` then writes down what it says. */

@@ -2,11 +2,11 @@ import { randomBytes } from "node:crypto";
 import { copyFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { type Ran, runCommand } from "./support/command.ts";
-import { Dev, devPorts } from "./support/dev.ts";
-import { kvorumMain, root } from "./support/root.ts";
-import { Scope } from "./support/scope.ts";
-import { until } from "./support/wait.ts";
+import { type Ran, runCommand } from "../support/launcher/command.ts";
+import { Dev, devPorts } from "../support/launcher/dev.ts";
+import { kvorumMain, root } from "../support/launcher/root.ts";
+import { Scope } from "../support/launcher/scope.ts";
+import { until } from "../support/wait.ts";
 
 const scope = new Scope();
 let folder: string;

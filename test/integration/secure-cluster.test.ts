@@ -4,15 +4,15 @@ import Consul from "consul";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { silentLogger } from "#runtime";
 import { connectNats, type NatsServer, startNatsServer, type Wire } from "#transport";
-import { Member } from "./support/cluster.ts";
-import { kvorum, type Ran } from "./support/command.ts";
-import { tell } from "./support/figures.ts";
-import { type Reply, textOf } from "./support/http.ts";
-import { natsStranger } from "./support/nats-stranger.ts";
-import { freePorts } from "./support/ports.ts";
-import { kvorumMain, root } from "./support/root.ts";
-import { Scope } from "./support/scope.ts";
-import { until } from "./support/wait.ts";
+import { type Reply, textOf } from "../support/client/http.ts";
+import { natsStranger } from "../support/client/unauthenticated-nats.ts";
+import { tell } from "../support/figures.ts";
+import { Member } from "../support/launcher/cluster.ts";
+import { kvorum, type Ran } from "../support/launcher/command.ts";
+import { freePorts } from "../support/launcher/ports.ts";
+import { kvorumMain, root } from "../support/launcher/root.ts";
+import { Scope } from "../support/launcher/scope.ts";
+import { until } from "../support/wait.ts";
 
 /**
  * Three hosts as docs/operations.md sets them up, all on this machine: what `kvorum nats-config` prints, a certificate

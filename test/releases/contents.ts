@@ -1,6 +1,6 @@
 /** What a recorded data directory holds, as read through the HTTP API. @module */
 import { createHash } from "node:crypto";
-import { type HttpClient, header, textOf } from "../integration/support/http.ts";
+import { type HttpClient, header, textOf } from "../support/client/http.ts";
 
 export interface Request {
   readonly method: string;

@@ -4,8 +4,8 @@
  * @module
  */
 import process from "node:process";
-import { HttpClient } from "../integration/support/http.ts";
-import { root } from "../integration/support/root.ts";
+import { HttpClient } from "../support/client/http.ts";
+import { root } from "../support/launcher/root.ts";
 import { surfaceOf } from "./surface.ts";
 
 const client = new HttpClient("n1", Number(process.argv[2]));

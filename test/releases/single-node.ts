@@ -1,6 +1,6 @@
-import { Cluster } from "../integration/support/cluster.ts";
-import type { HttpClient } from "../integration/support/http.ts";
-import type { Scope } from "../integration/support/scope.ts";
+import type { HttpClient } from "../support/client/http.ts";
+import { Cluster } from "../support/launcher/cluster.ts";
+import type { Scope } from "../support/launcher/scope.ts";
 
 export interface SingleNode {
   readonly cluster: Cluster;

@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import { type HttpClient, textOf } from "../integration/support/http.ts";
+import { type HttpClient, textOf } from "../support/client/http.ts";
 import { type Add, addOpenApi } from "./openapi-surface.ts";
 
 /** @returns sorted lines of the form `SUBJECT: NAME NAME …` */

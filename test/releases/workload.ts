@@ -1,5 +1,5 @@
-import { shardsOf } from "../integration/support/admin.ts";
-import type { HttpClient } from "../integration/support/http.ts";
+import { shardsOf } from "../support/client/admin.ts";
+import type { HttpClient } from "../support/client/http.ts";
 import { type Contents, type Request, type Response, send, sha256 } from "./contents.ts";
 
 const json = { "content-type": "application/json" };

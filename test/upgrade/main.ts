@@ -9,14 +9,14 @@ import process from "node:process";
 import { setTimeout as delay } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { supportedClusterVersion } from "#proto";
-import { Cluster, type Member } from "../integration/support/cluster.ts";
-import { kvorum } from "../integration/support/command.ts";
-import type { HttpClient } from "../integration/support/http.ts";
-import { Load } from "../integration/support/load.ts";
-import { Recorder } from "../integration/support/recorder.ts";
-import { kvorumMain } from "../integration/support/root.ts";
-import { Scope } from "../integration/support/scope.ts";
-import { until } from "../integration/support/wait.ts";
+import type { HttpClient } from "../support/client/http.ts";
+import { Cluster, type Member } from "../support/launcher/cluster.ts";
+import { kvorum } from "../support/launcher/command.ts";
+import { kvorumMain } from "../support/launcher/root.ts";
+import { Scope } from "../support/launcher/scope.ts";
+import { until } from "../support/wait.ts";
+import { Recorder } from "../support/workload/recorder.ts";
+import { Load } from "../support/workload/workload.ts";
 
 const usage = "usage: npm run upgrade -- --from FOLDER (a checkout of the older version, built there)";
 

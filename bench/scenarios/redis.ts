@@ -1,0 +1,161 @@
+/** Clients of Redis: `redis-benchmark` against Kvorum, and against a Redis that keeps what it has answered. @module */
+import { execFile } from "node:child_process";
+import { promisify } from "node:util";
+import type { Environment } from "../report/machine.ts";
+import { describeEnvironment } from "../report/report.ts";
+import { median, medianRatio } from "../report/statistics.ts";
+import { type Column, formatNumber, markdownTable } from "../report/table.ts";
+import { cpuUs } from "../servers/proc.ts";
+
+const commands = ["SET", "GET", "INCR"] as const;
+const pipelines = [1, 16] as const;
+const clients = 64;
+const runLimitMs = 600_000;
+
+/** A server that speaks Redis' protocol. */
+export interface RedisTarget {
+  readonly system: "kvorum" | "redis";
+  readonly port: number;
+  /** For redis-benchmark. */
+  readonly environment: Readonly<Record<string, string>>;
+  pids(): readonly number[];
+  demandAlive(): void;
+}
+
+export interface RedisOptions {
+  readonly repetitions: number;
+  /** Of each measurement. */
+  readonly requests: number;
+  readonly keys: number;
+  readonly valueBytes: number;
+  readonly say: (line: string) => void;
+}
+
+interface Cell {
+  readonly command: (typeof commands)[number];
+  readonly pipeline: (typeof pipelines)[number];
+}
+
+export interface RedisSample extends Cell {
+  readonly system: RedisTarget["system"];
+  readonly perSecond: number;
+  /** Of a whole pipeline. */
+  readonly p50Ms: number;
+  readonly p99Ms: number;
+  readonly serverCpuUs: number;
+}
+
+/** The servers right after each other, the first one alternating: what the machine does meanwhile it does to all. */
+export async function measureRedis(
+  targets: readonly RedisTarget[],
+  options: RedisOptions,
+): Promise<readonly RedisSample[]> {
+  const samples: RedisSample[] = [];
+  // Nearly all keys are there then, and the servers have warmed up.
+  const filling = { ...options, requests: 2 * options.keys };
+  for (const target of targets) await measure(target, { command: "SET", pipeline: 16 }, filling);
+  for (let repetition = 1; repetition <= options.repetitions; repetition++) {
+    const order = repetition % 2 === 0 ? targets.toReversed() : targets;
+    for (const command of commands)
+      for (const pipeline of pipelines)
+        for (const target of order) {
+          const sample = await measure(target, { command, pipeline }, options);
+          samples.push(sample);
+          const rate = `${Math.round(sample.perSecond)}/s  p50 ${sample.p50Ms} ms`;
+          options.say(
+            `${repetition}/${options.repetitions} ${command} × ${pipeline} ${target.system}: ${rate}`,
+          );
+        }
+  }
+  return samples;
+}
+
+async function measure(target: RedisTarget, cell: Cell, options: RedisOptions): Promise<RedisSample> {
+  const { system, port, environment, pids } = target;
+  const { requests, keys, valueBytes } = options;
+  const flags = {
+    "-p": port,
+    "-t": cell.command.toLowerCase(),
+    "-c": clients,
+    "-P": cell.pipeline,
+    "-n": requests,
+    "-r": keys,
+    "-d": valueBytes,
+  };
+  const before = cpuUs(pids());
+  const { stdout } = await promisify(execFile)(
+    "redis-benchmark",
+    [...Object.entries(flags).flat().map(String), "--csv"],
+    { env: { ...process.env, ...environment }, timeout: runLimitMs },
+  );
+  const serverCpuUs = (cpuUs(pids()) - before) / requests;
+  target.demandAlive();
+  return { system, ...cell, ...figuresIn(stdout, cell.command), serverCpuUs };
+}
+
+/** @throws Error when a request has failed, or the figures are missing */
+export function figuresIn(csv: string, command: string): Pick<RedisSample, "perSecond" | "p50Ms" | "p99Ms"> {
+  const line = csv.split("\n").find((one) => one.startsWith(`"${command}"`));
+  const [, perSecond, , , p50Ms, , p99Ms] = (line ?? "")
+    .split(",")
+    .map((field) => Number(field.slice(1, -1)));
+  if (/error/i.test(csv) || perSecond === undefined || p50Ms === undefined || p99Ms === undefined)
+    throw new Error(`redis-benchmark said:\n${csv}`);
+  return { perSecond, p50Ms, p99Ms };
+}
+
+export interface RedisRun extends Omit<RedisOptions, "say"> {
+  readonly environment: Environment;
+  /** As "kvorum 1.0.0 with 16 shards". */
+  readonly versions: readonly string[];
+  readonly samples: readonly RedisSample[];
+}
+
+const columns: readonly Column[] = [
+  { title: "command", align: "left" },
+  { title: "pipeline" },
+  { title: "system", align: "left" },
+  { title: "req/s" },
+  { title: "from … to" },
+  { title: "p50 ms" },
+  { title: "p99 ms" },
+  { title: "server CPU µs/op" },
+  { title: "req/s ÷ redis'" },
+];
+
+export function redisReport({ environment, versions, samples, ...run }: RedisRun): string {
+  const about = [
+    ...describeEnvironment(environment),
+    `- ${versions.join("; ")}; all on this one machine`,
+    `- redis-benchmark with ${clients} clients, ${run.valueBytes}-byte values, ${formatNumber(run.keys)} keys; each measurement ${run.repetitions} × ${formatNumber(run.requests)} requests`,
+  ];
+  const of = (system: RedisSample["system"], cell: Cell): readonly RedisSample[] =>
+    samples.filter(
+      (one) => one.system === system && one.command === cell.command && one.pipeline === cell.pipeline,
+    );
+  const rows = commands.flatMap((command) =>
+    pipelines.flatMap((pipeline) => {
+      const rivals = of("redis", { command, pipeline });
+      const ours = of("kvorum", { command, pipeline });
+      return [rowOf(ours, rivals), ...(rivals.length === 0 ? [] : [rowOf(rivals, [])])];
+    }),
+  );
+  return `${about.join("\n")}\n\n${markdownTable(columns, rows)}`;
+}
+
+function rowOf(group: readonly RedisSample[], rivals: readonly RedisSample[]): readonly string[] {
+  const all = (pick: (sample: RedisSample) => number): readonly number[] => group.map(pick);
+  const rates = all(({ perSecond }) => perSecond);
+  const theirs = rivals.map(({ perSecond }) => perSecond);
+  return [
+    group[0]?.command ?? "",
+    String(group[0]?.pipeline),
+    group[0]?.system ?? "",
+    formatNumber(median(rates)),
+    `${formatNumber(Math.min(...rates))} … ${formatNumber(Math.max(...rates))}`,
+    formatNumber(median(all(({ p50Ms }) => p50Ms)), 1),
+    formatNumber(median(all(({ p99Ms }) => p99Ms)), 1),
+    formatNumber(median(all(({ serverCpuUs }) => serverCpuUs))),
+    theirs.length === 0 ? "" : formatNumber(medianRatio(rates, theirs), 2),
+  ];
+}

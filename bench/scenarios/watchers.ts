@@ -1,0 +1,207 @@
+/** What many clients cost a node that watch keys through it: memory, CPU, and how soon they hear of changes. @module */
+import { Agent, get, type IncomingMessage, request } from "node:http";
+import { setTimeout as delay } from "node:timers/promises";
+import type { HostPort } from "../load/requests.ts";
+import { Histogram } from "../report/histogram.ts";
+import type { Environment } from "../report/machine.ts";
+import { describeEnvironment } from "../report/report.ts";
+import { type Column, formatNumber, markdownTable } from "../report/table.ts";
+import { Admin, type Kvorum } from "../servers/kvorum.ts";
+import { cpuUs, residentBytes } from "../servers/proc.ts";
+
+export interface WatchersOptions {
+  /** All of them at the first node. */
+  readonly watchers: number;
+  /** Of each measurement. */
+  readonly measureMs: number;
+  readonly say: (line: string) => void;
+}
+
+/** One way in which keys change meanwhile. */
+export interface WatchersSample {
+  readonly name: string;
+  readonly writesPerSecond: number;
+  readonly eventsPerSecond: number;
+  /** Of the node that they watch through, in percent of one core. */
+  readonly nodePercent: number;
+  /** Until its answer. */
+  readonly writes: Histogram;
+  /** From the sending of a write to each watcher's having heard of it. */
+  readonly latency: Histogram;
+}
+
+export interface WatchersResult {
+  readonly watchers: number;
+  readonly bytesPerWatcher: number;
+  readonly samples: readonly WatchersSample[];
+}
+
+/** Code is compiled, buffers have their size. */
+const settleMs = 3_000;
+const openAtOnce = 50;
+
+/** Each watches a prefix of its own, and one that all share. */
+export async function measureWatchers(kvorum: Kvorum, options: WatchersOptions): Promise<WatchersResult> {
+  const { watchers, measureMs, say } = options;
+  const [host] = kvorum.hosts;
+  const node = (await new Admin(kvorum).nodes()).find(({ name }) => name === "n1");
+  const pid = node?.pid;
+  if (host === undefined || typeof pid !== "number") throw new Error("there is no node n1");
+  const audience = new Audience(host);
+  try {
+    await audience.open(Math.min(watchers, openAtOnce), 0);
+    await delay(settleMs);
+    const before = residentBytes(pid);
+    const first = audience.size;
+    await audience.open(watchers - first, first);
+    await delay(settleMs);
+    const bytesPerWatcher = (residentBytes(pid) - before) / (watchers - first);
+    say(`${watchers} watch; ${Math.round(bytesPerWatcher / 1024)} KiB each`);
+    const samples: WatchersSample[] = [];
+    const writes = [
+      { name: "nothing changes", perSecond: 0, keyOf: () => "" },
+      {
+        name: "keys of single watchers change",
+        perSecond: 200,
+        keyOf: (n: number) => `own/${n % watchers}/k`,
+      },
+      { name: "a key that all watch changes", perSecond: 5, keyOf: () => "all/k" },
+    ];
+    for (const { name, perSecond, keyOf } of writes) {
+      audience.latency = new Histogram();
+      audience.writes = new Histogram();
+      const cpuBeforeUs = cpuUs([pid]);
+      const startedMs = performance.now();
+      const written = await audience.write(perSecond, measureMs, keyOf);
+      const ms = performance.now() - startedMs;
+      const { latency, writes } = audience;
+      const sample = {
+        name,
+        writesPerSecond: (written / ms) * 1000,
+        eventsPerSecond: (latency.total / ms) * 1000,
+        nodePercent: (cpuUs([pid]) - cpuBeforeUs) / ms / 10,
+        writes,
+        latency,
+      };
+      say(
+        `${name}: ${sample.nodePercent.toFixed(1)} % of a core, ${sample.eventsPerSecond.toFixed(0)} events/s`,
+      );
+      samples.push(sample);
+    }
+    return { watchers, bytesPerWatcher, samples };
+  } finally {
+    audience.close();
+  }
+}
+
+/** The clients, and who writes for them: values are the time at which they were sent. */
+class Audience {
+  latency: Histogram = new Histogram();
+  writes: Histogram = new Histogram();
+  readonly #host: HostPort;
+  readonly #streams: IncomingMessage[] = [];
+  readonly #agent = new Agent({ keepAlive: true });
+
+  constructor(host: HostPort) {
+    this.#host = host;
+  }
+
+  get size(): number {
+    return this.#streams.length;
+  }
+
+  async open(count: number, from: number): Promise<void> {
+    for (let i = 0; i < count; i += openAtOnce) {
+      const some = Array.from({ length: Math.min(openAtOnce, count - i) }, (_, at) =>
+        this.#watch(from + i + at),
+      );
+      this.#streams.push(...(await Promise.all(some)));
+    }
+  }
+
+  #watch(number: number): Promise<IncomingMessage> {
+    const path = `/v1/watch?prefix=own/${number}/&prefix=all/`;
+    const headers = { accept: "application/x-ndjson" };
+    return new Promise((resolve, reject) => {
+      get({ ...this.#host, path, headers, agent: false }, (stream) => {
+        if (stream.statusCode !== 200) reject(new Error(`GET ${path}: ${stream.statusCode}`));
+        stream.setEncoding("latin1");
+        stream.on("data", (text: string) => this.#hear(text));
+        stream.on("error", () => {});
+        resolve(stream);
+      }).once("error", reject);
+    });
+  }
+
+  #hear(text: string): void {
+    for (const [, sentMs] of text.matchAll(/"value":"([\d.]+)"/g))
+      this.latency.record((performance.now() - Number(sentMs)) * 1000);
+  }
+
+  /** @returns how many writes were sent */
+  async write(perSecond: number, ms: number, keyOf: (n: number) => string): Promise<number> {
+    const endMs = performance.now() + ms;
+    const startMs = performance.now();
+    let sent = 0;
+    while (performance.now() < endMs) {
+      const due = ((performance.now() - startMs) * perSecond) / 1000;
+      for (; sent < due; sent++) this.#put(keyOf(sent));
+      await delay(perSecond === 0 ? ms : 5);
+    }
+    return sent;
+  }
+
+  #put(key: string): void {
+    const path = `/v1/kv/${key}`;
+    const sentMs = performance.now();
+    const outgoing = request({ ...this.#host, method: "PUT", path, agent: this.#agent }, (answer) => {
+      answer.resume();
+      this.writes.record((performance.now() - sentMs) * 1000);
+    });
+    outgoing.on("error", () => {});
+    outgoing.end(sentMs.toFixed(3));
+  }
+
+  close(): void {
+    for (const stream of this.#streams) stream.destroy();
+    this.#agent.destroy();
+  }
+}
+
+export interface WatchersRun {
+  readonly environment: Environment;
+  readonly version: string;
+  readonly shards: number;
+  readonly seconds: number;
+  readonly result: WatchersResult;
+}
+
+const columns: readonly Column[] = [
+  { title: "meanwhile", align: "left" },
+  { title: "writes/s" },
+  { title: "answered, p50 ms" },
+  { title: "events/s" },
+  { title: "heard, p50 ms" },
+  { title: "heard, p99 ms" },
+  { title: "CPU of the node, % of a core" },
+];
+
+export function watchersReport({ environment, version, shards, seconds, result }: WatchersRun): string {
+  const about = [
+    ...describeEnvironment(environment),
+    `- kvorum ${version} with ${shards} shards on three nodes; ${formatNumber(result.watchers)} clients watch through one of them`,
+    `- ${formatNumber(result.bytesPerWatcher / 1024)} KiB of the node's memory for each; ${seconds} s of each kind of change`,
+  ];
+  const ms = (histogram: Histogram, share: number): string =>
+    formatNumber(histogram.quantileUs(share) / 1000, 1);
+  const rows = result.samples.map((sample) => [
+    sample.name,
+    formatNumber(sample.writesPerSecond),
+    ms(sample.writes, 0.5),
+    formatNumber(sample.eventsPerSecond),
+    ms(sample.latency, 0.5),
+    ms(sample.latency, 0.99),
+    formatNumber(sample.nodePercent, 1),
+  ]);
+  return `${about.join("\n")}\n\n${markdownTable(columns, rows)}`;
+}

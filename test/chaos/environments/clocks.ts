@@ -1,0 +1,52 @@
+import type { Random } from "#runtime";
+import { type Fault, membersOf, one, pause, pick } from "../faults.ts";
+import type { MakeRig } from "./environment.ts";
+import { makePreloads, type Preload } from "./preload.ts";
+
+/** Around what `max_clock_skew_ms` allows, and far beyond; not as far as `watch_keep_ms`, which would end watches. */
+const jumpsMs = [200, 900, 10_000, 600_000] as const;
+
+const jump = (random: Random): number =>
+  (random.chance(0.5) ? 1 : -1) * (jumpsMs[random.below(jumpsMs.length)] ?? 0) * 1000;
+
+/** Wall clocks that jump, run fast or slow, and come back (R25). */
+export const clocks: MakeRig = async (setting) => {
+  const preloads = await makePreloads(setting);
+  const of = (name: string): Preload => preloads.get(name) as Preload;
+  const faults: readonly Fault[] = [
+    {
+      name: "a clock jumps, and back",
+      weight: 3,
+      takes: one,
+      run: async (random, targets) => {
+        for (const { name } of membersOf(targets)) of(name).set("wallOffsetMicros", jump(random));
+        await pause(random, 200, 8000);
+        for (const { name } of membersOf(targets)) of(name).set("wallOffsetMicros", 0);
+      },
+    },
+    {
+      name: "a clock runs away",
+      weight: 2,
+      takes: one,
+      run: async (random, targets) => {
+        const stepMicros = (random.below(200) - 100) * 1000;
+        for (let i = 1; i <= 40; i++) {
+          for (const { name } of membersOf(targets)) of(name).set("wallOffsetMicros", i * stepMicros);
+          await pause(random, 50, 150);
+        }
+        for (const { name } of membersOf(targets)) of(name).set("wallOffsetMicros", 0);
+      },
+    },
+    {
+      name: "two clocks jump, each its own way",
+      weight: 2,
+      takes: (random, cluster) => pick(random, cluster.members, 2),
+      run: async (random, targets) => {
+        for (const { name } of membersOf(targets)) of(name).set("wallOffsetMicros", jump(random));
+        await pause(random, 200, 4000);
+        for (const { name } of membersOf(targets)) of(name).set("wallOffsetMicros", 0);
+      },
+    },
+  ];
+  return { faults, placeOf: (name) => preloads.get(name)?.place ?? {} };
+};

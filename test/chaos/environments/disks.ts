@@ -1,0 +1,51 @@
+import type { Random } from "#runtime";
+import type { Cluster, Member } from "../../support/launcher/cluster.ts";
+import { type Fault, membersOf, one, pause, pick, type Target } from "../faults.ts";
+import type { MakeRig } from "./environment.ts";
+import { makePreloads, type Preload } from "./preload.ts";
+import { makeVolumes } from "./volume.ts";
+
+/** The first is filled. The others keep their room meanwhile: writes must go on. */
+const oneBeforeAll = (random: Random, { members }: Cluster): readonly Member[] =>
+  pick(random, members, members.length);
+
+/** Disks whose syncs are slow, and disks that fill (R36, R39). */
+export const disks: MakeRig = async (setting) => {
+  const volumes = await makeVolumes(setting);
+  const preloads = await makePreloads(setting);
+
+  const slow = async (random: Random, targets: readonly Target[]): Promise<void> => {
+    const those = membersOf(targets).map(({ name }) => preloads.get(name) as Preload);
+    for (const preload of those) preload.set("syncDelayMicros", (20 + random.below(480)) * 1000);
+    await pause(random, 1000, 15_000);
+    for (const preload of those) preload.set("syncDelayMicros", 0);
+  };
+  const fill = async (random: Random, targets: readonly Target[], share: number): Promise<void> => {
+    const [member] = membersOf(targets);
+    const volume = volumes.get(member?.name ?? "");
+    await volume?.fill(share);
+    await pause(random, 500, 10_000);
+    volume?.clear();
+    // Filled to the last byte it may have ended, as it should.
+    if (member?.running === false) {
+      await member.kill();
+      member.start();
+    }
+    // Nobody else's disk fills before this one is known to have room again.
+    await pause(random, 1000, 1000);
+  };
+  const faults: readonly Fault[] = [
+    { name: "slow syncs", weight: 4, takes: one, run: slow },
+    { name: "slow syncs everywhere", weight: 1, takes: (_, cluster) => cluster.members, run: slow },
+    ...[
+      { name: "a disk with little room", weight: 3, share: 0.03 },
+      { name: "a disk with hardly any room", weight: 3, share: 0.008 },
+      { name: "a disk full to the last byte", weight: 1, share: 0 },
+    ].map(({ share, ...fault }) => ({
+      ...fault,
+      takes: oneBeforeAll,
+      run: (random: Random, targets: readonly Target[]) => fill(random, targets, share),
+    })),
+  ];
+  return { faults, placeOf: (name) => preloads.get(name)?.place ?? {} };
+};

@@ -1,0 +1,51 @@
+import type { Random } from "#runtime";
+import { type Fault, membersOf, one, pause, pick, type Target } from "../faults.ts";
+import type { MakeRig } from "./environment.ts";
+import { makePreloads } from "./preload.ts";
+import { makeVolumes } from "./volume.ts";
+
+/** Machines that lose power, and with it all that was not synced. */
+export const power: MakeRig = async (setting) => {
+  const volumes = await makeVolumes(setting);
+  const preloads = setting.disksLie ? await makePreloads(setting) : undefined;
+  const lie = (isLying: boolean): void => {
+    for (const preload of preloads?.values() ?? []) preload.set("syncsLie", Number(isLying));
+  };
+
+  const lose = async (random: Random, targets: readonly Target[]): Promise<void> => {
+    const members = membersOf(targets);
+    if (preloads !== undefined) {
+      lie(true);
+      await pause(random, 2000, 2000);
+    }
+    // Stopped first: a process must not see its disk fail before it is gone.
+    for (const member of members) member.process.signal("SIGSTOP");
+    await Promise.all(members.map(({ name }) => volumes.get(name)?.losePower()));
+    await Promise.all(members.map((member) => member.kill()));
+    await Promise.all(members.map(({ name }) => volumes.get(name)?.comeBack()));
+    lie(false);
+    await pause(random, 0, 3000);
+    for (const member of members) member.start();
+  };
+  const everything: Fault = {
+    name: "power loss of everything",
+    weight: 3,
+    takes: (_, cluster) => cluster.members,
+    run: lose,
+  };
+  const faults: readonly Fault[] = [
+    { name: "power loss", weight: 4, takes: one, run: lose },
+    {
+      name: "power loss of two at once",
+      weight: 2,
+      takes: (random, cluster) => pick(random, cluster.members, 2),
+      run: lose,
+    },
+    everything,
+  ];
+  // One liar among three may be outvoted.
+  return {
+    faults: setting.disksLie ? [everything] : faults,
+    placeOf: (name) => preloads?.get(name)?.place ?? {},
+  };
+};

@@ -1,0 +1,49 @@
+import { closeSync, openSync, writeSync } from "node:fs";
+import { join } from "node:path";
+import type { Place } from "../../support/launcher/cluster.ts";
+import { root } from "../../support/launcher/root.ts";
+import type { RigSetting } from "./environment.ts";
+import { run } from "./run.ts";
+
+/** Where each number stands in the file, as preload.c has it. */
+const offsets = { syncDelayMicros: 0, syncsLie: 8, wallOffsetMicros: 16 } as const;
+
+/** A library between one node and libc, which does as it is told while the node runs. */
+export class Preload {
+  readonly place: Place;
+  readonly #file: number;
+
+  constructor(library: string, faultsPath: string) {
+    this.place = { environment: { LD_PRELOAD: library, KVORUM_FAULTS: faultsPath } };
+    this.#file = openSync(faultsPath, "w+");
+    for (const what of Object.keys(offsets) as (keyof typeof offsets)[]) this.set(what, 0);
+  }
+
+  set(what: keyof typeof offsets, value: number): void {
+    const bytes = Buffer.alloc(8);
+    bytes.writeBigInt64LE(BigInt(Math.round(value)));
+    writeSync(this.#file, bytes, 0, 8, offsets[what]);
+  }
+
+  close(): void {
+    closeSync(this.#file);
+  }
+}
+
+/** One for each node. Needs a C compiler. */
+export async function makePreloads({
+  folder,
+  names,
+  defer,
+}: RigSetting): Promise<ReadonlyMap<string, Preload>> {
+  const library = join(folder, "preload.so");
+  const source = join(root, "test/chaos/environments/preload.c");
+  await run("cc", "-shared", "-fPIC", "-O2", "-Wall", "-o", library, source, "-ldl");
+  const preloads = new Map(
+    names.map((name) => [name, new Preload(library, join(folder, `${name}.faults`))] as const),
+  );
+  defer(() => {
+    for (const preload of preloads.values()) preload.close();
+  });
+  return preloads;
+}

@@ -1,0 +1,84 @@
+import { mkdirSync, rmSync, statfsSync } from "node:fs";
+import { join } from "node:path";
+import { until } from "../../support/wait.ts";
+import type { RigSetting } from "./environment.ts";
+import { run } from "./run.ts";
+
+/** XFS on a file of its own: what was not synced is gone after a power loss, unsynced renames as well. */
+export class Volume {
+  readonly directory: string;
+  readonly #image: string;
+  readonly #filler: string;
+
+  private constructor(folder: string, name: string) {
+    this.directory = join(folder, name);
+    this.#image = join(folder, `${name}.xfs`);
+    this.#filler = join(this.directory, "filler");
+  }
+
+  /** Made and mounted. Needs root, and xfsprogs. */
+  static async make(folder: string, name: string): Promise<Volume> {
+    const volume = new Volume(folder, name);
+    mkdirSync(volume.directory);
+    await run("truncate", "--size=1G", volume.#image);
+    await run("mkfs.xfs", "-q", volume.#image);
+    await volume.#mount();
+    return volume;
+  }
+
+  async #mount(): Promise<void> {
+    await run("mount", "-o", "loop", this.#image, this.directory);
+  }
+
+  async unmount(): Promise<void> {
+    await until(`${this.directory} is not in use`, async () => {
+      await run("umount", this.directory);
+      return true;
+    });
+  }
+
+  /** Nothing more reaches the disk, not even what waits in memory. */
+  async losePower(): Promise<void> {
+    await run("xfs_io", "-x", "-c", "shutdown", this.directory);
+  }
+
+  /** To be called when nobody uses it any more. */
+  async comeBack(): Promise<void> {
+    await this.unmount();
+    await this.#mount();
+  }
+
+  /** Leaves this share of the disk free. */
+  async fill(share: number): Promise<void> {
+    let offset = 0;
+    // The node goes on writing, so what was free may be gone. A try that fails keeps what it got: the next goes behind it.
+    await until(`${this.directory} is filled`, async () => {
+      const { bavail, bsize, blocks } = statfsSync(this.directory);
+      const bytes = Math.floor((bavail - blocks * share) * bsize);
+      if (bytes <= 0) return true;
+      const from = offset;
+      offset += bytes;
+      await run("fallocate", "--offset", `${from}`, "--length", `${bytes}`, this.#filler);
+      return true;
+    });
+  }
+
+  clear(): void {
+    rmSync(this.#filler, { force: true });
+  }
+}
+
+/** One for each node, by its name. */
+export async function makeVolumes({
+  folder,
+  names,
+  defer,
+}: RigSetting): Promise<ReadonlyMap<string, Volume>> {
+  const volumes = new Map<string, Volume>();
+  for (const name of names) {
+    const volume = await Volume.make(folder, name);
+    defer(() => volume.unmount());
+    volumes.set(name, volume);
+  }
+  return volumes;
+}
