@@ -1,11 +1,10 @@
 /** `npm run bench`: starts the systems, measures them, writes down what came out. @module */
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { dirname, join, resolve } from "node:path";
-import { fileURLToPath } from "node:url";
+import { join, resolve } from "node:path";
 import { CommanderError } from "commander";
-import { seededRandom } from "#runtime";
+import { freePorts, root, Scope } from "#test/support";
 import { type Workload, ycsbWorkloads } from "./load/mixes.ts";
-import { describeEnvironment, type Environment, findRoot, versionOf } from "./report/machine.ts";
+import { describeEnvironment, type Environment, versionOf } from "./report/machine.ts";
 import { shardsReport, throughputReport } from "./report/report.ts";
 import { replaceSection } from "./report/table.ts";
 import { measureBeside } from "./scenarios/beside.ts";
@@ -25,9 +24,8 @@ import { measureThroughput, type ThroughputOptions } from "./scenarios/throughpu
 import { measureWatchers, watchersReport } from "./scenarios/watchers.ts";
 import { etcdVersion, startEtcd } from "./servers/etcd.ts";
 import { type Kvorum, startKvorum } from "./servers/kvorum.ts";
-import { freePorts } from "./servers/ports.ts";
 import { redisVersion, startRedis, waitEnvironment } from "./servers/redis.ts";
-import type { Served, Stoppable } from "./servers/served.ts";
+import type { Served } from "./servers/served.ts";
 import {
   hasThroughput,
   isCompleteRedis,
@@ -41,25 +39,14 @@ import {
   workloads,
 } from "./settings.ts";
 
-const root = findRoot(dirname(fileURLToPath(import.meta.url)));
 const documentPath = join(root, "docs/benchmarks.md");
 
-/** Everything that runs, for whatever end the run takes. */
-let running: readonly Stoppable[] = [];
+/** Stops the running servers, however the run ends. */
+const scope = new Scope();
 
 /** With the seconds since the start. */
 function say(line: string): void {
   process.stdout.write(`${String(Math.round(performance.now() / 1000)).padStart(4)} s  ${line}\n`);
-}
-
-function keep(server: Stoppable): void {
-  running = [...running, server];
-}
-
-async function stopAll(): Promise<void> {
-  const servers = running;
-  await Promise.all(servers.map((server) => server.stop()));
-  running = running.filter((server) => !servers.includes(server));
 }
 
 async function run(settings: Settings): Promise<void> {
@@ -67,7 +54,7 @@ async function run(settings: Settings): Promise<void> {
   mkdirSync(resolve(settings.data), { recursive: true });
   const directory = mkdtempSync(join(resolve(settings.data), "run-"));
   const onSignal = (): void => {
-    void stopAll().then(() => {
+    void scope.end().finally(() => {
       rmSync(directory, { recursive: true, force: true });
       process.exit(130);
     });
@@ -85,7 +72,7 @@ async function run(settings: Settings): Promise<void> {
     if (settings.only.includes("redis")) await runRedis(settings, directory, environment);
     if (settings.only.includes("reshape")) await runReshape(settings, directory, environment);
   } finally {
-    await stopAll();
+    await scope.end();
   }
   // Kept after a failure: the logs tell why.
   rmSync(directory, { recursive: true, force: true });
@@ -96,7 +83,7 @@ async function runThroughput(settings: Settings, directory: string, environment:
   const options = measuring(settings, workloads);
   const samples = await measureThroughput(served, options);
   const beside = settings.only.includes("beside") ? await measureBeside(served, options) : [];
-  await stopAll();
+  await scope.end();
   const report = throughputReport({
     ...options,
     environment,
@@ -113,31 +100,29 @@ async function runYcsb(settings: Settings, directory: string, environment: Envir
   const served = await startSystems(settings, join(directory, "ycsb"));
   const options = { ...measuring(settings, ycsbWorkloads), valueBytes: settings.ycsbValueBytes };
   const samples = await measureThroughput(served, options);
-  await stopAll();
+  await scope.end();
   const run = { ...options, environment, versions: served, samples, beside: [], drawn: "by Zipf's law" };
   publish("ycsb", throughputReport(run), settings.docs && isCompleteYcsb(settings));
 }
 
 /** Three nodes of each system that is to be measured. */
 async function startSystems(settings: Settings, directory: string): Promise<readonly Served[]> {
-  const random = seededRandom(settings.seed).fork("ports");
   const { systems, shards, syncDelayMs } = settings;
   const served: Served[] = [];
   if (systems.includes("kvorum")) {
     const options = {
-      root,
       directory: join(directory, "kvorum"),
       version: versionOf(root),
       shards,
       restart: false,
       syncDelayMs,
     };
-    served.push(await startKvorum(options, random, keep));
+    served.push(await startKvorum(options, scope));
   }
   const version = systems.includes("etcd") ? etcdVersion() : undefined;
   if (version !== undefined) {
     const options = { directory: join(directory, "etcd"), version, syncDelayMs };
-    served.push(await startEtcd(options, random, keep));
+    served.push(await startEtcd(options, scope));
   } else if (systems.includes("etcd")) say("etcd is not installed: measuring without it");
   return served;
 }
@@ -159,46 +144,43 @@ async function runGrowth(
   directory: string,
   environment: Environment,
 ): Promise<void> {
-  const random = seededRandom(settings.seed).fork(`ports of ${growth.part}`);
   const version = versionOf(root);
   const start = ({ amount, shards }: Size): Promise<Kvorum> => {
     const own = join(directory, `${growth.part}-${amount}`);
-    return startKvorum({ root, directory: own, version, shards, restart: false }, random, keep);
+    return startKvorum({ directory: own, version, shards, restart: false }, scope);
   };
   const { repetitions, growthSeconds: seconds } = settings;
   const samples = await measureGrowth(growth, start, {
     ...measuring(settings, []),
     measureMs: seconds * 1000,
   });
-  await stopAll();
+  await scope.end();
   const report = growthReport({ environment, version, growth, repetitions, seconds, samples });
   publish(growth.part, report, settings.docs && growth.isComplete);
 }
 
 async function runShards(settings: Settings, directory: string, environment: Environment): Promise<void> {
-  const random = seededRandom(settings.seed).fork("ports of shards");
   const version = versionOf(root);
   const results: ShardsResult[] = [];
   for (const shards of settings.shardCounts) {
     say(`${shards} shards`);
-    const options = { root, directory: join(directory, `shards-${shards}`), version, shards, restart: true };
-    const kvorum = await startKvorum(options, random, keep);
+    const options = { directory: join(directory, `shards-${shards}`), version, shards, restart: true };
+    const kvorum = await startKvorum(options, scope);
     const { kills, idleSeconds } = settings;
     results.push(await measureShards(kvorum, { shards, kills, idleMs: idleSeconds * 1000, say }));
-    await stopAll();
+    await scope.end();
   }
   const report = shardsReport({ environment, version, idleSeconds: settings.idleSeconds, results });
   publish("shards", report, settings.docs && isCompleteShards(settings));
 }
 
 async function runWatchers(settings: Settings, directory: string, environment: Environment): Promise<void> {
-  const random = seededRandom(settings.seed).fork("ports of watchers");
   const { shards, seconds, watchers } = settings;
   const version = versionOf(root);
-  const options = { root, directory: join(directory, "watchers"), version, shards, restart: false };
-  const kvorum = await startKvorum(options, random, keep);
+  const options = { directory: join(directory, "watchers"), version, shards, restart: false };
+  const kvorum = await startKvorum(options, scope);
   const result = await measureWatchers(kvorum, { watchers, measureMs: seconds * 1000, say });
-  await stopAll();
+  await scope.end();
   const report = watchersReport({ environment, version, shards, seconds, result });
   publish("watchers", report, settings.docs && isCompleteWatchers(settings));
 }
@@ -207,27 +189,25 @@ async function runRedis(settings: Settings, directory: string, environment: Envi
   const rival = redisVersion();
   if (rival === undefined)
     return say("redis-server and redis-benchmark are not installed: nothing to measure");
-  const random = seededRandom(settings.seed).fork("ports of redis");
   const { shards, repetitions, redisRequests: requests, keys, valueBytes } = settings;
   const version = versionOf(root);
-  const redisPort = await freePorts(1, random);
+  const redisPort = await freePorts(1);
   const options = {
-    root,
     directory: join(directory, "kvorum-redis"),
     version,
     shards,
     restart: false,
     redisPort,
   };
-  const kvorum = await startKvorum(options, random, keep);
-  const redis = await startRedis(join(directory, "redis"), random, keep);
+  const kvorum = await startKvorum(options, scope);
+  const redis = await startRedis(join(directory, "redis"), scope);
   const targets: readonly RedisTarget[] = [
     { ...kvorum, system: "kvorum", port: redisPort, environment: {} },
     { ...redis, system: "redis", environment: waitEnvironment(root, directory) },
   ];
   const measured = { repetitions, requests, keys, valueBytes };
   const samples = await measureRedis(targets, { ...measured, say });
-  await stopAll();
+  await scope.end();
   const versions = [
     `kvorum ${version} with ${shards} shards on three nodes, asked through one`,
     `redis ${rival} with one replica, \`appendfsync always\` on both, and \`WAIT 1\` behind each pipeline of writes`,
@@ -243,7 +223,6 @@ async function runReshape(settings: Settings, directory: string, environment: En
   const { reshapeShards: shards, reshapeQuietSeconds: quietSeconds, seed } = settings;
   const result = await measureReshape({
     parts: settings.reshapeParts,
-    root,
     directory,
     seed,
     bytes: settings.reshapeMib * mebibyte,
@@ -252,8 +231,7 @@ async function runReshape(settings: Settings, directory: string, environment: En
     limitBytesPerS,
     quietMs: quietSeconds * 1000,
     say,
-    keep,
-    stopAll,
+    scope,
   });
   const version = versionOf(root);
   const run = { environment, version, result, shards, valueBytes, limitBytesPerS, quietSeconds };

@@ -104,7 +104,7 @@ export function parseSettings(argv: readonly string[]): Settings {
     .option("--reshape-quiet-seconds <N>", "without work before each work", positive, 5)
     .option("--watchers <N>", "clients of part watchers", count, 1_000)
     .option("--redis-requests <N>", "of each measurement of part redis", count, 100_000)
-    .option("--seed <N>", "of keys, values and ports", count, 1)
+    .option("--seed <N>", "of keys and values", count, 1)
     .option(
       "--data <DIR>",
       "for the servers' data, on the disk that is to be measured; removed at the end",

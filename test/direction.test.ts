@@ -44,7 +44,7 @@ const rooms: Readonly<Record<string, Room>> = {
   cli: { sees: [...adapters, "client", "node"], packages: ["pino"] },
   sim: { sees: [...product, "client", "node"] },
   web: { sees: ["client"] },
-  bench: { sees: [...product, "client", "node", "sim"], packages: ["commander", "@msgpack/msgpack"] },
+  bench: { sees: [...product, "client", "node", "sim", "test"], packages: ["commander", "@msgpack/msgpack"] },
   test: {
     sees: [...product, "client", "node", "sim"],
     packages: ["ajv", "connect-redis", "consul", "ioredis", "redis"],
@@ -224,7 +224,7 @@ function complain(file: string, name: string): string[] {
     const entry = inTests ? name.slice(1).replace(/\/fixture$/, "") : name.slice(1);
     // `kvorum demo` is shipped, and takes only the checker of histories from the simulator.
     const target = entry
-      .replace(/^(node|client)\/\w+$/, "$1")
+      .replace(/^(node|client|test)\/\w+$/, "$1")
       .replace(/^sim\/(history|linearizability)$/, "sim")
       .replace(/\/testing(\/.+)?$/, "");
     if (rooms[target] === undefined) return [`${file}: ${name} is no room's entry`];

@@ -5,8 +5,7 @@
  */
 import { setTimeout as delay } from "node:timers/promises";
 import { Kvorum } from "#client";
-import { findProbeKeys, leadsMost, untilWhole } from "../scenarios/failover.ts";
-import { Admin, type Asked } from "../servers/kvorum.ts";
+import { Admin, type Asked, findProbeKeys, leadsMost, untilWhole } from "../servers/admin.ts";
 import { parentOf } from "../servers/proc.ts";
 import { Clients, type Findings } from "./clients.ts";
 

@@ -2,8 +2,8 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Command, CommanderError } from "commander";
+import { root } from "#test/support";
 import { count, counts, positive, someOf } from "../arguments.ts";
-import { findRoot } from "../report/machine.ts";
 import { budgetsFor, measureBudgeted } from "./budgets.ts";
 import { type Operation, operations } from "./clients.ts";
 import { type Load, measureCounts, measureCpu, measureProfile, nameOf } from "./measure.ts";
@@ -47,7 +47,7 @@ const countedMax = 5_000;
 
 /** In the sources, where the test reads them; this program runs from what was built. */
 function writeBudgets(): void {
-  const path = join(findRoot(import.meta.dirname), "bench/path/budgets.json");
+  const path = join(root, "bench/path/budgets.json");
   writeFileSync(path, `${JSON.stringify(budgetsFor(measureBudgeted()), undefined, 2)}\n`);
   process.stdout.write(`written: ${path}\n`);
 }

@@ -1,7 +1,7 @@
 import { execFileSync } from "node:child_process";
-import { closeSync, existsSync, fdatasyncSync, openSync, readFileSync, rmSync, writeSync } from "node:fs";
+import { closeSync, fdatasyncSync, openSync, readFileSync, rmSync, writeSync } from "node:fs";
 import { arch, cpus, loadavg, release, totalmem, type } from "node:os";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import { Histogram } from "./histogram.ts";
 
 /** What a result depends on besides the code. */
@@ -31,11 +31,6 @@ export function describeEnvironment(root: string, dataDirectory: string, seed: n
     loadAverage: loadavg()[0] ?? Number.NaN,
     syncUs: measureSyncUs(dataDirectory),
   };
-}
-
-/** The folder of package.json, from sources as from what is built of them. */
-export function findRoot(from: string): string {
-  return existsSync(join(from, "package.json")) || dirname(from) === from ? from : findRoot(dirname(from));
 }
 
 export function versionOf(root: string): string {

@@ -124,7 +124,7 @@ it("what a write costs is compared with the smallest data, a rare compaction inc
 
 it("the table of shards has a column for each cluster", () => {
   const kill = (gapMs: number) => ({ led: 334, gapMs, medianShardMs: gapMs / 2, wholeMs: gapMs * 10 });
-  const failover = { acknowledged: 5000, failed: 12, lost: 0, readsBehind: 0 };
+  const failover = { acknowledged: 5000, failed: 12, lost: 0, staleReads: 0 };
   const result = (shards: number) => ({
     shards,
     readyMs: 4200,

@@ -181,7 +181,7 @@ function shardsTable(results: readonly ShardsResult[]): string {
     ],
     ["writes acknowledged meanwhile", ({ failover }) => formatNumber(failover.acknowledged)],
     ["acknowledged writes lost", ({ failover }) => formatNumber(failover.lost)],
-    ["linearizable reads behind", ({ failover }) => formatNumber(failover.readsBehind)],
+    ["linearizable reads behind", ({ failover }) => formatNumber(failover.staleReads)],
     ["requests failed", ({ failover }) => formatNumber(failover.failed)],
   ];
   return markdownTable(

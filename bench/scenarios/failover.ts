@@ -1,10 +1,11 @@
 /** What the death of a node costs. @module */
 import { setTimeout as delay } from "node:timers/promises";
+import { type Audit, Load } from "#test/support";
 import { Caller } from "../load/caller.ts";
 import type { HostPort } from "../load/requests.ts";
-import { MixedLoad } from "../mixed-load.ts";
 import { median } from "../report/statistics.ts";
-import { Admin, type Asked, type Kvorum, type NodeRow, type ShardRow } from "../servers/kvorum.ts";
+import { Admin, findProbeKeys, leadsMost, untilWhole } from "../servers/admin.ts";
+import type { Kvorum } from "../servers/kvorum.ts";
 import { processTree } from "../servers/proc.ts";
 
 export interface FailoverOptions {
@@ -27,22 +28,17 @@ export interface Kill {
   readonly wholeMs: number;
 }
 
-export interface FailoverResult {
+export interface FailoverResult extends Audit {
   readonly kills: readonly Kill[];
-  readonly acknowledged: number;
-  readonly failed: number;
-  readonly lost: number;
-  readonly readsBehind: number;
 }
 
 /** With the rest at most 800 requests a second: load, not overload. */
 const clients = 16;
-const restMs = 20;
+const pauseMs = 20;
 /** Longer than a request's own time limit in Kvorum. */
 const timeoutMs = 6000;
 /** Before the first kill, and after each: leaders spread out again. */
 const calmMs = 3000;
-const wholeLimitMs = 180_000;
 const gapLimitMs = 60_000;
 const probeRetryMs = 10;
 /** The other shards are written to over so long a time: a thousand writes at once would be a load of their own. */
@@ -54,7 +50,7 @@ export async function measureFailover(kvorum: Kvorum, options: FailoverOptions):
   const admin = new Admin(kvorum);
   say("looking for a key of every shard");
   const probes = await findProbeKeys(admin, shards);
-  const load = new MixedLoad({ hosts: kvorum.hosts, clients, restMs, timeoutMs, prefix: "load" });
+  const load = new Load({ pattern: "readAfterWrite", servers: () => kvorum.clients, clients, pauseMs });
   load.start();
   const results: Kill[] = [];
   try {
@@ -68,10 +64,7 @@ export async function measureFailover(kvorum: Kvorum, options: FailoverOptions):
   } finally {
     await load.stop();
   }
-  const result = { kills: results, ...load.count(), lost: await load.lost() };
-  const { acknowledged, failed, lost, readsBehind } = result;
-  say(`${acknowledged} writes acknowledged, ${lost} lost, ${readsBehind} reads behind, ${failed} failed`);
-  return result;
+  return { kills: results, ...(await load.audit(say)) };
 }
 
 async function killOnce(kvorum: Kvorum, admin: Admin, probes: ReadonlyMap<number, string>): Promise<Kill> {
@@ -111,17 +104,6 @@ function describe({ led, gapMs, medianShardMs, wholeMs }: Kill): string {
   return `led ${led}, gap ${gap} ms, of the median shard ${middle} ms, whole again after ${whole} ms`;
 }
 
-/** @throws Error when there is no node */
-export function leadsMost<Node extends Pick<NodeRow, "name">>(
-  nodes: readonly Node[],
-  shards: readonly Pick<ShardRow, "leader">[],
-): Node {
-  const count = (node: Node): number => shards.filter(({ leader }) => leader === node.name).length;
-  const [most] = nodes.toSorted((a, b) => count(b) - count(a));
-  if (most === undefined) throw new Error("the cluster lists no nodes");
-  return most;
-}
-
 interface Probe {
   readonly shard: number;
   readonly key: string;
@@ -151,38 +133,4 @@ async function gapOf(caller: Caller, key: string): Promise<number> {
     if (ms > gapLimitMs) throw new Error(`no write of ${key} in ${gapLimitMs} ms after the kill`);
     await delay(probeRetryMs);
   }
-}
-
-/** @returns shard to a key of it, for all of `count` shards */
-export async function findProbeKeys(admin: Admin, count: number): Promise<ReadonlyMap<number, string>> {
-  const found = new Map<number, string>();
-  // About count × ln(count) keys are needed on average; hardly ever so many.
-  const keysMax = Math.ceil(count * (Math.log(count) + 20));
-  let next = 0;
-  const searchers = Array.from({ length: 16 }, async () => {
-    while (found.size < count && next < keysMax) {
-      const key = `probe/${next++}`;
-      found.set(await admin.shardOf(key), key);
-    }
-  });
-  await Promise.all(searchers);
-  if (found.size < count) throw new Error(`found keys of ${found.size} of ${count} shards`);
-  return found;
-}
-
-export async function untilWhole(kvorum: Asked, admin: Admin, shards: number): Promise<void> {
-  const giveUpMs = performance.now() + wholeLimitMs;
-  while (!(await isWhole(admin, shards))) {
-    kvorum.demandAlive();
-    if (performance.now() > giveUpMs) throw new Error(`the cluster was not whole in ${wholeLimitMs} ms`);
-    await delay(250);
-  }
-}
-
-async function isWhole(admin: Admin, count: number): Promise<boolean> {
-  const nodes = await admin.nodes();
-  if (nodes.length < 3 || nodes.some(({ liveness }) => liveness !== "up")) return false;
-  const shards = await admin.shards();
-  const healthy = shards.filter(({ health, leader }) => health === "healthy" && leader != null);
-  return shards.length >= count && healthy.length === shards.length;
 }

@@ -1,6 +1,7 @@
 /** What many shards cost: time to ready, memory, idle CPU, failover. @module */
 import { setTimeout as delay } from "node:timers/promises";
-import { Admin, type Kvorum } from "../servers/kvorum.ts";
+import { Admin } from "../servers/admin.ts";
+import type { Kvorum } from "../servers/kvorum.ts";
 import { cpuUs, processTree, residentBytes } from "../servers/proc.ts";
 import { type FailoverResult, measureFailover } from "./failover.ts";
 

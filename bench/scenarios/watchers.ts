@@ -6,7 +6,8 @@ import { Histogram } from "../report/histogram.ts";
 import type { Environment } from "../report/machine.ts";
 import { describeEnvironment } from "../report/report.ts";
 import { type Column, formatNumber, markdownTable } from "../report/table.ts";
-import { Admin, type Kvorum } from "../servers/kvorum.ts";
+import { Admin } from "../servers/admin.ts";
+import type { Kvorum } from "../servers/kvorum.ts";
 import { cpuUs, residentBytes } from "../servers/proc.ts";
 
 export interface WatchersOptions {

@@ -1,14 +1,9 @@
 import { execFileSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { setTimeout as delay } from "node:timers/promises";
-import type { Random } from "#runtime";
-import { Child } from "./child.ts";
-import { freePorts } from "./ports.ts";
-import { type Keep, type Served, urlOf } from "./served.ts";
+import { freePorts, inheritedEnvironment, OwnProcess, type Scope, until } from "#test/support";
+import { type Served, urlOf } from "./served.ts";
 import { slowSyncTracer } from "./slow-sync.ts";
-
-const readyLimitMs = 60_000;
 
 /** @returns undefined where etcd is not installed */
 export function etcdVersion(): string | undefined {
@@ -31,9 +26,9 @@ export interface EtcdOptions {
 }
 
 /** Three nodes as etcd comes, its sync of every commit included; only its logging is turned down. */
-export async function startEtcd(options: EtcdOptions, random: Random, keep: Keep): Promise<Served> {
+export async function startEtcd(options: EtcdOptions, scope: Scope): Promise<Served> {
   const { directory, version, syncDelayMs } = options;
-  const first = await freePorts(6, random);
+  const first = await freePorts(6);
   const host = "127.0.0.1";
   const members = [1, 2, 3].map((number) => ({
     name: `e${number}`,
@@ -56,16 +51,26 @@ export async function startEtcd(options: EtcdOptions, random: Random, keep: Keep
       "--log-level": "error",
     };
     const command = [...slowSyncTracer(syncDelayMs), "etcd", ...Object.entries(flags).flat()];
-    const child = new Child({ name, command, environment: process.env });
-    keep(child);
+    const child = new OwnProcess({
+      command,
+      environment: inheritedEnvironment(),
+      logPath: join(directory, `${name}.log`),
+    });
+    scope.defer(() => child.stop());
     return child;
   });
   const hosts = members.map(({ client }) => client);
-  const lastWords = (): string => children.map((child) => child.lastWords).join("");
+  const lastWords = (): string => children.map((child) => child.logTail).join("\n");
   const demandAlive = (): void => {
     for (const child of children) child.demandAlive();
   };
-  await untilHealthy(hosts.map(urlOf), demandAlive);
+  for (const url of hosts.map(urlOf)) {
+    await until(
+      `etcd at ${url} is healthy`,
+      () => children.some(({ running }) => !running) || isHealthy(url),
+    );
+    demandAlive();
+  }
   return {
     system: "etcd",
     version,
@@ -76,23 +81,7 @@ export async function startEtcd(options: EtcdOptions, random: Random, keep: Keep
   };
 }
 
-async function untilHealthy(urls: readonly string[], demandAlive: () => void): Promise<void> {
-  const giveUpMs = performance.now() + readyLimitMs;
-  for (const url of urls) {
-    while (!(await isHealthy(url))) {
-      demandAlive();
-      if (performance.now() > giveUpMs)
-        throw new Error(`etcd at ${url} was not healthy in ${readyLimitMs} ms`);
-      await delay(100);
-    }
-  }
-}
-
 async function isHealthy(url: string): Promise<boolean> {
-  try {
-    const answer = await fetch(`${url}/health`);
-    return (await answer.text()).includes('"true"');
-  } catch {
-    return false;
-  }
+  const response = await fetch(`${url}/health`);
+  return (await response.text()).includes('"true"');
 }

@@ -1,12 +1,7 @@
 import { execFileSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import type { Random } from "#runtime";
-import { Child } from "./child.ts";
-import { freePorts } from "./ports.ts";
-import type { Keep } from "./served.ts";
-
-const readyLimitMs = 30_000;
+import { freePorts, inheritedEnvironment, OwnProcess, type Scope } from "#test/support";
 
 /** @returns undefined where redis-server or redis-benchmark is not installed */
 export function redisVersion(): string | undefined {
@@ -26,22 +21,22 @@ export interface Redis {
 }
 
 /** A primary and a replica, which both sync their log before they answer. */
-export async function startRedis(directory: string, random: Random, keep: Keep): Promise<Redis> {
-  const port = await freePorts(2, random);
-  const start = (name: string, own: number, flags: readonly string[]): Child => {
+export async function startRedis(directory: string, scope: Scope): Promise<Redis> {
+  const port = await freePorts(2);
+  const start = (name: string, own: number, flags: readonly string[]): OwnProcess => {
     const data = join(directory, name);
     mkdirSync(data, { recursive: true });
     const address = ["--bind", "127.0.0.1", "--port", String(own), "--dir", data];
     const durable = ["--appendonly", "yes", "--appendfsync", "always", "--save", ""];
     const command = ["redis-server", ...address, ...durable, ...flags];
-    const child = new Child({ name: `redis ${name}`, command, environment: process.env });
-    keep(child);
+    const child = new OwnProcess({ command, environment: inheritedEnvironment(), logPath: `${data}.log` });
+    scope.defer(() => child.stop());
     return child;
   };
   const primary = start("primary", port, []);
-  await primary.printed(/Ready to accept connections/, readyLimitMs);
+  await primary.untilLogged(/Ready to accept connections/);
   const replica = start("replica", port + 1, ["--replicaof", "127.0.0.1", String(port)]);
-  await replica.printed(/MASTER <-> REPLICA sync: Finished with success/, readyLimitMs);
+  await replica.untilLogged(/MASTER <-> REPLICA sync: Finished with success/);
   const children = [primary, replica];
   return {
     port,

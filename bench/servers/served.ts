@@ -1,13 +1,5 @@
 import type { HostPort, System } from "../load/requests.ts";
 
-/** Something that runs until it is stopped. */
-export interface Stoppable {
-  stop(): Promise<void>;
-}
-
-/** Told of every process right when it is started, so that an interrupted start leaves none behind. */
-export type Keep = (server: Stoppable) => void;
-
 /** A cluster of three that runs. */
 export interface Served {
   readonly system: System;

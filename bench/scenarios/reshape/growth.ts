@@ -1,7 +1,6 @@
 /** From three nodes to five and back, with data. @module */
-import { type MixedCount, MixedLoad } from "../../mixed-load.ts";
-import { Admin, type ShardRow } from "../../servers/kvorum.ts";
-import type { Nodes } from "../../servers/nodes.ts";
+import { type Audit, type Cluster, Load } from "#test/support";
+import { Admin, type ShardRow } from "../../servers/admin.ts";
 import { Operator } from "./operator.ts";
 import { Traffic } from "./traffic.ts";
 
@@ -32,35 +31,33 @@ export interface Step {
   readonly leadersSpread: number;
 }
 
-export interface GrowthResult extends MixedCount {
+export interface GrowthResult extends Audit {
   readonly steps: readonly Step[];
-  readonly lost: number;
 }
 
 /** Little: what is measured is the moving. */
 const clients = 8;
-const restMs = 50;
-const timeoutMs = 10_000;
+const pauseMs = 50;
 
 /** Begins with three nodes that hold the data, ends with three. */
-export async function measureGrowth(nodes: Nodes, options: GrowthOptions): Promise<GrowthResult> {
+export async function measureGrowth(nodes: Cluster, options: GrowthOptions): Promise<GrowthResult> {
   const { say, limitBytesPerS, shards } = options;
   const operator = new Operator(new Admin(nodes));
   await operator.configure({ rebalance_enabled: false, move_bytes_per_s: limitBytesPerS });
   await operator.untilWhole(shards);
-  const load = new MixedLoad({
-    hosts: nodes.hosts,
+  const servers = nodes.clients;
+  const load = new Load({
+    pattern: "readAfterWrite",
+    servers: () => servers,
     clients,
-    restMs,
-    timeoutMs,
+    pauseMs,
     prefix: "growth",
-    onFailure: say,
   });
   load.start();
   const steps: Step[] = [];
   try {
-    const three = nodes.names;
-    const five = [...three, await nodes.add(), await nodes.add()];
+    const three = nodes.members.map(({ name }) => name);
+    const five = [...three, (await nodes.add()).name, (await nodes.add()).name];
     steps.push(await grow(nodes, operator, five, options));
     say(describe(steps.at(-1)));
     steps.push(await shrink(nodes, operator, three, options));
@@ -68,13 +65,11 @@ export async function measureGrowth(nodes: Nodes, options: GrowthOptions): Promi
   } finally {
     await load.stop();
   }
-  const result = { steps, ...load.count(), lost: await load.lost() };
-  say(`${result.acknowledged} writes acknowledged, ${result.lost} lost, ${result.failed} requests failed`);
-  return result;
+  return { steps, ...(await load.audit(say)) };
 }
 
 async function grow(
-  nodes: Nodes,
+  nodes: Cluster,
   operator: Operator,
   names: readonly string[],
   options: GrowthOptions,
@@ -92,12 +87,12 @@ async function grow(
 }
 
 async function shrink(
-  nodes: Nodes,
+  nodes: Cluster,
   operator: Operator,
   names: readonly string[],
   options: GrowthOptions,
 ): Promise<Step> {
-  const leaving = nodes.names.filter((name) => !names.includes(name));
+  const leaving = nodes.members.map(({ name }) => name).filter((name) => !names.includes(name));
   const plans = await Promise.all(leaving.map((name) => operator.dryRun(`nodes/${name}/decommission`)));
   const plannedMs = Math.max(...plans.map(({ eta_ms }) => eta_ms));
   return await step(nodes, operator, names, plannedMs, options, async () => {
@@ -111,7 +106,7 @@ async function shrink(
 
 /** @param names - the nodes that hold everything in the end */
 async function step(
-  nodes: Nodes,
+  nodes: Cluster,
   operator: Operator,
   names: readonly string[],
   plannedMs: number,

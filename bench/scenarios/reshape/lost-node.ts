@@ -1,13 +1,11 @@
 /** A node that dies and never comes back. @module */
 import { setTimeout as delay } from "node:timers/promises";
-import { type MixedCount, MixedLoad } from "../../mixed-load.ts";
-import { Admin } from "../../servers/kvorum.ts";
-import type { Nodes } from "../../servers/nodes.ts";
-import { leadsMost } from "../failover.ts";
+import { type Audit, type Cluster, Load } from "#test/support";
+import { Admin, leadsMost } from "../../servers/admin.ts";
 import { Operator } from "./operator.ts";
 import { loadClients, loadRestMs } from "./work.ts";
 
-export interface LostNodeResult extends MixedCount {
+export interface LostNodeResult extends Audit {
   readonly downAfterMs: number;
   /** Replicas that it had. */
   readonly replicas: number;
@@ -17,14 +15,12 @@ export interface LostNodeResult extends MixedCount {
   readonly plannedMs: number;
   /** From the kill until every shard had three voters on live nodes again. */
   readonly wholeMs: number;
-  readonly lost: number;
 }
 
 const downAfterMs = 3000;
-const timeoutMs = 10_000;
 
 /** Kills the node that leads most shards. */
-export async function measureLostNode(nodes: Nodes, say: (line: string) => void): Promise<LostNodeResult> {
+export async function measureLostNode(nodes: Cluster, say: (line: string) => void): Promise<LostNodeResult> {
   const operator = new Operator(new Admin(nodes));
   await operator.configure({ down_after_ms: downAfterMs, rebalance_enabled: true });
   const shards = await operator.shards();
@@ -33,11 +29,12 @@ export async function measureLostNode(nodes: Nodes, say: (line: string) => void)
   const held = shards.filter(({ replicas }) => replicas.some(({ node }) => node === victim));
   const plan = await operator.dryRun(`nodes/${victim}/decommission`);
   if (plan.blockers.length > 0) throw new Error(plan.blockers.map(({ reason }) => reason).join("; "));
-  const load = new MixedLoad({
-    hosts: nodes.hosts,
+  let servers = nodes.clients;
+  const load = new Load({
+    pattern: "readAfterWrite",
+    servers: () => servers,
     clients: loadClients,
-    restMs: loadRestMs,
-    timeoutMs,
+    pauseMs: loadRestMs,
     prefix: "lost",
   });
   load.start();
@@ -45,7 +42,7 @@ export async function measureLostNode(nodes: Nodes, say: (line: string) => void)
   try {
     await delay(downAfterMs);
     const startedMs = performance.now();
-    await nodes.kill(victim);
+    await nodes.member(victim).kill();
     await operator.until("no shard has a replica on the dead node", async () =>
       (await operator.shards()).every(({ replicas }) => replicas.every(({ node }) => node !== victim)),
     );
@@ -55,17 +52,10 @@ export async function measureLostNode(nodes: Nodes, say: (line: string) => void)
     await load.stop();
   }
   const bytes = held.reduce((sum, shard) => sum + (shard.bytes ?? 0), 0);
-  const result = {
-    downAfterMs,
-    replicas: held.length,
-    bytes,
-    plannedMs: plan.eta_ms,
-    wholeMs,
-    ...load.count(),
-    lost: await load.lost(),
-  };
   say(
-    `${victim} killed with ${held.length} replicas: whole after ${Math.round(wholeMs)} ms, ${result.lost} writes lost, ${result.failed} requests failed`,
+    `${victim} was killed with ${held.length} replicas; the cluster was healthy after ${Math.round(wholeMs)} ms`,
   );
-  return result;
+  servers = nodes.hosts;
+  const audit = await load.audit(say);
+  return { downAfterMs, replicas: held.length, bytes, plannedMs: plan.eta_ms, wholeMs, ...audit };
 }

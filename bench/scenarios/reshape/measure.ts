@@ -1,9 +1,8 @@
 /** All that is measured of a cluster that changes its shape. @module */
 import { join } from "node:path";
 import { seededRandom } from "#runtime";
-import { Admin } from "../../servers/kvorum.ts";
-import { Nodes } from "../../servers/nodes.ts";
-import type { Keep } from "../../servers/served.ts";
+import { Cluster, inheritedEnvironment, type Scope } from "#test/support";
+import { Admin } from "../../servers/admin.ts";
 import { fill } from "./fill.ts";
 import { type GrowthResult, measureGrowth } from "./growth.ts";
 import { type LostNodeResult, measureLostNode } from "./lost-node.ts";
@@ -13,7 +12,6 @@ import { measureWork, type WorkResult } from "./work.ts";
 
 export interface ReshapeOptions {
   readonly parts: readonly ReshapePart[];
-  readonly root: string;
   readonly directory: string;
   readonly seed: number;
   /** Of the part that grows and shrinks; the others have a sixteenth of it. */
@@ -24,8 +22,7 @@ export interface ReshapeOptions {
   readonly limitBytesPerS: number;
   readonly quietMs: number;
   readonly say: (line: string) => void;
-  readonly keep: Keep;
-  readonly stopAll: () => Promise<void>;
+  readonly scope: Scope;
 }
 
 /** `work`: on four nodes, one of which dies in the end. `growth`: from three nodes to five and back. */
@@ -50,40 +47,43 @@ export async function measureReshape(options: ReshapeOptions): Promise<ReshapeRe
 }
 
 async function measureFour(options: ReshapeOptions): Promise<ReshapeResult["work"] & object> {
-  const { seed, valueBytes, say, stopAll } = options;
+  const { seed, valueBytes, say, scope } = options;
   const bytes = Math.ceil(options.bytes / 16);
-  const nodes = await begin(options, "work", 4, 4, workShards);
+  const nodes = await begin(options, "work", 4, workShards);
   say(`four nodes, ${workShards} shards: writing ${mib(bytes)}`);
   const random = seededRandom(seed).fork("work");
   await fill({ hosts: nodes.hosts, bytes, valueBytes, random });
   const users = await measureWork(nodes, { ...options, shards: workShards });
   const lostNode = await measureLostNode(nodes, say);
-  await stopAll();
+  await scope.end();
   return { bytes, users, lostNode };
 }
 
 async function measureThreeToFive(options: ReshapeOptions): Promise<ReshapeResult["growth"] & object> {
-  const { seed, bytes, valueBytes, say, stopAll } = options;
-  const nodes = await begin(options, "growth", 3, 5, options.shards);
+  const { seed, bytes, valueBytes, say, scope } = options;
+  const nodes = await begin(options, "growth", 3, options.shards);
   say(`three nodes, ${options.shards} shards: writing ${mib(bytes)}`);
   const random = seededRandom(seed).fork("growth");
   const bytesOf = await fill({ hosts: nodes.hosts, bytes, valueBytes, random });
   say("written");
   const growth = await measureGrowth(nodes, { ...options, bytesOf });
-  await stopAll();
+  await scope.end();
   return { ...growth, bytes: [...bytesOf.values()].reduce((sum, held) => sum + held, 0) };
 }
 
 async function begin(
-  { root, directory, seed, keep }: ReshapeOptions,
+  { directory, scope }: ReshapeOptions,
   name: string,
   nodes: number,
-  nodesMax: number,
   shards: number,
-): Promise<Nodes> {
-  const random = seededRandom(seed).fork(`ports of ${name}`);
-  const options = { root, directory: join(directory, name), shards, nodes, nodesMax };
-  const cluster = await Nodes.start(options, random, keep);
+): Promise<Cluster> {
+  const cluster = await Cluster.whole({
+    folder: join(directory, name),
+    nodes,
+    shards,
+    placeOf: () => ({ environment: inheritedEnvironment() }),
+    defer: (end) => scope.defer(end),
+  });
   await new Operator(new Admin(cluster)).untilWhole(shards);
   return cluster;
 }

@@ -1,7 +1,7 @@
 /** Work on the cluster, each to its end, as an operator would have it done. @module */
 import { setTimeout as delay } from "node:timers/promises";
 import type { ApiType } from "#proto";
-import type { Admin, NodeRow, ShardRow, Told } from "../../servers/kvorum.ts";
+import type { Admin, AdminResponse, NodeRow, ShardRow } from "../../servers/admin.ts";
 
 export type Plan = ApiType<"Plan">;
 
@@ -102,7 +102,7 @@ export class Operator {
   }
 }
 
-function demandSuccess(what: string, { status, body }: Told): string {
+function demandSuccess(what: string, { status, body }: AdminResponse): string {
   if (status >= 300) throw new Error(`${what}: ${status} ${body}`);
   return body;
 }

@@ -1,6 +1,6 @@
 /** What came out, as the Markdown of docs/benchmarks.md. @module */
 
-import type { MixedCount } from "../../mixed-load.ts";
+import type { Audit } from "#test/support";
 import { Histogram } from "../../report/histogram.ts";
 import type { Environment } from "../../report/machine.ts";
 import { describeEnvironment } from "../../report/report.ts";
@@ -67,13 +67,8 @@ function growthReport(
   ];
 }
 
-function summary({
-  acknowledged,
-  lost,
-  readsBehind,
-  failed,
-}: MixedCount & { readonly lost: number }): string {
-  return `${formatNumber(acknowledged)} writes acknowledged meanwhile, ${lost} lost, ${readsBehind} linearizable reads behind, ${failed} requests failed.`;
+function summary({ acknowledged, lost, staleReads, failed }: Audit): string {
+  return `${formatNumber(acknowledged)} writes acknowledged meanwhile, ${lost} lost, ${staleReads} linearizable reads behind, ${failed} requests failed.`;
 }
 
 const workColumns: readonly Column[] = [

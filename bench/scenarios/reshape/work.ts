@@ -1,7 +1,7 @@
 /** What each kind of work on a cluster costs its users. @module */
 import { setTimeout as delay } from "node:timers/promises";
-import { type MixedCount, MixedLoad } from "../../mixed-load.ts";
-import { Admin, type Asked } from "../../servers/kvorum.ts";
+import { type Audit, type Cluster, isFine, Load, Recorder } from "#test/support";
+import { Admin } from "../../servers/admin.ts";
 import { Operator } from "./operator.ts";
 import { type Phase, Phases } from "./phases.ts";
 
@@ -18,30 +18,31 @@ export interface WorkRow {
   readonly during: Phase;
 }
 
-export interface WorkResult extends MixedCount {
+export interface WorkResult extends Audit {
   readonly rows: readonly WorkRow[];
-  readonly lost: number;
 }
 
 export const loadClients = 32;
 export const loadRestMs = 20;
-const timeoutMs = 10_000;
 /** What a work leaves behind must not count as quiet. */
 const settleMs = 1500;
 
 /** On four nodes; ends with all of them as they were. */
-export async function measureWork(cluster: Asked, options: WorkOptions): Promise<WorkResult> {
+export async function measureWork(cluster: Cluster, options: WorkOptions): Promise<WorkResult> {
   const { say, quietMs } = options;
   const operator = new Operator(new Admin(cluster));
   const phases = new Phases();
-  const load = new MixedLoad({
-    hosts: cluster.hosts,
+  const recorder = new Recorder(({ call, ms, code, why }) => {
+    phases.record(call.kind === "put" ? "write" : "read", ms * 1000, isFine(code));
+    if (!isFine(code)) say(`a ${call.kind} failed after ${Math.round(ms)} ms: ${why ?? code}`);
+  });
+  const load = new Load({
+    pattern: "readAfterWrite",
+    servers: () => cluster.clients,
+    recorder,
     clients: loadClients,
-    restMs: loadRestMs,
-    timeoutMs,
+    pauseMs: loadRestMs,
     prefix: "work",
-    onFailure: say,
-    onRequest: (kind, us, fine) => phases.record(kind, us, fine),
   });
   // Nothing moves but what is measured.
   await operator.configure({ rebalance_enabled: false });
@@ -63,9 +64,7 @@ export async function measureWork(cluster: Asked, options: WorkOptions): Promise
     await load.stop();
   }
   await operator.configure({ rebalance_enabled: true });
-  const result = { rows, ...load.count(), lost: await load.lost() };
-  say(`${result.acknowledged} writes acknowledged, ${result.lost} lost, ${result.failed} failed`);
-  return result;
+  return { rows, ...(await load.audit(say)) };
 }
 
 interface Work {

@@ -1,4 +1,4 @@
-import { existsSync, mkdirSync, readFileSync, statSync } from "node:fs";
+import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { type NatsServer, startNatsServer } from "#transport";
 import { isLevel, type ShardView, shardsOf } from "../client/admin.ts";
@@ -101,7 +101,7 @@ export class Member {
   get surprise(): string | undefined {
     if (this.#process === undefined || this.running || this.#told) return undefined;
     const { code, signal } = this.#process.exit ?? { code: null, signal: null };
-    return `${this.name} ended by itself (${signal ?? code}): ${lastLines(this.logPath)}`;
+    return `${this.name} ended by itself (${signal ?? code}): ${this.process.logTail}`;
   }
 
   /** Joined, routes loaded, its groups have leaders. */
@@ -110,7 +110,7 @@ export class Member {
       if (!this.running) return { exit: this.process.exit };
       return (await this.client.call("GET", "/readyz")).status === 200;
     }).then((answer) => {
-      if (answer !== true) throw new Error(`${this.name} ended: ${lastLines(this.logPath)}`);
+      if (answer !== true) throw new Error(`${this.name} ended: ${this.process.logTail}`);
     });
   }
 }
@@ -119,7 +119,7 @@ export class Member {
 export class Cluster {
   readonly folder: string;
   readonly name = "it";
-  readonly members: readonly Member[];
+  readonly members: Member[];
   readonly nats: NatsServer;
   readonly #main: string;
   readonly #shards: number;
@@ -179,6 +179,15 @@ export class Cluster {
     return new Member(name, port, join(this.folder, `${folder}.log`), command, undefined, place);
   }
 
+  /** Starts the next node and waits until it is ready. Two ports are reserved, for added nodes or for routers. */
+  async add(): Promise<Member> {
+    const member = this.node(`n${this.members.length + 1}`);
+    this.members.push(member);
+    member.start();
+    await member.untilReady();
+    return member;
+  }
+
   /** Started by the caller; ended with the cluster. */
   router(number: 1 | 2, flags: readonly string[] = []): Member {
     const name = `router${number}`;
@@ -208,6 +217,16 @@ export class Cluster {
 
   get clients(): readonly HttpClient[] {
     return this.members.map(({ client }) => client);
+  }
+
+  /** The clients of the running nodes. */
+  get hosts(): readonly HttpClient[] {
+    return this.members.filter(({ running }) => running).map(({ client }) => client);
+  }
+
+  /** @throws Error if a node has exited by itself */
+  demandAlive(): void {
+    for (const { surprise } of this.members) if (surprise !== undefined) throw new Error(surprise);
   }
 
   /** Of any running node. */
@@ -261,10 +280,4 @@ function describeLack(shards: readonly ShardView[], wanted: number): string {
   const [first] = lacking;
   const example = first === undefined ? "" : `, such as ${JSON.stringify(first)}`;
   return `${shards.length} of ${wanted} shards, ${lacking.length} not whole${example}`;
-}
-
-/** What a process said last. */
-function lastLines(path: string, count = 5): string {
-  if (!existsSync(path) || statSync(path).size === 0) return "(nothing said)";
-  return readFileSync(path, "utf8").trimEnd().split("\n").slice(-count).join("\n");
 }

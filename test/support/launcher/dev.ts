@@ -52,14 +52,15 @@ export class Dev {
     return this.lines.some((line) => line.startsWith("ready"));
   }
 
-  async untilReady(): Promise<void> {
+  async untilReady(limitMs = 120_000): Promise<void> {
     await until(
       "dev says ready",
       () => this.ready || !this.process.running,
       // Its own watch over the nodes tells more than a limit here would.
-      { limitMs: 120_000 },
+      { limitMs },
     );
-    if (!this.ready) throw new Error(`dev ended before it was ready: ${this.lines.join("\n")}`);
+    if (!this.ready)
+      throw new Error(`dev exited before it was ready: ${[...this.lines, this.process.logTail].join("\n")}`);
   }
 
   /** Of everything it runs, itself included. */

@@ -19,11 +19,13 @@ export interface OwnProcessOptions {
 }
 
 const stopFd = 3;
+const stopLimitMs = 15_000;
 
 /** A process that a test started, and that does not outlive it. */
 export class OwnProcess {
   readonly exited: Promise<Exit>;
   readonly #child: ChildProcess;
+  readonly #logPath: string;
   #exit: Exit | undefined;
 
   constructor(options: OwnProcessOptions) {
@@ -38,6 +40,7 @@ export class OwnProcess {
     });
     closeSync(log);
     this.#child = child;
+    this.#logPath = logPath;
     (child.stdio[stopFd] as Writable | null)?.on("error", () => {});
     if (onLine !== undefined) readLines(child, onLine);
     this.exited = new Promise((resolve, reject) => {
@@ -66,6 +69,32 @@ export class OwnProcess {
     if (this.running) this.#child.kill(signal);
   }
 
+  /** The last lines of its log. */
+  get logTail(): string {
+    return readFileSync(this.#logPath, "utf8").trimEnd().split("\n").slice(-5).join("\n") || "(empty log)";
+  }
+
+  /** @throws Error with the end of the log if the process has exited */
+  demandAlive(): void {
+    if (this.#exit === undefined) return;
+    const { signal, code } = this.#exit;
+    throw new Error(`the process exited (${signal ?? code}); ${this.#logPath} ends with:\n${this.logTail}`);
+  }
+
+  /** @throws Error if the process exits first */
+  async untilLogged(pattern: RegExp): Promise<void> {
+    const isLogged = (): boolean => pattern.test(readFileSync(this.#logPath, "utf8"));
+    await until(`${this.#logPath} matches ${pattern}`, () => !this.running || isLogged());
+    this.demandAlive();
+  }
+
+  /** Sends SIGTERM, and SIGKILL after 15 s. Resolves once the process has exited. */
+  async stop(): Promise<void> {
+    this.signal("SIGTERM");
+    const timer = setTimeout(() => this.signal("SIGKILL"), stopLimitMs);
+    await this.exited.finally(() => clearTimeout(timer));
+  }
+
   /** `kill -9`; resolves once it is gone. */
   async kill(): Promise<void> {
     this.signal("SIGKILL");
@@ -90,6 +119,15 @@ export function cleanEnvironment(): Record<string, string> {
       const value = process.env[name];
       return value === undefined ? [] : [[name, value]];
     }),
+  );
+}
+
+/** This process's environment without the `KVORUM_` variables, which would change the cluster that is measured. */
+export function inheritedEnvironment(): Record<string, string> {
+  return Object.fromEntries(
+    Object.entries(process.env).flatMap(([name, value]) =>
+      value === undefined || name.startsWith("KVORUM_") ? [] : [[name, value]],
+    ),
   );
 }
 

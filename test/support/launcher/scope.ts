@@ -35,7 +35,7 @@ export class Scope {
       if (keepLogs !== undefined) saveLogs(folder, keepLogs);
       rmSync(folder, { recursive: true, force: true });
     }
-    if (errors.length > 0) throw new AggregateError(errors, "the test's parts did not end well");
+    if (errors.length > 0) throw new AggregateError(errors, `cleanup failed: ${errors.join("; ")}`);
   }
 }
 

@@ -3,7 +3,8 @@
  * it was told, and what it was not told stays unknown (R24).
  * @module
  */
-import { type Answer, type Call, checkRegister, History, type HistoryCondition, isRead } from "#sim";
+import { type Answer, type Call, History, type HistoryCondition, isRead } from "#sim/history";
+import { checkRegister } from "#sim/linearizability";
 import { type HttpClient, header, NoReply, problemOf, type Reply, revisionOf } from "../client/http.ts";
 
 /** What goes as a plain request for a key. */

@@ -157,7 +157,9 @@ export class Watcher {
   }
 }
 
-export function acknowledged(told: readonly Told[]): ReadonlyMap<string, readonly Done[]> {
+export function acknowledged(
+  told: readonly Pick<Told, "key" | "answer">[],
+): ReadonlyMap<string, readonly Done[]> {
   const found = new Map<string, Done[]>();
   for (const { key, answer } of told) {
     const isDelete = answer.kind === "deleted" && answer.deleted;

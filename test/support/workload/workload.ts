@@ -1,9 +1,17 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { type Random, seededRandom } from "#runtime";
+import type { Operation } from "#sim/history";
 import type { HttpClient } from "../client/http.ts";
 import { type CallLimits, type PlainCall, Recorder, type Told } from "./recorder.ts";
 
 export interface LoadOptions {
+  /**
+   * - `mixed`, the default: blind and conditional puts, deletes and all kinds of read on a few shared keys, through the
+   *   servers in turn. The contention gives the linearizability checker the most to find.
+   * - `readAfterWrite`: each client writes its own keys through one server and reads them through the next. The keys
+   *   reach every shard, and no request waits for another client's, so the latencies are the cluster's.
+   */
+  readonly pattern?: "mixed" | "readAfterWrite";
   /** Asked before each call: whom clients may call now. */
   readonly servers: () => readonly HttpClient[];
   readonly recorder?: Recorder;
@@ -11,16 +19,28 @@ export interface LoadOptions {
   readonly keys?: number;
   /** Makes keys of another load other keys. */
   readonly prefix?: string;
-  /** Each client waits up to twice this between calls: the load is bounded on any machine. */
+  /** The mean pause after each call, which bounds the load on any machine. */
   readonly pauseMs?: number;
   readonly limits?: CallLimits;
   readonly seed?: number | string;
 }
 
-/** Closed-loop clients with mixed calls on few keys: blind and conditional puts, deletes, reads of all kinds. */
+export interface Audit {
+  readonly acknowledged: number;
+  readonly failed: number;
+  /** Keys whose final revision is below that of an acknowledged write. */
+  readonly lost: number;
+  /** Linearizable reads that missed a write which was acknowledged before they started. */
+  readonly staleReads: number;
+}
+
+const writesPerKey = 10;
+
+/** Closed-loop clients whose calls are recorded as a history. The tests and the benchmarks both use it. */
 export class Load {
   readonly recorder: Recorder;
-  readonly told: Told[] = [];
+  /** Without the raw responses, which a long run has no memory for. */
+  readonly told: Omit<Told, "reply">[] = [];
   readonly #options: LoadOptions;
   readonly #keys: readonly string[];
   /** The highest revision anybody was told of, by key: for conditions that hold, and some that do not. */
@@ -36,9 +56,11 @@ export class Load {
   }
 
   start(): void {
-    const { clients = 12, seed = 1 } = this.#options;
+    const { pattern = "mixed", clients = 12, seed = 1 } = this.#options;
     const random = seededRandom(seed);
-    const loops = Array.from({ length: clients }, (_, i) => this.#client(i, random.fork(`client ${i}`)));
+    const loops = Array.from({ length: clients }, (_, i) =>
+      pattern === "mixed" ? this.#client(i, random.fork(`client ${i}`)) : this.#readAfterWrite(i),
+    );
     this.#running = Promise.all(loops);
   }
 
@@ -62,6 +84,46 @@ export class Load {
       counts[what] = (counts[what] ?? 0) + 1;
     }
     return counts;
+  }
+
+  /**
+   * Reads every key again after `stop`, and counts what went wrong. Only for `readAfterWrite`, which never deletes.
+   * @param report - receives the counts and every violation that the checker finds
+   * @throws Error if a key cannot be read
+   */
+  async audit(report: (line: string) => void): Promise<Audit> {
+    const { history, acknowledged } = this.recorder;
+    const firstFinalRead = history.operations.length;
+    await this.recorder.readAll(this.#options.servers());
+    const unread = history.operations.slice(firstFinalRead).find(({ answer }) => answer?.kind === "noAnswer");
+    if (unread !== undefined) throw new Error(`the final read of ${unread.key} failed`);
+    const stale = history.registers.flatMap((key) => staleReadsIn(history.of(key)));
+    const lost = new Set(stale.filter(({ id }) => id >= firstFinalRead).map(({ key }) => key)).size;
+    const staleReads = stale.filter(({ id }) => id < firstFinalRead).length;
+    const failed = this.told.length - this.succeeded();
+    report(
+      `${acknowledged} writes acknowledged, ${lost} lost, ${staleReads} stale reads, ${failed} requests failed`,
+    );
+    for (const violation of this.recorder.verdict()) report(`VIOLATION: ${violation}`);
+    return { acknowledged, failed, lost, staleReads };
+  }
+
+  /** The writer and the reader each keep their server until it fails to respond. */
+  async #readAfterWrite(number: number): Promise<void> {
+    const { servers, prefix = "load", pauseMs = 10, limits } = this.#options;
+    const serverIndex = { put: number, get: number + 1 };
+    for (let round = 0; !this.#stopped; round++) {
+      const key = `${prefix}/${number}/${Math.floor(round / writesPerKey)}`;
+      for (const call of [{ kind: "put", value: this.recorder.newValue() }, { kind: "get" }] as const) {
+        const choices = servers();
+        const server = choices[serverIndex[call.kind] % choices.length];
+        if (server === undefined) throw new Error("the workload has no servers");
+        const told = await this.recorder.call(server, `c${number + 1}`, key, call, limits);
+        this.#learn(told);
+        if (told.code === "none") serverIndex[call.kind] += 1;
+        await delay(pauseMs);
+      }
+    }
   }
 
   async #client(number: number, random: Random): Promise<void> {
@@ -92,12 +154,27 @@ export class Load {
     return { kind: "staleGet", ...(random.chance(0.5) && known > 0 ? { minRevision: known } : {}) };
   }
 
-  #learn(told: Told): void {
+  #learn({ reply: _, ...told }: Told): void {
     this.told.push(told);
     const { answer, key } = told;
     if (answer.kind !== "put" && answer.kind !== "found" && answer.kind !== "conditionFailed") return;
     if (answer.revision > (this.#revisions.get(key) ?? 0)) this.#revisions.set(key, answer.revision);
   }
+}
+
+/** @param operations - on one key that is never deleted */
+function staleReadsIn(operations: readonly Operation[]): readonly Operation[] {
+  return operations.filter(({ answer: read, called }) => {
+    if (read?.kind !== "found" && read?.kind !== "absent") return false;
+    const revision = read.kind === "found" ? read.revision : 0;
+    return operations.some(
+      ({ answer, returned }) =>
+        answer?.kind === "put" &&
+        answer.revision > revision &&
+        returned !== undefined &&
+        returned.order < called.order,
+    );
+  });
 }
 
 /** A condition that does not hold and an absent key are answers. */

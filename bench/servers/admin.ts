@@ -1,0 +1,149 @@
+/** A client of the admin API. `kvorum demo` ships it, so it must not import `#test/support`. @module */
+import { randomUUID } from "node:crypto";
+import { setTimeout as delay } from "node:timers/promises";
+import type { ApiType } from "#proto";
+import { type Served, urlOf } from "./served.ts";
+
+const attemptsMax = 10;
+const wholeLimitMs = 180_000;
+
+/** An answer of the admin API. */
+export interface AdminResponse {
+  readonly status: number;
+  readonly body: string;
+}
+
+export type NodeRow = ApiType<"Node">;
+export type ShardRow = ApiType<"Shard">;
+
+/** The cluster that is asked, whose hosts may come and go. */
+export type Asked = Pick<Served, "hosts" | "demandAlive">;
+
+/** Kvorum's admin API, asked through whichever node answers. */
+export class Admin {
+  readonly #kvorum: Asked;
+  #next = 0;
+
+  constructor(kvorum: Asked) {
+    this.#kvorum = kvorum;
+  }
+
+  nodes(): Promise<readonly NodeRow[]> {
+    return this.#list("/v1/admin/nodes");
+  }
+
+  shards(): Promise<readonly ShardRow[]> {
+    return this.#list("/v1/admin/shards");
+  }
+
+  /** @throws Error when no node answers with success */
+  async get<T>(path: string): Promise<T> {
+    return (await this.#get(path)) as T;
+  }
+
+  /** Asks one node after the other until one answers; carried out once however often it is sent. */
+  async send(method: "POST" | "PATCH", path: string, body?: unknown): Promise<AdminResponse> {
+    const key = { "Idempotency-Key": randomUUID() };
+    const json = { headers: { ...key, "Content-Type": "application/json" }, body: JSON.stringify(body) };
+    for (let attempt = 1; ; attempt++) {
+      const { hosts } = this.#kvorum;
+      const host = hosts[this.#next++ % hosts.length];
+      if (host === undefined) throw new Error("the cluster has no hosts");
+      const init = { method, signal: AbortSignal.timeout(10_000) };
+      try {
+        const sent = body === undefined ? { ...init, headers: key } : { ...init, ...json };
+        const answer = await fetch(`${urlOf(host)}${path}`, sent);
+        const told = { status: answer.status, body: await answer.text() };
+        if (answer.status < 500 || attempt === attemptsMax) return told;
+      } catch (error) {
+        this.#kvorum.demandAlive();
+        if (attempt === attemptsMax) throw error;
+      }
+    }
+  }
+
+  /** The shard that a key belongs to, from the header of a read, which is far cheaper than asking placement. */
+  async shardOf(key: string): Promise<number> {
+    const { hosts } = this.#kvorum;
+    const host = hosts[this.#next++ % hosts.length];
+    if (host === undefined) throw new Error("the cluster has no hosts");
+    const answer = await fetch(`${urlOf(host)}/v1/kv/${key}?consistency=stale`, { method: "HEAD" });
+    const shard = Number(answer.headers.get("Kvorum-Shard") ?? Number.NaN);
+    if (Number.isNaN(shard)) throw new Error(`no Kvorum-Shard in the answer for ${key} (${answer.status})`);
+    return shard;
+  }
+
+  async #list<T>(path: string): Promise<readonly T[]> {
+    const items: T[] = [];
+    let cursor: string | null = null;
+    do {
+      const query: string = cursor === null ? "" : `?cursor=${encodeURIComponent(cursor)}`;
+      const page = (await this.#get(`${path}${query}`)) as { items: T[]; cursor: string | null };
+      items.push(...page.items);
+      cursor = page.cursor;
+    } while (cursor !== null);
+    return items;
+  }
+
+  /** @throws Error when no node answers with success */
+  async #get(path: string): Promise<unknown> {
+    let last = "";
+    for (const host of this.#kvorum.hosts) {
+      try {
+        const answer = await fetch(`${urlOf(host)}${path}`, { signal: AbortSignal.timeout(5000) });
+        const text = await answer.text();
+        if (answer.ok) return JSON.parse(text);
+        last = `${answer.status} ${text}`;
+      } catch (error) {
+        last = error instanceof Error ? error.message : String(error);
+      }
+    }
+    this.#kvorum.demandAlive();
+    throw new Error(`GET ${path}: ${last}`);
+  }
+}
+
+/** @throws Error when there is no node */
+export function leadsMost<Node extends Pick<NodeRow, "name">>(
+  nodes: readonly Node[],
+  shards: readonly Pick<ShardRow, "leader">[],
+): Node {
+  const count = (node: Node): number => shards.filter(({ leader }) => leader === node.name).length;
+  const [most] = nodes.toSorted((a, b) => count(b) - count(a));
+  if (most === undefined) throw new Error("the cluster lists no nodes");
+  return most;
+}
+
+/** @returns shard to a key of it, for all of `count` shards */
+export async function findProbeKeys(admin: Admin, count: number): Promise<ReadonlyMap<number, string>> {
+  const found = new Map<number, string>();
+  // About count × ln(count) keys are needed on average; hardly ever so many.
+  const keysMax = Math.ceil(count * (Math.log(count) + 20));
+  let next = 0;
+  const searchers = Array.from({ length: 16 }, async () => {
+    while (found.size < count && next < keysMax) {
+      const key = `probe/${next++}`;
+      found.set(await admin.shardOf(key), key);
+    }
+  });
+  await Promise.all(searchers);
+  if (found.size < count) throw new Error(`found keys of ${found.size} of ${count} shards`);
+  return found;
+}
+
+export async function untilWhole(kvorum: Asked, admin: Admin, shards: number): Promise<void> {
+  const giveUpMs = performance.now() + wholeLimitMs;
+  while (!(await isWhole(admin, shards))) {
+    kvorum.demandAlive();
+    if (performance.now() > giveUpMs) throw new Error(`the cluster was not whole in ${wholeLimitMs} ms`);
+    await delay(250);
+  }
+}
+
+async function isWhole(admin: Admin, count: number): Promise<boolean> {
+  const nodes = await admin.nodes();
+  if (nodes.length < 3 || nodes.some(({ liveness }) => liveness !== "up")) return false;
+  const shards = await admin.shards();
+  const healthy = shards.filter(({ health, leader }) => health === "healthy" && leader != null);
+  return shards.length >= count && healthy.length === shards.length;
+}

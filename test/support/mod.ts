@@ -1,0 +1,11 @@
+/** The launcher and the workload, for the benchmarks. Programs that the package ships must not import this. @module */
+export type { HttpClient } from "./client/http.ts";
+export { Cluster } from "./launcher/cluster.ts";
+export { Dev, devPorts } from "./launcher/dev.ts";
+export { freePorts } from "./launcher/ports.ts";
+export { inheritedEnvironment, OwnProcess } from "./launcher/processes.ts";
+export { root } from "./launcher/root.ts";
+export { Scope } from "./launcher/scope.ts";
+export { until } from "./wait.ts";
+export { Recorder, type Told } from "./workload/recorder.ts";
+export { type Audit, isFine, Load } from "./workload/workload.ts";
