@@ -370,7 +370,7 @@ it("R41: a client that reads its replies may pipeline more than the limits hold"
 it("R41: commands after a full read window are not parsed until it opens", async () => {
   const bench = new Bench();
   await bench.say("GET a", "GET b", "SET c 1");
-  expect(bench.asked.map((intent) => "key" in intent && String(intent.key))).toEqual(["a", "c", "b"]);
+  expect(bench.asked.map((intent) => String("key" in intent ? intent.key : plainWriteOf(intent)?.key))).toEqual(["a", "c", "b"]);
 });
 
 it("a browser's page that sends commands as a form gets nothing done", async () => {
