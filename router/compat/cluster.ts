@@ -53,7 +53,7 @@ export function leaderElsewhere(
 
 /** `/riot/admin/…` */
 export const riotAdmin: FormRoute = {
-  path: /^\/riot\/admin\/(?<what>leader|peers|states)$/,
+  paths: ["/riot/admin/:what(leader|peers|states)"],
   GET: ({ exchange, behind }) => {
     authorise(exchange.grant, "read");
     const { leader, peers } = addressesOf(behind);
@@ -66,7 +66,7 @@ export const riotAdmin: FormRoute = {
 
 /** `/status` */
 export const raftStatus: FormRoute = {
-  path: /^\/status$/,
+  paths: ["/status"],
   GET: ({ exchange, behind }) => {
     authorise(exchange.grant, "read");
     exchange.json(200, "", peersOf(behind));

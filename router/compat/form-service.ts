@@ -1,6 +1,7 @@
+import type { FastifyInstance } from "fastify";
 import { type Consistency, noBytes, type Step } from "#proto";
 import {
-  answerMethods,
+  addRoute,
   authorise,
   type Behind,
   checkKey,
@@ -11,8 +12,6 @@ import {
   Problem,
   type ServerExchange,
   type Service,
-  splitUrl,
-  type Target,
 } from "#router/http";
 import type { ReadOutcome, StepOutcome } from "#router/routing";
 import { Calls, type Succeeded } from "./calls.ts";
@@ -92,8 +91,8 @@ type Method = "GET" | "PUT" | "POST" | "DELETE";
 /** One path of a form, by its methods. */
 export interface FormRoute
   extends Readonly<Partial<Record<Method, (request: FormRequest) => void | Promise<void>>>> {
-  /** Of the raw path; its groups are captured. */
-  readonly path: RegExp;
+  /** In fastify's syntax. A final `*` is captured as `key`. */
+  readonly paths: readonly string[];
 }
 
 /** Serves what a table of routes says. Their names are those under which requests are counted. */
@@ -106,32 +105,29 @@ export class FormService implements Service {
     this.#behind = behind;
   }
 
-  find(url: string): Target {
-    const { path, query } = splitUrl(url);
+  register(app: FastifyInstance): void {
     for (const [form, route] of this.#routes) {
-      const match = route.path.exec(path);
-      if (match !== null) return { name: undefined, form, captured: capturedIn(match), query };
+      addRoute<Uint8Array>(
+        app,
+        { name: undefined, form, paths: route.paths, methods: methodsOf(route) },
+        (method) => {
+          const handler = route[(method === "HEAD" ? "GET" : method) as Method];
+          return {
+            serve: (exchange, body) =>
+              this.serve(async () => await handler?.(new FormRequest(exchange, body, this.#behind))),
+          };
+        },
+      );
     }
-    return { name: undefined, captured: {}, query };
   }
 
-  /** @throws Problem */
-  async serve(exchange: ServerExchange, body: Uint8Array): Promise<void> {
-    const route = this.#routes.get(exchange.target.form ?? "");
-    if (route === undefined) throw new Problem("no_such_route", "there is no resource of this path");
-    const method = exchange.method === "HEAD" ? "GET" : exchange.method;
-    const handler = route[method as Method];
-    if (handler !== undefined) await handler(new FormRequest(exchange, body, this.#behind));
-    else answerMethods(exchange, methodsOf(route));
+  /** Runs the handler of one request. A subclass can override this to add a policy for all its routes. */
+  protected serve(handle: () => Promise<void>): Promise<void> {
+    return handle();
   }
 }
 
 function methodsOf(route: FormRoute): readonly string[] {
   const methods = (["GET", "PUT", "POST", "DELETE"] as const).filter((method) => route[method] !== undefined);
   return methods.flatMap((method) => (method === "GET" ? ["GET", "HEAD"] : method));
-}
-
-/** A group that took no part in the match is left out. */
-function capturedIn({ groups = {} }: RegExpExecArray): Readonly<Record<string, string>> {
-  return Object.fromEntries(Object.entries(groups).filter(([, text]) => text !== undefined));
 }

@@ -16,7 +16,7 @@ import { isMissingKeyspace, writeWhereMissing } from "./keyspaces.ts";
 
 /** `/riot?key=a`: values as they are, in the keyspace `default`. */
 export const riotValue: FormRoute = {
-  path: /^\/riot$/,
+  paths: ["/riot"],
   GET: async (request) => {
     const { exchange, calls } = request;
     const found = await request.read("default", request.keyParameter());
@@ -42,7 +42,7 @@ const missing = { ret: 4 };
 
 /** `/riot/bucket`, whose body is a name. */
 export const riotBuckets: FormRoute = {
-  path: /^\/riot\/bucket\/?$/,
+  paths: ["/riot/bucket", "/riot/bucket/"],
   POST: async (request) => {
     const name = textIn(request.body);
     if (!name) throw new Problem("bad_request", "the body must be the bucket's name, in UTF-8");
@@ -56,7 +56,7 @@ export const riotBuckets: FormRoute = {
 
 /** `/riot/bucket/{bucket}` */
 export const riotBucket: FormRoute = {
-  path: /^\/riot\/bucket\/(?<bucket>[^/]+)$/,
+  paths: ["/riot/bucket/:bucket"],
   GET: async (request) => {
     const name = bucketOf(request);
     const found = await inBuckets(() => request.read(keyspace, markerOf(name)));
@@ -81,7 +81,7 @@ export const riotBucket: FormRoute = {
 
 /** `/riot/bucket/{bucket}/key/{key}` */
 export const riotBucketKey: FormRoute = {
-  path: /^\/riot\/bucket\/(?<bucket>[^/]+)\/key\/(?<key>.+)$/s,
+  paths: ["/riot/bucket/:bucket/key/*"],
   GET: async (request) => {
     const key = keyIn(bucketOf(request), request.key());
     const consistency = request.parameters.text("qs") === "0" ? "stale" : "linearizable";

@@ -7,7 +7,7 @@ const textHead = "Content-Type: text/plain; charset=utf-8\r\nX-Content-Type-Opti
 
 /** An absent key is an empty line. */
 export const stcacheGet: FormRoute = {
-  path: /^\/get$/,
+  paths: ["/get"],
   GET: async (request) => {
     const found = await request.read("default", request.keyParameter());
     const value = found?.stored.value ?? noBytes;
@@ -16,7 +16,7 @@ export const stcacheGet: FormRoute = {
 };
 
 export const stcacheSet: FormRoute = {
-  path: /^\/set$/,
+  paths: ["/set"],
   GET: async (request) => {
     const { exchange, parameters } = request;
     // An image in any page could ask for this, and the browser would say no Origin.

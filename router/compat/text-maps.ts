@@ -13,7 +13,7 @@ const levels: Readonly<Record<string, Consistency>> = { stale: "stale", consiste
 /** @param isStrict - an absent key is `{"foo":""}` */
 export function keyForm(isStrict: boolean): FormRoute {
   return {
-    path: /^\/key(?:\/(?<key>.*))?$/s,
+    paths: ["/key", "/key/", "/key/*"],
     GET: async (request) => {
       const key = request.key();
       if (redirects(request, key)) return;
@@ -35,7 +35,7 @@ export function keyForm(isStrict: boolean): FormRoute {
 /** @param isStrict - an absent key is an empty text */
 export function rastoreForm(isStrict: boolean): FormRoute {
   return {
-    path: /^\/rastore(?:\/(?<key>.*))?$/s,
+    paths: ["/rastore", "/rastore/", "/rastore/*"],
     GET: async (request) => {
       const value = await textOf(request, request.key(), "linearizable", isStrict);
       request.exchange.json(200, value.head, value.text);

@@ -28,13 +28,13 @@ export { decodeBytes, decodeText } from "./request/escapes.ts";
 export { parseJson } from "./request/json-body.ts";
 export { checkStep } from "./request/operations.ts";
 export { badParameter, Query } from "./request/query.ts";
-export { splitUrl, type Target } from "./request/target.ts";
+export { addRoute } from "./server/add-route.ts";
 export { fieldValue } from "./server/exchange.ts";
-export { backlog, connectionsMax, type HttpLimits, type Service } from "./server/listener.ts";
-export { answerMethods } from "./server/methods.ts";
+export { backlog, connectionsMax } from "./server/listener.ts";
 export { firstReadWindow, nextReadWindow } from "./server/read-window.ts";
-export { type Behind, HttpServer, type HttpServerOptions } from "./server/server.ts";
+export { HttpServer, type HttpServerOptions } from "./server/server.ts";
 export type { ServerExchange } from "./server/server-exchange.ts";
+export type { Behind, HttpLimits, Service } from "./server/service.ts";
 export { renewIdentity, secureOptions, type TlsIdentity } from "./server/tls.ts";
 export {
   countedBytesMin,

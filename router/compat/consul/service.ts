@@ -1,13 +1,5 @@
 import { consulKeyspace as keyspace } from "#proto";
-import {
-  authorise,
-  authoriseRange,
-  type Behind,
-  Problem,
-  type ServerExchange,
-  type Service,
-  type Target,
-} from "#router/http";
+import { authorise, authoriseRange, type Behind, Problem, type ServerExchange } from "#router/http";
 import { addressesOf } from "../cluster.ts";
 import { type FormRequest, type FormRoute, FormService } from "../form-service.ts";
 import { isMissingKeyspace, makeKeyspace } from "../keyspaces.ts";
@@ -26,42 +18,32 @@ const makePauseMs = 500;
 const defaultRequestsMax = 2_000;
 
 /** Consul's key-value API over the keyspace `consul`. */
-export class ConsulService implements Service {
+export class ConsulService extends FormService {
+  readonly notFoundText = "of Consul's API, /v1/kv, /v1/txn and /v1/status are served here";
   readonly #behind: Behind;
-  readonly #waits = new Waits();
-  readonly #form: FormService;
+  readonly #waits: Waits;
   readonly #requestsMax: number;
   #isClosed = false;
   /** In flight, blocking queries included. */
   #requests = 0;
 
   constructor(behind: Behind, requestsMax: number = defaultRequestsMax) {
+    const waits = new Waits();
+    const consulKv: FormRoute = {
+      paths: ["/v1/kv", "/v1/kv/", "/v1/kv/*"],
+      GET: (request) => query(request, waits),
+      PUT: put,
+      DELETE: remove,
+    };
+    super({ consulKv, consulTxn, consulStatus }, behind);
+    this.#waits = waits;
     this.#requestsMax = requestsMax;
     this.#behind = behind;
-    this.#form = new FormService(
-      {
-        consulKv: {
-          path: /^\/v1\/kv(?:\/(?<key>.*))?$/s,
-          GET: (request) => query(request, this.#waits),
-          PUT: put,
-          DELETE: remove,
-        },
-        consulTxn,
-        consulStatus,
-      },
-      behind,
-    );
     void this.#makeKeyspace();
   }
 
-  find(url: string): Target {
-    return this.#form.find(url);
-  }
-
   /** @throws Problem */
-  async serve(exchange: ServerExchange, body: Uint8Array): Promise<void> {
-    if (exchange.target.form === undefined)
-      throw new Problem("no_such_route", "of Consul's API, /v1/kv, /v1/txn and /v1/status are served here");
+  protected override async serve(handle: () => Promise<void>): Promise<void> {
     if (this.#requests - this.#waits.count >= this.#requestsMax)
       throw new Problem("too_busy", `${this.#requestsMax} Consul requests are in flight on this node`, {
         retryAfterMs: 1_000,
@@ -69,7 +51,7 @@ export class ConsulService implements Service {
       });
     this.#requests += 1;
     try {
-      await this.#form.serve(exchange, body);
+      await handle();
     } catch (error) {
       // To a client of Consul 404 would say that its key is absent.
       if (!isMissingKeyspace(error)) throw error;
@@ -149,7 +131,7 @@ function refuseSessions({ parameters }: FormRequest): void {
 }
 
 const consulTxn: FormRoute = {
-  path: /^\/v1\/txn$/,
+  paths: ["/v1/txn"],
   PUT: async (request) => {
     const outcome = await transact(request, readOperations(request.body));
     const head = "Content-Type: application/json\r\n";
@@ -168,7 +150,7 @@ function resultJson({ entry, withValue }: Result): string {
 }
 
 const consulStatus: FormRoute = {
-  path: /^\/v1\/status\/(?<what>leader|peers)$/,
+  paths: ["/v1/status/:what(leader|peers)"],
   GET: ({ exchange, behind }) => {
     authorise(exchange.grant, "read");
     const { leader, peers } = addressesOf(behind);

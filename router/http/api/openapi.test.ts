@@ -2,11 +2,9 @@ import { readFileSync } from "node:fs";
 import { Ajv } from "ajv";
 import { describe, expect, it } from "vitest";
 import { apiSchemas, type Code, errorCodes, ttlMsMax } from "#proto";
-import { findTarget } from "../request/target.ts";
 import { errorsMarkdown, errorsPage, errorTexts } from "./error-texts.ts";
 import { openApi } from "./openapi.ts";
 import { queryKinds } from "./parameters.ts";
-import { resourceNames } from "./resources.ts";
 
 const document = openApi("1.2.3");
 const text = JSON.stringify(document);
@@ -14,12 +12,6 @@ const codes = Object.keys(errorCodes) as Code[];
 
 /** That all of it is so on a running node is shown by test/integration/openapi.test.ts. */
 describe("the OpenAPI document", () => {
-  it("has every resource of the server", () => {
-    const urls = Object.keys(document["paths"] as object).map((path) => path.replaceAll(/\{\w+\}/g, "7"));
-    const names = new Set(urls.map((url) => findTarget(url).name));
-    expect([...names].sort()).toEqual([...resourceNames].sort());
-  });
-
   it("refers only to what it has", () => {
     const find = (at: unknown, name: string): unknown => (at as Record<string, unknown> | undefined)?.[name];
     for (const [, pointer = ""] of text.matchAll(/"\$ref":"#\/([^"]+)"/g)) {

@@ -3,13 +3,13 @@ import { codesOf } from "./codes.ts";
 import { components, contentOf, type Json, ref, repeatedParameter } from "./openapi-parts.ts";
 import { Responses } from "./openapi-responses.ts";
 import type { Operation } from "./operation.ts";
-import { operationOf, type Registered, resources } from "./resources.ts";
+import { operationOf, resources, type Variant, variantsOf } from "./resources.ts";
 
 /** The HTTP API as an OpenAPI 3.1 document, made of the tables that the server itself works by. */
 export function openApi(version: string): Json {
   const responses = new Responses();
   const paths = Object.values(resources).flatMap((resource) =>
-    formsOf(resource).map((form) => [form.path, describePath(form, responses)]),
+    variantsOf(resource).map((variant) => [variant.path, describePath(variant, responses)]),
   );
   return {
     openapi: "3.1.0",
@@ -34,38 +34,14 @@ export function openApi(version: string): Json {
   };
 }
 
-/** A resource under one of its paths. */
-interface Form extends Registered {
-  /** Makes an operation's id this path's own. */
-  readonly suffix: string;
-  readonly tag: string;
-}
-
-/** Data there is for each keyspace, and a key may stand in the query. */
-function formsOf(resource: Registered): readonly Form[] {
-  const { path, kind } = resource;
-  const forms = [{ ...resource, suffix: "", tag: kind }];
-  if (kind === "key") {
-    forms.push({ ...resource, path: path.slice(0, -"/{key}".length), suffix: "ByQuery", tag: kind });
-  }
-  if (kind !== "key" && kind !== "data") return forms;
-  const ofKeyspaces = forms.map((form) => ({
-    ...form,
-    path: form.path.replace("/v1/", "/v1/ks/{keyspace}/"),
-    suffix: `${form.suffix}InKeyspace`,
-    tag: "keyspace",
-  }));
-  return [...forms, ...ofKeyspaces];
-}
-
-function describePath(form: Form, responses: Responses): Json {
-  const inPath = [...form.path.matchAll(/\{(\w+)\}/g)].map(([, name]) => `path.${name}`);
-  const common = [...inPath, ...(isByQuery(form) ? ["key"] : []), "X-Request-Id", "Kvorum-Trace"];
-  const operations = form.methods.flatMap((method) => {
-    const operation = operationOf(form, method);
+function describePath(variant: Variant, responses: Responses): Json {
+  const inPath = [...variant.path.matchAll(/\{(\w+)\}/g)].map(([, name]) => `path.${name}`);
+  const common = [...inPath, ...(isByQuery(variant) ? ["key"] : []), "X-Request-Id", "Kvorum-Trace"];
+  const operations = variant.methods.flatMap((method) => {
+    const operation = operationOf(variant, method);
     return operation === undefined
       ? []
-      : [[method.toLowerCase(), describe(form, method, operation, responses)]];
+      : [[method.toLowerCase(), describe(variant, method, operation, responses)]];
   });
   return {
     parameters: common.map((name) => ref("parameters", name)),
@@ -73,24 +49,24 @@ function describePath(form: Form, responses: Responses): Json {
   };
 }
 
-function isByQuery({ suffix }: Form): boolean {
+function isByQuery({ suffix }: Variant): boolean {
   return suffix.startsWith("ByQuery");
 }
 
-function describe(form: Form, method: string, operation: Operation, responses: Responses): Json {
+function describe(variant: Variant, method: string, operation: Operation, responses: Responses): Json {
   const { id, summary, query = [], repeats = [], headers = [], body, formats, answers } = operation;
   const single = query.filter((name) => !repeats.includes(name));
-  const once = form.kind === "admin" && !["GET", "HEAD"].includes(method) ? ["Idempotency-Key"] : [];
+  const once = variant.kind === "admin" && !["GET", "HEAD"].includes(method) ? ["Idempotency-Key"] : [];
   const good = Object.entries(answers).map(([status, bodies]) => [status, responses.answer(bodies, formats)]);
   const notes = [
     ...(method === "HEAD" ? ["the headers alone"] : []),
-    ...(isByQuery(form) ? ["key in the query"] : []),
+    ...(isByQuery(variant) ? ["key in the query"] : []),
   ];
   return {
-    operationId: `${id}${method === "HEAD" ? "Head" : ""}${form.suffix}`,
-    tags: [form.tag],
+    operationId: `${id}${method === "HEAD" ? "Head" : ""}${variant.suffix}`,
+    tags: [variant.tag],
     summary: notes.length === 0 ? summary : `${summary} (${notes.join(", ")})`,
-    ...(form.isOpen === true ? { security: [] } : {}),
+    ...(variant.isOpen === true ? { security: [] } : {}),
     parameters: [
       ...repeats.map(repeatedParameter),
       ...[...single, ...headers, ...once].map((name) => ref("parameters", name)),
@@ -98,6 +74,6 @@ function describe(form: Form, method: string, operation: Operation, responses: R
     ...(body === undefined
       ? {}
       : { requestBody: { required: "required" in apiSchemas[body], content: contentOf([body], formats) } }),
-    responses: { ...Object.fromEntries(good), ...responses.refusals(codesOf(form, method, operation)) },
+    responses: { ...Object.fromEntries(good), ...responses.refusals(codesOf(variant, method, operation)) },
   };
 }

@@ -59,6 +59,31 @@ function withTimeout(kind: Kind, operation: Operation | undefined): Operation | 
   return { ...operation, query: [...(operation.query ?? []), "timeout"] };
 }
 
+/** A resource under one of its paths. */
+export interface Variant extends Registered {
+  /** Appended to operation ids, to keep them unique. */
+  readonly suffix: string;
+  /** Its OpenAPI tag. */
+  readonly tag: string;
+}
+
+/** Key and data resources also exist per keyspace, and a key can also be given in the query. */
+export function variantsOf(resource: Registered): readonly Variant[] {
+  const { path, kind } = resource;
+  const variants = [{ ...resource, suffix: "", tag: kind }];
+  if (kind === "key") {
+    variants.push({ ...resource, path: path.slice(0, -"/{key}".length), suffix: "ByQuery", tag: kind });
+  }
+  if (kind !== "key" && kind !== "data") return variants;
+  const perKeyspace = variants.map((variant) => ({
+    ...variant,
+    path: variant.path.replace("/v1/", "/v1/ks/{keyspace}/"),
+    suffix: `${variant.suffix}InKeyspace`,
+    tag: "keyspace",
+  }));
+  return [...variants, ...perKeyspace];
+}
+
 export function operationOf(resource: Resource | undefined, method: string): Operation | undefined {
   return resource?.[(method === "HEAD" ? "GET" : method) as Method];
 }

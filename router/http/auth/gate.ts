@@ -50,12 +50,8 @@ export class Gate {
 }
 
 /** @throws Problem uri_too_long, headers_too_large, bad_request */
-export function checkHead({
-  url = "",
-  originalUrl,
-  rawHeaders,
-}: IncomingMessage & { originalUrl?: string }): void {
-  if ((originalUrl ?? url).length > partBytesMax) {
+export function checkHead({ url = "", rawHeaders }: IncomingMessage): void {
+  if (url.length > partBytesMax) {
     throw new Problem("uri_too_long", `the request line has more than ${partBytesMax} bytes`);
   }
   let bytes = 0;

@@ -3,7 +3,7 @@ import { noBytes } from "#proto";
 import { resources } from "../api/resources.ts";
 import { fullGrant, type Grant } from "../auth/access.ts";
 import type { BodyLimits, Receiver } from "../request/body.ts";
-import { findTarget, type Target } from "../request/target.ts";
+import { keyTarget, type Target } from "../request/target.ts";
 import type { Exchange, ExchangeOptions } from "../server/exchange.ts";
 import { firstReadWindow, nextReadWindow } from "../server/read-window.ts";
 import { countedBytesMin, stalledMs } from "../server/unread.ts";
@@ -158,8 +158,8 @@ export class DirectConnection implements Receiver {
   /** @returns undefined: not for this way */
   #target(): Target | undefined {
     const { method, url, fields } = this.#head;
-    const target = findTarget(url);
-    if (target.name !== "key" || !resources.key.methods.includes(method)) return undefined;
+    const target = keyTarget(url);
+    if (target === undefined || !resources.key.methods.includes(method)) return undefined;
     const { shared, limits } = this.#service;
     if (shared.closing || fields.contentLength > (method === "PUT" ? limits().bodyBytes : 0))
       return undefined;

@@ -9,7 +9,7 @@ import { connect as connectSecurely } from "node:tls";
 import { fileURLToPath } from "node:url";
 import fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from "vitest";
-import { realClock } from "#runtime";
+import { realClock, silentLogger } from "#runtime";
 import { fullGrant, parseTokenFile, type TokenRule } from "../auth/access.ts";
 import { BodyBudget } from "../request/body.ts";
 import { HttpMetrics } from "../server/metrics.ts";
@@ -516,6 +516,7 @@ describe("connections that do nothing", () => {
     ];
     const shared = {
       ownName: "n1",
+      logger: silentLogger,
       clock,
       metrics,
       budget,

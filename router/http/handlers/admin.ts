@@ -1,14 +1,15 @@
-import { type AdminRequest, type NodeId, noBytes } from "#proto";
+import { type AdminRequest, type ApiType, type NodeId, noBytes } from "#proto";
 import type { AdminOutcome, Router } from "#router/routing";
 import type { Clock } from "#runtime";
 import type { Operation } from "../api/operation.ts";
+import type { QueryName } from "../api/parameters.ts";
 import { Problem } from "../api/problem.ts";
 import { authorise } from "../auth/access.ts";
-import { negotiate } from "../request/accept.ts";
+import { requireType } from "../request/accept.ts";
 import { checkKey } from "../request/data-request.ts";
 import { decodeText } from "../request/escapes.ts";
 import { idempotencyKey } from "../request/idempotency-key.ts";
-import { keyOf, readJson } from "../request/json-body.ts";
+import { keyOf } from "../request/json-body.ts";
 import type { Query } from "../request/query.ts";
 import type { Target } from "../request/target.ts";
 import { type Exchange, fieldValue } from "../server/exchange.ts";
@@ -19,7 +20,8 @@ import { EventStreams } from "./event-streams.ts";
 const waitMinMs = 50;
 const waitMaxMs = 1_000;
 const streamsMax = 256;
-const eventTypes = ["text/event-stream", "application/json"];
+
+export type JsonObject = Readonly<Record<string, unknown>>;
 
 export interface AdminOptions {
   readonly router: Pick<Router, "admin">;
@@ -50,16 +52,17 @@ export class AdminHandlers {
     this.#streams.close();
   }
 
-  /** @throws Problem */
-  serve(exchange: ServerExchange, body: Uint8Array): void {
-    authorise(exchange.grant, exchange.isWrite ? "admin" : "read");
-    const query = exchange.query();
+  /**
+   * @param body - already validated against the operation's schema
+   * @throws Problem
+   */
+  serve(exchange: ServerExchange, body: JsonObject): void {
     if (exchange.operation?.asks === "events.list") {
-      this.#events(exchange, query);
+      this.#events(exchange);
       return;
     }
-    demandJson(exchange);
-    const request = readRequest(exchange, query, body);
+    const { query, parameters } = readAdminHead(exchange);
+    const request = readRequest(exchange, parameters, body);
     const timeoutMs = query.timeoutMs();
     const deadlineMs = this.#options.clock.nowMs() + timeoutMs;
     this.#options.router.admin(request, timeoutMs, (outcome) => {
@@ -92,11 +95,11 @@ export class AdminHandlers {
   }
 
   /** As a stream, or what there is by now as JSON. */
-  #events(exchange: ServerExchange, query: Query): void {
+  #events(exchange: ServerExchange): void {
     const { headers, method, response } = exchange;
-    const type = negotiate(headers.accept, eventTypes);
-    if (type === undefined)
-      throw new Problem("not_acceptable", `this is given as ${eventTypes.join(" or ")}`);
+    authorise(exchange.grant, "read");
+    const query = exchange.query();
+    const type = requireType(exchange, "text/event-stream", "application/json");
     const { id: shard } = pathParameters(exchange.target);
     const timeoutMs = query.timeoutMs();
     const since = lastEventId(headers["last-event-id"]) ?? query.take("since") ?? 0;
@@ -162,23 +165,31 @@ interface Waiting {
   readonly pauseMs: number;
 }
 
-/** @throws Problem not_acceptable */
-export function demandJson(exchange: Exchange, type = "application/json"): void {
-  if (negotiate(exchange.headers.accept, [type]) === undefined) {
-    throw new Problem("not_acceptable", `this is given as ${type} only`);
-  }
+/**
+ * Authorises an admin request, and reads its path and query parameters.
+ * @throws Problem
+ */
+export function readAdminHead(exchange: Exchange): {
+  readonly query: Query;
+  readonly parameters: JsonObject;
+} {
+  authorise(exchange.grant, exchange.isWrite ? "admin" : "read");
+  const query = exchange.query();
+  requireType(exchange, "application/json");
+  return {
+    query,
+    parameters: {
+      ...pathParameters(exchange.target),
+      ...queryParameters(exchange.operation?.query ?? [], query),
+    },
+  };
 }
 
 /** @throws Problem */
-function readRequest(exchange: Exchange, query: Query, body: Uint8Array): AdminRequest {
-  const { isWrite, operation, target } = exchange;
-  if (operation?.asks === undefined)
-    throw new Error("placement's name stands with each operation of its API");
-  const parameters: Record<string, unknown> = {
-    ...pathParameters(target),
-    ...queryParameters(operation, query),
-    ...(isWrite ? bodyParameters(exchange, operation, body) : {}),
-  };
+function readRequest(exchange: Exchange, fromUrl: JsonObject, body: JsonObject): AdminRequest {
+  const { isWrite, operation } = exchange;
+  if (operation?.asks === undefined) throw new Error("an admin operation must name its placement operation");
+  const parameters: Record<string, unknown> = { ...fromUrl, ...bodyParameters(operation, body) };
   const key = idempotencyKey(exchange);
   // A dry run changes nothing: there is nothing to keep a record of.
   if (isWrite && key !== undefined && parameters["dry_run"] !== true) parameters["idempotency_key"] = key;
@@ -207,7 +218,7 @@ function segment(raw: string): string {
 }
 
 /** All but what is for this router alone. @throws Problem */
-function queryParameters({ query: names = [] }: Operation, query: Query): Record<string, unknown> {
+function queryParameters(names: readonly QueryName[], query: Query): Record<string, unknown> {
   const parameters: Record<string, unknown> = {};
   for (const name of names) {
     const value = name === "key" ? (query.take(name) ?? noBytes) : query.take(name);
@@ -218,14 +229,10 @@ function queryParameters({ query: names = [] }: Operation, query: Query): Record
 }
 
 /** @throws Problem */
-function bodyParameters(
-  exchange: Exchange,
-  { body: schema = "NoFields" }: Operation,
-  body: Uint8Array,
-): Readonly<Record<string, unknown>> {
-  if (schema === "Settings") return { changes: readJson(exchange, body, schema) };
-  if (schema !== "Split") return readJson(exchange, body, schema) as Readonly<Record<string, unknown>>;
-  const { at, ...rest } = readJson(exchange, body, schema);
+function bodyParameters({ body: schema }: Operation, body: JsonObject): JsonObject {
+  if (schema === "Settings") return { changes: body };
+  if (schema !== "Split") return body;
+  const { at, ...rest } = body as ApiType<"Split">;
   return at === undefined ? rest : { at: keyOf("at", at) };
 }
 

@@ -3,10 +3,10 @@ import { decodeKey, noBytes } from "#proto";
 import type { RouteCache, Router, ViewOutcome, ViewPage } from "#router/routing";
 import { Problem, problemFields } from "../api/problem.ts";
 import { authoriseRange } from "../auth/access.ts";
+import { requireType } from "../request/accept.ts";
 import { jsonOfBytes } from "../request/byte-values.ts";
 import { readRequest } from "../request/data-request.ts";
 import type { ServerExchange } from "../server/server-exchange.ts";
-import { demandJson } from "./admin.ts";
 import { type NodeName, problemOf, servedHead } from "./failures.ts";
 import { headFields } from "./results.ts";
 
@@ -35,7 +35,7 @@ export class BackupHandler {
 
   /** @throws Problem for what is wrong with the request itself */
   serve(exchange: ServerExchange): void {
-    demandJson(exchange, linesType);
+    requireType(exchange, linesType);
     const { keyspace, grant, query, timeoutMs } = readRequest(exchange);
     authoriseRange(grant, "read", { start: noBytes, end: noBytes });
     const part = query.take("part") ?? "";

@@ -7,9 +7,9 @@ import type { MetricValues } from "../api/metrics.ts";
 import { openApi } from "../api/openapi.ts";
 import { Problem } from "../api/problem.ts";
 import { authorise } from "../auth/access.ts";
+import { requireType } from "../request/accept.ts";
 import type { Exchange } from "../server/exchange.ts";
 import { type HttpMetrics, routerValues } from "../server/metrics.ts";
-import { demandJson } from "./admin.ts";
 
 export interface Readiness {
   readonly ready: boolean;
@@ -74,8 +74,7 @@ export class Pages {
     exchange.json(200, noStore, view);
   }
 
-  /** @param fail - what went wrong after the call had returned */
-  metrics(exchange: Exchange, fail: (error: unknown) => void): void {
+  async metrics(exchange: Exchange): Promise<void> {
     authorise(exchange.grant, "read");
     exchange.query();
     const { router, cache, collect } = this.#options;
@@ -86,14 +85,12 @@ export class Pages {
       kvorum_http_unread_bytes: unreadBytes(),
     };
     const head = `Content-Type: text/plain; version=0.0.4; charset=utf-8\r\n${noStore}`;
-    metrics
-      .page([routerValues(router, cache), own, ...collect()])
-      .then((text) => exchange.answer(200, head, text), fail);
+    exchange.answer(200, head, await metrics.page([routerValues(router, cache), own, ...collect()]));
   }
 
   openapi(exchange: Exchange): void {
     exchange.query();
-    demandJson(exchange);
+    requireType(exchange, "application/json");
     exchange.json(200, "Cache-Control: no-cache\r\n", openApi(this.#options.version));
   }
 
@@ -101,13 +98,13 @@ export class Pages {
     page(exchange, reference, referencePolicy);
   }
 
-  /** Read when somebody asks for it. @param fail - what went wrong after the call had returned */
-  docsScript(exchange: Exchange, fail: (error: unknown) => void): void {
+  /** Read when somebody asks for it. */
+  async docsScript(exchange: Exchange): Promise<void> {
     exchange.query();
-    demandJson(exchange, "text/javascript");
+    requireType(exchange, "text/javascript");
     const head = "Content-Type: text/javascript; charset=utf-8\r\nCache-Control: max-age=86400\r\n";
     const path = createRequire(import.meta.url).resolve("rapidoc");
-    readFile(path).then((script) => exchange.answer(200, head, script), fail);
+    exchange.answer(200, head, await readFile(path));
   }
 
   docsErrors(exchange: Exchange): void {
@@ -128,7 +125,7 @@ const referencePolicy =
 
 function page(exchange: Exchange, html: string, policy: string): void {
   exchange.query();
-  demandJson(exchange, "text/html");
+  requireType(exchange, "text/html");
   const head = [
     "Content-Type: text/html; charset=utf-8",
     `Content-Security-Policy: ${policy}`,

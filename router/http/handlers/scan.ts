@@ -1,7 +1,7 @@
 import type { RangeDeleteOutcome, Router, ScannedItem, ScanOutcome } from "#router/routing";
 import { Problem } from "../api/problem.ts";
 import { authoriseRange } from "../auth/access.ts";
-import { negotiate } from "../request/accept.ts";
+import { requireType } from "../request/accept.ts";
 import { base64OfBytes, jsonOfBytes } from "../request/byte-values.ts";
 import { refuseConditions } from "../request/conditions.ts";
 import { readFreshness, readRequest } from "../request/data-request.ts";
@@ -38,8 +38,7 @@ export class ScanHandler {
   /** @throws Problem for what is wrong with the request itself */
   serve(exchange: ServerExchange): void {
     const offered = exchange.isWrite ? [types.page] : Object.values(types);
-    const type = negotiate(exchange.headers.accept, offered);
-    if (type === undefined) throw new Problem("not_acceptable", `this is given as ${offered.join(" or ")}`);
+    const type = requireType(exchange, ...offered);
     if (exchange.isWrite) this.#delete(exchange);
     else this.#scan(exchange, type === types.lines);
   }

@@ -1,5 +1,5 @@
 import { latin1Of, type Step } from "#proto";
-import type { HttpLimits } from "../server/listener.ts";
+import type { HttpLimits } from "../server/service.ts";
 
 /** So much is under way at once, at most. */
 const openMax = 1_000;

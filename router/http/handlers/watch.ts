@@ -3,7 +3,7 @@ import type { KeyRange, Router } from "#router/routing";
 import type { Cancel, Clock } from "#runtime";
 import { Problem } from "../api/problem.ts";
 import { authoriseRange } from "../auth/access.ts";
-import { negotiate } from "../request/accept.ts";
+import { requireType } from "../request/accept.ts";
 import { checkKey, readRequest } from "../request/data-request.ts";
 import type { Query } from "../request/query.ts";
 import type { ServerExchange } from "../server/server-exchange.ts";
@@ -44,8 +44,7 @@ export class WatchHandler {
 
   /** @throws Problem */
   serve(exchange: ServerExchange): void {
-    const type = negotiate(exchange.headers.accept, types);
-    if (type === undefined) throw new Problem("not_acceptable", `this is given as ${types.join(" or ")}`);
+    const type = requireType(exchange, ...types);
     const { keyspace, grant, query, timeoutMs } = readRequest(exchange);
     const ranges = readRanges(query);
     for (const range of ranges) authoriseRange(grant, "read", range);

@@ -1,3 +1,17 @@
+import { Problem } from "../api/problem.ts";
+import type { Exchange } from "../server/exchange.ts";
+
+/**
+ * Chooses the response's media type by the request's `Accept` header.
+ * @param offered - in order of preference
+ * @throws Problem not_acceptable
+ */
+export function requireType({ headers }: Exchange, ...offered: readonly string[]): string {
+  const type = negotiate(headers.accept, offered);
+  if (type !== undefined) return type;
+  throw new Problem("not_acceptable", `this resource is only available as ${offered.join(" or ")}`);
+}
+
 /**
  * Which of `offered` (best first) an Accept header allows (RFC 9110, 12.5.1): the one it weighs highest, of
  * equals the first. Parameters other than `q` are ignored.

@@ -1,7 +1,7 @@
 import { decodeRaw, encode, ProtocolError } from "#proto";
 import { Problem } from "../api/problem.ts";
 import type { Exchange } from "../server/exchange.ts";
-import { negotiate } from "./accept.ts";
+import { requireType } from "./accept.ts";
 import { chunkOf, jsonOfBytes } from "./byte-values.ts";
 import { mediaType, parseJson } from "./json-body.ts";
 
@@ -64,13 +64,7 @@ export function formatOfBody({ contentType }: Exchange): Format {
 }
 
 /** The request's own unless another one is asked for. @throws Problem not_acceptable */
-export function formatOfAnswer({ headers }: Exchange, own: Format): Format {
-  const offered = own === json ? [json, msgpack] : [msgpack, json];
-  const type = negotiate(
-    headers.accept,
-    offered.map((format) => format.type),
-  );
-  const chosen = offered.find((format) => format.type === type);
-  if (chosen !== undefined) return chosen;
-  throw new Problem("not_acceptable", `this is given as ${json.type} or ${msgpack.type}`);
+export function formatOfAnswer(exchange: Exchange, own: Format): Format {
+  const other = own === json ? msgpack : json;
+  return requireType(exchange, own.type, other.type) === own.type ? own : other;
 }

@@ -1,8 +1,7 @@
-import { type ApiType, keyBytesMax, type SchemaName } from "#proto";
+import { type ApiType, keyBytesMax } from "#proto";
 import { Problem } from "../api/problem.ts";
 import type { Exchange } from "../server/exchange.ts";
 import { bytesIn } from "./byte-values.ts";
-import { misfitOf } from "./validation.ts";
 
 /** Bodies of the admin API: settings, labels, one key. */
 export const jsonBytesMax: number = 64 * 1024;
@@ -10,22 +9,11 @@ export const jsonBytesMax: number = 64 * 1024;
 export const operationsBytesMax: number = 4 * 1024 * 1024;
 
 /**
- * A JSON object as its schema describes it.
- * @param body - of no bytes: an object without fields
- * @throws Problem naming what is wrong
+ * Parses a JSON body. An empty body counts as an object without fields.
+ * @throws Problem unsupported_media_type, bad_request
  */
-export function readJson<Name extends SchemaName>(
-  exchange: Exchange,
-  body: Uint8Array,
-  name: Name,
-): ApiType<Name> {
-  const value = body.length === 0 ? {} : parse(exchange, body);
-  const misfit = misfitOf(value, name);
-  if (misfit !== undefined) throw new Problem("bad_parameter", misfit);
-  return value as ApiType<Name>;
-}
-
-function parse({ contentType }: Exchange, body: Uint8Array): object {
+export function parseJsonObject({ contentType }: Exchange, body: Uint8Array): object {
+  if (body.length === 0) return {};
   if (mediaType(contentType) !== "application/json") {
     throw new Problem("unsupported_media_type", "the body must be application/json, in UTF-8");
   }

@@ -8,7 +8,7 @@ import { negotiate } from "./accept.ts";
 import { matches, parseConditions } from "./conditions.ts";
 import { decodeBytes, decodeText } from "./escapes.ts";
 import { Query } from "./query.ts";
-import { findTarget } from "./target.ts";
+import { keyTarget } from "./target.ts";
 
 function codeOf(run: () => unknown): string {
   try {
@@ -38,7 +38,7 @@ describe("keys in URLs", () => {
         const text = upper
           ? escapeKey(key, all).replace(/%../g, (e) => e.toUpperCase())
           : escapeKey(key, all);
-        const target = findTarget(`/v1/kv/${text}?timeout=1s`);
+        const target = keyTarget(`/v1/kv/${text}?timeout=1s`)!;
         expect(target).toMatchObject({ name: "key", query: "timeout=1s" });
         expect([...decodeBytes(target.captured["key"]!)!]).toEqual([...key]);
       }),
@@ -64,7 +64,7 @@ describe("keys in URLs", () => {
     { text: "%c3%a9", want: "é" },
     { text: "a#b", want: "a#b" },
   ])("$text is $want", ({ text, want }) => {
-    expect(decodeBytes(findTarget(`/v1/kv/${text}`).captured["key"]!)?.toString()).toBe(want);
+    expect(decodeBytes(keyTarget(`/v1/kv/${text}`)!.captured["key"]!)?.toString()).toBe(want);
   });
 
   it.each(["%", "%f", "%fg", "%zz", "a%", "%%41", "% 1", "%+1"])("%j is badly escaped", (text) => {
@@ -75,34 +75,6 @@ describe("keys in URLs", () => {
   it("text must be UTF-8, bytes need not be", () => {
     expect(decodeText("%ff")).toBeUndefined();
     expect(decodeBytes("%ff%00")).toEqual(Buffer.of(0xff, 0));
-  });
-});
-
-describe("paths", () => {
-  it.each([
-    { url: "/v1/kv", want: { name: "key", captured: {}, query: "" } },
-    { url: "/v1/kv/?key=a", want: { name: "key", captured: {}, query: "key=a" } },
-    { url: "/v1/kv?key=a?b", want: { name: "key", captured: {}, query: "key=a?b" } },
-    {
-      url: "/v1/ks/other/kv/a/b",
-      want: { name: "key", captured: { keyspace: "other", key: "a/b" } },
-    },
-    { url: "/v1/ks/other/kv", want: { name: "key", captured: { keyspace: "other" } } },
-    { url: "/v1/ks//kv/a", want: { name: undefined } },
-    { url: "/v1/ks/kv/a", want: { name: undefined } },
-    { url: "/v1/ks/a/ks/b/kv/c", want: { name: undefined } },
-    { url: "/v1/ks/a/admin/nodes", want: { name: undefined } },
-    { url: "/v1/ks/a/healthz", want: { name: undefined } },
-    { url: "/v1/admin/nodes/n1", want: { name: "node", captured: { name: "n1" } } },
-    { url: "/v1/admin/nodes/n1/x", want: { name: undefined } },
-    { url: "/v1/admin/shards/7", want: { name: "shard", captured: { id: "7" } } },
-    { url: "/v1/kvx", want: { name: undefined } },
-    { url: "//v1/kv/a", want: { name: undefined } },
-    { url: "http://h:1/v1/kv/a", want: { name: "key", captured: { key: "a" } } },
-    { url: "*", want: { name: undefined } },
-    { url: "/toString", want: { name: undefined } },
-  ])("$url", ({ url, want }) => {
-    expect(findTarget(url)).toMatchObject(want);
   });
 });
 

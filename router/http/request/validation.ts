@@ -1,18 +1,34 @@
 import { Ajv, type AnySchemaObject, type ErrorObject, type ValidateFunction } from "ajv";
 import { apiSchemas, isName, parseDurationMs, type SchemaName } from "#proto";
+import { Problem } from "../api/problem.ts";
 
 /** A drain's. */
 const timeSpanMsMax = 365 * 86_400_000;
 
-/** Made when the first JSON comes in. */
-let checks: Ajv | undefined;
+/** Created for the first JSON body, which keeps schema compilation out of start-up. */
+let validators: Ajv | undefined;
 
-/** @returns why `value` is not what the schema describes, naming the field; undefined where it is */
-export function misfitOf(value: unknown, name: SchemaName): string | undefined {
-  checks ??= compile();
-  const check = checks.getSchema(`api#/components/schemas/${name}`) as ValidateFunction;
-  const error = check(value) ? undefined : check.errors?.at(-1);
-  return error === undefined ? undefined : describe(error);
+interface SchemaRef {
+  readonly $ref: string;
+}
+
+/** Refers to a schema of proto/api, for a route's `schema` option. */
+export function schemaRef(name: SchemaName): SchemaRef {
+  return { $ref: `api#/components/schemas/${name}` };
+}
+
+/** fastify's validator compiler. A validator fails with `bad_parameter`, and names the field. */
+export function compileValidator({
+  schema,
+}: {
+  readonly schema: SchemaRef;
+}): (value: unknown) => true | { error: Problem } {
+  return (value) => {
+    validators ??= compile();
+    const validate = validators.getSchema(schema.$ref) as ValidateFunction;
+    const error = validate(value) ? undefined : validate.errors?.at(-1);
+    return error === undefined || { error: new Problem("bad_parameter", describe(error)) };
+  };
 }
 
 function compile(): Ajv {

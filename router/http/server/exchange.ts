@@ -1,6 +1,6 @@
 import type { IncomingHttpHeaders } from "node:http";
 import { errorCodes, noBytes, type Outcome } from "#proto";
-import type { Clock } from "#runtime";
+import type { Clock, Logger } from "#runtime";
 import type { Operation } from "../api/operation.ts";
 import { answerHeaders, type QueryName } from "../api/parameters.ts";
 import { Problem, problemJson } from "../api/problem.ts";
@@ -17,6 +17,7 @@ export interface ExchangeOptions {
   /** Named in answers that no shard's node gave. */
   readonly ownName: string;
   readonly clock: Clock;
+  readonly logger: Logger;
   readonly metrics: HttpMetrics;
   readonly budget: BodyBudget;
   readonly unread: UnreadAnswers;
@@ -146,6 +147,16 @@ export abstract class Exchange {
       head,
       problemJson(problem, this.requestId, this.#outcomeOf(problem)),
     );
+  }
+
+  /** Responds with a thrown `Problem`. Any other error is a bug: it is logged, and the response is `internal`. */
+  failWith(error: unknown): void {
+    if (error instanceof Problem) return this.fail(error);
+    this.#options.logger.error(
+      { err: error, request_id: this.requestId },
+      "a request failed inside the server",
+    );
+    this.fail(new Problem("internal", "an unexpected fault; the log has it under the request_id"));
   }
 
   /**

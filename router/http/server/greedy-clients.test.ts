@@ -64,10 +64,10 @@ describe("a client that reads nothing of what it asks for (R41)", () => {
   });
 
   it.each([
-    { method: "GET", url: "/v1/kv/large?timeout=100ms" },
-    { method: "GET", url: "/v1/scan?timeout=100ms" },
-    { method: "GET", url: "/v1/scan?timeout=100ms", headers: { accept: "application/x-ndjson" } },
-    { method: "POST", url: "/v1/batch?timeout=100ms", payload: { ops: [{ get: { key: "large" } }] } },
+    { method: "GET", url: "/v1/kv/large?timeout=50ms" },
+    { method: "GET", url: "/v1/scan?timeout=50ms" },
+    { method: "GET", url: "/v1/scan?timeout=50ms", headers: { accept: "application/x-ndjson" } },
+    { method: "POST", url: "/v1/batch?timeout=50ms", payload: { ops: [{ get: { key: "large" } }] } },
   ] as const)("$method $url waits for room, and gets 429 if none comes in time", async (request) => {
     const value = Buffer.alloc(100_000, "x");
     const stored = { revision: 1, contentType: "a/b", value };
@@ -79,7 +79,7 @@ describe("a client that reads nothing of what it asks for (R41)", () => {
     const rejected = await made.server.inject(request);
     expect([rejected.statusCode, rejected.json().code]).toEqual([429, "too_busy"]);
     admits.mockReturnValueOnce(false);
-    const retried = await made.server.inject({ ...request, url: request.url.replace("100ms", "60s") });
+    const retried = await made.server.inject({ ...request, url: request.url.replace("50ms", "60s") });
     expect([retried.statusCode, retried.body.includes(String(value))]).toEqual([200, true]);
     expect(made.reads.length + made.scans.length).toBe(3);
   });

@@ -1,14 +1,16 @@
-import type { IncomingMessage, Server, ServerOptions, ServerResponse } from "node:http";
+import type { IncomingMessage, Server, ServerOptions } from "node:http";
 import type { Socket } from "node:net";
 import {
   type FastifyInstance,
+  type FastifyReply,
+  type FastifyRequest,
   type FastifyServerFactory,
   fastify,
+  type HookHandlerDoneFunction,
   type InjectOptions,
   type LightMyRequestResponse,
 } from "fastify";
 import { noBytes } from "#proto";
-import type { Logger } from "#runtime";
 import { Problem } from "../api/problem.ts";
 import type { Registered } from "../api/resources.ts";
 import { checkHead, type Gate } from "../auth/gate.ts";
@@ -16,12 +18,14 @@ import { keepAliveMs } from "../fast-path/exchange.ts";
 import { type BodyLimits, collectBody, noRoom, tooLarge } from "../request/body.ts";
 import { checkContentEncoding, checkTransferEncoding } from "../request/codings.ts";
 import { jsonBytesMax, operationsBytesMax } from "../request/json-body.ts";
-import type { Target } from "../request/target.ts";
+import { compileValidator } from "../request/validation.ts";
+import { exchangeOf, maskForRouting, unmaskTarget, unnamedTarget } from "./add-route.ts";
 import { type ClientErrors, connectCode } from "./client-errors.ts";
 import type { Exchange, ExchangeOptions } from "./exchange.ts";
 import { announcesBody } from "./linger.ts";
 import { Turns } from "./pipeline-queue.ts";
 import { ServerExchange } from "./server-exchange.ts";
+import type { HttpLimits, Service } from "./service.ts";
 import { renewIdentity, secureServer, type TlsIdentity } from "./tls.ts";
 import { stalledMs, type UnreadAnswers } from "./unread.ts";
 
@@ -35,26 +39,6 @@ const requestTimeoutMs = 300_000;
 export const connectionsMax = 10_000;
 export const backlog = 4_096;
 
-/** Where requests go once they may: the API, or the form of another system. */
-export interface Service {
-  /** @param url - as it came, undecoded */
-  find(url: string): Target;
-  /**
-   * Answers, now or later.
-   * @throws Problem at once or as what it returns
-   */
-  serve(exchange: ServerExchange, body: Uint8Array): void | Promise<void>;
-  /** What `Authorization` would say, of a client that says it in another way. */
-  authorizationOf?(exchange: ServerExchange): string | undefined;
-  /** The server is stopping: whoever waits for something is answered now. */
-  close?(): void;
-}
-
-export interface HttpLimits {
-  readonly maxValueBytes: number;
-  readonly maxInflightBytes: number;
-}
-
 /** What all listeners of a server have in common. */
 export interface ListenerOptions {
   readonly gate: Gate;
@@ -62,7 +46,6 @@ export interface ListenerOptions {
   /** Requests that wait for earlier ones. Not part of `shared.unread`, where they would defer the very reads they wait for. */
   readonly pipelined: UnreadAnswers;
   readonly clientErrors: ClientErrors;
-  readonly logger: Logger;
   /** Asked for each request: these settings change while the server runs. */
   readonly limits: () => HttpLimits;
   /** @param asked - the caller's own, which is taken where it will do */
@@ -71,20 +54,10 @@ export interface ListenerOptions {
   readonly tls: TlsIdentity | undefined;
 }
 
-/** Fastify is shown one path for all: keys hold bytes that it would refuse. */
-const urlOf = Symbol("url");
-type Seen = IncomingMessage & { [urlOf]?: string };
-
-function hideTarget(request: Seen): string {
-  request[urlOf] = request.url ?? "/";
-  return "/";
-}
-
-function targetOf(request: Seen): string {
-  return request[urlOf] ?? "/";
-}
-
-/** One port: reads requests, refuses those that may not come in, and hands the others to its service. */
+/**
+ * One port, served by one fastify instance. Each request passes the `onRequest` hooks (pipelining order, limits, origin,
+ * token) and the body parser before it reaches a route of the service.
+ */
 export class HttpListener {
   readonly #service: Service;
   readonly #options: ListenerOptions;
@@ -92,12 +65,16 @@ export class HttpListener {
   readonly #turns: Turns;
   /** Their clients send the body once they are told that it will be read. */
   readonly #expectant = new WeakSet<IncomingMessage>();
+  /** Requests that fastify has routed although a path parameter is empty. */
+  readonly #unmatched = new WeakSet<ServerExchange>();
 
   constructor(service: Service, options: ListenerOptions) {
     this.#service = service;
     this.#options = options;
     this.#turns = new Turns(options.pipelined);
-    this.#app = this.#build();
+    this.#app = this.#createApp();
+    this.#addLifecycle(this.#app);
+    service.register(this.#app);
   }
 
   get server(): Server {
@@ -148,18 +125,8 @@ export class HttpListener {
       if (exchange.method === "GET") exchange.serveAgain = serve;
       serve();
     } catch (error) {
-      this.fail(exchange, error);
+      exchange.failWith(error);
     }
-  }
-
-  fail(exchange: Exchange, error: unknown): void {
-    if (error instanceof Problem) {
-      exchange.fail(error);
-      return;
-    }
-    const { requestId } = exchange;
-    this.#options.logger.error({ err: error, request_id: requestId }, "a request failed inside the server");
-    exchange.fail(new Problem("internal", "an unexpected fault; the log has it under the request_id"));
   }
 
   bodyLimits(exchange: Pick<Exchange, "resource" | "target">): BodyLimits {
@@ -167,7 +134,7 @@ export class HttpListener {
     return { bodyBytes: bodyBytesMax(exchange, maxValueBytes), inflightBytes: maxInflightBytes };
   }
 
-  #build(): FastifyInstance {
+  #createApp(): FastifyInstance {
     const { clientErrors, tls } = this.#options;
     const timeouts = { keepAliveTimeout: keepAliveMs, requestTimeout: requestTimeoutMs };
     // A missing Host is refused by this server with a problem of its own.
@@ -181,7 +148,8 @@ export class HttpListener {
       exposeHeadRoutes: false,
       http,
       ...(tls === undefined ? {} : { serverFactory: secureBy(tls, { ...http, ...timeouts }) }),
-      rewriteUrl: hideTarget,
+      rewriteUrl: maskForRouting,
+      routerOptions: { maxParamLength: headBytesMax },
       clientErrorHandler: (error, socket) => clientErrors.answer(error, socket),
     });
     app.server.on("checkContinue", (request, response) => {
@@ -199,34 +167,52 @@ export class HttpListener {
     Object.assign(app.server, { httpAllowHalfOpen: true });
     app.server.maxHeadersCount = 0;
     app.server.maxConnections = connectionsMax;
-    // All is done here, before fastify would judge methods, types and bodies.
-    app.addHook("onRequest", (request, reply) => {
-      reply.hijack();
-      this.#take(request.raw, reply.raw);
-    });
-    app.setNotFoundHandler(() => {});
     return app;
   }
 
-  #take(request: IncomingMessage, response: ServerResponse): void {
-    const { clientErrors, requestId, shared } = this.#options;
-    const { headers } = request;
-    const fields = { headers, contentType: headers["content-type"] };
-    const target = this.#service.find(targetOf(request));
-    const id = requestId(headers["x-request-id"]);
-    const exchange = new ServerExchange(request, response, fields, target, id, shared);
-    clientErrors.follow(exchange);
-    this.#turns.take(request, response, () => this.#begin(exchange));
+  #addLifecycle(app: FastifyInstance): void {
+    app.decorateRequest("exchange", null);
+    app.addHook("onRequest", (request, reply, done) => this.#receive(request, reply, done));
+    app.addHook("onRequest", (request, _reply, done) => {
+      this.#check(exchangeOf(request));
+      done();
+    });
+    // Every body is collected as bytes, within the memory budget. Its route decides how to decode it.
+    app.removeAllContentTypeParsers();
+    app.addContentTypeParser("*", (request, _payload, done) => {
+      const exchange = exchangeOf(request);
+      if (!takesBody(exchange)) done(null, noBytes);
+      else this.#readBody(exchange, (body) => (body instanceof Problem ? done(body) : done(null, body)));
+    });
+    app.setValidatorCompiler(compileValidator);
+    app.setErrorHandler((error, request, reply) => {
+      reply.hijack();
+      exchangeOf(request).failWith(error);
+    });
+    app.setNotFoundHandler(() => {
+      throw this.#notFound();
+    });
   }
 
-  #begin(exchange: ServerExchange): void {
-    try {
-      this.#check(exchange);
-      if (takesBody(exchange)) this.#readBody(exchange);
-      else this.#serve(exchange, noBytes);
-    } catch (error) {
-      this.fail(exchange, error);
-    }
+  /** Creates the exchange, and calls `done` once all earlier requests on the connection have their responses. */
+  #receive(request: FastifyRequest, reply: FastifyReply, done: HookHandlerDoneFunction): void {
+    const { clientErrors, requestId, shared } = this.#options;
+    const { headers } = request.raw;
+    const fields = { headers, contentType: headers["content-type"] };
+    const matched = unmaskTarget(request);
+    const target = matched ?? unnamedTarget(request.originalUrl);
+    const id = requestId(headers["x-request-id"]);
+    const exchange = new ServerExchange(request.raw, reply.raw, fields, target, id, shared);
+    if (matched === undefined) this.#unmatched.add(exchange);
+    request.setDecorator("exchange", exchange);
+    // fastify would reject a malformed Content-Type, but a value may have any. The exchange keeps the real one.
+    request.headers = { "content-type": "application/octet-stream" };
+    clientErrors.follow(exchange);
+    this.#turns.take(request.raw, reply.raw, done);
+  }
+
+  #notFound(): Problem {
+    return new Problem("no_such_route", this.#service.notFoundText ?? "there is no resource of this path");
   }
 
   /** @throws Problem */
@@ -244,19 +230,17 @@ export class HttpListener {
       exchange.authorization = this.#service.authorizationOf?.(exchange) ?? headers.authorization;
       exchange.grant = gate.grantOf(exchange.authorization);
     }
+    if (this.#unmatched.has(exchange)) throw this.#notFound();
   }
 
   /** @throws Problem */
-  #readBody(exchange: ServerExchange): void {
+  #readBody(exchange: ServerExchange, done: (body: Uint8Array | Problem) => void): void {
     const { request, headers } = exchange;
     checkContentEncoding(headers);
     this.#checkLength(exchange, Number(headers["content-length"] ?? 0));
     if (this.#expectant.has(request)) exchange.response.writeContinue();
     const limits = (): BodyLimits => this.bodyLimits(exchange);
-    collectBody(request, exchange, this.#options.shared.budget, limits, (body) => {
-      if (body instanceof Problem) this.fail(exchange, body);
-      else this.#serve(exchange, body);
-    });
+    collectBody(request, exchange, this.#options.shared.budget, limits, done);
   }
 
   /** What is announced as too large need not be read first. */
@@ -265,25 +249,6 @@ export class HttpListener {
     const { bodyBytes, inflightBytes } = this.bodyLimits(exchange);
     if (bytes > bodyBytes) throw closing(tooLarge(exchange, bodyBytes), bytes);
     if (!this.#options.shared.budget.makeRoom(bytes, inflightBytes)) throw closing(noRoom(), bytes);
-  }
-
-  #serve(exchange: ServerExchange, body: Uint8Array): void {
-    // A client that has gone gets no answer, but what it reserved comes back.
-    exchange.response.once("close", () => {
-      exchange.release();
-      exchange.detach();
-    });
-    if (exchange.method === "GET") exchange.serveAgain = () => this.#run(exchange, body);
-    this.#run(exchange, body);
-  }
-
-  #run(exchange: ServerExchange, body: Uint8Array): void {
-    try {
-      const served = this.#service.serve(exchange, body);
-      served?.catch((error: unknown) => this.fail(exchange, error));
-    } catch (error) {
-      this.fail(exchange, error);
-    }
   }
 }
 
@@ -306,8 +271,8 @@ function bodyBytesMax(
 }
 
 /** Of others it is neither kept nor waited for, and takes no room from anybody (R41). */
-function takesBody({ method, headers, target, resource, operation }: ServerExchange): boolean {
-  if (method === "GET" || method === "HEAD" || !announcesBody(headers)) return false;
+function takesBody({ headers, target, resource, operation }: ServerExchange): boolean {
+  if (!announcesBody(headers)) return false;
   if (target.form !== undefined) return true;
   return operation !== undefined && (operation.body !== undefined || resource?.kind === "admin");
 }

@@ -14,6 +14,12 @@ const partBytes = 256;
 /** The reason with which an endless stream ends after a half-close. */
 export const clientEndedText = "the client has closed its side of the connection";
 
+/**
+ * Responds through the exchange, at once or later.
+ * @throws Problem, or rejects with one
+ */
+export type Handler<Body = Uint8Array> = (exchange: ServerExchange, body: Body) => void | Promise<void>;
+
 /** An exchange whose request node:http has read, and whose answer it sends. */
 export class ServerExchange extends Exchange implements OpenStream {
   request: IncomingMessage;
@@ -38,6 +44,24 @@ export class ServerExchange extends Exchange implements OpenStream {
     this.response = response;
     this.#unread = options.unread;
     this.#streams = options.streams;
+  }
+
+  /** Runs the route's handler, and turns what it throws into the response. */
+  run<Body>(handler: Handler<Body>, body: Body): void {
+    // A client that disconnects gets no response, but the memory reserved for it must be released.
+    this.response.once("close", () => {
+      this.release();
+      this.#detach();
+    });
+    const serve = (): void => {
+      try {
+        handler(this, body)?.catch((error: unknown) => this.failWith(error));
+      } catch (error) {
+        this.failWith(error);
+      }
+    };
+    if (this.method === "GET") this.serveAgain = serve;
+    serve();
   }
 
   /** The head of an answer without an end; the caller writes on. @returns false: there was an answer already */
@@ -74,7 +98,7 @@ export class ServerExchange extends Exchange implements OpenStream {
    * Replaces request and response with closed ones after the connection was lost. A call that is still in flight would
    * otherwise keep alive, through them, every request that the client had pipelined (R41).
    */
-  detach(): void {
+  #detach(): void {
     if (this.ended) return;
     this.request = new IncomingMessage(new Socket().destroy());
     this.response = new ServerResponse(this.request).destroy();

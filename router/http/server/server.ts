@@ -1,62 +1,20 @@
 import type { Server } from "node:http";
 import type { InjectOptions, LightMyRequestResponse } from "fastify";
-import type { RouteCache, Router } from "#router/routing";
-import type { Clock, Logger, Random } from "#runtime";
-import { Problem } from "../api/problem.ts";
-import type { OwnName } from "../api/resources.ts";
+import type { Random } from "#runtime";
 import type { TokenRule } from "../auth/access.ts";
 import { Gate, type GateRules } from "../auth/gate.ts";
 import { DirectFront } from "../fast-path/acceptor.ts";
 import type { Admission } from "../fast-path/connection.ts";
-import { AdminHandlers } from "../handlers/admin.ts";
-import { BackupHandler } from "../handlers/backup.ts";
-import { BatchHandler } from "../handlers/batch.ts";
-import { nodeNames } from "../handlers/failures.ts";
-import { DataHandlers } from "../handlers/key.ts";
-import { Pages, type PagesOptions } from "../handlers/pages.ts";
-import { ScanHandler } from "../handlers/scan.ts";
-import { TransactionHandler } from "../handlers/transaction.ts";
-import { WatchHandler } from "../handlers/watch.ts";
+import type { PagesOptions } from "../handlers/pages.ts";
 import { BodyBudget } from "../request/body.ts";
-import { findTarget } from "../request/target.ts";
+import { ApiService } from "../routes.ts";
 import { ClientErrors } from "./client-errors.ts";
 import type { ExchangeOptions } from "./exchange.ts";
-import {
-  type HttpLimits,
-  HttpListener,
-  type ListenerOptions,
-  missingHost,
-  type Service,
-} from "./listener.ts";
-import { answerMethods } from "./methods.ts";
+import { HttpListener, type ListenerOptions, missingHost } from "./listener.ts";
 import { HttpMetrics } from "./metrics.ts";
-import type { ServerExchange } from "./server-exchange.ts";
+import type { Behind, Service } from "./service.ts";
 import type { TlsIdentity } from "./tls.ts";
 import { UnreadAnswers } from "./unread.ts";
-
-/** What the API and the forms of other systems stand on. */
-export interface Behind {
-  /** This node's or stateless router's name. */
-  readonly name: string;
-  readonly router: Pick<
-    Router,
-    | "read"
-    | "execute"
-    | "scan"
-    | "view"
-    | "deleteRange"
-    | "watch"
-    | "admin"
-    | "stats"
-    | "inFlight"
-    | "inFlightBytes"
-  >;
-  readonly cache: Pick<RouteCache, "node" | "nodes" | "placementLeader" | "keyspace" | "lookup" | "stats">;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  /** Asked for each request: these settings change while the server runs. */
-  readonly limits: () => HttpLimits;
-}
 
 export interface HttpServerOptions extends Behind, GateRules, Omit<PagesOptions, keyof Behind> {
   readonly random: Random;
@@ -65,8 +23,6 @@ export interface HttpServerOptions extends Behind, GateRules, Omit<PagesOptions,
   /** Serves paths that the API does not have. */
   readonly forms?: (behind: Behind) => Service;
 }
-
-type Handler = (exchange: ServerExchange, body: Uint8Array) => void;
 
 /**
  * The HTTP front of a node or stateless router: what /openapi.json describes, over a `Router`. Plain requests for keys
@@ -79,62 +35,49 @@ export class HttpServer {
   readonly #others: HttpListener[] = [];
   readonly #parts: ListenerOptions;
   readonly #direct: DirectFront;
-  readonly #forms: Service | undefined;
   readonly #gate: Gate;
-  readonly #data: DataHandlers;
-  readonly #batch: BatchHandler;
-  readonly #transaction: TransactionHandler;
-  readonly #watch: WatchHandler;
-  readonly #scan: ScanHandler;
-  readonly #backup: BackupHandler;
-  readonly #admin: AdminHandlers;
-  readonly #pages: Pages;
-  readonly #handlers: Readonly<Record<OwnName, Handler>>;
   readonly #shared: ExchangeOptions;
   readonly #requestIdStart: string;
   #requests = 0;
 
   constructor(options: HttpServerOptions) {
-    const { router, cache, name, limits, clock, logger } = options;
+    const { name, limits, clock, logger, tls } = options;
     this.#options = options;
     this.#gate = new Gate(options);
-    const nodeName = nodeNames(name, cache);
     const budget = new BodyBudget(clock);
     const metrics = new HttpMetrics();
     const unread = new UnreadAnswers(clock);
     const pipelined = new UnreadAnswers(clock);
-    this.#shared = { ownName: name, clock, metrics, budget, unread, streams: new Set(), closing: false };
-    this.#data = new DataHandlers({ router, nodeName });
-    this.#batch = new BatchHandler({ router, nodeName, clock, limits });
-    this.#transaction = new TransactionHandler({ router, nodeName, limits });
-    this.#watch = new WatchHandler({ router, ownName: name, clock });
-    this.#scan = new ScanHandler({ router, nodeName });
-    this.#backup = new BackupHandler({ router, cache, nodeName });
-    this.#admin = new AdminHandlers({ router, nodeName, clock });
-    this.#pages = new Pages(options, {
+    this.#shared = {
+      ownName: name,
+      clock,
+      logger,
       metrics,
-      streams: () => this.#admin.streams + this.#watch.count,
-      bodyBytes: () => budget.usedBytes,
-      unreadBytes: () => unread.bytes + pipelined.bytes,
-    });
+      budget,
+      unread,
+      streams: new Set(),
+      closing: false,
+    };
     this.#requestIdStart = `${options.random.hex(4)}-`;
     const requestId = (asked: string | string[] | undefined): string => this.#requestId(asked);
     const clientErrors = new ClientErrors({ ownName: name, requestId: () => requestId(undefined) });
-    const { tls } = options;
     this.#parts = {
       gate: this.#gate,
       shared: this.#shared,
       pipelined,
       clientErrors,
-      logger,
       limits,
       requestId,
       tls,
     };
-    this.#forms = options.forms?.(options);
-    this.#handlers = this.#handlersByName();
-    this.#listener = new HttpListener(this.#api(), this.#parts);
-    this.#direct = this.#takeOver(this.#listener.server);
+    const counts = {
+      metrics,
+      bodyBytes: () => budget.usedBytes,
+      unreadBytes: () => unread.bytes + pipelined.bytes,
+    };
+    const api = new ApiService(options, counts, options.forms?.(options));
+    this.#listener = new HttpListener(api, this.#parts);
+    this.#direct = this.#addFastPath(this.#listener.server, api);
   }
 
   /** What clients have not read, for whoever serves others of them in this process. */
@@ -173,9 +116,6 @@ export class HttpServer {
   /** From now on requests get `503`, but for /healthz; those under way go on. */
   drain(): void {
     this.#shared.closing = true;
-    this.#admin.close();
-    this.#watch.close();
-    this.#scan.close();
     for (const listener of this.#listeners) listener.drain();
   }
 
@@ -200,7 +140,7 @@ export class HttpServer {
     return [this.#listener, ...this.#others];
   }
 
-  #takeOver(server: Server): DirectFront {
+  #addFastPath(server: Server, { keys }: ApiService): DirectFront {
     return new DirectFront(server, {
       shared: this.#shared,
       limits: () => this.#listener.bodyLimits(keyRequest),
@@ -210,56 +150,9 @@ export class HttpServer {
         const allowedOrigin = this.#gate.checkOrigin(headers, socket.localAddress);
         return { allowedOrigin, grant: this.#gate.grantOf(headers.authorization) };
       },
-      serve: (exchange, body) =>
-        this.#listener.serveWhole(exchange, body, () => this.#data.serve(exchange, body)),
+      serve: (exchange, body) => this.#listener.serveWhole(exchange, body, () => keys.serve(exchange, body)),
       cutShort: (socket) => this.#parts.clientErrors.answer(new Error("cut short"), socket),
     });
-  }
-
-  /** The API, and behind it the forms of other systems. */
-  #api(): Service {
-    const forms = this.#forms;
-    return {
-      find: (url) => {
-        const target = findTarget(url);
-        return target.name === undefined && forms !== undefined ? forms.find(url) : target;
-      },
-      serve: (exchange, body) => {
-        const { resource, method, target } = exchange;
-        if (forms !== undefined && target.form !== undefined) return forms.serve(exchange, body);
-        if (resource === undefined || target.name === undefined)
-          throw new Problem("no_such_route", "there is no resource of this path");
-        if (!resource.methods.includes(method)) return answerMethods(exchange, resource.methods);
-        // All that has no handler here is placement's.
-        const handler = this.#handlers[target.name as OwnName];
-        if (handler === undefined) this.#admin.serve(exchange, body);
-        else handler(exchange, body);
-      },
-      close: () => forms?.close?.(),
-    };
-  }
-
-  /** All but those of resources that placement answers. */
-  #handlersByName(): Readonly<Record<OwnName, Handler>> {
-    const pages = this.#pages;
-    const fail = (exchange: ServerExchange, error: unknown): void => this.#listener.fail(exchange, error);
-    return {
-      key: (exchange, body) => this.#data.serve(exchange, body),
-      batch: (exchange, body) => this.#batch.serve(exchange, body),
-      txn: (exchange, body) => this.#transaction.serve(exchange, body),
-      watch: (exchange) => this.#watch.serve(exchange),
-      scan: (exchange) => this.#scan.serve(exchange),
-      backup: (exchange) => this.#backup.serve(exchange),
-      start: (exchange) => pages.start(exchange),
-      healthz: (exchange) => pages.healthz(exchange),
-      readyz: (exchange) => pages.readyz(exchange),
-      metrics: (exchange) => pages.metrics(exchange, (error) => fail(exchange, error)),
-      local: (exchange) => pages.local(exchange),
-      openapi: (exchange) => pages.openapi(exchange),
-      docs: (exchange) => pages.docs(exchange),
-      docsScript: (exchange) => pages.docsScript(exchange, (error) => fail(exchange, error)),
-      docsErrors: (exchange) => pages.docsErrors(exchange),
-    };
   }
 
   /** The caller's own where it can go into a header and a log. */
@@ -270,4 +163,4 @@ export class HttpServer {
   }
 }
 
-const keyRequest = { resource: undefined, target: findTarget("/v1/kv/") };
+const keyRequest = { resource: undefined, target: { name: "key", captured: {}, query: "" } } as const;

@@ -1,0 +1,110 @@
+/**
+ * The routes of Kvorum's own API. To add one, describe it in a table of `api/` (`data.ts`, `admin.ts` or `pages.ts`)
+ * and name its handler below; the compiler reports a missing one. Admin routes need no handler: they are forwarded to
+ * placement. Method checks, parameter checks and the OpenAPI document all follow from the table.
+ * @module
+ */
+import type { FastifyInstance } from "fastify";
+import { noBytes, type SchemaName } from "#proto";
+import { type OwnName, operationOf, resourceNames, resources, variantsOf } from "./api/resources.ts";
+import { AdminHandlers, type JsonObject, readAdminHead } from "./handlers/admin.ts";
+import { BackupHandler } from "./handlers/backup.ts";
+import { BatchHandler } from "./handlers/batch.ts";
+import { nodeNames } from "./handlers/failures.ts";
+import { DataHandlers } from "./handlers/key.ts";
+import { type OwnCounts, Pages, type PagesOptions } from "./handlers/pages.ts";
+import { ScanHandler } from "./handlers/scan.ts";
+import { TransactionHandler } from "./handlers/transaction.ts";
+import { WatchHandler } from "./handlers/watch.ts";
+import { parseJsonObject } from "./request/json-body.ts";
+import { schemaRef } from "./request/validation.ts";
+import { addRoute, type Endpoint, exchangeOf } from "./server/add-route.ts";
+import type { Handler } from "./server/server-exchange.ts";
+import type { Behind, Service } from "./server/service.ts";
+
+export class ApiService implements Service {
+  /** The fast path calls these handlers directly. */
+  readonly keys: DataHandlers;
+  readonly #handlers: Readonly<Record<OwnName, Handler>>;
+  readonly #admin: AdminHandlers;
+  readonly #watch: WatchHandler;
+  readonly #scan: ScanHandler;
+  readonly #compat: Service | undefined;
+
+  /** @param compat - a compatibility API that shares the port */
+  constructor(
+    options: Behind & PagesOptions,
+    counts: Omit<OwnCounts, "streams">,
+    compat: Service | undefined,
+  ) {
+    const { router, cache, name, limits, clock } = options;
+    const nodeName = nodeNames(name, cache);
+    this.keys = new DataHandlers({ router, nodeName });
+    this.#admin = new AdminHandlers({ router, nodeName, clock });
+    this.#watch = new WatchHandler({ router, ownName: name, clock });
+    this.#scan = new ScanHandler({ router, nodeName });
+    this.#compat = compat;
+    const batch = new BatchHandler({ router, nodeName, clock, limits });
+    const transaction = new TransactionHandler({ router, nodeName, limits });
+    const backup = new BackupHandler({ router, cache, nodeName });
+    const pages = new Pages(options, { ...counts, streams: () => this.#admin.streams + this.#watch.count });
+    this.#handlers = {
+      key: (exchange, body) => this.keys.serve(exchange, body),
+      batch: (exchange, body) => batch.serve(exchange, body),
+      txn: (exchange, body) => transaction.serve(exchange, body),
+      watch: (exchange) => this.#watch.serve(exchange),
+      scan: (exchange) => this.#scan.serve(exchange),
+      backup: (exchange) => backup.serve(exchange),
+      start: (exchange) => pages.start(exchange),
+      healthz: (exchange) => pages.healthz(exchange),
+      readyz: (exchange) => pages.readyz(exchange),
+      metrics: (exchange) => pages.metrics(exchange),
+      local: (exchange) => pages.local(exchange),
+      openapi: (exchange) => pages.openapi(exchange),
+      docs: (exchange) => pages.docs(exchange),
+      docsScript: (exchange) => pages.docsScript(exchange),
+      docsErrors: (exchange) => pages.docsErrors(exchange),
+    };
+  }
+
+  register(app: FastifyInstance): void {
+    for (const name of resourceNames) {
+      const resource = resources[name];
+      const paths = variantsOf(resource).flatMap(({ path }) => fastifyPaths(path));
+      const route = { name, paths, methods: resource.methods };
+      if (resource.kind !== "admin") addRoute(app, route, () => ({ serve: this.#handlers[name as OwnName] }));
+      else addRoute(app, route, (method) => this.#adminEndpoint(method, operationOf(resource, method)?.body));
+    }
+    this.#compat?.register(app);
+  }
+
+  close(): void {
+    this.#admin.close();
+    this.#watch.close();
+    this.#scan.close();
+    this.#compat?.close?.();
+  }
+
+  /** fastify validates the body of an admin write against its schema. */
+  #adminEndpoint(method: string, schema: SchemaName = "NoFields"): Endpoint<JsonObject> {
+    if (method === "GET" || method === "HEAD")
+      return { serve: (exchange) => this.#admin.serve(exchange, {}) };
+    return {
+      schema: { body: schemaRef(schema) },
+      preValidation: (request, _reply, done) => {
+        const exchange = exchangeOf(request);
+        // Errors in the token, the URL and `Accept` take precedence over errors in the body.
+        readAdminHead(exchange);
+        request.body = parseJsonObject(exchange, (request.body as Uint8Array | undefined) ?? noBytes);
+        done();
+      },
+      serve: (exchange, body) => this.#admin.serve(exchange, body),
+    };
+  }
+}
+
+/** Translates an OpenAPI path. `/v1/kv/` is the same as `/v1/kv`: its key is in the query. */
+function fastifyPaths(path: string): readonly string[] {
+  const translated = path.replace("{key}", "*").replaceAll(/\{(\w+)\}/g, ":$1");
+  return translated.endsWith("*") ? [translated, translated.slice(0, -1)] : [translated];
+}

@@ -1,0 +1,45 @@
+import type { FastifyInstance } from "fastify";
+import type { RouteCache, Router } from "#router/routing";
+import type { Clock, Logger } from "#runtime";
+import type { ServerExchange } from "./server-exchange.ts";
+
+/** A set of routes on one port: Kvorum's own API, or a compatibility API. */
+export interface Service {
+  /** Adds the routes, usually with `addRoute`. The listener's hooks apply to all of them. */
+  register(app: FastifyInstance): void;
+  /** The detail of `no_such_route`, if the service has a more helpful one than the default. */
+  readonly notFoundText?: string;
+  /** The equivalent of the `Authorization` header, for clients that send their token in another way. */
+  authorizationOf?(exchange: ServerExchange): string | undefined;
+  /** Called when the server starts to shut down. Ends streams and long polls. */
+  close?(): void;
+}
+
+/** The dependencies that all services share. */
+export interface Behind {
+  /** The name of this node or stateless router. */
+  readonly name: string;
+  readonly router: Pick<
+    Router,
+    | "read"
+    | "execute"
+    | "scan"
+    | "view"
+    | "deleteRange"
+    | "watch"
+    | "admin"
+    | "stats"
+    | "inFlight"
+    | "inFlightBytes"
+  >;
+  readonly cache: Pick<RouteCache, "node" | "nodes" | "placementLeader" | "keyspace" | "lookup" | "stats">;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Called for each request, because these settings can change at run time. */
+  readonly limits: () => HttpLimits;
+}
+
+export interface HttpLimits {
+  readonly maxValueBytes: number;
+  readonly maxInflightBytes: number;
+}
