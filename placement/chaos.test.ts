@@ -28,8 +28,10 @@ function check(h: PlacementHarness): void {
   expect(Math.max(...ids)).toBeLessThan(model.state.counters.replica);
 }
 
-it.each(Array.from({ length: 6 }, (_, i) => i + 1))(
-  "random admin requests under faults end in a stable cluster without orphans (seed %i)",
+const fixed = process.env["SEED"];
+
+it.each(fixed === undefined ? [1, 2, 3, 4, 5, 6] : [Number(fixed)])(
+  "random admin requests under faults end in a stable cluster without orphans: SEED=%i",
   (seed) => {
     const h = new PlacementHarness({ seed, defaultKeyspace: { shards } });
     const random = seededRandom(`chaos ${seed}`);

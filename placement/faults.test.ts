@@ -28,8 +28,10 @@ function isHealed(h: PlacementHarness): boolean {
   return quiet && groups.every((group) => group.health === "healthy" && group.creation === undefined);
 }
 
-it.each([1, 2, 3, 4, 5, 6, 7, 8])(
-  "the cluster heals after faults that start at bootstrap (seed %i)",
+const fixed = process.env["SEED"];
+
+it.each(fixed === undefined ? [1, 2, 3, 4, 5, 6, 7, 8] : [Number(fixed)])(
+  "the cluster heals after faults that start at bootstrap: SEED=%i",
   (seed) => {
     const h = new PlacementHarness({ seed });
     const random = seededRandom(`faults ${seed}`);

@@ -102,7 +102,7 @@ function drainBlockers(model: Model, { row }: NodeModel): { shard?: number; node
   if (first === undefined) return [];
   const what = first.id === 0 ? "placement" : `shard ${first.id}`;
   const more = short.length === 1 ? "" : ` and ${short.length - 1} more`;
-  const reason = `${what}${more} would have no quorum without the nodes that are draining or down: undrain another node or start the nodes that are down`;
+  const reason = `${what}${more} would have no quorum without this node and those that are draining or down: undrain another node or start the nodes that are down`;
   return [{ ...(first.id === 0 ? {} : { shard: first.id }), node: row.id, reason }];
 }
 

@@ -1,7 +1,7 @@
 import type { GroupId, ReplicaId } from "#proto";
 
 /** A follower that lacks entries and has acknowledged none for this long is stalled. */
-export const stalledAfterMs = 3_000;
+const stalledAfterMs = 3_000;
 
 interface Lagging {
   readonly term: number;

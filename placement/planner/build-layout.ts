@@ -60,15 +60,13 @@ export function buildLayout(
 }
 
 function layoutNode(
-  { row, reported, settled }: NodeModel,
+  { row, reported }: NodeModel,
   spare: number,
 ): Omit<LayoutNode, "acceptsReplicas"> {
   return {
     id: row.id,
-    name: row.name,
     weight: row.weight,
     labels: row.labels,
-    leads: settled,
     freeBytes: (reported?.diskFreeBytes ?? 0) - spare * lowRoomBytes(reported?.diskTotalBytes ?? 0),
   };
 }

@@ -2,13 +2,10 @@ import type { GroupId, NodeId } from "#proto";
 
 export interface LayoutNode {
   readonly id: NodeId;
-  readonly name: string;
   /** The node's share of replicas, relative to other nodes. */
   readonly weight: number;
   readonly labels: Readonly<Record<string, string>>;
   readonly acceptsReplicas: boolean;
-  /** The node can receive leaders. */
-  readonly leads: boolean;
   /** The space available for new replicas. */
   readonly freeBytes: number;
 }

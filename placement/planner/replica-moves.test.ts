@@ -13,7 +13,7 @@ function node(id: number, parts: Partial<LayoutNode> = {}): LayoutNode {
     weight: 1,
     labels: {},
     acceptsReplicas: true,
-    leads: true,
+    
     freeBytes,
     ...parts,
   };
@@ -50,7 +50,7 @@ const cluster: fc.Arbitrary<Cluster> = fc
             node(id, {
               weight,
               acceptsReplicas,
-              leads: acceptsReplicas,
+              
               labels: zones === 0 ? {} : { zone: `z${zone}` },
             }),
           ),

@@ -13,6 +13,7 @@ import {
  * The maximum number of moves planned in one pass. Moves that exceed the concurrency limit are planned again later.
  */
 const movesPerPass = 32;
+
 /** Background balancing pauses while a job requested by a user is moving replicas. */
 function isUserJobRunning(model: Model): boolean {
   const kinds = new Set(["rebalance", "scatter", "decommission"]);

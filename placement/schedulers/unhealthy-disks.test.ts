@@ -61,7 +61,7 @@ describe("a node with an unhealthy disk (R39)", () => {
   });
 
   it("receives no shards of a new keyspace if other nodes suffice", () => {
-    const born = (ailments: Spec["ailments"]): NodeId[] => {
+    const chosenNodes = (ailments: Spec["ailments"]): NodeId[] => {
       const model = clusterOf({ shards: [], ...(ailments === undefined ? {} : { ailments }) });
       const spec = {
         keyspace: "k",
@@ -75,8 +75,8 @@ describe("a node with an unhealthy disk (R39)", () => {
       if (typeof command === "string" || command.name !== "keyspace.create") throw new Error("not planned");
       return command.placements.flat().sort();
     };
-    expect(born({ 1: "slow_disk", 2: "low_space" })).toEqual([3, 4, 5]);
-    expect(born({ 1: "slow_disk", 2: "low_space", 3: "no_space" })).toHaveLength(3);
+    expect(chosenNodes({ 1: "slow_disk", 2: "low_space" })).toEqual([3, 4, 5]);
+    expect(chosenNodes({ 1: "slow_disk", 2: "low_space", 3: "no_space" })).toHaveLength(3);
   });
 
   it("delays moves to it until it recovers", () => {

@@ -18,11 +18,11 @@ export class MachineFixture {
   readonly events: string[] = [];
   #index = 10;
 
-  constructor(wish: KeyspaceSpec) {
+  constructor(spec: KeyspaceSpec) {
     const init = bootstrapReplica({
       clusterId: "c".repeat(32),
       clusterName: "test",
-      wish,
+      wish: spec,
       node: { name: "n1", http: "h:1", labels: {}, version: "1", supports: 1, nonce: "a" },
       wallMicros: 1_000,
     });

@@ -6,14 +6,14 @@ describe("roles in a configuration", () => {
   const sets = { voters: [1, 2, 3], outgoing: [], learners: [], learnersNext: [] };
 
   it.each([
-    { name: "at rest", conf: sets, roles: ["voter", "voter", "voter"] },
+    { name: "a simple configuration", conf: sets, roles: ["voter", "voter", "voter"] },
     {
       name: "a learner",
       conf: { ...sets, voters: [1, 2], learners: [3] },
       roles: ["voter", "voter", "learner"],
     },
     {
-      name: "joint: one comes, one goes",
+      name: "joint: one voter replaces another",
       conf: { ...sets, voters: [1, 3], outgoing: [1, 2] },
       roles: ["voter", "outgoing", "incoming"],
     },
@@ -26,7 +26,7 @@ describe("roles in a configuration", () => {
     expect(replicasOfConf(conf, known, [])?.map((r) => r.role)).toEqual(roles);
   });
 
-  it("a member whose node nobody knows voids the change; who brings it in names the node", () => {
+  it("a change is a no-op unless the node of every member is known or added", () => {
     const conf = { ...sets, voters: [1, 2, 4] };
     expect(replicasOfConf(conf, known, [])).toBeUndefined();
     const named = replicasOfConf(conf, known, [{ replicaId: 4, nodeId: 99 }]);
