@@ -131,22 +131,27 @@ describe("the direction of imports", () => {
     expect(circles).toEqual([]);
   });
 
-  it.each(["raft/host", "shard"])("folders of %s import only from those below them in its README", (room) => {
-    const rows = read(`${room}/README.md`).matchAll(/^\| \**`([a-z/]+)\/`/gm);
-    const order = [...rows].map(([, folder]) => `${room}/${folder}`);
-    const rank = (file: string): number => order.indexOf(dirname(file));
-    const isInFolder = (file: string): boolean => dirname(file).startsWith(`${room}/`);
-    const sources = files.filter(
-      (file) => isInFolder(file) && !testing.test(file) && !file.includes("/testing/"),
-    );
-    expect(sources.filter((file) => rank(file) < 0)).toEqual([]);
-    const upwards = sources.flatMap((file) =>
-      relativeImportsOf(file)
-        .filter((other) => isInFolder(other) && rank(other) < rank(file))
-        .map((other) => `${file} imports ${other}`),
-    );
-    expect(upwards).toEqual([]);
-  });
+  it.each(["raft/host", "shard", "placement"])(
+    "folders of %s import only from those below them in its README",
+    (room) => {
+      const rows = read(`${room}/README.md`).matchAll(/^\| \**`([a-z/]+)\/`/gm);
+      const order = [...rows].map(([, folder]) => `${room}/${folder}`);
+      // A subfolder that has no row of its own counts as part of its parent.
+      const rank = (file: string): number =>
+        order.indexOf(order.includes(dirname(file)) ? dirname(file) : dirname(dirname(file)));
+      const isInFolder = (file: string): boolean => dirname(file).startsWith(`${room}/`);
+      const sources = files.filter(
+        (file) => isInFolder(file) && !testing.test(file) && !file.includes("/testing/"),
+      );
+      expect(sources.filter((file) => rank(file) < 0)).toEqual([]);
+      const upwards = sources.flatMap((file) =>
+        relativeImportsOf(file)
+          .filter((other) => isInFolder(other) && rank(other) < rank(file))
+          .map((other) => `${file} imports ${other}`),
+      );
+      expect(upwards).toEqual([]);
+    },
+  );
 
   it("the check for circles finds them", () => {
     const graph = { a: ["b"], b: ["c", "d"], c: ["a"], d: ["e"], e: [], f: ["f", "a"] };

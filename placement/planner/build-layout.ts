@@ -59,10 +59,7 @@ export function buildLayout(
   return new Layout(nodes, shards);
 }
 
-function layoutNode(
-  { row, reported }: NodeModel,
-  spare: number,
-): Omit<LayoutNode, "acceptsReplicas"> {
+function layoutNode({ row, reported }: NodeModel, spare: number): Omit<LayoutNode, "acceptsReplicas"> {
   return {
     id: row.id,
     weight: row.weight,

@@ -9,11 +9,11 @@ function node(id: number, parts: Partial<LayoutNode> = {}): LayoutNode {
   const freeBytes = 1e12;
   return {
     id,
-    name: `n${id}`,
+
     weight: 1,
     labels: {},
     acceptsReplicas: true,
-    
+
     freeBytes,
     ...parts,
   };
@@ -50,7 +50,7 @@ const cluster: fc.Arbitrary<Cluster> = fc
             node(id, {
               weight,
               acceptsReplicas,
-              
+
               labels: zones === 0 ? {} : { zone: `z${zone}` },
             }),
           ),
