@@ -1,57 +1,57 @@
 import type { Setting, Values } from "./args/setting.ts";
 import type { ExitCode } from "./exit-codes.ts";
 
-/** The terminal, pipes, files and the clock as a command sees them. */
+/** A command's access to the terminal, pipes, files and the clock. */
 export interface Io {
   out(text: string | Uint8Array): void;
   err(text: string): void;
-  /** Resolves once all that was written has left: whoever writes without end waits for it now and then. */
+  /** Resolves when all output is written. A command that streams output awaits it for backpressure. */
   flushed(): Promise<void>;
   readonly outIsTerminal: boolean;
-  /** Progress is drawn there, so that stdout holds results only. */
+  /** Progress goes to stderr, so that stdout holds only results. */
   readonly errIsTerminal: boolean;
-  /** Columns of that terminal. */
+  /** The width of the terminal on stderr. */
   readonly errColumns: number;
-  /** Milliseconds, from an arbitrary zero. */
+  /** Monotonic time in milliseconds. */
   nowMs(): number;
   sleep(ms: number): Promise<void>;
   /** Streams a file, or standard input if there is no path. */
   input(path?: string): AsyncIterable<Uint8Array>;
-  /** Asks whoever sits there; undefined: stdin is no terminal. */
+  /** Prompts the user. @returns undefined if stdin is not a terminal */
   ask(question: string): Promise<string | undefined>;
   readFile(path: string): Promise<Uint8Array>;
-  /** Calls back whenever the command is told to end (Ctrl-C). */
+  /** Calls `run` on every SIGINT, SIGTERM and SIGHUP. */
   onStop(run: () => void): void;
 }
 
-/** What a command gets to run. */
+/** The input of a command. */
 export interface Context {
   readonly values: Values;
-  /** Positional arguments; absent optional ones are missing at the end. */
+  /** Positional arguments. Omitted optional ones are missing at the end. */
   readonly args: readonly string[];
-  /** What stood behind `--`, of commands that take it. */
+  /** The arguments after `--`, if the command takes a program to run. */
   readonly passed: readonly string[];
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly io: Io;
-  /** All there are, for commands about commands. */
+  /** All commands, for `kvorum completion`. */
   readonly commands: readonly Command[];
 }
 
-/** How a command ends: an exit code, or a program's own that it ran. */
+/** Runs a command. @returns one of `exitCodes`, or the exit code of a program that the command ran */
 export type Run = (context: Context) => Promise<ExitCode | number>;
 
 export interface Command {
   readonly name: string;
   readonly summary: string;
-  /** Positional arguments as help texts write them: `<key>` is needed, `[value]` is not. */
+  /** Positional arguments as the help shows them: `<key>` is required, `[value]` is optional. */
   readonly args: readonly string[];
-  /** What the first argument may be, where it says what to do. */
+  /** The subcommands that the first argument may name. */
   readonly actions?: readonly string[];
-  /** For its help text: what people mostly come for. */
+  /** The most common uses, for the help. */
   readonly examples: readonly string[];
   /** Takes `-- CMD…`. */
   readonly passes: boolean;
   readonly settings: readonly Setting<unknown>[];
-  /** Loads the command's code: what other commands need stays unread, so that each starts quickly. */
+  /** Loads the command's code on demand, so that no command pays for loading the others. */
   readonly load: () => Promise<Run>;
 }

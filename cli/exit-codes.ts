@@ -10,13 +10,13 @@ export const exitCodes = {
   condition: 4,
   /** Unavailable or timed out, and nothing was applied. */
   unavailable: 5,
-  /** Nobody knows whether it was applied. */
+  /** The write may or may not have been applied. */
   unknown: 6,
 } as const;
 
 export type ExitCode = (typeof exitCodes)[keyof typeof exitCodes];
 
-/** Ends a command: one line for people on stderr, and an exit code. */
+/** An expected failure: a message for stderr, and an exit code. */
 export class CommandError extends Error {
   readonly exitCode: ExitCode;
 
@@ -26,13 +26,13 @@ export class CommandError extends Error {
   }
 }
 
-/** A problem document (RFC 9457), as far as it is one. */
+/** A problem document (RFC 9457). Any field may be missing. */
 export type Problem = Answered<"Problem">;
 
 /**
- * How a command ends after a refused request.
- * @param writes - whether the request could have changed something: without the server's word on the
- *   outcome, a write that failed late may have been applied
+ * Maps an error response to an exit code.
+ * @param writes - whether the request was a write. A write that fails with a server error may have been applied, unless
+ *   the response states its outcome.
  */
 export function exitCodeOf(problem: Problem, writes: boolean): ExitCode {
   if (problem.outcome === "unknown") return exitCodes.unknown;
@@ -55,7 +55,7 @@ export function exitCodeOf(problem: Problem, writes: boolean): ExitCode {
   }
 }
 
-/** One line of what the server said, and one for each blocker. */
+/** Formats a problem as one line, plus one line for each blocker. */
 export function describeProblem(problem: Problem): string {
   const code = problem.code ?? `status ${problem.status}`;
   const detail = problem.detail ?? problem.title;
@@ -66,7 +66,7 @@ export function describeProblem(problem: Problem): string {
   );
 }
 
-/** `n4, shard 7: what is in the way` */
+/** Formats a blocker as `n4, shard 7: REASON`. */
 export function blockerText({ node, shard, reason }: Answered<"Blocker">): string {
   const where = [node, shard === undefined ? undefined : `shard ${shard}`].filter(
     (part) => part !== undefined,

@@ -22,13 +22,13 @@ export function processIo(): Io {
     ask,
     readFile: (path) => readFile(path),
     onStop(run) {
-      // One Ctrl-C may come twice: from the terminal, and from npm or timeout in between.
+      // One Ctrl-C may arrive twice: from the terminal, and forwarded by npm or timeout.
       for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, run);
     },
   };
 }
 
-/** What goes into a pipe is written when the other side has room for it. Errors are main.ts's, before this resolves. */
+/** Waits for earlier writes, which a full pipe delays. main.ts handles write errors before this resolves. */
 function emptied(stream: Writable): Promise<void> {
   return new Promise((resolve) => stream.write("", () => resolve()));
 }
@@ -38,7 +38,7 @@ async function ask(question: string): Promise<string | undefined> {
   const { createInterface } = await import("node:readline");
   const lines = createInterface({ input: process.stdin, output: process.stderr });
   return new Promise((resolve) => {
-    // Ctrl-C and Ctrl-D are no yes.
+    // Ctrl-C and Ctrl-D count as "no".
     lines.once("close", () => resolve(""));
     lines.question(question, (answer) => {
       resolve(answer);

@@ -5,7 +5,7 @@ import type { Io } from "./command.ts";
 import { commands } from "./commands/catalog.ts";
 import { CommandError, exitCodes } from "./exit-codes.ts";
 
-/** What `run` needs of the process. */
+/** The parts of the process that `run` uses. */
 export interface Invocation {
   /** Arguments without the program and the script. */
   readonly argv: readonly string[];
@@ -13,7 +13,7 @@ export interface Invocation {
   readonly io: Io;
 }
 
-/** Runs one command to its end; every expected failure becomes a line on stderr and an exit code. */
+/** Runs one command. An expected failure is printed on stderr. @returns the exit code */
 export async function run(invocation: Invocation): Promise<number> {
   const { io } = invocation;
   try {

@@ -1,6 +1,6 @@
 /**
- * Composition of one node from its rooms, over seams that are passed in: the real node and the simulator both
- * come through here. Callbacks only; no clock, chance, disk or network of its own.
+ * Assembles a node or router from injected dependencies. The real server and the simulator both use this entry, so it
+ * uses only callbacks and has no clock, randomness, disk or network of its own.
  * @module
  */
 

@@ -109,7 +109,7 @@ async function* chunksOf(stream: NodeResponse["stream"], silenceMs: number): Asy
   }
 }
 
-/** Reads what is needed for TLS, once. @returns throws UsageError for a file that cannot be read */
+/** Returns a function that reads the TLS files once. It rejects with a UsageError if a file cannot be read. */
 export function tlsReader(values: Context["values"], io: Context["io"]): () => Promise<ClientTls> {
   const certificate = pair(values, tlsCert, tlsKey);
   const files = { ca: values.get(tlsCa), cert: certificate?.[0], key: certificate?.[1] };
@@ -136,7 +136,7 @@ export function tlsReader(values: Context["values"], io: Context["io"]): () => P
   };
 }
 
-/** @throws CommandError where something else than a cluster has answered */
+/** @throws CommandError if the text is not JSON, as when the server is not Kvorum */
 export function parseAnswer(text: string): unknown {
   try {
     return JSON.parse(text);

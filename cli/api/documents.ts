@@ -17,7 +17,7 @@ export function documentsOf(value: unknown): readonly Document[] {
   return Array.isArray(value) ? value.map(asDocument) : [];
 }
 
-/** One document of the admin API. */
+/** Fetches one document from the admin API. */
 export async function fetchOne<Name extends SchemaName>(
   context: Context,
   path: string,
@@ -26,7 +26,7 @@ export async function fetchOne<Name extends SchemaName>(
   return asDocument(await openApi(context).json({ method: "GET", path, query })) as Answered<Name>;
 }
 
-/** All pages of a list. */
+/** Fetches all pages of a list. */
 export async function fetchAll<Name extends SchemaName>(
   api: Api,
   path: string,
@@ -45,7 +45,7 @@ export async function fetchAll<Name extends SchemaName>(
   return items;
 }
 
-/** One document: as it is for scripts. */
+/** Prints a document: as JSON with `--json`, otherwise as `toText` formats it. */
 export function print(context: Context, document: object, forPeople: () => string): number {
   context.io.out(context.values.get(json, false) ? `${JSON.stringify(document)}\n` : forPeople());
   return exitCodes.ok;
@@ -57,7 +57,7 @@ export async function showOne(context: Context, path: string): Promise<number> {
   return print(context, found, () => facts(Object.entries(found)));
 }
 
-/** A list: a row a line for scripts. */
+/** Prints a list: as NDJSON with `--json`, otherwise as a table. */
 export function printList<Row extends object>(
   context: Context,
   columns: readonly Column<Row>[],

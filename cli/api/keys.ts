@@ -5,17 +5,17 @@ import type { Query, Request } from "./request.ts";
 
 const maxKeyBytes = 4096;
 
-/** What the data API serves in the keyspace that `--keyspace` names. */
+/** The path of a data API resource in the keyspace of `--keyspace`. */
 export function pathOf({ values }: Pick<Context, "values">, resource: string): string {
   return `${basePath(values.get(keyspace, "default"))}/${resource}`;
 }
 
-/** Where a keyspace's data is served. */
+/** The base path of a keyspace's data API. */
 export function basePath(name: string): string {
   return name === "default" ? "/v1" : `/v1/ks/${name}`;
 }
 
-/** The key as a path; as a parameter where URL libraries would take the path for a way up. */
+/** The URL of a key. `.` and `..` go in the query, because URL parsers would resolve them in a path. */
 export function resourceOf(context: Pick<Context, "values">, key = ""): Pick<Request, "path" | "query"> {
   const bytes = Buffer.byteLength(key);
   if (bytes === 0 || bytes > maxKeyBytes)
@@ -24,7 +24,7 @@ export function resourceOf(context: Pick<Context, "values">, key = ""): Pick<Req
   return { path: pathOf(context, `kv/${encodeURIComponent(key)}`) };
 }
 
-/** How fresh a read is to be, as parameters. */
+/** The query parameters for the read consistency flags. */
 export function freshness({ values }: Pick<Context, "values">): Query {
   return {
     consistency: values.get(consistency),
@@ -33,7 +33,7 @@ export function freshness({ values }: Pick<Context, "values">): Query {
   };
 }
 
-/** As parameters have it. */
+/** Formats a duration as a query parameter. */
 export function durationOf(ms: number | undefined): string | undefined {
   return ms === undefined ? undefined : `${ms}ms`;
 }

@@ -1,6 +1,6 @@
 const lineFeed = 10;
 
-/** The lines of a text that comes in pieces: those that a piece completes together, empty ones left out. */
+/** Splits a byte stream into non-empty lines, and yields together the lines that one chunk completes. */
 export async function* linesOf(chunks: AsyncIterable<Uint8Array>): AsyncIterable<readonly string[]> {
   let rest: readonly Uint8Array[] = [];
   for await (const chunk of chunks) {

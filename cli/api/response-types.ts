@@ -1,6 +1,6 @@
 import type { ApiType, SchemaName } from "#proto";
 
-/** What a cluster answered, as far as it did: a newer server says more than these types, an older one less. */
+/** A response with every field optional: an older server omits fields, and a newer one adds some. */
 export type Answered<Name extends SchemaName> = Partly<ApiType<Name>>;
 
 type Partly<T> = T extends readonly (infer Item)[]

@@ -2,20 +2,21 @@ import type { Context, Run } from "../command.ts";
 import type { Setting } from "./setting.ts";
 import { UsageError } from "./setting.ts";
 
-/** What stands behind a command's name: `kvorum nodes drain n1`. */
+/** A subcommand, such as `drain` in `kvorum nodes drain n1`. */
 export interface Action {
-  /** What its second argument names; absent: it takes none. */
+  /** What the action's argument is, for error messages. Absent if it takes none. */
   readonly names?: string;
   /** More arguments may follow. */
   readonly many?: boolean;
-  /** Flags of the command that mean something here, beside those of all. */
+  /** The command's own flags that apply to this action. */
   readonly flags: readonly Setting<unknown>[];
   readonly run: (context: Context, which: string) => Promise<number>;
 }
 
 /**
- * One command of several actions. A flag that an action has no use for is refused, as somebody counts on it.
- * @param bare - without an action
+ * Builds a command from actions. A flag that does not apply to the action is rejected, because the user expects it to
+ * have an effect.
+ * @param bare - runs if no action is given
  */
 export function withActions(
   name: string,

@@ -1,4 +1,4 @@
-/** Every flag of every command, so that a name means one thing everywhere. @module */
+/** The flags of all commands, in one place so that a name has one meaning. @module */
 
 import type { HostPort, Partition } from "#node/config";
 import {
@@ -16,7 +16,7 @@ import {
   textSetting,
 } from "./setting.ts";
 
-/** The rule of `#proto`, which takes longer to load than a whole `kvorum get`. */
+/** A copy of the rule in `#proto`, which takes longer to load than `kvorum get` takes to run. */
 const namePattern = /^[a-z0-9][a-z0-9_-]{0,62}$/;
 
 function nameProblem(text: string): string | undefined {
@@ -34,7 +34,7 @@ function urlProblem(schemes: readonly string[]): (text: string) => string | unde
   };
 }
 
-/** Never says what was given: there may be a password in it. */
+/** The message never repeats the input, which may contain a password. */
 function natsProblem(text: string): string | undefined {
   if (text.includes("@"))
     return "do not put a login in a URL, where other users can read it: use --nats-user and --nats-password-file";
@@ -69,7 +69,7 @@ const urls = listSetting(
   },
   urlProblem(["http:", "https:"]),
 );
-/** `HOST:PORT` will do, as it does for the TypeScript client. */
+/** Also accepts `HOST:PORT`, like the TypeScript client. */
 export const url: Setting<readonly string[]> = {
   ...urls,
   parse: (texts) =>
@@ -185,7 +185,7 @@ export const initial: Setting<boolean> = switchSetting({
   help: "first report each existing key as a put",
 });
 
-// Measuring
+// Benchmarks
 
 export const workload: Setting<string> = choiceSetting(
   {
@@ -215,7 +215,7 @@ export const valueBytes: Setting<number> = integerSetting(
   65_536,
 );
 
-// Changes of the cluster
+// Cluster changes
 
 export const dryRun: Setting<boolean> = switchSetting({
   flag: "dry-run",
@@ -578,7 +578,7 @@ export const restart: Setting<boolean> = switchSetting({
   help: "restart a node 2 s after it exits (default)",
 });
 
-/** How nodes and routers reach the others. */
+/** The NATS connection of a node or router. */
 export const natsSettings: readonly Setting<unknown>[] = [
   nats,
   natsUser,
@@ -591,7 +591,7 @@ export const natsSettings: readonly Setting<unknown>[] = [
   natsKey,
   natsMaxPending,
 ];
-/** Settings that `dev` hands on to its nodes as they are. */
+/** Flags that `kvorum dev` passes unchanged to all its nodes. */
 export const serverSettings: readonly Setting<unknown>[] = [
   corsOrigin,
   host,
@@ -601,11 +601,11 @@ export const serverSettings: readonly Setting<unknown>[] = [
   logPretty,
   logLevel,
 ];
-/** How nodes and routers speak HTTPS. */
+/** HTTPS on a node or router. */
 export const tlsSettings: readonly Setting<unknown>[] = [tlsCert, tlsKey, tlsClientCa];
-/** Listeners for clients of other systems: of a dev cluster's nodes n1 has them. */
+/** Listeners for compatibility APIs. In a dev cluster only n1 has them. */
 export const listenerSettings: readonly Setting<HostPort>[] = [consulHttp, redis];
-/** Settings of everything that talks to a cluster over HTTP. */
+/** Flags of every command that calls a cluster over HTTP. */
 export const clientSettings: readonly Setting<unknown>[] = [
   url,
   token,
@@ -616,12 +616,12 @@ export const clientSettings: readonly Setting<unknown>[] = [
   json,
   config,
 ];
-/** Of the commands on keys. */
+/** Flags of the data commands. */
 export const dataSettings: readonly Setting<unknown>[] = [keyspace, ...clientSettings];
-/** Of what reads keys. */
+/** Flags of the commands that read keys. */
 export const readSettings: readonly Setting<unknown>[] = [consistency, maxStaleness, minRevision];
 
-/** Of the actions on nodes. */
+/** Flags of `kvorum nodes`. */
 export const nodeActionSettings: readonly Setting<unknown>[] = [
   drainFor,
   dryRun,
@@ -631,7 +631,7 @@ export const nodeActionSettings: readonly Setting<unknown>[] = [
   weight,
   wait,
 ];
-/** Of the actions on shards, and of their list. */
+/** Flags of `kvorum shards`. */
 export const shardActionSettings: readonly Setting<unknown>[] = [
   splitAt,
   ways,

@@ -1,29 +1,28 @@
 import type { Command } from "../command.ts";
 import { type FlagTexts, UsageError } from "./setting.ts";
 
-/** What somebody asked for. */
 export type Wish =
   | { readonly kind: "version" }
-  /** Of one command, or of all. */
+  /** Without `command`: the overview. */
   | { readonly kind: "help"; readonly command?: Command }
   | {
       readonly kind: "run";
       readonly command: Command;
       readonly args: readonly string[];
       readonly flags: FlagTexts;
-      /** What stood behind `--`, of commands that take it. */
+      /** The arguments after `--`, if the command takes a program to run. */
       readonly passed: readonly string[];
     };
 
 /**
- * Reads a command line: our own few lines, as any library for it takes longer to load than `kvorum get` to run.
- * @throws UsageError that names what is wrong
+ * Parses a command line. A library for this would take longer to load than `kvorum get` takes to run.
+ * @throws UsageError that names the invalid argument
  */
 export function parseArguments(argv: readonly string[], commands: readonly Command[]): Wish {
   const [name = "", ...words] = argv;
   if (name === "--version") return { kind: "version" };
   if (isHelp(name)) return { kind: "help" };
-  // `kvorum help get`, as other commands have it.
+  // `kvorum help get` means `kvorum get --help`.
   if (name === "help") return parseArguments([...words.slice(0, 1), "--help"], commands);
   const command = commands.find((each) => each.name === name);
   if (command === undefined)
@@ -38,7 +37,7 @@ export function parseArguments(argv: readonly string[], commands: readonly Comma
       break;
     }
     if (isHelp(word)) return { kind: "help", command };
-    // `-5` is a number, `-` a value.
+    // `-5` and `-` are arguments, not flags.
     if (/^-\D/.test(word)) readFlag(command, word, words, flags);
     else args.push(word);
   }
@@ -50,7 +49,7 @@ function isHelp(word: string): boolean {
   return word === "--help" || word === "-h";
 }
 
-/** `--flag VALUE`, `--flag=VALUE`, `--switch` or `--no-switch`; its value is taken off `words`. */
+/** Reads `--flag VALUE`, `--flag=VALUE`, `--switch` or `--no-switch`. A separate value is removed from `words`. */
 function readFlag(
   { name, settings }: Command,
   word: string,

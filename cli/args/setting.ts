@@ -1,6 +1,6 @@
 /**
- * Settings from the command line, the environment and a config file: one table entry per flag says all of
- * them. Precedence: flag > environment > file > default. Pure: the sources are handed in.
+ * Resolves settings from flags, the environment and a config file, in that order of precedence. One declaration covers
+ * all three sources. The module does no I/O.
  * @module
  */
 import { parseDurationMs } from "#client/duration";
@@ -16,18 +16,18 @@ export interface Setting<T> {
   /** Placeholder of the value in help texts; absent for a switch. */
   readonly value?: string;
   readonly help: string;
-  /** May be given several times; in the environment and the file a comma list, or an array in the file. */
+  /** The flag may be repeated. A variable then holds a comma-separated list, and a file a list or an array. */
   readonly repeats: boolean;
-  /** @throws BadValue naming what is expected */
+  /** @throws BadValue that says what was expected */
   readonly parse: (texts: readonly string[]) => T;
-  /** Choices a shell may complete. */
+  /** The values for shell completion. */
   readonly choices?: readonly string[];
 }
 
-/** What was wrong with a value, without naming the setting: `resolve` adds that. */
+/** An invalid value. `resolve` adds the name of the setting to the message. */
 class BadValue extends Error {}
 
-/** A wrong flag, variable, key or value; the message names it. Exit code 2. */
+/** An invalid flag, variable, key or value, which the message names. Exit code 2. */
 export class UsageError extends Error {}
 
 /** Raw values by flag, as given on the command line; a switch is `"true"` or `"false"`. */
@@ -54,19 +54,18 @@ export function fileKey(flag: string): string {
   return flag.replaceAll("-", "_");
 }
 
-/** The values of one run, found once per setting. */
+/** The resolved settings of one invocation. */
 export interface Values {
-  /** The setting's value, or undefined when nobody gave one. */
+  /** The setting's value, or undefined if no source has one. */
   get<T>(setting: Setting<T>): T | undefined;
   get<T>(setting: Setting<T>, otherwise: T): T;
-  /** Where it came from. */
   source(setting: Setting<unknown>): Source;
 }
 
 /**
- * Checks every source against the command's settings and gives access to the values.
- * @param known - keys that some command knows: in a file they may stand without this command using them
- * @throws UsageError for an unknown key or a bad value, naming it
+ * Parses and validates the command's settings from all sources.
+ * @param known - the file keys of all commands; a file may contain keys that this command does not use
+ * @throws UsageError that names an unknown key or an invalid value
  */
 export function resolve(
   settings: readonly Setting<unknown>[],
@@ -99,7 +98,7 @@ function find(setting: Setting<unknown>, sources: Sources): Given | undefined {
   if (flagged !== undefined) return { texts: flagged, source: "flag", name: `--${flag}` };
   const variable = environmentName(flag);
   const text = sources.environment[variable];
-  // An empty variable is how a shell takes one away for a single command.
+  // An empty variable counts as unset, so `KVORUM_URL= kvorum …` overrides the shell's value.
   if (text !== undefined && text !== "") {
     return { texts: setting.repeats ? commaList(text) : [text], source: "environment", name: variable };
   }
@@ -219,7 +218,6 @@ export function choiceSetting<const T extends string>(named: Valued, choices: re
   return { ...setting, choices };
 }
 
-/** One of these numbers. */
 export function numberChoiceSetting(named: Valued, choices: readonly number[]): Setting<number> {
   const setting = single(named, (text) => {
     const choice = choices.find((each) => String(each) === text);
@@ -304,7 +302,7 @@ export function addressSetting(named: Valued): Setting<HostPort> {
   });
 }
 
-/** Milliseconds of `30s`, `500ms`, `2h`; a unit is needed, zero is none. */
+/** A positive duration with a unit, such as `500ms` or `2h`, in milliseconds. */
 export function durationSetting(named: Valued): Setting<number> {
   return single(named, (text) => {
     const ms = parseDurationMs(text) ?? 0;
@@ -320,7 +318,7 @@ export const byteUnits: Readonly<Record<string, number>> = {
   GiB: 2 ** 30,
 };
 
-/** Bytes of `64MiB` or `67108864`. */
+/** A size such as `64MiB` or `67108864`, in bytes. */
 export function bytesSetting(named: Valued, lowest: number): Setting<number> {
   return single(named, (text) => {
     const match = /^(\d{1,15})(KiB|MiB|GiB)?$/.exec(text);
@@ -334,7 +332,7 @@ function quote(text: string): string {
   return JSON.stringify(text);
 }
 
-/** Two settings that are nothing without each other. @throws UsageError for one of them alone */
+/** Reads two settings that must be given together. @throws UsageError if only one is */
 export function pair(
   values: Values,
   one: Setting<string>,

@@ -15,7 +15,6 @@ export const completion: Run = ({ args, io, commands }) => {
   return Promise.resolve(exitCodes.ok);
 };
 
-/** Flags, and actions where there are any. */
 function wordsOf(command: Command): readonly string[] {
   return [...(command.actions ?? []), ...command.settings.map(({ flag }) => `--${flag}`)];
 }

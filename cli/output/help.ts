@@ -3,7 +3,7 @@ import { environmentName, type Setting } from "../args/setting.ts";
 import type { Command } from "../command.ts";
 
 const columnsMax = 100;
-/** Of these it is the `--no-` form that people need to know. */
+/** Switches whose `--no-` form the help must show. */
 const onByDefault: readonly unknown[] = [restart, wait];
 
 export function overview(commands: readonly Command[]): string {

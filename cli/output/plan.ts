@@ -12,7 +12,7 @@ const stepColumns: readonly Column<Answered<"Step">>[] = [
   { title: "REASON", cell: (step) => step.reason },
 ];
 
-/** A plan for people: what would be done and why, what is in the way, what it would be good for. */
+/** Formats a plan: its steps with their reasons, its blockers, and its effect on the imbalance. */
 export function planText(plan: Answered<"Plan">, dry: boolean): string {
   const { steps = [], blockers = [], imbalance: { before, after } = {} } = plan;
   const lines: string[] = [];

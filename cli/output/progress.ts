@@ -8,14 +8,14 @@ import { show } from "./table.ts";
 
 const drawMs = 250;
 const lookMs = 1_000;
-/** So many looks in a row may find nobody: placement may be choosing a new leader. */
+/** Consecutive polls that may fail, for example while placement elects a leader. */
 const missesMax = 30;
 const barColumns = 24;
 
 /**
- * Watches an operation until it is over, with a bar on a terminal and lines elsewhere, both on stderr. The
- * operation goes on when the command is ended.
- * @returns 0 when it is done, 1 when it failed or was cancelled
+ * Polls an operation until it finishes. Progress goes to stderr: a bar on a terminal, lines otherwise. Interrupting the
+ * command does not cancel the operation.
+ * @throws CommandError if the operation failed or was cancelled
  */
 export async function follow(context: Context, id: string, done: string): Promise<number> {
   const { io } = context;
@@ -64,7 +64,7 @@ interface Drawn {
   end(): void;
 }
 
-/** One line that is drawn over and over. */
+/** A progress bar that is redrawn in place. */
 function bar(io: Io): Drawn {
   const erase = "\r\u001b[K";
   return {
@@ -81,7 +81,7 @@ function bar(io: Io): Drawn {
   };
 }
 
-/** A line whenever something has changed. */
+/** Prints a line for each change of progress. */
 function lines(io: Io): Drawn {
   let last = "";
   return {

@@ -4,7 +4,7 @@ export interface Column<Row> {
   readonly right?: boolean;
 }
 
-/** Rows under aligned titles; what is not known is a dash. */
+/** Formats rows in aligned columns. A missing value is shown as a dash. */
 export function table<Row>(columns: readonly Column<Row>[], rows: readonly Row[]): string {
   const cells = [
     columns.map(({ title }) => title),
@@ -22,7 +22,7 @@ export function table<Row>(columns: readonly Column<Row>[], rows: readonly Row[]
     .join("");
 }
 
-/** Names and values below each other. */
+/** Formats name and value pairs, one per line. */
 export function facts(pairs: readonly (readonly [string, unknown])[]): string {
   const width = Math.max(...pairs.map(([title]) => title.length));
   return pairs.map(([title, value]) => `${title.padEnd(width)}  ${show(value)}\n`).join("");

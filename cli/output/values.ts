@@ -1,7 +1,7 @@
 import { asDocument, type Document } from "../api/documents.ts";
 import { describeProblem } from "../exit-codes.ts";
 
-/** What one operation on a key came to, for people. */
+/** Formats the result of one operation on a key. */
 export function answerText(answer: Document): string {
   const { error, value, deleted, expires, revision } = answer;
   if (error !== undefined) return describeProblem(asDocument(error));
@@ -13,7 +13,7 @@ export function answerText(answer: Document): string {
 
 const escapes: Readonly<Record<string, string>> = { "\n": "\\n", "\r": "\\r", "\t": "\\t" };
 
-/** A key or a value in one line: what would break it, or drive a terminal, is escaped; bytes are base64. */
+/** Formats a key or value as one line: control characters are escaped, and binary data is shown as base64. */
 export function plainText(value: unknown): string {
   if (typeof value === "string") {
     return value.replace(/\p{Cc}/gu, (control) => escapes[control] ?? `\\x${hexOf(control)}`);
@@ -26,7 +26,7 @@ function hexOf(control: string): string {
   return control.charCodeAt(0).toString(16).padStart(2, "0");
 }
 
-/** A key or a value as answers have it: text or `{"base64":"…"}`. */
+/** Decodes a key or value from its JSON form: a string or `{"base64":"…"}`. */
 export function bytesOf(value: unknown): Uint8Array {
   if (value instanceof Uint8Array) return value;
   const { base64 } = asDocument(value);

@@ -12,13 +12,13 @@ import { type AssembleOptions, supportsOf } from "./options.ts";
 
 export type AssembleResult =
   | { readonly ok: true; readonly node: AssembledNode }
-  /** One line for people: why this node may not come in. */
+  /** Why the node cannot start, as a message for the operator. */
   | { readonly ok: false; readonly refusal: string };
 
 /**
- * Starts a node: as whom its data directory says, else as a new member (by the cluster's name alone), else, with
- * `bootstrap`, as the first node of a new cluster. `done` runs once.
- * @returns gives up while `done` has not run
+ * Starts a node with the identity in its data directory. With an empty directory the node joins the cluster of that
+ * name or, with `bootstrap`, creates it. `done` is called once.
+ * @returns a function that cancels the start, if `done` has not been called yet
  */
 export function assembleNode(options: AssembleOptions, done: (result: AssembleResult) => void): () => void {
   if (!isName(options.name)) return refuseNow(done, `invalid node name: ${options.name}`);
@@ -73,14 +73,14 @@ function refuseNow(done: (result: AssembleResult) => void, refusal: string): () 
   return () => {};
 }
 
-/** Of whoever makes a cluster. */
+/** The ID of the node that bootstraps a cluster. */
 const firstNodeId: NodeId = 1;
-/** A bootstrapping node listens this long for a cluster of its name before it makes one (R30), ms. */
+/** How long a bootstrapping node probes for a cluster of the same name before it creates one (R30). */
 const probeMs = 1_000;
-/** A joiner says that it still waits this often, ms. */
+/** The timeout of one join request. The node logs each timeout and tries again. */
 const askMs = 10_000;
 
-/** The way in for an empty directory. */
+/** Gives an empty data directory its identity, by joining or bootstrapping a cluster. */
 class Entry {
   readonly #options: AssembleOptions;
   readonly #nonce: string;
@@ -139,7 +139,7 @@ class Entry {
   #join(): void {
     const { engine, name, cluster } = this.#options;
     if (!this.#isNew) return this.#ask();
-    // Durable before it is said: a node that crashes while joining must ask as the same one again.
+    // The nonce is durable before it is sent, so a node that crashes while joining retries with the same one.
     writeIdentity(engine, { kind: "joining", cluster, name, nonce: this.#nonce }, (error) => {
       if (error !== undefined) this.#refuse(`the data directory cannot be written: ${error.message}`);
       else this.#ask();
@@ -155,7 +155,7 @@ class Entry {
       if (outcome.kind === "joined") {
         const { clusterId, nodeId, members } = outcome;
         const member = { kind: "member", cluster, name, nonce: this.#nonce, clusterId, nodeId } as const;
-        // What it is, the first answer to a report says.
+        // The response to the node's first report brings the real cluster version.
         return this.#become({ ...member, clusterVersion: 1 }, members);
       }
       const why = outcome.heard ? whyHeard(this.#options) : "no node of the cluster responds";

@@ -1,12 +1,12 @@
 import { type GroupId, placementGroup, type ReplicaId } from "#proto";
 import type { RouteCache } from "#router/routing";
 
-/** Placement counts replicas over all groups. So many may have been made since this node last heard of any. */
+/** Replica IDs are global. Placement may have allocated this many since the node's last route update. */
 const unheardOfMax = 4096;
 
 /**
- * Whether placement can have given this node such a replica (R40): one of a group that nobody has heard of, or with an
- * id far beyond all others, would stay on disk, and keep out the real one of that group that may come later (R34).
+ * Whether placement can have assigned this replica to the node (R40). A replica of an unknown group, or with an
+ * implausibly high ID, would stay on disk and block the real replica that may come later (R34).
  */
 export function isExpected(
   routes: Pick<RouteCache, "shard" | "keyspaces">,

@@ -3,12 +3,12 @@ import { isQuorum } from "#raft/core";
 import type { Clock } from "#runtime";
 import type { AssembledNode } from "./node.ts";
 
-/** Whoever was heard of within this time is there, ms: nodes that share a group hear of each other ten times a second. */
+/** A node counts as up if it was seen within this time. Nodes that share a group exchange ten heartbeats per second. */
 const upMsMax = 2_000;
 
 type LocalView = ApiType<"LocalView">;
 
-/** What a node knows by itself, without asking anybody: for when there is no quorum to ask. */
+/** The cluster as this node sees it, without any request. It is available even without a quorum. */
 export function localView(node: AssembledNode, name: string, clock: Clock): LocalView {
   const { host, mesh, nodeId, placement, routes } = node;
   const nowMs = clock.nowMs();

@@ -1,10 +1,10 @@
 import type { Clock } from "#runtime";
 import { type Batch, type Engine, EngineWrapper } from "#storage";
 
-/** Syncs looked back on. */
+/** The number of recent syncs in the sample. */
 const window = 512;
 
-/** An engine that knows how long its syncs take, for reports and metrics. */
+/** Measures the latency of synced writes, for reports and metrics. */
 export class MeteredEngine extends EngineWrapper {
   readonly #clock: Clock;
   readonly #durationsMs: number[] = [];
@@ -15,7 +15,7 @@ export class MeteredEngine extends EngineWrapper {
     this.#clock = clock;
   }
 
-  /** The 99th percentile of the last syncs, ms; 0 before the first. */
+  /** The 99th percentile of recent syncs; 0 before the first. */
   get syncP99Ms(): number {
     const sorted = [...this.#durationsMs].sort((a, b) => a - b);
     return sorted[Math.floor(sorted.length * 0.99)] ?? 0;

@@ -25,14 +25,14 @@ import { MeteredEngine } from "./metered-engine.ts";
 import { type AssembleOptions, supportsOf } from "./options.ts";
 import { routesWaitFor } from "./readiness.ts";
 
-/** How long a stopping node waits for others to take its leaderships over, ms. */
+/** How long a stopping node waits for its leader transfers. */
 const handOverMs = 4_000;
 const handOverPollMs = 20;
 
-/** A node that knows nobody but itself asks again after this, ms. */
+/** The delay before a node without known peers searches again. */
 const searchAgainMs = 1_000;
 
-/** One node, running. */
+/** A running node: all its components, wired together. */
 export class AssembledNode {
   readonly nodeId: NodeId;
   readonly clusterId: ClusterId;
@@ -52,7 +52,7 @@ export class AssembledNode {
   readonly #others: OtherClusters;
   #members: readonly NodeId[];
   #cancelSearch: Cancel = () => {};
-  /** On its way out: nothing makes it lead again. */
+  /** The node is shutting down and must not become a leader again. */
   #stopping = false;
   #stopped = false;
 
@@ -82,7 +82,7 @@ export class AssembledNode {
       lastHeardMs: (node) => this.mesh.lastHeardMs(addressOf(node)),
     });
     this.rpc.receive(relayMethod, (...request) => this.router.relay(...request));
-    // What shards remember must not shrink to a default only because this node has heard of no settings yet.
+    // No request limits until the real settings arrive: the default could make shards drop idempotency records early.
     const settings = { ...shardSettings(defaultSettings), requestLimits: undefined };
     const { engine, rpc, clusterVersion } = this;
     this.shards = new ShardService({ engine, rpc, clock, logger, settings, clusterVersion });
@@ -96,7 +96,7 @@ export class AssembledNode {
     this.#start();
   }
 
-  /** What may be proposed in this cluster: every node, this one too, supports it. It only grows (R11). */
+  /** The cluster version, which every node supports and which limits what may be proposed. It never decreases (R11). */
   readonly clusterVersion = (): number => this.placement.clusterVersion;
 
   #makeMesh(timing: HostTiming): Mesh {
@@ -142,7 +142,7 @@ export class AssembledNode {
     });
   }
 
-  /** The rate of snapshots is a live setting, read as they go. */
+  /** The snapshot rate is a getter, because the setting can change during a transfer. */
   #hostLimits(): HostLimits {
     const fixed = this.#options.limits?.snapshotBytesPerS;
     const rate = (): number => fixed ?? this.placement.settings.move_bytes_per_s;
@@ -152,7 +152,7 @@ export class AssembledNode {
 
   #leadershipChanged(view: GroupView): void {
     this.placement.leadershipChanged(view);
-    // What this replica knows need not wait for placement to hear of it and to tell the routes.
+    // Update the route now, instead of waiting for placement to learn of the leader and publish it.
     const { group, leaderNode } = view;
     if (group !== placementGroup && leaderNode !== undefined) this.routes.setLeader(group, leaderNode);
   }
@@ -226,7 +226,7 @@ export class AssembledNode {
     };
   }
 
-  /** Whom to ask while the routes know nobody. */
+  /** The nodes to request routes from. */
   #seeds(): readonly Address[] {
     const own = this.host.view(placementGroup) === undefined ? [] : [this.nodeId];
     return [...this.#members, ...this.routes.nodes.map((node) => node.id), ...own].map(addressOf);
@@ -260,8 +260,8 @@ export class AssembledNode {
   }
 
   /**
-   * A node that starts again without a replica of placement, or with one that was replaced meanwhile, knows
-   * nobody: it asks, as a newcomer does, until it has routes.
+   * A restarted node knows no peers if it has no replica of placement, or if that replica was replaced. It then
+   * discovers members as a new router does, until it has routes.
    */
   #findMembers(): void {
     const { clock } = this.#options;
@@ -275,7 +275,7 @@ export class AssembledNode {
     });
   }
 
-  /** Says "exists" or "tombstone" on every later start, and changes nothing then (R30). */
+  /** Has no effect on later starts, because the host then finds the replica or its tombstone (R30). */
   #createPlacement(wish: Wish): void {
     const { clusterId, cluster: clusterName, name, nonce } = this.#identity;
     const { clock, http, labels, version } = this.#options;
@@ -289,12 +289,12 @@ export class AssembledNode {
     this.host.create(init, () => {});
   }
 
-  /** Joined, routes loaded, and each group here has a leader. */
+  /** Whether the routes are loaded and every local group has a leader. */
   ready(): boolean {
     return this.waitsFor().length === 0;
   }
 
-  /** What readiness waits for, in words; empty when ready. */
+  /** Why the node is not ready; empty if it is. */
   waitsFor(): readonly string[] {
     if (this.#stopped) return ["the node has stopped"];
     const reasons = routesWaitFor(this.routes);
@@ -309,7 +309,7 @@ export class AssembledNode {
     return this.placement.settings;
   }
 
-  /** Gives this node's leaderships to others; `done` runs when none is left to give, or after four seconds. */
+  /** Transfers leadership to other nodes. Calls `done` when no transferable leadership is left, or after four seconds. */
   handOver(done: () => void): void {
     const { clock } = this.#options;
     const untilMs = clock.nowMs() + handOverMs;
@@ -323,8 +323,8 @@ export class AssembledNode {
   }
 
   /**
-   * Stops: with `handOver` leaderships go to others first. `done` runs when nothing runs any more; the engine
-   * and the wires stay the caller's to close.
+   * Stops the node, with `handOver` after transferring leadership. Calls `done` when all activity has stopped. The
+   * caller closes the engine and the wires.
    */
   stop(options: { readonly handOver: boolean }, done: () => void): void {
     const end = (): void => {
@@ -338,7 +338,7 @@ export class AssembledNode {
     else end();
   }
 
-  /** As if the process were gone: nothing is called, sent or answered afterwards. */
+  /** Stops like a crash: no callback runs and no message is sent afterwards. */
   kill(): void {
     this.#halt();
     this.#fence.kill();

@@ -5,19 +5,19 @@ import type { Engine } from "#storage";
 import type { TransportLimits, Wire } from "#transport";
 import type { Wish } from "../identity/identity.ts";
 
-/** What a node is made from: who it is to be, and every seam. */
+/** A node's identity and its injected dependencies. */
 export interface AssembleOptions {
   readonly name: string;
   readonly cluster: string;
-  /** host:port that others are told. */
+  /** The advertised HTTP address, as host:port. */
   readonly http: string;
   readonly labels: Readonly<Record<string, string>>;
-  /** The only id it may have, and speak under; absent: the next free one. */
+  /** The ID that the node must have. Default: the next free one. */
   readonly nodeId?: NodeId;
   readonly bootstrap?: Wish;
   readonly engine: Engine;
   readonly wire: Wire;
-  /** A connection of its own for snapshots; without it they share `wire`. */
+  /** A separate connection for snapshots. Default: `wire`. */
   readonly bulkWire?: Wire;
   readonly clock: Clock;
   readonly random: Random;
@@ -27,11 +27,11 @@ export interface AssembleOptions {
   readonly transportLimits?: Partial<TransportLimits>;
   readonly pid: number;
   readonly version: string;
-  /** The cluster version that this build supports; its own unless a test has another build stand there (R11). */
+  /** Overrides the cluster version that this build supports, so that a test can simulate another build (R11). */
   readonly supports?: number;
-  /** This node must not go on (R8, R11, R30). Called once; everything has stopped by then. */
+  /** Called once after a fatal error (R8, R11, R30), when the node has already stopped. */
   readonly onFatal: (error: Error) => void;
-  /** For tests: other cores and state machines in the places of ours. */
+  /** For tests: replaces the Raft core or wraps the state machines. */
   readonly seams?: {
     readonly makeCore?: MakeCore;
     readonly wrapMachine?: (machine: StateMachine, group: GroupId) => StateMachine;

@@ -8,7 +8,7 @@ import { routesWaitFor } from "./readiness.ts";
 
 export interface AssembleRouterOptions {
   readonly cluster: string;
-  /** Of no other router; absent: one is drawn. */
+  /** Must be unique among routers. Default: a random name. */
   readonly name?: string;
   readonly wire: Wire;
   readonly clock: Clock;
@@ -19,7 +19,7 @@ export interface AssembleRouterOptions {
   readonly onFatal?: (error: Error) => void;
 }
 
-/** A stateless router: the same routing, no data. `done` runs once it has been let in. */
+/** Starts a stateless router, and calls `done` when it has joined. @returns a function that cancels the start */
 export function assembleRouter(
   options: AssembleRouterOptions,
   done: (router: AssembledRouter) => void,
@@ -101,7 +101,7 @@ export class AssembledRouter {
     this.#registration.start();
   }
 
-  /** What may be proposed in this cluster: every node supports it. It only grows (R11). */
+  /** The cluster version, which every node supports and which limits what may be proposed. It never decreases (R11). */
   readonly clusterVersion = (): number => this.#clusterVersion;
 
   #configure(settings: Settings): void {

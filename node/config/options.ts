@@ -1,37 +1,37 @@
 import type { Logger } from "#runtime";
 import type { NatsAccess } from "#transport";
 
-/** What a node and a stateless router have in common. */
+/** The options that nodes and stateless routers share. */
 export interface ServerOptions {
-  /** The cluster's name; the NATS subjects carry it. */
+  /** The cluster's name, which is part of every NATS subject. */
   readonly cluster: string;
   readonly natsUrls: readonly string[];
   readonly natsAccess: NatsAccess;
   readonly http: { readonly host: string; readonly port: number };
-  /** Where clients of Redis are served; absent: nowhere. */
+  /** The address of the Redis listener, if any. */
   readonly redis?: { readonly host: string; readonly port: number };
-  /** Foreign origins whose pages may call. */
+  /** The origins that CORS allows. */
   readonly corsOrigins: readonly string[];
-  /** Names besides loopback and the HTTP address that `Host` may say. */
+  /** Names accepted in the `Host` header, besides loopback names and the HTTP address. */
   readonly hosts: readonly string[];
-  /** Absent: no tokens are asked for. */
+  /** Absent: requests need no token. */
   readonly tokenFile?: string;
-  /** Files in PEM; absent: HTTP in clear. `clientCaFile`: who signs the certificates that clients must show. */
+  /** PEM files; absent for plain HTTP. With `clientCaFile`, clients must present a certificate signed by one of its CAs. */
   readonly tls?: { readonly certFile: string; readonly keyFile: string; readonly clientCaFile?: string };
-  /** Forms of earlier systems answer exactly as those did. */
+  /** The legacy APIs reproduce the original responses exactly. */
   readonly hasStrictForms: boolean;
-  /** Where Consul's API is served; absent: nowhere. */
+  /** The address of the Consul listener, if any. */
   readonly consulHttp?: { readonly host: string; readonly port: number };
-  /** Serve off loopback without tokens. */
+  /** Allows a non-loopback address without authentication. */
   readonly insecure: boolean;
-  /** The NATS server's max_pending, in bytes: receivers grant windows below half of it (R28). */
+  /** The NATS server's max_pending. Flow control keeps each receive window below half of it (R28). */
   readonly natsMaxPendingBytes: number;
   readonly logger: Logger;
 }
 
 export type Partition = "hash" | "range";
 
-/** How the first node makes a new cluster. */
+/** The default keyspace of a new cluster. */
 export interface BootstrapOptions {
   readonly shards: number;
   readonly replicas: number;
@@ -41,31 +41,31 @@ export interface BootstrapOptions {
 export interface NodeOptions extends ServerOptions {
   readonly name: string;
   readonly dataDir: string;
-  /** The only id that NATS lets it speak under; absent: any. */
+  /** The ID that the NATS login is restricted to, if any. */
   readonly nodeId?: number;
   readonly labels: Readonly<Record<string, string>>;
-  /** Only on the first node of a new cluster; does nothing on a directory that holds a node (R30). */
+  /** Creates a new cluster. Ignored if the data directory already belongs to a node (R30). */
   readonly bootstrap?: BootstrapOptions;
 }
 
 export interface RouterOptions extends ServerOptions {
-  /** The only one that NATS lets it speak under; absent: any. */
+  /** The name that the NATS login is restricted to, if any. */
   readonly name?: string;
 }
 
-/** A node or router that serves. */
+/** A running node or router. */
 export interface RunningServer {
-  /** Where it serves, with the port that it got. */
+  /** The URL with the port that was actually bound. */
   readonly httpUrl: string;
   ready(): boolean;
-  /** Reads tokens and certificates again. What cannot be used rejects, and changes nothing. */
+  /** Reloads tokens and certificates. If a file is invalid, it rejects and changes nothing. */
   reload(): Promise<void>;
   /**
    * Stops serving, flushes and closes, within nine seconds.
-   * @param options.handOver - give leaders to other nodes first; a cluster stopping whole does not (R35)
+   * @param options.handOver - transfer leadership first; pointless if the whole cluster is stopping (R35)
    */
   stop(options: { readonly handOver: boolean }): Promise<void>;
-  /** Called once, when it cannot go on (R8). */
+  /** Registers the handler for a fatal error (R8). It is called at most once. */
   onFatal(handler: (error: Error) => void): void;
 }
 

@@ -2,24 +2,24 @@ import { createHash } from "node:crypto";
 import type { ClusterId } from "#proto";
 
 /**
- * A cluster's id says what it has come from. The first one is the end of a chain of hashes, and a recovery without a quorum
- * shows the link before it (R43). Whoever has the old id can check the new one, and nobody can make one up without the
- * secret, which placement keeps: no packet can stop a healthy node by an invented id (R40).
- *
- * Behind the link stands the recovery's own mark: two of the same cluster must never take each other for one.
+ * Cluster IDs form a hash chain. A new cluster's ID is the last link, and each recovery reveals the preceding link
+ * (R43). Any node with the old ID can verify the new one, but forging one takes the secret, which placement stores. A
+ * packet with an invented ID therefore cannot stop a healthy node (R40).
+ * A recovered ID also has a suffix that identifies the recovery, so that two recoveries of one cluster get different
+ * IDs.
  * @module
  */
 const linksMax = 16;
 
-/** The id that a cluster begins with. @param secret - at least 16 random bytes, in hex */
+/** The ID of a new cluster. @param secret - at least 16 random bytes, in hex */
 export function firstClusterId(secret: string): ClusterId {
   return chainOf(secret).at(-1) ?? "";
 }
 
 /**
- * The id under which a cluster goes on after a recovery.
- * @param mark - of this very recovery
- * @returns undefined where the chain ends, or never was
+ * The ID of a cluster after a recovery.
+ * @param mark - identifies this recovery
+ * @returns undefined if the chain is exhausted, or if `latest` is not in it
  */
 export function recoveredClusterId(secret: string, latest: ClusterId, mark: string): ClusterId | undefined {
   const chain = chainOf(secret);
@@ -28,7 +28,7 @@ export function recoveredClusterId(secret: string, latest: ClusterId, mark: stri
   return at < 2 ? undefined : `${chain[at - 1]}.${mark}`;
 }
 
-/** Is `cluster` what `other` has become by recoveries? */
+/** Whether `cluster` descends from `other` through one or more recoveries. */
 export function supersedes(cluster: ClusterId, other: ClusterId): boolean {
   return chainOf(linkOf(cluster)).indexOf(linkOf(other)) > 0;
 }

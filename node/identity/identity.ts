@@ -1,7 +1,7 @@
 import { type ClusterId, encode, FieldReader, type NodeId } from "#proto";
 import { type Batch, type Engine, guardIdentity, identityKey, unguardIdentity } from "#storage";
 
-/** How the default keyspace of a new cluster is to be made. */
+/** The default keyspace of a new cluster. */
 export interface Wish {
   readonly shards: number;
   readonly replicas: number;
@@ -9,8 +9,8 @@ export interface Wish {
 }
 
 /**
- * Who this data directory is. The node id lives nowhere else: a node that lost its disk is another node (R1).
- * `joining`: a question under way; its nonce makes a repeated one get the same answer.
+ * The identity of a data directory. The node ID is stored nowhere else, so a node that loses its disk becomes a new
+ * node (R1). In the state `joining` a join request is in flight, and the nonce makes a retry get the same response.
  */
 export type Identity =
   | { readonly kind: "joining"; readonly cluster: string; readonly name: string; readonly nonce: string }
@@ -21,11 +21,11 @@ export type Identity =
       readonly clusterId: ClusterId;
       readonly nodeId: NodeId;
       readonly nonce: string;
-      /** The highest cluster version this node has heard of. */
+      /** The highest cluster version that this node has seen. */
       readonly clusterVersion: number;
-      /** On the bootstrap node: what group 0 begins with, until its replica is made. */
+      /** On the bootstrap node: the input for creating the first replica of placement. */
       readonly wish?: Wish;
-      /** The cluster went on under this id without the node, which must never run as a part of the old one again (R43). */
+      /** The cluster was recovered under this ID without the node, which must never run in the old cluster again (R43). */
       readonly leftBehindBy?: ClusterId;
     };
 
@@ -39,7 +39,7 @@ const guardedSince = 5;
 /** On-disk format. */
 const guardReason = "version 5 or later (start a newer build)";
 
-/** @throws ProtocolError when the row cannot be read */
+/** @throws ProtocolError if the row cannot be decoded */
 export function readIdentity(engine: Engine): Identity | undefined {
   const value = unguardIdentity(guardReason, engine.get("meta", identityKey));
   if (value === undefined) return undefined;
@@ -66,7 +66,7 @@ export function readIdentity(engine: Engine): Identity | undefined {
   };
 }
 
-/** Synced before anybody hears of it. */
+/** Writes the identity with a sync. It must be durable before any peer learns of it. */
 export function writeIdentity(engine: Engine, identity: Identity, done: (error?: Error) => void): void {
   const batch = engine.batch();
   putIdentity(batch, identity);

@@ -6,11 +6,14 @@ import type { JoinExchange, Mesh } from "#transport";
 import { supersedes } from "./cluster-ids.ts";
 import { type Member, writeIdentity } from "./identity.ts";
 
-/** Who is not in touch with placement asks this often whether the cluster has gone on without it, ms. */
+/** The probe interval of a node that has no contact with placement. */
 const askMs = 1_000;
-/** Placement's leader asks for all others, too: as many answer as there are nodes, ms. */
+/**
+ * The probe interval of placement's leader, which probes for the whole cluster. It is long, because every node
+ * responds.
+ */
 const leaderAskMs = 10_000;
-/** Nodes that a recovery has left behind are told so this often at most, ms. */
+/** The minimum interval between notices to nodes that a recovery excluded. */
 const tellMs = 50;
 
 export interface OtherClustersParts {
@@ -21,14 +24,14 @@ export interface OtherClustersParts {
   readonly joins: Pick<JoinExchange, "ask">;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** The node must do nothing more from now on. */
+  /** Stops all activity of the node. */
   readonly halt: () => void;
   readonly onFatal: (error: Error) => void;
 }
 
 /**
- * Clusters that go by the same name as this node's. A foreign one stops a node that has not found its own yet (R30).
- * One that its own has become by a recovery stops it in any case, and for good: its data stays, and is never served
+ * Detects other clusters with the same name. An unrelated one stops a node that has not yet reached a quorum of its own
+ * (R30). A recovered successor of the node's cluster always stops it, permanently: the data is kept, but never served
  * again (R43).
  */
 export class OtherClusters {
@@ -54,7 +57,7 @@ export class OtherClusters {
     this.#stopAnswers();
   }
 
-  /** Somebody speaks for another cluster, or says that there is one. */
+  /** Handles a packet from another cluster, or a probe response that names one. */
   met(from: Address, cluster: ClusterId): void {
     const { identity, placement } = this.#parts;
     if (this.#stopped || cluster === identity.clusterId) return;
@@ -81,7 +84,7 @@ export class OtherClusters {
     this.#cancel = clock.after(askMs, () => this.#look());
   }
 
-  /** Any packet will do: our id in its head is the proof. */
+  /** An empty packet is enough: the cluster ID in its header is the proof. */
   #tell(to: Address): void {
     const nowMs = this.#parts.clock.nowMs();
     if (nowMs - this.#toldAtMs < tellMs) return;
@@ -93,7 +96,7 @@ export class OtherClusters {
     const { identity, engine, logger, halt, onFatal } = this.#parts;
     halt();
     logger.error({ cluster }, "the cluster was recovered without this node");
-    // Earlier builds would not read the mark: they must not start here.
+    // Older builds ignore `leftBehindBy`, so the raised cluster version keeps them from starting.
     const left = { ...identity, leftBehindBy: cluster, clusterVersion: supportedClusterVersion };
     writeIdentity(engine, left, (error) => {
       onFatal(error ?? new Error(leftBehindText(identity, cluster)));
@@ -101,7 +104,6 @@ export class OtherClusters {
   }
 }
 
-/** For people. */
 export function leftBehindText({ cluster, name }: Member, successor: ClusterId): string {
   return `cluster ${cluster} was recovered without ${name}, and now has the id ${successor}: this node's data is kept, but is out of date. Start ${name} with an empty directory`;
 }

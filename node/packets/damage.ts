@@ -10,13 +10,13 @@ import {
 } from "#transport/testing/forgery";
 import { raftBody, raftMessagesOf } from "./wiretap.ts";
 
-/** Numbers that begin something, end it, or do not fit it. */
+/** Boundary values. */
 const extremes = [0, 1, 2 ** 16, 2 ** 31, 2 ** 32 - 1, 2 ** 40, 2 ** 48 - 1, Number.MAX_SAFE_INTEGER];
 const numbers = ["term", "index", "commit", "logTerm", "rejectHint", "from", "to"] as const;
 
 /**
- * A packet as a peer with a bug might send it. What a Raft message says of a disk is made impossible, never merely wrong:
- * a node that claims to have what it lost, or a vote that nobody gave, no Raft could tell from the truth.
+ * Corrupts a packet as a buggy peer might. Claims about a replica's disk are made impossible, never merely false: Raft
+ * cannot detect a plausible lie, such as an acknowledgement of a lost entry or a vote that was never cast.
  */
 export function damage(packet: Uint8Array, random: Random): Uint8Array {
   const messages = messagesOf(packet);
@@ -59,14 +59,14 @@ function damageRaft(one: GroupMessage, random: Random): GroupMessage {
   return { ...one, message: changed };
 }
 
-/** So that an entry does not merely say something else: that would be another write. */
+/** Makes the entry undecodable. An entry that merely changed would be a different, valid write. */
 function damageStart(data: Uint8Array, random: Random): Uint8Array {
   const damaged = Uint8Array.from(data);
   damaged[0] = 100 + random.below(100);
   return damaged;
 }
 
-/** Cut short, made longer, or with a few bytes changed. */
+/** Truncates or extends the bytes, or changes a few. */
 function damageBytes(bytes: Uint8Array, random: Random): Uint8Array {
   if (random.chance(0.2)) return bytes.subarray(0, random.below(bytes.length + 1));
   const longer = random.chance(0.2) ? random.below(200) : 0;

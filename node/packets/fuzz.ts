@@ -7,20 +7,19 @@ import { damage } from "./damage.ts";
 import { type Heard, Wiretap } from "./wiretap.ts";
 
 const names = ["n1", "n2", "n3"];
-/** Written in one round, and said again in it. */
 const writesARound = 4;
 const packetsARound = 60;
 
 export interface FuzzResult {
   readonly packets: number;
-  /** Writes that were acknowledged, and read from all nodes in the end. */
+  /** Acknowledged writes, each read back from every node at the end. */
   readonly kept: number;
 }
 
 /**
- * A cluster that is told its own packets again: damaged, repeated, late, in another order (R40). The seed decides all.
- * Afterwards it must be whole by itself, and whole again after its power was cut, with all that it acknowledged.
- * @throws where it is not
+ * Replays a cluster's own packets to it: corrupted, duplicated, delayed and reordered (R40). The seed determines the
+ * run. The cluster must then become healthy with every acknowledged write, both by itself and after a power failure.
+ * @throws Error if it does not
  */
 export function fuzzPackets(seed: number, rounds: number): FuzzResult {
   const random = seededRandom(`packets ${seed}`);
@@ -31,7 +30,7 @@ export function fuzzPackets(seed: number, rounds: number): FuzzResult {
   const writes = new Writes(cluster);
   let packets = 0;
   for (let round = 0; round < rounds; round++) {
-    // What is heard and damaged may be a write, and then it is another one: none that is checked is among them.
+    // A captured write may be corrupted into a different one, so no checked write may be in flight during the capture.
     cluster.until("all writes are answered", () => writes.open === 0);
     tap.listen(200, () => chat(cluster, random));
     for (let i = 0; i < packetsARound; i++) {
@@ -51,7 +50,7 @@ export function fuzzPackets(seed: number, rounds: number): FuzzResult {
   return { packets, kept: writes.acknowledged.length };
 }
 
-/** What a handler throws is caught and logged; but for bytes that cannot be read it is a bug. */
+/** Collects the errors that handlers throw, which the node only logs. Any error but a ProtocolError is a bug. */
 function listening(surprises: unknown[]): Logger {
   const logger: Logger = {
     ...silentLogger,
@@ -63,7 +62,7 @@ function listening(surprises: unknown[]): Logger {
   return logger;
 }
 
-/** Something of everything that nodes say to each other. */
+/** Generates traffic of every kind between the nodes. */
 function chat(cluster: TestCluster, random: Random): void {
   for (const node of cluster.nodes.values()) {
     const key = `chat/${random.below(50)}`;
@@ -85,10 +84,10 @@ function say(tap: Wiretap, { subject, data }: Heard, random: Random): void {
   for (let i = 0; i < times; i++) tap.say(subject, packet);
 }
 
-/** Writes whose fate is checked: each key once, with itself as its value. */
+/** The writes that are checked. Each key is written once, with itself as the value. */
 class Writes {
   readonly acknowledged: string[] = [];
-  /** Not answered yet. */
+  /** The number of writes in flight. */
   open = 0;
   readonly #cluster: TestCluster;
 

@@ -1,7 +1,4 @@
-/**
- * The command `npm run packets`: tells clusters their own packets again, damaged and in disorder, for as long as it is let.
- * @module
- */
+/** `npm run packets`: runs the packet fuzzer for a number of seeds or minutes. @module */
 import process from "node:process";
 import { parseArgs } from "node:util";
 import { realClock } from "#runtime";

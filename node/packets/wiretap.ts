@@ -9,7 +9,7 @@ export interface Heard {
   readonly data: Uint8Array;
 }
 
-/** Hears what the nodes of a cluster send each other, and speaks in their names. */
+/** Captures the packets between a test cluster's nodes, and forges packets from them. */
 export class Wiretap {
   readonly heard: Heard[] = [];
   readonly #cluster: TestCluster;
@@ -22,7 +22,7 @@ export class Wiretap {
     cluster.until("the tap is connected", () => this.#wire.connected);
   }
 
-  /** Listens for a while. Whoever listens for longer makes it seem that a dead node is still there. */
+  /** Captures for `ms`. A permanent subscription would make a dead node look alive, because NATS would find a responder. */
   listen(ms: number, meanwhile: () => void = () => {}): void {
     for (const { nodeId } of this.#cluster.nodes.values()) {
       const subject = inboxSubject("main", "test", addressOf(nodeId));
@@ -41,7 +41,7 @@ export class Wiretap {
     this.#wire.publish(subject, packet);
   }
 
-  /** The last packet that one node was heard to send another. */
+  /** The last captured packet from `from` to `to`. */
   last(from: string, to: string): Heard {
     const subject = `${inboxSubject("main", "test", this.#address(to)).slice(0, -1)}${this.#address(from)}`;
     const found = this.heard.findLast((heard) => heard.subject === subject);
@@ -55,7 +55,7 @@ export class Wiretap {
     this.say(subject, withMessages(data, messages));
   }
 
-  /** Likewise, more than the network takes at once. */
+  /** Like `sendAs`, for messages that exceed the network's payload limit. */
   sayInFragments(from: string, to: string, messages: readonly PacketMessage[]): void {
     const { subject, data } = this.last(from, to);
     for (const piece of withFragments(data, messages, 512 * 1024)) this.say(subject, piece);

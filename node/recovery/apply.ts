@@ -7,9 +7,8 @@ import { putIdentity, readIdentity } from "../identity/identity.ts";
 import { nameOf, type Recovery, type ShardPlan } from "./plan.ts";
 
 /**
- * Does what the plan has for the node of this disk, in one synced batch: all of it, or nothing. Every other node that is
- * left must do its part too. No replica's data is deleted; those that their shard goes on without are orphans, which
- * placement knows.
+ * Applies this node's part of the plan atomically, in one synced batch. Every other surviving node must apply its part
+ * too. No data is deleted: replicas that the plan does not use become orphans, which placement tracks.
  */
 export function carryOut(
   engine: Engine,
@@ -59,7 +58,7 @@ function writeShard(engine: Engine, batch: Batch, shard: ShardPlan, recoveredMic
   }
 }
 
-/** What is remembered of it, in the events and with each shard. */
+/** The record of the recovery that placement stores: a summary for the event log, and a decision for each changed shard. */
 function manifestOf({
   shards,
   left,

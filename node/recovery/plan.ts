@@ -19,14 +19,14 @@ import type { Survey, SurveyedShard } from "./survey.ts";
 import { type KeyRange, tile } from "./tiling.ts";
 
 /**
- * How a cluster goes on with the nodes that are left, planned from what all of them have on their disks. Nothing is
- * read or written here.
+ * Plans a recovery from the surveys of all surviving nodes. The module does no I/O.
  * @module
  */
 
 /**
- * `whole`: a quorum of it is left, and nothing is changed. `alone`: it goes on from the newest replica. `empty`: no
- * replica is left, and it begins anew.
+ * - `whole`: a quorum of the shard survives, and nothing changes.
+ * - `alone`: the shard continues from its newest replica.
+ * - `empty`: no replica survives, and the shard starts empty.
  */
 export type Fate = "whole" | "alone" | "empty";
 
@@ -34,48 +34,48 @@ export interface ShardPlan {
   readonly id: GroupId;
   readonly keyspace: string;
   readonly fate: Fate;
-  /** Where it goes on. */
+  /** The node whose replica the shard continues from. */
   readonly node: NodeId;
   readonly replica: ReplicaId;
-  /** From now on. */
+  /** The descriptor after the recovery. */
   readonly descriptor: ShardDescriptor;
-  /** All that was acknowledged with a revision up to this one is kept; later writes may be missing. 0: nothing is kept. */
+  /** Every acknowledged write up to this revision is kept; later ones may be missing. 0 if nothing is kept. */
   readonly keptMicros: number;
-  /** What the replica has in its log up to this revision comes back too, acknowledged or not. */
+  /** Entries in the replica's log up to this revision are applied too, whether or not they were acknowledged. */
   readonly logMicros: number;
 }
 
 export interface Recovery {
-  /** Of exactly this plan, from exactly these disks. */
+  /** A digest of the surveys, so it identifies this plan. */
   readonly id: string;
   readonly clusterId: ClusterId;
   readonly left: readonly Survey["node"][];
   readonly lost: readonly StoredNode[];
   readonly shards: readonly ShardPlan[];
-  /** The latest stamp in any shard's log on the nodes that are left, µs. */
+  /** The latest timestamp in any shard's log on the surviving nodes, µs. */
   readonly latestMicros: number;
   /** How far the clock of a lost leader may have been ahead of any other node's, µs. */
   readonly skewMicros: number;
-  /** Where placement goes on, and with which state. */
+  /** The replica that placement continues from, and its new state. */
   readonly placement: {
     readonly node: NodeId;
     readonly replica: ReplicaId;
-    /** Changes of the cluster up to this moment are kept: nodes, keyspaces, settings. */
+    /** Changes to nodes, keyspaces and settings are kept up to this time. */
     readonly keptMicros: number;
   } & Omit<PlacementRecovery, "lost" | "left" | "clusterId" | "manifest" | "recoveredMicros">;
 }
 
-/** Of a node that is left. */
+/** The name of a surviving node. */
 export function nameOf(left: Recovery["left"], id: NodeId): string {
   return left.find((node) => node.id === id)?.name ?? String(id);
 }
 
-/** Why there is no plan, for people. */
+/** No plan is possible. The message is for the operator. */
 export class RecoveryError extends Error {}
 
 /**
- * Placement on the lost nodes may have given more ids than its replica here has heard of. Leaving out so many, none is
- * ever given twice (R1, R5).
+ * The lost replicas of placement may have allocated IDs that the surviving one never saw. Skipping this many keeps any
+ * ID from being allocated twice (R1, R5).
  */
 const idsLeftOut = 10_000;
 
@@ -142,7 +142,7 @@ function demandOneCluster(surveys: readonly Survey[]): void {
   }
 }
 
-/** The cluster's id from now on: one that all who belonged to it before know to be newer. */
+/** The new cluster ID, which every former member can verify as a successor. */
 function successorOf(
   surveys: readonly Survey[],
   secret: string,
@@ -153,14 +153,14 @@ function successorOf(
     .reduce((a, b) => (supersedes(b, a) ? b : a));
   const clusterId = recoveredClusterId(secret, latest, digest.slice(0, 8));
   if (clusterId !== undefined) return { clusterId, secret };
-  // A cluster that began without a secret, or the end of its chain: who was left behind sees a foreign cluster.
+  // The cluster has no secret, or its chain is exhausted. Excluded nodes will see an unrelated cluster.
   const anew = digest.slice(-32);
   return { clusterId: firstClusterId(anew), secret: anew };
 }
 
 type OwnReplica = NonNullable<Survey["placement"]> & { readonly node: NodeId };
 
-/** Its state is changed in any case, so that it goes on from one replica even where a quorum of it is left. */
+/** Recovery always changes placement's state, so placement continues from one replica even if a quorum survives. */
 function newestPlacement(surveys: readonly Survey[]): OwnReplica {
   const found = surveys.flatMap(({ placement, node }) =>
     placement === null ? [] : [{ ...placement, node: node.id }],
@@ -174,7 +174,10 @@ function newestPlacement(surveys: readonly Survey[]): OwnReplica {
   return best;
 }
 
-/** By the end of its log, as an election has it: what any of the others knows to be committed, this one has. */
+/**
+ * The replica with the most up-to-date log, as in a Raft election. It has every entry that another of them knows to be
+ * committed.
+ */
 function newest<Replica extends StoredReplica>(replicas: readonly Replica[]): Replica | undefined {
   return replicas.reduce<Replica | undefined>((best, replica) => {
     if (best === undefined) return replica;
@@ -191,7 +194,7 @@ function demandWhole({ installing }: StoredReplica, what: string): void {
   );
 }
 
-/** The replica as the only one, under a membership that no entry of its log expects any more (R6). */
+/** Makes the replica the only voter. The new epoch is so high that no membership change in its log can match it (R6). */
 function alone(
   descriptor: ShardDescriptor,
   { replica, last, applied }: StoredReplica,
@@ -247,7 +250,7 @@ function nodeFor(surveys: readonly Survey[], turn: number): NodeId {
   return surveys[turn % surveys.length]?.node.id ?? 0;
 }
 
-/** Of each shard the newest replica that is left. */
+/** The newest surviving replica of each shard. */
 function newestShards(surveys: readonly Survey[]): readonly Found[] {
   const all = surveys.flatMap(({ shards, node }) => shards.map((shard) => ({ ...shard, node: node.id })));
   const groups = new Set(all.map(({ group }) => group));
@@ -309,7 +312,7 @@ function countersOf(
   };
 }
 
-/** Of all that the plan is made from. Nobody who has not seen it can guess it. */
+/** A hash of all input of the plan. It cannot be guessed without that input. */
 function digestOf(surveys: readonly Survey[]): string {
   const each = surveys.map((survey) => createHash("sha256").update(encode(survey)).digest("hex")).sort();
   return createHash("sha256").update(each.join()).digest("hex");

@@ -5,32 +5,32 @@ import { decodeEntry, ShardState } from "#shard";
 import type { Engine } from "#storage";
 import { readIdentity } from "../identity/identity.ts";
 
-/** What a node that does not run has on its disk, as far as a recovery must know it. */
+/** What recovery needs to know about a stopped node's disk. `--survey` serializes it, so the field names are fixed. */
 export interface Survey {
   readonly cluster: string;
   readonly clusterId: string;
-  /** The cluster went on without this node, under this id. */
+  /** The ID of a recovered cluster that excluded this node. */
   readonly leftBehindBy: string | null;
   readonly node: { readonly id: NodeId; readonly name: string; readonly nonce: string };
   readonly shards: readonly SurveyedShard[];
-  /** Of group 0, with what it knows. */
+  /** The node's replica of placement, with its state. */
   readonly placement: (StoredReplica & { readonly state: StoredPlacement }) | null;
 }
 
 export interface SurveyedShard extends StoredReplica {
   readonly descriptor: ShardDescriptor;
-  /** The last stamp that is applied, µs: every write acknowledged with a revision up to it is here. */
+  /** The last applied timestamp. The replica has every acknowledged write up to this revision. */
   readonly keptMicros: number;
-  /** The last stamp in the log: what is between may have been overtaken elsewhere. */
+  /** The last timestamp in the log. Entries after `keptMicros` may have been overwritten on other replicas. */
   readonly logMicros: number;
 }
 
-/** Changes nothing. @returns undefined where no node of a cluster lives */
+/** Only reads. @returns undefined if the directory does not belong to a cluster member */
 export function surveyOf(engine: Engine): Survey | undefined {
   const identity = readIdentity(engine);
   if (identity?.kind !== "member") return undefined;
   const { cluster, clusterId, leftBehindBy = null, nodeId: id, name, nonce } = identity;
-  // One without a configuration has met a leader, and got nothing from it yet.
+  // A replica without a configuration was contacted by a leader, but has received no data yet.
   const replicas = storedReplicas(engine).filter(({ conf }) => conf.voters.length > 0);
   const own = replicas.find(({ group }) => group === placementGroup);
   return {

@@ -3,9 +3,9 @@ import { compareBytes, inRange, noBytes, type ShardDescriptor } from "#proto";
 export type KeyRange = Pick<ShardDescriptor, "start" | "end">;
 
 /**
- * Has ranges that were read at different moments tile their keyspace again. Of two that overlap the newer one stays as
- * it is; one from before a split keeps what is before its children, as the split would have it.
- * @returns what is left of each, in order of the keys, and the gaps between
+ * Removes the overlaps between shard ranges that were recorded at different times. The newer of two overlapping ranges
+ * is kept. A parent from before a split keeps the part before its children, as the split would have left it.
+ * @returns the remaining ranges in key order, and the gaps between them
  */
 export function tile<Shard extends ShardDescriptor>(
   shards: readonly Shard[],

@@ -5,13 +5,13 @@ import { parseTokenFile, type TlsIdentity, type TokenRule } from "#router/http";
 import { decodePem, decodeText } from "#runtime";
 import type { ServerOptions } from "../config/options.ts";
 
-/** What the HTTP listener's files hold. */
+/** The tokens and certificates of the listeners. */
 export interface HttpAccess {
   readonly tokens?: readonly TokenRule[];
   readonly tls?: TlsIdentity;
 }
 
-/** @throws Error that names the file which cannot be used, and never tells a secret */
+/** @throws Error that names the invalid file; the message never contains a secret */
 export async function readAccess({
   tokenFile,
   tls,

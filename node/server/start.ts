@@ -1,4 +1,4 @@
-/** One node or router on real parts: RocksDB, NATS, the real clock, fastify. @module */
+/** Starts a node or router with real dependencies: RocksDB, NATS, the system clock and the listeners. @module */
 import { mkdir } from "node:fs/promises";
 import { createServer } from "node:net";
 import { type Clock, cryptoRandom, type Logger, realClock } from "#runtime";
@@ -24,13 +24,13 @@ import { type AssembledNode, type AssembledRouter, assembleNode, assembleRouter 
 import { readAccess } from "./credentials.ts";
 import { type Front, serveHttp } from "./listeners.ts";
 
-/** The first connection to NATS is tried for so long before the start fails. */
+/** How long start-up retries the first connection to NATS. */
 const connectTimeoutMs = 30_000;
 
 /**
  * Starts a node.
- * @throws Error whose message is one line for people: refused at joining, the directory is in use, NATS cannot
- *   be reached, the HTTP port is taken…
+ * @throws Error with a message for the operator: for example, the join was rejected, the directory is locked, NATS is
+ *   unreachable or the HTTP port is in use
  */
 export async function startNode(options: NodeOptions): Promise<RunningNode> {
   const { logger, dataDir } = options;
@@ -110,7 +110,7 @@ async function closeAll(closers: readonly Closer[], logger: Logger): Promise<voi
   }
 }
 
-/** Told once, whether it is listened to yet or not. */
+/** Holds the first error, and delivers it to a handler that is registered before or after it. */
 class Latch {
   #error: Error | undefined;
   #handler: ((error: Error) => void) | undefined;
@@ -128,8 +128,8 @@ class Latch {
 }
 
 /**
- * The address to tell the others must be known, and free, before a node joins; it serves only after. Port 0
- * becomes a free one.
+ * Checks that the HTTP address is free, and resolves port 0. A node advertises the address when it joins, before it
+ * listens.
  */
 async function reservePort({ http }: ServerOptions): Promise<{ host: string; port: number }> {
   const server = createServer();
@@ -146,7 +146,7 @@ async function reservePort({ http }: ServerOptions): Promise<{ host: string; por
   });
 }
 
-/** Messages, and snapshots on a connection of their own. */
+/** Opens one connection for messages and one for snapshots. */
 async function connectBoth(
   options: ServerOptions,
   name: string,
@@ -175,8 +175,8 @@ const deniedText =
   "NATS restricts this login to another node ID or router name: pass it as --node-id, or as the router's --name";
 
 /**
- * Waits until the cluster has let it in. Who may not even ask would wait for ever.
- * @param begin - returns what gives up
+ * Waits until the server has joined. Fails if NATS denies it permission, because it would otherwise wait forever.
+ * @param begin - starts joining, and returns a function that cancels it
  */
 function letIn<T>(
   denied: Latch,
@@ -246,7 +246,7 @@ function running(
     ready: () => node.ready(),
     reload: () => front.reload(),
     stop: async ({ handOver }) => {
-      // Leaderships go first, while requests in flight still find their way; then the door is shut.
+      // Transfer leadership while requests can still be routed, and close the listeners after that.
       if (handOver) await new Promise<void>((resolve) => node.handOver(resolve));
       await front.close();
       await new Promise<void>((resolve) => node.stop({ handOver: false }, resolve));

@@ -12,22 +12,22 @@ export interface Answer {
   readonly body?: unknown;
 }
 
-/** Nodes on their real parts, shards included, in one process under a virtual clock, for this room's tests. */
+/** A cluster of complete nodes in one process, with a virtual clock and a simulated network and disks. */
 export class TestCluster {
   readonly clock: VirtualClock = new VirtualClock();
   readonly network: SimNetwork;
   readonly nodes: Map<string, AssembledNode> = new Map();
   readonly disks: Map<string, MemoryDisk> = new Map();
-  /** Why nodes were not let in. */
+  /** Why nodes failed to start. */
   readonly refusals: Map<string, string> = new Map();
-  /** Why nodes stopped by themselves. Whoever expects it takes it out. */
+  /** Fatal errors, by node. `until` throws them, so a test that expects one must remove it. */
   readonly fatal: Map<string, Error> = new Map();
   /** Restarted nodes that are still announcing themselves (R1). */
   readonly #restarting = new Set<string>();
   readonly #random = seededRandom(11);
   #boots = 0;
 
-  /** With `names` they are started, the first of which bootstraps, and waited for until every shard is whole. */
+  /** With `bootstrap`, starts the nodes and waits until every shard is healthy. The first node bootstraps. */
   constructor(names: readonly string[] = [], bootstrap?: Wish, options: Partial<AssembleOptions> = {}) {
     this.network = new SimNetwork({ clock: this.clock, random: this.#random.fork("net") });
     if (bootstrap === undefined) return;
@@ -35,7 +35,7 @@ export class TestCluster {
     this.until("ready", () => this.nodes.size === names.length && this.isWhole);
   }
 
-  /** Starts a node, on the disk it had where there is one. */
+  /** Starts a node, on its previous disk if it has one. */
   start(name: string, options: Partial<AssembleOptions> = {}): void {
     if (this.disks.has(name)) this.#restarting.add(name);
     const disk = this.disks.get(name) ?? new MemoryDisk();
@@ -68,7 +68,7 @@ export class TestCluster {
     );
   }
 
-  /** Ends a node in order. */
+  /** Shuts a node down cleanly. */
   stop(name: string): void {
     let isStopped = false;
     this.node(name).stop({ handOver: true }, () => {
@@ -79,7 +79,7 @@ export class TestCluster {
     this.disks.get(name)?.crash(this.#random, { keep: "all" });
   }
 
-  /** Power is cut. */
+  /** Simulates a power failure. */
   crash(name: string): void {
     this.node(name).kill();
     this.nodes.delete(name);
@@ -107,7 +107,7 @@ export class TestCluster {
     return node;
   }
 
-  /** Of placement's leader. */
+  /** The cluster model of placement's leader. */
   get model(): AssembledNode["placement"]["model"] {
     return [...this.nodes.values()].find((node) => node.placement.leads)?.placement.model;
   }
@@ -121,7 +121,7 @@ export class TestCluster {
     );
   }
 
-  /** Every replica has applied what its group's others have. */
+  /** Whether all replicas of each group have the same applied index. */
   get isLevel(): boolean {
     const applied = new Map<number, Set<number>>();
     for (const { host } of this.nodes.values()) {
@@ -145,7 +145,7 @@ export class TestCluster {
     return this.#wait(`put ${key}`, (done) => this.write(key, value, done, through));
   }
 
-  /** Does not wait for the answer. */
+  /** Starts a put without waiting for its result. */
   write(
     key: string,
     value: Uint8Array | string,

@@ -11,7 +11,7 @@ export class Cluster extends TestCluster {
   /** Offset of the clock of the host on which `recover` runs, µs. */
   hostOffsetMicros = 0;
 
-  /** What stands on the disk of a node that does not run. */
+  /** Opens the disk of a stopped node for `use`. */
   on<T>(name: string, look: (engine: Engine) => T): T {
     const disk = this.disks.get(name) ?? new MemoryDisk();
     const found = look(openMemory(disk, { clock: this.clock }));

@@ -10,11 +10,11 @@ export interface Change {
   readonly method: "POST" | "PATCH" | "DELETE";
   readonly path: string;
   readonly query?: Readonly<Record<string, string>>;
-  /** Fields that nobody gave are left out. */
+  /** Undefined fields are omitted. */
   readonly body?: Readonly<Record<string, unknown>>;
 }
 
-/** Sends a change of the cluster, under an id by which it is made at most once. */
+/** Sends a cluster change under an idempotency key, so that it is applied at most once. */
 export async function send(context: Context, { method, path, query, body }: Change): Promise<Document> {
   const given = Object.entries(body ?? {}).filter(([, value]) => value !== undefined);
   const reply = await openApi(context).call({
@@ -33,7 +33,7 @@ export async function send(context: Context, { method, path, query, body }: Chan
   return text === "" ? {} : asDocument(JSON.parse(text));
 }
 
-/** Sends a change and, unless told otherwise, sees it through. @param done - what to say when it is over */
+/** Sends a change and, without `--no-wait`, follows its operation. @param done - the message on success */
 export async function change(context: Context, what: Change, done: string): Promise<number> {
   const begun = await send(context, what);
   const { operation } = begun;
@@ -41,7 +41,7 @@ export async function change(context: Context, what: Change, done: string): Prom
   return seeThrough(context, operation, begun, done);
 }
 
-/** The same for what is planned first: `--dry-run` shows the plan only. */
+/** Like `change`, for a change that has a plan. `--dry-run` only shows the plan. */
 export async function changeByPlan(context: Context, what: Change, done: string): Promise<number> {
   const dry = context.values.get(dryRun, false);
   const plan = await send(context, {

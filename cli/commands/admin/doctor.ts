@@ -16,10 +16,10 @@ interface Finding {
   readonly detail: string;
 }
 
-/** Below this, a node refuses writes (R36); a warning comes in time. */
+/** Warn below this much free space, before the node starts to reject writes (R36). */
 const lowDiskBytes = 4 * 2 ** 30;
 
-/** `kvorum doctor`: exit code 1 when something keeps Kvorum from working. */
+/** `kvorum doctor`: exits with 1 if a check fails; warnings do not affect the exit code. */
 export const doctor: Run = async (context) => {
   const findings = [nodeVersion(), natsServer(), disk(), ...(await cluster(context))];
   const asJson = context.values.get(json, false);

@@ -55,7 +55,7 @@ const drain: Action = {
   },
 };
 
-/** In seconds where it is whole ones: the number of digits is limited. */
+/** Uses seconds where possible, because the server limits the number of digits. */
 function durationParameter(ms: number): string {
   return ms % 1_000 === 0 ? `${ms / 1_000}s` : `${ms}ms`;
 }

@@ -7,7 +7,8 @@ import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { table } from "../../output/table.ts";
 
 /**
- * What the nodes say that still answer, where nobody can speak for the cluster as a whole.
+ * The fallback of `status`, `nodes` and `doctor` when placement is unavailable: combines the local views of the
+ * reachable nodes.
  * @module
  */
 
@@ -15,7 +16,7 @@ type LocalView = Answered<"LocalView">;
 
 const idsShown = 20;
 
-/** What is known of a node from all that answer. */
+/** The state of a node according to all local views. */
 interface Seen {
   readonly name: string;
   readonly state: "responding" | "up" | "unreachable";
@@ -23,7 +24,7 @@ interface Seen {
   readonly http: string | undefined;
 }
 
-/** Runs `run`; where placement does not answer, tells what each node knows, and ends with the same exit code. */
+/** Wraps a command: if placement is unavailable, prints the nodes' local views and then fails with the original error. */
 export function orWithoutQuorum(run: Run): Run {
   return async (context) => {
     try {
@@ -41,7 +42,7 @@ export function orWithoutQuorum(run: Run): Run {
   };
 }
 
-/** Of the nodes at `--url`, and of those that they know. */
+/** Fetches the local views of the nodes at `--url`, and of the nodes that those list. */
 export async function localViews(context: Context): Promise<readonly LocalView[]> {
   const given = context.values.get(url, defaultUrls);
   const first = await Promise.all(given.map((base) => ask(context, base)));
@@ -57,7 +58,7 @@ export async function localViews(context: Context): Promise<readonly LocalView[]
   return views.filter(({ node }, i) => views.findIndex((one) => one.node === node) === i);
 }
 
-/** Undefined where nobody answers, or a router, which knows nothing by itself. */
+/** @returns undefined if the address is unreachable or belongs to a router, which has no local view */
 async function ask(context: Context, base: string): Promise<LocalView | undefined> {
   try {
     return asDocument(await openApi(context, [base]).json({ method: "GET", path: "/v1/local" })) as LocalView;
@@ -67,7 +68,7 @@ async function ask(context: Context, base: string): Promise<LocalView | undefine
   }
 }
 
-/** For people: who is gone and since when, what is out, what to do. */
+/** Formats the unreachable nodes, the groups without a quorum, and advice. */
 export function report(views: readonly LocalView[]): readonly string[] {
   const nodes = nodesOf(views);
   const silent = nodes.filter(({ state }) => state === "unreachable").map(({ name }) => name);
@@ -121,7 +122,7 @@ function nodesOf(views: readonly LocalView[]): readonly Seen[] {
   return [...seen.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-/** Without a quorum as far as anybody knows. */
+/** The groups for which no view reports a quorum. */
 function groupsOut(views: readonly LocalView[]): readonly number[] {
   const groups = views.flatMap((view) => view.groups ?? []);
   const served = new Set(groups.filter((group) => group.has_quorum === true).map(({ id }) => id));

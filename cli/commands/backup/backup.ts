@@ -10,21 +10,21 @@ import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { checkPart, type PartHead, PartOrder, partPath, partsIn, writePart } from "./parts.ts";
 
-/** Says that a backup is whole. */
+/** The file that marks a backup as complete. */
 export const completeName = "backup.json";
-/** Behind each of them a part that broke off is read anew, as the shard is then. */
+/** Back-off before each retry of a part. A retry reads a new snapshot of the shard. */
 const pausesMs = [200, 1_000, 5_000];
 
 interface BackedUp {
   readonly keyspace: string;
   readonly parts: number;
   readonly keys: number;
-  /** When the first of its parts was so, and the last. */
+  /** The times of the oldest and the newest snapshot among its parts. */
   readonly from: string;
   readonly to: string;
 }
 
-/** Takes a part that is whole, as a file. */
+/** Receives the file of a complete part. */
 type Take = (path: string) => Promise<void>;
 
 /** `kvorum backup DIR|-` */
@@ -55,7 +55,7 @@ async function toFolder(context: Context, folder: string): Promise<number> {
   return exitCodes.ok;
 }
 
-/** A part at a time, as one that breaks off could not be taken back. */
+/** Buffers each part in a file, because a partial one could not be taken back from stdout. */
 async function toStdout(context: Context): Promise<number> {
   const { io } = context;
   const folder = await mkdtemp(join(tmpdir(), "kvorum-backup-"));
@@ -65,7 +65,6 @@ async function toStdout(context: Context): Promise<number> {
         io.out(chunk as Uint8Array);
         await io.flushed();
       }
-      // Only its first lines are looked at again: to be gone would be to begin anew.
       await rm(path);
     });
     io.out(completeLine(done));
@@ -93,13 +92,13 @@ async function backUp(context: Context, folder: string, take: Take): Promise<rea
   return done;
 }
 
-/** Goes on behind the parts that an earlier attempt has left. */
+/** Resumes after the parts that an earlier run completed. */
 async function backUpKeyspace(
   { io }: Context,
   api: Api,
   { name, folder, take }: { readonly name: string; readonly folder: string; readonly take: Take },
 ): Promise<BackedUp> {
-  // It will hold what the API gives for a token alone.
+  // Owner only: the backup holds data that the API serves only with a token.
   await mkdir(folder, { recursive: true, mode: 0o700 });
   const left = await partsIn(folder);
   const order = new PartOrder();

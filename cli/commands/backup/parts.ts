@@ -10,9 +10,9 @@ import { plainText } from "../../output/values.ts";
 import { parseRow, type Row } from "../data/rows.ts";
 
 /**
- * A backup is a sequence of parts, each what one shard held at one revision, as `/v1/backup` gives it: a line that says
- * what it is, a key a line, and a line with their number and the SHA-256 of all before. Behind the last part a line says
- * that it is whole.
+ * The backup format. A backup is a sequence of parts, each a snapshot of one shard as `/v1/backup` returns it: a header
+ * line, one line per key, and a trailer with the key count and the SHA-256 of the preceding lines. A final line marks
+ * the backup as complete.
  * @module
  */
 
@@ -25,7 +25,7 @@ export interface PartHead {
   readonly shards?: number;
   readonly replicas?: number;
   readonly start: string;
-  /** Where the next part begins; empty: this one is the keyspace's last. */
+  /** The start of the next part; empty in the keyspace's last part. */
   readonly end: string;
   /** Changes with a recovery, another cluster or a re-created keyspace. Earlier releases did not record it. */
   readonly origin?: number;
@@ -36,12 +36,12 @@ export interface PartHead {
 export type PartLine =
   | { readonly kind: "head"; readonly head: PartHead }
   | { readonly kind: "item"; readonly row: Row; readonly revision: number }
-  /** What came since the head is whole and undamaged. */
+  /** The trailer: the part is complete and its checksum matches. */
   | { readonly kind: "end"; readonly keys: number }
-  /** Nothing is missing before it. */
+  /** The last line of a complete backup. */
   | { readonly kind: "complete"; readonly parts: number };
 
-/** Reads the lines of parts, and checks each. */
+/** Parses and validates the lines of consecutive parts. */
 export class PartReader {
   #hash = createHash("sha256");
   #head: PartHead | undefined;
@@ -54,7 +54,7 @@ export class PartReader {
     this.#file = file;
   }
 
-  /** @throws CommandError where it is damaged or cut short */
+  /** @throws CommandError if the line is invalid or the checksum does not match */
   take({ number, text }: TextLine): PartLine {
     this.#number = number;
     const fields = documentIn(text);
@@ -86,7 +86,7 @@ export class PartReader {
     return { kind: "end", keys: this.#keys };
   }
 
-  /** Nothing more comes. @throws CommandError where something is missing */
+  /** Call at the end of the input. @throws CommandError if the last part is incomplete */
   end(): void {
     if (this.#head !== undefined) throw this.#damaged("it is cut short");
   }
@@ -119,12 +119,12 @@ function documentIn(line: string): Document | undefined {
   }
 }
 
-/** Holds parts to follow each other without a gap, one keyspace after the other. */
+/** Checks that the parts cover one keyspace after another without a gap. */
 export class PartOrder {
   #last: PartHead | undefined;
   #parts = 0;
 
-  /** @throws CommandError where a part is missing before this one */
+  /** @throws CommandError if a part is missing before this one */
   add(head: PartHead): void {
     const { keyspace, end } = this.#last ?? { keyspace: head.keyspace, end: "" };
     if (head.start !== end || (end !== "" && head.keyspace !== keyspace)) throw missing(keyspace, end);
@@ -132,7 +132,7 @@ export class PartOrder {
     this.#parts += 1;
   }
 
-  /** @param parts - how many there must have been. @throws CommandError */
+  /** @param parts - the expected number of parts @throws CommandError */
   end(parts: number): void {
     const { keyspace = "", end = "" } = this.#last ?? {};
     if (end !== "") throw missing(keyspace, end);
@@ -149,7 +149,7 @@ function missing(keyspace: string, start: string): CommandError {
   return new CommandError(exitCodes.failed, `the backup is damaged: ${what}`);
 }
 
-/** What a file of one part holds, once all of it was read and is whole. @throws CommandError */
+/** Validates the file of one part. @returns its header and key count @throws CommandError */
 export async function checkPart(path: string): Promise<PartHead & { readonly keys: number }> {
   const reader = new PartReader(path);
   let head: PartHead | undefined;
@@ -170,7 +170,7 @@ export async function checkPart(path: string): Promise<PartHead & { readonly key
   throw new CommandError(exitCodes.failed, `${path}: not a part of a backup`);
 }
 
-/** Writes a part as it comes; the file has its name only once it is whole and on the disk. */
+/** Streams a part to a temporary file, and renames that to `path` after it is synced and validated. */
 export async function writePart(path: string, lines: AsyncIterable<readonly string[]>): Promise<void> {
   const unfinished = `${path}.unfinished`;
   const file = await open(unfinished, "w");
@@ -184,12 +184,12 @@ export async function writePart(path: string, lines: AsyncIterable<readonly stri
   await rename(unfinished, path);
 }
 
-/** Names sort as the parts do. */
+/** File names sort in the order of the parts. */
 export function partPath(folder: string, number: number): string {
   return join(folder, `${String(number).padStart(6, "0")}.ndjson`);
 }
 
-/** Files of whole parts, in their order. */
+/** The files of the complete parts, in order. */
 export async function partsIn(folder: string): Promise<readonly string[]> {
   const names = await readdir(folder);
   return names

@@ -9,7 +9,7 @@ import { exitCodeOf, exitCodes } from "../../exit-codes.ts";
 import { answerText } from "../../output/values.ts";
 import { openInput, readWhole } from "./input.ts";
 
-/** `kvorum batch`: what one operation failed with is told in its place, and the gravest is the exit code. */
+/** `kvorum batch`: prints each operation's result or error in order, and exits with the most severe code. */
 export const batch: Run = async (context) => {
   const results = documentsOf((await send(context, "batch"))["results"]);
   const asJson = context.values.get(json, false);
@@ -51,7 +51,7 @@ async function documentGiven(context: Context): Promise<Uint8Array> {
   }
 }
 
-/** The codes of outcome.ts grow with what they mean to whoever has to clean up. */
+/** A higher exit code is more severe. */
 function codeOf({ error }: Document): number {
   return error === undefined ? exitCodes.ok : exitCodeOf(asDocument(error), false);
 }

@@ -13,7 +13,7 @@ import type { Row } from "./rows.ts";
 
 const keys = 10_000;
 
-/** `kvorum bench`, in a keyspace of its own, which goes when it is over. */
+/** `kvorum bench`: runs in a temporary keyspace, which is removed afterwards. */
 export const bench: Run = async (context) => {
   const { io } = context;
   const keyspace = `bench-${randomBytes(4).toString("hex")}`;
@@ -43,7 +43,7 @@ async function fill(context: Context, base: string): Promise<void> {
   }
 }
 
-/** With keys as `bench/load` names them. */
+/** The initial rows. Their keys must match those that `bench/load` generates. */
 function* rowsOf(valueBytes: number): Iterable<Row> {
   for (let at = 0; at < keys; at++) {
     const value = { base64: randomBytes(valueBytes).toString("base64") };
@@ -51,7 +51,7 @@ function* rowsOf(valueBytes: number): Iterable<Row> {
   }
 }
 
-/** As `bench/load/once.ts` takes it. */
+/** The input of `bench/load/once.ts`. */
 interface Wish {
   readonly connections: number;
   readonly seconds: number;
@@ -80,11 +80,11 @@ async function wishOf({ values, io }: Context, keyspace: string): Promise<Wish> 
   };
 }
 
-/** By a process of its own: what it measures waits for nothing else. */
+/** Runs the load generator in a separate process, so that nothing else delays its measurements. */
 async function measured(wish: Wish, signal: AbortSignal): Promise<Document> {
   const [program = "", ...args] = benchProgram("load/once");
   const child = spawn(program, args, { stdio: ["pipe", "pipe", "inherit"], signal });
-  // One that cannot start, or is stopped, reads nothing; that it gave no result says so.
+  // If the child fails to start or is stopped, the empty result reports that.
   child.on("error", () => {}).stdin.on("error", () => {});
   child.stdin.end(JSON.stringify(wish));
   const result = await text(child.stdout);

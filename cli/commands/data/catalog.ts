@@ -4,7 +4,7 @@ import type { Command } from "../../command.ts";
 const range = [set.prefix, set.start, set.end];
 const document = { args: [], passes: false, settings: [set.file, set.idempotencyId, ...set.dataSettings] };
 
-/** The commands on keys. */
+/** The commands that read and write keys. */
 export const dataCommands: readonly Command[] = [
   {
     name: "put",

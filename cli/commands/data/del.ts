@@ -36,7 +36,7 @@ async function deletePrefix(context: Context, begins: string): Promise<number> {
   return print(context, { deleted }, () => `deleted ${deleted} ${deleted === 1 ? "key" : "keys"}\n`);
 }
 
-/** One request deletes as much as its time allows, and says where to go on. */
+/** Each request deletes what it can before its deadline, and returns a cursor for the rest. */
 async function deleteAll(api: Api, path: string, begins: string): Promise<number> {
   let deleted = 0;
   let cursor: string | undefined;

@@ -8,10 +8,10 @@ import type { Context, Run } from "../../command.ts";
 import { CommandError, describeProblem, exitCodeOf, exitCodes } from "../../exit-codes.ts";
 import { bytesOf, plainText } from "../../output/values.ts";
 
-/** The cluster takes no higher limit; without one it sends all. */
+/** The highest `limit` that a server accepts. Without a limit it streams all rows. */
 const clusterLimitMax = 10_000;
 
-/** `kvorum scan`: rows are printed as they come, so that no result is too large. */
+/** `kvorum scan`: prints rows as they arrive, so the result need not fit in memory. */
 export const scan: Run = (context) => print(context, context.values.get(json, false));
 
 /** `kvorum export` */
@@ -30,7 +30,7 @@ function rowText(row: string): string {
   return value === undefined ? plainText(key) : `${plainText(key)}\t${plainText(value)}`;
 }
 
-/** Where an answer breaks off behind some rows, the rest is asked for anew. */
+/** Streams the rows. If a response is cut short after some rows, the scan resumes after the last one. */
 async function* rowsOf(context: Context): AsyncIterable<readonly string[]> {
   const { values } = context;
   const api = openApi(context);
@@ -74,7 +74,7 @@ function shapeOf({ values }: Context, left: number): Query {
   };
 }
 
-/** A stream that fails says so in its last line. */
+/** A failed stream has the error in its last line. */
 function errorIn(line = "{}"): CommandError | undefined {
   const { error } = asDocument(parseAnswer(line));
   if (error === undefined) return undefined;
@@ -82,7 +82,7 @@ function errorIn(line = "{}"): CommandError | undefined {
   return new CommandError(exitCodeOf(problem, false), describeProblem(problem));
 }
 
-/** What is left of a range behind the row of `key`. */
+/** The part of `range` that follows `key` in scan order. */
 async function behind(range: Query, key: unknown, backwards: boolean): Promise<Query> {
   const { keyBehind, prefixEnd } = await import("#proto");
   const { prefix: begins, ...bounds } = range;

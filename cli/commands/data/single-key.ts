@@ -38,7 +38,7 @@ export const put: Run = async (context) => {
   });
 };
 
-/** `kvorum del KEY`; a key that was absent is deleted all the same. */
+/** `kvorum del KEY`. Deleting an absent key succeeds. */
 export const deleteKey: Run = (context) => write(context, { method: "DELETE" });
 
 /** `kvorum incr KEY [N]` */
@@ -55,7 +55,7 @@ export const touch: Run = (context) => {
   return write(context, { method: "POST", query: { touch: "true" } });
 };
 
-/** One write of one key, with all that the command's flags say of it. */
+/** Sends a write to one key, with the TTL, condition and idempotency key from the flags. */
 async function write(context: Context, change: Omit<Request, "path">): Promise<number> {
   const { path, query } = resourceOf(context, context.args[0]);
   const answer = asDocument(
@@ -81,7 +81,7 @@ function conditionsOf({ values }: Context): Readonly<Record<string, string>> {
   return revision === undefined ? {} : { "if-match": `"${revision}"` };
 }
 
-/** One row as a scan would show it: text where it is UTF-8, else base64. */
+/** Converts the response to a row as `scan --json` prints it: text if the value is UTF-8, otherwise base64. */
 function itemOf(key: string, reply: Reply): object {
   const expires = reply.headers.get("kvorum-expires");
   return {

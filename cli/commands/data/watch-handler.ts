@@ -6,8 +6,8 @@ import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { bytesOf, plainText } from "../../output/values.ts";
 
 /**
- * Runs somebody's command for each change of a watch, one after the other, so that none is passed over and no
- * two are under way at once. It gets the value on stdin (with `--json` the whole event), the rest in its environment.
+ * Runs the user's program once for each watch event, in order and never concurrently. The program gets the value on
+ * stdin (with `--json`, the event), and the type, key and revision in its environment.
  */
 export class Handler {
   readonly #context: Context;
@@ -18,7 +18,7 @@ export class Handler {
     this.#context = context;
   }
 
-  /** Resolves when the command has ended; that it failed is told and ends nothing. */
+  /** Resolves when the program has exited. A failure is reported, but does not stop the watch. */
   async run(event: Document): Promise<void> {
     if (this.#isStopped) return;
     const { passed, io } = this.#context;
@@ -28,7 +28,7 @@ export class Handler {
       env: { ...this.#context.environment, ...variablesOf(event) },
     });
     this.#child = child;
-    // It need not read what it gets.
+    // The program may exit without reading its input.
     child.stdin.on("error", () => {});
     child.stdin.end(this.#inputOf(event));
     const end = await endOf(child);
@@ -36,7 +36,7 @@ export class Handler {
     if (end !== "code 0" && !this.#isStopped) io.err(`kvorum: ${program} exited with ${end}\n`);
   }
 
-  /** Resolves when nothing runs any more. */
+  /** Terminates a running program, and resolves when it has exited. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     if (this.#child === undefined) return;
@@ -59,7 +59,7 @@ function variablesOf({ type, key, revision }: Document): Readonly<Record<string,
   };
 }
 
-/** @throws CommandError when it could not be started */
+/** Describes how the child exited. @throws CommandError if it could not be started */
 function endOf(child: ChildProcess): Promise<string> {
   return new Promise((resolve, reject) => {
     child.once("error", (error) => reject(new CommandError(exitCodes.failed, error.message)));

@@ -7,7 +7,7 @@ export interface NodeProcessOptions {
   /** Program and arguments. */
   readonly command: readonly string[];
   readonly environment: Readonly<Record<string, string | undefined>>;
-  /** Its stdout and stderr go straight to this file: a stopped or dead `dev` must not hold a node up. */
+  /** Receives stdout and stderr directly, so that a suspended or dead supervisor cannot block the node. */
   readonly logPath: string;
   readonly onExit: (exit: NodeExit) => void;
 }
@@ -17,16 +17,16 @@ export interface NodeExit {
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
   readonly livedMs: number;
-  /** What it said last for people, at most three lines. */
+  /** Its last error messages, at most three lines. */
   readonly lastWords: readonly string[];
 }
 
-/** The descriptor on which a node hears that it has to stop. */
+/** The file descriptor of a node's stop pipe. */
 export const stopFd = 3;
 
 /**
- * One node of the dev cluster. It has a process group of its own, so that Ctrl-C reaches `dev` alone, and
- * a pipe that says "stop" by a word or by its end, when `dev` is gone (R35).
+ * One node process. It has its own process group, so Ctrl-C reaches only the supervisor. It stops on any data in its
+ * stop pipe, or when the pipe closes because the supervisor has died (R35).
  */
 export class NodeProcess {
   readonly #options: NodeProcessOptions;
@@ -54,7 +54,7 @@ export class NodeProcess {
     });
     closeSync(log);
     this.#child = child;
-    // A node that dies while it is told to stop breaks the pipe; its exit is what counts.
+    // The pipe breaks if the node dies during shutdown. The exit event reports that.
     this.#stopPipe(child)?.on("error", () => {});
     this.#gone = new Promise((resolve) => {
       let over = false;
@@ -70,7 +70,7 @@ export class NodeProcess {
     });
   }
 
-  /** Tells it to stop without hand-over; after `limitMs` it is killed. Resolves once it is gone. */
+  /** Stops the node without leader transfer, and kills it after `limitMs`. Resolves when it has exited. */
   async stop(limitMs: number): Promise<void> {
     const child = this.#child;
     if (child === undefined) return;
@@ -92,7 +92,7 @@ export class NodeProcess {
 
 const tailBytes = 8192;
 
-/** The line meant for people, or, of a crash, the last lines that are no log objects. */
+/** The `kvorum:` messages at the end of the log or, after a crash, the last lines that are not JSON. */
 function lastWords(path: string, from: number): readonly string[] {
   const file = openSync(path, "r");
   try {

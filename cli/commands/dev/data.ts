@@ -6,19 +6,19 @@ import type { HeldData } from "./plan.ts";
 
 const markerName = "dev.json";
 
-/** What `dev` remembers of a cluster, beside the nodes' own directories. */
+/** The content of `dev.json`, next to the nodes' data directories. */
 export interface Marker extends HeldData {
   readonly format: 1;
-  /** Node 1 has made the cluster: never bootstrap it again, not even on an emptied directory (R30). */
+  /** Node 1 has created the cluster and must never bootstrap again, even if its directory is emptied (R30). */
   readonly bootstrapped: boolean;
-  /** The `dev` that runs it; 0: none. */
+  /** The process ID of the running supervisor, or 0. */
   readonly pid: number;
 }
 
 /**
- * @returns undefined when nothing is there yet
- * @throws UsageError when it holds something that `dev` has not made
- * @throws DevFailure while a running `dev` uses it
+ * @returns undefined if the directory is missing or empty
+ * @throws UsageError if `kvorum dev` did not create the directory's content
+ * @throws DevFailure if another `kvorum dev` is using it
  */
 export function readMarker(directory: string): Marker | undefined {
   if (!existsSync(directory) || readdirSync(directory).length === 0) return undefined;
@@ -41,14 +41,14 @@ export function readMarker(directory: string): Marker | undefined {
   return marker;
 }
 
-/** Written aside and renamed, so that a kill leaves the old one or the new one. */
+/** Replaces the marker atomically. */
 export function writeMarker(directory: string, marker: Marker): void {
   const path = join(directory, markerName);
   writeFileSync(`${path}.new`, `${JSON.stringify(marker)}\n`);
   renameSync(`${path}.new`, path);
 }
 
-/** Removes what `dev` made, and only that. */
+/** Removes only what `kvorum dev` created. */
 export function wipe(directory: string): void {
   for (const name of existsSync(directory) ? readdirSync(directory) : []) {
     if (/^n\d+$/.test(name) || ["logs", "nats", markerName].includes(name)) {
@@ -72,24 +72,24 @@ export function natsFolder(directory: string): string {
   return folder;
 }
 
-/** What lets nodes, and routers that are started by hand, in at the cluster's nats-server. */
+/** The file with the NATS token, for the nodes and for routers that are started by hand. */
 export function natsTokenPath(directory: string): string {
   return join(natsFolder(directory), "token");
 }
 
-/** A file that nobody but this user can read, not even where an older one lay open. */
+/** Writes a file that only this user can read. An existing file is removed first, because it may have a wider mode. */
 export function writeSecret(path: string, secret: string): void {
   rmSync(path, { force: true });
   writeFileSync(path, secret, { mode: 0o600, flag: "wx" });
 }
 
-/** Sets the log of the last start aside; the one before that goes. */
+/** Keeps the previous run's log as `.1`, and discards the one before. */
 export function rotateLog(path: string): void {
   mkdirSync(join(path, ".."), { recursive: true });
   if (existsSync(path)) renameSync(path, `${path}.1`);
 }
 
-/** A process id is used again, in containers soon: on Linux the command line tells whether it is `dev`. */
+/** Process IDs are reused, quickly in containers, so on Linux the command line is checked too. */
 function isRunningDev(pid: number): boolean {
   if (pid === 0 || pid === process.pid) return false;
   try {

@@ -5,7 +5,7 @@ import { freePorts } from "./ports.ts";
 
 const nodes = 3;
 const shards = 8;
-/** Behind those of a cluster that somebody may be working with. */
+/** Above the ports of a dev cluster that may be running. */
 const firstPort = 7501;
 
 /** `kvorum demo` */

@@ -12,10 +12,10 @@ import { type DevOptions, runDev } from "./supervisor.ts";
 
 /** `kvorum dev` */
 export const dev: Run = ({ values, passed, environment, io }) =>
-  // What CMD prints must be all of stdout.
+  // With a program to run, stdout is reserved for its output.
   supervise(devOptions(values, passed), environment, passed.length > 0 ? io.err : io.out);
 
-/** Runs the cluster until it is told to end. @throws CommandError when it cannot */
+/** Runs the cluster until it is stopped. @throws CommandError if it cannot start */
 export async function supervise(
   options: DevOptions,
   environment: Context["environment"],
@@ -36,7 +36,7 @@ export async function supervise(
   }
 }
 
-/** @throws UsageError for flags that exclude each other */
+/** @throws UsageError for conflicting flags */
 export function devOptions(values: Values, command: readonly string[]): DevOptions {
   const dataDir = dataDirOf(values);
   const tokenFile = values.get(set.tokenFile);
@@ -62,7 +62,7 @@ export function devOptions(values: Values, command: readonly string[]): DevOptio
 
 const weight: Readonly<Record<Source, number>> = { flag: 3, environment: 2, file: 1, default: 0 };
 
-/** The stronger source decides between a directory that stays and one that does not. */
+/** If both `--data` and `--ephemeral` are set, the source with the higher precedence wins. */
 function dataDirOf(values: Values): string | undefined {
   const data = values.get(set.devData);
   if (!values.get(set.ephemeral, false)) return data ?? "data";
@@ -73,7 +73,7 @@ function dataDirOf(values: Values): string | undefined {
   return stays > goes ? data : undefined;
 }
 
-/** Settings as a node is to be given them. */
+/** Converts settings back to flags, for a node's command line. */
 function flagsOf(values: Values, settings: readonly Setting<unknown>[]): readonly string[] {
   return settings.flatMap((setting) => {
     const value: unknown = values.get(setting);
@@ -87,7 +87,7 @@ function flagsOf(values: Values, settings: readonly Setting<unknown>[]): readonl
   });
 }
 
-/** A token that may ask for the cluster's state. */
+/** Finds an unrestricted admin token, for the readiness checks. */
 function adminToken(path: string): string {
   let text: string;
   try {

@@ -1,2 +1,2 @@
-/** The flags are right, but this machine cannot run the cluster now: one line, exit code 1. */
+/** The flags are valid, but the cluster cannot run on this machine now. Exit code 1. */
 export class DevFailure extends Error {}

@@ -1,7 +1,7 @@
 import type { Partition } from "#node/config";
 import { UsageError } from "../../args/setting.ts";
 
-/** What somebody asked of `kvorum dev`; undefined: left to us. */
+/** The flags of `kvorum dev`. Undefined selects the default. */
 export interface DevWishes {
   readonly nodes: number | undefined;
   readonly shards: number | undefined;
@@ -11,7 +11,7 @@ export interface DevWishes {
   readonly natsPort: number;
 }
 
-/** What the data directory holds from earlier starts. */
+/** The cluster that earlier runs left in the data directory. */
 export interface HeldData {
   readonly nodes: number;
   readonly shards: number;
@@ -27,19 +27,19 @@ export interface DevPlan {
   readonly partition: Partition;
   readonly httpPort: number;
   readonly natsPort: number;
-  /** What was asked and will not be, a line each. */
+  /** One line for each flag that is ignored. */
   readonly notes: readonly string[];
 }
 
 const defaultNodes = 3;
 const defaultShards = 16;
 
-/** The largest odd number that is at most 3 and at most `nodes`: a group never rests at an even size (R10). */
+/** The largest odd number up to 3 that does not exceed `nodes`. A group never stays at an even size (R10). */
 export function defaultReplicas(nodes: number): number {
   return nodes >= 3 ? 3 : 1;
 }
 
-/** @throws UsageError for what cannot be */
+/** @throws UsageError if the flags conflict with each other or with the existing cluster */
 export function planDev(wishes: DevWishes, held: HeldData | undefined): DevPlan {
   const nodes = wishes.nodes ?? Math.max(defaultNodes, held?.nodes ?? 0);
   if (held !== undefined && nodes < held.nodes) {
@@ -83,7 +83,7 @@ function notesOn(wishes: DevWishes, held: HeldData): readonly string[] {
     );
 }
 
-/** A node that keeps dying at its start is restarted ever later; one that had lived gets the plain delay. */
+/** Exponential back-off for a node that keeps crashing at start-up. A node that ran for a while gets the base delay. */
 export function restartDelayMs(livedMs: number, deathsInARow: number): number {
   const first = 2000;
   return livedMs > 5000 ? first : Math.min(30_000, first * 2 ** Math.max(0, deathsInARow - 1));

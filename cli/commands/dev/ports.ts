@@ -1,12 +1,12 @@
 import { createServer } from "node:net";
 
-/** Those of `ports` on which nobody can listen on the loopback now. */
+/** The ports among `ports` that cannot be bound on the loopback address. */
 export async function portsInUse(ports: readonly number[]): Promise<readonly number[]> {
   const used = await Promise.all(ports.map(async (port) => ((await isFree(port)) ? [] : [port])));
   return used.flat();
 }
 
-/** @returns the first of `count` ports in a row, from `from` on, on which nobody listens */
+/** @returns the first of `count` consecutive free ports, at or above `from` */
 export async function freePorts(count: number, from: number): Promise<number> {
   for (let first = from; ; first += count) {
     const row = Array.from({ length: count }, (_, at) => first + at);

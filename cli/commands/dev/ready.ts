@@ -1,16 +1,16 @@
-/** Whether a cluster is whole, asked over HTTP as anybody could. @module */
+/** Checks the readiness of a dev cluster through its public HTTP API. @module */
 import { nodeFetch } from "../../api/node-fetch.ts";
 
 export interface Readiness {
   readonly ready: boolean;
-  /** What is missing, for people. */
+  /** Why the cluster is not ready. */
   readonly missing: string;
 }
 
-/** Fetches a JSON document; undefined when there is none to be had now. */
+/** Fetches a JSON document. Resolves to undefined if the request fails. */
 export type Fetch = (url: string) => Promise<{ readonly ok: boolean; readonly body: unknown } | undefined>;
 
-/** @param shards - how many there must be at least */
+/** @param shards - the minimum number of shards */
 export async function checkReady(
   nodes: ReadonlyMap<string, string>,
   shards: number,
@@ -61,7 +61,7 @@ function isWhole(shard: unknown): boolean {
   );
 }
 
-/** Over the network, with a bearer token where the cluster asks for one. */
+/** @param token - the bearer token, if the cluster requires one */
 export function httpFetch(token: string | undefined): Fetch {
   const headers = new Map(token === undefined ? [] : [["authorization", `Bearer ${token}`]]);
   return async (url) => {

@@ -1,6 +1,5 @@
 /**
- * `kvorum dev`: a whole cluster on this machine, for trying and for developing against. Supervises one
- * nats-server and N node processes: starts, watches, restarts and stops them.
+ * The supervisor of `kvorum dev`: starts, monitors, restarts and stops one nats-server and N node processes.
  * @module
  */
 import { type ChildProcess, spawn } from "node:child_process";
@@ -34,19 +33,19 @@ export interface DevOptions {
   readonly dataDir?: string;
   /** Removes earlier data first. */
   readonly fresh: boolean;
-  /** Starts dead processes again. */
+  /** Restarts processes that exit. */
   readonly restart: boolean;
-  /** Runs this once ready, and stops after it. */
+  /** A program to run once the cluster is ready. The cluster stops when it exits. */
   readonly command: readonly string[];
-  /** Flags that every node gets as they are. */
+  /** Flags for every node. */
   readonly nodeFlags: readonly string[];
-  /** Flags that node 1 alone gets: a port can be had only once. */
+  /** Flags for node 1 only, because a port can be bound only once. */
   readonly firstNodeFlags: readonly string[];
-  /** For asking the cluster, where it asks for a token. */
+  /** The bearer token, if the cluster requires one. */
   readonly token?: string;
 }
 
-/** A nats-server that can be started again on its port. */
+/** A nats-server that can be restarted on the same port. */
 export interface ManagedNats {
   readonly url: string;
   /** undefined while it does not run. */
@@ -67,20 +66,20 @@ export interface DevSurroundings {
     readonly configuration: string;
   }) => Promise<ManagedNats>;
   readonly say: (line: string) => void;
-  /** Ends this process at once. */
+  /** Exits the process immediately. */
   readonly exitNow: (code: number) => void;
 }
 
 const clusterName = "dev";
-/** Both sides know it (R28). */
+/** nats-server and the nodes must agree on this limit (R28). */
 const maxPendingBytes = 256 * 2 ** 20;
 const pollMs = 100;
 const waitingNoteMs = 30_000;
-/** A node stops within nine seconds, or never. */
+/** A clean shutdown takes at most nine seconds. */
 const nodeStopLimitMs = 9500;
 const commandStopLimitMs = 3000;
 
-/** Runs the cluster until it is told to stop; @returns the exit code */
+/** Runs the cluster until it is stopped. @returns the exit code */
 export async function runDev(options: DevOptions, around: DevSurroundings): Promise<number> {
   const temporary = options.dataDir === undefined ? mkdtempSync(join(tmpdir(), "kvorum-dev-")) : undefined;
   try {
@@ -137,7 +136,7 @@ class DevCluster {
   #wasReady = false;
   #stopping = false;
   #firstSignalMs: number | undefined;
-  /** Settles with the exit code when there is a reason to end. */
+  /** Resolves with the exit code when the cluster is to stop. */
   readonly #ended: Promise<number>;
   #end: (code: number) => void = () => {};
 
@@ -184,7 +183,8 @@ class DevCluster {
 
   async #startNats(): Promise<ManagedNats> {
     const storeDir = natsFolder(this.#directory);
-    // Others on this machine reach the port, too: nodes alone can read the token, which is another at each start.
+    // Other local users can reach the port, so NATS requires a token. It is new for each run, and only this user can
+    // read it.
     const token = randomBytes(32).toString("hex");
     writeSecret(natsTokenPath(this.#directory), token);
     const configuration = `authorization { token: "${token}" }`;
@@ -248,7 +248,7 @@ class DevCluster {
     const how = exit.signal === null ? `exited with code ${exit.code}` : `was killed by ${exit.signal}`;
     this.#around.say(`${member.name} ${how}`);
     for (const line of exit.lastWords) this.#around.say(`${member.name}: ${line}`);
-    // A node that says by its exit code that it cannot start will not start by being tried again.
+    // A node that exits with an error before the cluster is ready would fail again.
     if (!this.#wasReady && exit.signal === null && exit.code !== 0) {
       this.#end(1);
       return;
@@ -261,7 +261,7 @@ class DevCluster {
     });
   }
 
-  /** It tells nobody when it ends: asked now and then. */
+  /** Polls, because `ManagedNats` has no exit event. */
   #watchNats(nats: ManagedNats): void {
     this.#later(pollMs, () => {
       if (nats.pid !== undefined) this.#watchNats(nats);
@@ -337,7 +337,7 @@ class DevCluster {
     });
   }
 
-  /** It may still want the cluster for its own cleaning up, so it goes first. */
+  /** The user's program is stopped first, because its clean-up may need the cluster. */
   async #stopCommand(): Promise<void> {
     const child = this.#command;
     if (child === undefined) return;
@@ -359,7 +359,7 @@ class DevCluster {
     this.#around.exitNow(1);
   }
 
-  /** Nodes first, without hand-over, all at once; NATS last (R35). */
+  /** Stops all nodes at once, without leader transfer, and then NATS (R35). */
   async #stop(): Promise<void> {
     this.#stopping = true;
     for (const timer of this.#timers) clearTimeout(timer);
@@ -381,12 +381,12 @@ class DevCluster {
 }
 
 /**
- * Has glibc ask the kernel for huge pages: a node takes and gives back memory all the time, and pays for each page that it
- * touches anew. Read only when a process starts. Other systems ignore it.
+ * Makes glibc use huge pages: a node allocates and frees memory constantly, and each new page costs a fault. glibc
+ * reads the variable only at process start; other systems ignore it.
  */
 const memoryInHugePages = { GLIBC_TUNABLES: "glibc.malloc.hugetlb=1" };
 
-/** Nodes take their settings from flags alone: a KVORUM_ variable is meant for `dev` or for clients. */
+/** Removes the KVORUM_ variables, which are meant for `kvorum dev` or for clients. Nodes get their settings as flags. */
 function nodeEnvironment(environment: DevSurroundings["environment"]): Record<string, string | undefined> {
   const own = Object.entries(environment).filter(([name]) => !name.startsWith("KVORUM_"));
   return { ...memoryInHugePages, ...Object.fromEntries(own), KVORUM_STOP_FD: String(stopFd) };

@@ -1,16 +1,16 @@
 import { spawn } from "node:child_process";
 
-/** Ends the nats-server when `dev` is killed and cannot do so itself. */
+/** Terminates nats-server if the supervisor is killed. */
 export interface Watchdog {
-  /** Watches over this process from now on; undefined: over none. */
+  /** Sets the process to terminate; undefined for none. */
   watch(pid: number | undefined): void;
-  /** Resolves once it is gone. */
+  /** Resolves when the watchdog has exited. */
   close(): Promise<void>;
 }
 
 /**
- * The kernel closes a dead process's pipes whatever killed it: the shell reads process ids until that
- * end and then ends the last one. Its own process group keeps Ctrl-C from it.
+ * The shell reads process IDs until its stdin closes, and then terminates the last one. The kernel closes the pipe
+ * however the supervisor dies. The shell has its own process group, so Ctrl-C does not reach it.
  */
 const script =
   'last=0; while read -r pid; do last=$pid; done; [ "$last" -eq 0 ] || kill "$last" 2>/dev/null; :';

@@ -2,8 +2,8 @@ import { stat } from "node:fs/promises";
 import process from "node:process";
 
 /**
- * Runs `run` with the rights of whoever owns `directory`. What root writes there belongs to the user that the node runs as,
- * who could not open it otherwise, and leads root nowhere that this user has no business in.
+ * If the process is root, runs `run` as the owner of `directory`. New files then belong to the node's user, who could
+ * not open them otherwise, and links in the directory cannot lead root to files that this user may not access.
  */
 export async function asOwnerOf<T>(directory: string, run: () => Promise<T>): Promise<T> {
   const { uid, gid } = await stat(directory);

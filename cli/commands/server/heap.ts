@@ -1,13 +1,12 @@
 import { setFlagsFromString } from "node:v8";
 
-/** V8's own greatest factor, four times what the last full collection left, in percent above one. */
+/** V8's own maximum growth factor, 4, as a percentage above 1. */
 const heapFlag = "--heap-growing-percent=300";
 
 /**
- * Lets the heap grow to four times what is alive before all of it is collected. V8 by itself allows a heap
- * that fills slowly little more than what is alive, so that a stream of snapshot chunks cost a node several
- * full collections a second, each of which stops the loop for 5 to 25 ms: that, not the stream's bytes, was
- * what users felt of a replica that moved. V8 reads it anew after each collection.
+ * Lets the heap grow to four times its live size before a full collection. By default V8 gives a slowly filling heap
+ * little headroom, so streaming a snapshot causes several full collections per second. Each pauses the event loop for 5
+ * to 25 ms, which dominates request latency while a replica moves. V8 reads the flag again after each collection.
  */
 export function letHeapGrow(): void {
   setFlagsFromString(heapFlag);

@@ -3,30 +3,28 @@ import type { Readable } from "node:stream";
 import type { RunningServer } from "#node/config";
 import type { Clock, Logger } from "#runtime";
 
-/** How long a stop may take before the process goes without it; nothing acknowledged is lost by that. */
+/** The process exits after this time even if shutdown has not finished. That loses no acknowledged write. */
 const stopLimitMs = 9500;
-/**
- * Ctrl-C under `npm` arrives twice, from the terminal and from npm: signals this close together are one.
- */
+/** Signals this close together count as one: under npm, Ctrl-C arrives from the terminal and again from npm. */
 export const sameSignalMs = 500;
 
 export interface Lifecycle {
   readonly start: () => Promise<RunningServer>;
   /** The process, for its signals. */
   readonly signals: Pick<EventEmitter, "on" | "off">;
-  /** A pipe from the dev cluster: any word or its end means to stop without hand-over (R35). */
+  /** The pipe from `kvorum dev`. Any data on it, or its end, stops the server without leader transfer (R35). */
   readonly stopPipe?: Readable;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Ends the process at once. */
+  /** Exits the process immediately. */
   readonly exitNow: (code: number) => void;
-  /** One line for people on stderr. */
+  /** Prints a line on stderr. */
   readonly complain: (line: string) => void;
 }
 
 /**
- * Serves until it is told to stop or cannot go on. SIGHUP has it read tokens and certificates again.
- * @returns the exit code: 0 after a stop, 1 when it could not start or go on
+ * Runs a server until it is stopped or fails. SIGHUP reloads tokens and certificates.
+ * @returns the exit code: 0 after a clean shutdown, otherwise 1
  */
 export function serveUntilStopped(life: Lifecycle): Promise<number> {
   return new Promise((resolve) => {
@@ -41,7 +39,7 @@ export function serveUntilStopped(life: Lifecycle): Promise<number> {
       resolve(code);
     };
     const fail = (error: unknown): void => {
-      // Errors while leaving are not why it leaves.
+      // An error during shutdown is not its cause.
       if (ended || stopping !== undefined) return;
       const message = error instanceof Error ? error.message : String(error);
       life.logger.error({ err: error }, "fatal error");
@@ -66,7 +64,7 @@ export function serveUntilStopped(life: Lifecycle): Promise<number> {
       if (stopping !== undefined) return;
       stopping = { handOver, sinceMs: life.clock.nowMs() };
       life.logger.info({ handOver }, "stopping");
-      // Still joining: nothing is served yet, and waiting for a cluster may take for ever.
+      // A server that is still joining serves nothing yet, and might wait for its cluster forever.
       if (server === undefined) end(0);
       else stopServer(server, handOver);
     };
@@ -75,7 +73,7 @@ export function serveUntilStopped(life: Lifecycle): Promise<number> {
       else if (life.clock.nowMs() - stopping.sinceMs > sameSignalMs) life.exitNow(1);
     };
     const reload = (): void => {
-      // Until it serves it may not have read them yet.
+      // Reload only after start-up, which may not have read the files yet.
       const reloaded = starting.then((running) => running.reload());
       reloaded.then(
         () => life.logger.info({}, "reloaded tokens and certificates"),

@@ -6,21 +6,19 @@ export type LogLevel = "debug" | "info" | "warn" | "error";
 
 export interface LogOptions {
   readonly level: LogLevel;
-  /** A line for people instead of a JSON object. */
+  /** Human-readable lines instead of JSON. */
   readonly pretty: boolean;
   /** Fields on every line. */
   readonly fields: object;
 }
 
-/**
- * pino on stderr. Written synchronously: the last lines before an exit are the ones somebody will look for.
- */
+/** Logs to stderr with pino. Writes are synchronous, so that the last lines before an exit are not lost. */
 export function stderrLogger({ level, pretty, fields }: LogOptions): Logger {
   const options = { level, base: fields, formatters: { level: (label: string) => ({ level: label }) } };
   return pino(options, { write: (line: string) => writeAll(pretty ? prettyLine(line) : line) });
 }
 
-/** A reader that went away, or is slow, must not take the node with it: such a line is dropped. */
+/** Drops the line if the reader is slow or gone, so that logging cannot stall or crash the node. */
 function writeAll(line: string): void {
   try {
     writeSync(2, line);
@@ -39,7 +37,7 @@ export function prettyLine(line: string): string {
 
 function fieldText(value: unknown): string {
   if (typeof value !== "object" || value === null) return String(value);
-  // pino's form of an error: its stack tells more than a line of JSON would.
+  // An error, as pino serializes it: the stack is more readable than JSON.
   if ("stack" in value && typeof value.stack === "string") return value.stack;
   return JSON.stringify(value);
 }

@@ -3,7 +3,7 @@ import type { NatsAccess, NatsLogin } from "#transport";
 import * as set from "../../args/flags.ts";
 import { pair, type Setting, UsageError, type Values } from "../../args/setting.ts";
 
-/** @throws UsageError for a half of a pair, or for more than one login */
+/** @throws UsageError if a flag lacks its counterpart, or if there is more than one login */
 export function natsAccess(values: Values): NatsAccess {
   const logins = [
     passwordLogin(values),

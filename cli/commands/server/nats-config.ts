@@ -6,11 +6,11 @@ import { canonicalIpv6, UsageError } from "../../args/setting.ts";
 import type { Run } from "../../command.ts";
 import { exitCodes } from "../../exit-codes.ts";
 
-/** Whom a certificate of `host` lets in. */
+/** The NATS user that a certificate for `host` maps to. */
 interface User {
   /** A DNS name, or an IP address as it was typed, without brackets. */
   readonly host: string;
-  /** What it speaks under: a node's id, or `x` and a router's name. */
+  /** Its address in NATS subjects: a node ID, or `x` followed by a router's name. */
   readonly address: string;
 }
 
@@ -35,7 +35,7 @@ function identityOf(host: string): string {
   return canonicalIpv6(host) ?? host.toLowerCase();
 }
 
-/** @param nodeId - where the text has none @throws UsageError */
+/** Parses `HOST[=WHO]`. @param nodeId - the default for WHO @throws UsageError */
 function userOf(text: string, nodeId?: string): User {
   const [typed = "", who = nodeId, ...rest] = text.split("=");
   const host = typed.replace(/^\[(.*:.*)\]$/, "$1");
@@ -51,10 +51,10 @@ function userOf(text: string, nodeId?: string): User {
   throw new UsageError(`expected ${wanted}, got ${JSON.stringify(text)}`);
 }
 
-/** One text for all servers: each leaves out the route to itself, and a certificate says who a client is. */
+/** One file serves all hosts: nats-server ignores the route to itself, and identifies clients by their certificates. */
 function natsConfiguration(name: string, servers: readonly User[], users: readonly User[]): string {
   const hosts = servers.map(({ host }) => host);
-  // Whoever is taken for a server may speak for everybody: a node's certificate must not be enough for that.
+  // A route may publish on any subject, so a node's certificate alone must not be enough to open one.
   const secret = randomBytes(32).toString("hex");
   const tls = (verify: string): string => `tls {
     cert_file: "/etc/kvorum/cert.pem"
@@ -89,7 +89,7 @@ ${hosts.map((host) => `    "nats-route://server:${secret}@${addressText({ host, 
 function userLines(cluster: string, { host, address }: User): string {
   const publish = [`kvorum.${cluster}.*.${address}`, `kvorum-bulk.${cluster}.*.${address}`];
   const subscribe = [`kvorum.${cluster}.${address}.*`, `kvorum-bulk.${cluster}.${address}.*`];
-  // Nodes answer those who want to join.
+  // Only nodes respond to join requests.
   if (!address.startsWith("x")) subscribe.push(`kvorum.${cluster}.join.*`);
   // nats-server maps a certificate to a user by its DNS names or its subject, but not by its IP addresses.
   const user = isIP(host) === 0 ? host : `CN=${host}`;

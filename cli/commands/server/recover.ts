@@ -23,7 +23,7 @@ import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { table } from "../../output/table.ts";
 import { asOwnerOf } from "./as-owner.ts";
 
-/** A node that was given up for lost must not answer for so long, ms. */
+/** The connect timeout when checking that a lost node is really unreachable. */
 const lostTimeoutMs = 2_000;
 
 interface Source {
@@ -33,8 +33,8 @@ interface Source {
 }
 
 /**
- * `kvorum recover DIR|FILE…`: a cluster that has lost too many nodes goes on from the data directories of those that are
- * left. Says what would become of each shard; with `--plan` it does exactly that, in the directories given.
+ * `kvorum recover DIR|FILE…`: recovers a cluster that has lost its quorum from the surviving data directories. Prints
+ * the plan for each shard; with `--plan`, applies that plan to the given directories.
  */
 export const recover: Run = async (context) => {
   const { args, values, io } = context;
@@ -73,7 +73,7 @@ function planOf(sources: readonly Source[]): Recovery {
   }
 }
 
-/** A data directory, or what `--survey` said of one elsewhere. */
+/** Reads a data directory, or the output of `--survey` from another host. */
 async function read({ io }: Context, path: string): Promise<Source> {
   const found = await stat(path).catch(() => undefined);
   if (found === undefined) throw new CommandError(exitCodes.notFound, `${path} does not exist`);
@@ -125,7 +125,7 @@ function surveyText(survey: Survey): string {
   });
 }
 
-/** Only what this very command wrote elsewhere. */
+/** @returns undefined unless the file is output of `--survey` */
 function surveyIn(path: string, bytes: Uint8Array): Survey | undefined {
   try {
     const fields = asDocument(parseSavedJson(path, decodeText(path, bytes)));
@@ -137,7 +137,7 @@ function surveyIn(path: string, bytes: Uint8Array): Survey | undefined {
   }
 }
 
-/** Where somebody still listens, a node is not lost, and may have a quorum of the others. @throws CommandError */
+/** A node that still listens is not lost, and may form a quorum with other nodes. @throws CommandError */
 async function demandSilence({ lost }: Recovery): Promise<void> {
   const listening = await Promise.all(
     lost.map(async (node) => ((await isListening(node.http)) ? [node] : [])),

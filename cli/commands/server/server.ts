@@ -1,4 +1,4 @@
-/** `kvorum node` and `kvorum router`: from settings to a process that serves. @module */
+/** `kvorum node` and `kvorum router`: turns settings into options, and runs the server. @module */
 import { Socket } from "node:net";
 import { resolve as resolvePath } from "node:path";
 import type {
@@ -18,7 +18,7 @@ import { serveUntilStopped } from "./lifecycle.ts";
 import { stderrLogger } from "./logger.ts";
 import { natsAccess } from "./nats-access.ts";
 
-/** Number of the file that the dev cluster keeps open for its nodes; not for people. */
+/** Internal: the file descriptor of the pipe through which `kvorum dev` stops its nodes. */
 const stopFdVariable = "KVORUM_STOP_FD";
 
 const natsMaxPendingBytes = 64 * 2 ** 20;
@@ -35,7 +35,7 @@ export const router: Run = (context) => {
   return serve(context, options, async () => (await import("#node/server")).startRouter(options));
 };
 
-/** @throws UsageError naming what is missing or does not go together */
+/** @throws UsageError that names a missing or conflicting flag */
 export function nodeOptions(values: Values): NodeOptions {
   const made = bootstrapOptions(values);
   const name = required(values, set.name);
@@ -52,7 +52,7 @@ export function nodeOptions(values: Values): NodeOptions {
   };
 }
 
-/** @throws UsageError naming what is missing or does not go together */
+/** @throws UsageError that names a missing or conflicting flag */
 export function routerOptions(values: Values): RouterOptions {
   const name = values.get(set.routerName);
   const options = serverOptions(values, { router: name ?? true });
@@ -115,7 +115,7 @@ function bootstrapOptions(values: Values): BootstrapOptions | undefined {
     };
   }
   for (const setting of [set.shards, set.replicas, set.partition]) {
-    // In a file or the environment it may be meant for another node; as a flag it would be ignored.
+    // A file or a variable may be shared with the first node. A flag would be silently ignored.
     if (values.source(setting) === "flag") throw new UsageError(`--${setting.flag} needs --bootstrap`);
   }
   return undefined;
@@ -142,7 +142,7 @@ function serve(
   letHeapGrow();
   for (const event of ["uncaughtException", "unhandledRejection"]) {
     process.on(event, (error: unknown) => {
-      // The state of the turn that threw is unknown: stop, and let recovery start from the disk (R8).
+      // The state after an uncaught error is unknown: exit, and let the next start recover from the disk (R8).
       logger.error({ err: error }, event);
       io.err(`kvorum: ${error instanceof Error ? error.message : String(error)}\n`);
       process.exit(1);
