@@ -42,7 +42,7 @@ describe("put", () => {
     expect(requests.map(({ body }) => body)).toEqual(["v1", "v2", "v3"]);
   });
 
-  it("says conditions, type, life time and id as the API wants them", async () => {
+  it("sends conditions, content type, TTL and idempotency key", async () => {
     const flags = ["--if-revision", "7", "--content-type", "text/plain", "--ttl", "30s", "--id", "a1"];
     await kvorum(["put", "a/b c", "v", ...flags]);
     expect(requests[0]).toMatchObject({
@@ -54,7 +54,7 @@ describe("put", () => {
     expect(requests[1]?.headers["if-none-match"]).toBe("*");
   });
 
-  it("names keys that a URL library would rewrite by a parameter", async () => {
+  it("sends keys that a URL parser would rewrite as a query parameter", async () => {
     await kvorum(["put", "..", "v"]);
     expect(requests[0]?.url).toBe("/v1/kv?key=..");
   });
@@ -75,25 +75,25 @@ describe("get", () => {
     expect((await kvorum(["get", "k"], { terminal: true })).out).toBe("hi\n");
   });
 
-  it("prints a row for scripts", async () => {
+  it("prints a row with --json", async () => {
     const { out } = await kvorum(["get", "k", "--json"]);
     expect(JSON.parse(out)).toEqual({ key: "k", value: "hi", revision: 5, content_type: "text/plain" });
   });
 
-  it("prints bytes that are no text as base64", async () => {
+  it("prints binary values as base64", async () => {
     answer = { body: Buffer.from([0xff, 0]), headers: { etag: '"5"' } };
     expect(JSON.parse((await kvorum(["get", "k", "--json"])).out)).toMatchObject({
       value: { base64: "/wA=" },
     });
   });
 
-  it("asks for the consistency wanted", async () => {
+  it("requests the given consistency level", async () => {
     await kvorum(["get", "k", "--consistency", "stale", "--max-staleness", "500ms", "--min-revision", "3"]);
     expect(requests[0]?.url).toBe("/v1/kv/k?consistency=stale&max_staleness=500ms&min_revision=3");
   });
 });
 
-it("del of an absent key is no failure", async () => {
+it("del of an absent key succeeds", async () => {
   answer = { body: '{"deleted":false,"revision":9}' };
   expect(await kvorum(["del", "k"])).toMatchObject({ code: 0, out: "was absent\n" });
 });
@@ -102,7 +102,7 @@ describe("exit codes", () => {
   it.each([
     { name: "absent", argv: ["get", "k"], answer: problem(404, "not_found"), code: 3 },
     {
-      name: "a condition did not hold",
+      name: "a condition failed",
       argv: ["put", "k", "v"],
       answer: problem(412, "precondition_failed"),
       code: 4,
@@ -115,7 +115,7 @@ describe("exit codes", () => {
     },
     { name: "too busy", argv: ["put", "k", "v"], answer: problem(429, "too_busy", "not_applied"), code: 5 },
     {
-      name: "unavailable, perhaps done",
+      name: "unavailable, outcome unknown",
       argv: ["put", "k", "v"],
       answer: problem(503, "unavailable", "unknown"),
       code: 6,
@@ -128,13 +128,13 @@ describe("exit codes", () => {
     },
     { name: "a read timed out", argv: ["get", "k"], answer: problem(504, "timeout"), code: 5 },
     {
-      name: "refused for good",
+      name: "rejected permanently",
       argv: ["put", "k", "v"],
       answer: problem(413, "value_too_large", "not_applied"),
       code: 1,
     },
-    { name: "a write broke off", argv: ["put", "k", "v"], answer: "hang up" as const, code: 6 },
-    { name: "a read broke off", argv: ["get", "k"], answer: "hang up" as const, code: 5 },
+    { name: "a write lost its connection", argv: ["put", "k", "v"], answer: "hang up" as const, code: 6 },
+    { name: "a read lost its connection", argv: ["get", "k"], answer: "hang up" as const, code: 5 },
   ])("$code: $name", async ({ argv, answer: given, code }) => {
     answer = given;
     const outcome = await kvorum(argv);
@@ -142,7 +142,7 @@ describe("exit codes", () => {
     expect(outcome.err).toMatch(/^kvorum: [^\n]+\n$/);
   });
 
-  it("5: nobody there", async () => {
+  it("5: connection refused", async () => {
     expect(await kvorum(["put", "k", "v", "--url", await closedUrl()])).toMatchObject({ code: 5 });
   });
 
@@ -188,21 +188,21 @@ describe("exit codes", () => {
 });
 
 describe("several URLs", () => {
-  it("are tried in turn where nothing was done", async () => {
+  it("are tried in order if nothing was applied", async () => {
     answer = { body: '{"revision":1}' };
     expect(await kvorum(["put", "k", "v", "--url", `${await closedUrl()},${bench.url}`])).toMatchObject({
       code: 0,
     });
   });
 
-  it("a write without an id that may have been done is not tried a second time", async () => {
+  it("a write with an unknown outcome is not retried without an idempotency key", async () => {
     answer = "hang up";
     const argv = ["del", "--prefix", "a", "--yes", "--url", `${bench.url},${bench.url}`];
     expect(await kvorum(argv)).toMatchObject({ code: 6 });
     expect(requests.length).toBe(1);
   });
 
-  it("a read is", async () => {
+  it("a read is retried", async () => {
     answer = "hang up";
     expect(await kvorum(["get", "k", "--url", `${bench.url},${bench.url}`])).toMatchObject({ code: 5 });
     expect(requests.length).toBe(2);
@@ -227,14 +227,14 @@ describe("lists", () => {
     answer = { body: JSON.stringify({ items: shards, cursor: null }) };
   });
 
-  it("are tables for people", async () => {
+  it("are tables by default", async () => {
     const lines = (await kvorum(["shards"])).out.split("\n");
     expect(lines[0]).toMatch(/^ID {2}KEYSPACE/);
     expect(lines[1]).toMatch(/^ 1 .* n1,n2\(learner\) .* 2\.0 KiB/);
     expect(lines[2]).toMatch(/^12 .* leaderless$/);
   });
 
-  it("are a row a line for scripts", async () => {
+  it("are NDJSON with --json", async () => {
     const { out } = await kvorum(["shards", "--json"]);
     expect(
       out
@@ -245,7 +245,7 @@ describe("lists", () => {
   });
 });
 
-describe("commands about the command", () => {
+describe("help, version and completion", () => {
   it.each(["bash", "zsh", "fish"])("completion %s knows every command", async (shell) => {
     const { code, out } = await kvorum(["completion", shell]);
     expect(code).toBe(0);
@@ -257,7 +257,7 @@ describe("commands about the command", () => {
   });
 
   it.each(commands.map(({ name }) => name))(
-    "%s --help ends with 0 and names each flag's variable",
+    "%s --help exits with 0 and names each flag's variable",
     async (name) => {
       const { code, out } = await kvorum([name, "--help"]);
       expect(code).toBe(0);

@@ -28,24 +28,24 @@ const refused = { outcome: "not_applied", retryable: true };
 const done: Answer = { body: '{"revision":7}' };
 
 describe("--timeout", () => {
-  it("is for all URLs together, of which each has its share", async () => {
+  it("covers all URLs together, and gives each a share", async () => {
     first.answer = () => "silence";
     second.answer = () => "silence";
     expect(await kvorum("get", "k", "--timeout", "400ms")).toMatchObject({ code: 5 });
     const told = [...first.requests, ...second.requests].map(({ timeoutMs }) => timeoutMs);
     expect(told.length).toBe(2);
-    // The cluster is to answer before nobody listens any more.
+    // The server's deadline must end before the client's.
     for (const ms of told) expect(ms).toBeLessThanOrEqual(180);
   });
 
-  it("leaves a URL the time that those before it did not need", async () => {
+  it("gives a URL the time that earlier ones did not use", async () => {
     first.answer = () => "hang up";
     second.answer = () => ({ body: "v" });
     expect(await kvorum("get", "k", "--timeout", "60s")).toMatchObject({ code: 0 });
     expect(second.requests[0]?.timeoutMs).toBeGreaterThan(30_000);
   });
 
-  it("may be longer than what a cluster takes", async () => {
+  it("may exceed the server's longest deadline", async () => {
     await kvorum("get", "k", "--timeout", "10m");
     expect(first.requests[0]?.timeoutMs).toBe(60_000);
   });
@@ -78,7 +78,7 @@ describe("over https", () => {
     { flags: ["--tls-ca", "ca"], code: 5, says: "--tls-cert" },
     { flags: ["--tls-ca", "ca", "--tls-cert", "cert"], code: 2, says: "--tls-cert needs --tls-key" },
     { flags: ["--tls-ca", "none"], code: 2, says: "--tls-ca: none cannot be read" },
-  ])("$flags ends with $code", async ({ flags, code, says }) => {
+  ])("$flags exits with $code", async ({ flags, code, says }) => {
     const put = ["put", "k", "v", "--url", url, "--timeout", "500ms", ...flags];
     const ended = await first.kvorum(put, { files });
     expect(ended.err).toContain(says);
@@ -86,15 +86,15 @@ describe("over https", () => {
   });
 });
 
-describe("another try", () => {
-  it("is made while the cluster says that it may help", async () => {
+describe("a retry", () => {
+  it("is made while the error is retryable", async () => {
     second.answer = () => problem(503, "unavailable", refused);
     first.answer = () => (first.requests.length < 3 ? problem(429, "too_busy", refused) : done);
     expect(await kvorum("put", "k", "v")).toMatchObject({ code: 0 });
     expect(second.requests.length).toBe(2);
   });
 
-  it("is not made when nobody is there", async () => {
+  it("is not made if every connection is refused", async () => {
     first.close();
     second.close();
     expect(await kvorum("put", "k", "v", "--timeout", "1000d")).toMatchObject({ code: 5 });
@@ -115,9 +115,9 @@ describe("another try", () => {
   });
 
   it.each([
-    { name: "of its own", argv: [], id: /^[\da-f]{8}-[\da-f]{4}-7[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}$/ },
-    { name: "that was given", argv: ["--id", "a1"], id: /^a1$/ },
-  ])("is made under an id $name when nobody knows what became of the first", async ({ argv, id }) => {
+    { name: "that is generated", argv: [], id: /^[\da-f]{8}-[\da-f]{4}-7[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}$/ },
+    { name: "from --id", argv: ["--id", "a1"], id: /^a1$/ },
+  ])("reuses an idempotency key $name after an unknown outcome", async ({ argv, id }) => {
     first.answer = () => (first.requests.length === 1 ? "hang up" : problem(504, "timeout", unknown));
     second.answer = () => (second.requests.length === 1 ? problem(503, "unavailable", refused) : done);
     expect(await kvorum("put", "k", "v", ...argv)).toMatchObject({ code: 0 });
@@ -128,7 +128,7 @@ describe("another try", () => {
   });
 
   it.each(["bad_parameter", "idempotency_expired"])(
-    "is made by the server's clock where ours is wrong: %s",
+    "uses the server's clock if the local one is wrong: %s",
     async (code) => {
       // Between the response and the retry no time passes.
       vi.setSystemTime(Date.now());
@@ -144,22 +144,22 @@ describe("another try", () => {
 
   it.each([
     {
-      name: "a condition that did not hold is the answer to both",
+      name: "a failed condition settles both attempts",
       answer: problem(412, "precondition_failed"),
       code: 4,
     },
     {
-      name: "that the second may not write tells nothing of the first",
+      name: "a forbidden retry leaves the first attempt unknown",
       answer: problem(403, "forbidden"),
       code: 6,
     },
     {
-      name: "nor does it that the second had no leader",
+      name: "a retry that finds no leader leaves the first attempt unknown",
       answer: problem(503, "unavailable", refused),
       code: 6,
     },
     {
-      name: "an id whose record is gone ends it",
+      name: "an expired idempotency record ends the retries",
       answer: problem(409, "idempotency_expired", { outcome: "unknown", retryable: false }),
       code: 6,
     },

@@ -31,7 +31,7 @@ it.each([
   "gett k",
   "--json get k",
   "constructor",
-])("refuses %s", (line) => {
+])("rejects %s", (line) => {
   expect(() => parseArguments(line.split(" "), commands)).toThrow(UsageError);
 });
 
@@ -42,14 +42,14 @@ it.each([
   expect(resolve([url], { flags: new Map([["url", [given]]]), environment: {} }, []).get(url)).toEqual(want);
 });
 
-it("help may be asked for as a command", () => {
+it("help is also a command", () => {
   expect(parseArguments(["help"], commands)).toEqual({ kind: "help" });
   const command = commands.find(({ name }) => name === "get");
   expect(parseArguments(["help", "get"], commands)).toEqual({ kind: "help", command });
   expect(() => parseArguments(["help", "gett"], commands)).toThrow("gett");
 });
 
-it("names are what they are everywhere", () => {
+it("the name rule matches that of proto", () => {
   const taken = (name: string): boolean => {
     const sources: Sources = { flags: new Map([["keyspace", [name]]]), environment: {} };
     try {

@@ -62,7 +62,7 @@ describe("precedence: flag > environment > file > default", () => {
     );
   });
 
-  it("a switch given as false wins over a true of less weight", () => {
+  it("a false switch overrides a true one of lower precedence", () => {
     expect(
       values({ flags: { restart: ["false"] }, environment: { KVORUM_RESTART: "1" } }).get(restart, true),
     ).toBe(false);
@@ -72,7 +72,7 @@ describe("precedence: flag > environment > file > default", () => {
     expect(values({ environment: { KVORUM_NODES: "" }, file: { nodes: 6 } }).get(nodes, 3)).toBe(6);
   });
 
-  it("without any value there is none", () => {
+  it("a setting without any source is undefined", () => {
     expect(values({}).get(nodes)).toBeUndefined();
   });
 });
@@ -92,7 +92,7 @@ describe("lists", () => {
     expect(values({ file: { host: ["a", "b"] } }).get(hosts, [])).toEqual(["a", "b"]);
   });
 
-  it("labels may stand as an object in the file", () => {
+  it("labels may be an object in the file", () => {
     expect(values({ file: { labels: { zone: "a", host: "h1" } } }).get(labels, {})).toEqual({
       zone: "a",
       host: "h1",
@@ -125,7 +125,7 @@ describe("errors name what is wrong", () => {
     expect(() => values(given)).toThrow(want);
   });
 
-  it("a key of another command is left alone", () => {
+  it("a key of another command is ignored", () => {
     expect(values({ file: { other: 1 } }).get(nodes, 3)).toBe(3);
   });
 });
@@ -178,7 +178,7 @@ describe("kinds of values", () => {
     expect(parse(bytesSetting(named, 1024), text)).toBe(want);
   });
 
-  it.each(["1e3", "0x10", " 1", "1 ", "", "9999999999999999999"])("integer %j is refused", (text) => {
+  it.each(["1e3", "0x10", " 1", "1 ", "", "9999999999999999999"])("integer %j is rejected", (text) => {
     expect(parse(integerSetting(named, 0, Number.MAX_SAFE_INTEGER), text)).toBe("refused");
   });
 

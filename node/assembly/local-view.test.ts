@@ -4,8 +4,8 @@ import { localView } from "./local-view.ts";
 
 const wish = { shards: 2, replicas: 3, partition: "hash" } as const;
 
-describe("what a node knows by itself", () => {
-  it("is who was heard when, and which groups have a quorum; also after a start without one", () => {
+describe("a node's local view", () => {
+  it("shows when each peer was last seen and which groups have a quorum, also after a start without one", () => {
     const c = new TestCluster(["n1", "n2", "n3"], wish);
     const look = () => localView(c.node("n3"), "n3", c.clock);
     c.until("it has met both", () => look().nodes.length === 2);

@@ -7,7 +7,7 @@ const second = recoveredClusterId(secret, first, "a") ?? "";
 const third = recoveredClusterId(secret, second, "b") ?? "";
 
 describe("a cluster's id", () => {
-  it("proves what it has come from (R43)", () => {
+  it("proves its descent (R43)", () => {
     expect([supersedes(second, first), supersedes(third, first), supersedes(third, second)]).toEqual([
       true,
       true,
@@ -20,7 +20,7 @@ describe("a cluster's id", () => {
     ]);
   });
 
-  it("cannot be made up by who does not know the secret (R40)", () => {
+  it("cannot be forged without the secret (R40)", () => {
     for (const invented of [`${first}.x`, `${first}1`, "", firstClusterId("another"), `${third.slice(1)}0`])
       expect(supersedes(invented, first), invented).toBe(false);
   });
@@ -31,7 +31,7 @@ describe("a cluster's id", () => {
     expect(supersedes(rival, second) || supersedes(second, rival)).toBe(false);
   });
 
-  it("never shows the secret: the chain ends before it", () => {
+  it("never reveals the secret: the chain ends before it", () => {
     let latest: string | undefined = first;
     const seen: string[] = [];
     while (latest !== undefined) {

@@ -112,7 +112,7 @@ describe("R1: a copied data directory", () => {
     connect(cluster, "copy", names, false);
     startCopy(cluster, image);
     cluster.until("the copy runs", () => cluster.nodes.has("copy"));
-    // It is heard, but receives no challenge.
+    // Its packets arrive, but it receives no challenge.
     for (const name of names) cluster.network.setLink("copy", name, calmLink);
     write(cluster, 3);
     cluster.clock.advance(2000);

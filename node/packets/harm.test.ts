@@ -10,7 +10,7 @@ import { raftBody, Wiretap } from "./wiretap.ts";
 const names = ["n1", "n2", "n3"];
 const group = 1;
 
-/** Three nodes of one shard that have talked, and whoever speaks in their names. */
+/** Three nodes with one shard, and a wiretap that has captured their packets. */
 class Scene {
   readonly cluster = new TestCluster(names, { shards: 1, replicas: 3, partition: "hash" });
   readonly tap = new Wiretap(this.cluster);
@@ -34,7 +34,7 @@ class Scene {
     return view;
   }
 
-  /** A message of the leader to the follower, unless it says otherwise. */
+  /** A message from the leader to the follower, with optional overrides. */
   message(
     parts: Partial<Message> & Pick<Message, "kind">,
     from = this.leader,
@@ -49,13 +49,13 @@ class Scene {
     this.cluster.clock.advance(5);
   }
 
-  /** One key that nobody else writes. */
+  /** Returns a key that no other test writes. */
   write(): void {
     this.#written += 1;
     expect(this.cluster.put(`k${this.#written}`)).toMatchObject({ kind: "put" });
   }
 
-  /** Nobody has ended, all nodes serve, now and after a restart, and nothing is lost. */
+  /** No node has crashed, all serve now and after a restart, and no write is lost. */
   expectWhole(): void {
     for (const restarted of [false, true]) {
       if (restarted) for (const name of names) this.cluster.crash(name);
@@ -70,8 +70,8 @@ class Scene {
   }
 }
 
-describe("R40: no packet of a peer ends a node or outlives it on disk", () => {
-  it("a heartbeat that commits what nobody has", () => {
+describe("R40: no packet from a peer crashes a node or corrupts its disk", () => {
+  it("a heartbeat that commits entries that do not exist", () => {
     const scene = new Scene();
     scene.say({ kind: "heartbeat", commit: scene.view(scene.follower).lastIndex + 1 });
     expect(scene.cluster.node(scene.follower).host.stats.messagesRefused).toBe(1);
@@ -99,7 +99,7 @@ describe("R40: no packet of a peer ends a node or outlives it on disk", () => {
   it.each([
     ["bytes that are no entry", { kind: "normal", data: Buffer.from("nonsense") }],
     [
-      "an operation that nobody knows",
+      "an unknown operation",
       { kind: "normal", data: Buffer.of(2, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 99) },
     ],
     ["a change of members that is none", { kind: "conf", data: Buffer.from("nonsense") }],
@@ -126,7 +126,7 @@ describe("R40: no packet of a peer ends a node or outlives it on disk", () => {
     scene.expectWhole();
   });
 
-  it("an answer of a later term to a leader that sleeps", () => {
+  it("a response with a later term to a quiesced leader", () => {
     const scene = new Scene();
     scene.cluster.until("sleep", () => scene.view(scene.leader).quiesced);
     scene.say(
@@ -139,7 +139,7 @@ describe("R40: no packet of a peer ends a node or outlives it on disk", () => {
     scene.expectWhole();
   });
 
-  it("entries of somebody who does not lead the term", () => {
+  it("entries from a node that does not lead the term", () => {
     const scene = new Scene();
     const { lastIndex: index, term } = scene.view(scene.follower);
     const entry = { index: index + 1, term, kind: "normal", data: new Uint8Array(0) } as const;
@@ -148,7 +148,7 @@ describe("R40: no packet of a peer ends a node or outlives it on disk", () => {
     scene.expectWhole();
   });
 
-  it("replicas of groups that do not exist yet, whose remains would keep out the real ones", () => {
+  it("replicas of groups that do not exist yet, which would block the real ones", () => {
     const scene = new Scene();
     for (const id of [2, 77, 2 ** 32 - 1]) {
       const message = { kind: "heartbeat", from: 1, to: 2 ** 20, term: 1, commit: 0 } as const;
@@ -159,7 +159,7 @@ describe("R40: no packet of a peer ends a node or outlives it on disk", () => {
     scene.expectWhole();
   });
 
-  it("a snapshot that would take the rows of the node itself", () => {
+  it("a snapshot that would overwrite the node's own rows", () => {
     const scene = new Scene();
     const { replica: from, conf, term } = scene.view(scene.leader);
     const { replica: to, lastIndex } = scene.view(scene.follower);
@@ -173,7 +173,7 @@ describe("R40: no packet of a peer ends a node or outlives it on disk", () => {
   });
 });
 
-describe("R40: no packet of a peer shuts another one out", () => {
+describe("R40: no packet from a peer locks another peer out", () => {
   /** Between all pairs of nodes, six packets in all. */
   const everywhere = (scene: Scene, forge: (packet: Uint8Array) => Uint8Array): void => {
     for (const from of names) {
@@ -185,7 +185,7 @@ describe("R40: no packet of a peer shuts another one out", () => {
     }
   };
 
-  it("as if another process had taken its place", () => {
+  it("a forged boot id", () => {
     const scene = new Scene();
     everywhere(scene, withBoot);
     scene.cluster.clock.advance(3_000);
@@ -193,7 +193,7 @@ describe("R40: no packet of a peer shuts another one out", () => {
     scene.expectWhole();
   });
 
-  it("as if more had been sent than ever will be", () => {
+  it("a forged position far ahead of the sender's", () => {
     const scene = new Scene();
     everywhere(scene, (packet) => withPosition(packet, Number.MAX_SAFE_INTEGER));
     const large = new Uint8Array(1024 * 1024);
@@ -205,7 +205,7 @@ describe("R40: no packet of a peer shuts another one out", () => {
   });
 });
 
-describe("R40: what one packet makes a node do is bounded, however large it is", () => {
+describe("R40: the work that one packet causes is bounded, whatever its size", () => {
   const packetBytes = 8 * 1024 * 1024;
   const full = (message: PacketMessage): PacketMessage[] =>
     Array<PacketMessage>(Math.floor(packetBytes / (message.body.length + 5))).fill(message);
@@ -218,19 +218,19 @@ describe("R40: what one packet makes a node do is bounded, however large it is",
     ["one message of garbage", () => [{ channel: "raft", body: Buffer.alloc(packetBytes, 0x91) } as const]],
     ["many messages of garbage", () => full({ channel: "request", body: Buffer.alloc(16_384, 0x91) })],
     ["many sound messages", (scene: Scene) => full(heartbeats(scene, 4096))],
-  ])("8 MiB with %s: the first is read at most", (_, messages) => {
+  ])("8 MiB with %s: at most the first is read", (_, messages) => {
     const scene = new Scene();
     const { mesh } = scene.cluster.node(scene.follower);
     const before = structuredClone(mesh.stats);
     scene.tap.sayInFragments(scene.leader, scene.follower, messages(scene));
     scene.cluster.clock.advance(5);
     expect(mesh.stats.packetsReassembled).toBe(before.packetsReassembled + 1);
-    // Others may have said something, too.
+    // Other nodes may have sent messages too.
     expect(mesh.stats.messagesReceived).toBeLessThan(before.messagesReceived + 10);
     scene.expectWhole();
   });
 
-  it("many messages for Raft are stepped over several turns", () => {
+  it("many Raft messages are stepped over several turns", () => {
     const scene = new Scene();
     const { host } = scene.cluster.node(scene.follower);
     const before = host.stats.turns;

@@ -19,7 +19,7 @@ class Served {
 
   constructor(cluster: Cluster) {
     this.cluster = cluster;
-    // Each server has a port of its own; to the client they are one address.
+    // Each server has its own port, but the client sees one address.
     const redirected = (url: string, init: RequestInit): Promise<Response> =>
       this.#server === undefined
         ? Promise.reject(new TypeError("fetch failed"))

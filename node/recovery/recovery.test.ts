@@ -12,7 +12,7 @@ interface Acknowledged {
   readonly revision: number;
 }
 
-/** Clients that write through whichever node runs, until told to end. */
+/** Clients that write through any running node until they are stopped. */
 function load(c: Cluster): { readonly written: Acknowledged[]; end: () => void } {
   const written: Acknowledged[] = [];
   let isOver = false;
@@ -38,8 +38,8 @@ function load(c: Cluster): { readonly written: Acknowledged[]; end: () => void }
 }
 
 /**
- * What a plan says is kept must be there: each key at the revision that was acknowledged, or a later one.
- * @returns how many acknowledged writes are missing besides
+ * Checks what the plan promises to keep: each key is at its acknowledged revision or a later one.
+ * @returns how many other acknowledged writes are missing
  */
 function expectKept(c: Cluster, { shards }: Recovery, written: readonly Acknowledged[]): number {
   let missing = 0;
@@ -59,8 +59,8 @@ function expectKept(c: Cluster, { shards }: Recovery, written: readonly Acknowle
 
 const three = ["n1", "n2", "n3"] as const;
 
-describe("two of three nodes lost for good", () => {
-  it("what is left goes on with all that was acknowledged, writes again, and takes new nodes in", () => {
+describe("two of three nodes permanently lost", () => {
+  it("the survivor keeps all acknowledged writes, accepts new ones, and admits new nodes", () => {
     const c = new Cluster(three, wish);
     const { written, end } = load(c);
     c.until("much is written", () => written.length > 400);
@@ -88,20 +88,20 @@ describe("two of three nodes lost for good", () => {
     expect(c.get("after")).toMatchObject({ kind: "found" });
   });
 
-  it("a change of membership that waits in its log comes to nothing (R6)", () => {
+  it("a membership change that is pending in its log has no effect (R6)", () => {
     const c = new Cluster(three, wish);
     const group = 1;
     const leader = three.find((name) => c.node(name).host.view(group)?.role === "leader") ?? "n1";
     const { host, shards } = c.node(leader);
     const left = three.find((name) => name !== leader) ?? "n1";
     const { replicas = [], epoch } = shards.machineOf(group)?.descriptor ?? {};
-    // It reaches the others, and the leader never hears so.
+    // The entry reaches the followers, but their responses are lost.
     c.network.partition(
       three.filter((name) => name !== leader),
       [leader],
       false,
     );
-    // Another replica in place of the one that will be left.
+    // Replaces the replica that will survive.
     const { nodeId } = c.node(left);
     const own = replicas.find((replica) => replica.nodeId === nodeId)?.replicaId ?? 0;
     const site = { replicaId: 999, nodeId: c.node(leader).nodeId };
@@ -124,7 +124,7 @@ describe("two of three nodes lost for good", () => {
     expect(c.node(left).host.view(group)?.conf.voters).toEqual([waiting?.replica]);
   });
 
-  it("of two replicas the one that has more goes on", () => {
+  it("the more up-to-date of two replicas is used", () => {
     const c = new Cluster(["n1", "n2", "n3", "n4", "n5"], { ...wish, replicas: 5 });
     c.network.isolate("n4");
     const through = c.node("n5");
@@ -145,7 +145,7 @@ describe("two of three nodes lost for good", () => {
     expect(expectKept(c, plan, written)).toBe(0);
   });
 
-  it("a recovery of all that is left is refused where nothing is lost", () => {
+  it("a recovery is rejected if no node is lost", () => {
     const c = new Cluster(three, wish);
     for (const name of three) c.crash(name);
     expect(() => c.plan(...three)).toThrow(/no node of the cluster is missing/);
@@ -153,7 +153,7 @@ describe("two of three nodes lost for good", () => {
   });
 });
 
-/** n3 has gone on alone, and `k` is "new" there. */
+/** n3 was recovered alone, and its value of `k` is "new". */
 function recovered(): Cluster {
   const c = new Cluster(three, wish);
   c.put("k", "old");
@@ -168,7 +168,7 @@ function recovered(): Cluster {
 const leftBehind =
   /^cluster test was recovered without n[12], and now has the id [0-9a-f]{32}\.[0-9a-f]{8}: this node's data is kept/;
 
-/** n1 and n2 end by themselves, and keep what they have. */
+/** n1 and n2 stop by themselves and keep their data. */
 function expectFenced(c: Cluster): void {
   for (const name of ["n1", "n2"]) {
     expect(c.fatal.get(name)?.message).toMatch(leftBehind);
@@ -180,8 +180,8 @@ function expectFenced(c: Cluster): void {
   expect(Buffer.from(stored?.value ?? "").toString()).toBe("new");
 }
 
-describe("nodes that were given up come back (R43)", () => {
-  it("they stop for good, also where nobody is there to tell them again", () => {
+describe("lost nodes return (R43)", () => {
+  it("they stop permanently, even if the recovered cluster is down at their next start", () => {
     const c = recovered();
     c.start("n1");
     c.start("n2");
@@ -194,7 +194,7 @@ describe("nodes that were given up come back (R43)", () => {
     }
   });
 
-  it("they stop too where they had found a quorum while they were cut off", () => {
+  it("they also stop if they had formed a quorum during a partition", () => {
     const c = recovered();
     c.network.partition(["n3"], ["n1", "n2"]);
     c.start("n1");
@@ -206,7 +206,7 @@ describe("nodes that were given up come back (R43)", () => {
     expectFenced(c);
   });
 
-  it("they stop too where nobody whom they know is left", () => {
+  it("they also stop if no node that they know is left", () => {
     const c = recovered();
     c.start("n4");
     c.start("n5");
@@ -218,7 +218,7 @@ describe("nodes that were given up come back (R43)", () => {
     expectFenced(c);
   });
 
-  it("by a recovery of their own they go on instead, and the other cluster stops", () => {
+  it("after their own recovery they continue, and the other cluster stops", () => {
     const c = recovered();
     c.start("n1");
     c.start("n2");
@@ -238,12 +238,12 @@ function isFull(c: Cluster): boolean {
   return [...(c.model?.shards.values() ?? [])].every((shard) => shard.descriptor.replicas.length === 3);
 }
 
-/** Another seed: `SEED=77 npx vitest run node/recovery`, and `SEEDS=50` for so many from there on. */
+/** `SEED=77 npx vitest run node/recovery` starts at another seed; `SEEDS=50` sets how many run. */
 const from = Number(process.env["SEED"] ?? 1);
 const seeds = Array.from({ length: Number(process.env["SEEDS"] ?? 4) }, (_, i) => from + i);
 
 describe("too many nodes lost at any moment", () => {
-  it.each(seeds)("what the plan says is kept is there, and all keys can be written: SEED=%i", (seed) => {
+  it.each(seeds)("the writes that the plan keeps are present, and all keys are writable: SEED=%i", (seed) => {
     const random = seededRandom(seed);
     const names = ["n1", "n2", "n3", "n4", "n5"].slice(0, random.below(2) === 0 ? 3 : 5);
     const c = new Cluster(names, wish);
@@ -261,7 +261,7 @@ describe("too many nodes lost at any moment", () => {
   });
 });
 
-/** Undefined where all that knew the cluster are lost. */
+/** @returns undefined if all replicas of placement are lost */
 function planOf(c: Cluster, left: readonly string[]): Recovery | undefined {
   try {
     return c.plan(...left);

@@ -14,9 +14,9 @@ function shard(text: string): ShardDescriptor {
 const textOf = ({ start, end }: Pick<ShardDescriptor, "start" | "end">): string =>
   `${Buffer.from(start)}-${Buffer.from(end)}`;
 
-describe("ranges read at different moments tile their keyspace again (R43)", () => {
+describe("ranges recorded at different times are made to tile their keyspace (R43)", () => {
   it.each([
-    { name: "as they are", found: ["1@1 -m", "2@1 m-"], kept: ["1 -m", "2 m-"], gaps: [] },
+    { name: "no overlap", found: ["1@1 -m", "2@1 m-"], kept: ["1 -m", "2 m-"], gaps: [] },
     { name: "a parent from before its split", found: ["1@1 -", "2@2 m-"], kept: ["1 -m", "2 m-"], gaps: [] },
     {
       name: "before two splits",
@@ -26,7 +26,7 @@ describe("ranges read at different moments tile their keyspace again (R43)", () 
     },
     { name: "a child whose replicas are lost", found: ["1@2 -m"], kept: ["1 -m"], gaps: ["m-"] },
     { name: "one in the middle lost", found: ["1@1 -f", "3@1 t-"], kept: ["1 -f", "3 t-"], gaps: ["f-t"] },
-    { name: "one that a merge has taken over", found: ["1@3 -", "2@2 m-"], kept: ["1 -"], gaps: [] },
+    { name: "a shard that a merge has absorbed", found: ["1@3 -", "2@2 m-"], kept: ["1 -"], gaps: [] },
     { name: "nothing is left", found: [], kept: [], gaps: ["-"] },
   ])("$name", ({ found, kept, gaps }) => {
     const tiled = tile(found.map(shard));

@@ -41,8 +41,8 @@ class Cluster extends TestCluster {
 const keys = Array.from({ length: 3_000 }, (_, i) => `k${i}`);
 const made = (): Cluster => new Cluster(["n1", "n2", "n3"], { shards: 2, replicas: 3, partition: "hash" });
 
-describe("a shard read whole", () => {
-  it("is as it was at its revision, whatever is written while its pages are read; parts tile the keyspace", () => {
+describe("a shard snapshot", () => {
+  it("is unaffected by writes while its pages are read, and the parts tile the keyspace", () => {
     const c = made();
     c.putAll(keys, "before");
     const found = new Map<string, string>();
@@ -70,7 +70,7 @@ describe("a shard read whole", () => {
     expect([...found.values()]).toContain("meanwhile");
   });
 
-  it("is given up once nobody has come for the next page for long", () => {
+  it("is released if the next page is not requested in time", () => {
     const c = made();
     c.putAll(keys, "v");
     const { view } = c.open(Uint8Array.of(0), c.node("n1"));

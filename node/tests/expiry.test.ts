@@ -5,7 +5,7 @@ import type { Clock, VirtualClock } from "#runtime";
 import { TestCluster } from "../testing/cluster.ts";
 
 const keyOf = (n: number): string => `key-${String(n).padStart(5, "0")}`;
-/** Behind the end of a TTL; the clocks here agree. */
+/** Time after the end of a TTL. The clocks in these tests agree. */
 const latestMs = 1_000;
 
 class Cluster extends TestCluster {
@@ -31,7 +31,7 @@ class Cluster extends TestCluster {
     expect(this.run(...steps)).toMatchObject({ kind: "ran", answer: { kind: "done" } });
   }
 
-  /** How many of the keys there are. */
+  /** How many of the keys exist. */
   left(count: number): number {
     let left = 0;
     for (let n = 0; n < count; n++) if (this.get(keyOf(n)).kind === "found") left += 1;
@@ -58,7 +58,7 @@ class Cluster extends TestCluster {
 const names = ["n1", "n2", "n3"];
 const shape = { shards: 1, replicas: 3, partition: "range" } as const;
 
-it("R26: keys go in time though their leader dies while they are due, and the shard slept till then", () => {
+it("R26: keys expire on time in a quiesced shard whose leader dies when they are due", () => {
   const c = new Cluster(names, shape);
   for (let n = 0; n < 20; n++) c.putFor(10_000, keyOf(n));
   const startMs = c.clock.nowMs();
@@ -72,7 +72,7 @@ it("R26: keys go in time though their leader dies while they are due, and the sh
   expect(c.left(20)).toBe(0);
 });
 
-it("R26: TTLs go with their keys through splits, moves and merges", () => {
+it("R26: TTLs follow their keys through splits, moves and merges", () => {
   const c = new Cluster([...names, "n4"], shape);
   const startMs = c.clock.nowMs();
   for (let n = 0; n < 40; n++) c.putFor(60_000 - (c.clock.nowMs() - startMs), keyOf(n));
@@ -90,7 +90,7 @@ it("R26: TTLs go with their keys through splits, moves and merges", () => {
   expect(c.left(40)).toBe(0);
 });
 
-/** A wall clock of its own, which may jump. */
+/** A separate wall clock, which can jump. */
 class JumpingClock implements Clock {
   readonly #true: VirtualClock;
   jumpedMs = 0;
@@ -106,7 +106,7 @@ class JumpingClock implements Clock {
   readonly idleMs = (): number => this.#true.idleMs();
 }
 
-it("R25: a leader whose clock jumps ahead ends no TTL early", () => {
+it("R25: a leader whose clock jumps ahead expires no key early", () => {
   const c = new Cluster();
   const clocks = new Map(names.map((name) => [name, new JumpingClock(c.clock)]));
   for (const [name, clock] of clocks)

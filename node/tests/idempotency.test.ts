@@ -8,7 +8,7 @@ const names = ["n1", "n2", "n3", "n4"];
 const counters = Array.from({ length: 7 }, (_, i) => `counter-${i}`);
 const countsEach = 5;
 
-/** Counts under one id after the other, and asks again under each, through any node, until it has an answer and later. */
+/** Increments under one idempotency key after another, and repeats each through any node, before and after its result. */
 class Client {
   readonly #cluster: TestCluster;
   readonly #random: Random;
@@ -37,7 +37,7 @@ class Client {
     const through = [...nodes.values()][this.#random.below(nodes.size)];
     const request = { keyspace: "default", program: this.#program, id, timeoutMs: 1_000 };
     through?.router.execute(request, (outcome) => this.#hear(id, outcome));
-    // Some do not wait for long; the node may be dead, too.
+    // Some requests have short timeouts, and the node may be dead.
     clock.after(20 + this.#random.below(1_500), () => {
       if (!this.#answers.has(id)) this.#ask(id);
     });
@@ -55,7 +55,7 @@ class Client {
   }
 }
 
-/** Each shard's leader gives way to another replica. */
+/** Transfers the leadership of every shard. */
 function moveLeaders({ nodes }: TestCluster, random: Random): void {
   for (const { host, shards } of nodes.values()) {
     for (const shard of shards.ledShards()) {
@@ -66,7 +66,7 @@ function moveLeaders({ nodes }: TestCluster, random: Random): void {
   }
 }
 
-it("R22: 200 clients count exactly, and each id has one answer, while leaders move and a node dies", () => {
+it("R22: 200 clients count exactly, with one result per idempotency key, while leaders move and a node dies", () => {
   const c = new TestCluster(names, { shards: 4, replicas: 3, partition: "hash" });
   const random = seededRandom(3);
   const clients = Array.from({ length: 200 }, (_, i) => {

@@ -5,7 +5,7 @@ const mebibyte = 2 ** 20;
 const largest = 8 * mebibyte;
 const names = ["n1", "n2", "n3"];
 
-/** Bytes that differ from place to place, so that a fragment put elsewhere would show. */
+/** Position-dependent bytes, so that a misplaced fragment is detected. */
 function bytesOf(size: number): Buffer {
   const value = Buffer.alloc(size);
   for (let at = 0; at < size; at += 1_021) value[at] = 1 + ((at * 7 + size) % 251);
@@ -54,10 +54,10 @@ describe("values beyond 1 MiB (R29)", () => {
     expectEverywhere(c, keys);
   });
 
-  it("are written beside small ones that never pause, several at a time", () => {
+  it("are written, several at a time, amid a constant stream of small ones", () => {
     const c = new TestCluster(names, { shards: 4, replicas: 3, partition: "hash" });
     c.admin("config.set", { changes: { max_value_bytes: largest } });
-    // About a gigabit a second: what is under way lasts.
+    // About 1 Gbit/s, so that transfers overlap.
     c.network.setDefaultLink({ bytesPerMs: 100_000 });
     const large: string[] = [];
     let small = 0;
@@ -76,7 +76,7 @@ describe("values beyond 1 MiB (R29)", () => {
     expect(small).toBeGreaterThan(20);
   });
 
-  it("R42: many clients at once on slow links get no less through than a few, and no leader is taken for dead", () => {
+  it("R42: on slow links many clients get no less throughput than a few, and no leader is presumed dead", () => {
     const through = (clients: number): { written: number; elections: number } => {
       const c = new TestCluster(names, { shards: 4, replicas: 3, partition: "hash" });
       // 10 MB/s: a window of 8 MiB would hold up heartbeats for most of a second.
@@ -108,7 +108,7 @@ describe("values beyond 1 MiB (R29)", () => {
   });
 
   it.each([0, 148, 185])(
-    "R42: the largest value gets through nodes that are busy with others, within its caller's timeout: %i ms after the start",
+    "R42: the largest value gets through busy nodes within its timeout: %i ms after the start",
     (afterMs) => {
       const c = new TestCluster(names, { shards: 4, replicas: 3, partition: "hash" });
       c.clock.advance(afterMs);

@@ -11,7 +11,7 @@ interface Operation {
 class Cluster extends TestCluster {
   #written = 0;
 
-  /** The shards of the default keyspace in order; they must tile it whenever they are looked at. */
+  /** The shards of the default keyspace in order. They must tile it at all times. */
   shards(): readonly { readonly id: number; readonly start: Uint8Array }[] {
     const all = [...(this.model?.shards.values() ?? [])].map((s) => s.descriptor);
     all.sort((a, b) => Buffer.compare(a.start, b.start));
@@ -38,7 +38,7 @@ class Cluster extends TestCluster {
     return seen as Operation;
   }
 
-  /** Writes until `done`, every one of which must be answered as applied. @returns how many */
+  /** Writes until `done`; every write must succeed. @returns the number of writes */
   writeWhile(done: () => boolean, keyOf: (n: number) => string): number {
     const before = this.#written;
     while (!done()) {
@@ -53,7 +53,7 @@ class Cluster extends TestCluster {
 describe("a keyspace", () => {
   const names = ["n1", "n2", "n3"];
 
-  it("is made when its shards take requests, splits included", () => {
+  it("is reported as created once its shards accept requests, splits included", () => {
     const c = new Cluster(names, { shards: 1, replicas: 3, partition: "range" });
     const made = c.admin("keyspaces.create", { name: "logs", partition: "hash", shards: 8 });
     expect(made).toMatchObject({ kind: "ok", status: 201, body: { name: "logs", shards: 8 } });
@@ -62,7 +62,7 @@ describe("a keyspace", () => {
     for (const { id } of shards) expect(c.admin("shards.split", { id })).toMatchObject({ status: 202 });
   });
 
-  it("is made once, though placement's leader changes while its shards begin", () => {
+  it("is created once, even if placement's leader changes while its shards start", () => {
     const c = new Cluster(names, { shards: 1, replicas: 3, partition: "range" });
     const leader = [...c.nodes.values()].find((node) => node.placement.leads);
     let answer: unknown;
@@ -112,7 +112,7 @@ describe("splitting while clients write", () => {
     },
   );
 
-  it("at a key: it begins the new shard; once more there is a conflict with itself", () => {
+  it("at a key: the new shard starts there, and repeating the split is a conflict", () => {
     const c = new Cluster(["n1", "n2", "n3"], { shards: 1, replicas: 3, partition: "range" });
     let n = 0;
     c.writeWhile(() => n++ >= 20, keyOf);
@@ -135,7 +135,7 @@ describe("splitting while clients write", () => {
     expect(c.admin("shards.split", { id })).toMatchObject({ code: "blocked" });
   });
 
-  it("by itself, when it has grown beyond split_bytes", () => {
+  it("automatically, when it exceeds split_bytes", () => {
     const c = new Cluster(["n1", "n2", "n3"], { shards: 1, replicas: 3, partition: "range" });
     c.admin("config.set", { changes: { split_bytes: 65_536 } });
     const big = Buffer.alloc(8_192, 1);

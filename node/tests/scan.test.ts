@@ -49,7 +49,7 @@ class Cluster extends TestCluster {
   }
 }
 
-/** Steady ones are there all the time; between them others come and go. */
+/** Stable keys exist throughout; keys between them are created and deleted. */
 const steady = Array.from({ length: 400 }, (_, i) => `k${String(i).padStart(4, "0")}`);
 const fleeting = steady.map((key) => `${key}+`);
 
@@ -100,7 +100,7 @@ describe("a long scan", () => {
     },
   );
 
-  it("takes pages of any size, and of keys of one prefix", () => {
+  it("supports any page size, and prefixes", () => {
     const c = new Cluster(["n1"], { shards: 4, replicas: 1, partition: "hash" });
     const many = Array.from({ length: 12_000 }, (_, i) => `m${String(i).padStart(5, "0")}`);
     c.putAll("default", many);
@@ -120,7 +120,7 @@ describe("a long scan", () => {
     });
   });
 
-  it("goes through more slots than one page can look into (R13)", () => {
+  it("covers more slots than one page may visit (R13)", () => {
     const c = new Cluster(["n1"], { shards: 1, replicas: 1, partition: "hash" });
     const made = c.admin("keyspaces.create", { name: "wide", partition: "hash", shards: 2, slots: 65_536 });
     expect(made).toMatchObject({ kind: "ok" });
@@ -133,7 +133,7 @@ describe("a long scan", () => {
     }
   });
 
-  it("removes a range, over a split and a lost leader", () => {
+  it("deletes a range, across a split and a lost leader", () => {
     const c = new Cluster(names, { shards: 3, replicas: 3, partition: "hash" });
     const doomed = Array.from({ length: 5_000 }, (_, i) => `d${String(i).padStart(4, "0")}`);
     c.putAll("default", [...doomed, ...steady]);

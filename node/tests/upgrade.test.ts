@@ -6,15 +6,15 @@ import { TestCluster } from "../testing/cluster.ts";
 const names = ["n1", "n2", "n3"];
 const wish = { shards: 4, replicas: 3, partition: "hash" } as const;
 
-/** No MessagePack begins so: an older build cannot read it, and must not take it (R11, R40). */
+/** Not a valid start of MessagePack, so an older build cannot decode the entry and must reject it (R11, R40). */
 const newForm = 0xc1;
 const oldForm = (data: Uint8Array): Uint8Array => (data[0] === newForm ? data.subarray(1) : data);
 
-/** A cluster in which two builds run side by side: 1, which is ours, and 2, which has another form of log entries. */
+/** A cluster with two builds: 1 is the current one, and 2 has another format of log entries. */
 class Upgrading extends TestCluster {
-  /** Entries written in the new form. */
+  /** Entries written in the new format. */
   newEntries = 0;
-  /** Whether build 2 asks for the cluster's version before it uses the new form. */
+  /** Whether build 2 checks the cluster version before it uses the new format. */
   asks = true;
 
   build(name: string, supports: 1 | 2): Partial<AssembleOptions> {
@@ -42,7 +42,7 @@ class Upgrading extends TestCluster {
     return { supports, seams: { wrapMachine } };
   }
 
-  /** Stops a node in order, and starts it with another build. */
+  /** Stops a node cleanly, and starts it with another build. */
   replace(name: string, supports: 1 | 2): void {
     this.stop(name);
     this.start(name, this.build(name, supports));
@@ -53,10 +53,10 @@ class Upgrading extends TestCluster {
   }
 }
 
-/** Between an answer and the next write of the same client. */
+/** The pause between a response and the same client's next write. */
 const restMs = 15;
 
-/** Clients that write through whichever node runs, until told to end. @returns what was acknowledged */
+/** Clients that write through any running node until they are stopped. @returns the acknowledged writes */
 function load(c: Upgrading): { readonly written: Set<string>; end: () => void } {
   const written = new Set<string>();
   let isOver = false;
@@ -88,7 +88,7 @@ function load(c: Upgrading): { readonly written: Set<string>; end: () => void } 
 }
 
 describe("a rolling upgrade (R11)", () => {
-  it("two builds side by side under load: the new form is written once every node can read it", () => {
+  it("with two builds under load, the new format is written only when every node can read it", () => {
     const c = new Upgrading(names, wish, { supports: 1 });
     const { written, end } = load(c);
     for (const name of ["n1", "n2"]) {
@@ -96,7 +96,7 @@ describe("a rolling upgrade (R11)", () => {
       c.until(`${name} is back`, () => c.nodes.size === 3 && c.isWhole);
     }
     expect(c.versions).toEqual([1, 1, 1]);
-    // One that is down comes back as it was.
+    // A node that is down returns with its old build.
     c.crash("n3");
     c.clock.advance(5_000);
     expect(c.versions).toEqual([1, 1]);
@@ -116,7 +116,7 @@ describe("a rolling upgrade (R11)", () => {
     }
   });
 
-  it("this test would notice a build that does not ask: the others refuse what it writes, and go on without it", () => {
+  it("a build that skips the version check is detected: the others reject its entries and continue without it", () => {
     const c = new Upgrading(names, wish, { supports: 1 });
     c.asks = false;
     const { end } = load(c);
@@ -129,7 +129,7 @@ describe("a rolling upgrade (R11)", () => {
     expect(c.fatal.size).toBe(0);
   });
 
-  it("after it, an older build is refused: at joining, at its start, and by placement where it had not heard", () => {
+  it("afterwards an older build is rejected: when it joins, when it starts, and by placement if it missed the upgrade", () => {
     const tooOld = /this build supports cluster version 1, the cluster is at 2: start a newer build/;
     const c = new Upgrading(names, wish, { supports: 2 });
     expect(c.versions).toEqual([2, 2, 2]);
@@ -140,7 +140,7 @@ describe("a rolling upgrade (R11)", () => {
     c.start("n2", { supports: 1 });
     expect(c.refusals.get("n2")).toMatch(tooOld);
 
-    // Killed before the first word from placement.
+    // Killed before its first response from placement.
     c.start("n5", { supports: 2 });
     while (!c.nodes.has("n5")) c.clock.step();
     c.crash("n5");

@@ -3,16 +3,16 @@ import { TestCluster } from "../testing/cluster.ts";
 
 const names = ["n1", "n2", "n3", "n4"];
 
-/** A client that watches all keys. When its watch ends it goes on at the next node, behind the last event it had. */
+/** A client that watches all keys. When its watch ends, it resumes on the next node after its last event. */
 class Watcher {
-  /** `key@revision`, as told. */
+  /** `key@revision` of each delivered event. */
   readonly told: string[] = [];
   readonly #cluster: TestCluster;
   #token: string | undefined;
   #node = 0;
   #watch: { close(): void } | undefined;
   isOpen = false;
-  /** Why nobody can go on for it. */
+  /** Why the watch cannot be resumed. */
   end: string | undefined;
 
   readonly #initial: boolean;
@@ -23,14 +23,14 @@ class Watcher {
     this.connect();
   }
 
-  /** Leaves what it has, and goes on elsewhere. */
+  /** Closes the watch and resumes it on another node. */
   connect(): void {
     this.#watch?.close();
     this.isOpen = false;
     this.#node += 1;
     const { nodes, clock } = this.#cluster;
     const node = nodes.get(names[this.#node % names.length] ?? "");
-    // A client that finds nobody tries the next one.
+    // If the node is down, the client tries the next one.
     if (node === undefined) return void clock.after(50, () => this.connect());
     const number = this.#node;
     const isOver = (): boolean => this.#node !== number;
@@ -59,7 +59,7 @@ class Watcher {
   }
 }
 
-/** By key, as they came. */
+/** By key, in order of delivery. */
 function revisionsOf({ told }: Watcher): Map<string, readonly number[]> {
   const found = new Map<string, readonly number[]>();
   for (const [key = "", revision] of told.map((change) => change.split("@")))
@@ -68,7 +68,7 @@ function revisionsOf({ told }: Watcher): Map<string, readonly number[]> {
 }
 
 it.each(["range", "hash"] as const)(
-  "%s: watchers hear of each change once, in order, over splits, moves, lost leaders and reconnects (R27)",
+  "%s: each change is delivered once, in order, across splits, moves, lost leaders and reconnects (R27)",
   (partition) => {
     const c = new TestCluster(names, { shards: 3, replicas: 3, partition });
     const steady = new Watcher(c);
@@ -125,7 +125,7 @@ it.each(["range", "hash"] as const)(
       ).toEqual(told);
     }
     expect(revisionsOf(restless)).toEqual(revisions);
-    // Whoever came later has each key as it was then, and all that became of it.
+    // A late watcher has each key's state at its start, and all later changes.
     const isLevel = (): boolean => {
       const known = revisionsOf(late as Watcher);
       return [...revisions].every(([key, told]) => known.get(key)?.at(-1) === told.at(-1));
@@ -137,7 +137,7 @@ it.each(["range", "hash"] as const)(
   },
 );
 
-it("over merges a watch hears of each change once, or that it cannot know them all", () => {
+it("across merges a watch delivers each change once, or reports that history is missing", () => {
   const c = new TestCluster(names, { shards: 4, replicas: 3, partition: "hash" });
   const watcher = new Watcher(c);
   c.until("it watches", () => watcher.isOpen);
@@ -153,7 +153,7 @@ it("over merges a watch hears of each change once, or that it cannot know them a
   expect(c.admin("operations.get", { id: body.operation }).body).toMatchObject({ state: "done" });
   const hasAll = (): boolean => acknowledged.every((change) => watcher.told.includes(change));
   c.until(
-    "all is told, or the watch has ended",
+    "all changes are delivered, or the watch has ended",
     () => watcher.end?.startsWith("compacted") === true || hasAll(),
   );
   expect(acknowledged).toHaveLength(200);

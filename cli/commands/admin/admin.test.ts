@@ -10,7 +10,7 @@ afterEach(() => bench.close());
 
 const ok = (body: unknown, status = 200): Answer => ({ status, body: JSON.stringify(body) });
 
-/** Changes begin operation 5; each look at it gives the next of these, then the last for ever. */
+/** Every change starts operation 5. Each poll returns the next of these states; the last one repeats. */
 function operating(...looks: readonly object[]): void {
   let seen = 0;
   bench.answer = ({ method }) => {
@@ -85,7 +85,7 @@ describe("actions become requests", () => {
     expect(first!.headers["idempotency-key"]).toMatch(/^[0-9a-f-]{36}$/);
   });
 
-  it("a new keyspace leaves to the cluster what nobody said", async () => {
+  it("a new keyspace omits the fields that no flag sets", async () => {
     bench.answer = () => ok({ name: "users" }, 201);
     expect(await bench.kvorum(["keyspaces", "create", "users", "--partition", "range"])).toMatchObject({
       code: 0,
@@ -94,7 +94,7 @@ describe("actions become requests", () => {
     expect(asked(bench.requests[0]!).body).toEqual({ name: "users", partition: "range" });
   });
 
-  it("settings take units, and what was set is shown", async () => {
+  it("config set accepts units, and prints the new values", async () => {
     bench.answer = () =>
       ok({ split_bytes: 67_108_864, down_after_ms: 3_000, merge_enabled: true, replicas: 3 });
     const argv = ["config", "set", "split_bytes=64MiB", "down_after_ms=3s", "merge_enabled=true"];
@@ -155,7 +155,7 @@ const plan = {
 };
 
 describe("plans", () => {
-  it("--dry-run shows steps, cost, what it is good for and how to do exactly that", async () => {
+  it("--dry-run shows the steps, their cost and effect, and how to apply the plan", async () => {
     bench.answer = () => ok(plan);
     const { code, out } = await bench.kvorum(["nodes", "decommission", "n4", "--dry-run"]);
     expect(code).toBe(0);
@@ -173,7 +173,7 @@ describe("plans", () => {
     expect(JSON.parse((await bench.kvorum(["rebalance", "--dry-run", "--json"])).out)).toEqual(plan);
   });
 
-  it("blockers say what is in the way, in a dry run and when it is refused", async () => {
+  it("blockers are listed in a dry run and in a rejection", async () => {
     const blockers = [
       { node: "n1", shard: 4, reason: "only two nodes are left" },
       { reason: "start a node" },
@@ -190,13 +190,13 @@ describe("plans", () => {
     });
   });
 
-  it("one without steps says why", async () => {
+  it("a plan without steps gives the reason", async () => {
     bench.answer = () => ok({ plan: "p1", steps: [], blockers: [], reason: "the cluster is balanced" });
     expect((await bench.kvorum(["rebalance"])).out).toBe("nothing to do: the cluster is balanced\n");
   });
 });
 
-describe("long work", () => {
+describe("a long operation", () => {
   const looks = [
     { state: "running", progress: 0, steps_done: 0, steps_total: 4, eta_ms: 8_000 },
     { state: "running", progress: 0, steps_done: 0, steps_total: 4, eta_ms: 8_000 },
@@ -204,7 +204,7 @@ describe("long work", () => {
     { state: "done", progress: 1, steps_done: 4, steps_total: 4, eta_ms: 0 },
   ];
 
-  it("is followed by lines off a terminal, results apart", async () => {
+  it("prints progress lines on stderr if that is not a terminal", async () => {
     operating(...looks);
     expect(await bench.kvorum(["shards", "split", "7"])).toEqual({
       code: 0,
@@ -213,7 +213,7 @@ describe("long work", () => {
     });
   });
 
-  it("is a bar on a terminal, which is gone at the end and never wraps", async () => {
+  it("shows a bar on a terminal, which never wraps and is erased at the end", async () => {
     operating(...looks);
     const { err } = await bench.kvorum(["shards", "split", "7"], { terminal: true });
     expect(err).toContain("[############------------] 50 %, 2/4 steps");
@@ -221,7 +221,7 @@ describe("long work", () => {
     for (const line of err.split("\r\u001b[K")) expect(line.length).toBeLessThan(80);
   });
 
-  it("is the operation itself for scripts", async () => {
+  it("is printed as JSON with --json", async () => {
     operating(...looks);
     expect(JSON.parse((await bench.kvorum(["shards", "split", "7", "--json"])).out)).toEqual({
       id: "5",
@@ -229,7 +229,7 @@ describe("long work", () => {
     });
   });
 
-  it("--no-wait says how to go on", async () => {
+  it("--no-wait prints how to follow it", async () => {
     operating(...looks);
     const { out } = await bench.kvorum(["shards", "split", "7", "--no-wait"]);
     expect(out).toBe("started operation 5; follow it with: kvorum operations wait 5\n");
@@ -243,12 +243,12 @@ describe("long work", () => {
   it.each([
     { state: "failed", err: "kvorum: operation 5 failed: n4 is down\n" },
     { state: "cancelled", err: "kvorum: operation 5 was cancelled: n4 is down\n" },
-  ])("1 when it $state", async ({ state, err }) => {
+  ])("exits with 1 if its state is $state", async ({ state, err }) => {
     operating({ state, detail: "n4 is down" });
     expect(await bench.kvorum(["shards", "split", "7"])).toEqual({ code: 1, out: "", err });
   });
 
-  it("goes on where a look finds no leader of placement", async () => {
+  it("is polled again if placement has no leader", async () => {
     let seen = 0;
     bench.answer = ({ method }) => {
       if (method !== "GET") return ok({ operation: "5" }, 202);
@@ -261,7 +261,7 @@ describe("long work", () => {
     });
   });
 
-  it("ends with 5 when nobody is found for long, with 3 when it is forgotten", async () => {
+  it("exits with 5 after a long outage, and with 3 if the operation is unknown", async () => {
     bench.answer = ({ method }) =>
       method === "GET" ? problem(503, "unavailable") : ok({ operation: "5" }, 202);
     expect((await bench.kvorum(["shards", "split", "7"])).code).toBe(5);
@@ -270,8 +270,8 @@ describe("long work", () => {
   });
 });
 
-describe("a change that may have been made", () => {
-  it("is asked for again at the next address, under the same id", async () => {
+describe("a change with an unknown outcome", () => {
+  it("is retried at the next address with the same idempotency key", async () => {
     let first = true;
     bench.answer = () => {
       const broke = first;
@@ -292,7 +292,7 @@ describe("a change that may have been made", () => {
     expect(new Set(ids).size).toBe(1);
   });
 
-  it("stays unknown where the next address only refuses", async () => {
+  it("stays unknown if the next address only rejects it", async () => {
     let first = true;
     bench.answer = () => {
       const broke = first;
@@ -305,7 +305,7 @@ describe("a change that may have been made", () => {
 });
 
 describe("lists", () => {
-  it("operations say what they wait for", async () => {
+  it("operations show what they are waiting for", async () => {
     const items = [
       {
         id: "5",
@@ -326,7 +326,7 @@ describe("lists", () => {
     expect(lines[2]).toMatch(/4 +split +failed +100 % +- +- +r; no leader$/);
   });
 
-  it("shards may be chosen", async () => {
+  it("shards can be filtered", async () => {
     bench.answer = () => ok({ items: [], cursor: null });
     await bench.kvorum(["shards", "--node", "n1", "--state", "leaderless", "--keyspace", "users"]);
     expect(bench.requests[0]?.url).toBe("/v1/admin/shards?keyspace=users&node=n1&state=leaderless");
@@ -339,7 +339,7 @@ describe("lists", () => {
   });
 });
 
-it("why shows the place and the decisions", async () => {
+it("why shows the location and the decisions", async () => {
   bench.answer = () =>
     ok({
       shard: 3,

@@ -16,7 +16,7 @@ const group = (id: number, hasQuorum: boolean): object => ({
 
 const closed = new URL(await closedUrl()).host;
 const heardAt = "2026-11-21T09:46:24.821Z";
-/** n3 of a cluster whose other two nodes are gone; n4 was never met. */
+/** The view of n3 when the other two nodes are down. It has never received a heartbeat from n2. */
 const view = {
   ...{ node: "n3", at: "2026-11-21T09:50:00.000Z", cluster_id: "c" },
   nodes: [
@@ -44,7 +44,7 @@ describe("without a quorum", () => {
     "to fix this, restart n1, n2 with the existing data, or repair the network between the nodes";
 
   it.each(["status", "nodes"])(
-    "%s tells who is gone since when, what is out and what to do",
+    "%s lists the unreachable nodes and the groups without a quorum, and gives advice",
     async (name) => {
       bench.answer = alone;
       const { code, out, err } = await bench.kvorum([name]);
@@ -55,27 +55,27 @@ describe("without a quorum", () => {
     },
   );
 
-  it("doctor does so too", async () => {
+  it("doctor reports the same", async () => {
     bench.answer = alone;
     const { code, out } = await bench.kvorum(["doctor"]);
     expect(code).toBe(1);
     for (const line of [...told, shards, advice]) expect(out).toContain(`failed   cluster: ${line}\n`);
   });
 
-  it("scripts get what each node said", async () => {
+  it("--json prints each node's view", async () => {
     bench.answer = alone;
     const { out } = await bench.kvorum(["status", "--json"]);
     expect(JSON.parse(out)).toEqual(view);
   });
 
-  it("says so where no member of placement responds", async () => {
+  it("reports that no member of placement responds", async () => {
     const groups = view.groups.slice(1);
     bench.answer = (asked) =>
       asked.url === "/v1/local" ? { body: JSON.stringify({ ...view, groups }) } : alone(asked);
     expect((await bench.kvorum(["status"])).out).toContain("no member of placement responds");
   });
 
-  it("where nobody knows more, the error stands alone", async () => {
+  it("prints only the error if no node has a local view", async () => {
     bench.answer = () => ({ status: 503, body: "{}" });
     expect(await bench.kvorum(["status"])).toMatchObject({ code: 5, out: "" });
   });

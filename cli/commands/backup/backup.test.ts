@@ -60,7 +60,7 @@ function serving({ url }: Asked): Answer {
 const urls = (): readonly string[] => bench.requests.map(({ url }) => url);
 
 describe("kvorum backup", () => {
-  it("has all parts of all keyspaces in a directory, and says at the end that it is whole", async () => {
+  it("writes all parts of all keyspaces to a directory, and then marks it complete", async () => {
     bench.answer = serving;
     expect(await bench.kvorum(["backup", folder])).toEqual({
       code: 0,
@@ -86,7 +86,7 @@ describe("kvorum backup", () => {
     });
   });
 
-  it("goes on behind the parts that an attempt has left, and takes none that broke off", async () => {
+  it("resumes after the complete parts of an earlier run, and discards a truncated one", async () => {
     const cut = second.slice(0, second.indexOf("\n") + 1);
     bench.answer = (asked) => (asked.url.includes("part=") ? { body: cut } : serving(asked));
     const broken = await bench.kvorum(["backup", folder, "--keyspace", "default"]);
@@ -114,7 +114,7 @@ describe("kvorum backup", () => {
     expect(readdirSync(folder).includes("backup.json")).toBe(code === 0);
   });
 
-  it("does not make up a keyspace", async () => {
+  it("fails for a keyspace that does not exist", async () => {
     bench.answer = serving;
     expect(await bench.kvorum(["backup", folder, "--keyspace", "none"])).toMatchObject({ code: 3 });
   });
@@ -125,7 +125,7 @@ describe("kvorum restore", () => {
     readonly put: { readonly key: string; readonly if_revision: number; readonly ttl?: string };
   }
   const putsOf = ({ body }: Asked): Put["put"][] => JSON.parse(body).ops.map(({ put }: Put) => put);
-  /** Keys that are there, by revision. */
+  /** The revisions of the keys that already exist. */
   const holding =
     (present: Readonly<Record<string, number>>) =>
     (asked: Asked): Answer => {
@@ -140,7 +140,7 @@ describe("kvorum restore", () => {
   const whole = (...parts: readonly string[]): string =>
     parts.join("") + ndjson({ complete: true, parts: parts.length });
 
-  it("puts what is missing or older here, and leaves what is newer", async () => {
+  it("writes missing and older keys, and keeps newer ones", async () => {
     bench.answer = holding({ aa: 4, b: 8 });
     const restored = await bench.kvorum(["restore", "-"], { input: whole(first, second, users) });
     expect(restored).toEqual({
@@ -156,7 +156,7 @@ describe("kvorum restore", () => {
     ]);
   });
 
-  it("gives keys the time they had left, and makes keyspaces that are missing", async () => {
+  it("preserves remaining TTLs, and creates missing keyspaces", async () => {
     const gone = item("gone", 5, { expires: "2020-01-01T00:00:00.000Z" });
     const later = item("later", 5, { expires: new Date(Date.now() + 3_600_000).toISOString() });
     bench.answer = holding({});
@@ -168,7 +168,7 @@ describe("kvorum restore", () => {
     expect(Number.parseInt(put?.ttl ?? "", 10)).toBeGreaterThan(3_000_000);
   });
 
-  it("restores nothing of a directory in which anything is damaged, or that is not whole", async () => {
+  it("restores nothing from a damaged or incomplete directory", async () => {
     bench.answer = serving;
     await bench.kvorum(["backup", folder]);
     const path = join(folder, "default", "000002.ndjson");
@@ -188,7 +188,7 @@ describe("kvorum restore", () => {
     expect(bench.requests).toEqual([]);
   });
 
-  it("misses a whole keyspace that is gone from the directory", async () => {
+  it("detects a keyspace that is missing from the directory", async () => {
     bench.answer = serving;
     await bench.kvorum(["backup", folder]);
     rmSync(join(folder, "users"), { recursive: true });
@@ -215,7 +215,7 @@ describe("kvorum restore", () => {
     expect(puts.map(({ key }) => key)).toEqual(["a", "aa"]);
   });
 
-  it("counts what a batch had put before one of its shards was asked again", async () => {
+  it("counts the keys that a batch wrote before a retry", async () => {
     const present: Record<string, number> = {};
     let refusals = 1;
     bench.answer = (asked) => {

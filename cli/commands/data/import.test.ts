@@ -3,7 +3,7 @@ import { type Answer, type Asked, CliBench, ndjson, type Outcome, problem } from
 
 let bench: CliBench;
 
-/** A cluster with the default limit, whose batches are answered by `results`. */
+/** A cluster with the default limit, which responds to batches with `results`. */
 const serving =
   (results = (asked: Asked): readonly object[] => opsOf(asked).map(() => ({ revision: 1 }))) =>
   (asked: Asked): Answer => {
@@ -37,7 +37,7 @@ const writes = (): readonly Asked[] => bench.requests.filter(({ method }) => met
 const puts = (): readonly object[] => writes().flatMap((asked) => opsOf(asked).map(({ put }) => put));
 const manyRows = (count: number): string => ndjson(...Array.from({ length: count }, (_, i) => row(`k${i}`)));
 
-it("puts rows in their order, so many at once as a cluster takes", async () => {
+it("writes rows in order, in batches of the maximum size", async () => {
   const keys = Array.from({ length: 2_001 }, (_, i) => `k${i}`);
   expect(await importing(ndjson(...keys.map((key) => row(key))))).toEqual({
     code: 0,
@@ -48,7 +48,7 @@ it("puts rows in their order, so many at once as a cluster takes", async () => {
   expect(writes().flatMap(keysOf)).toEqual(keys);
 });
 
-it("gives each the time it had left, and leaves out what has expired", async () => {
+it("preserves remaining TTLs, and skips expired rows", async () => {
   const inAnHour = new Date(Date.now() + 3_600_000).toISOString();
   const past = row("past", { expires: "2020-01-01T00:00:00.000Z" });
   expect(await importing(ndjson(past, row("later", { expires: inAnHour })))).toEqual({
@@ -62,7 +62,7 @@ it("gives each the time it had left, and leaves out what has expired", async () 
   expect(Number.parseInt(put.ttl ?? "", 10)).toBeLessThanOrEqual(3_600_000);
 });
 
-it("sends alone what is too large for a batch", async () => {
+it("sends a row that is too large for a batch as a PUT", async () => {
   const large = "\u0001".repeat(2 ** 20);
   expect(await importing(ndjson(row("a"), row("..", { value: large }), row("b")))).toMatchObject({ code: 0 });
   expect(writes().map(({ method, url }) => `${method} ${url}`)).toEqual([
@@ -73,12 +73,12 @@ it("sends alone what is too large for a batch", async () => {
   expect(writes()[1]?.body).toBe(large);
 });
 
-describe("rows that could not be put", () => {
+describe("rows that fail", () => {
   const failing = (retryable: boolean): object => ({
     error: { status: 503, code: "unavailable", detail: "no leader", outcome: "not_applied", retryable },
   });
 
-  it("are sent again with those around them, for the last of two values to stay", async () => {
+  it("are resent with their batch, so that the later of two values stays", async () => {
     bench.answer = serving(() => [writes().length < 3 ? failing(true) : {}, {}]);
     expect(await importing(ndjson(row("a"), row("a")))).toMatchObject({ code: 0, out: "imported 2 keys\n" });
     expect(writes().map(keysOf)).toEqual([
@@ -88,7 +88,7 @@ describe("rows that could not be put", () => {
     ]);
   });
 
-  it("end the import, with the lines that were written", async () => {
+  it("end the import with a report of the written lines", async () => {
     const unknown = { error: { status: 504, code: "timeout", outcome: "unknown", retryable: false } };
     bench.answer = serving((asked) =>
       writes().length === 1 ? opsOf(asked).map(() => ({})) : [{}, failing(false), {}, {}, unknown],

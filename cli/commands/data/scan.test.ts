@@ -10,13 +10,13 @@ beforeEach(async () => {
 afterEach(() => bench.close());
 
 const row = (key: unknown, value = "v"): object => ({ key, value, revision: 1, content_type: "text/plain" });
-/** One after the other. */
+/** Responds with each of these in order. */
 const answerWith = (...answers: readonly (Answer | "hang up")[]): void => {
   bench.answer = () => answers[bench.requests.length - 1] ?? problem(500, "internal");
 };
 const urls = (): readonly string[] => bench.requests.map(({ url }) => url);
 
-it("prints a key and its value a line, or the rows as they are", async () => {
+it("prints one key and value per line, or the rows with --json", async () => {
   const body = ndjson(row("a"), row("b", "x\ty\u001b[2J"), row({ base64: "/w==" }));
   answerWith({ body }, { body });
   expect(await bench.kvorum(["scan", "--prefix", "u/", "--reverse"])).toEqual({
@@ -29,12 +29,12 @@ it("prints a key and its value a line, or the rows as they are", async () => {
   expect(bench.requests[0]?.headers.accept).toBe("application/x-ndjson");
 });
 
-it("ends with the limit, whatever the server would send", async () => {
+it("stops at the limit, even if the server sends more", async () => {
   answerWith({ body: ndjson(row("a"), row("b"), row("c")), behind: "go on" });
   expect(await bench.kvorum(["scan", "--limit", "2"])).toMatchObject({ code: 0, out: "a\tv\nb\tv\n" });
 });
 
-describe("goes on behind the last row", () => {
+describe("resumes after the last row", () => {
   const unavailable = { error: { status: 503, code: "unavailable", detail: "no leader" }, cursor: "c" };
 
   it.each([
@@ -62,7 +62,7 @@ describe("goes on behind the last row", () => {
     expect(urls()[1]).toBe(next);
   });
 
-  it("but not for ever", async () => {
+  it("but not forever", async () => {
     answerWith({ body: ndjson(row("a1"), unavailable) }, { body: ndjson(unavailable) });
     expect(await bench.kvorum(["scan"])).toMatchObject({
       code: 5,
@@ -72,7 +72,7 @@ describe("goes on behind the last row", () => {
   });
 });
 
-it("1 where something else answers", async () => {
+it("exits with 1 if the server is not Kvorum", async () => {
   answerWith({ body: "<html>" });
   expect(await bench.kvorum(["scan"])).toMatchObject({
     code: 1,

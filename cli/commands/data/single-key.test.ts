@@ -13,7 +13,7 @@ const answers = (document: object): void => {
   bench.answer = () => ({ body: JSON.stringify(document) });
 };
 
-describe("what the commands on one key ask for and say", () => {
+describe("the requests and output of single-key commands", () => {
   it.each([
     {
       line: "incr visits",
@@ -74,14 +74,14 @@ describe("what the commands on one key ask for and say", () => {
     expect(bench.requests).toEqual([]);
   });
 
-  it("1 when it is no number that should be counted", async () => {
+  it("incr exits with 1 if the value is not a number", async () => {
     bench.answer = () => problem(409, "not_a_number", { outcome: "not_applied" });
     expect(await bench.kvorum(["incr", "k"])).toMatchObject({ code: 1, out: "" });
   });
 });
 
 describe("del --prefix", () => {
-  it("goes on until nothing is left, and counts", async () => {
+  it("follows the cursor to the end, and counts the keys", async () => {
     const pages = [
       { deleted: 1000, cursor: "c1" },
       { deleted: 17, cursor: null },
@@ -97,7 +97,7 @@ describe("del --prefix", () => {
     ]);
   });
 
-  it("says so when all keys are meant", async () => {
+  it("sets all=true for an empty prefix", async () => {
     answers({ deleted: 1, cursor: null });
     expect((await bench.kvorum(["del", "--prefix", "", "--yes"])).out).toBe("deleted 1 key\n");
     expect(bench.requests[0]?.url).toBe("/v1/scan?prefix=&all=true");
@@ -107,15 +107,15 @@ describe("del --prefix", () => {
     { name: "yes", answer: "y", code: 0, asked: 1 },
     { name: "no", answer: "n", code: 1, asked: 0 },
     { name: "nothing", answer: "", code: 1, asked: 0 },
-    { name: "nobody is there to ask", answer: undefined, code: 2, asked: 0 },
-  ])("asks first: $name", async ({ answer, code, asked }) => {
+    { name: "stdin is not a terminal", answer: undefined, code: 2, asked: 0 },
+  ])("prompts first: $name", async ({ answer, code, asked }) => {
     answers({ deleted: 1, cursor: null });
     const given = answer === undefined ? {} : { answer };
     expect(await bench.kvorum(["del", "--prefix", "a"], given)).toMatchObject({ code });
     expect(bench.requests.length).toBe(asked);
   });
 
-  it("6 when it ends half-way: some are gone", async () => {
+  it("exits with 6 if it fails after deleting some keys", async () => {
     bench.answer = () =>
       bench.requests.length === 1
         ? { body: '{"deleted":3,"cursor":"c"}' }
@@ -129,7 +129,7 @@ describe("del --prefix", () => {
 describe("batch", () => {
   const ops = '{"ops":[{"get":{"key":"a"}}]}';
 
-  it("tells each result in its place; the gravest failure is the exit code", async () => {
+  it("prints the results in order, and exits with the most severe code", async () => {
     answers({
       results: [
         { revision: 7 },
@@ -153,7 +153,7 @@ describe("batch", () => {
     expect(bench.requests[0]?.headers["content-type"]).toBe("application/json");
   });
 
-  it("prints a result a line for scripts, and reads files", async () => {
+  it("prints one result per line with --json, and reads --file", async () => {
     answers({ results: [{ revision: 7 }, { deleted: true, revision: 8 }] });
     expect(await bench.kvorum(["batch", "--json", "--file", "f"], { files: { f: ops } })).toMatchObject({
       code: 0,
@@ -161,7 +161,7 @@ describe("batch", () => {
     });
   });
 
-  it("2 for what is no JSON, before anything is sent", async () => {
+  it("exits with 2 for invalid JSON, before sending anything", async () => {
     expect(await bench.kvorum(["batch"], { input: "{ops:" })).toMatchObject({ code: 2 });
     expect(bench.requests).toEqual([]);
   });

@@ -16,14 +16,14 @@ function options(
   return devOptions(resolve(settings, { flags: texts, environment }, []), []);
 }
 
-describe("where the data is", () => {
+describe("the data directory", () => {
   it("./data by default", () => {
     expect(options({}).dataDir).toBe("data");
   });
-  it("nowhere with --ephemeral", () => {
+  it("temporary with --ephemeral", () => {
     expect(options({ ephemeral: "true" }).dataDir).toBeUndefined();
   });
-  it("the stronger source decides", () => {
+  it("the source with the higher precedence wins", () => {
     expect(options({ ephemeral: "true" }, { KVORUM_DATA: "d" }).dataDir).toBeUndefined();
     expect(options({ data: "d" }, { KVORUM_EPHEMERAL: "1" }).dataDir).toBe("d");
   });
@@ -33,7 +33,7 @@ describe("where the data is", () => {
   });
 });
 
-it("hands on what belongs to the nodes", () => {
+it("passes server flags on to the nodes", () => {
   const flags = options({
     host: "a,b",
     insecure: "true",
@@ -47,7 +47,7 @@ describe("a token file", () => {
   const folder = mkdtempSync(join(tmpdir(), "kvorum-token-"));
   const file = join(folder, "tokens");
 
-  it("lends dev its admin token", () => {
+  it("provides the admin token for readiness checks", () => {
     writeFileSync(file, "r read\np admin users/\na admin\n");
     expect(options({ "token-file": file }).token).toBe("a");
   });
@@ -55,7 +55,7 @@ describe("a token file", () => {
     writeFileSync(file, Buffer.from("\ufeff#old admin\r\na admin # ops\r\n", "utf16le"));
     expect(options({ "token-file": file }).token).toBe("a");
   });
-  it("without one is refused, and so is a missing one", () => {
+  it("is rejected if it is missing or has no admin token", () => {
     writeFileSync(file, "r read\n");
     expect(() => options({ "token-file": file })).toThrow(/admin token/);
     rmSync(folder, { recursive: true });

@@ -36,15 +36,15 @@ describe("a new cluster", () => {
 
   it.each([
     { name: "more replicas than nodes", wishes: { nodes: 3, replicas: 5 }, want: /--replicas 5: .* 3 nodes/ },
-    { name: "a NATS port among the nodes'", wishes: { natsPort: 7403 }, want: /--nats-port 7403/ },
-    { name: "ports beyond the last", wishes: { httpPort: 65_534 }, want: /--http-port 65534/ },
-  ])("is refused with $name", ({ wishes, want }) => {
+    { name: "a NATS port among the HTTP ports", wishes: { natsPort: 7403 }, want: /--nats-port 7403/ },
+    { name: "ports above 65535", wishes: { httpPort: 65_534 }, want: /--http-port 65534/ },
+  ])("is rejected with $name", ({ wishes, want }) => {
     expect(() => planDev({ ...none, ...wishes }, undefined)).toThrow(want);
   });
 });
 
 describe("a cluster with data", () => {
-  it("carries on as it was made", () => {
+  it("keeps its original shape", () => {
     const plan = planDev({ ...none, shards: 4, partition: "range" }, held);
     expect(plan).toMatchObject({ nodes: 3, shards: 16, replicas: 3, partition: "hash" });
     expect(plan.notes).toEqual([
@@ -53,7 +53,7 @@ describe("a cluster with data", () => {
     ]);
   });
 
-  it("keeps all its nodes when nobody says how many", () => {
+  it("keeps all its nodes without --nodes", () => {
     expect(planDev(none, { ...held, nodes: 5 }).nodes).toBe(5);
   });
 
@@ -61,12 +61,12 @@ describe("a cluster with data", () => {
     expect(planDev({ ...none, nodes: 5 }, held)).toMatchObject({ nodes: 5, replicas: 3 });
   });
 
-  it("is refused with fewer nodes", () => {
+  it("is rejected with fewer nodes", () => {
     expect(() => planDev({ ...none, nodes: 2 }, held)).toThrow(/--nodes 2/);
   });
 });
 
-it("a node that keeps dying is restarted ever later, one that had lived after two seconds", () => {
+it("restarts back off for a node that keeps crashing, and take two seconds otherwise", () => {
   expect([1, 2, 3, 4, 5, 9].map((deaths) => restartDelayMs(100, deaths))).toEqual([
     2000, 4000, 8000, 16_000, 30_000, 30_000,
   ]);

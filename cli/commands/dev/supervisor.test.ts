@@ -45,7 +45,7 @@ beforeEach(async () => {
   natsConfigurations = [];
   signals = new EventEmitter();
   stoppedBeforeNats = [];
-  // Two free ones in a row, for two nodes.
+  // Two consecutive free ports, for two nodes.
   ports = { http: await twoFreePorts(), nats: await freePort() };
 });
 
@@ -66,7 +66,7 @@ async function twoFreePorts(): Promise<number> {
   }
 }
 
-/** A process that does nothing, in NATS's place. */
+/** An idle process that replaces nats-server. */
 function startNats({
   storeDir,
   configuration,
@@ -130,7 +130,7 @@ const argumentsOf = (name: string): string[] =>
   JSON.parse(readFileSync(join(directory, name, "arguments.json"), "utf8"));
 
 describe("a dev cluster", () => {
-  it("says ready with every URL, and stops its nodes before NATS (R35)", async () => {
+  it("prints ready with every URL, and stops its nodes before NATS (R35)", async () => {
     const code = run();
     await said(new RegExp(`^ready {2}http://127.0.0.1:${ports.http} http://127.0.0.1:${ports.http + 1}$`));
     expect(marker()).toMatchObject({
@@ -147,7 +147,7 @@ describe("a dev cluster", () => {
     expect(signals.listenerCount("SIGTERM")).toBe(0);
   });
 
-  it("bootstraps its first node once in its life (R30)", async () => {
+  it("bootstraps its first node only once (R30)", async () => {
     for (const expected of [true, false]) {
       lines = [];
       const code = run();
@@ -159,7 +159,7 @@ describe("a dev cluster", () => {
     }
   });
 
-  it("gives its nodes flags, not the variables meant for others", async () => {
+  it("passes flags to its nodes, and no KVORUM_ variables", async () => {
     const code = run({
       nodeFlags: ["--host", "db.example"],
       environment: { KVORUM_HTTP: "x", KVORUM_URL: "y" },
@@ -173,7 +173,7 @@ describe("a dev cluster", () => {
     await code;
   });
 
-  it("locks its NATS with another token at each start, which only this user can read", async () => {
+  it("protects NATS with a new token on each run, which only this user can read", async () => {
     const tokens: string[] = [];
     for (const _ of [1, 2]) {
       lines = [];
@@ -194,7 +194,7 @@ describe("a dev cluster", () => {
     expect(tokens[1]).not.toBe(tokens[0]);
   });
 
-  it("starts a killed node again, and says both", async () => {
+  it("restarts a killed node, and reports both events", async () => {
     const code = run();
     await said(/^ready/);
     process.kill(pidOf("n2"), "SIGKILL");
@@ -205,13 +205,13 @@ describe("a dev cluster", () => {
     expect(await code).toBe(0);
   });
 
-  it("ends when a node is refused at its start, with the node's words", async () => {
+  it("exits with the node's message if a node fails to start", async () => {
     expect(await run({ environment: { STUB_REFUSED: "n2" } })).toBe(1);
     expect(lines).toEqual(["n2 exited with code 1", "n2: kvorum: this name is taken"]);
     expect(stoppedBeforeNats).toEqual(["n1"]);
   });
 
-  it("leaves a dead node alone when told so", async () => {
+  it("does not restart a node with --no-restart", async () => {
     const code = run({ restart: false });
     await said(/^ready/);
     process.kill(pidOf("n2"), "SIGKILL");
@@ -231,7 +231,7 @@ describe("a dev cluster", () => {
     await vi.waitFor(() => expect(pids.filter(alive)).toEqual([]));
   });
 
-  it("without a directory keeps its data in a temporary one that goes with it", async () => {
+  it("without a directory, uses a temporary one and removes it", async () => {
     const code = run({ ephemeral: true, wishes: { nodes: 1 } });
     await said(/^ready/);
     const [used = ""] = usedDirectories;
@@ -241,7 +241,7 @@ describe("a dev cluster", () => {
     expect(existsSync(used)).toBe(false);
   });
 
-  it("--fresh removes what a cluster left, and nothing else", async () => {
+  it("--fresh removes the earlier cluster's data, and nothing else", async () => {
     mkdirSync(join(directory, "n7"), { recursive: true });
     writeFileSync(
       join(directory, "dev.json"),
@@ -261,7 +261,7 @@ describe("a dev cluster", () => {
 describe("a command to run", () => {
   const script = (text: string) => [process.execPath, "-e", text];
 
-  it("gets the URLs, and its exit code is dev's", async () => {
+  it("gets the URLs, and determines the exit code", async () => {
     const out = join(directory, "..", "url");
     const code = run({
       command: script(`fs.writeFileSync(${JSON.stringify(out)}, process.env.KVORUM_URL); process.exit(7)`),
@@ -272,11 +272,11 @@ describe("a command to run", () => {
     );
   });
 
-  it("that is not there is 127", async () => {
+  it("gives exit code 127 if it does not exist", async () => {
     expect(await run({ command: ["no-such-program-here"] })).toBe(127);
   });
 
-  it("is ended by a signal to dev", async () => {
+  it("is terminated by a signal to the supervisor", async () => {
     const out = join(directory, "..", "pid");
     const code = run({
       command: script(
@@ -290,7 +290,7 @@ describe("a command to run", () => {
   });
 });
 
-describe("what cannot be started", () => {
+describe("start-up fails for", () => {
   it("a directory that is not empty", async () => {
     mkdirSync(directory);
     writeFileSync(join(directory, "thesis.tex"), "");
@@ -308,7 +308,7 @@ describe("what cannot be started", () => {
     await expect(run()).rejects.toThrow(/--nodes 2: the existing cluster has 3 nodes/);
   });
 
-  it("a port that somebody else has", async () => {
+  it("a port that is in use", async () => {
     const other = createServer().listen(ports.http + 1, "127.0.0.1");
     await vi.waitFor(() => expect(other.listening).toBe(true));
     await expect(run()).rejects.toThrow(new RegExp(`port ${ports.http + 1} .* in use`));

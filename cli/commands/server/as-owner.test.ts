@@ -30,6 +30,6 @@ it.runIf(process.geteuid?.() === 0)("what root writes belongs to the directory's
   expect([process.geteuid?.(), process.getegid?.()]).toEqual([0, process.getgid?.()]);
 });
 
-it("in a directory of one's own nothing changes", async () => {
+it("does not switch users in the caller's own directory", async () => {
   expect(await asOwnerOf(directory, () => Promise.resolve(process.geteuid?.()))).toBe(process.geteuid?.());
 });

@@ -40,11 +40,11 @@ function serve(start: Lifecycle["start"] = () => Promise.resolve(server)): Promi
   return serveUntilStopped({ start, signals, stopPipe, clock, logger: silentLogger, exitNow, complain });
 }
 
-/** Lets what is settled be heard. */
+/** Lets pending promise callbacks run. */
 const settle = () => new Promise((resolve) => setImmediate(resolve));
 
 describe("a server's process", () => {
-  it.each(["SIGTERM", "SIGINT"])("%s hands leaders over and ends with 0", async (signal) => {
+  it.each(["SIGTERM", "SIGINT"])("%s transfers leadership and exits with 0", async (signal) => {
     const code = serve();
     await settle();
     signals.emit(signal);
@@ -52,7 +52,7 @@ describe("a server's process", () => {
     expect(stop).toHaveBeenCalledWith({ handOver: true });
   });
 
-  it("SIGHUP has it read its files again, once it serves; what is wrong with them does not end it", async () => {
+  it("SIGHUP reloads the files after start-up; an invalid file does not stop the server", async () => {
     let started: (running: RunningServer) => void = () => {};
     const code = serve(() => new Promise((resolve) => (started = resolve)));
     signals.emit("SIGHUP");
@@ -70,7 +70,7 @@ describe("a server's process", () => {
     expect(await code).toBe(0);
   });
 
-  it("a word on the pipe stops without hand-over (R35)", async () => {
+  it("data on the stop pipe stops it without leader transfer (R35)", async () => {
     const code = serve();
     await settle();
     stopPipe.write("stop\n");
@@ -78,7 +78,7 @@ describe("a server's process", () => {
     expect(stop).toHaveBeenCalledWith({ handOver: false });
   });
 
-  it("the pipe's end stops without hand-over: the dev cluster is gone (R35)", async () => {
+  it("the end of the stop pipe stops it without leader transfer (R35)", async () => {
     const code = serve();
     await settle();
     stopPipe.end();
@@ -86,13 +86,13 @@ describe("a server's process", () => {
     expect(stop).toHaveBeenCalledWith({ handOver: false });
   });
 
-  it("a signal while it still joins ends it: nothing is served yet", async () => {
+  it("a signal while it is joining ends it at once", async () => {
     const code = serve(() => new Promise(() => {}));
     signals.emit("SIGTERM");
     expect(await code).toBe(0);
   });
 
-  it("a second signal ends it at once, but not the echo of the first", async () => {
+  it("a second signal exits immediately, unless it is a duplicate of the first", async () => {
     stop.mockReturnValue(new Promise(() => {}));
     void serve();
     await settle();
@@ -105,7 +105,7 @@ describe("a server's process", () => {
     expect(exitNow).toHaveBeenCalledWith(1);
   });
 
-  it("a stop that hangs ends within ten seconds, as failed", async () => {
+  it("a shutdown that hangs fails within ten seconds", async () => {
     stop.mockReturnValue(new Promise(() => {}));
     const code = serve();
     await settle();
@@ -114,13 +114,13 @@ describe("a server's process", () => {
     expect(await code).toBe(1);
   });
 
-  it("a refusal at the start is one line and exit code 1", async () => {
+  it("a failed start prints one line and exits with 1", async () => {
     const code = serve(() => Promise.reject(new Error("name n1 is taken\nby node 4")));
     expect(await code).toBe(1);
     expect(complaints).toEqual(["kvorum: name n1 is taken by node 4"]);
   });
 
-  it("a fatal error later is one line and exit code 1 (R8)", async () => {
+  it("a fatal error prints one line and exits with 1 (R8)", async () => {
     const code = serve();
     await settle();
     fatal(new Error("sync failed"));

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { prettyLine } from "./logger.ts";
 
-it("a line for people has the time, the level, the sentence and the fields", () => {
+it("a pretty line has the time, the level, the message and the fields", () => {
   const line = {
     level: "warn",
     time: Date.UTC(2026, 0, 2, 3, 4, 5, 6),

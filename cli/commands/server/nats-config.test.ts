@@ -36,7 +36,7 @@ afterAll(async () => {
   for (const server of servers) await server.stop();
 });
 
-/** On one machine: other ports, and the tests' certificates. */
+/** Adapts the configuration to one machine: other ports, and the test certificates. */
 async function startAll(printed: string): Promise<void> {
   routes.push(await freePort(), await freePort(), await freePort());
   const local = printed
@@ -51,7 +51,7 @@ async function startAll(printed: string): Promise<void> {
   }
 }
 
-/** @param at - both the server and whose certificate is shown */
+/** @param at - selects both the server and the client certificate */
 async function connect(at: number): Promise<Wire> {
   const file = pem(`host-${"abc"[at]}`);
   const wire = await connectNats({
@@ -65,14 +65,14 @@ async function connect(at: number): Promise<Wire> {
   return wire;
 }
 
-it("its servers are one mesh, in which each node is heard under its own id alone, with any of them gone", async () => {
+it("the servers form a mesh that survives the loss of one, and each node can use only its own ID", async () => {
   const [first, fourth, third] = [await connect(0), await connect(1), await connect(2)];
   const heard = new Set<string>();
   const listen = (wire: Wire, ...subjects: readonly string[]): void => {
     for (const subject of subjects) wire.subscribe(subject, (on) => void heard.add(on));
   };
   listen(third, "kvorum.prod.3.*", "kvorum-bulk.prod.3.*", "kvorum.prod.join.*");
-  // What is for others, and everything.
+  // Another node's subjects, and wildcards.
   listen(fourth, "kvorum.prod.3.*", "kvorum.prod.*.*", "kvorum.>", ">");
   const sent = ["kvorum.prod.3.1", "kvorum-bulk.prod.3.1", "kvorum.prod.join.1"];
   const forged = ["kvorum.prod.3.4", "kvorum.prod.3.2", "kvorum.other.3.1", "kvorum.prod.join.4"];
@@ -91,7 +91,7 @@ it("its servers are one mesh, in which each node is heard under its own id alone
   await servers[1]?.restart();
 });
 
-it("a node's certificate does not make its holder one of the servers, who may speak for all", async () => {
+it("a node's certificate is not enough to open a route", async () => {
   const folder = mkdtempSync(join(tmpdir(), "kvorum-false-server-"));
   const tls = `tls { cert_file: "${pem("host-c")}", key_file: "${pem("host-c")}", ca_file: "${caFile}" }`;
   const cluster = `name: prod, host: 127.0.0.1, port: ${await freePort()}, ${tls}`;
@@ -113,7 +113,7 @@ it("a node's certificate does not make its holder one of the servers, who may sp
   rmSync(folder, { recursive: true });
 });
 
-it("who has no certificate of one of its hosts is not let in", async () => {
+it("a client without the certificate of a listed host is rejected", async () => {
   const stranger = {
     servers: [servers[0]?.url ?? ""],
     name: "stranger",
@@ -163,7 +163,7 @@ it("nats-server admits the certificate of an IPv6 host as its node", async () =>
   expect(await received).toBe("kvorum.six.1.1");
 });
 
-it("a router speaks under its name, and hears no one that wants to join", async () => {
+it("a router publishes under its name, and cannot subscribe to join requests", async () => {
   const { out } = await bench.kvorum([
     "nats-config",
     "--cluster",
@@ -189,7 +189,7 @@ it.each([
   { args: ["--cluster", "prod", "a.test=gate"], names: "HOST=N" },
   { args: ["--cluster", "prod", "a.test", "--client", "b.test"], names: "HOST=NAME" },
   { args: ["--cluster", "prod", "a.test", "b.test=1"], names: "a.test and b.test" },
-])("is refused with $args", async ({ args, names }) => {
+])("rejects $args", async ({ args, names }) => {
   const { code, err } = await bench.kvorum(["nats-config", ...args]);
   expect(code).toBe(2);
   expect(err).toContain(names);

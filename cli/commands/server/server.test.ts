@@ -49,19 +49,19 @@ describe("a node's options", () => {
   });
 });
 
-describe("off loopback", () => {
+describe("a non-loopback address", () => {
   const router = { cluster: "demo", nats: "nats://h", http: "0.0.0.0:7401" };
 
-  it("is refused without tokens", () => {
+  it("is rejected without tokens", () => {
     expect(() => node({ http: "192.168.1.1:7401" })).toThrow(/--token-file or --insecure/);
     expect(() => routerOptions(valuesOf("router", router))).toThrow(/--token-file or --insecure/);
   });
 
-  it.each([{ "token-file": "tokens" }, { insecure: "true" }])("will do with %j", (flags) => {
+  it.each([{ "token-file": "tokens" }, { insecure: "true" }])("is accepted with %j", (flags) => {
     expect(node({ http: "192.168.1.1:7401", ...flags }).http.host).toBe("192.168.1.1");
   });
 
-  it("knows the loopback's names", () => {
+  it("recognizes loopback addresses", () => {
     expect(["127.0.0.1", "127.9.9.9", "localhost", "::1", "::ffff:7f00:1"].every(isLoopback)).toBe(true);
     expect(
       ["0.0.0.0", "::", "::ffff:a00:1", "::ffff:7f:1", "127.0.0.1.evil.example", "10.0.0.1"].some(isLoopback),
@@ -69,7 +69,7 @@ describe("off loopback", () => {
   });
 });
 
-describe("who a node is to NATS", () => {
+describe("a node's NATS login", () => {
   it.each([
     { flags: {}, want: {} },
     {
@@ -95,12 +95,12 @@ describe("who a node is to NATS", () => {
       flags: { "nats-token-file": "/t", "nats-nkey-file": "/k" },
       want: "--nats-token-file and --nats-nkey-file are mutually exclusive",
     },
-  ])("is refused with $flags", ({ flags, want }) => {
+  ])("is rejected with $flags", ({ flags, want }) => {
     expect(() => node(flags)).toThrow(want);
   });
 
   it.each(["nats://n1:sesame@h:4222", "nats://n1:sesame,x@h:4222", "n1:sesame@h", "nats:n1:sesame"])(
-    "does not stand in a URL, and is not told on: %s",
+    "is rejected in a URL, and not repeated in the error: %s",
     (url) => {
       expect(() => node({ nats: url })).toThrow(/^--nats: (?!.*sesame)/);
     },
