@@ -8,13 +8,13 @@ export interface Answer {
   readonly status?: number;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array;
-  /** What the server does behind the body, in place of ending the answer. */
+  /** What the server does after the body, instead of ending the response. */
   readonly behind?: "hang up" | "go on";
 }
 
 export interface Asked {
   readonly method: string;
-  /** Without `timeout`, which every request says. */
+  /** Without `timeout`, which every request has. */
   readonly url: string;
   readonly timeoutMs: number;
   readonly headers: IncomingMessage["headers"];
@@ -32,17 +32,17 @@ export interface Given {
   readonly input?: string | Uint8Array;
   readonly files?: Readonly<Record<string, string | Uint8Array>>;
   readonly terminal?: boolean;
-  /** What somebody at a terminal says when asked. */
+  /** The user's reply to a prompt. */
   readonly answer?: string;
-  /** Called with each piece of what is printed. */
+  /** Called with each chunk of stdout. */
   readonly onOut?: (text: string) => void;
 }
 
-/** For the tests of this room: a server that answers as told, and the command run against it. */
+/** A scripted HTTP server, and a way to run the command against it. */
 export class CliBench {
   readonly requests: Asked[] = [];
   answer: (asked: Asked) => Answer | "hang up" | "silence" = () => ({});
-  /** Ctrl-C, for the command that listens to it. */
+  /** Simulates Ctrl-C. */
   stop: () => void = () => {};
   url = "";
   readonly #server: Server;
@@ -151,7 +151,7 @@ export function problem(status: number, code: string, more: object = {}): Answer
   };
 }
 
-/** Rows as a stream has them, one a line. */
+/** Formats rows as NDJSON. */
 export function ndjson(...rows: readonly object[]): string {
   return rows.map((row) => `${JSON.stringify(row)}\n`).join("");
 }

@@ -1,4 +1,4 @@
-// Stands in for a node in the tests of the dev cluster: serves what `dev` asks for, and stops by its pipe.
+// A fake node for the supervisor's tests: passes the readiness checks, and obeys the stop pipe.
 import { mkdirSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { Socket } from "node:net";

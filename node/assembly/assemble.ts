@@ -122,7 +122,7 @@ class Entry {
     this.#cancel = probeCluster({ joins: this.#joins, clock }, probeMs, (clusterId) => {
       if (clusterId !== undefined) {
         return this.#refuse(
-          `cluster ${cluster} exists already (${clusterId}): start this node without --bootstrap to join it`,
+          `cluster ${cluster} already exists (${clusterId}): start this node without --bootstrap to join it`,
         );
       }
       const id = {

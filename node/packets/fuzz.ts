@@ -31,7 +31,7 @@ export function fuzzPackets(seed: number, rounds: number): FuzzResult {
   let packets = 0;
   for (let round = 0; round < rounds; round++) {
     // A captured write may be corrupted into a different one, so no checked write may be in flight during the capture.
-    cluster.until("all writes are answered", () => writes.open === 0);
+    cluster.until("no write is in flight", () => writes.open === 0);
     tap.listen(200, () => chat(cluster, random));
     for (let i = 0; i < packetsARound; i++) {
       say(tap, pick(tap.heard, random), random);
@@ -106,7 +106,7 @@ class Writes {
 }
 
 function expectWhole(cluster: TestCluster, kept: readonly string[]): void {
-  cluster.until("whole", () => cluster.nodes.size === names.length && cluster.isWhole);
+  cluster.until("healthy", () => cluster.nodes.size === names.length && cluster.isWhole);
   for (const key of kept) {
     for (const node of cluster.nodes.values()) {
       const found = cluster.get(key, node);
@@ -114,7 +114,7 @@ function expectWhole(cluster: TestCluster, kept: readonly string[]): void {
       throw new Error(`${key} was acknowledged, but now reads as ${JSON.stringify(found)}`);
     }
   }
-  cluster.until("level", () => cluster.isLevel);
+  cluster.until("all replicas have caught up", () => cluster.isLevel);
 }
 
 function pick<T>(from: readonly T[], random: Random): T {

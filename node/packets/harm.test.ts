@@ -49,7 +49,7 @@ class Scene {
     this.cluster.clock.advance(5);
   }
 
-  /** Returns a key that no other test writes. */
+  /** Writes a new key. */
   write(): void {
     this.#written += 1;
     expect(this.cluster.put(`k${this.#written}`)).toMatchObject({ kind: "put" });

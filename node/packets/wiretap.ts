@@ -45,7 +45,7 @@ export class Wiretap {
   last(from: string, to: string): Heard {
     const subject = `${inboxSubject("main", "test", this.#address(to)).slice(0, -1)}${this.#address(from)}`;
     const found = this.heard.findLast((heard) => heard.subject === subject);
-    if (found === undefined) throw new Error(`${from} was not heard to say anything to ${to}`);
+    if (found === undefined) throw new Error(`no packet from ${from} to ${to} was captured`);
     return found;
   }
 

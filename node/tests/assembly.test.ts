@@ -4,7 +4,7 @@ import { TestCluster } from "../testing/cluster.ts";
 
 const wish: Wish = { shards: 16, replicas: 3, partition: "hash" };
 
-describe("three nodes assembled from their rooms", () => {
+describe("three assembled nodes", () => {
   it("bootstrap, join, sixteen shards on three nodes each, writes and reads through any node", () => {
     const three = new TestCluster(["n1", "n2", "n3"], wish);
     expect(three.put("a", "hi")).toMatchObject({ kind: "put" });
@@ -19,17 +19,17 @@ describe("three nodes assembled from their rooms", () => {
     expect(voters).toBe(3);
   });
 
-  it("a second bootstrap under the same cluster name is refused (R30)", () => {
+  it("a second bootstrap under the same cluster name is rejected (R30)", () => {
     const cluster = new TestCluster();
     cluster.start("n1", { bootstrap: wish });
     cluster.until("n1", () => cluster.nodes.has("n1"));
     cluster.clock.advance(2_000);
     cluster.start("n9", { bootstrap: wish });
     cluster.until("refusal", () => cluster.refusals.has("n9"));
-    expect(cluster.refusals.get("n9")).toMatch(/exists already/);
+    expect(cluster.refusals.get("n9")).toMatch(/already exists/);
   });
 
-  it("a node with an emptied directory under its old name is refused (R1)", () => {
+  it("a node with an emptied directory under its old name is rejected (R1)", () => {
     const three = new TestCluster(["n1", "n2", "n3"], wish);
     three.crash("n2");
     three.disks.delete("n2");
@@ -39,7 +39,7 @@ describe("three nodes assembled from their rooms", () => {
     expect(three.refusals.get("n2")).toMatch(/n2/);
   });
 
-  it("nodes that may speak under one id alone get it, in whatever order they come (R1)", () => {
+  it("nodes that are restricted to one ID get it, in whatever order they join (R1)", () => {
     const cluster = new TestCluster();
     cluster.start("n1", { bootstrap: { ...wish, replicas: 1 }, nodeId: 1 });
     cluster.start("n3", { nodeId: 3 });

@@ -5,7 +5,7 @@ import type { Clock, VirtualClock } from "#runtime";
 import { TestCluster } from "../testing/cluster.ts";
 
 const keyOf = (n: number): string => `key-${String(n).padStart(5, "0")}`;
-/** Time after the end of a TTL. The clocks in these tests agree. */
+/** How long after the end of its TTL a key must be gone. The clocks in these tests agree. */
 const latestMs = 1_000;
 
 class Cluster extends TestCluster {

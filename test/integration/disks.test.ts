@@ -101,7 +101,7 @@ it("an emptied directory under its old name is refused (R1), as is a second boot
   scope.defer(() => second.kill());
   expect(await second.start().exited).toEqual({ code: 1, signal: null });
   expect(wordsOf(second)).toHaveLength(1);
-  expect(wordsOf(second)[0]).toMatch(/^kvorum: cluster it exists already/);
+  expect(wordsOf(second)[0]).toMatch(/^kvorum: cluster it already exists/);
 
   for (const name of ["n1", "n2"]) {
     const reply = await cluster.member(name).client.call("GET", "/v1/kv/a");

@@ -27,7 +27,7 @@ const gone = (key: string, revision: number): object => ({
   token: `t${revision}`,
 });
 
-/** Watches with one answer after the other, until what is printed holds `last`. */
+/** Serves the responses in order, and watches until the output contains `last`. */
 function watchUntil(last: string, argv: readonly string[], ...answers: readonly Answer[]): Promise<Outcome> {
   bench.answer = () => answers[bench.requests.length - 1] ?? problem(500, "internal");
   let out = "";
@@ -42,9 +42,9 @@ function watchUntil(last: string, argv: readonly string[], ...answers: readonly 
 const urls = (): readonly string[] => bench.requests.map(({ url }) => url);
 
 it.each([
-  { name: "for people", argv: [], out: "put\ta\ta!\ndelete\ta\n" },
-  { name: "for scripts", argv: ["--json"], out: ndjson(put("a", 1), gone("a", 2)) },
-])("prints changes as they come $name; to be told to end is no failure", async ({ argv, out }) => {
+  { name: "as text", argv: [], out: "put\ta\ta!\ndelete\ta\n" },
+  { name: "as JSON", argv: ["--json"], out: ndjson(put("a", 1), gone("a", 2)) },
+])("prints changes $name, and exits with 0 on Ctrl-C", async ({ argv, out }) => {
   const body = ndjson(progress("t0"), put("a", 1), gone("a", 2));
   expect(await watchUntil("delete", ["--prefix", "a", ...argv], { body, behind: "go on" })).toEqual({
     code: 0,
@@ -62,8 +62,8 @@ it("does not reconnect after it was stopped", async () => {
   expect(urls().filter((url) => url.startsWith("/v1/watch"))).toHaveLength(1);
 });
 
-describe("behind a connection that is lost", () => {
-  it("goes on from the last change, and says so once", async () => {
+describe("after a lost connection", () => {
+  it("resumes after the last change, and reports the loss once", async () => {
     const first = { body: ndjson(progress("t0"), put("a", 1)), behind: "hang up" as const };
     const last = { body: ndjson(put("a", 2)), behind: "go on" as const };
     const { code, out, err } = await watchUntil(
@@ -82,7 +82,7 @@ describe("behind a connection that is lost", () => {
     ]);
   });
 
-  it("goes on where the server ends the stream", async () => {
+  it("resumes if the server ends the stream", async () => {
     const slow = { type: "problem", code: "too_slow", detail: "read faster", token: "t1" };
     const first = { body: ndjson(put("a", 1), slow) };
     await watchUntil("t2", ["--json"], first, { body: ndjson(put("a", 2)), behind: "go on" });
@@ -90,19 +90,19 @@ describe("behind a connection that is lost", () => {
   });
 
   it.each([
-    { name: "when it comes back too late", second: problem(410, "compacted") },
+    { name: "on a reconnect", second: problem(410, "compacted") },
     {
-      name: "when it is told so",
+      name: "within the stream",
       second: { body: ndjson({ type: "problem", code: "compacted", detail: "because" }) },
     },
-  ])("1 where changes are no longer kept: $name", async ({ second }) => {
+  ])("exits with 1 if its position is compacted: $name", async ({ second }) => {
     expect(await watchUntil("never", [], { body: ndjson(put("a", 1)) }, second)).toMatchObject({
       code: 1,
       err: "kvorum: compacted: because\n",
     });
   });
 
-  it("5 when nobody was there from the start", async () => {
+  it("exits with 5 if the first connection fails", async () => {
     expect(await bench.kvorum(["watch", "--url", await closedUrl()])).toMatchObject({ code: 5 });
   });
 });
@@ -116,7 +116,7 @@ describe("watch -- CMD", () => {
 
   afterEach(() => rmSync(folder, { recursive: true }));
 
-  /** Runs a script for each change; the last one tells the watch to end. */
+  /** Runs a script for each change; the last one stops the watch. */
   async function ran(script: string, argv: readonly string[] = []): Promise<{ told: string; err: string }> {
     const body = ndjson(progress("t0"), put("a", 1), gone("b", 2), put("end", 3));
     bench.answer = () => ({ body, behind: "go on" });
@@ -136,22 +136,22 @@ describe("watch -- CMD", () => {
     expect(told).toBe("put a 1 <a!>\ndelete b 2 <>\nput end 3 <end!>\n");
   });
 
-  it("with --json the whole change", async () => {
+  it("passes the event with --json", async () => {
     expect((await ran('cat >> "$1"', ["--json"])).told).toBe(
       ndjson(put("a", 1), gone("b", 2), put("end", 3)),
     );
   });
 
-  it("one that fails is told, and the next runs", async () => {
+  it("reports a failure, and continues with the next change", async () => {
     const { err } = await ran('echo $KVORUM_WATCH_KEY >> "$1"; test $KVORUM_WATCH_KEY != a || exit 3');
     expect(err).toBe("kvorum: sh exited with code 3\n");
   });
 
-  it("ends with one that is under way", async () => {
+  it("terminates a running program when it is stopped", async () => {
     await ran('echo $KVORUM_WATCH_KEY >> "$1"; test $KVORUM_WATCH_KEY != end || exec sleep 60');
   });
 
-  it("1 when there is no such command", async () => {
+  it("exits with 1 if the program does not exist", async () => {
     bench.answer = () => ({ body: ndjson(put("a", 1)), behind: "go on" });
     const { code, err } = await bench.kvorum(["watch", "--", join(folder, "none")]);
     expect(code).toBe(1);

@@ -9,10 +9,10 @@ import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { plainText } from "../../output/values.ts";
 import { Handler } from "./watch-handler.ts";
 
-/** Between two looks for somebody who goes on with a watch. */
+/** The delay before each reconnect. */
 const pauseMs = 500;
 
-/** `kvorum watch [KEY] [--prefix PREFIX] [-- CMD…]`, until it is told to end. */
+/** `kvorum watch [KEY] [--prefix PREFIX] [-- CMD…]`, until it is interrupted. */
 export const watch: Run = (context) => {
   const { io, passed } = context;
   const handler = passed.length === 0 ? undefined : new Handler(context);
@@ -61,7 +61,7 @@ async function* eventsOf(context: Context, signal: AbortSignal): AsyncIterable<D
     } catch (error) {
       const passes = error instanceof CommandError && error.exitCode === exitCodes.unavailable;
       if (query["from"] === undefined || !passes) throw error;
-      if (!isLost) io.err(`kvorum: ${error.message}; watching on as soon as somebody answers\n`);
+      if (!isLost) io.err(`kvorum: ${error.message}; reconnecting\n`);
       isLost = true;
     }
     await io.sleep(pauseMs);
@@ -76,7 +76,7 @@ function rangeOf({ values, args }: Context): Query {
   return key === undefined ? { prefix: begins ?? "" } : { key };
 }
 
-/** The server's last word on a stream. Nobody can go on behind changes that are no longer kept. */
+/** The error that ended a stream. A watch cannot resume once its position is compacted. */
 function endOf({ code, detail }: Document): CommandError {
   const exitCode = code === "compacted" ? exitCodes.failed : exitCodes.unavailable;
   return new CommandError(exitCode, `${code}: ${detail}`);
