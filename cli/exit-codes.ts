@@ -1,4 +1,4 @@
-import type { Answered } from "./api/response-types.ts";
+import type { Received } from "./api/response-types.ts";
 
 /** Exit codes of `kvorum`; scripts rely on them. */
 export const exitCodes = {
@@ -27,7 +27,7 @@ export class CommandError extends Error {
 }
 
 /** A problem document (RFC 9457). Any field may be missing. */
-export type Problem = Answered<"Problem">;
+export type Problem = Received<"Problem">;
 
 /**
  * Maps an error response to an exit code.
@@ -67,7 +67,7 @@ export function describeProblem(problem: Problem): string {
 }
 
 /** Formats a blocker as `n4, shard 7: REASON`. */
-export function blockerText({ node, shard, reason }: Answered<"Blocker">): string {
+export function blockerText({ node, shard, reason }: Received<"Blocker">): string {
   const where = [node, shard === undefined ? undefined : `shard ${shard}`].filter(
     (part) => part !== undefined,
   );

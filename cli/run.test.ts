@@ -1,30 +1,30 @@
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { commands } from "./commands/catalog.ts";
 import {
-  type Answer,
-  type Asked,
-  CliBench,
+  CliFixture,
   closedUrl,
   type Given,
+  type MockRequest,
+  type MockResponse,
   type Outcome,
   problem as problemOf,
 } from "./testing/fixture.ts";
 
-let bench: CliBench;
-let requests: readonly Asked[];
-let answer: Answer | "hang up";
+let fixture: CliFixture;
+let requests: readonly MockRequest[];
+let answer: MockResponse | "hang up";
 
 beforeEach(async () => {
-  bench = await CliBench.open();
-  requests = bench.requests;
+  fixture = await CliFixture.open();
+  requests = fixture.requests;
   answer = {};
-  bench.answer = () => answer;
+  fixture.respond = () => answer;
 });
 
-afterEach(() => bench.close());
+afterEach(() => fixture.close());
 
-const kvorum = (argv: readonly string[], given?: Given): Promise<Outcome> => bench.kvorum(argv, given);
-const problem = (status: number, code: string, outcome?: string): Answer =>
+const kvorum = (argv: readonly string[], given?: Given): Promise<Outcome> => fixture.kvorum(argv, given);
+const problem = (status: number, code: string, outcome?: string): MockResponse =>
   problemOf(status, code, outcome === undefined ? {} : { outcome });
 
 describe("put", () => {
@@ -190,21 +190,21 @@ describe("exit codes", () => {
 describe("several URLs", () => {
   it("are tried in order if nothing was applied", async () => {
     answer = { body: '{"revision":1}' };
-    expect(await kvorum(["put", "k", "v", "--url", `${await closedUrl()},${bench.url}`])).toMatchObject({
+    expect(await kvorum(["put", "k", "v", "--url", `${await closedUrl()},${fixture.url}`])).toMatchObject({
       code: 0,
     });
   });
 
   it("a write with an unknown outcome is not retried without an idempotency key", async () => {
     answer = "hang up";
-    const argv = ["del", "--prefix", "a", "--yes", "--url", `${bench.url},${bench.url}`];
+    const argv = ["del", "--prefix", "a", "--yes", "--url", `${fixture.url},${fixture.url}`];
     expect(await kvorum(argv)).toMatchObject({ code: 6 });
     expect(requests.length).toBe(1);
   });
 
   it("a read is retried", async () => {
     answer = "hang up";
-    expect(await kvorum(["get", "k", "--url", `${bench.url},${bench.url}`])).toMatchObject({ code: 5 });
+    expect(await kvorum(["get", "k", "--url", `${fixture.url},${fixture.url}`])).toMatchObject({ code: 5 });
     expect(requests.length).toBe(2);
   });
 });

@@ -30,17 +30,17 @@ async function parseAndRun({ argv, environment, io }: Invocation): Promise<numbe
     io.err((await import("./output/help.ts")).overview(commands));
     return exitCodes.usage;
   }
-  const wish = parseArguments(argv, commands);
-  if (wish.kind === "version") {
+  const parsed = parseArguments(argv, commands);
+  if (parsed.kind === "version") {
     io.out(`${(await import("#node/config")).packageVersion()}\n`);
     return exitCodes.ok;
   }
-  if (wish.kind === "help") {
+  if (parsed.kind === "help") {
     const { helpOf, overview } = await import("./output/help.ts");
-    io.out(wish.command === undefined ? overview(commands) : helpOf(wish.command));
+    io.out(parsed.command === undefined ? overview(commands) : helpOf(parsed.command));
     return exitCodes.ok;
   }
-  const { command, args, flags, passed } = wish;
+  const { command, args, flags, passed } = parsed;
   const sources = await withFile({ flags, environment }, io);
   const values = resolve(command.settings, sources, allFileKeys());
   const execute = await command.load();

@@ -3,14 +3,14 @@ import { createServer } from "node:https";
 import type { AddressInfo } from "node:net";
 import { fileURLToPath } from "node:url";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
-import { type Answer, CliBench, type Outcome, problem } from "../testing/fixture.ts";
+import { CliFixture, type MockResponse, type Outcome, problem } from "../testing/fixture.ts";
 
-let first: CliBench;
-let second: CliBench;
+let first: CliFixture;
+let second: CliFixture;
 
 beforeEach(async () => {
-  first = await CliBench.open();
-  second = await CliBench.open();
+  first = await CliFixture.open();
+  second = await CliFixture.open();
 });
 
 afterEach(() => {
@@ -25,22 +25,22 @@ const kvorum = (...argv: readonly string[]): Promise<Outcome> =>
 
 const unknown = { outcome: "unknown", retryable: true };
 const refused = { outcome: "not_applied", retryable: true };
-const done: Answer = { body: '{"revision":7}' };
+const done: MockResponse = { body: '{"revision":7}' };
 
 describe("--timeout", () => {
   it("covers all URLs together, and gives each a share", async () => {
-    first.answer = () => "silence";
-    second.answer = () => "silence";
+    first.respond = () => "silence";
+    second.respond = () => "silence";
     expect(await kvorum("get", "k", "--timeout", "400ms")).toMatchObject({ code: 5 });
-    const told = [...first.requests, ...second.requests].map(({ timeoutMs }) => timeoutMs);
-    expect(told.length).toBe(2);
+    const timeoutsMs = [...first.requests, ...second.requests].map(({ timeoutMs }) => timeoutMs);
+    expect(timeoutsMs.length).toBe(2);
     // The server's deadline must end before the client's.
-    for (const ms of told) expect(ms).toBeLessThanOrEqual(180);
+    for (const ms of timeoutsMs) expect(ms).toBeLessThanOrEqual(180);
   });
 
   it("gives a URL the time that earlier ones did not use", async () => {
-    first.answer = () => "hang up";
-    second.answer = () => ({ body: "v" });
+    first.respond = () => "hang up";
+    second.respond = () => ({ body: "v" });
     expect(await kvorum("get", "k", "--timeout", "60s")).toMatchObject({ code: 0 });
     expect(second.requests[0]?.timeoutMs).toBeGreaterThan(30_000);
   });
@@ -51,8 +51,8 @@ describe("--timeout", () => {
   });
 
   it("bounds a stream that never ends", async () => {
-    first.answer = () => ({ body: '{"key":"a","value":"v"}\n', behind: "go on" });
-    second.answer = first.answer;
+    first.respond = () => ({ body: '{"key":"a","value":"v"}\n', afterBody: "go on" });
+    second.respond = first.respond;
     expect(await kvorum("scan", "--timeout", "300ms")).toMatchObject({ code: 5 });
   });
 });
@@ -73,23 +73,23 @@ describe("over https", () => {
   const own = ["--tls-cert", "cert", "--tls-key", "key"];
 
   it.each([
-    { flags: ["--tls-ca", "ca", ...own], code: 0, says: "" },
-    { flags: own, code: 5, says: "--tls-ca" },
-    { flags: ["--tls-ca", "ca"], code: 5, says: "--tls-cert" },
-    { flags: ["--tls-ca", "ca", "--tls-cert", "cert"], code: 2, says: "--tls-cert needs --tls-key" },
-    { flags: ["--tls-ca", "none"], code: 2, says: "--tls-ca: none cannot be read" },
-  ])("$flags exits with $code", async ({ flags, code, says }) => {
+    { flags: ["--tls-ca", "ca", ...own], code: 0, message: "" },
+    { flags: own, code: 5, message: "--tls-ca" },
+    { flags: ["--tls-ca", "ca"], code: 5, message: "--tls-cert" },
+    { flags: ["--tls-ca", "ca", "--tls-cert", "cert"], code: 2, message: "--tls-cert needs --tls-key" },
+    { flags: ["--tls-ca", "none"], code: 2, message: "--tls-ca: none cannot be read" },
+  ])("$flags exits with $code", async ({ flags, code, message }) => {
     const put = ["put", "k", "v", "--url", url, "--timeout", "500ms", ...flags];
     const ended = await first.kvorum(put, { files });
-    expect(ended.err).toContain(says);
+    expect(ended.err).toContain(message);
     expect(ended.code).toBe(code);
   });
 });
 
 describe("a retry", () => {
   it("is made while the error is retryable", async () => {
-    second.answer = () => problem(503, "unavailable", refused);
-    first.answer = () => (first.requests.length < 3 ? problem(429, "too_busy", refused) : done);
+    second.respond = () => problem(503, "unavailable", refused);
+    first.respond = () => (first.requests.length < 3 ? problem(429, "too_busy", refused) : done);
     expect(await kvorum("put", "k", "v")).toMatchObject({ code: 0 });
     expect(second.requests.length).toBe(2);
   });
@@ -109,17 +109,21 @@ describe("a retry", () => {
   it("uses the server's clock also when the first address is down", async () => {
     first.close();
     const headers = { date: "Tue, 06 May 2031 07:08:09 GMT" };
-    second.answer = () =>
+    second.respond = () =>
       second.requests.length === 1 ? { ...problem(400, "bad_parameter"), headers } : done;
     expect(await kvorum("incr", "k")).toMatchObject({ code: 0 });
   });
 
   it.each([
-    { name: "that is generated", argv: [], id: /^[\da-f]{8}-[\da-f]{4}-7[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}$/ },
+    {
+      name: "that is generated",
+      argv: [],
+      id: /^[\da-f]{8}-[\da-f]{4}-7[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}$/,
+    },
     { name: "from --id", argv: ["--id", "a1"], id: /^a1$/ },
   ])("reuses an idempotency key $name after an unknown outcome", async ({ argv, id }) => {
-    first.answer = () => (first.requests.length === 1 ? "hang up" : problem(504, "timeout", unknown));
-    second.answer = () => (second.requests.length === 1 ? problem(503, "unavailable", refused) : done);
+    first.respond = () => (first.requests.length === 1 ? "hang up" : problem(504, "timeout", unknown));
+    second.respond = () => (second.requests.length === 1 ? problem(503, "unavailable", refused) : done);
     expect(await kvorum("put", "k", "v", ...argv)).toMatchObject({ code: 0 });
     const ids = [...first.requests, ...second.requests].map(({ headers }) => headers["idempotency-key"]);
     expect(ids.length).toBe(4);
@@ -134,8 +138,8 @@ describe("a retry", () => {
       vi.setSystemTime(Date.now());
       const serverMs = Date.parse("2031-05-06T07:08:09Z");
       const headers = { date: new Date(serverMs).toUTCString() };
-      first.answer = () => ({ ...problem(400, code), headers });
-      second.answer = () => done;
+      first.respond = () => ({ ...problem(400, code), headers });
+      second.respond = () => done;
       expect(await kvorum("incr", "k")).toMatchObject({ code: 0 });
       const id = String(second.requests[0]?.headers["idempotency-key"]);
       expect(Number.parseInt(id.slice(0, 13).replace("-", ""), 16)).toBe(serverMs);
@@ -164,8 +168,8 @@ describe("a retry", () => {
       code: 6,
     },
   ])("$name", async ({ answer, code }) => {
-    first.answer = () => "hang up";
-    second.answer = () => answer;
+    first.respond = () => "hang up";
+    second.respond = () => answer;
     expect(await kvorum("put", "k", "v", "--if-absent", "--id", "a1", "--timeout", "30s")).toMatchObject({
       code,
     });

@@ -83,7 +83,7 @@ export function openApi(
   const call = (request: Request): Promise<Reply> => send(request, replyOf);
   return {
     call,
-    json: async (request) => parseAnswer(new TextDecoder().decode((await call(request)).body)),
+    json: async (request) => parseResponse(new TextDecoder().decode((await call(request)).body)),
     lines: (request, endless = false) => {
       const headers = { ...request.headers, accept: "application/x-ndjson" };
       return send({ ...request, headers }, (response) =>
@@ -137,7 +137,7 @@ export function tlsReader(values: Context["values"], io: Context["io"]): () => P
 }
 
 /** @throws CommandError if the text is not JSON, as when the server is not Kvorum */
-export function parseAnswer(text: string): unknown {
+export function parseResponse(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {

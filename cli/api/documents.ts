@@ -4,7 +4,7 @@ import type { Context } from "../command.ts";
 import { CommandError, exitCodes } from "../exit-codes.ts";
 import { type Column, facts, table } from "../output/table.ts";
 import { type Api, openApi } from "./api.ts";
-import type { Answered } from "./response-types.ts";
+import type { Received } from "./response-types.ts";
 
 /** A JSON object whose fields are read by name. */
 export type Document = Readonly<Record<string, unknown>>;
@@ -22,8 +22,8 @@ export async function fetchOne<Name extends SchemaName>(
   context: Context,
   path: string,
   query: Readonly<Record<string, string>> = {},
-): Promise<Answered<Name>> {
-  return asDocument(await openApi(context).json({ method: "GET", path, query })) as Answered<Name>;
+): Promise<Received<Name>> {
+  return asDocument(await openApi(context).json({ method: "GET", path, query })) as Received<Name>;
 }
 
 /** Fetches all pages of a list. */
@@ -31,8 +31,8 @@ export async function fetchAll<Name extends SchemaName>(
   api: Api,
   path: string,
   query: Readonly<Record<string, string>> = {},
-): Promise<readonly Answered<Name>[]> {
-  const items: Answered<Name>[] = [];
+): Promise<readonly Received<Name>[]> {
+  const items: Received<Name>[] = [];
   let cursor: string | undefined;
   do {
     const more = cursor === undefined ? query : { ...query, cursor };
@@ -46,8 +46,8 @@ export async function fetchAll<Name extends SchemaName>(
 }
 
 /** Prints a document: as JSON with `--json`, otherwise as `toText` formats it. */
-export function print(context: Context, document: object, forPeople: () => string): number {
-  context.io.out(context.values.get(json, false) ? `${JSON.stringify(document)}\n` : forPeople());
+export function print(context: Context, document: object, toText: () => string): number {
+  context.io.out(context.values.get(json, false) ? `${JSON.stringify(document)}\n` : toText());
   return exitCodes.ok;
 }
 

@@ -1,7 +1,7 @@
 import type { ApiType, SchemaName } from "#proto";
 
 /** A response with every field optional: an older server omits fields, and a newer one adds some. */
-export type Answered<Name extends SchemaName> = Partly<ApiType<Name>>;
+export type Received<Name extends SchemaName> = Partly<ApiType<Name>>;
 
 type Partly<T> = T extends readonly (infer Item)[]
   ? readonly Partly<Item>[]

@@ -15,9 +15,9 @@ it.each([
   { line: "config set a=1 b=2 c=3", args: ["set", "a=1", "b=2", "c=3"] },
   { line: "watch k -- sh --json -- x", args: ["k"], passed: ["sh", "--json", "--", "x"] },
 ])("reads $line", ({ line, args, flags = {}, passed = [] }) => {
-  const wish = parseArguments(line.split(" "), commands);
-  expect(wish).toMatchObject({ kind: "run", args, passed });
-  expect(wish.kind === "run" && Object.fromEntries(wish.flags)).toEqual(flags);
+  const parsed = parseArguments(line.split(" "), commands);
+  expect(parsed).toMatchObject({ kind: "run", args, passed });
+  expect(parsed.kind === "run" && Object.fromEntries(parsed.flags)).toEqual(flags);
 });
 
 it.each([

@@ -1,7 +1,7 @@
 import type { Command } from "../command.ts";
 import { type FlagTexts, UsageError } from "./setting.ts";
 
-export type Wish =
+export type ParsedArguments =
   | { readonly kind: "version" }
   /** Without `command`: the overview. */
   | { readonly kind: "help"; readonly command?: Command }
@@ -18,7 +18,7 @@ export type Wish =
  * Parses a command line. A library for this would take longer to load than `kvorum get` takes to run.
  * @throws UsageError that names the invalid argument
  */
-export function parseArguments(argv: readonly string[], commands: readonly Command[]): Wish {
+export function parseArguments(argv: readonly string[], commands: readonly Command[]): ParsedArguments {
   const [name = "", ...words] = argv;
   if (name === "--version") return { kind: "version" };
   if (isHelp(name)) return { kind: "help" };

@@ -1,8 +1,8 @@
-import type { Answered } from "../api/response-types.ts";
+import type { Received } from "../api/response-types.ts";
 import { blockerText } from "../exit-codes.ts";
 import { bytesText, type Column, show, table } from "./table.ts";
 
-const stepColumns: readonly Column<Answered<"Step">>[] = [
+const stepColumns: readonly Column<Received<"Step">>[] = [
   { title: "SHARD", cell: (step) => step.shard, right: true },
   { title: "ACTION", cell: (step) => step.action },
   { title: "FROM", cell: (step) => step.from },
@@ -13,7 +13,7 @@ const stepColumns: readonly Column<Answered<"Step">>[] = [
 ];
 
 /** Formats a plan: its steps with their reasons, its blockers, and its effect on the imbalance. */
-export function planText(plan: Answered<"Plan">, dry: boolean): string {
+export function planText(plan: Received<"Plan">, dry: boolean): string {
   const { steps = [], blockers = [], imbalance: { before, after } = {} } = plan;
   const lines: string[] = [];
   if (steps.length > 0) {
@@ -23,7 +23,7 @@ export function planText(plan: Answered<"Plan">, dry: boolean): string {
       `${steps.length} ${steps.length === 1 ? "step" : "steps"}, ${bytesText(bytes)}, about ${eta}\n`,
     );
     lines.push(table(stepColumns, steps));
-  } else lines.push(`${nothing(show(plan.reason), blockers.length > 0)}\n`);
+  } else lines.push(`${emptyPlanText(show(plan.reason), blockers.length > 0)}\n`);
   if (blockers.length > 0) lines.push("blocked by:\n", ...blockers.map((each) => `  ${blockerText(each)}\n`));
   if (before !== undefined) lines.push(`imbalance ${percent(before)} → ${percent(after)}\n`);
   if (steps.length > 0 && typeof plan.reason === "string" && plan.reason !== "") {
@@ -35,7 +35,7 @@ export function planText(plan: Answered<"Plan">, dry: boolean): string {
   return lines.join("");
 }
 
-function nothing(reason: string, blocked: boolean): string {
+function emptyPlanText(reason: string, blocked: boolean): string {
   return blocked || reason.startsWith("nothing to do") ? reason : `nothing to do: ${reason}`;
 }
 

@@ -1,5 +1,5 @@
 import { fetchOne, print } from "../api/documents.ts";
-import type { Answered } from "../api/response-types.ts";
+import type { Received } from "../api/response-types.ts";
 import { json } from "../args/flags.ts";
 import type { Context, Io } from "../command.ts";
 import { CommandError, exitCodes } from "../exit-codes.ts";
@@ -7,9 +7,9 @@ import { durationText } from "./plan.ts";
 import { show } from "./table.ts";
 
 const drawMs = 250;
-const lookMs = 1_000;
+const pollMs = 1_000;
 /** Consecutive polls that may fail, for example while placement elects a leader. */
-const missesMax = 30;
+const failuresMax = 30;
 const barColumns = 24;
 
 /**
@@ -19,27 +19,27 @@ const barColumns = 24;
  */
 export async function follow(context: Context, id: string, done: string): Promise<number> {
   const { io } = context;
-  const drawn = io.errIsTerminal ? bar(io) : lines(io);
-  let misses = 0;
+  const display = io.errIsTerminal ? bar(io) : lines(io);
+  let failures = 0;
   for (;;) {
-    const found = await look(context, id);
+    const found = await poll(context, id);
     if (found instanceof CommandError) {
-      misses += 1;
-      if (misses > missesMax) throw found;
-      drawn.show({ state: "running", blocked_by: found.message });
+      failures += 1;
+      if (failures > failuresMax) throw found;
+      display.show({ state: "running", blocked_by: found.message });
     } else {
-      misses = 0;
-      drawn.show(found);
+      failures = 0;
+      display.show(found);
       if (found.state !== "running") {
-        drawn.end();
+        display.end();
         return ended(context, found, done);
       }
     }
-    await io.sleep(io.errIsTerminal ? drawMs : lookMs);
+    await io.sleep(io.errIsTerminal ? drawMs : pollMs);
   }
 }
 
-async function look(context: Context, id: string): Promise<Answered<"Operation"> | CommandError> {
+async function poll(context: Context, id: string): Promise<Received<"Operation"> | CommandError> {
   try {
     return await fetchOne<"Operation">(context, `/v1/admin/operations/${encodeURIComponent(id)}`);
   } catch (error) {
@@ -48,7 +48,7 @@ async function look(context: Context, id: string): Promise<Answered<"Operation">
   }
 }
 
-function ended(context: Context, operation: Answered<"Operation">, done: string): number {
+function ended(context: Context, operation: Received<"Operation">, done: string): number {
   const { id, state, detail, reason } = operation;
   if (state === "done") return print(context, operation, () => `${done}\n`);
   if (context.values.get(json, false)) context.io.out(`${JSON.stringify(operation)}\n`);
@@ -59,13 +59,13 @@ function ended(context: Context, operation: Answered<"Operation">, done: string)
   );
 }
 
-interface Drawn {
-  show(operation: Answered<"Operation">): void;
+interface ProgressDisplay {
+  show(operation: Received<"Operation">): void;
   end(): void;
 }
 
 /** A progress bar that is redrawn in place. */
-function bar(io: Io): Drawn {
+function bar(io: Io): ProgressDisplay {
   const erase = "\r\u001b[K";
   return {
     show(operation) {
@@ -82,7 +82,7 @@ function bar(io: Io): Drawn {
 }
 
 /** Prints a line for each change of progress. */
-function lines(io: Io): Drawn {
+function lines(io: Io): ProgressDisplay {
   let last = "";
   return {
     show(operation) {
@@ -96,7 +96,7 @@ function lines(io: Io): Drawn {
   };
 }
 
-function statusText(operation: Answered<"Operation">): string {
+function statusText(operation: Received<"Operation">): string {
   const { progress, steps_done: steps, steps_total: total, eta_ms: eta, blocked_by: blocked } = operation;
   return [
     ...(typeof progress === "number" ? [`${Math.floor(progress * 100)} %`] : []),

@@ -2,8 +2,8 @@ import { asDocument, type Document } from "../api/documents.ts";
 import { describeProblem } from "../exit-codes.ts";
 
 /** Formats the result of one operation on a key. */
-export function answerText(answer: Document): string {
-  const { error, value, deleted, expires, revision } = answer;
+export function resultText(result: Document): string {
+  const { error, value, deleted, expires, revision } = result;
   if (error !== undefined) return describeProblem(asDocument(error));
   if (typeof deleted === "boolean") return deleted ? "deleted" : "was absent";
   if (value === null) return "absent";

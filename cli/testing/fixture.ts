@@ -4,15 +4,15 @@ import type { AddressInfo } from "node:net";
 import { Readable } from "node:stream";
 import { run } from "../run.ts";
 
-export interface Answer {
+export interface MockResponse {
   readonly status?: number;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array;
   /** What the server does after the body, instead of ending the response. */
-  readonly behind?: "hang up" | "go on";
+  readonly afterBody?: "hang up" | "go on";
 }
 
-export interface Asked {
+export interface MockRequest {
   readonly method: string;
   /** Without `timeout`, which every request has. */
   readonly url: string;
@@ -39,9 +39,9 @@ export interface Given {
 }
 
 /** A scripted HTTP server, and a way to run the command against it. */
-export class CliBench {
-  readonly requests: Asked[] = [];
-  answer: (asked: Asked) => Answer | "hang up" | "silence" = () => ({});
+export class CliFixture {
+  readonly requests: MockRequest[] = [];
+  respond: (received: MockRequest) => MockResponse | "hang up" | "silence" = () => ({});
   /** Simulates Ctrl-C. */
   stop: () => void = () => {};
   url = "";
@@ -51,11 +51,11 @@ export class CliBench {
     this.#server = createServer((request, response) => void this.#handle(request, response));
   }
 
-  static async open(): Promise<CliBench> {
-    const bench = new CliBench();
-    await new Promise<void>((resolve) => bench.#server.listen(0, "127.0.0.1", resolve));
-    bench.url = `http://127.0.0.1:${(bench.#server.address() as AddressInfo).port}`;
-    return bench;
+  static async open(): Promise<CliFixture> {
+    const fixture = new CliFixture();
+    await new Promise<void>((resolve) => fixture.#server.listen(0, "127.0.0.1", resolve));
+    fixture.url = `http://127.0.0.1:${(fixture.#server.address() as AddressInfo).port}`;
+    return fixture;
   }
 
   close(): void {
@@ -114,36 +114,36 @@ export class CliBench {
       // The client timed out, or the test closed the server, before the request was complete.
       return;
     }
-    const { method = "", url: whole = "", headers } = request;
-    const [, url = whole, timeout] = /^(.*)[?&]timeout=(\d+)ms$/.exec(whole) ?? [];
-    const asked = {
+    const { method = "", url: target = "", headers } = request;
+    const [, url = target, timeout] = /^(.*)[?&]timeout=(\d+)ms$/.exec(target) ?? [];
+    const received = {
       method,
       url,
       timeoutMs: Number(timeout),
       headers,
       body: Buffer.concat(chunks).toString(),
     };
-    this.requests.push(asked);
-    const answer = this.answer(asked);
+    this.requests.push(received);
+    const answer = this.respond(received);
     if (answer === "hang up") {
       request.socket.destroy();
       return;
     }
     if (answer === "silence") return;
     response.writeHead(answer.status ?? 200, answer.headers);
-    if (answer.behind === undefined) response.end(answer.body);
-    else response.write(answer.body, () => answer.behind === "hang up" && request.socket.destroy());
+    if (answer.afterBody === undefined) response.end(answer.body);
+    else response.write(answer.body, () => answer.afterBody === "hang up" && request.socket.destroy());
   }
 }
 
 /** The URL of a server that has just closed, so that connections to it are refused. */
 export async function closedUrl(): Promise<string> {
-  const server = await CliBench.open();
+  const server = await CliFixture.open();
   server.close();
   return server.url;
 }
 
-export function problem(status: number, code: string, more: object = {}): Answer {
+export function problem(status: number, code: string, more: object = {}): MockResponse {
   return {
     status,
     headers: { "content-type": "application/problem+json" },

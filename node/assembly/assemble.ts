@@ -4,11 +4,11 @@ import { defaultTiming } from "#raft/host";
 import type { Cancel } from "#runtime";
 import { JoinExchange } from "#transport";
 import { firstClusterId } from "../identity/cluster-ids.ts";
-import { type Member, readIdentity, type Wish, writeIdentity } from "../identity/identity.ts";
+import { type BootstrapSpec, type Member, readIdentity, writeIdentity } from "../identity/identity.ts";
 import { leftBehindText } from "../identity/other-clusters.ts";
 import { DirectoryFence } from "../lineage/fence.ts";
 import { AssembledNode } from "./node.ts";
-import { type AssembleOptions, supportsOf } from "./options.ts";
+import { type AssembleOptions, supportedVersionOf } from "./options.ts";
 
 export type AssembleResult =
   | { readonly ok: true; readonly node: AssembledNode }
@@ -21,28 +21,31 @@ export type AssembleResult =
  * @returns a function that cancels the start, if `done` has not been called yet
  */
 export function assembleNode(options: AssembleOptions, done: (result: AssembleResult) => void): () => void {
-  if (!isName(options.name)) return refuseNow(done, `invalid node name: ${options.name}`);
-  if (!isName(options.cluster)) return refuseNow(done, `invalid cluster name: ${options.cluster}`);
+  if (!isName(options.name)) return rejectNow(done, `invalid node name: ${options.name}`);
+  if (!isName(options.cluster)) return rejectNow(done, `invalid cluster name: ${options.cluster}`);
   const identity = readIdentity(options.engine);
   if (identity !== undefined && identity.cluster !== options.cluster) {
-    return refuseNow(
+    return rejectNow(
       done,
       `this is the data directory of cluster ${identity.cluster}, not ${options.cluster}`,
     );
   }
   if (identity !== undefined && identity.name !== options.name) {
-    return refuseNow(done, `this is the data directory of node ${identity.name}, not ${options.name}`);
+    return rejectNow(done, `this is the data directory of node ${identity.name}, not ${options.name}`);
   }
   const { nodeId } = options;
   if (nodeId !== undefined && identity?.kind === "member" && identity.nodeId !== nodeId)
-    return refuseNow(done, `this is the data directory of node ${identity.nodeId}, not ${nodeId}`);
-  const tooOld = whyTooOld(supportsOf(options), identity?.kind === "member" ? identity.clusterVersion : 1);
-  if (tooOld !== undefined) return refuseNow(done, tooOld);
+    return rejectNow(done, `this is the data directory of node ${identity.nodeId}, not ${nodeId}`);
+  const tooOld = whyTooOld(
+    supportedVersionOf(options),
+    identity?.kind === "member" ? identity.clusterVersion : 1,
+  );
+  if (tooOld !== undefined) return rejectNow(done, tooOld);
   if (identity?.kind === "member" && identity.leftBehindBy !== undefined)
-    return refuseNow(done, leftBehindText(identity, identity.leftBehindBy));
+    return rejectNow(done, leftBehindText(identity, identity.leftBehindBy));
   // R30: --bootstrap on a directory that holds a node does nothing.
   if (identity?.kind === "member") return startMember(options, identity, { members: [], isNew: false }, done);
-  return new Entry(options, identity?.nonce, done).begin();
+  return new Enrollment(options, identity?.nonce, done).start();
 }
 
 /**
@@ -68,7 +71,7 @@ function startMember(
   };
 }
 
-function refuseNow(done: (result: AssembleResult) => void, refusal: string): () => void {
+function rejectNow(done: (result: AssembleResult) => void, refusal: string): () => void {
   done({ ok: false, refusal });
   return () => {};
 }
@@ -78,10 +81,10 @@ const firstNodeId: NodeId = 1;
 /** How long a bootstrapping node probes for a cluster of the same name before it creates one (R30). */
 const probeMs = 1_000;
 /** The timeout of one join request. The node logs each timeout and tries again. */
-const askMs = 10_000;
+const joinTimeoutMs = 10_000;
 
 /** Gives an empty data directory its identity, by joining or bootstrapping a cluster. */
-class Entry {
+class Enrollment {
   readonly #options: AssembleOptions;
   readonly #nonce: string;
   readonly #isNew: boolean;
@@ -91,9 +94,9 @@ class Entry {
 
   constructor(options: AssembleOptions, nonce: string | undefined, done: (result: AssembleResult) => void) {
     const { logger, cluster, wire, random, bootstrap } = options;
-    const drawn = `x${random.hex(8)}`;
+    const randomAddress = `x${random.hex(8)}`;
     const nodeId = bootstrap === undefined ? options.nodeId : firstNodeId;
-    const self = nodeId === undefined ? drawn : addressOf(nodeId);
+    const self = nodeId === undefined ? randomAddress : addressOf(nodeId);
     this.#options = options;
     this.#nonce = nonce ?? random.hex(16);
     this.#isNew = nonce === undefined;
@@ -101,7 +104,7 @@ class Entry {
     this.#done = done;
   }
 
-  begin(): () => void {
+  start(): () => void {
     if (this.#options.bootstrap === undefined) this.#join();
     else this.#bootstrap(this.#options.bootstrap);
     return () => this.#close();
@@ -112,16 +115,16 @@ class Entry {
     this.#joins.close();
   }
 
-  #refuse(refusal: string): void {
+  #reject(refusal: string): void {
     this.#close();
     this.#done({ ok: false, refusal });
   }
 
-  #bootstrap(wish: Wish): void {
+  #bootstrap(spec: BootstrapSpec): void {
     const { cluster, name, clock } = this.#options;
     this.#cancel = probeCluster({ joins: this.#joins, clock }, probeMs, (clusterId) => {
       if (clusterId !== undefined) {
-        return this.#refuse(
+        return this.#reject(
           `cluster ${cluster} already exists (${clusterId}): start this node without --bootstrap to join it`,
         );
       }
@@ -132,48 +135,51 @@ class Entry {
         clusterId: firstClusterId(this.#nonce),
         nodeId: firstNodeId,
       };
-      this.#become({ kind: "member", ...id, clusterVersion: supportsOf(this.#options), wish }, []);
+      this.#become(
+        { kind: "member", ...id, clusterVersion: supportedVersionOf(this.#options), bootstrap: spec },
+        [],
+      );
     });
   }
 
   #join(): void {
     const { engine, name, cluster } = this.#options;
-    if (!this.#isNew) return this.#ask();
+    if (!this.#isNew) return this.#sendJoin();
     // The nonce is durable before it is sent, so a node that crashes while joining retries with the same one.
     writeIdentity(engine, { kind: "joining", cluster, name, nonce: this.#nonce }, (error) => {
-      if (error !== undefined) this.#refuse(`the data directory cannot be written: ${error.message}`);
-      else this.#ask();
+      if (error !== undefined) this.#reject(`the data directory cannot be written: ${error.message}`);
+      else this.#sendJoin();
     });
   }
 
-  #ask(): void {
+  #sendJoin(): void {
     const { name, cluster, http, labels, version, clock, logger } = this.#options;
-    const supports = supportsOf(this.#options);
+    const supports = supportedVersionOf(this.#options);
     const request = { nonce: this.#nonce, name, http, labels, version, supports };
-    this.#cancel = askToJoin({ joins: this.#joins, clock }, request, askMs, (outcome) => {
-      if (outcome.kind === "refused") return this.#refuse(outcome.detail);
+    this.#cancel = askToJoin({ joins: this.#joins, clock }, request, joinTimeoutMs, (outcome) => {
+      if (outcome.kind === "refused") return this.#reject(outcome.detail);
       if (outcome.kind === "joined") {
         const { clusterId, nodeId, members } = outcome;
         const member = { kind: "member", cluster, name, nonce: this.#nonce, clusterId, nodeId } as const;
         // The response to the node's first report brings the real cluster version.
         return this.#become({ ...member, clusterVersion: 1 }, members);
       }
-      const why = outcome.heard ? whyHeard(this.#options) : "no node of the cluster responds";
+      const why = outcome.heard ? whyNotAdmitted(this.#options) : "no node of the cluster responds";
       logger.info({ cluster, why }, "still waiting to join the cluster");
-      this.#ask();
+      this.#sendJoin();
     });
   }
 
   #become(identity: Member, members: readonly NodeId[]): void {
     writeIdentity(this.#options.engine, identity, (error) => {
-      if (error !== undefined) return this.#refuse(`the data directory cannot be written: ${error.message}`);
+      if (error !== undefined) return this.#reject(`the data directory cannot be written: ${error.message}`);
       this.#close();
       this.#cancel = startMember(this.#options, identity, { members, isNew: this.#isNew }, this.#done);
     });
   }
 }
 
-function whyHeard({ nodeId }: AssembleOptions): string {
+function whyNotAdmitted({ nodeId }: AssembleOptions): string {
   const noLeader = "placement has no leader";
   return nodeId === undefined
     ? noLeader

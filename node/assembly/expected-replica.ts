@@ -2,13 +2,13 @@ import { type GroupId, placementGroup, type ReplicaId } from "#proto";
 import type { RouteCache } from "#router/routing";
 
 /** Replica IDs are global. Placement may have allocated this many since the node's last route update. */
-const unheardOfMax = 4096;
+const unseenIdsMax = 4096;
 
 /**
  * Whether placement can have assigned this replica to the node (R40). A replica of an unknown group, or with an
  * implausibly high ID, would stay on disk and block the real replica that may come later (R34).
  */
-export function isExpected(
+export function isExpectedReplica(
   routes: Pick<RouteCache, "shard" | "keyspaces">,
   group: GroupId,
   replica: ReplicaId,
@@ -19,5 +19,5 @@ export function isExpected(
     for (const { shard } of sorted)
       for (const { replicaId } of shard.replicas) highest = Math.max(highest, replicaId);
   }
-  return replica <= highest + unheardOfMax;
+  return replica <= highest + unseenIdsMax;
 }

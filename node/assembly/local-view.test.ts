@@ -2,24 +2,24 @@ import { describe, expect, it } from "vitest";
 import { TestCluster } from "../testing/cluster.ts";
 import { localView } from "./local-view.ts";
 
-const wish = { shards: 2, replicas: 3, partition: "hash" } as const;
+const spec = { shards: 2, replicas: 3, partition: "hash" } as const;
 
 describe("a node's local view", () => {
   it("shows when each peer was last seen and which groups have a quorum, also after a start without one", () => {
-    const c = new TestCluster(["n1", "n2", "n3"], wish);
-    const look = () => localView(c.node("n3"), "n3", c.clock);
-    c.until("it has met both", () => look().nodes.length === 2);
-    expect(look().nodes.map(({ name, up }) => ({ name, up }))).toEqual([
+    const c = new TestCluster(["n1", "n2", "n3"], spec);
+    const view = () => localView(c.node("n3"), "n3", c.clock);
+    c.until("it has met both", () => view().nodes.length === 2);
+    expect(view().nodes.map(({ name, up }) => ({ name, up }))).toEqual([
       { name: "n1", up: true },
       { name: "n2", up: true },
     ]);
-    expect(look().groups.map((group) => group.has_quorum)).toEqual([true, true, true]);
+    expect(view().groups.map((group) => group.has_quorum)).toEqual([true, true, true]);
 
     const lostMs = c.clock.wallMicros() / 1_000;
     c.crash("n1");
     c.crash("n2");
     c.clock.advance(10_000);
-    const left = look();
+    const left = view();
     for (const { up, heard_at: at } of left.nodes) {
       expect(up).toBe(false);
       expect(Math.abs(Date.parse(at ?? "") - lostMs)).toBeLessThan(200);
@@ -30,10 +30,10 @@ describe("a node's local view", () => {
     c.crash("n3");
     c.start("n3");
     c.clock.advance(5_000);
-    expect(look().nodes).toMatchObject([
+    expect(view().nodes).toMatchObject([
       { name: "n1", http: "127.0.0.1:7401", up: false, heard_at: null },
       { name: "n2", http: "127.0.0.1:7402", up: false, heard_at: null },
     ]);
-    expect(look().groups.map((group) => group.has_quorum)).toEqual([false, false, false]);
+    expect(view().groups.map((group) => group.has_quorum)).toEqual([false, false, false]);
   });
 });

@@ -17,8 +17,8 @@ export function localView(node: AssembledNode, name: string, clock: Clock): Loca
     ms === undefined ? null : new Date(Math.floor(wallMs - nowMs + ms)).toISOString();
   const known = new Map([...placement.knownNodes, ...routes.nodes].map((one) => [one.id, one]));
   const nameOf = (id: NodeId): string => (id === nodeId ? name : (known.get(id)?.name ?? `node ${id}`));
-  const heardMs = (id: NodeId): number | undefined => mesh.lastHeardMs(addressOf(id));
-  const isUp = (id: NodeId): boolean => nowMs - (heardMs(id) ?? Number.NEGATIVE_INFINITY) < upMsMax;
+  const lastSeenMs = (id: NodeId): number | undefined => mesh.lastHeardMs(addressOf(id));
+  const isUp = (id: NodeId): boolean => nowMs - (lastSeenMs(id) ?? Number.NEGATIVE_INFINITY) < upMsMax;
 
   const groupOf = (id: GroupId): LocalView["groups"] => {
     const view = host.view(id);
@@ -49,7 +49,7 @@ export function localView(node: AssembledNode, name: string, clock: Clock): Loca
         name: other,
         http,
         up: isUp(id),
-        heard_at: timeOf(heardMs(id)),
+        heard_at: timeOf(lastSeenMs(id)),
       })),
     groups: host.groups().flatMap(groupOf),
   };

@@ -23,9 +23,9 @@ export class MeteredEngine extends EngineWrapper {
 
   override write(batch: Batch, options: { readonly sync: boolean }, done: (error?: Error) => void): void {
     if (!options.sync) return this.inner.write(batch, options, done);
-    const beginMs = this.#clock.nowMs();
+    const startMs = this.#clock.nowMs();
     this.inner.write(batch, options, (error) => {
-      this.#durationsMs[this.#at] = this.#clock.nowMs() - beginMs;
+      this.#durationsMs[this.#at] = this.#clock.nowMs() - startMs;
       this.#at = (this.#at + 1) % window;
       done(error);
     });

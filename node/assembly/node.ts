@@ -17,12 +17,12 @@ import { RouteCache, Router } from "#router/routing";
 import type { Cancel } from "#runtime";
 import { initialRows, ShardService, type ShardSettings } from "#shard";
 import { JoinExchange, Mesh, Rpc, windowsFor } from "#transport";
-import { type Member, type Wish, writeIdentity } from "../identity/identity.ts";
+import { type BootstrapSpec, type Member, writeIdentity } from "../identity/identity.ts";
 import { OtherClusters } from "../identity/other-clusters.ts";
 import type { DirectoryFence } from "../lineage/fence.ts";
-import { isExpected } from "./expected-replica.ts";
+import { isExpectedReplica } from "./expected-replica.ts";
 import { MeteredEngine } from "./metered-engine.ts";
-import { type AssembleOptions, supportsOf } from "./options.ts";
+import { type AssembleOptions, supportedVersionOf } from "./options.ts";
 import { routesWaitFor } from "./readiness.ts";
 
 /** How long a stopping node waits for its leader transfers. */
@@ -134,7 +134,7 @@ export class AssembledNode {
           const machine = group === placementGroup ? this.placement.make() : this.shards.make(group, replica);
           return machine === undefined ? undefined : (seams?.wrapMachine?.(machine, group) ?? machine);
         },
-        expects: (group, replica) => isExpected(this.routes, group, replica),
+        expects: (group, replica) => isExpectedReplica(this.routes, group, replica),
       },
       onFatal: (error) => this.#fatal(error),
       onLeadershipChange: (view) => this.#leadershipChanged(view),
@@ -178,7 +178,7 @@ export class AssembledNode {
         statsOf: (group) => this.shards.reportOf(group),
         ratesOf: (group) => this.shards.ratesOf(group),
         frozenOf: (group) => this.shards.machineOf(group)?.frozen,
-        suggestSplit: (group, wish) => this.shards.suggestSplit(group, wish),
+        suggestSplit: (group, spec) => this.shards.suggestSplit(group, spec),
       },
       orders: {
         initialRows: (shard) => initialRows(shard),
@@ -211,7 +211,7 @@ export class AssembledNode {
   #info(): NodeInfo {
     const { name, http, labels, pid, version, clock } = this.#options;
     const startedAtMs = Math.floor(clock.wallMicros() / 1000);
-    return { name, http, labels, pid, version, startedAtMs, supports: supportsOf(this.#options) };
+    return { name, http, labels, pid, version, startedAtMs, supports: supportedVersionOf(this.#options) };
   }
 
   #capacity(): ReturnType<PlacementParts["capacity"]> {
@@ -239,8 +239,8 @@ export class AssembledNode {
     this.mesh.setLimits({ ...windowsFor(maxValueBytes), ...this.#options.transportLimits });
   }
 
-  #setDraining(asked: boolean): void {
-    const draining = asked || this.#stopping;
+  #setDraining(isRequested: boolean): void {
+    const draining = isRequested || this.#stopping;
     this.shards.setDraining(draining);
     if (draining) this.host.drain();
     else this.host.undrain();
@@ -256,7 +256,7 @@ export class AssembledNode {
     this.placement.start();
     this.#others.start();
     this.#findMembers();
-    if (this.#identity.wish !== undefined) this.#createPlacement(this.#identity.wish);
+    if (this.#identity.bootstrap !== undefined) this.#createPlacement(this.#identity.bootstrap);
   }
 
   /**
@@ -276,14 +276,14 @@ export class AssembledNode {
   }
 
   /** Has no effect on later starts, because the host then finds the replica or its tombstone (R30). */
-  #createPlacement(wish: Wish): void {
+  #createPlacement(spec: BootstrapSpec): void {
     const { clusterId, cluster: clusterName, name, nonce } = this.#identity;
     const { clock, http, labels, version } = this.#options;
     const init = bootstrapReplica({
       clusterId,
       clusterName,
-      wish,
-      node: { name, http, labels, version, supports: supportsOf(this.#options), nonce },
+      wish: spec,
+      node: { name, http, labels, version, supports: supportedVersionOf(this.#options), nonce },
       wallMicros: clock.wallMicros(),
     });
     this.host.create(init, () => {});

@@ -3,7 +3,7 @@ import type { HostLimits, HostTiming, MakeCore, StateMachine } from "#raft/host"
 import type { Clock, Logger, Random } from "#runtime";
 import type { Engine } from "#storage";
 import type { TransportLimits, Wire } from "#transport";
-import type { Wish } from "../identity/identity.ts";
+import type { BootstrapSpec } from "../identity/identity.ts";
 
 /** A node's identity and its injected dependencies. */
 export interface AssembleOptions {
@@ -14,7 +14,7 @@ export interface AssembleOptions {
   readonly labels: Readonly<Record<string, string>>;
   /** The ID that the node must have. Default: the next free one. */
   readonly nodeId?: NodeId;
-  readonly bootstrap?: Wish;
+  readonly bootstrap?: BootstrapSpec;
   readonly engine: Engine;
   readonly wire: Wire;
   /** A separate connection for snapshots. Default: `wire`. */
@@ -38,6 +38,6 @@ export interface AssembleOptions {
   };
 }
 
-export function supportsOf({ supports }: AssembleOptions): number {
+export function supportedVersionOf({ supports }: AssembleOptions): number {
   return supports ?? supportedClusterVersion;
 }

@@ -2,7 +2,7 @@ import { type ClusterId, encode, FieldReader, type NodeId } from "#proto";
 import { type Batch, type Engine, guardIdentity, identityKey, unguardIdentity } from "#storage";
 
 /** The default keyspace of a new cluster. */
-export interface Wish {
+export interface BootstrapSpec {
   readonly shards: number;
   readonly replicas: number;
   readonly partition: "hash" | "range";
@@ -24,7 +24,7 @@ export type Identity =
       /** The highest cluster version that this node has seen. */
       readonly clusterVersion: number;
       /** On the bootstrap node: the input for creating the first replica of placement. */
-      readonly wish?: Wish;
+      readonly bootstrap?: BootstrapSpec;
       /** The cluster was recovered under this ID without the node, which must never run in the old cluster again (R43). */
       readonly leftBehindBy?: ClusterId;
     };
@@ -49,7 +49,7 @@ export function readIdentity(engine: Engine): Identity | undefined {
   if (kind === "joining") return { kind, ...base };
   const clusterId = f.text();
   const nodeId = f.integer(1);
-  const wish = f.optional((r) => {
+  const bootstrap = f.optional((r) => {
     const w = new FieldReader(r.any(), "default keyspace");
     return {
       shards: w.integer(1),
@@ -61,7 +61,7 @@ export function readIdentity(engine: Engine): Identity | undefined {
   const leftBehindBy = f.optional((r) => r.text());
   return {
     ...{ kind, ...base, clusterId, nodeId, clusterVersion },
-    ...(wish === undefined ? {} : { wish }),
+    ...(bootstrap === undefined ? {} : { bootstrap }),
     ...(leftBehindBy === undefined ? {} : { leftBehindBy }),
   };
 }
@@ -76,9 +76,9 @@ export function writeIdentity(engine: Engine, identity: Identity, done: (error?:
 export function putIdentity(batch: Batch, identity: Identity): void {
   const fields: unknown[] = [identity.kind, identity.cluster, identity.name, identity.nonce];
   if (identity.kind === "member") {
-    const { wish } = identity;
+    const { bootstrap } = identity;
     fields.push(identity.clusterId, identity.nodeId);
-    fields.push(wish === undefined ? null : [wish.shards, wish.replicas, wish.partition]);
+    fields.push(bootstrap === undefined ? null : [bootstrap.shards, bootstrap.replicas, bootstrap.partition]);
     fields.push(identity.clusterVersion, identity.leftBehindBy ?? null);
   }
   const row = encode(fields);

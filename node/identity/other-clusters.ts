@@ -7,14 +7,14 @@ import { supersedes } from "./cluster-ids.ts";
 import { type Member, writeIdentity } from "./identity.ts";
 
 /** The probe interval of a node that has no contact with placement. */
-const askMs = 1_000;
+const probeMs = 1_000;
 /**
  * The probe interval of placement's leader, which probes for the whole cluster. It is long, because every node
  * responds.
  */
-const leaderAskMs = 10_000;
+const leaderProbeMs = 10_000;
 /** The minimum interval between notices to nodes that a recovery excluded. */
-const tellMs = 50;
+const noticeMs = 50;
 
 export interface OtherClustersParts {
   readonly identity: Member;
@@ -36,9 +36,9 @@ export interface OtherClustersParts {
  */
 export class OtherClusters {
   readonly #parts: OtherClustersParts;
-  #toldAtMs = Number.NEGATIVE_INFINITY;
-  #askedAtMs = Number.NEGATIVE_INFINITY;
-  #stopAnswers: Cancel = () => {};
+  #notifiedAtMs = Number.NEGATIVE_INFINITY;
+  #probedAtMs = Number.NEGATIVE_INFINITY;
+  #cancelProbe: Cancel = () => {};
   #cancel: Cancel = () => {};
   #stopped = false;
 
@@ -47,22 +47,22 @@ export class OtherClusters {
   }
 
   start(): void {
-    this.#parts.mesh.onForeignCluster((from, cluster) => this.met(from, cluster));
-    this.#look();
+    this.#parts.mesh.onForeignCluster((from, cluster) => this.onCluster(from, cluster));
+    this.#poll();
   }
 
   stop(): void {
     this.#stopped = true;
     this.#cancel();
-    this.#stopAnswers();
+    this.#cancelProbe();
   }
 
   /** Handles a packet from another cluster, or a probe response that names one. */
-  met(from: Address, cluster: ClusterId): void {
+  onCluster(from: Address, cluster: ClusterId): void {
     const { identity, placement } = this.#parts;
     if (this.#stopped || cluster === identity.clusterId) return;
-    if (supersedes(identity.clusterId, cluster)) return this.#tell(from);
-    if (supersedes(cluster, identity.clusterId)) return this.#leaveFor(cluster);
+    if (supersedes(identity.clusterId, cluster)) return this.#notify(from);
+    if (supersedes(cluster, identity.clusterId)) return this.#stopForSuccessor(cluster);
     if (placement.reachedQuorum) return;
     const { cluster: name, clusterId } = identity;
     this.#parts.halt();
@@ -71,28 +71,28 @@ export class OtherClusters {
     );
   }
 
-  #look(): void {
+  #poll(): void {
     if (this.#stopped) return;
     const { clock, joins, placement } = this.#parts;
     const nowMs = clock.nowMs();
     const isAlone = placement.leader === undefined || !placement.reachedQuorum;
-    if (isAlone || (placement.leads && nowMs - this.#askedAtMs >= leaderAskMs)) {
-      this.#askedAtMs = nowMs;
-      this.#stopAnswers();
-      this.#stopAnswers = askForClusters(joins, (from, cluster) => this.met(from, cluster));
+    if (isAlone || (placement.leads && nowMs - this.#probedAtMs >= leaderProbeMs)) {
+      this.#probedAtMs = nowMs;
+      this.#cancelProbe();
+      this.#cancelProbe = askForClusters(joins, (from, cluster) => this.onCluster(from, cluster));
     }
-    this.#cancel = clock.after(askMs, () => this.#look());
+    this.#cancel = clock.after(probeMs, () => this.#poll());
   }
 
   /** An empty packet is enough: the cluster ID in its header is the proof. */
-  #tell(to: Address): void {
+  #notify(to: Address): void {
     const nowMs = this.#parts.clock.nowMs();
-    if (nowMs - this.#toldAtMs < tellMs) return;
-    this.#toldAtMs = nowMs;
+    if (nowMs - this.#notifiedAtMs < noticeMs) return;
+    this.#notifiedAtMs = nowMs;
     this.#parts.mesh.send(to, "event", noBytes);
   }
 
-  #leaveFor(cluster: ClusterId): void {
+  #stopForSuccessor(cluster: ClusterId): void {
     const { identity, engine, logger, halt, onFatal } = this.#parts;
     halt();
     logger.error({ cluster }, "the cluster was recovered without this node");

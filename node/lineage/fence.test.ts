@@ -31,14 +31,14 @@ function imageOf(cluster: TestCluster, name: string): MemoryDisk {
 /** Starts n3 on `image`, as the host "copy". */
 function startCopy(cluster: TestCluster, image: MemoryDisk, options = {}): void {
   image.crash(seededRandom(0), { keep: "all" });
-  cluster.refusals.delete("copy");
+  cluster.rejections.delete("copy");
   cluster.disks.set("copy", image);
   cluster.start("copy", { name: "n3", ...options });
 }
 
 function rejectionOf(cluster: TestCluster, name: string): string {
-  cluster.until(`${name} is rejected`, () => cluster.refusals.has(name));
-  return cluster.refusals.get(name)!;
+  cluster.until(`${name} is rejected`, () => cluster.rejections.has(name));
+  return cluster.rejections.get(name)!;
 }
 
 /** Advances time until `name` has stopped itself. @returns its reason */
@@ -72,9 +72,9 @@ describe("R1: a copied data directory", () => {
       startCopy(cluster, image);
       cluster.until(
         "one runs, one is rejected",
-        () => cluster.nodes.size === 3 && cluster.refusals.size === 1,
+        () => cluster.nodes.size === 3 && cluster.rejections.size === 1,
       );
-      expect([...cluster.refusals.values()][0]).toMatch(duplicate);
+      expect([...cluster.rejections.values()][0]).toMatch(duplicate);
       cluster.crash("n2");
       write(cluster, 2);
     },
@@ -119,7 +119,7 @@ describe("R1: a copied data directory", () => {
     expect(cluster.node("n1").mesh.stats.dropped.unverified_boot).toBeGreaterThan(0);
     connect(cluster, "copy", names, true);
     expect(exitOf(cluster, "copy")).toMatch(outdated);
-    cluster.until("the original still serves", () => cluster.isWhole);
+    cluster.until("the original still serves", () => cluster.isHealthy);
   });
 
   it("does not process the packets that are meant for the original", () => {
@@ -165,7 +165,7 @@ describe("R1: a data directory from an older disk image", () => {
     startCopy(cluster, image);
     expect(rejectionOf(cluster, "copy")).toMatch(outdated);
     cluster.start("n3");
-    cluster.until("whole", () => cluster.nodes.size === 3 && cluster.isWhole);
+    cluster.until("whole", () => cluster.nodes.size === 3 && cluster.isHealthy);
   });
 
   it("is accepted if all nodes return to images of one moment", () => {
@@ -178,7 +178,7 @@ describe("R1: a data directory from an older disk image", () => {
       cluster.disks.set(name, images[i]!);
     }
     for (const name of names) cluster.start(name);
-    cluster.until("whole", () => cluster.nodes.size === 3 && cluster.isWhole);
+    cluster.until("whole", () => cluster.nodes.size === 3 && cluster.isHealthy);
     expect([cluster.get("k0").kind, cluster.get("later").kind]).toEqual(["found", "absent"]);
   });
 
@@ -191,7 +191,7 @@ describe("R1: a data directory from an older disk image", () => {
     );
     const image = imageOf(cluster, "n3");
     write(cluster, 20);
-    cluster.until("level", () => cluster.isLevel);
+    cluster.until("level", () => cluster.isCaughtUp);
     cluster.crash("n3");
     startCopy(cluster, image, { wire: withoutFence(cluster.network.wire("copy")) });
     cluster.until("it runs", () => cluster.nodes.has("copy"));

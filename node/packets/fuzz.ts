@@ -4,11 +4,11 @@ import { type Logger, type Random, seededRandom, silentLogger } from "#runtime";
 import type { AssembledNode } from "../mod.ts";
 import { TestCluster } from "../testing/cluster.ts";
 import { damage } from "./damage.ts";
-import { type Heard, Wiretap } from "./wiretap.ts";
+import { type Captured, Wiretap } from "./wiretap.ts";
 
 const names = ["n1", "n2", "n3"];
-const writesARound = 4;
-const packetsARound = 60;
+const writesPerRound = 4;
+const packetsPerRound = 60;
 
 export interface FuzzResult {
   readonly packets: number;
@@ -23,39 +23,39 @@ export interface FuzzResult {
  */
 export function fuzzPackets(seed: number, rounds: number): FuzzResult {
   const random = seededRandom(`packets ${seed}`);
-  const surprises: unknown[] = [];
-  const options = { logger: listening(surprises) };
+  const errors: unknown[] = [];
+  const options = { logger: errorCollector(errors) };
   const cluster = new TestCluster(names, { shards: 4, replicas: 3, partition: "hash" }, options);
   const tap = new Wiretap(cluster);
   const writes = new Writes(cluster);
   let packets = 0;
   for (let round = 0; round < rounds; round++) {
     // A captured write may be corrupted into a different one, so no checked write may be in flight during the capture.
-    cluster.until("no write is in flight", () => writes.open === 0);
-    tap.listen(200, () => chat(cluster, random));
-    for (let i = 0; i < packetsARound; i++) {
-      say(tap, pick(tap.heard, random), random);
+    cluster.until("no write is in flight", () => writes.inFlight === 0);
+    tap.listen(200, () => generateTraffic(cluster, random));
+    for (let i = 0; i < packetsPerRound; i++) {
+      send(tap, pick(tap.captured, random), random);
       packets += 1;
-      if (i % (packetsARound / writesARound) === 0)
-        writes.begin(`kept/${round}/${i}`, pick([...cluster.nodes.values()], random));
+      if (i % (packetsPerRound / writesPerRound) === 0)
+        writes.start(`kept/${round}/${i}`, pick([...cluster.nodes.values()], random));
       cluster.clock.advance(random.below(8));
     }
-    tap.heard.splice(0, tap.heard.length / 2);
+    tap.captured.splice(0, tap.captured.length / 2);
   }
-  expectWhole(cluster, writes.acknowledged);
+  expectHealthy(cluster, writes.acknowledged);
   for (const name of names) cluster.crash(name);
   for (const name of names) cluster.start(name, options);
-  expectWhole(cluster, writes.acknowledged);
-  if (surprises.length > 0) throw surprises[0];
+  expectHealthy(cluster, writes.acknowledged);
+  if (errors.length > 0) throw errors[0];
   return { packets, kept: writes.acknowledged.length };
 }
 
 /** Collects the errors that handlers throw, which the node only logs. Any error but a ProtocolError is a bug. */
-function listening(surprises: unknown[]): Logger {
+function errorCollector(errors: unknown[]): Logger {
   const logger: Logger = {
     ...silentLogger,
     error: (fields) => {
-      if ("err" in fields && !(fields.err instanceof ProtocolError)) surprises.push(fields.err);
+      if ("err" in fields && !(fields.err instanceof ProtocolError)) errors.push(fields.err);
     },
     child: () => logger,
   };
@@ -63,7 +63,7 @@ function listening(surprises: unknown[]): Logger {
 }
 
 /** Generates traffic of every kind between the nodes. */
-function chat(cluster: TestCluster, random: Random): void {
+function generateTraffic(cluster: TestCluster, random: Random): void {
   for (const node of cluster.nodes.values()) {
     const key = `chat/${random.below(50)}`;
     cluster.write(key, random.hex(10), () => {}, node);
@@ -78,35 +78,35 @@ function chat(cluster: TestCluster, random: Random): void {
   }
 }
 
-function say(tap: Wiretap, { subject, data }: Heard, random: Random): void {
+function send(tap: Wiretap, { subject, data }: Captured, random: Random): void {
   const times = random.chance(0.1) ? 5 : 1;
   const packet = random.chance(0.7) ? damage(data, random) : data;
-  for (let i = 0; i < times; i++) tap.say(subject, packet);
+  for (let i = 0; i < times; i++) tap.send(subject, packet);
 }
 
 /** The writes that are checked. Each key is written once, with itself as the value. */
 class Writes {
   readonly acknowledged: string[] = [];
   /** The number of writes in flight. */
-  open = 0;
+  inFlight = 0;
   readonly #cluster: TestCluster;
 
   constructor(cluster: TestCluster) {
     this.#cluster = cluster;
   }
 
-  begin(key: string, through: AssembledNode): void {
-    this.open += 1;
+  start(key: string, through: AssembledNode): void {
+    this.inFlight += 1;
     const done = ({ kind }: StepOutcome): void => {
-      this.open -= 1;
+      this.inFlight -= 1;
       if (kind === "put") this.acknowledged.push(key);
     };
     this.#cluster.write(key, key, done, through);
   }
 }
 
-function expectWhole(cluster: TestCluster, kept: readonly string[]): void {
-  cluster.until("healthy", () => cluster.nodes.size === names.length && cluster.isWhole);
+function expectHealthy(cluster: TestCluster, kept: readonly string[]): void {
+  cluster.until("healthy", () => cluster.nodes.size === names.length && cluster.isHealthy);
   for (const key of kept) {
     for (const node of cluster.nodes.values()) {
       const found = cluster.get(key, node);
@@ -114,7 +114,7 @@ function expectWhole(cluster: TestCluster, kept: readonly string[]): void {
       throw new Error(`${key} was acknowledged, but now reads as ${JSON.stringify(found)}`);
     }
   }
-  cluster.until("all replicas have caught up", () => cluster.isLevel);
+  cluster.until("all replicas have caught up", () => cluster.isCaughtUp);
 }
 
 function pick<T>(from: readonly T[], random: Random): T {

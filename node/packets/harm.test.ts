@@ -11,7 +11,7 @@ const names = ["n1", "n2", "n3"];
 const group = 1;
 
 /** Three nodes with one shard, and a wiretap that has captured their packets. */
-class Scene {
+class Fixture {
   readonly cluster = new TestCluster(names, { shards: 1, replicas: 3, partition: "hash" });
   readonly tap = new Wiretap(this.cluster);
   readonly leader: string;
@@ -20,7 +20,7 @@ class Scene {
   #written = 0;
 
   constructor() {
-    this.cluster.until("level", () => this.cluster.isLevel);
+    this.cluster.until("level", () => this.cluster.isCaughtUp);
     this.write();
     const leads = (name: string): boolean => this.cluster.node(name).host.view(group)?.role === "leader";
     this.leader = names.find(leads) ?? "nobody";
@@ -44,8 +44,8 @@ class Scene {
     return { group, message: { from: replica, to: this.view(to).replica, term, ...parts }, quiesce: "none" };
   }
 
-  say(parts: Partial<Message> & Pick<Message, "kind">, from = this.leader, to = this.follower): void {
-    this.tap.sayRaft(from, to, [this.message(parts, from, to)]);
+  send(parts: Partial<Message> & Pick<Message, "kind">, from = this.leader, to = this.follower): void {
+    this.tap.sendRaft(from, to, [this.message(parts, from, to)]);
     this.cluster.clock.advance(5);
   }
 
@@ -56,26 +56,26 @@ class Scene {
   }
 
   /** No node has crashed, all serve now and after a restart, and no write is lost. */
-  expectWhole(): void {
+  expectHealthy(): void {
     for (const restarted of [false, true]) {
       if (restarted) for (const name of names) this.cluster.crash(name);
       if (restarted) for (const name of names) this.cluster.start(name);
-      this.cluster.until("whole", () => this.cluster.nodes.size === 3 && this.cluster.isWhole);
+      this.cluster.until("whole", () => this.cluster.nodes.size === 3 && this.cluster.isHealthy);
       this.write();
       for (let i = 1; i <= this.#written; i++)
         for (const node of this.cluster.nodes.values())
           expect(this.cluster.get(`k${i}`, node)).toMatchObject({ kind: "found" });
-      this.cluster.until("level", () => this.cluster.isLevel);
+      this.cluster.until("level", () => this.cluster.isCaughtUp);
     }
   }
 }
 
 describe("R40: no packet from a peer crashes a node or corrupts its disk", () => {
   it("a heartbeat that commits entries that do not exist", () => {
-    const scene = new Scene();
-    scene.say({ kind: "heartbeat", commit: scene.view(scene.follower).lastIndex + 1 });
-    expect(scene.cluster.node(scene.follower).host.stats.messagesRefused).toBe(1);
-    scene.expectWhole();
+    const fixture = new Fixture();
+    fixture.send({ kind: "heartbeat", commit: fixture.view(fixture.follower).lastIndex + 1 });
+    expect(fixture.cluster.node(fixture.follower).host.stats.messagesRefused).toBe(1);
+    fixture.expectHealthy();
   });
 
   it.each([
@@ -87,121 +87,121 @@ describe("R40: no packet from a peer crashes a node or corrupts its disk", () =>
     "voteResponse",
     "timeoutNow",
   ] as const)("a %s of a term that no election could have reached", (kind) => {
-    const scene = new Scene();
+    const fixture = new Fixture();
     const term = 2 ** 48 - 1;
-    const last = scene.view(scene.leader).lastIndex;
+    const last = fixture.view(fixture.leader).lastIndex;
     const rest = { term, index: last, logTerm: term, transfer: true, reject: true, commit: 0 };
-    for (const to of [scene.leader, scene.follower]) scene.say({ kind, ...rest }, scene.other, to);
-    expect(scene.view(scene.follower).term).toBeLessThan(100);
-    scene.expectWhole();
+    for (const to of [fixture.leader, fixture.follower]) fixture.send({ kind, ...rest }, fixture.other, to);
+    expect(fixture.view(fixture.follower).term).toBeLessThan(100);
+    fixture.expectHealthy();
   });
 
   it.each([
     ["bytes that are no entry", { kind: "normal", data: Buffer.from("nonsense") }],
-    [
-      "an unknown operation",
-      { kind: "normal", data: Buffer.of(2, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 99) },
-    ],
+    ["an unknown operation", { kind: "normal", data: Buffer.of(2, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 99) }],
     ["a change of members that is none", { kind: "conf", data: Buffer.from("nonsense") }],
   ] as const)("an entry of %s", (_, entry) => {
-    const scene = new Scene();
-    const { lastIndex: index, term } = scene.view(scene.follower);
-    scene.say({
+    const fixture = new Fixture();
+    const { lastIndex: index, term } = fixture.view(fixture.follower);
+    fixture.send({
       kind: "append",
       index,
       logTerm: term,
       commit: index + 1,
       entries: [{ index: index + 1, term, ...entry }],
     });
-    expect(scene.view(scene.follower).lastIndex).toBe(index);
-    scene.expectWhole();
+    expect(fixture.view(fixture.follower).lastIndex).toBe(index);
+    fixture.expectHealthy();
   });
 
   it("an entry of a later term than its leader's, which would win every election", () => {
-    const scene = new Scene();
-    const { lastIndex: index, term } = scene.view(scene.follower);
+    const fixture = new Fixture();
+    const { lastIndex: index, term } = fixture.view(fixture.follower);
     const entry = { index: index + 1, term: term + 1000, kind: "normal", data: new Uint8Array(0) } as const;
-    scene.say({ kind: "append", index, logTerm: term, commit: 0, entries: [entry] });
-    expect(scene.view(scene.follower).lastIndex).toBe(index);
-    scene.expectWhole();
+    fixture.send({ kind: "append", index, logTerm: term, commit: 0, entries: [entry] });
+    expect(fixture.view(fixture.follower).lastIndex).toBe(index);
+    fixture.expectHealthy();
   });
 
   it("a response with a later term to a quiesced leader", () => {
-    const scene = new Scene();
-    scene.cluster.until("sleep", () => scene.view(scene.leader).quiesced);
-    scene.say(
-      { kind: "heartbeatResponse", term: scene.view(scene.leader).term + 5 },
-      scene.follower,
-      scene.leader,
+    const fixture = new Fixture();
+    fixture.cluster.until("sleep", () => fixture.view(fixture.leader).quiesced);
+    fixture.send(
+      { kind: "heartbeatResponse", term: fixture.view(fixture.leader).term + 5 },
+      fixture.follower,
+      fixture.leader,
     );
-    const leads = (name: string): boolean => scene.view(name).role === "leader";
-    scene.cluster.until("another leader", () => names.some(leads));
-    scene.expectWhole();
+    const leads = (name: string): boolean => fixture.view(name).role === "leader";
+    fixture.cluster.until("another leader", () => names.some(leads));
+    fixture.expectHealthy();
   });
 
   it("entries from a node that does not lead the term", () => {
-    const scene = new Scene();
-    const { lastIndex: index, term } = scene.view(scene.follower);
+    const fixture = new Fixture();
+    const { lastIndex: index, term } = fixture.view(fixture.follower);
     const entry = { index: index + 1, term, kind: "normal", data: new Uint8Array(0) } as const;
-    scene.say({ kind: "append", index, logTerm: term, commit: index + 1, entries: [entry] }, scene.other);
-    expect(scene.view(scene.follower).lastIndex).toBe(index);
-    scene.expectWhole();
+    fixture.send(
+      { kind: "append", index, logTerm: term, commit: index + 1, entries: [entry] },
+      fixture.other,
+    );
+    expect(fixture.view(fixture.follower).lastIndex).toBe(index);
+    fixture.expectHealthy();
   });
 
   it("replicas of groups that do not exist yet, which would block the real ones", () => {
-    const scene = new Scene();
+    const fixture = new Fixture();
     for (const id of [2, 77, 2 ** 32 - 1]) {
       const message = { kind: "heartbeat", from: 1, to: 2 ** 20, term: 1, commit: 0 } as const;
-      scene.tap.sayRaft(scene.leader, scene.follower, [{ group: id, message, quiesce: "none" }]);
+      fixture.tap.sendRaft(fixture.leader, fixture.follower, [{ group: id, message, quiesce: "none" }]);
     }
-    scene.cluster.clock.advance(5);
-    expect(scene.cluster.node(scene.follower).host.groups()).toEqual([0, 1]);
-    scene.expectWhole();
+    fixture.cluster.clock.advance(5);
+    expect(fixture.cluster.node(fixture.follower).host.groups()).toEqual([0, 1]);
+    fixture.expectHealthy();
   });
 
   it("a snapshot that would overwrite the node's own rows", () => {
-    const scene = new Scene();
-    const { replica: from, conf, term } = scene.view(scene.leader);
-    const { replica: to, lastIndex } = scene.view(scene.follower);
+    const fixture = new Fixture();
+    const { replica: from, conf, term } = fixture.view(fixture.leader);
+    const { replica: to, lastIndex } = fixture.view(fixture.follower);
     const logs = [[families.indexOf("raft"), new Uint8Array(0), null]];
     const meta = [lastIndex + 100, term, [conf.voters, [], [], [], false]];
     const end = [0, 0, term, meta, logs, null];
     const chunk = ["chunk", "forged:1", group, from, to, 0, null, end, logs];
-    scene.tap.sayAs(scene.leader, scene.follower, [{ channel: "bulk", body: encode(chunk) }]);
-    scene.cluster.clock.advance(100);
-    scene.expectWhole();
+    fixture.tap.sendAs(fixture.leader, fixture.follower, [{ channel: "bulk", body: encode(chunk) }]);
+    fixture.cluster.clock.advance(100);
+    fixture.expectHealthy();
   });
 });
 
 describe("R40: no packet from a peer locks another peer out", () => {
   /** Between all pairs of nodes, six packets in all. */
-  const everywhere = (scene: Scene, forge: (packet: Uint8Array) => Uint8Array): void => {
+  const everywhere = (fixture: Fixture, forge: (packet: Uint8Array) => Uint8Array): void => {
     for (const from of names) {
       for (const to of names) {
         if (from === to) continue;
-        const { subject, data } = scene.tap.last(from, to);
-        scene.tap.say(subject, forge(data));
+        const { subject, data } = fixture.tap.last(from, to);
+        fixture.tap.send(subject, forge(data));
       }
     }
   };
 
   it("a forged boot id", () => {
-    const scene = new Scene();
-    everywhere(scene, withBoot);
-    scene.cluster.clock.advance(3_000);
-    for (let i = 0; i < 20; i++) scene.write();
-    scene.expectWhole();
+    const fixture = new Fixture();
+    everywhere(fixture, withBoot);
+    fixture.cluster.clock.advance(3_000);
+    for (let i = 0; i < 20; i++) fixture.write();
+    fixture.expectHealthy();
   });
 
   it("a forged position far ahead of the sender's", () => {
-    const scene = new Scene();
-    everywhere(scene, (packet) => withPosition(packet, Number.MAX_SAFE_INTEGER));
+    const fixture = new Fixture();
+    everywhere(fixture, (packet) => withPosition(packet, Number.MAX_SAFE_INTEGER));
     const large = new Uint8Array(1024 * 1024);
     for (let i = 0; i < 40; i++)
-      expect(scene.cluster.put("large", large, scene.cluster.node(scene.follower))).toMatchObject({
+      expect(fixture.cluster.put("large", large, fixture.cluster.node(fixture.follower))).toMatchObject({
         kind: "put",
       });
-    scene.expectWhole();
+    fixture.expectHealthy();
   });
 });
 
@@ -209,35 +209,35 @@ describe("R40: the work that one packet causes is bounded, whatever its size", (
   const packetBytes = 8 * 1024 * 1024;
   const full = (message: PacketMessage): PacketMessage[] =>
     Array<PacketMessage>(Math.floor(packetBytes / (message.body.length + 5))).fill(message);
-  const heartbeats = (scene: Scene, count: number): PacketMessage => {
-    const one = scene.message({ kind: "heartbeat", commit: 0 });
+  const heartbeats = (fixture: Fixture, count: number): PacketMessage => {
+    const one = fixture.message({ kind: "heartbeat", commit: 0 });
     return { channel: "raft", body: raftBody(Array<GroupMessage>(count).fill(one)) };
   };
 
   it.each([
     ["one message of garbage", () => [{ channel: "raft", body: Buffer.alloc(packetBytes, 0x91) } as const]],
     ["many messages of garbage", () => full({ channel: "request", body: Buffer.alloc(16_384, 0x91) })],
-    ["many sound messages", (scene: Scene) => full(heartbeats(scene, 4096))],
+    ["many sound messages", (fixture: Fixture) => full(heartbeats(fixture, 4096))],
   ])("8 MiB with %s: at most the first is read", (_, messages) => {
-    const scene = new Scene();
-    const { mesh } = scene.cluster.node(scene.follower);
+    const fixture = new Fixture();
+    const { mesh } = fixture.cluster.node(fixture.follower);
     const before = structuredClone(mesh.stats);
-    scene.tap.sayInFragments(scene.leader, scene.follower, messages(scene));
-    scene.cluster.clock.advance(5);
+    fixture.tap.sendInFragments(fixture.leader, fixture.follower, messages(fixture));
+    fixture.cluster.clock.advance(5);
     expect(mesh.stats.packetsReassembled).toBe(before.packetsReassembled + 1);
     // Other nodes may have sent messages too.
     expect(mesh.stats.messagesReceived).toBeLessThan(before.messagesReceived + 10);
-    scene.expectWhole();
+    fixture.expectHealthy();
   });
 
   it("many Raft messages are stepped over several turns", () => {
-    const scene = new Scene();
-    const { host } = scene.cluster.node(scene.follower);
+    const fixture = new Fixture();
+    const { host } = fixture.cluster.node(fixture.follower);
     const before = host.stats.turns;
     const bodies = 4;
-    scene.tap.sayAs(scene.leader, scene.follower, Array(bodies).fill(heartbeats(scene, 4096)));
-    scene.cluster.clock.advance(5);
+    fixture.tap.sendAs(fixture.leader, fixture.follower, Array(bodies).fill(heartbeats(fixture, 4096)));
+    fixture.cluster.clock.advance(5);
     expect(host.stats.turns - before).toBeGreaterThanOrEqual(bodies);
-    scene.expectWhole();
+    fixture.expectHealthy();
   });
 });

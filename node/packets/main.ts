@@ -33,12 +33,12 @@ function main(): number {
     } catch (error) {
       total.failed += 1;
       const why = error instanceof Error ? error.stack : String(error);
-      say(
+      print(
         `seed ${seed} FAILED: ${why}\n  replay: npm run packets -- --seeds 1 --from ${seed} --rounds ${rounds}`,
       );
     }
   }
-  say(
+  print(
     `${total.seeds} seeds, ${total.packets} packets, ${total.kept} acknowledged writes, ${total.failed} seeds failed`,
   );
   return total.failed === 0 ? 0 : 1;
@@ -50,7 +50,7 @@ function numberOf(text: string, flag: string): number {
   return value;
 }
 
-function say(line: string): void {
+function print(line: string): void {
   process.stdout.write(`${line}\n`);
 }
 

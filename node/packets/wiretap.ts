@@ -4,14 +4,14 @@ import { inboxSubject, type Wire } from "#transport";
 import { messagesOf, type PacketMessage, withFragments, withMessages } from "#transport/testing/forgery";
 import type { TestCluster } from "../testing/cluster.ts";
 
-export interface Heard {
+export interface Captured {
   readonly subject: string;
   readonly data: Uint8Array;
 }
 
 /** Captures the packets between a test cluster's nodes, and forges packets from them. */
 export class Wiretap {
-  readonly heard: Heard[] = [];
+  readonly captured: Captured[] = [];
   readonly #cluster: TestCluster;
   readonly #wire: Wire;
   #ends: (() => void)[] = [];
@@ -28,7 +28,7 @@ export class Wiretap {
       const subject = inboxSubject("main", "test", addressOf(nodeId));
       this.#ends.push(
         this.#wire.subscribe(subject, (at, data) =>
-          this.heard.push({ subject: at, data: Uint8Array.from(data) }),
+          this.captured.push({ subject: at, data: Uint8Array.from(data) }),
         ),
       );
     }
@@ -37,33 +37,33 @@ export class Wiretap {
     for (const end of this.#ends.splice(0)) end();
   }
 
-  say(subject: string, packet: Uint8Array): void {
+  send(subject: string, packet: Uint8Array): void {
     this.#wire.publish(subject, packet);
   }
 
   /** The last captured packet from `from` to `to`. */
-  last(from: string, to: string): Heard {
+  last(from: string, to: string): Captured {
     const subject = `${inboxSubject("main", "test", this.#address(to)).slice(0, -1)}${this.#address(from)}`;
-    const found = this.heard.findLast((heard) => heard.subject === subject);
+    const found = this.captured.findLast((captured) => captured.subject === subject);
     if (found === undefined) throw new Error(`no packet from ${from} to ${to} was captured`);
     return found;
   }
 
   /** Sends messages as `from` would. */
-  sayAs(from: string, to: string, messages: readonly PacketMessage[]): void {
+  sendAs(from: string, to: string, messages: readonly PacketMessage[]): void {
     const { subject, data } = this.last(from, to);
-    this.say(subject, withMessages(data, messages));
+    this.send(subject, withMessages(data, messages));
   }
 
   /** Like `sendAs`, for messages that exceed the network's payload limit. */
-  sayInFragments(from: string, to: string, messages: readonly PacketMessage[]): void {
+  sendInFragments(from: string, to: string, messages: readonly PacketMessage[]): void {
     const { subject, data } = this.last(from, to);
-    for (const piece of withFragments(data, messages, 512 * 1024)) this.say(subject, piece);
+    for (const piece of withFragments(data, messages, 512 * 1024)) this.send(subject, piece);
   }
 
   /** Sends Raft messages as `from` would. */
-  sayRaft(from: string, to: string, messages: readonly GroupMessage[]): void {
-    this.sayAs(from, to, [{ channel: "raft", body: raftBody(messages) }]);
+  sendRaft(from: string, to: string, messages: readonly GroupMessage[]): void {
+    this.sendAs(from, to, [{ channel: "raft", body: raftBody(messages) }]);
   }
 
   #address(name: string): string {

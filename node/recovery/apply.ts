@@ -10,7 +10,7 @@ import { nameOf, type Recovery, type ShardPlan } from "./plan.ts";
  * Applies this node's part of the plan atomically, in one synced batch. Every other surviving node must apply its part
  * too. No data is deleted: replicas that the plan does not use become orphans, which placement tracks.
  */
-export function carryOut(
+export function applyRecovery(
   engine: Engine,
   recovery: Recovery,
   wallMicros: number,

@@ -7,7 +7,7 @@ import { type AssembledRouter, assembleRouter } from "../mod.ts";
 import { Cluster } from "../testing/recovery.ts";
 
 const three = ["n1", "n2", "n3"] as const;
-const wish = { shards: 2, replicas: 3, partition: "hash" } as const;
+const spec = { shards: 2, replicas: 3, partition: "hash" } as const;
 
 /** The HTTP API and the Consul API of one node at a time, on loopback ports. */
 class Served {
@@ -82,7 +82,7 @@ class Served {
   /** n3 stops first, so that it misses all that `lost` writes. Then n1 and n2 are lost, and n3 is recovered. */
   async recoverWithout(lost: () => Promise<void>): Promise<void> {
     const c = this.cluster;
-    c.until("all replicas have caught up", () => c.isLevel);
+    c.until("all replicas have caught up", () => c.isCaughtUp);
     c.stop("n3");
     await lost();
     await this.close();
@@ -92,10 +92,10 @@ class Served {
 }
 
 async function serve(): Promise<Served> {
-  const served = new Served(new Cluster(three, wish));
+  const served = new Served(new Cluster(three, spec));
   await served.open("n1");
   const c = served.cluster;
-  c.until("Consul's keyspace exists", () => c.any.routes.keyspace("consul") !== undefined && c.isWhole);
+  c.until("Consul's keyspace exists", () => c.any.routes.keyspace("consul") !== undefined && c.isHealthy);
   return served;
 }
 
@@ -221,7 +221,7 @@ describe("revisions after a recovery exceed those of the lost replicas (R43)", (
     c.start("n1", { clock, bootstrap: { shards: 3, replicas, partition: "hash" } });
     c.start("n2", { clock });
     c.start("n3");
-    c.until("ready", () => c.nodes.size === 3 && c.isWhole && c.node("n3").host.view(0) !== undefined);
+    c.until("ready", () => c.nodes.size === 3 && c.isHealthy && c.node("n3").host.view(0) !== undefined);
     c.clock.advance(3_000);
     return c;
   }
@@ -248,7 +248,7 @@ describe("revisions after a recovery exceed those of the lost replicas (R43)", (
     const c = start(3, () => offsetMicros);
     offsetMicros = 3_600_000_000;
     c.until("a revision of that hour", () => revisionOf(c.put("seen")) > c.clock.wallMicros() + 1e9);
-    c.until("all replicas have caught up", () => c.isLevel);
+    c.until("all replicas have caught up", () => c.isCaughtUp);
     c.stop("n3");
     const lost = putAll(c);
     recoverFromN3(c);
@@ -274,7 +274,7 @@ describe("a stateless router that outlives its cluster", () => {
   }
 
   it("keeps running through an outage, and stops with the reason after a recovery (R43)", () => {
-    const c = new Cluster(three, wish);
+    const c = new Cluster(three, spec);
     const { router, errors } = startRouter(c);
     for (const name of three) c.crash(name);
     c.clock.advance(10_000);
@@ -289,10 +289,10 @@ describe("a stateless router that outlives its cluster", () => {
   });
 
   it("is not ready while an unrelated cluster has taken the name, and does not join it (R30)", () => {
-    const c = new Cluster(three, wish);
+    const c = new Cluster(three, spec);
     const { router, errors } = startRouter(c);
     for (const name of three) c.crash(name);
-    c.start("n9", { bootstrap: { ...wish, replicas: 1 } });
+    c.start("n9", { bootstrap: { ...spec, replicas: 1 } });
     c.until("the router is not ready", () => !router.ready());
     expect(router.waitsFor().join()).toContain(`has the id ${c.any.clusterId}`);
     c.crash("n9");

@@ -3,6 +3,6 @@
  * @module
  */
 export { readIdentity, writeIdentity } from "../identity/identity.ts";
-export { carryOut, timeOf } from "./apply.ts";
+export { applyRecovery, timeOf } from "./apply.ts";
 export { nameOf, planRecovery, type Recovery, RecoveryError, type ShardPlan } from "./plan.ts";
 export { type Survey, surveyOf } from "./survey.ts";

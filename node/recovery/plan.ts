@@ -77,11 +77,11 @@ export class RecoveryError extends Error {}
  * The lost replicas of placement may have allocated IDs that the surviving one never saw. Skipping this many keeps any
  * ID from being allocated twice (R1, R5).
  */
-const idsLeftOut = 10_000;
+const idsSkipped = 10_000;
 
 /** @throws RecoveryError */
 export function planRecovery(surveys: readonly Survey[]): Recovery {
-  demandOneCluster(surveys);
+  checkOneCluster(surveys);
   const placement = newestPlacement(surveys);
   const { state } = placement;
   const left = surveys.map(({ node }) => node);
@@ -101,7 +101,7 @@ export function planRecovery(surveys: readonly Survey[]): Recovery {
     left,
     lost,
     shards,
-    latestMicros: latestStampOf(surveys),
+    latestMicros: latestTimestampOf(surveys),
     // Each of the two clocks may be off by the limit, in opposite directions (R25).
     skewMicros: 2_000 * (state.clockSkewMs ?? defaultSettings.max_clock_skew_ms),
     placement: {
@@ -109,7 +109,7 @@ export function planRecovery(surveys: readonly Survey[]): Recovery {
       replica: placement.replica,
       keptMicros: state.clockMicros,
       secret,
-      own: alone(state.own, placement, placement.node),
+      own: asSoleVoter(state.own, placement, placement.node),
       shards: shards.map(({ descriptor }) => descriptor),
       counters,
     },
@@ -120,14 +120,14 @@ export function planRecovery(surveys: readonly Survey[]): Recovery {
  * Taken over all shards: a clock that stamped one shard ahead of time stamped the others that it led too, and those entries
  * may be lost. An entry stamped beyond the limit is rejected at apply, and issues no revision (R25).
  */
-function latestStampOf(surveys: readonly Survey[]): number {
+function latestTimestampOf(surveys: readonly Survey[]): number {
   return surveys
     .flatMap(({ shards }) => shards)
     .map(({ keptMicros, logMicros }) => (logMicros > stampMicrosMax ? keptMicros : logMicros))
     .reduce((latest, micros) => Math.max(latest, micros), 0);
 }
 
-function demandOneCluster(surveys: readonly Survey[]): void {
+function checkOneCluster(surveys: readonly Survey[]): void {
   const [first] = surveys;
   if (first === undefined) throw new RecoveryError("there is no node to recover");
   for (const [i, { node, clusterId }] of surveys.entries()) {
@@ -154,8 +154,8 @@ function successorOf(
   const clusterId = recoveredClusterId(secret, latest, digest.slice(0, 8));
   if (clusterId !== undefined) return { clusterId, secret };
   // The cluster has no secret, or its chain is exhausted. Excluded nodes will see an unrelated cluster.
-  const anew = digest.slice(-32);
-  return { clusterId: firstClusterId(anew), secret: anew };
+  const newSecret = digest.slice(-32);
+  return { clusterId: firstClusterId(newSecret), secret: newSecret };
 }
 
 type OwnReplica = NonNullable<Survey["placement"]> & { readonly node: NodeId };
@@ -170,7 +170,7 @@ function newestPlacement(surveys: readonly Survey[]): OwnReplica {
     throw new RecoveryError(
       "none of these nodes has a replica of placement, so the cluster's shards are unknown: create a new cluster and restore a backup",
     );
-  demandWhole(best, "placement");
+  checkNotInstalling(best, "placement");
   return best;
 }
 
@@ -187,7 +187,7 @@ function newest<Replica extends StoredReplica>(replicas: readonly Replica[]): Re
   }, undefined);
 }
 
-function demandWhole({ installing }: StoredReplica, what: string): void {
+function checkNotInstalling({ installing }: StoredReplica, what: string): void {
   if (!installing) return;
   throw new RecoveryError(
     `the newest replica of ${what} was being replaced when its node stopped: start that node for a minute, stop it, and plan again`,
@@ -195,7 +195,7 @@ function demandWhole({ installing }: StoredReplica, what: string): void {
 }
 
 /** Makes the replica the only voter. The new epoch is so high that no membership change in its log can match it (R6). */
-function alone(
+function asSoleVoter(
   descriptor: ShardDescriptor,
   { replica, last, applied }: StoredReplica,
   nodeId: NodeId,
@@ -229,16 +229,20 @@ function planKeyspace(
     const { replica, hasQuorum, ...descriptor } = shard;
     const known = state.shards.find((record) => record.id === shard.id);
     const wasCut = replica.descriptor.end !== shard.end;
-    const isWhole = hasQuorum && !wasCut;
-    if (!isWhole) demandWhole(replica, `shard ${shard.id}`);
-    const isBehind = known !== undefined && isNewerEpoch(known.epoch, shard.epoch);
+    const isIntact = hasQuorum && !wasCut;
+    if (!isIntact) checkNotInstalling(replica, `shard ${shard.id}`);
+    const isOutdated = known !== undefined && isNewerEpoch(known.epoch, shard.epoch);
     return {
       id: shard.id,
       keyspace: name,
-      fate: isWhole ? "whole" : "alone",
+      fate: isIntact ? "whole" : "alone",
       node: replica.node,
       replica: replica.replica,
-      descriptor: isWhole ? (isBehind ? known : descriptor) : alone(descriptor, replica, replica.node, known),
+      descriptor: isIntact
+        ? isOutdated
+          ? known
+          : descriptor
+        : asSoleVoter(descriptor, replica, replica.node, known),
       keptMicros: replica.keptMicros,
       logMicros: replica.logMicros,
     };
@@ -290,7 +294,7 @@ function countersOf(
 ): { -readonly [K in keyof Counters]: Counters[K] } {
   const replicas = surveys.flatMap(({ shards }) => shards);
   const above = (known: number, seen: readonly number[]): number =>
-    seen.reduce((highest, id) => Math.max(highest, id + 1), known) + idsLeftOut;
+    seen.reduce((highest, id) => Math.max(highest, id + 1), known) + idsSkipped;
   return {
     node: above(
       node,

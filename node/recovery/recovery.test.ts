@@ -5,7 +5,7 @@ import { type Random, seededRandom } from "#runtime";
 import { Cluster } from "../testing/recovery.ts";
 import { type Recovery, RecoveryError } from "./plan.ts";
 
-const wish = { shards: 4, replicas: 3, partition: "hash" } as const;
+const spec = { shards: 4, replicas: 3, partition: "hash" } as const;
 
 interface Acknowledged {
   readonly key: string;
@@ -61,11 +61,11 @@ const three = ["n1", "n2", "n3"] as const;
 
 describe("two of three nodes permanently lost", () => {
   it("the survivor keeps all acknowledged writes, accepts new ones, and admits new nodes", () => {
-    const c = new Cluster(three, wish);
+    const c = new Cluster(three, spec);
     const { written, end } = load(c);
     c.until("much is written", () => written.length > 400);
     end();
-    c.until("all is level", () => c.isLevel);
+    c.until("all is level", () => c.isCaughtUp);
     for (const name of three) c.crash(name);
     const plan = c.plan("n3");
     expect(plan.lost.map(({ name }) => name)).toEqual(["n1", "n2"]);
@@ -82,14 +82,14 @@ describe("two of three nodes permanently lost", () => {
     c.disks.delete("n2");
     c.start("n1");
     c.start("n2");
-    c.until("all shards have three replicas", () => c.nodes.size === 3 && c.isWhole && isFull(c), 300_000);
+    c.until("all shards have three replicas", () => c.nodes.size === 3 && c.isHealthy && isFull(c), 300_000);
     c.crash("n3");
     expect(expectKept(c, plan, written)).toBe(0);
     expect(c.get("after")).toMatchObject({ kind: "found" });
   });
 
   it("a membership change that is pending in its log has no effect (R6)", () => {
-    const c = new Cluster(three, wish);
+    const c = new Cluster(three, spec);
     const group = 1;
     const leader = three.find((name) => c.node(name).host.view(group)?.role === "leader") ?? "n1";
     const { host, shards } = c.node(leader);
@@ -125,7 +125,7 @@ describe("two of three nodes permanently lost", () => {
   });
 
   it("the more up-to-date of two replicas is used", () => {
-    const c = new Cluster(["n1", "n2", "n3", "n4", "n5"], { ...wish, replicas: 5 });
+    const c = new Cluster(["n1", "n2", "n3", "n4", "n5"], { ...spec, replicas: 5 });
     c.network.isolate("n4");
     const through = c.node("n5");
     const written = Array.from({ length: 40 }, (_, i) => c.put(`key-${i}`, "v", through)).flatMap(
@@ -146,7 +146,7 @@ describe("two of three nodes permanently lost", () => {
   });
 
   it("a recovery is rejected if no node is lost", () => {
-    const c = new Cluster(three, wish);
+    const c = new Cluster(three, spec);
     for (const name of three) c.crash(name);
     expect(() => c.plan(...three)).toThrow(/no node of the cluster is missing/);
     expect(() => c.plan("n3", "n3")).toThrow(/given twice/);
@@ -155,7 +155,7 @@ describe("two of three nodes permanently lost", () => {
 
 /** n3 was recovered alone, and its value of `k` is "new". */
 function recovered(): Cluster {
-  const c = new Cluster(three, wish);
+  const c = new Cluster(three, spec);
   c.put("k", "old");
   for (const name of three) c.crash(name);
   c.recover(c.plan("n3"), "n3");
@@ -173,7 +173,7 @@ function expectFenced(c: Cluster): void {
   for (const name of ["n1", "n2"]) {
     expect(c.fatal.get(name)?.message).toMatch(leftBehind);
     c.disks.get(name)?.crash(seededRandom(1), { keep: "all" });
-    expect(c.survey(name).shards).toHaveLength(wish.shards);
+    expect(c.survey(name).shards).toHaveLength(spec.shards);
   }
   c.fatal.clear();
   const { stored } = c.get("k") as { stored?: { value: Uint8Array } };
@@ -190,7 +190,7 @@ describe("lost nodes return (R43)", () => {
     c.crash("n3");
     for (const name of ["n1", "n2"]) {
       c.start(name);
-      expect(c.refusals.get(name)).toMatch(leftBehind);
+      expect(c.rejections.get(name)).toMatch(leftBehind);
     }
   });
 
@@ -210,7 +210,7 @@ describe("lost nodes return (R43)", () => {
     const c = recovered();
     c.start("n4");
     c.start("n5");
-    c.until("the cluster is whole again", () => c.nodes.size === 3 && c.isWhole && isFull(c), 300_000);
+    c.until("the cluster is whole again", () => c.nodes.size === 3 && c.isHealthy && isFull(c), 300_000);
     c.crash("n3");
     c.start("n1");
     c.start("n2");
@@ -246,7 +246,7 @@ describe("too many nodes lost at any moment", () => {
   it.each(seeds)("the writes that the plan keeps are present, and all keys are writable: SEED=%i", (seed) => {
     const random = seededRandom(seed);
     const names = ["n1", "n2", "n3", "n4", "n5"].slice(0, random.below(2) === 0 ? 3 : 5);
-    const c = new Cluster(names, wish);
+    const c = new Cluster(names, spec);
     const { written } = load(c);
     for (let round = random.below(5); round > 0; round--) disturb(c, names, random);
     for (const name of [...c.nodes.keys()]) c.crash(name);

@@ -48,7 +48,7 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
     const wires = await connectBoth(options, options.name, denied);
     closers.unshift(...wires.map((wire) => () => wire.close()));
     const fatal = new Latch();
-    const node = await letIn<AssembledNode>(denied, (resolve, reject) =>
+    const node = await untilJoined<AssembledNode>(denied, (resolve, reject) =>
       assemble(options, { http, engine, wires, clock, fatal }, resolve, reject),
     );
     closers.unshift(() => new Promise((resolve) => node.stop({ handOver: false }, resolve)));
@@ -71,7 +71,7 @@ export async function startRouter(options: RouterOptions): Promise<RunningServer
   const closers: Closer[] = [() => wire.close()];
   const fatal = new Latch();
   try {
-    const router = await letIn<AssembledRouter>(denied, (resolve) => {
+    const router = await untilJoined<AssembledRouter>(denied, (resolve) => {
       const named = name === undefined ? {} : { name };
       const seams = { wire, clock, random: cryptoRandom(), logger, onFatal: fatal.raise };
       return assembleRouter({ cluster, ...named, ...seams, ...limitsOf(options) }, resolve);
@@ -178,14 +178,14 @@ const deniedText =
  * Waits until the server has joined. Fails if NATS denies it permission, because it would otherwise wait forever.
  * @param begin - starts joining, and returns a function that cancels it
  */
-function letIn<T>(
+function untilJoined<T>(
   denied: Latch,
   begin: (resolve: (entered: T) => void, reject: (error: Error) => void) => () => void,
 ): Promise<T> {
   return new Promise((resolve, reject) => {
-    const giveUp = begin(resolve, reject);
+    const cancel = begin(resolve, reject);
     denied.listen((error) => {
-      giveUp();
+      cancel();
       reject(error);
     });
   });

@@ -2,10 +2,10 @@ import { executeSteps, type ReadOutcome, type StepOutcome } from "#router/routin
 import { seededRandom, silentLogger, VirtualClock } from "#runtime";
 import { MemoryDisk, openMemory } from "#storage/testing";
 import { SimNetwork } from "#transport/testing";
-import type { Wish } from "../identity/identity.ts";
+import type { BootstrapSpec } from "../identity/identity.ts";
 import { type AssembledNode, type AssembleOptions, assembleNode } from "../mod.ts";
 
-export interface Answer {
+export interface AdminResult {
   readonly kind: string;
   readonly status?: number;
   readonly code?: string;
@@ -19,7 +19,7 @@ export class TestCluster {
   readonly nodes: Map<string, AssembledNode> = new Map();
   readonly disks: Map<string, MemoryDisk> = new Map();
   /** Why nodes failed to start. */
-  readonly refusals: Map<string, string> = new Map();
+  readonly rejections: Map<string, string> = new Map();
   /** Fatal errors, by node. `until` throws them, so a test that expects one must remove it. */
   readonly fatal: Map<string, Error> = new Map();
   /** Restarted nodes that are still announcing themselves (R1). */
@@ -28,11 +28,15 @@ export class TestCluster {
   #boots = 0;
 
   /** With `bootstrap`, starts the nodes and waits until every shard is healthy. The first node bootstraps. */
-  constructor(names: readonly string[] = [], bootstrap?: Wish, options: Partial<AssembleOptions> = {}) {
+  constructor(
+    names: readonly string[] = [],
+    bootstrap?: BootstrapSpec,
+    options: Partial<AssembleOptions> = {},
+  ) {
     this.network = new SimNetwork({ clock: this.clock, random: this.#random.fork("net") });
     if (bootstrap === undefined) return;
     for (const [i, name] of names.entries()) this.start(name, i === 0 ? { ...options, bootstrap } : options);
-    this.until("ready", () => this.nodes.size === names.length && this.isWhole);
+    this.until("ready", () => this.nodes.size === names.length && this.isHealthy);
   }
 
   /** Starts a node, on its previous disk if it has one. */
@@ -63,7 +67,7 @@ export class TestCluster {
       (result) => {
         this.#restarting.delete(name);
         if (result.ok) this.nodes.set(name, result.node);
-        else this.refusals.set(name, result.refusal);
+        else this.rejections.set(name, result.refusal);
       },
     );
   }
@@ -112,7 +116,7 @@ export class TestCluster {
     return [...this.nodes.values()].find((node) => node.placement.leads)?.placement.model;
   }
 
-  get isWhole(): boolean {
+  get isHealthy(): boolean {
     const { model } = this;
     if (model === undefined || model.shards.size === 0 || this.#restarting.size > 0) return false;
     return (
@@ -122,7 +126,7 @@ export class TestCluster {
   }
 
   /** Whether all replicas of each group have the same applied index. */
-  get isLevel(): boolean {
+  get isCaughtUp(): boolean {
     const applied = new Map<number, Set<number>>();
     for (const { host } of this.nodes.values()) {
       for (const group of host.groups()) {
@@ -137,7 +141,7 @@ export class TestCluster {
     operation: string,
     parameters: Readonly<Record<string, unknown>> = {},
     through: AssembledNode = this.any,
-  ): Answer {
+  ): AdminResult {
     return this.#wait(operation, (done) => through.router.admin({ operation, parameters }, 5_000, done));
   }
 
@@ -166,10 +170,10 @@ export class TestCluster {
     );
   }
 
-  #wait<T>(what: string, ask: (done: (answer: T) => void) => void): T {
-    const answers: T[] = [];
-    ask((answer) => answers.push(answer));
-    this.until(what, () => answers.length > 0);
-    return answers[0] as T;
+  #wait<T>(what: string, send: (done: (result: T) => void) => void): T {
+    const results: T[] = [];
+    send((result) => results.push(result));
+    this.until(what, () => results.length > 0);
+    return results[0] as T;
   }
 }

@@ -1,7 +1,7 @@
 import { seededRandom } from "#runtime";
 import type { Engine } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
-import { carryOut } from "../recovery/apply.ts";
+import { applyRecovery } from "../recovery/apply.ts";
 import { planRecovery, type Recovery } from "../recovery/plan.ts";
 import { type Survey, surveyOf } from "../recovery/survey.ts";
 import { TestCluster } from "./cluster.ts";
@@ -12,9 +12,9 @@ export class Cluster extends TestCluster {
   hostOffsetMicros = 0;
 
   /** Opens the disk of a stopped node for `use`. */
-  on<T>(name: string, look: (engine: Engine) => T): T {
+  on<T>(name: string, use: (engine: Engine) => T): T {
     const disk = this.disks.get(name) ?? new MemoryDisk();
-    const found = look(openMemory(disk, { clock: this.clock }));
+    const found = use(openMemory(disk, { clock: this.clock }));
     disk.crash(seededRandom(1), { keep: "all" });
     return found;
   }
@@ -33,7 +33,7 @@ export class Cluster extends TestCluster {
     for (const name of names) {
       this.on(name, (engine) => {
         const ends: (Error | undefined)[] = [];
-        carryOut(engine, recovery, this.clock.wallMicros() + this.hostOffsetMicros, (error) =>
+        applyRecovery(engine, recovery, this.clock.wallMicros() + this.hostOffsetMicros, (error) =>
           ends.push(error),
         );
         this.until(`${name} is written`, () => ends.length > 0);

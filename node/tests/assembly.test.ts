@@ -1,12 +1,12 @@
 import { describe, expect, it } from "vitest";
-import type { Wish } from "../identity/identity.ts";
+import type { BootstrapSpec } from "../identity/identity.ts";
 import { TestCluster } from "../testing/cluster.ts";
 
-const wish: Wish = { shards: 16, replicas: 3, partition: "hash" };
+const spec: BootstrapSpec = { shards: 16, replicas: 3, partition: "hash" };
 
 describe("three assembled nodes", () => {
   it("bootstrap, join, sixteen shards on three nodes each, writes and reads through any node", () => {
-    const three = new TestCluster(["n1", "n2", "n3"], wish);
+    const three = new TestCluster(["n1", "n2", "n3"], spec);
     expect(three.put("a", "hi")).toMatchObject({ kind: "put" });
     for (const node of three.nodes.values()) {
       expect(node.host.groups()).toHaveLength(17);
@@ -21,27 +21,27 @@ describe("three assembled nodes", () => {
 
   it("a second bootstrap under the same cluster name is rejected (R30)", () => {
     const cluster = new TestCluster();
-    cluster.start("n1", { bootstrap: wish });
+    cluster.start("n1", { bootstrap: spec });
     cluster.until("n1", () => cluster.nodes.has("n1"));
     cluster.clock.advance(2_000);
-    cluster.start("n9", { bootstrap: wish });
-    cluster.until("refusal", () => cluster.refusals.has("n9"));
-    expect(cluster.refusals.get("n9")).toMatch(/already exists/);
+    cluster.start("n9", { bootstrap: spec });
+    cluster.until("refusal", () => cluster.rejections.has("n9"));
+    expect(cluster.rejections.get("n9")).toMatch(/already exists/);
   });
 
   it("a node with an emptied directory under its old name is rejected (R1)", () => {
-    const three = new TestCluster(["n1", "n2", "n3"], wish);
+    const three = new TestCluster(["n1", "n2", "n3"], spec);
     three.crash("n2");
     three.disks.delete("n2");
     three.clock.advance(2_000);
     three.start("n2");
-    three.until("refusal", () => three.refusals.has("n2"));
-    expect(three.refusals.get("n2")).toMatch(/n2/);
+    three.until("refusal", () => three.rejections.has("n2"));
+    expect(three.rejections.get("n2")).toMatch(/n2/);
   });
 
   it("nodes that are restricted to one ID get it, in whatever order they join (R1)", () => {
     const cluster = new TestCluster();
-    cluster.start("n1", { bootstrap: { ...wish, replicas: 1 }, nodeId: 1 });
+    cluster.start("n1", { bootstrap: { ...spec, replicas: 1 }, nodeId: 1 });
     cluster.start("n3", { nodeId: 3 });
     cluster.until("n1", () => cluster.nodes.has("n1"));
     cluster.clock.advance(3_000);
@@ -52,10 +52,10 @@ describe("three assembled nodes", () => {
     expect(cluster.node("n3").nodeId).toBe(3);
 
     cluster.start("n4", { nodeId: 2 });
-    cluster.until("refusal", () => cluster.refusals.has("n4"));
-    expect(cluster.refusals.get("n4")).toMatch(/can join with id 4/);
+    cluster.until("refusal", () => cluster.rejections.has("n4"));
+    expect(cluster.rejections.get("n4")).toMatch(/can join with id 4/);
     cluster.crash("n3");
     cluster.start("n3", { nodeId: 5 });
-    expect(cluster.refusals.get("n3")).toMatch(/of node 3, not 5/);
+    expect(cluster.rejections.get("n3")).toMatch(/of node 3, not 5/);
   });
 });

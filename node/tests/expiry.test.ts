@@ -77,10 +77,10 @@ it("R26: TTLs follow their keys through splits, moves and merges", () => {
   const startMs = c.clock.nowMs();
   for (let n = 0; n < 40; n++) c.putFor(60_000 - (c.clock.nowMs() - startMs), keyOf(n));
   c.end("shards.split", { id: 1, at: keyOf(20) });
-  c.until("whole", () => c.isWhole);
+  c.until("whole", () => c.isHealthy);
   const [gone = ""] = names.filter((name) => name !== c.leaderOf(1));
   c.end("nodes.decommission", { name: gone });
-  c.until("whole", () => c.isWhole);
+  c.until("whole", () => c.isHealthy);
   const shards = [...(c.model?.shards.keys() ?? [])].sort((a, b) => a - b);
   expect(shards).toHaveLength(2);
   c.end("shards.merge", { id: shards[1], with: shards[0] });
@@ -111,7 +111,7 @@ it("R25: a leader whose clock jumps ahead expires no key early", () => {
   const clocks = new Map(names.map((name) => [name, new JumpingClock(c.clock)]));
   for (const [name, clock] of clocks)
     c.start(name, { clock, ...(name === "n1" ? { bootstrap: shape } : {}) });
-  c.until("ready", () => c.nodes.size === 3 && c.isWhole);
+  c.until("ready", () => c.nodes.size === 3 && c.isHealthy);
   c.putFor(60_000, keyOf(0));
   const leader = c.leaderOf(1);
   clocks.get(leader)!.jumpedMs = 3_600_000;

@@ -44,12 +44,12 @@ describe("values beyond 1 MiB (R29)", () => {
     write("b", [1, largest]);
     expect(c.admin("snapshot")).toMatchObject({ kind: "ok" });
     c.start("n3");
-    c.until("n3 is back", () => c.isWhole && c.isLevel);
+    c.until("n3 is back", () => c.isHealthy && c.isCaughtUp);
     expect(c.node("n3").host.stats.snapshotsInstalled).toBeGreaterThan(0);
 
     for (const name of names) c.crash(name);
     for (const name of names) c.start(name);
-    c.until("all are back", () => c.nodes.size === 3 && c.isWhole);
+    c.until("all are back", () => c.nodes.size === 3 && c.isHealthy);
     write("c", [largest]);
     expectEverywhere(c, keys);
   });

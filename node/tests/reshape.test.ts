@@ -77,7 +77,7 @@ describe("a keyspace", () => {
     c.until("the answer", () => answer !== undefined);
     expect(leader?.placement.leads).toBe(false);
     expect(answer).toMatchObject({ kind: "ok", status: 201, body: { name: "logs" } });
-    expect(c.isWhole).toBe(true);
+    expect(c.isHealthy).toBe(true);
   });
 });
 
@@ -105,7 +105,7 @@ describe("splitting while clients write", () => {
       const id = c.begin("shards.split", { id: 1, ways: 4 });
       const more = c.writeWhile(() => c.look(id).state !== "running", keyOf);
       expect(c.look(id)).toMatchObject({ state: "done" });
-      c.until("four shards", () => c.shards().length === 4 && c.isWhole);
+      c.until("four shards", () => c.shards().length === 4 && c.isHealthy);
       expectAll(c, 60 + more);
       const why = c.admin("shards.why", { key: keyOf(59) }).body as { decisions: { reason: string }[] };
       expect(why.decisions[0]?.reason).toMatch(/shard/);
@@ -128,10 +128,10 @@ describe("splitting while clients write", () => {
   it("in a hash keyspace it falls between slots, and a shard of one slot is blocked", () => {
     const c = new Cluster(["n1"], { shards: 1, replicas: 1, partition: "hash" });
     expect(c.admin("keyspaces.create", { name: "tiny", slots: 2, shards: 1 })).toMatchObject({ kind: "ok" });
-    c.until("whole", () => c.isWhole);
+    c.until("whole", () => c.isHealthy);
     const id = [...(c.model?.shards.values() ?? [])].find((s) => s.keyspace?.name === "tiny")?.id;
     expect(c.end(c.begin("shards.split", { id, at: "a" }))).toMatchObject({ state: "done" });
-    c.until("whole", () => c.isWhole);
+    c.until("whole", () => c.isHealthy);
     expect(c.admin("shards.split", { id })).toMatchObject({ code: "blocked" });
   });
 
@@ -140,7 +140,7 @@ describe("splitting while clients write", () => {
     c.admin("config.set", { changes: { split_bytes: 65_536 } });
     const big = Buffer.alloc(8_192, 1);
     for (let n = 0; n < 24; n++) c.put(keyOf(n), big);
-    c.until("split", () => c.shards().length > 1 && c.isWhole, 120_000);
+    c.until("split", () => c.shards().length > 1 && c.isHealthy, 120_000);
     expectAll(c, 24);
   });
 });
@@ -148,7 +148,7 @@ describe("splitting while clients write", () => {
 describe("moving while clients write", () => {
   it("five replicas instead of three, and three again, logs compacted meanwhile: no write fails (R10)", () => {
     const c = new Cluster([...four, "n5"], { shards: 3, replicas: 3, partition: "hash" });
-    let count = c.writeWhile(() => c.model?.warm === true && c.isWhole, keyOf);
+    let count = c.writeWhile(() => c.model?.warm === true && c.isHealthy, keyOf);
     for (const replicas of [5, 3]) {
       c.admin("config.set", { changes: { replicas } });
       count += c.writeWhile(() => {
@@ -156,7 +156,7 @@ describe("moving while clients write", () => {
         const shards = [...(c.model?.shards.values() ?? [])];
         const sizes = shards.map(({ descriptor }) => halves(descriptor).map((half) => half.length));
         expect(sizes.flat().every((size) => size === 3 || size === 5)).toBe(true);
-        return c.isWhole && shards.every(({ descriptor }) => descriptor.replicas.length === replicas);
+        return c.isHealthy && shards.every(({ descriptor }) => descriptor.replicas.length === replicas);
       }, keyOf);
     }
     expectAll(c, count);
@@ -172,7 +172,7 @@ describe("moving while clients write", () => {
     expect(c.node("n2").host.groups()).toEqual([]);
     expectAll(c, 40 + more);
     c.end(c.begin("nodes.recommission", { name: "n2" }));
-    c.until("replicas again", () => c.node("n2").host.groups().length > 0 && c.isWhole, 120_000);
+    c.until("replicas again", () => c.node("n2").host.groups().length > 0 && c.isHealthy, 120_000);
     expectAll(c, 40 + more);
   });
 });

@@ -4,7 +4,7 @@ import type { AssembleOptions } from "../assembly/options.ts";
 import { TestCluster } from "../testing/cluster.ts";
 
 const names = ["n1", "n2", "n3"];
-const wish = { shards: 4, replicas: 3, partition: "hash" } as const;
+const spec = { shards: 4, replicas: 3, partition: "hash" } as const;
 
 /** Not a valid start of MessagePack, so an older build cannot decode the entry and must reject it (R11, R40). */
 const newForm = 0xc1;
@@ -89,11 +89,11 @@ function load(c: Upgrading): { readonly written: Set<string>; end: () => void } 
 
 describe("a rolling upgrade (R11)", () => {
   it("with two builds under load, the new format is written only when every node can read it", () => {
-    const c = new Upgrading(names, wish, { supports: 1 });
+    const c = new Upgrading(names, spec, { supports: 1 });
     const { written, end } = load(c);
     for (const name of ["n1", "n2"]) {
       c.replace(name, 2);
-      c.until(`${name} is back`, () => c.nodes.size === 3 && c.isWhole);
+      c.until(`${name} is back`, () => c.nodes.size === 3 && c.isHealthy);
     }
     expect(c.versions).toEqual([1, 1, 1]);
     // A node that is down returns with its old build.
@@ -103,12 +103,12 @@ describe("a rolling upgrade (R11)", () => {
     expect(c.newEntries).toBe(0);
     const before = written.size;
     c.start("n3", c.build("n3", 2));
-    c.until("the last one is back", () => c.nodes.size === 3 && c.isWhole);
+    c.until("the last one is back", () => c.nodes.size === 3 && c.isHealthy);
     c.until("all know", () => c.versions.every((version) => version === 2));
     expect(c.admin("cluster.get").body).toMatchObject({ version: 2 });
     c.until("much is written", () => c.newEntries > 100 && written.size > before + 100);
     end();
-    c.until("all is level", () => c.isLevel);
+    c.until("all is level", () => c.isCaughtUp);
     expect(c.fatal.size).toBe(0);
     for (const node of c.nodes.values()) {
       for (const key of [...written].slice(-300))
@@ -117,7 +117,7 @@ describe("a rolling upgrade (R11)", () => {
   });
 
   it("a build that skips the version check is detected: the others reject its entries and continue without it", () => {
-    const c = new Upgrading(names, wish, { supports: 1 });
+    const c = new Upgrading(names, spec, { supports: 1 });
     c.asks = false;
     const { end } = load(c);
     c.replace("n1", 2);
@@ -131,14 +131,14 @@ describe("a rolling upgrade (R11)", () => {
 
   it("afterwards an older build is rejected: when it joins, when it starts, and by placement if it missed the upgrade", () => {
     const tooOld = /this build supports cluster version 1, the cluster is at 2: start a newer build/;
-    const c = new Upgrading(names, wish, { supports: 2 });
+    const c = new Upgrading(names, spec, { supports: 2 });
     expect(c.versions).toEqual([2, 2, 2]);
     c.start("n4", { supports: 1 });
-    c.until("n4 is refused", () => c.refusals.has("n4"));
-    expect(c.refusals.get("n4")).toMatch(tooOld);
+    c.until("n4 is refused", () => c.rejections.has("n4"));
+    expect(c.rejections.get("n4")).toMatch(tooOld);
     c.crash("n2");
     c.start("n2", { supports: 1 });
-    expect(c.refusals.get("n2")).toMatch(tooOld);
+    expect(c.rejections.get("n2")).toMatch(tooOld);
 
     // Killed before its first response from placement.
     c.start("n5", { supports: 2 });

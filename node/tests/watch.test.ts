@@ -107,7 +107,7 @@ it.each(["range", "hash"] as const)(
       const until = written + 200;
       writeUntil("a while without it", () => written > until);
       c.start(name);
-      writeUntil("all is whole", () => c.nodes.size === names.length && c.isWhole);
+      writeUntil("all is whole", () => c.nodes.size === names.length && c.isHealthy);
     }
     order("shards.split", { id: 2, ways: 2 });
 

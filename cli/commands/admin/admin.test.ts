@@ -1,27 +1,27 @@
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { type Answer, type Asked, CliBench, problem } from "../../testing/fixture.ts";
+import { CliFixture, type MockRequest, type MockResponse, problem } from "../../testing/fixture.ts";
 
-let bench: CliBench;
+let fixture: CliFixture;
 
 beforeEach(async () => {
-  bench = await CliBench.open();
+  fixture = await CliFixture.open();
 });
-afterEach(() => bench.close());
+afterEach(() => fixture.close());
 
-const ok = (body: unknown, status = 200): Answer => ({ status, body: JSON.stringify(body) });
+const ok = (body: unknown, status = 200): MockResponse => ({ status, body: JSON.stringify(body) });
 
 /** Every change starts operation 5. Each poll returns the next of these states; the last one repeats. */
-function operating(...looks: readonly object[]): void {
+function operating(...states: readonly object[]): void {
   let seen = 0;
-  bench.answer = ({ method }) => {
+  fixture.respond = ({ method }) => {
     if (method !== "GET") return ok({ operation: "5" }, 202);
-    const look = looks[Math.min(seen, looks.length - 1)];
+    const state = states[Math.min(seen, states.length - 1)];
     seen += 1;
-    return ok({ id: "5", ...look });
+    return ok({ id: "5", ...state });
   };
 }
 
-const asked = ({ method, url, body }: Asked) => ({
+const request = ({ method, url, body }: MockRequest) => ({
   method,
   url,
   ...(body === "" ? {} : { body: JSON.parse(body) }),
@@ -78,35 +78,35 @@ describe("actions become requests", () => {
     { argv: "operations cancel 5", want: { method: "DELETE", url: "/v1/admin/operations/5" } },
   ])("kvorum $argv", async ({ argv, want }) => {
     operating({ state: "done" });
-    const outcome = await bench.kvorum(argv.split(" "));
+    const outcome = await fixture.kvorum(argv.split(" "));
     expect(outcome.code).toBe(0);
-    const [first] = bench.requests;
-    expect(asked(first!)).toEqual(want);
+    const [first] = fixture.requests;
+    expect(request(first!)).toEqual(want);
     expect(first!.headers["idempotency-key"]).toMatch(/^[0-9a-f-]{36}$/);
   });
 
   it("a new keyspace omits the fields that no flag sets", async () => {
-    bench.answer = () => ok({ name: "users" }, 201);
-    expect(await bench.kvorum(["keyspaces", "create", "users", "--partition", "range"])).toMatchObject({
+    fixture.respond = () => ok({ name: "users" }, 201);
+    expect(await fixture.kvorum(["keyspaces", "create", "users", "--partition", "range"])).toMatchObject({
       code: 0,
       out: "created keyspace users\n",
     });
-    expect(asked(bench.requests[0]!).body).toEqual({ name: "users", partition: "range" });
+    expect(request(fixture.requests[0]!).body).toEqual({ name: "users", partition: "range" });
   });
 
   it("config set accepts units, and prints the new values", async () => {
-    bench.answer = () =>
+    fixture.respond = () =>
       ok({ split_bytes: 67_108_864, down_after_ms: 3_000, merge_enabled: true, replicas: 3 });
     const argv = ["config", "set", "split_bytes=64MiB", "down_after_ms=3s", "merge_enabled=true"];
-    const { out } = await bench.kvorum(argv);
-    expect(asked(bench.requests[0]!)).toEqual({
+    const { out } = await fixture.kvorum(argv);
+    expect(request(fixture.requests[0]!)).toEqual({
       method: "PATCH",
       url: "/v1/admin/config",
       body: { split_bytes: 67_108_864, down_after_ms: 3_000, merge_enabled: true },
     });
     expect(out).toBe("split_bytes    67108864\ndown_after_ms  3000\nmerge_enabled  true\n");
-    expect((await bench.kvorum(["config", "get", "replicas"])).out).toBe("3\n");
-    expect((await bench.kvorum(["config", "get", "nothing"])).code).toBe(3);
+    expect((await fixture.kvorum(["config", "get", "replicas"])).out).toBe("3\n");
+    expect((await fixture.kvorum(["config", "get", "nothing"])).code).toBe(3);
   });
 
   it.each([
@@ -127,10 +127,10 @@ describe("actions become requests", () => {
     { argv: "config get a b", names: "too many" },
     { argv: "rebalance --force", names: "--force" },
   ])("kvorum $argv: 2, names $names", async ({ argv, names }) => {
-    const { code, err } = await bench.kvorum(argv.split(" "));
+    const { code, err } = await fixture.kvorum(argv.split(" "));
     expect(code).toBe(2);
     expect(err).toContain(names);
-    expect(bench.requests).toEqual([]);
+    expect(fixture.requests).toEqual([]);
   });
 });
 
@@ -156,10 +156,10 @@ const plan = {
 
 describe("plans", () => {
   it("--dry-run shows the steps, their cost and effect, and how to apply the plan", async () => {
-    bench.answer = () => ok(plan);
-    const { code, out } = await bench.kvorum(["nodes", "decommission", "n4", "--dry-run"]);
+    fixture.respond = () => ok(plan);
+    const { code, out } = await fixture.kvorum(["nodes", "decommission", "n4", "--dry-run"]);
     expect(code).toBe(0);
-    expect(bench.requests.map(({ url }) => url)).toEqual(["/v1/admin/nodes/n4/decommission?dry_run=true"]);
+    expect(fixture.requests.map(({ url }) => url)).toEqual(["/v1/admin/nodes/n4/decommission?dry_run=true"]);
     expect(out.split("\n")).toEqual([
       "2 steps, 1.0 MiB, about 4.5 s",
       "SHARD  ACTION           FROM  TO    BYTES    ETA  REASON",
@@ -170,7 +170,7 @@ describe("plans", () => {
       "nothing was changed; to apply this plan, repeat the command with --plan p9",
       "",
     ]);
-    expect(JSON.parse((await bench.kvorum(["rebalance", "--dry-run", "--json"])).out)).toEqual(plan);
+    expect(JSON.parse((await fixture.kvorum(["rebalance", "--dry-run", "--json"])).out)).toEqual(plan);
   });
 
   it("blockers are listed in a dry run and in a rejection", async () => {
@@ -178,12 +178,12 @@ describe("plans", () => {
       { node: "n1", shard: 4, reason: "only two nodes are left" },
       { reason: "start a node" },
     ];
-    bench.answer = () => ok({ ...plan, blockers });
-    const dry = await bench.kvorum(["nodes", "decommission", "n4", "--dry-run"]);
+    fixture.respond = () => ok({ ...plan, blockers });
+    const dry = await fixture.kvorum(["nodes", "decommission", "n4", "--dry-run"]);
     expect(dry.out).toContain("blocked by:\n  n1, shard 4: only two nodes are left\n  start a node\n");
     expect(dry.out).not.toContain("--plan");
-    bench.answer = () => problem(409, "blocked", { blockers, outcome: "not_applied" });
-    expect(await bench.kvorum(["nodes", "decommission", "n4"])).toMatchObject({
+    fixture.respond = () => problem(409, "blocked", { blockers, outcome: "not_applied" });
+    expect(await fixture.kvorum(["nodes", "decommission", "n4"])).toMatchObject({
       code: 1,
       out: "",
       err: "kvorum: blocked: because (not applied)\n  n1, shard 4: only two nodes are left\n  start a node\n",
@@ -191,13 +191,13 @@ describe("plans", () => {
   });
 
   it("a plan without steps gives the reason", async () => {
-    bench.answer = () => ok({ plan: "p1", steps: [], blockers: [], reason: "the cluster is balanced" });
-    expect((await bench.kvorum(["rebalance"])).out).toBe("nothing to do: the cluster is balanced\n");
+    fixture.respond = () => ok({ plan: "p1", steps: [], blockers: [], reason: "the cluster is balanced" });
+    expect((await fixture.kvorum(["rebalance"])).out).toBe("nothing to do: the cluster is balanced\n");
   });
 });
 
 describe("a long operation", () => {
-  const looks = [
+  const states = [
     { state: "running", progress: 0, steps_done: 0, steps_total: 4, eta_ms: 8_000 },
     { state: "running", progress: 0, steps_done: 0, steps_total: 4, eta_ms: 8_000 },
     { state: "running", progress: 0.5, steps_done: 2, steps_total: 4, eta_ms: 4_000, blocked_by: "n4's log" },
@@ -205,8 +205,8 @@ describe("a long operation", () => {
   ];
 
   it("prints progress lines on stderr if that is not a terminal", async () => {
-    operating(...looks);
-    expect(await bench.kvorum(["shards", "split", "7"])).toEqual({
+    operating(...states);
+    expect(await fixture.kvorum(["shards", "split", "7"])).toEqual({
       code: 0,
       out: "split shard 7\n",
       err: "0 %, 0/4 steps, about 8.0 s left\n50 %, 2/4 steps, about 4.0 s left, waiting: n4's log\n",
@@ -214,27 +214,27 @@ describe("a long operation", () => {
   });
 
   it("shows a bar on a terminal, which never wraps and is erased at the end", async () => {
-    operating(...looks);
-    const { err } = await bench.kvorum(["shards", "split", "7"], { terminal: true });
+    operating(...states);
+    const { err } = await fixture.kvorum(["shards", "split", "7"], { terminal: true });
     expect(err).toContain("[############------------] 50 %, 2/4 steps");
     expect(err.endsWith("\r\u001b[K")).toBe(true);
     for (const line of err.split("\r\u001b[K")) expect(line.length).toBeLessThan(80);
   });
 
   it("is printed as JSON with --json", async () => {
-    operating(...looks);
-    expect(JSON.parse((await bench.kvorum(["shards", "split", "7", "--json"])).out)).toEqual({
+    operating(...states);
+    expect(JSON.parse((await fixture.kvorum(["shards", "split", "7", "--json"])).out)).toEqual({
       id: "5",
-      ...looks[3],
+      ...states[3],
     });
   });
 
   it("--no-wait prints how to follow it", async () => {
-    operating(...looks);
-    const { out } = await bench.kvorum(["shards", "split", "7", "--no-wait"]);
+    operating(...states);
+    const { out } = await fixture.kvorum(["shards", "split", "7", "--no-wait"]);
     expect(out).toBe("started operation 5; follow it with: kvorum operations wait 5\n");
-    expect(bench.requests).toHaveLength(1);
-    expect(await bench.kvorum(["operations", "wait", "5"])).toMatchObject({
+    expect(fixture.requests).toHaveLength(1);
+    expect(await fixture.kvorum(["operations", "wait", "5"])).toMatchObject({
       code: 0,
       out: "operation 5 is done\n",
     });
@@ -245,62 +245,62 @@ describe("a long operation", () => {
     { state: "cancelled", err: "kvorum: operation 5 was cancelled: n4 is down\n" },
   ])("exits with 1 if its state is $state", async ({ state, err }) => {
     operating({ state, detail: "n4 is down" });
-    expect(await bench.kvorum(["shards", "split", "7"])).toEqual({ code: 1, out: "", err });
+    expect(await fixture.kvorum(["shards", "split", "7"])).toEqual({ code: 1, out: "", err });
   });
 
   it("is polled again if placement has no leader", async () => {
     let seen = 0;
-    bench.answer = ({ method }) => {
+    fixture.respond = ({ method }) => {
       if (method !== "GET") return ok({ operation: "5" }, 202);
       seen += 1;
       return seen < 4 ? problem(503, "unavailable") : ok({ id: "5", state: "done" });
     };
-    expect(await bench.kvorum(["shards", "split", "7"])).toMatchObject({
+    expect(await fixture.kvorum(["shards", "split", "7"])).toMatchObject({
       code: 0,
       out: "split shard 7\n",
     });
   });
 
   it("exits with 5 after a long outage, and with 3 if the operation is unknown", async () => {
-    bench.answer = ({ method }) =>
+    fixture.respond = ({ method }) =>
       method === "GET" ? problem(503, "unavailable") : ok({ operation: "5" }, 202);
-    expect((await bench.kvorum(["shards", "split", "7"])).code).toBe(5);
-    bench.answer = () => problem(404, "not_found");
-    expect((await bench.kvorum(["operations", "wait", "5"])).code).toBe(3);
+    expect((await fixture.kvorum(["shards", "split", "7"])).code).toBe(5);
+    fixture.respond = () => problem(404, "not_found");
+    expect((await fixture.kvorum(["operations", "wait", "5"])).code).toBe(3);
   });
 });
 
 describe("a change with an unknown outcome", () => {
   it("is retried at the next address with the same idempotency key", async () => {
     let first = true;
-    bench.answer = () => {
+    fixture.respond = () => {
       const broke = first;
       first = false;
       return broke ? "hang up" : ok({ operation: "5", state: "done" }, 202);
     };
-    const { code } = await bench.kvorum([
+    const { code } = await fixture.kvorum([
       "shards",
       "split",
       "7",
       "--no-wait",
       "--url",
-      `${bench.url},${bench.url}`,
+      `${fixture.url},${fixture.url}`,
     ]);
     expect(code).toBe(0);
-    const ids = bench.requests.map(({ headers }) => headers["idempotency-key"]);
+    const ids = fixture.requests.map(({ headers }) => headers["idempotency-key"]);
     expect(ids).toHaveLength(2);
     expect(new Set(ids).size).toBe(1);
   });
 
   it("stays unknown if the next address only rejects it", async () => {
     let first = true;
-    bench.answer = () => {
+    fixture.respond = () => {
       const broke = first;
       first = false;
       return broke ? "hang up" : problem(503, "unavailable", { outcome: "not_applied" });
     };
-    const argv = ["shards", "split", "7", "--url", `${bench.url},${bench.url}`];
-    expect((await bench.kvorum(argv)).code).toBe(6);
+    const argv = ["shards", "split", "7", "--url", `${fixture.url},${fixture.url}`];
+    expect((await fixture.kvorum(argv)).code).toBe(6);
   });
 });
 
@@ -318,29 +318,29 @@ describe("lists", () => {
       },
       { id: "4", kind: "split", state: "failed", progress: 1, eta_ms: 0, reason: "r", detail: "no leader" },
     ];
-    bench.answer = () => ok({ items, cursor: null });
-    const { out } = await bench.kvorum(["operations", "--state", "running"]);
-    expect(bench.requests[0]?.url).toBe("/v1/admin/operations?state=running");
+    fixture.respond = () => ok({ items, cursor: null });
+    const { out } = await fixture.kvorum(["operations", "--state", "running"]);
+    expect(fixture.requests[0]?.url).toBe("/v1/admin/operations?state=running");
     const lines = out.split("\n");
     expect(lines[1]).toMatch(/5 +move_replica +running +45 % +61 s +- +r; waiting: a turn$/);
     expect(lines[2]).toMatch(/4 +split +failed +100 % +- +- +r; no leader$/);
   });
 
   it("shards can be filtered", async () => {
-    bench.answer = () => ok({ items: [], cursor: null });
-    await bench.kvorum(["shards", "--node", "n1", "--state", "leaderless", "--keyspace", "users"]);
-    expect(bench.requests[0]?.url).toBe("/v1/admin/shards?keyspace=users&node=n1&state=leaderless");
+    fixture.respond = () => ok({ items: [], cursor: null });
+    await fixture.kvorum(["shards", "--node", "n1", "--state", "leaderless", "--keyspace", "users"]);
+    expect(fixture.requests[0]?.url).toBe("/v1/admin/shards?keyspace=users&node=n1&state=leaderless");
   });
 
   it("keyspaces", async () => {
-    bench.answer = () =>
+    fixture.respond = () =>
       ok({ items: [{ name: "default", partition: "hash", slots: 256, shards: 16, replicas: 3 }] });
-    expect((await bench.kvorum(["keyspaces"])).out).toMatch(/^NAME.*\ndefault +hash +256 +16 +3\n$/);
+    expect((await fixture.kvorum(["keyspaces"])).out).toMatch(/^NAME.*\ndefault +hash +256 +16 +3\n$/);
   });
 });
 
 it("why shows the location and the decisions", async () => {
-  bench.answer = () =>
+  fixture.respond = () =>
     ok({
       shard: 3,
       leader: "n1",
@@ -348,8 +348,8 @@ it("why shows the location and the decisions", async () => {
       epoch: { version: 2, conf_version: 5 },
       decisions: [{ at: "2026-01-01T00:00:00Z", kind: "split", reason: "256 MiB" }],
     });
-  const { out } = await bench.kvorum(["why", "a b", "--keyspace", "users"]);
-  expect(bench.requests[0]?.url).toBe("/v1/admin/why?key=a%20b&keyspace=users");
+  const { out } = await fixture.kvorum(["why", "a b", "--keyspace", "users"]);
+  expect(fixture.requests[0]?.url).toBe("/v1/admin/why?key=a%20b&keyspace=users");
   expect(out).toContain("replicas  n1,n2,n3\n");
   expect(out).toContain("2026-01-01T00:00:00Z  split: 256 MiB\n");
 });

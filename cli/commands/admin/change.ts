@@ -35,10 +35,10 @@ export async function send(context: Context, { method, path, query, body }: Chan
 
 /** Sends a change and, without `--no-wait`, follows its operation. @param done - the message on success */
 export async function change(context: Context, what: Change, done: string): Promise<number> {
-  const begun = await send(context, what);
-  const { operation } = begun;
-  if (typeof operation !== "string") return print(context, begun, () => `${done}\n`);
-  return seeThrough(context, operation, begun, done);
+  const started = await send(context, what);
+  const { operation } = started;
+  if (typeof operation !== "string") return print(context, started, () => `${done}\n`);
+  return followOrPrint(context, operation, started, done);
 }
 
 /** Like `change`, for a change that has a plan. `--dry-run` only shows the plan. */
@@ -51,14 +51,19 @@ export async function changeByPlan(context: Context, what: Change, done: string)
   const { operation } = plan;
   if (dry || typeof operation !== "string") return print(context, plan, () => planText(plan, dry));
   if (!context.values.get(json, false)) context.io.err(planText(plan, false));
-  return seeThrough(context, operation, plan, done);
+  return followOrPrint(context, operation, plan, done);
 }
 
-function seeThrough(context: Context, operation: string, begun: Document, done: string): Promise<number> {
+function followOrPrint(
+  context: Context,
+  operation: string,
+  started: Document,
+  done: string,
+): Promise<number> {
   if (context.values.get(wait, true)) return follow(context, operation, done);
   print(
     context,
-    begun,
+    started,
     () => `started operation ${operation}; follow it with: kvorum operations wait ${operation}\n`,
   );
   return Promise.resolve(exitCodes.ok);

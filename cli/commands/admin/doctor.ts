@@ -3,7 +3,7 @@ import { statfsSync } from "node:fs";
 import { findNatsServer } from "#transport";
 import { defaultUrls } from "../../api/api.ts";
 import { fetchOne } from "../../api/documents.ts";
-import type { Answered } from "../../api/response-types.ts";
+import type { Received } from "../../api/response-types.ts";
 import { json, url } from "../../args/flags.ts";
 import type { Context, Run } from "../../command.ts";
 import { exitCodes } from "../../exit-codes.ts";
@@ -75,13 +75,17 @@ async function cluster(context: Context): Promise<readonly Finding[]> {
   } catch (error) {
     const detail = error instanceof Error ? error.message : String(error);
     const views = await localViews(context);
-    const told = views.length === 0 ? [] : report(views).filter((line) => line !== "");
-    return [detail, ...told].map((line) => ({ check: "cluster", verdict: "failed", detail: line }));
+    const lines = views.length === 0 ? [] : report(views).filter((line) => line !== "");
+    return [detail, ...lines].map((line) => ({ check: "cluster", verdict: "failed", detail: line }));
   }
 }
 
-function shardHealth({ shards = {} }: Answered<"Cluster">): Finding {
-  const { total = "?", leaderless = 0, under_replicated: behind = 0 } = shards;
-  const detail = `${total} total, ${leaderless} leaderless, ${behind} under-replicated`;
-  return { check: "shards", verdict: leaderless > 0 ? "failed" : behind > 0 ? "warning" : "ok", detail };
+function shardHealth({ shards = {} }: Received<"Cluster">): Finding {
+  const { total = "?", leaderless = 0, under_replicated: underReplicated = 0 } = shards;
+  const detail = `${total} total, ${leaderless} leaderless, ${underReplicated} under-replicated`;
+  return {
+    check: "shards",
+    verdict: leaderless > 0 ? "failed" : underReplicated > 0 ? "warning" : "ok",
+    detail,
+  };
 }

@@ -1,6 +1,6 @@
 import { openApi } from "../../api/api.ts";
 import { fetchAll, printList } from "../../api/documents.ts";
-import type { Answered } from "../../api/response-types.ts";
+import type { Received } from "../../api/response-types.ts";
 import { type Action, withActions } from "../../args/actions.ts";
 import * as set from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
@@ -8,7 +8,7 @@ import type { Run } from "../../command.ts";
 import type { Column } from "../../output/table.ts";
 import { change } from "./change.ts";
 
-const columns: readonly Column<Answered<"Keyspace">>[] = [
+const columns: readonly Column<Received<"Keyspace">>[] = [
   { title: "NAME", cell: (keyspace) => keyspace.name },
   { title: "PARTITION", cell: (keyspace) => keyspace.partition },
   { title: "SLOTS", cell: (keyspace) => keyspace.slots, right: true },

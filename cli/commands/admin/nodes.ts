@@ -1,6 +1,6 @@
 import { openApi } from "../../api/api.ts";
 import { fetchAll, printList, showOne } from "../../api/documents.ts";
-import type { Answered } from "../../api/response-types.ts";
+import type { Received } from "../../api/response-types.ts";
 import { type Action, withActions } from "../../args/actions.ts";
 import * as set from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
@@ -9,7 +9,7 @@ import { bytesText, type Column } from "../../output/table.ts";
 import { change, changeByPlan } from "./change.ts";
 import { orWithoutQuorum } from "./without-quorum.ts";
 
-const columns: readonly Column<Answered<"Node">>[] = [
+const columns: readonly Column<Received<"Node">>[] = [
   { title: "NAME", cell: (node) => node.name },
   { title: "ID", cell: (node) => node.id, right: true },
   { title: "STATE", cell: ({ state, ailment }) => (ailment == null ? state : `${state}, ${ailment}`) },

@@ -1,6 +1,6 @@
 import { openApi } from "../../api/api.ts";
 import { fetchAll, print, printList, showOne } from "../../api/documents.ts";
-import type { Answered } from "../../api/response-types.ts";
+import type { Received } from "../../api/response-types.ts";
 import { type Action, withActions } from "../../args/actions.ts";
 import * as set from "../../args/flags.ts";
 import type { Run } from "../../command.ts";
@@ -9,7 +9,7 @@ import { follow, waitingText } from "../../output/progress.ts";
 import { type Column, show as shown } from "../../output/table.ts";
 import { changeByPlan, send } from "./change.ts";
 
-const columns: readonly Column<Answered<"Operation">>[] = [
+const columns: readonly Column<Received<"Operation">>[] = [
   { title: "ID", cell: (operation) => operation.id, right: true },
   { title: "KIND", cell: (operation) => operation.kind },
   { title: "STATE", cell: (operation) => operation.state },
@@ -19,15 +19,15 @@ const columns: readonly Column<Answered<"Operation">>[] = [
   { title: "REASON", cell: reasonText },
 ];
 
-function doneText({ progress }: Answered<"Operation">): string {
+function doneText({ progress }: Received<"Operation">): string {
   return typeof progress === "number" ? `${Math.floor(progress * 100)} %` : "-";
 }
 
-function leftText(operation: Answered<"Operation">): string {
+function leftText(operation: Received<"Operation">): string {
   return operation.state === "running" ? durationText(operation.eta_ms) : "-";
 }
 
-function reasonText({ reason, blocked_by: blocked, detail }: Answered<"Operation">): string {
+function reasonText({ reason, blocked_by: blocked, detail }: Received<"Operation">): string {
   return [
     shown(reason),
     ...(typeof detail === "string" ? [detail] : []),

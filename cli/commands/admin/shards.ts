@@ -1,6 +1,6 @@
 import { openApi } from "../../api/api.ts";
 import { fetchAll, printList, showOne } from "../../api/documents.ts";
-import type { Answered } from "../../api/response-types.ts";
+import type { Received } from "../../api/response-types.ts";
 import { type Action, withActions } from "../../args/actions.ts";
 import * as set from "../../args/flags.ts";
 import { type Setting, UsageError } from "../../args/setting.ts";
@@ -8,7 +8,7 @@ import type { Context, Run } from "../../command.ts";
 import { bytesText, type Column } from "../../output/table.ts";
 import { change } from "./change.ts";
 
-const columns: readonly Column<Answered<"Shard">>[] = [
+const columns: readonly Column<Received<"Shard">>[] = [
   { title: "ID", cell: (shard) => shard.id, right: true },
   { title: "KEYSPACE", cell: (shard) => shard.keyspace },
   { title: "RANGE", cell: (shard) => `[${shard.start},${shard.end})` },
@@ -21,7 +21,7 @@ const columns: readonly Column<Answered<"Shard">>[] = [
 ];
 
 /** Names of the nodes that hold a replica; a learner is marked, as it does not count towards a quorum. */
-function replicaText(replicas: Answered<"Shard">["replicas"] = []): string {
+function replicaText(replicas: Received<"Shard">["replicas"] = []): string {
   return replicas.map(({ node, role }) => (role === "learner" ? `${node}(${role})` : node)).join(",");
 }
 

@@ -1,5 +1,5 @@
 import { fetchOne, print } from "../../api/documents.ts";
-import type { Answered } from "../../api/response-types.ts";
+import type { Received } from "../../api/response-types.ts";
 import { keyspace } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
@@ -31,7 +31,7 @@ export const status: Run = orWithoutQuorum(async (context) => {
 /** `kvorum locate KEY` */
 export const locate: Run = async (context) => {
   const found = await findKey<"Location">(context, "/v1/admin/locate");
-  return print(context, found, () => facts(placeOf(found)));
+  return print(context, found, () => facts(locationFacts(found)));
 };
 
 /** `kvorum why KEY` */
@@ -40,11 +40,11 @@ export const why: Run = async (context) => {
   const decisions = (found.decisions ?? []).map(
     ({ at, kind, reason }) => `${show(at)}  ${show(kind)}: ${show(reason)}\n`,
   );
-  const told = decisions.length === 0 ? ["no placement decision is recorded for this shard\n"] : decisions;
-  return print(context, found, () => `${facts(placeOf(found))}\n${told.join("")}`);
+  const lines = decisions.length === 0 ? ["no placement decision is recorded for this shard\n"] : decisions;
+  return print(context, found, () => `${facts(locationFacts(found))}\n${lines.join("")}`);
 };
 
-function findKey<Name extends "Location" | "Why">(context: Context, path: string): Promise<Answered<Name>> {
+function findKey<Name extends "Location" | "Why">(context: Context, path: string): Promise<Received<Name>> {
   const key = context.args[0] ?? "";
   if (key === "") throw new UsageError("key: expected at least one byte");
   const name = context.values.get(keyspace);
@@ -52,7 +52,7 @@ function findKey<Name extends "Location" | "Why">(context: Context, path: string
   return fetchOne<Name>(context, path, query);
 }
 
-function placeOf({ shard, leader, replicas, epoch }: Answered<"Location">): [string, unknown][] {
+function locationFacts({ shard, leader, replicas, epoch }: Received<"Location">): [string, unknown][] {
   return [
     ["shard", shard],
     ["leader", leader],

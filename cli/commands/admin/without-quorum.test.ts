@@ -1,13 +1,13 @@
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { type Answer, type Asked, CliBench, closedUrl } from "../../testing/fixture.ts";
+import { CliFixture, closedUrl, type MockRequest, type MockResponse } from "../../testing/fixture.ts";
 
-let bench: CliBench;
+let fixture: CliFixture;
 
 beforeEach(async () => {
-  bench = await CliBench.open();
+  fixture = await CliFixture.open();
 });
 
-afterEach(() => bench.close());
+afterEach(() => fixture.close());
 
 const group = (id: number, hasQuorum: boolean): object => ({
   ...{ id, has_quorum: hasQuorum, leader: null, leaderless_since: null },
@@ -15,27 +15,27 @@ const group = (id: number, hasQuorum: boolean): object => ({
 });
 
 const closed = new URL(await closedUrl()).host;
-const heardAt = "2026-11-21T09:46:24.821Z";
+const lastSeenAt = "2026-11-21T09:46:24.821Z";
 /** The view of n3 when the other two nodes are down. It has never received a heartbeat from n2. */
 const view = {
   ...{ node: "n3", at: "2026-11-21T09:50:00.000Z", cluster_id: "c" },
   nodes: [
-    { name: "n1", http: closed, up: false, heard_at: heardAt },
+    { name: "n1", http: closed, up: false, heard_at: lastSeenAt },
     { name: "n2", http: closed, up: false, heard_at: null },
   ],
   groups: [group(0, false), group(1, false), group(2, false), group(3, true)],
 };
 
-function alone({ url }: Asked): Answer {
+function alone({ url }: MockRequest): MockResponse {
   if (url === "/v1/local") return { body: JSON.stringify(view) };
   const problem = { code: "unavailable", detail: "placement has no leader", retryable: false };
   return { status: 503, body: JSON.stringify(problem) };
 }
 
 describe("without a quorum", () => {
-  const told = [
+  const nodeTable = [
     "NODE  STATE        LAST HEARD                HTTP",
-    `n1    unreachable  ${heardAt}  ${closed}`,
+    `n1    unreachable  ${lastSeenAt}  ${closed}`,
     `n2    unreachable  -                         ${closed}`,
     "n3    responding   now                       -",
   ];
@@ -46,37 +46,37 @@ describe("without a quorum", () => {
   it.each(["status", "nodes"])(
     "%s lists the unreachable nodes and the groups without a quorum, and gives advice",
     async (name) => {
-      bench.answer = alone;
-      const { code, out, err } = await bench.kvorum([name]);
+      fixture.respond = alone;
+      const { code, out, err } = await fixture.kvorum([name]);
       expect({ code, err }).toEqual({ code: 5, err: "kvorum: unavailable: placement has no leader\n" });
-      expect(out.split("\n").slice(0, 4)).toEqual(told);
+      expect(out.split("\n").slice(0, 4)).toEqual(nodeTable);
       expect(out).toContain("placement has no quorum");
       expect(out).toContain(`${shards}\n${advice}\n`);
     },
   );
 
   it("doctor reports the same", async () => {
-    bench.answer = alone;
-    const { code, out } = await bench.kvorum(["doctor"]);
+    fixture.respond = alone;
+    const { code, out } = await fixture.kvorum(["doctor"]);
     expect(code).toBe(1);
-    for (const line of [...told, shards, advice]) expect(out).toContain(`failed   cluster: ${line}\n`);
+    for (const line of [...nodeTable, shards, advice]) expect(out).toContain(`failed   cluster: ${line}\n`);
   });
 
   it("--json prints each node's view", async () => {
-    bench.answer = alone;
-    const { out } = await bench.kvorum(["status", "--json"]);
+    fixture.respond = alone;
+    const { out } = await fixture.kvorum(["status", "--json"]);
     expect(JSON.parse(out)).toEqual(view);
   });
 
   it("reports that no member of placement responds", async () => {
     const groups = view.groups.slice(1);
-    bench.answer = (asked) =>
-      asked.url === "/v1/local" ? { body: JSON.stringify({ ...view, groups }) } : alone(asked);
-    expect((await bench.kvorum(["status"])).out).toContain("no member of placement responds");
+    fixture.respond = (request) =>
+      request.url === "/v1/local" ? { body: JSON.stringify({ ...view, groups }) } : alone(request);
+    expect((await fixture.kvorum(["status"])).out).toContain("no member of placement responds");
   });
 
   it("prints only the error if no node has a local view", async () => {
-    bench.answer = () => ({ status: 503, body: "{}" });
-    expect(await bench.kvorum(["status"])).toMatchObject({ code: 5, out: "" });
+    fixture.respond = () => ({ status: 503, body: "{}" });
+    expect(await fixture.kvorum(["status"])).toMatchObject({ code: 5, out: "" });
   });
 });

@@ -1,6 +1,6 @@
 import { defaultUrls, openApi } from "../../api/api.ts";
 import { asDocument } from "../../api/documents.ts";
-import type { Answered } from "../../api/response-types.ts";
+import type { Received } from "../../api/response-types.ts";
 import { json, url } from "../../args/flags.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
@@ -12,15 +12,15 @@ import { table } from "../../output/table.ts";
  * @module
  */
 
-type LocalView = Answered<"LocalView">;
+type LocalView = Received<"LocalView">;
 
 const idsShown = 20;
 
 /** The state of a node according to all local views. */
-interface Seen {
+interface NodeState {
   readonly name: string;
   readonly state: "responding" | "up" | "unreachable";
-  readonly heardAt: string | undefined;
+  readonly lastSeenAt: string | undefined;
   readonly http: string | undefined;
 }
 
@@ -45,21 +45,21 @@ export function orWithoutQuorum(run: Run): Run {
 /** Fetches the local views of the nodes at `--url`, and of the nodes that those list. */
 export async function localViews(context: Context): Promise<readonly LocalView[]> {
   const given = context.values.get(url, defaultUrls);
-  const first = await Promise.all(given.map((base) => ask(context, base)));
+  const first = await Promise.all(given.map((base) => fetchView(context, base)));
   const { protocol } = new URL(given[0] ?? "http://localhost");
-  const asked = new Set(given.map((base) => new URL(base).host));
+  const givenHosts = new Set(given.map((base) => new URL(base).host));
   const others = first
     .flatMap((view) => view?.nodes ?? [])
-    .flatMap(({ http = "" }) => (http === "" || asked.has(http) ? [] : [`${protocol}//${http}`]))
+    .flatMap(({ http = "" }) => (http === "" || givenHosts.has(http) ? [] : [`${protocol}//${http}`]))
     // A URL cannot name the zone of a link-local IPv6 address.
     .filter((address) => URL.canParse(address));
-  const more = await Promise.all([...new Set(others)].map((base) => ask(context, base)));
+  const more = await Promise.all([...new Set(others)].map((base) => fetchView(context, base)));
   const views = [...first, ...more].filter((view) => view !== undefined);
   return views.filter(({ node }, i) => views.findIndex((one) => one.node === node) === i);
 }
 
 /** @returns undefined if the address is unreachable or belongs to a router, which has no local view */
-async function ask(context: Context, base: string): Promise<LocalView | undefined> {
+async function fetchView(context: Context, base: string): Promise<LocalView | undefined> {
   try {
     return asDocument(await openApi(context, [base]).json({ method: "GET", path: "/v1/local" })) as LocalView;
   } catch (error) {
@@ -71,59 +71,62 @@ async function ask(context: Context, base: string): Promise<LocalView | undefine
 /** Formats the unreachable nodes, the groups without a quorum, and advice. */
 export function report(views: readonly LocalView[]): readonly string[] {
   const nodes = nodesOf(views);
-  const silent = nodes.filter(({ state }) => state === "unreachable").map(({ name }) => name);
-  const out = groupsOut(views);
-  const shards = out.filter((id) => id !== 0);
+  const unreachable = nodes.filter(({ state }) => state === "unreachable").map(({ name }) => name);
+  const withoutQuorum = groupsWithoutQuorum(views);
+  const shards = withoutQuorum.filter((id) => id !== 0);
   const known = new Set(views.flatMap(({ groups = [] }) => groups.map(({ id }) => id)));
   const columns = [
-    { title: "NODE", cell: ({ name }: Seen) => name },
-    { title: "STATE", cell: ({ state }: Seen) => state },
-    { title: "LAST HEARD", cell: ({ state, heardAt }: Seen) => (state === "unreachable" ? heardAt : "now") },
-    { title: "HTTP", cell: ({ http }: Seen) => http },
+    { title: "NODE", cell: ({ name }: NodeState) => name },
+    { title: "STATE", cell: ({ state }: NodeState) => state },
+    {
+      title: "LAST HEARD",
+      cell: ({ state, lastSeenAt }: NodeState) => (state === "unreachable" ? lastSeenAt : "now"),
+    },
+    { title: "HTTP", cell: ({ http }: NodeState) => http },
   ];
   return [
     ...table(columns, nodes).trimEnd().split("\n"),
     "",
-    placementText(out.includes(0), known.has(0)),
+    placementText(withoutQuorum.includes(0), known.has(0)),
     shards.length === 0
       ? "all shards on the responding nodes have a quorum"
       : `${shards.length} of ${known.size - (known.has(0) ? 1 : 0)} shards on the responding nodes have no quorum: ${idsText(shards)}`,
-    ...(out.length === 0 || silent.length === 0 ? [] : adviceFor(silent)),
+    ...(withoutQuorum.length === 0 || unreachable.length === 0 ? [] : adviceFor(unreachable)),
   ];
 }
 
-function placementText(isOut: boolean, isKnown: boolean): string {
-  if (isOut) return "placement has no quorum: the cluster's configuration cannot be changed";
+function placementText(lacksQuorum: boolean, isKnown: boolean): string {
+  if (lacksQuorum) return "placement has no quorum: the cluster's configuration cannot be changed";
   return isKnown
     ? "placement has a quorum according to these nodes: try again in a moment"
     : "no member of placement responds: the cluster's configuration cannot be changed from here";
 }
 
-function adviceFor(silent: readonly string[]): readonly string[] {
+function adviceFor(unreachable: readonly string[]): readonly string[] {
   return [
-    `to fix this, restart ${silent.join(", ")} with the existing data, or repair the network between the nodes`,
+    `to fix this, restart ${unreachable.join(", ")} with the existing data, or repair the network between the nodes`,
     "only if the nodes are permanently lost, see kvorum recover --help",
   ];
 }
 
-function nodesOf(views: readonly LocalView[]): readonly Seen[] {
-  const seen = new Map<string, Seen>();
+function nodesOf(views: readonly LocalView[]): readonly NodeState[] {
+  const seen = new Map<string, NodeState>();
   for (const { name = "", http, up, heard_at } of views.flatMap(({ nodes = [] }) => nodes)) {
     const before = seen.get(name);
-    const heardAt = [before?.heardAt, heard_at ?? undefined]
+    const lastSeenAt = [before?.lastSeenAt, heard_at ?? undefined]
       .filter((at) => at !== undefined)
       .sort()
       .at(-1);
     const isUp = up === true || before?.state === "up";
-    seen.set(name, { name, http, state: isUp ? "up" : "unreachable", heardAt });
+    seen.set(name, { name, http, state: isUp ? "up" : "unreachable", lastSeenAt });
   }
   for (const { node: name = "" } of views)
-    seen.set(name, { name, http: seen.get(name)?.http, state: "responding", heardAt: undefined });
+    seen.set(name, { name, http: seen.get(name)?.http, state: "responding", lastSeenAt: undefined });
   return [...seen.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
 /** The groups for which no view reports a quorum. */
-function groupsOut(views: readonly LocalView[]): readonly number[] {
+function groupsWithoutQuorum(views: readonly LocalView[]): readonly number[] {
   const groups = views.flatMap((view) => view.groups ?? []);
   const served = new Set(groups.filter((group) => group.has_quorum === true).map(({ id }) => id));
   const ids = new Set(groups.flatMap(({ id }) => (id === undefined || served.has(id) ? [] : [id])));

@@ -4,18 +4,18 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { evenBoundaries, slotOf } from "#proto";
-import { type Answer, type Asked, CliBench, ndjson, problem } from "../../testing/fixture.ts";
+import { CliFixture, type MockRequest, type MockResponse, ndjson, problem } from "../../testing/fixture.ts";
 
-let bench: CliBench;
+let fixture: CliFixture;
 let folder: string;
 
 beforeEach(async () => {
-  bench = await CliBench.open();
+  fixture = await CliFixture.open();
   folder = mkdtempSync(join(tmpdir(), "kvorum-cli-"));
 });
 
 afterEach(() => {
-  bench.close();
+  fixture.close();
   rmSync(folder, { recursive: true });
 });
 
@@ -43,7 +43,7 @@ const second = partOf("default", ["62", ""], item("b", 7));
 const users = partOf("users", ["", ""]);
 
 /** A cluster of two keyspaces, the first with two shards. */
-function serving({ url }: Asked): Answer {
+function serving({ url }: MockRequest): MockResponse {
   if (url === "/v1/admin/keyspaces") {
     const items = [{ name: "default" }, { name: "users" }];
     return { body: JSON.stringify({ items, cursor: null }) };
@@ -57,12 +57,12 @@ function serving({ url }: Asked): Answer {
   return { body: found[url] ?? "" };
 }
 
-const urls = (): readonly string[] => bench.requests.map(({ url }) => url);
+const urls = (): readonly string[] => fixture.requests.map(({ url }) => url);
 
 describe("kvorum backup", () => {
   it("writes all parts of all keyspaces to a directory, and then marks it complete", async () => {
-    bench.answer = serving;
-    expect(await bench.kvorum(["backup", folder])).toEqual({
+    fixture.respond = serving;
+    expect(await fixture.kvorum(["backup", folder])).toEqual({
       code: 0,
       out:
         "default: 3 keys in 2 parts, as of 2026-11-21T09:00:00.000Z to 2026-11-21T09:00:02.000Z\n" +
@@ -72,13 +72,13 @@ describe("kvorum backup", () => {
     expect(readdirSync(join(folder, "default"))).toEqual(["000001.ndjson", "000002.ndjson"]);
     expect(readFileSync(join(folder, "default", "000001.ndjson"), "utf8")).toBe(first);
     expect(JSON.parse(readFileSync(join(folder, "backup.json"), "utf8"))).toMatchObject({ parts: 3 });
-    const again = await bench.kvorum(["backup", folder]);
+    const again = await fixture.kvorum(["backup", folder]);
     expect(again).toMatchObject({ code: 1, err: expect.stringContaining("use another directory") });
   });
 
   it("writes the same to stdout", async () => {
-    bench.answer = serving;
-    const { out } = await bench.kvorum(["backup", "-"]);
+    fixture.respond = serving;
+    const { out } = await fixture.kvorum(["backup", "-"]);
     expect(out.startsWith(first + second + users)).toBe(true);
     expect(JSON.parse(out.slice((first + second + users).length))).toMatchObject({
       complete: true,
@@ -88,12 +88,12 @@ describe("kvorum backup", () => {
 
   it("resumes after the complete parts of an earlier run, and discards a truncated one", async () => {
     const cut = second.slice(0, second.indexOf("\n") + 1);
-    bench.answer = (asked) => (asked.url.includes("part=") ? { body: cut } : serving(asked));
-    const broken = await bench.kvorum(["backup", folder, "--keyspace", "default"]);
+    fixture.respond = (request) => (request.url.includes("part=") ? { body: cut } : serving(request));
+    const broken = await fixture.kvorum(["backup", folder, "--keyspace", "default"]);
     expect(broken).toMatchObject({ code: 1, err: expect.stringContaining("it is cut short") });
-    bench.requests.length = 0;
-    bench.answer = serving;
-    expect(await bench.kvorum(["backup", folder, "--keyspace", "default"])).toMatchObject({ code: 0 });
+    fixture.requests.length = 0;
+    fixture.respond = serving;
+    expect(await fixture.kvorum(["backup", folder, "--keyspace", "default"])).toMatchObject({ code: 0 });
     expect(urls()).toEqual(["/v1/admin/keyspaces", "/v1/backup?part=62"]);
   });
 
@@ -108,15 +108,16 @@ describe("kvorum backup", () => {
       "/v1/backup": partOf({ ...about, ...before }, ["", "62"]),
       "/v1/backup?part=62": partOf({ ...about, ...after }, ["62", ""]),
     };
-    bench.answer = (asked) => (asked.url in parts ? { body: parts[asked.url] ?? "" } : serving(asked));
+    fixture.respond = (request) =>
+      request.url in parts ? { body: parts[request.url] ?? "" } : serving(request);
     const err = code === 0 ? "" : expect.stringContaining("was recovered or re-created");
-    expect(await bench.kvorum(["backup", folder, "--keyspace", "default"])).toMatchObject({ code, err });
+    expect(await fixture.kvorum(["backup", folder, "--keyspace", "default"])).toMatchObject({ code, err });
     expect(readdirSync(folder).includes("backup.json")).toBe(code === 0);
   });
 
   it("fails for a keyspace that does not exist", async () => {
-    bench.answer = serving;
-    expect(await bench.kvorum(["backup", folder, "--keyspace", "none"])).toMatchObject({ code: 3 });
+    fixture.respond = serving;
+    expect(await fixture.kvorum(["backup", folder, "--keyspace", "none"])).toMatchObject({ code: 3 });
   });
 });
 
@@ -124,13 +125,13 @@ describe("kvorum restore", () => {
   interface Put {
     readonly put: { readonly key: string; readonly if_revision: number; readonly ttl?: string };
   }
-  const putsOf = ({ body }: Asked): Put["put"][] => JSON.parse(body).ops.map(({ put }: Put) => put);
+  const putsOf = ({ body }: MockRequest): Put["put"][] => JSON.parse(body).ops.map(({ put }: Put) => put);
   /** The revisions of the keys that already exist. */
   const holding =
     (present: Readonly<Record<string, number>>) =>
-    (asked: Asked): Answer => {
-      if (!asked.url.endsWith("/batch")) return serving(asked);
-      const results = putsOf(asked).map(({ key, if_revision }) => {
+    (request: MockRequest): MockResponse => {
+      if (!request.url.endsWith("/batch")) return serving(request);
+      const results = putsOf(request).map(({ key, if_revision }) => {
         const revision = present[key] ?? 0;
         if (revision === if_revision) return { revision: 99 };
         return { error: { status: 412, code: "precondition_failed", revision, retryable: false } };
@@ -141,14 +142,14 @@ describe("kvorum restore", () => {
     parts.join("") + ndjson({ complete: true, parts: parts.length });
 
   it("writes missing and older keys, and keeps newer ones", async () => {
-    bench.answer = holding({ aa: 4, b: 8 });
-    const restored = await bench.kvorum(["restore", "-"], { input: whole(first, second, users) });
+    fixture.respond = holding({ aa: 4, b: 8 });
+    const restored = await fixture.kvorum(["restore", "-"], { input: whole(first, second, users) });
     expect(restored).toEqual({
       code: 0,
       out: "restored 2 keys, kept 1 that are newer in the cluster\n",
       err: "",
     });
-    const puts = bench.requests.filter(({ url }) => url.endsWith("/batch")).map(putsOf);
+    const puts = fixture.requests.filter(({ url }) => url.endsWith("/batch")).map(putsOf);
     expect(puts.map((some) => some.map(({ key, if_revision }) => `${key}@${if_revision}`))).toEqual([
       ["a@0", "aa@0"],
       ["aa@4"],
@@ -159,40 +160,42 @@ describe("kvorum restore", () => {
   it("preserves remaining TTLs, and creates missing keyspaces", async () => {
     const gone = item("gone", 5, { expires: "2020-01-01T00:00:00.000Z" });
     const later = item("later", 5, { expires: new Date(Date.now() + 3_600_000).toISOString() });
-    bench.answer = holding({});
+    fixture.respond = holding({});
     const input = whole(partOf("jobs", ["", ""], gone, later));
-    expect(await bench.kvorum(["restore", "-"], { input })).toMatchObject({ out: "restored 1 key\n" });
-    const made = bench.requests.find(({ method, url }) => method === "POST" && url === "/v1/admin/keyspaces");
+    expect(await fixture.kvorum(["restore", "-"], { input })).toMatchObject({ out: "restored 1 key\n" });
+    const made = fixture.requests.find(
+      ({ method, url }) => method === "POST" && url === "/v1/admin/keyspaces",
+    );
     expect(JSON.parse(made?.body ?? "")).toEqual({ name: "jobs", partition: "range", shards: 1 });
-    const [put] = bench.requests.filter(({ url }) => url === "/v1/ks/jobs/batch").flatMap(putsOf);
+    const [put] = fixture.requests.filter(({ url }) => url === "/v1/ks/jobs/batch").flatMap(putsOf);
     expect(Number.parseInt(put?.ttl ?? "", 10)).toBeGreaterThan(3_000_000);
   });
 
   it("restores nothing from a damaged or incomplete directory", async () => {
-    bench.answer = serving;
-    await bench.kvorum(["backup", folder]);
+    fixture.respond = serving;
+    await fixture.kvorum(["backup", folder]);
     const path = join(folder, "default", "000002.ndjson");
     writeFileSync(path, second.replace("of b", "of c"));
-    bench.requests.length = 0;
-    expect(await bench.kvorum(["restore", folder])).toMatchObject({
+    fixture.requests.length = 0;
+    expect(await fixture.kvorum(["restore", folder])).toMatchObject({
       code: 1,
       err: `kvorum: ${path}, line 3: the backup is damaged in the part of default from 62: its checksum does not match\n  no key was restored\n`,
     });
     rmSync(path);
-    expect(await bench.kvorum(["restore", folder])).toMatchObject({
+    expect(await fixture.kvorum(["restore", folder])).toMatchObject({
       code: 1,
       err: "kvorum: the backup is damaged: the part of default from 62 is missing\n  no key was restored\n",
     });
     rmSync(join(folder, "backup.json"));
-    expect(await bench.kvorum(["restore", folder])).toMatchObject({ code: 1 });
-    expect(bench.requests).toEqual([]);
+    expect(await fixture.kvorum(["restore", folder])).toMatchObject({ code: 1 });
+    expect(fixture.requests).toEqual([]);
   });
 
   it("detects a keyspace that is missing from the directory", async () => {
-    bench.answer = serving;
-    await bench.kvorum(["backup", folder]);
+    fixture.respond = serving;
+    await fixture.kvorum(["backup", folder]);
     rmSync(join(folder, "users"), { recursive: true });
-    expect(await bench.kvorum(["restore", folder])).toMatchObject({
+    expect(await fixture.kvorum(["restore", folder])).toMatchObject({
       code: 1,
       err: "kvorum: the backup is damaged: expected 3 parts, found 2\n  no key was restored\n",
     });
@@ -204,41 +207,44 @@ describe("kvorum restore", () => {
     { name: "is damaged", rest: second.replace("of b", "of c"), why: "checksum" },
     { name: "lacks a part", rest: users, why: "the part of default from 62 is missing" },
   ])("writes nothing of a stream that $name, and with --stream only its complete parts", async (at) => {
-    bench.answer = holding({});
-    const refused = await bench.kvorum(["restore", "-"], { input: first + at.rest });
+    fixture.respond = holding({});
+    const refused = await fixture.kvorum(["restore", "-"], { input: first + at.rest });
     expect(refused).toMatchObject({ code: 1, out: "", err: expect.stringContaining(at.why) });
-    expect(bench.requests).toEqual([]);
-    const cut = await bench.kvorum(["restore", "-", "--stream"], { input: first + at.rest });
+    expect(fixture.requests).toEqual([]);
+    const cut = await fixture.kvorum(["restore", "-", "--stream"], { input: first + at.rest });
     expect(cut).toMatchObject({ code: 1, out: "", err: expect.stringContaining(at.why) });
     expect(cut.err).toContain("\n  restored 2 keys; they stay");
-    const puts = bench.requests.filter(({ url }) => url.endsWith("/batch")).flatMap(putsOf);
+    const puts = fixture.requests.filter(({ url }) => url.endsWith("/batch")).flatMap(putsOf);
     expect(puts.map(({ key }) => key)).toEqual(["a", "aa"]);
   });
 
   it("counts the keys that a batch wrote before a retry", async () => {
     const present: Record<string, number> = {};
-    let refusals = 1;
-    bench.answer = (asked) => {
-      if (!asked.url.endsWith("/batch") || refusals-- <= 0) return holding(present)(asked);
+    let rejections = 1;
+    fixture.respond = (request) => {
+      if (!request.url.endsWith("/batch") || rejections-- <= 0) return holding(present)(request);
       present["a"] = 99;
       const error = { status: 503, code: "unavailable", retryable: true, outcome: "not_applied" };
       return { body: JSON.stringify({ results: [{ revision: 99 }, { error }] }) };
     };
     const input = whole(partOf("default", ["", ""], item("a", 5), item("aa", 6)));
-    expect(await bench.kvorum(["restore", "-"], { input })).toMatchObject({ out: "restored 2 keys\n" });
+    expect(await fixture.kvorum(["restore", "-"], { input })).toMatchObject({ out: "restored 2 keys\n" });
   });
 
-  const posts = (): readonly Asked[] => bench.requests.filter(({ method }) => method === "POST");
+  const posts = (): readonly MockRequest[] => fixture.requests.filter(({ method }) => method === "POST");
   const created = (): readonly unknown[] =>
     posts().flatMap(({ url, body }) => (url === "/v1/admin/keyspaces" ? [JSON.parse(body)] : []));
 
   it("counts its own writes as restored after a lost response", async () => {
-    bench.answer = (asked) => {
-      if (asked.url.startsWith("/v1/kv?")) return { body: asked.url.endsWith("=%61") ? "of a" : "a user's" };
-      return asked.method === "POST" && posts().length === 1 ? "hang up" : holding({ a: 99, aa: 99 })(asked);
+    fixture.respond = (request) => {
+      if (request.url.startsWith("/v1/kv?"))
+        return { body: request.url.endsWith("=%61") ? "of a" : "a user's" };
+      return request.method === "POST" && posts().length === 1
+        ? "hang up"
+        : holding({ a: 99, aa: 99 })(request);
     };
     const input = whole(partOf("default", ["", ""], item("a", 5), item("aa", 6)));
-    expect((await bench.kvorum(["restore", "-"], { input })).out).toBe(
+    expect((await fixture.kvorum(["restore", "-"], { input })).out).toBe(
       "restored 1 key, kept 1 that are newer in the cluster\n",
     );
   });
@@ -246,19 +252,19 @@ describe("kvorum restore", () => {
   it("counts the keys of a batch that failed in part", async () => {
     const failed = (outcome: string): object => ({ error: { status: 507, code: "storage_full", outcome } });
     const results = [{}, failed("not_applied"), {}, failed("unknown")];
-    bench.answer = (asked) =>
-      asked.method === "POST" ? { body: JSON.stringify({ results }) } : serving(asked);
+    fixture.respond = (request) =>
+      request.method === "POST" ? { body: JSON.stringify({ results }) } : serving(request);
     const input = whole(partOf("default", ["", ""], ...["a", "b", "c", "d"].map((key) => item(key, 5))));
-    expect(await bench.kvorum(["restore", "-"], { input })).toMatchObject({
+    expect(await fixture.kvorum(["restore", "-"], { input })).toMatchObject({
       code: 5,
       err: expect.stringContaining("restored 2 keys; 1 more may have been written"),
     });
   });
 
   it("changes nothing if a value exceeds max_value_bytes, unless its keyspace is left out", async () => {
-    bench.answer = holding({});
+    fixture.respond = holding({});
     const input = whole(first, second, partOf("jobs", ["", ""], item("big", 5, { value: "x".repeat(101) })));
-    expect(await bench.kvorum(["restore", "-"], { input })).toEqual({
+    expect(await fixture.kvorum(["restore", "-"], { input })).toEqual({
       code: 1,
       out: "",
       err:
@@ -266,21 +272,21 @@ describe("kvorum restore", () => {
         'raise it with "kvorum config set max_value_bytes=101"\n  no key was restored\n',
     });
     expect(posts()).toEqual([]);
-    expect((await bench.kvorum(["restore", "-", "--keyspace", "default"], { input })).out).toBe(
+    expect((await fixture.kvorum(["restore", "-", "--keyspace", "default"], { input })).out).toBe(
       "restored 3 keys\n",
     );
   });
 
   it("fails for a keyspace that the backup lacks", async () => {
-    const missing = await bench.kvorum(["restore", "-", "--keyspace", "user"], { input: whole(users) });
+    const missing = await fixture.kvorum(["restore", "-", "--keyspace", "user"], { input: whole(users) });
     expect(missing).toMatchObject({ code: 3, err: "kvorum: the backup has no keyspace user\n" });
   });
 
   it("reads a stream that PowerShell saved to a file", async () => {
-    bench.answer = holding({});
+    fixture.respond = holding({});
     const path = join(folder, "all.ndjson");
     writeFileSync(path, `\ufeff${whole(first, second).replaceAll("\n", "\r\n")}`, "utf16le");
-    expect(await bench.kvorum(["restore", path])).toEqual({ code: 0, out: "restored 3 keys\n", err: "" });
+    expect(await fixture.kvorum(["restore", path])).toEqual({ code: 0, out: "restored 3 keys\n", err: "" });
   });
 
   const jobs = { keyspace: "jobs", partition: "hash", slots: 8, shards: 2, replicas: 5 };
@@ -289,15 +295,17 @@ describe("kvorum restore", () => {
   it.each([{ flags: [] }, { flags: ["--stream"] }])(
     "creates a keyspace in its saved shape: $flags",
     async ({ flags }) => {
-      bench.answer = holding({});
-      expect(await bench.kvorum(["restore", "-", ...flags], { input: withJobs })).toMatchObject({ code: 0 });
+      fixture.respond = holding({});
+      expect(await fixture.kvorum(["restore", "-", ...flags], { input: withJobs })).toMatchObject({
+        code: 0,
+      });
       expect(created()).toEqual([{ name: "jobs", partition: "hash", slots: 8, shards: 2, replicas: 5 }]);
     },
   );
 
   it("writes no key if a keyspace cannot be created", async () => {
-    bench.answer = (asked) => (asked.method === "POST" ? problem(409, "blocked") : serving(asked));
-    const { code, err } = await bench.kvorum(["restore", "-"], { input: withJobs });
+    fixture.respond = (request) => (request.method === "POST" ? problem(409, "blocked") : serving(request));
+    const { code, err } = await fixture.kvorum(["restore", "-"], { input: withJobs });
     expect(code).toBe(1);
     expect(err).toContain("kvorum keyspaces create jobs --partition hash --slots 8 --shards 2 --replicas 5");
     expect(posts().map(({ url }) => url)).toEqual(["/v1/admin/keyspaces"]);
@@ -305,9 +313,9 @@ describe("kvorum restore", () => {
 
   it("warns if an existing keyspace has another shape", async () => {
     const items = [{ name: "jobs", partition: "hash", slots: 256, shards: 2, replicas: 5 }];
-    bench.answer = (asked) =>
-      asked.url === "/v1/admin/keyspaces" ? { body: JSON.stringify({ items }) } : holding({})(asked);
-    expect(await bench.kvorum(["restore", "-"], { input: withJobs })).toMatchObject({
+    fixture.respond = (request) =>
+      request.url === "/v1/admin/keyspaces" ? { body: JSON.stringify({ items }) } : holding({})(request);
+    expect(await fixture.kvorum(["restore", "-"], { input: withJobs })).toMatchObject({
       code: 0,
       err: "kvorum: warning: keyspace jobs exists and keeps its slots 256 (backup: 8)\n",
     });
@@ -338,8 +346,8 @@ describe("kvorum restore", () => {
           ...own.map(({ key }) => item(key, 5)),
         );
       });
-      bench.answer = holding({});
-      await bench.kvorum(["restore", "-"], { input: whole(...parts) });
+      fixture.respond = holding({});
+      await fixture.kvorum(["restore", "-"], { input: whole(...parts) });
       expect(created()).toEqual([{ name: "jobs", partition: "hash", slots, shards }]);
     },
   );

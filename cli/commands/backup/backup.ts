@@ -25,7 +25,7 @@ interface BackedUp {
 }
 
 /** Receives the file of a complete part. */
-type Take = (path: string) => Promise<void>;
+type PartSink = (path: string) => Promise<void>;
 
 /** `kvorum backup DIR|-` */
 export const backup: Run = (context) => {
@@ -79,7 +79,7 @@ function completeLine(keyspaces: readonly BackedUp[]): string {
   return `${JSON.stringify({ complete: true, parts, keyspaces })}\n`;
 }
 
-async function backUp(context: Context, folder: string, take: Take): Promise<readonly BackedUp[]> {
+async function backUp(context: Context, folder: string, take: PartSink): Promise<readonly BackedUp[]> {
   const api = openApi(context);
   const wanted = context.values.get(keyspace);
   const all = await fetchAll<"Keyspace">(api, "/v1/admin/keyspaces");
@@ -96,23 +96,23 @@ async function backUp(context: Context, folder: string, take: Take): Promise<rea
 async function backUpKeyspace(
   { io }: Context,
   api: Api,
-  { name, folder, take }: { readonly name: string; readonly folder: string; readonly take: Take },
+  { name, folder, take }: { readonly name: string; readonly folder: string; readonly take: PartSink },
 ): Promise<BackedUp> {
   // Owner only: the backup holds data that the API serves only with a token.
   await mkdir(folder, { recursive: true, mode: 0o700 });
-  const left = await partsIn(folder);
+  const existing = await partsIn(folder);
   const order = new PartOrder();
   const sum = { keyspace: name, parts: 0, keys: 0, from: "", to: "" };
   let previous: PartHead | undefined;
   for (let part = ""; sum.parts === 0 || part !== ""; ) {
-    const path = left[sum.parts] ?? partPath(folder, sum.parts + 1);
-    if (sum.parts >= left.length) await fetchPart(io, api, { name, part, path });
-    const whole = await checkPart(path);
-    if (previous !== undefined) checkSameHistory(previous, whole);
-    previous = whole;
-    order.add(whole);
+    const path = existing[sum.parts] ?? partPath(folder, sum.parts + 1);
+    if (sum.parts >= existing.length) await fetchPart(io, api, { name, part, path });
+    const checked = await checkPart(path);
+    if (previous !== undefined) checkSameHistory(previous, checked);
+    previous = checked;
+    order.add(checked);
     await take(path);
-    const { end, keys, at } = whole;
+    const { end, keys, at } = checked;
     part = end;
     sum.parts += 1;
     sum.keys += keys;

@@ -1,6 +1,6 @@
 import { openApi } from "../../api/api.ts";
 import { asDocument, fetchAll, fetchOne } from "../../api/documents.ts";
-import type { Answered } from "../../api/response-types.ts";
+import type { Received } from "../../api/response-types.ts";
 import type { Context } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { send } from "../admin/change.ts";
@@ -40,7 +40,7 @@ export class KeyspaceRestorer {
     for (const saved of keyspaces) if (this.#toSplit.has(saved.name)) await this.#split(saved);
   }
 
-  #compare({ name, shape }: SavedKeyspace, found: Answered<"Keyspace">): void {
+  #compare({ name, shape }: SavedKeyspace, found: Received<"Keyspace">): void {
     const fields = (["partition", "slots", "shards", "replicas"] as const).filter(
       (field) => shape[field] !== undefined && found[field] !== undefined && shape[field] !== found[field],
     );

@@ -1,15 +1,15 @@
 import { fileURLToPath } from "node:url";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { CliBench } from "../../testing/fixture.ts";
+import { CliFixture } from "../../testing/fixture.ts";
 
-let bench: CliBench;
+let fixture: CliFixture;
 
 beforeEach(async () => {
-  bench = await CliBench.open();
-  bench.answer = () => ({ body: '{"succeeded":true,"results":[]}' });
+  fixture = await CliFixture.open();
+  fixture.respond = () => ({ body: '{"succeeded":true,"results":[]}' });
 });
 
-afterEach(() => bench.close());
+afterEach(() => fixture.close());
 
 const forms = [
   { form: "UTF-8 with a byte order mark", save: (text: string) => Buffer.from(`\ufeff${text}`) },
@@ -21,11 +21,11 @@ const forms = [
 
 describe("--config", () => {
   const get = (content: string | Uint8Array) =>
-    bench.kvorum(["get", "k", "--config", "c.json"], { files: { "c.json": content } });
+    fixture.kvorum(["get", "k", "--config", "c.json"], { files: { "c.json": content } });
 
   it.each(forms)("reads $form", async ({ save }) => {
     expect(await get(save('{\n  "keyspace": "one"\n}\n'))).toMatchObject({ code: 0, err: "" });
-    expect(bench.requests[0]?.url).toBe("/v1/ks/one/kv/k");
+    expect(fixture.requests[0]?.url).toBe("/v1/ks/one/kv/k");
   });
 
   it.each([
@@ -43,12 +43,12 @@ describe("--config", () => {
     const { code, err } = await get(content);
     expect({ code, err }).toEqual({ code: 2, err: expect.stringContaining(want) });
     expect(err).not.toContain("secret");
-    expect(bench.requests).toEqual([]);
+    expect(fixture.requests).toEqual([]);
   });
 
   it("rejects null in a list", async () => {
     const files = { c: '{"client": [null]}' };
-    const { err } = await bench.kvorum(["nats-config", "a.test", "--config", "c"], { files });
+    const { err } = await fixture.kvorum(["nats-config", "a.test", "--config", "c"], { files });
     expect(err).toContain("client in c, line 1: expected texts");
   });
 });
@@ -57,24 +57,24 @@ describe.each(["batch", "txn"])("%s", (command) => {
   const document = '{"ops":[\n{"get":{"key":"josé"}}]}';
 
   it.each(forms)("sends $form as UTF-8", async ({ save }) => {
-    await bench.kvorum([command], { input: save(document) });
-    await bench.kvorum([command, "--file", "f"], { files: { f: save(document) } });
-    expect(bench.requests.map(({ body }) => body)).toEqual([document, document]);
+    await fixture.kvorum([command], { input: save(document) });
+    await fixture.kvorum([command, "--file", "f"], { files: { f: save(document) } });
+    expect(fixture.requests.map(({ body }) => body)).toEqual([document, document]);
   });
 
   it("sends nothing of a Windows-1252 file", async () => {
-    expect(await bench.kvorum([command], { input: Buffer.from(document, "latin1") })).toMatchObject({
+    expect(await fixture.kvorum([command], { input: Buffer.from(document, "latin1") })).toMatchObject({
       code: 2,
       err: expect.stringContaining("standard input, line 2: not UTF-8"),
     });
-    expect(bench.requests).toEqual([]);
+    expect(fixture.requests).toEqual([]);
   });
 });
 
 it("put stores a file as it is, up to a limit", async () => {
-  await bench.kvorum(["put", "k"], { input: "\ufeffa\r\n" });
-  expect(bench.requests.map(({ body }) => body)).toEqual(["\ufeffa\r\n"]);
-  const large = await bench.kvorum(["put", "k"], { input: new Uint8Array(16 * 2 ** 20 + 1) });
+  await fixture.kvorum(["put", "k"], { input: "\ufeffa\r\n" });
+  expect(fixture.requests.map(({ body }) => body)).toEqual(["\ufeffa\r\n"]);
+  const large = await fixture.kvorum(["put", "k"], { input: new Uint8Array(16 * 2 ** 20 + 1) });
   expect(large).toMatchObject({ code: 1, err: "kvorum: standard input: larger than the limit of 16 MiB\n" });
 });
 
@@ -82,7 +82,7 @@ it("recover decodes a survey in UTF-16, and locates the damage in it", async () 
   // The command checks that the path is a file; the fixture supplies the content.
   const path = fileURLToPath(import.meta.url);
   const files = { [path]: Buffer.from('\ufeff{"kvorum survey":1,\r\n"data":"AA', "utf16le") };
-  expect(await bench.kvorum(["recover", path], { files })).toMatchObject({
+  expect(await fixture.kvorum(["recover", path], { files })).toMatchObject({
     code: 1,
     err: `kvorum: ${path}, line 2: not JSON at column 11: it ends before the value is complete\n`,
   });

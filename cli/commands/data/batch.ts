@@ -6,23 +6,23 @@ import { file, idempotencyId, json } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { exitCodeOf, exitCodes } from "../../exit-codes.ts";
-import { answerText } from "../../output/values.ts";
-import { openInput, readWhole } from "./input.ts";
+import { resultText } from "../../output/values.ts";
+import { openInput, readAll } from "./input.ts";
 
 /** `kvorum batch`: prints each operation's result or error in order, and exits with the most severe code. */
 export const batch: Run = async (context) => {
   const results = documentsOf((await send(context, "batch"))["results"]);
   const asJson = context.values.get(json, false);
-  for (const result of results) context.io.out(`${asJson ? JSON.stringify(result) : answerText(result)}\n`);
+  for (const result of results) context.io.out(`${asJson ? JSON.stringify(result) : resultText(result)}\n`);
   return Math.max(exitCodes.ok, ...results.map(codeOf));
 };
 
 /** `kvorum txn` */
 export const txn: Run = async (context) => {
-  const answer = await send(context, "txn");
-  const succeeded = answer["succeeded"] === true;
-  print(context, answer, () =>
-    [succeeded ? "succeeded" : "did not succeed", ...documentsOf(answer["results"]).map(answerText)]
+  const response = await send(context, "txn");
+  const succeeded = response["succeeded"] === true;
+  print(context, response, () =>
+    [succeeded ? "succeeded" : "did not succeed", ...documentsOf(response["results"]).map(resultText)]
       .map((line) => `${line}\n`)
       .join(""),
   );
@@ -30,7 +30,7 @@ export const txn: Run = async (context) => {
 };
 
 async function send(context: Context, resource: string): Promise<Document> {
-  const body = await documentGiven(context);
+  const body = await readDocument(context);
   const headers = { "content-type": "application/json" };
   const idempotencyKey = context.values.get(idempotencyId);
   const path = pathOf(context, resource);
@@ -40,10 +40,10 @@ async function send(context: Context, resource: string): Promise<Document> {
 }
 
 /** Reads the JSON document as UTF-8. @throws UsageError for a syntax error, before anything is sent */
-async function documentGiven(context: Context): Promise<Uint8Array> {
+async function readDocument(context: Context): Promise<Uint8Array> {
   const input = openInput(context, context.values.get(file));
   try {
-    const text = decodeText(input.name, await readWhole(input));
+    const text = decodeText(input.name, await readAll(input));
     parseSavedJson(input.name, text);
     return Buffer.from(text);
   } catch (error) {

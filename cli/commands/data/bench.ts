@@ -23,11 +23,11 @@ export const bench: Run = async (context) => {
   await send(context, { method: "POST", path, body: { name: keyspace } });
   try {
     await fill(context, `/v1/ks/${keyspace}`);
-    const wish = await wishOf(context, keyspace);
-    io.err(`running ${wish.connections} clients for ${wish.seconds} s\n`);
-    const result = await measured(wish, stopped.signal);
+    const spec = await specOf(context, keyspace);
+    io.err(`running ${spec.connections} clients for ${spec.seconds} s\n`);
+    const result = await measure(spec, stopped.signal);
     return print(context, { workload: context.values.get(set.workload, "a"), ...result }, () =>
-      resultText(result),
+      summaryText(result),
     );
   } finally {
     await send(context, { method: "DELETE", path: `${path}/${keyspace}` });
@@ -52,13 +52,13 @@ function* rowsOf(valueBytes: number): Iterable<Row> {
 }
 
 /** The input of `bench/load/once.ts`. */
-interface Wish {
+interface LoadSpec {
   readonly connections: number;
   readonly seconds: number;
   readonly [name: string]: unknown;
 }
 
-async function wishOf({ values, io }: Context, keyspace: string): Promise<Wish> {
+async function specOf({ values, io }: Context, keyspace: string): Promise<LoadSpec> {
   const urls = values.get(set.url, defaultUrls).map((url) => new URL(url));
   const workload = values.get(set.workload, "a");
   const isSecure = urls.some(({ protocol }) => protocol === "https:");
@@ -81,18 +81,18 @@ async function wishOf({ values, io }: Context, keyspace: string): Promise<Wish> 
 }
 
 /** Runs the load generator in a separate process, so that nothing else delays its measurements. */
-async function measured(wish: Wish, signal: AbortSignal): Promise<Document> {
+async function measure(spec: LoadSpec, signal: AbortSignal): Promise<Document> {
   const [program = "", ...args] = benchProgram("load/once");
   const child = spawn(program, args, { stdio: ["pipe", "pipe", "inherit"], signal });
   // If the child fails to start or is stopped, the empty result reports that.
   child.on("error", () => {}).stdin.on("error", () => {});
-  child.stdin.end(JSON.stringify(wish));
+  child.stdin.end(JSON.stringify(spec));
   const result = await text(child.stdout);
   if (result === "") throw new CommandError(exitCodes.failed, "the benchmark did not finish");
   return asDocument(JSON.parse(result));
 }
 
-function resultText(result: Document): string {
+function summaryText(result: Document): string {
   const ms = (name: string): string => Number(result[name]).toPrecision(3);
   const failures =
     result["failures"] === 0 ? "" : `, ${result["failures"]} failed: ${result["last_failure"]}`;

@@ -133,7 +133,7 @@ async function send(
   }
   const body = Buffer.from(JSON.stringify({ ops: rows.map(operationOf) }));
   const headers = { "content-type": "application/json" };
-  const answer = await api.json({
+  const response = await api.json({
     method: "POST",
     path: `${base}/batch`,
     headers,
@@ -141,7 +141,7 @@ async function send(
     harmless: true,
     onUnknown,
   });
-  const results = documentsOf(asDocument(answer)["results"]);
+  const results = documentsOf(asDocument(response)["results"]);
   if (results.length !== rows.length)
     throw new CommandError(exitCodes.failed, "the response lacks the results: is this a Kvorum node?");
   return results.map(({ error }) => (error === undefined ? undefined : asDocument(error)));

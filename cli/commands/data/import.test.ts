@@ -1,29 +1,38 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { type Answer, type Asked, CliBench, ndjson, type Outcome, problem } from "../../testing/fixture.ts";
+import {
+  CliFixture,
+  type MockRequest,
+  type MockResponse,
+  ndjson,
+  type Outcome,
+  problem,
+} from "../../testing/fixture.ts";
 
-let bench: CliBench;
+let fixture: CliFixture;
 
 /** A cluster with the default limit, which responds to batches with `results`. */
 const serving =
-  (results = (asked: Asked): readonly object[] => opsOf(asked).map(() => ({ revision: 1 }))) =>
-  (asked: Asked): Answer => {
-    if (asked.method === "GET") return { body: JSON.stringify({ max_value_bytes: 2 ** 20 }) };
-    return { body: JSON.stringify(asked.method === "PUT" ? { revision: 1 } : { results: results(asked) }) };
+  (results = (request: MockRequest): readonly object[] => opsOf(request).map(() => ({ revision: 1 }))) =>
+  (request: MockRequest): MockResponse => {
+    if (request.method === "GET") return { body: JSON.stringify({ max_value_bytes: 2 ** 20 }) };
+    return {
+      body: JSON.stringify(request.method === "PUT" ? { revision: 1 } : { results: results(request) }),
+    };
   };
 
 beforeEach(async () => {
-  bench = await CliBench.open();
-  bench.answer = serving();
+  fixture = await CliFixture.open();
+  fixture.respond = serving();
 });
 
-afterEach(() => bench.close());
+afterEach(() => fixture.close());
 
 interface Put {
   readonly put: { readonly key: string; readonly ttl?: string };
 }
 
-const opsOf = ({ body }: Asked): readonly Put[] => JSON.parse(body).ops;
-const keysOf = (asked: Asked): readonly string[] => opsOf(asked).map(({ put }) => put.key);
+const opsOf = ({ body }: MockRequest): readonly Put[] => JSON.parse(body).ops;
+const keysOf = (request: MockRequest): readonly string[] => opsOf(request).map(({ put }) => put.key);
 const row = (key: string, more: object = {}): object => ({
   key,
   value: "v",
@@ -32,9 +41,9 @@ const row = (key: string, more: object = {}): object => ({
   ...more,
 });
 const importing = (input: string | Uint8Array, ...flags: string[]): Promise<Outcome> =>
-  bench.kvorum(["import", ...flags], { input });
-const writes = (): readonly Asked[] => bench.requests.filter(({ method }) => method !== "GET");
-const puts = (): readonly object[] => writes().flatMap((asked) => opsOf(asked).map(({ put }) => put));
+  fixture.kvorum(["import", ...flags], { input });
+const writes = (): readonly MockRequest[] => fixture.requests.filter(({ method }) => method !== "GET");
+const puts = (): readonly object[] => writes().flatMap((request) => opsOf(request).map(({ put }) => put));
 const manyRows = (count: number): string => ndjson(...Array.from({ length: count }, (_, i) => row(`k${i}`)));
 
 it("writes rows in order, in batches of the maximum size", async () => {
@@ -44,7 +53,7 @@ it("writes rows in order, in batches of the maximum size", async () => {
     out: "imported 2001 keys\n",
     err: "",
   });
-  expect(writes().map((asked) => keysOf(asked).length)).toEqual([1000, 1000, 1]);
+  expect(writes().map((request) => keysOf(request).length)).toEqual([1000, 1000, 1]);
   expect(writes().flatMap(keysOf)).toEqual(keys);
 });
 
@@ -79,7 +88,7 @@ describe("rows that fail", () => {
   });
 
   it("are resent with their batch, so that the later of two values stays", async () => {
-    bench.answer = serving(() => [writes().length < 3 ? failing(true) : {}, {}]);
+    fixture.respond = serving(() => [writes().length < 3 ? failing(true) : {}, {}]);
     expect(await importing(ndjson(row("a"), row("a")))).toMatchObject({ code: 0, out: "imported 2 keys\n" });
     expect(writes().map(keysOf)).toEqual([
       ["a", "a"],
@@ -90,8 +99,8 @@ describe("rows that fail", () => {
 
   it("end the import with a report of the written lines", async () => {
     const unknown = { error: { status: 504, code: "timeout", outcome: "unknown", retryable: false } };
-    bench.answer = serving((asked) =>
-      writes().length === 1 ? opsOf(asked).map(() => ({})) : [{}, failing(false), {}, {}, unknown],
+    fixture.respond = serving((request) =>
+      writes().length === 1 ? opsOf(request).map(() => ({})) : [{}, failing(false), {}, {}, unknown],
     );
     expect(await importing(manyRows(1_005))).toEqual({
       code: 5,
@@ -104,7 +113,7 @@ describe("rows that fail", () => {
   });
 
   it("are reported as unknown if the response was lost", async () => {
-    bench.answer = (asked) => (asked.method === "GET" ? serving()(asked) : "hang up");
+    fixture.respond = (request) => (request.method === "GET" ? serving()(request) : "hang up");
     expect(await importing(manyRows(2))).toMatchObject({
       code: 6,
       err: expect.stringContaining("imported 0 keys; lines 1-2 may have been written"),
@@ -113,9 +122,9 @@ describe("rows that fail", () => {
 });
 
 it("reports what was written after Ctrl-C", async () => {
-  bench.answer = (asked) => {
-    if (asked.method === "POST") bench.stop();
-    return serving()(asked);
+  fixture.respond = (request) => {
+    if (request.method === "POST") fixture.stop();
+    return serving()(request);
   };
   expect(await importing(manyRows(1_001))).toMatchObject({
     code: 1,
@@ -172,7 +181,7 @@ it("writes nothing if a value exceeds max_value_bytes", async () => {
 });
 
 it("works with a token that may not read the settings", async () => {
-  bench.answer = (asked) => (asked.method === "GET" ? problem(403, "forbidden") : serving()(asked));
+  fixture.respond = (request) => (request.method === "GET" ? problem(403, "forbidden") : serving()(request));
   expect(await importing(manyRows(1))).toEqual({ code: 0, out: "imported 1 key\n", err: "" });
 });
 
@@ -186,7 +195,7 @@ it.each([
   ];
   const input = Buffer.from(`\ufeff${ndjson(...rows).replaceAll("\n", "\r\n")}`, encoding);
   await importing(input);
-  await bench.kvorum(["import", "--file", "f"], { files: { f: input } });
+  await fixture.kvorum(["import", "--file", "f"], { files: { f: input } });
   expect(puts()).toEqual([...rows, ...rows]);
 });
 

@@ -4,7 +4,7 @@ import type { Context } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 
 /** Twice the largest value and request body that a cluster can be configured to accept. */
-const wholeBytesMax = 16 * 2 ** 20;
+const inputBytesMax = 16 * 2 ** 20;
 
 /** A file or standard input. */
 export interface Input {
@@ -28,15 +28,15 @@ export function openInput({ io }: Pick<Context, "io">, path: string | undefined)
 }
 
 /** @throws CommandError if the input is larger than any request can be */
-export async function readWhole({ name, chunks }: Input): Promise<Uint8Array> {
+export async function readAll({ name, chunks }: Input): Promise<Uint8Array> {
   const pieces: Uint8Array[] = [];
   let bytes = 0;
   for await (const chunk of chunks) {
     bytes += chunk.length;
-    if (bytes > wholeBytesMax)
+    if (bytes > inputBytesMax)
       throw new CommandError(
         exitCodes.failed,
-        `${name}: larger than the limit of ${wholeBytesMax / 2 ** 20} MiB`,
+        `${name}: larger than the limit of ${inputBytesMax / 2 ** 20} MiB`,
       );
     pieces.push(chunk);
   }
@@ -44,9 +44,9 @@ export async function readWhole({ name, chunks }: Input): Promise<Uint8Array> {
 }
 
 /** The value from the argument, `--file` or standard input. A value is bytes, so it is never decoded. */
-export async function valueGiven(context: Context, argument?: string): Promise<Uint8Array> {
+export async function readValue(context: Context, argument?: string): Promise<Uint8Array> {
   const path = context.values.get(file);
-  if (argument === undefined) return await readWhole(openInput(context, path));
+  if (argument === undefined) return await readAll(openInput(context, path));
   if (path !== undefined) throw new UsageError("give the value as an argument or with --file, not both");
   return new TextEncoder().encode(argument);
 }

@@ -1,37 +1,37 @@
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { type Answer, CliBench, ndjson, problem } from "../../testing/fixture.ts";
+import { CliFixture, type MockResponse, ndjson, problem } from "../../testing/fixture.ts";
 
-let bench: CliBench;
+let fixture: CliFixture;
 
 beforeEach(async () => {
-  bench = await CliBench.open();
+  fixture = await CliFixture.open();
 });
 
-afterEach(() => bench.close());
+afterEach(() => fixture.close());
 
 const row = (key: unknown, value = "v"): object => ({ key, value, revision: 1, content_type: "text/plain" });
 /** Responds with each of these in order. */
-const answerWith = (...answers: readonly (Answer | "hang up")[]): void => {
-  bench.answer = () => answers[bench.requests.length - 1] ?? problem(500, "internal");
+const respondWith = (...responses: readonly (MockResponse | "hang up")[]): void => {
+  fixture.respond = () => responses[fixture.requests.length - 1] ?? problem(500, "internal");
 };
-const urls = (): readonly string[] => bench.requests.map(({ url }) => url);
+const urls = (): readonly string[] => fixture.requests.map(({ url }) => url);
 
 it("prints one key and value per line, or the rows with --json", async () => {
   const body = ndjson(row("a"), row("b", "x\ty\u001b[2J"), row({ base64: "/w==" }));
-  answerWith({ body }, { body });
-  expect(await bench.kvorum(["scan", "--prefix", "u/", "--reverse"])).toEqual({
+  respondWith({ body }, { body });
+  expect(await fixture.kvorum(["scan", "--prefix", "u/", "--reverse"])).toEqual({
     code: 0,
     out: "a\tv\nb\tx\\ty\\x1b[2J\nbase64:/w==\tv\n",
     err: "",
   });
-  expect((await bench.kvorum(["export"])).out).toBe(body);
+  expect((await fixture.kvorum(["export"])).out).toBe(body);
   expect(urls()).toEqual(["/v1/scan?prefix=u%2F&reverse=true", "/v1/scan?prefix="]);
-  expect(bench.requests[0]?.headers.accept).toBe("application/x-ndjson");
+  expect(fixture.requests[0]?.headers.accept).toBe("application/x-ndjson");
 });
 
 it("stops at the limit, even if the server sends more", async () => {
-  answerWith({ body: ndjson(row("a"), row("b"), row("c")), behind: "go on" });
-  expect(await bench.kvorum(["scan", "--limit", "2"])).toMatchObject({ code: 0, out: "a\tv\nb\tv\n" });
+  respondWith({ body: ndjson(row("a"), row("b"), row("c")), afterBody: "go on" });
+  expect(await fixture.kvorum(["scan", "--limit", "2"])).toMatchObject({ code: 0, out: "a\tv\nb\tv\n" });
 });
 
 describe("resumes after the last row", () => {
@@ -41,7 +41,7 @@ describe("resumes after the last row", () => {
     {
       name: "when the connection breaks",
       argv: ["--prefix", "a"],
-      first: { body: `${ndjson(row("a1"))}{"key":"a2`, behind: "hang up" as const },
+      first: { body: `${ndjson(row("a1"))}{"key":"a2`, afterBody: "hang up" as const },
       next: "/v1/scan?start=%61%31%00&end=%62",
     },
     {
@@ -57,14 +57,14 @@ describe("resumes after the last row", () => {
       next: "/v1/scan?start=a&end=%61%31&limit=8&reverse=true",
     },
   ])("$name", async ({ argv, first, next }) => {
-    answerWith(first, { body: ndjson(row("a9")) });
-    expect(await bench.kvorum(["scan", ...argv])).toEqual({ code: 0, out: "a1\tv\na9\tv\n", err: "" });
+    respondWith(first, { body: ndjson(row("a9")) });
+    expect(await fixture.kvorum(["scan", ...argv])).toEqual({ code: 0, out: "a1\tv\na9\tv\n", err: "" });
     expect(urls()[1]).toBe(next);
   });
 
   it("but not forever", async () => {
-    answerWith({ body: ndjson(row("a1"), unavailable) }, { body: ndjson(unavailable) });
-    expect(await bench.kvorum(["scan"])).toMatchObject({
+    respondWith({ body: ndjson(row("a1"), unavailable) }, { body: ndjson(unavailable) });
+    expect(await fixture.kvorum(["scan"])).toMatchObject({
       code: 5,
       out: "a1\tv\n",
       err: "kvorum: unavailable: no leader\n",
@@ -73,8 +73,8 @@ describe("resumes after the last row", () => {
 });
 
 it("exits with 1 if the server is not Kvorum", async () => {
-  answerWith({ body: "<html>" });
-  expect(await bench.kvorum(["scan"])).toMatchObject({
+  respondWith({ body: "<html>" });
+  expect(await fixture.kvorum(["scan"])).toMatchObject({
     code: 1,
     out: "",
     err: expect.stringContaining("JSON"),

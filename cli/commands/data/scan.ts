@@ -1,4 +1,4 @@
-import { openApi, parseAnswer } from "../../api/api.ts";
+import { openApi, parseResponse } from "../../api/api.ts";
 import { asDocument } from "../../api/documents.ts";
 import { freshness, pathOf } from "../../api/keys.ts";
 import type { Query } from "../../api/request.ts";
@@ -35,25 +35,25 @@ async function* rowsOf(context: Context): AsyncIterable<readonly string[]> {
   const { values } = context;
   const api = openApi(context);
   let range = rangeOf(context);
-  let left = values.get(limit, Number.POSITIVE_INFINITY);
+  let remaining = values.get(limit, Number.POSITIVE_INFINITY);
   for (;;) {
     let last: string | undefined;
     try {
-      const query = { ...range, ...freshness(context), ...shapeOf(context, left) };
+      const query = { ...range, ...freshness(context), ...shapeOf(context, remaining) };
       for await (const lines of await api.lines({ method: "GET", path: pathOf(context, "scan"), query })) {
         const error = errorIn(lines.at(-1));
-        const rows = lines.slice(0, Math.min(left, lines.length - (error === undefined ? 0 : 1)));
-        left -= rows.length;
+        const rows = lines.slice(0, Math.min(remaining, lines.length - (error === undefined ? 0 : 1)));
+        remaining -= rows.length;
         last = rows.at(-1) ?? last;
         yield rows;
-        if (left === 0) return;
+        if (remaining === 0) return;
         if (error !== undefined) throw error;
       }
       return;
     } catch (error) {
-      const passes = error instanceof CommandError && error.exitCode === exitCodes.unavailable;
-      if (last === undefined || !passes) throw error;
-      range = await behind(range, asDocument(JSON.parse(last))["key"], values.get(reverse, false));
+      const isTransient = error instanceof CommandError && error.exitCode === exitCodes.unavailable;
+      if (last === undefined || !isTransient) throw error;
+      range = await rangeAfter(range, asDocument(JSON.parse(last))["key"], values.get(reverse, false));
     }
   }
 }
@@ -66,9 +66,9 @@ function rangeOf({ values }: Context): Query {
   return bounded ? range : { prefix: range.prefix ?? "" };
 }
 
-function shapeOf({ values }: Context, left: number): Query {
+function shapeOf({ values }: Context, remaining: number): Query {
   return {
-    limit: left > clusterLimitMax ? undefined : String(left),
+    limit: remaining > clusterLimitMax ? undefined : String(remaining),
     reverse: values.get(reverse, false) ? "true" : undefined,
     keys_only: values.get(keysOnly, false) ? "true" : undefined,
   };
@@ -76,16 +76,16 @@ function shapeOf({ values }: Context, left: number): Query {
 
 /** A failed stream has the error in its last line. */
 function errorIn(line = "{}"): CommandError | undefined {
-  const { error } = asDocument(parseAnswer(line));
+  const { error } = asDocument(parseResponse(line));
   if (error === undefined) return undefined;
   const problem = asDocument(error);
   return new CommandError(exitCodeOf(problem, false), describeProblem(problem));
 }
 
 /** The part of `range` that follows `key` in scan order. */
-async function behind(range: Query, key: unknown, backwards: boolean): Promise<Query> {
+async function rangeAfter(range: Query, key: unknown, backwards: boolean): Promise<Query> {
   const { keyBehind, prefixEnd } = await import("#proto");
-  const { prefix: begins, ...bounds } = range;
-  const whole = begins === undefined ? bounds : { start: begins, end: prefixEnd(bytesOf(begins)) };
-  return backwards ? { ...whole, end: bytesOf(key) } : { ...whole, start: keyBehind(bytesOf(key)) };
+  const { prefix: keyPrefix, ...bounds } = range;
+  const bounded = keyPrefix === undefined ? bounds : { start: keyPrefix, end: prefixEnd(bytesOf(keyPrefix)) };
+  return backwards ? { ...bounded, end: bytesOf(key) } : { ...bounded, start: keyBehind(bytesOf(key)) };
 }

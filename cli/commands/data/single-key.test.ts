@@ -1,16 +1,16 @@
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { CliBench, problem } from "../../testing/fixture.ts";
+import { CliFixture, problem } from "../../testing/fixture.ts";
 
-let bench: CliBench;
+let fixture: CliFixture;
 
 beforeEach(async () => {
-  bench = await CliBench.open();
+  fixture = await CliFixture.open();
 });
 
-afterEach(() => bench.close());
+afterEach(() => fixture.close());
 
-const answers = (document: object): void => {
-  bench.answer = () => ({ body: JSON.stringify(document) });
+const respondWith = (document: object): void => {
+  fixture.respond = () => ({ body: JSON.stringify(document) });
 };
 
 describe("the requests and output of single-key commands", () => {
@@ -18,43 +18,43 @@ describe("the requests and output of single-key commands", () => {
     {
       line: "incr visits",
       answer: { value: 5, revision: 9 },
-      asked: "POST /v1/kv/visits?increment=1",
+      request: "POST /v1/kv/visits?increment=1",
       out: "5\n",
     },
     {
       line: "incr stock -5 --ttl 1m",
       answer: { value: -5, revision: 9, expires: "2026-01-01T00:00:00.000Z" },
-      asked: "POST /v1/kv/stock?increment=-5&ttl=60000ms",
+      request: "POST /v1/kv/stock?increment=-5&ttl=60000ms",
       out: "-5\n",
     },
     {
       line: "touch session --ttl 30s",
       answer: { revision: 9, expires: "2026-01-01T00:00:00.000Z" },
-      asked: "POST /v1/kv/session?touch=true&ttl=30000ms",
+      request: "POST /v1/kv/session?touch=true&ttl=30000ms",
       out: "expires 2026-01-01T00:00:00.000Z\n",
     },
     {
       line: "put k v --keyspace app",
       answer: { revision: 9 },
-      asked: "PUT /v1/ks/app/kv/k",
+      request: "PUT /v1/ks/app/kv/k",
       out: "revision 9\n",
     },
     {
       line: "get .. --keyspace default",
       answer: {},
-      asked: "GET /v1/kv?key=..",
+      request: "GET /v1/kv?key=..",
       out: "{}",
     },
     {
       line: "incr visits --json",
       answer: { value: 5, revision: 9 },
-      asked: "POST /v1/kv/visits?increment=1",
+      request: "POST /v1/kv/visits?increment=1",
       out: '{"value":5,"revision":9}\n',
     },
-  ])("kvorum $line", async ({ line, answer, asked, out }) => {
-    answers(answer);
-    expect(await bench.kvorum(line.split(" "))).toEqual({ code: 0, out, err: "" });
-    expect(bench.requests.map(({ method, url }) => `${method} ${url}`)).toEqual([asked]);
+  ])("kvorum $line", async ({ line, answer, request, out }) => {
+    respondWith(answer);
+    expect(await fixture.kvorum(line.split(" "))).toEqual({ code: 0, out, err: "" });
+    expect(fixture.requests.map(({ method, url }) => `${method} ${url}`)).toEqual([request]);
   });
 
   it.each([
@@ -68,15 +68,15 @@ describe("the requests and output of single-key commands", () => {
     { line: "watch k --prefix a", names: "--prefix" },
     { line: "get k --keyspace No", names: "--keyspace" },
   ])("kvorum $line: 2, names $names", async ({ line, names }) => {
-    const { code, err } = await bench.kvorum(line.split(" "));
+    const { code, err } = await fixture.kvorum(line.split(" "));
     expect(code).toBe(2);
     expect(err).toContain(names);
-    expect(bench.requests).toEqual([]);
+    expect(fixture.requests).toEqual([]);
   });
 
   it("incr exits with 1 if the value is not a number", async () => {
-    bench.answer = () => problem(409, "not_a_number", { outcome: "not_applied" });
-    expect(await bench.kvorum(["incr", "k"])).toMatchObject({ code: 1, out: "" });
+    fixture.respond = () => problem(409, "not_a_number", { outcome: "not_applied" });
+    expect(await fixture.kvorum(["incr", "k"])).toMatchObject({ code: 1, out: "" });
   });
 });
 
@@ -86,41 +86,41 @@ describe("del --prefix", () => {
       { deleted: 1000, cursor: "c1" },
       { deleted: 17, cursor: null },
     ];
-    bench.answer = () => ({ body: JSON.stringify(pages[bench.requests.length - 1]) });
-    expect(await bench.kvorum(["del", "--prefix", "a/", "--yes"])).toMatchObject({
+    fixture.respond = () => ({ body: JSON.stringify(pages[fixture.requests.length - 1]) });
+    expect(await fixture.kvorum(["del", "--prefix", "a/", "--yes"])).toMatchObject({
       code: 0,
       out: "deleted 1017 keys\n",
     });
-    expect(bench.requests.map(({ method, url }) => `${method} ${url}`)).toEqual([
+    expect(fixture.requests.map(({ method, url }) => `${method} ${url}`)).toEqual([
       "DELETE /v1/scan?prefix=a%2F",
       "DELETE /v1/scan?prefix=a%2F&cursor=c1",
     ]);
   });
 
   it("sets all=true for an empty prefix", async () => {
-    answers({ deleted: 1, cursor: null });
-    expect((await bench.kvorum(["del", "--prefix", "", "--yes"])).out).toBe("deleted 1 key\n");
-    expect(bench.requests[0]?.url).toBe("/v1/scan?prefix=&all=true");
+    respondWith({ deleted: 1, cursor: null });
+    expect((await fixture.kvorum(["del", "--prefix", "", "--yes"])).out).toBe("deleted 1 key\n");
+    expect(fixture.requests[0]?.url).toBe("/v1/scan?prefix=&all=true");
   });
 
   it.each([
-    { name: "yes", answer: "y", code: 0, asked: 1 },
-    { name: "no", answer: "n", code: 1, asked: 0 },
-    { name: "nothing", answer: "", code: 1, asked: 0 },
-    { name: "stdin is not a terminal", answer: undefined, code: 2, asked: 0 },
-  ])("prompts first: $name", async ({ answer, code, asked }) => {
-    answers({ deleted: 1, cursor: null });
+    { name: "yes", answer: "y", code: 0, request: 1 },
+    { name: "no", answer: "n", code: 1, request: 0 },
+    { name: "nothing", answer: "", code: 1, request: 0 },
+    { name: "stdin is not a terminal", answer: undefined, code: 2, request: 0 },
+  ])("prompts first: $name", async ({ answer, code, request }) => {
+    respondWith({ deleted: 1, cursor: null });
     const given = answer === undefined ? {} : { answer };
-    expect(await bench.kvorum(["del", "--prefix", "a"], given)).toMatchObject({ code });
-    expect(bench.requests.length).toBe(asked);
+    expect(await fixture.kvorum(["del", "--prefix", "a"], given)).toMatchObject({ code });
+    expect(fixture.requests.length).toBe(request);
   });
 
   it("exits with 6 if it fails after deleting some keys", async () => {
-    bench.answer = () =>
-      bench.requests.length === 1
+    fixture.respond = () =>
+      fixture.requests.length === 1
         ? { body: '{"deleted":3,"cursor":"c"}' }
         : problem(503, "unavailable", { outcome: "not_applied" });
-    const { code, err } = await bench.kvorum(["del", "--prefix", "a", "--yes"]);
+    const { code, err } = await fixture.kvorum(["del", "--prefix", "a", "--yes"]);
     expect(code).toBe(6);
     expect(err).toContain("3 keys were deleted before");
   });
@@ -130,7 +130,7 @@ describe("batch", () => {
   const ops = '{"ops":[{"get":{"key":"a"}}]}';
 
   it("prints the results in order, and exits with the most severe code", async () => {
-    answers({
+    respondWith({
       results: [
         { revision: 7 },
         { value: "one\ntwo", revision: 3 },
@@ -139,7 +139,7 @@ describe("batch", () => {
         { error: { status: 412, code: "precondition_failed", detail: "it is at 4" } },
       ],
     });
-    const { code, out } = await bench.kvorum(["batch"], { input: ops });
+    const { code, out } = await fixture.kvorum(["batch"], { input: ops });
     expect(code).toBe(5);
     expect(out.split("\n")).toEqual([
       "revision 7",
@@ -149,21 +149,21 @@ describe("batch", () => {
       "precondition_failed: it is at 4",
       "",
     ]);
-    expect(bench.requests[0]).toMatchObject({ method: "POST", url: "/v1/batch", body: ops });
-    expect(bench.requests[0]?.headers["content-type"]).toBe("application/json");
+    expect(fixture.requests[0]).toMatchObject({ method: "POST", url: "/v1/batch", body: ops });
+    expect(fixture.requests[0]?.headers["content-type"]).toBe("application/json");
   });
 
   it("prints one result per line with --json, and reads --file", async () => {
-    answers({ results: [{ revision: 7 }, { deleted: true, revision: 8 }] });
-    expect(await bench.kvorum(["batch", "--json", "--file", "f"], { files: { f: ops } })).toMatchObject({
+    respondWith({ results: [{ revision: 7 }, { deleted: true, revision: 8 }] });
+    expect(await fixture.kvorum(["batch", "--json", "--file", "f"], { files: { f: ops } })).toMatchObject({
       code: 0,
       out: '{"revision":7}\n{"deleted":true,"revision":8}\n',
     });
   });
 
   it("exits with 2 for invalid JSON, before sending anything", async () => {
-    expect(await bench.kvorum(["batch"], { input: "{ops:" })).toMatchObject({ code: 2 });
-    expect(bench.requests).toEqual([]);
+    expect(await fixture.kvorum(["batch"], { input: "{ops:" })).toMatchObject({ code: 2 });
+    expect(fixture.requests).toEqual([]);
   });
 });
 
@@ -172,8 +172,8 @@ describe("txn", () => {
     { succeeded: true, code: 0, out: "succeeded\nrevision 7\n" },
     { succeeded: false, code: 4, out: "did not succeed\nrevision 7\n" },
   ])("succeeded: $succeeded", async ({ succeeded, code, out }) => {
-    answers({ succeeded, results: [{ revision: 7 }] });
-    expect(await bench.kvorum(["txn", "--keyspace", "app"], { input: "{}" })).toMatchObject({ code, out });
-    expect(bench.requests[0]?.url).toBe("/v1/ks/app/txn");
+    respondWith({ succeeded, results: [{ revision: 7 }] });
+    expect(await fixture.kvorum(["txn", "--keyspace", "app"], { input: "{}" })).toMatchObject({ code, out });
+    expect(fixture.requests[0]?.url).toBe("/v1/ks/app/txn");
   });
 });

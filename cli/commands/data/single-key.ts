@@ -7,8 +7,8 @@ import { contentType, idempotencyId, ifAbsent, ifRevision, json, ttl } from "../
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { exitCodes } from "../../exit-codes.ts";
-import { answerText } from "../../output/values.ts";
-import { valueGiven } from "./input.ts";
+import { resultText } from "../../output/values.ts";
+import { readValue } from "./input.ts";
 
 /** `kvorum get KEY` */
 export const get: Run = async (context) => {
@@ -30,7 +30,7 @@ export const get: Run = async (context) => {
 /** `kvorum put KEY [VALUE]` */
 export const put: Run = async (context) => {
   const type = context.values.get(contentType);
-  const body = await valueGiven(context, context.args[1]);
+  const body = await readValue(context, context.args[1]);
   return write(context, {
     method: "PUT",
     body,
@@ -58,7 +58,7 @@ export const touch: Run = (context) => {
 /** Sends a write to one key, with the TTL, condition and idempotency key from the flags. */
 async function write(context: Context, change: Omit<Request, "path">): Promise<number> {
   const { path, query } = resourceOf(context, context.args[0]);
-  const answer = asDocument(
+  const result = asDocument(
     await openApi(context).json({
       ...change,
       once: true,
@@ -68,7 +68,7 @@ async function write(context: Context, change: Omit<Request, "path">): Promise<n
       headers: { ...change.headers, ...conditionsOf(context) },
     }),
   );
-  return print(context, answer, () => `${answerText(answer)}\n`);
+  return print(context, result, () => `${resultText(result)}\n`);
 }
 
 function conditionsOf({ values }: Context): Readonly<Record<string, string>> {

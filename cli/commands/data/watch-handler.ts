@@ -9,7 +9,7 @@ import { bytesOf, plainText } from "../../output/values.ts";
  * Runs the user's program once for each watch event, in order and never concurrently. The program gets the value on
  * stdin (with `--json`, the event), and the type, key and revision in its environment.
  */
-export class Handler {
+export class WatchHandler {
   readonly #context: Context;
   #child: ChildProcess | undefined;
   #isStopped = false;
@@ -31,7 +31,7 @@ export class Handler {
     // The program may exit without reading its input.
     child.stdin.on("error", () => {});
     child.stdin.end(this.#inputOf(event));
-    const end = await endOf(child);
+    const end = await exitOf(child);
     this.#child = undefined;
     if (end !== "code 0" && !this.#isStopped) io.err(`kvorum: ${program} exited with ${end}\n`);
   }
@@ -40,7 +40,7 @@ export class Handler {
   async stop(): Promise<void> {
     this.#isStopped = true;
     if (this.#child === undefined) return;
-    const ended = endOf(this.#child);
+    const ended = exitOf(this.#child);
     this.#child.kill("SIGTERM");
     await ended;
   }
@@ -60,7 +60,7 @@ function variablesOf({ type, key, revision }: Document): Readonly<Record<string,
 }
 
 /** Describes how the child exited. @throws CommandError if it could not be started */
-function endOf(child: ChildProcess): Promise<string> {
+function exitOf(child: ChildProcess): Promise<string> {
   return new Promise((resolve, reject) => {
     child.once("error", (error) => reject(new CommandError(exitCodes.failed, error.message)));
     child.once("close", (code, signal) => resolve(signal ?? `code ${code}`));

@@ -2,15 +2,22 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { type Answer, CliBench, closedUrl, ndjson, type Outcome, problem } from "../../testing/fixture.ts";
+import {
+  CliFixture,
+  closedUrl,
+  type MockResponse,
+  ndjson,
+  type Outcome,
+  problem,
+} from "../../testing/fixture.ts";
 
-let bench: CliBench;
+let fixture: CliFixture;
 
 beforeEach(async () => {
-  bench = await CliBench.open();
+  fixture = await CliFixture.open();
 });
 
-afterEach(() => bench.close());
+afterEach(() => fixture.close());
 
 const progress = (token: string): object => ({ type: "progress", token });
 const put = (key: string, revision: number): object => ({
@@ -28,25 +35,29 @@ const gone = (key: string, revision: number): object => ({
 });
 
 /** Serves the responses in order, and watches until the output contains `last`. */
-function watchUntil(last: string, argv: readonly string[], ...answers: readonly Answer[]): Promise<Outcome> {
-  bench.answer = () => answers[bench.requests.length - 1] ?? problem(500, "internal");
+function watchUntil(
+  last: string,
+  argv: readonly string[],
+  ...responses: readonly MockResponse[]
+): Promise<Outcome> {
+  fixture.respond = () => responses[fixture.requests.length - 1] ?? problem(500, "internal");
   let out = "";
-  return bench.kvorum(["watch", ...argv], {
+  return fixture.kvorum(["watch", ...argv], {
     onOut: (text) => {
       out += text;
-      if (out.includes(last)) bench.stop();
+      if (out.includes(last)) fixture.stop();
     },
   });
 }
 
-const urls = (): readonly string[] => bench.requests.map(({ url }) => url);
+const urls = (): readonly string[] => fixture.requests.map(({ url }) => url);
 
 it.each([
   { name: "as text", argv: [], out: "put\ta\ta!\ndelete\ta\n" },
   { name: "as JSON", argv: ["--json"], out: ndjson(put("a", 1), gone("a", 2)) },
 ])("prints changes $name, and exits with 0 on Ctrl-C", async ({ argv, out }) => {
   const body = ndjson(progress("t0"), put("a", 1), gone("a", 2));
-  expect(await watchUntil("delete", ["--prefix", "a", ...argv], { body, behind: "go on" })).toEqual({
+  expect(await watchUntil("delete", ["--prefix", "a", ...argv], { body, afterBody: "go on" })).toEqual({
     code: 0,
     out,
     err: "",
@@ -56,16 +67,16 @@ it.each([
 
 it("does not reconnect after it was stopped", async () => {
   await watchUntil("put", [], { body: ndjson(put("a", 1)) });
-  bench.answer = () => ({ body: "value" });
+  fixture.respond = () => ({ body: "value" });
   // These round trips give a reconnect the time to arrive.
-  for (let i = 0; i < 3; i++) await bench.kvorum(["get", "a"]);
+  for (let i = 0; i < 3; i++) await fixture.kvorum(["get", "a"]);
   expect(urls().filter((url) => url.startsWith("/v1/watch"))).toHaveLength(1);
 });
 
 describe("after a lost connection", () => {
   it("resumes after the last change, and reports the loss once", async () => {
-    const first = { body: ndjson(progress("t0"), put("a", 1)), behind: "hang up" as const };
-    const last = { body: ndjson(put("a", 2)), behind: "go on" as const };
+    const first = { body: ndjson(progress("t0"), put("a", 1)), afterBody: "hang up" as const };
+    const last = { body: ndjson(put("a", 2)), afterBody: "go on" as const };
     const { code, out, err } = await watchUntil(
       "t2",
       ["a", "--initial", "--json"],
@@ -85,7 +96,7 @@ describe("after a lost connection", () => {
   it("resumes if the server ends the stream", async () => {
     const slow = { type: "problem", code: "too_slow", detail: "read faster", token: "t1" };
     const first = { body: ndjson(put("a", 1), slow) };
-    await watchUntil("t2", ["--json"], first, { body: ndjson(put("a", 2)), behind: "go on" });
+    await watchUntil("t2", ["--json"], first, { body: ndjson(put("a", 2)), afterBody: "go on" });
     expect(urls()[1]).toBe("/v1/watch?prefix=&from=t1");
   });
 
@@ -103,7 +114,7 @@ describe("after a lost connection", () => {
   });
 
   it("exits with 5 if the first connection fails", async () => {
-    expect(await bench.kvorum(["watch", "--url", await closedUrl()])).toMatchObject({ code: 5 });
+    expect(await fixture.kvorum(["watch", "--url", await closedUrl()])).toMatchObject({ code: 5 });
   });
 });
 
@@ -119,11 +130,11 @@ describe("watch -- CMD", () => {
   /** Runs a script for each change; the last one stops the watch. */
   async function ran(script: string, argv: readonly string[] = []): Promise<{ told: string; err: string }> {
     const body = ndjson(progress("t0"), put("a", 1), gone("b", 2), put("end", 3));
-    bench.answer = () => ({ body, behind: "go on" });
+    fixture.respond = () => ({ body, afterBody: "go on" });
     const file = join(folder, "told");
-    const watching = bench.kvorum(["watch", ...argv, "--", "sh", "-c", script, "sh", file]);
+    const watching = fixture.kvorum(["watch", ...argv, "--", "sh", "-c", script, "sh", file]);
     await vi.waitFor(() => expect(readFileSync(file, "utf8")).toContain("end"), { timeout: 20_000 });
-    bench.stop();
+    fixture.stop();
     const { code, err } = await watching;
     expect(code).toBe(0);
     return { told: readFileSync(file, "utf8"), err };
@@ -152,8 +163,8 @@ describe("watch -- CMD", () => {
   });
 
   it("exits with 1 if the program does not exist", async () => {
-    bench.answer = () => ({ body: ndjson(put("a", 1)), behind: "go on" });
-    const { code, err } = await bench.kvorum(["watch", "--", join(folder, "none")]);
+    fixture.respond = () => ({ body: ndjson(put("a", 1)), afterBody: "go on" });
+    const { code, err } = await fixture.kvorum(["watch", "--", join(folder, "none")]);
     expect(code).toBe(1);
     expect(err).toContain("ENOENT");
   });

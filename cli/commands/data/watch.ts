@@ -1,4 +1,4 @@
-import { openApi, parseAnswer } from "../../api/api.ts";
+import { openApi, parseResponse } from "../../api/api.ts";
 import { asDocument, type Document } from "../../api/documents.ts";
 import { pathOf } from "../../api/keys.ts";
 import type { Query } from "../../api/request.ts";
@@ -7,7 +7,7 @@ import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { plainText } from "../../output/values.ts";
-import { Handler } from "./watch-handler.ts";
+import { WatchHandler } from "./watch-handler.ts";
 
 /** The delay before each reconnect. */
 const pauseMs = 500;
@@ -15,7 +15,7 @@ const pauseMs = 500;
 /** `kvorum watch [KEY] [--prefix PREFIX] [-- CMD…]`, until it is interrupted. */
 export const watch: Run = (context) => {
   const { io, passed } = context;
-  const handler = passed.length === 0 ? undefined : new Handler(context);
+  const handler = passed.length === 0 ? undefined : new WatchHandler(context);
   const stop = new AbortController();
   const stopped = new Promise<number>((resolve) => {
     io.onStop(() => {
@@ -27,7 +27,11 @@ export const watch: Run = (context) => {
   return Promise.race([stopped, follow(context, handler, stop.signal)]);
 };
 
-async function follow(context: Context, handler: Handler | undefined, signal: AbortSignal): Promise<number> {
+async function follow(
+  context: Context,
+  handler: WatchHandler | undefined,
+  signal: AbortSignal,
+): Promise<number> {
   const { io } = context;
   const asJson = context.values.get(json, false);
   for await (const event of eventsOf(context, signal)) {
@@ -51,16 +55,16 @@ async function* eventsOf(context: Context, signal: AbortSignal): AsyncIterable<D
     try {
       for await (const lines of await openApi(context).lines({ method: "GET", path, query }, true)) {
         isLost = false;
-        for (const event of lines.map((line) => asDocument(parseAnswer(line)))) {
+        for (const event of lines.map((line) => asDocument(parseResponse(line)))) {
           const { type, token } = event;
-          if (type === "problem") throw endOf(event);
+          if (type === "problem") throw errorOf(event);
           if (type !== "progress") yield event;
           if (typeof token === "string") query = { ...range, from: token };
         }
       }
     } catch (error) {
-      const passes = error instanceof CommandError && error.exitCode === exitCodes.unavailable;
-      if (query["from"] === undefined || !passes) throw error;
+      const isTransient = error instanceof CommandError && error.exitCode === exitCodes.unavailable;
+      if (query["from"] === undefined || !isTransient) throw error;
       if (!isLost) io.err(`kvorum: ${error.message}; reconnecting\n`);
       isLost = true;
     }
@@ -70,14 +74,14 @@ async function* eventsOf(context: Context, signal: AbortSignal): AsyncIterable<D
 
 function rangeOf({ values, args }: Context): Query {
   const [key] = args;
-  const begins = values.get(prefix);
-  if (key !== undefined && begins !== undefined)
+  const keyPrefix = values.get(prefix);
+  if (key !== undefined && keyPrefix !== undefined)
     throw new UsageError("watch: give a key or --prefix, not both");
-  return key === undefined ? { prefix: begins ?? "" } : { key };
+  return key === undefined ? { prefix: keyPrefix ?? "" } : { key };
 }
 
 /** The error that ended a stream. A watch cannot resume once its position is compacted. */
-function endOf({ code, detail }: Document): CommandError {
+function errorOf({ code, detail }: Document): CommandError {
   const exitCode = code === "compacted" ? exitCodes.failed : exitCodes.unavailable;
   return new CommandError(exitCode, `${code}: ${detail}`);
 }

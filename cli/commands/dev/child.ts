@@ -18,7 +18,7 @@ export interface NodeExit {
   readonly signal: NodeJS.Signals | null;
   readonly livedMs: number;
   /** Its last error messages, at most three lines. */
-  readonly lastWords: readonly string[];
+  readonly lastErrors: readonly string[];
 }
 
 /** The file descriptor of a node's stop pipe. */
@@ -31,7 +31,7 @@ export const stopFd = 3;
 export class NodeProcess {
   readonly #options: NodeProcessOptions;
   #child: ChildProcess | undefined;
-  #gone: Promise<void> = Promise.resolve();
+  #exited: Promise<void> = Promise.resolve();
 
   constructor(options: NodeProcessOptions) {
     this.#options = options;
@@ -56,16 +56,16 @@ export class NodeProcess {
     this.#child = child;
     // The pipe breaks if the node dies during shutdown. The exit event reports that.
     this.#stopPipe(child)?.on("error", () => {});
-    this.#gone = new Promise((resolve) => {
-      let over = false;
-      const end = (code: number | null, signal: NodeJS.Signals | null, words: readonly string[]): void => {
-        if (over) return;
-        over = true;
+    this.#exited = new Promise((resolve) => {
+      let hasExited = false;
+      const end = (code: number | null, signal: NodeJS.Signals | null, errors: readonly string[]): void => {
+        if (hasExited) return;
+        hasExited = true;
         this.#child = undefined;
         resolve();
-        onExit({ name, code, signal, livedMs: performance.now() - startedMs, lastWords: words });
+        onExit({ name, code, signal, livedMs: performance.now() - startedMs, lastErrors: errors });
       };
-      child.once("exit", (code, signal) => end(code, signal, lastWords(logPath, logStart)));
+      child.once("exit", (code, signal) => end(code, signal, lastErrors(logPath, logStart)));
       child.once("error", (error) => end(1, null, [error.message]));
     });
   }
@@ -76,7 +76,7 @@ export class NodeProcess {
     if (child === undefined) return;
     this.#stopPipe(child)?.end("stop\n");
     const timer = setTimeout(() => child.kill("SIGKILL"), limitMs);
-    await this.#gone;
+    await this.#exited;
     clearTimeout(timer);
   }
 
@@ -93,7 +93,7 @@ export class NodeProcess {
 const tailBytes = 8192;
 
 /** The `kvorum:` messages at the end of the log or, after a crash, the last lines that are not JSON. */
-function lastWords(path: string, from: number): readonly string[] {
+function lastErrors(path: string, from: number): readonly string[] {
   const file = openSync(path, "r");
   try {
     const { size } = fstatSync(file);
@@ -104,8 +104,8 @@ function lastWords(path: string, from: number): readonly string[] {
       .toString()
       .split("\n")
       .filter((line) => line.trim() !== "" && !line.startsWith("{"));
-    const told = lines.filter((line) => line.startsWith("kvorum: "));
-    return (told.length > 0 ? told : lines).slice(-3);
+    const messages = lines.filter((line) => line.startsWith("kvorum: "));
+    return (messages.length > 0 ? messages : lines).slice(-3);
   } finally {
     closeSync(file);
   }

@@ -2,12 +2,12 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, w
 import { join } from "node:path";
 import { UsageError } from "../../args/setting.ts";
 import { DevFailure } from "./failure.ts";
-import type { HeldData } from "./plan.ts";
+import type { ExistingCluster } from "./plan.ts";
 
 const markerName = "dev.json";
 
 /** The content of `dev.json`, next to the nodes' data directories. */
-export interface Marker extends HeldData {
+export interface Marker extends ExistingCluster {
   readonly format: 1;
   /** Node 1 has created the cluster and must never bootstrap again, even if its directory is emptied (R30). */
   readonly bootstrapped: boolean;

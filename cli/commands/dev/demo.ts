@@ -12,7 +12,7 @@ const firstPort = 7501;
 export const demo: Run = async ({ environment, io }) => {
   const httpPort = await freePorts(nodes + 1, firstPort);
   const options = {
-    wishes: {
+    spec: {
       nodes,
       shards,
       replicas: undefined,

@@ -27,7 +27,7 @@ export async function supervise(
       environment,
       signals: process,
       startNats: startNatsServer,
-      say: (line) => print(`${line}\n`),
+      print: (line) => print(`${line}\n`),
       exitNow: (code) => process.exit(code),
     });
   } catch (error) {
@@ -42,7 +42,7 @@ export function devOptions(values: Values, command: readonly string[]): DevOptio
   const tokenFile = values.get(set.tokenFile);
   const token = tokenFile === undefined ? undefined : adminToken(tokenFile);
   return {
-    wishes: {
+    spec: {
       nodes: values.get(set.nodes),
       shards: values.get(set.shards),
       replicas: values.get(set.devReplicas),
@@ -60,17 +60,17 @@ export function devOptions(values: Values, command: readonly string[]): DevOptio
   };
 }
 
-const weight: Readonly<Record<Source, number>> = { flag: 3, environment: 2, file: 1, default: 0 };
+const precedence: Readonly<Record<Source, number>> = { flag: 3, environment: 2, file: 1, default: 0 };
 
 /** If both `--data` and `--ephemeral` are set, the source with the higher precedence wins. */
 function dataDirOf(values: Values): string | undefined {
   const data = values.get(set.devData);
   if (!values.get(set.ephemeral, false)) return data ?? "data";
-  const stays = weight[values.source(set.devData)];
-  const goes = weight[values.source(set.ephemeral)];
-  if (data !== undefined && stays === goes)
+  const dataRank = precedence[values.source(set.devData)];
+  const ephemeralRank = precedence[values.source(set.ephemeral)];
+  if (data !== undefined && dataRank === ephemeralRank)
     throw new UsageError("--data and --ephemeral are mutually exclusive");
-  return stays > goes ? data : undefined;
+  return dataRank > ephemeralRank ? data : undefined;
 }
 
 /** Converts settings back to flags, for a node's command line. */

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
-import { type DevWishes, defaultReplicas, type HeldData, planDev, restartDelayMs } from "./plan.ts";
+import { type DevSpec, defaultReplicas, type ExistingCluster, planDev, restartDelayMs } from "./plan.ts";
 
-const none: DevWishes = {
+const none: DevSpec = {
   nodes: undefined,
   shards: undefined,
   replicas: undefined,
@@ -9,7 +9,7 @@ const none: DevWishes = {
   httpPort: 7401,
   natsPort: 7422,
 };
-const held: HeldData = { nodes: 3, shards: 16, replicas: 3, partition: "hash" };
+const existing: ExistingCluster = { nodes: 3, shards: 16, replicas: 3, partition: "hash" };
 
 describe("a new cluster", () => {
   it("has three nodes, 16 shards, three replicas by default", () => {
@@ -35,17 +35,17 @@ describe("a new cluster", () => {
   });
 
   it.each([
-    { name: "more replicas than nodes", wishes: { nodes: 3, replicas: 5 }, want: /--replicas 5: .* 3 nodes/ },
-    { name: "a NATS port among the HTTP ports", wishes: { natsPort: 7403 }, want: /--nats-port 7403/ },
-    { name: "ports above 65535", wishes: { httpPort: 65_534 }, want: /--http-port 65534/ },
-  ])("is rejected with $name", ({ wishes, want }) => {
-    expect(() => planDev({ ...none, ...wishes }, undefined)).toThrow(want);
+    { name: "more replicas than nodes", spec: { nodes: 3, replicas: 5 }, want: /--replicas 5: .* 3 nodes/ },
+    { name: "a NATS port among the HTTP ports", spec: { natsPort: 7403 }, want: /--nats-port 7403/ },
+    { name: "ports above 65535", spec: { httpPort: 65_534 }, want: /--http-port 65534/ },
+  ])("is rejected with $name", ({ spec, want }) => {
+    expect(() => planDev({ ...none, ...spec }, undefined)).toThrow(want);
   });
 });
 
 describe("a cluster with data", () => {
   it("keeps its original shape", () => {
-    const plan = planDev({ ...none, shards: 4, partition: "range" }, held);
+    const plan = planDev({ ...none, shards: 4, partition: "range" }, existing);
     expect(plan).toMatchObject({ nodes: 3, shards: 16, replicas: 3, partition: "hash" });
     expect(plan.notes).toEqual([
       expect.stringContaining("--shards 4"),
@@ -54,15 +54,15 @@ describe("a cluster with data", () => {
   });
 
   it("keeps all its nodes without --nodes", () => {
-    expect(planDev(none, { ...held, nodes: 5 }).nodes).toBe(5);
+    expect(planDev(none, { ...existing, nodes: 5 }).nodes).toBe(5);
   });
 
   it("may grow", () => {
-    expect(planDev({ ...none, nodes: 5 }, held)).toMatchObject({ nodes: 5, replicas: 3 });
+    expect(planDev({ ...none, nodes: 5 }, existing)).toMatchObject({ nodes: 5, replicas: 3 });
   });
 
   it("is rejected with fewer nodes", () => {
-    expect(() => planDev({ ...none, nodes: 2 }, held)).toThrow(/--nodes 2/);
+    expect(() => planDev({ ...none, nodes: 2 }, existing)).toThrow(/--nodes 2/);
   });
 });
 

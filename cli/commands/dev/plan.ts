@@ -2,7 +2,7 @@ import type { Partition } from "#node/config";
 import { UsageError } from "../../args/setting.ts";
 
 /** The flags of `kvorum dev`. Undefined selects the default. */
-export interface DevWishes {
+export interface DevSpec {
   readonly nodes: number | undefined;
   readonly shards: number | undefined;
   readonly replicas: number | undefined;
@@ -12,7 +12,7 @@ export interface DevWishes {
 }
 
 /** The cluster that earlier runs left in the data directory. */
-export interface HeldData {
+export interface ExistingCluster {
   readonly nodes: number;
   readonly shards: number;
   readonly replicas: number;
@@ -40,51 +40,49 @@ export function defaultReplicas(nodes: number): number {
 }
 
 /** @throws UsageError if the flags conflict with each other or with the existing cluster */
-export function planDev(wishes: DevWishes, held: HeldData | undefined): DevPlan {
-  const nodes = wishes.nodes ?? Math.max(defaultNodes, held?.nodes ?? 0);
-  if (held !== undefined && nodes < held.nodes) {
+export function planDev(spec: DevSpec, existing: ExistingCluster | undefined): DevPlan {
+  const nodes = spec.nodes ?? Math.max(defaultNodes, existing?.nodes ?? 0);
+  if (existing !== undefined && nodes < existing.nodes) {
     throw new UsageError(
-      `--nodes ${nodes}: the existing cluster has ${held.nodes} nodes: pass --nodes ${held.nodes}, or --fresh to start over`,
+      `--nodes ${nodes}: the existing cluster has ${existing.nodes} nodes: pass --nodes ${existing.nodes}, or --fresh to start over`,
     );
   }
-  const replicas = held?.replicas ?? wishes.replicas ?? defaultReplicas(nodes);
-  for (const count of [replicas, wishes.replicas ?? replicas]) {
+  const replicas = existing?.replicas ?? spec.replicas ?? defaultReplicas(nodes);
+  for (const count of [replicas, spec.replicas ?? replicas]) {
     if (count > nodes) throw new UsageError(`--replicas ${count}: the cluster has only ${nodes} nodes`);
   }
-  checkPorts(wishes, nodes);
+  checkPorts(spec, nodes);
   return {
     nodes,
-    shards: held?.shards ?? wishes.shards ?? defaultShards,
+    shards: existing?.shards ?? spec.shards ?? defaultShards,
     replicas,
-    partition: held?.partition ?? wishes.partition ?? "hash",
-    httpPort: wishes.httpPort,
-    natsPort: wishes.natsPort,
-    notes: held === undefined ? [] : notesOn(wishes, held),
+    partition: existing?.partition ?? spec.partition ?? "hash",
+    httpPort: spec.httpPort,
+    natsPort: spec.natsPort,
+    notes: existing === undefined ? [] : notesOn(spec, existing),
   };
 }
 
-function checkPorts(wishes: DevWishes, nodes: number): void {
-  const last = wishes.httpPort + nodes - 1;
+function checkPorts(spec: DevSpec, nodes: number): void {
+  const last = spec.httpPort + nodes - 1;
   if (last > 65_535)
-    throw new UsageError(`--http-port ${wishes.httpPort}: ${nodes} nodes would need ports up to ${last}`);
-  if (wishes.natsPort >= wishes.httpPort && wishes.natsPort <= last) {
-    throw new UsageError(
-      `--nats-port ${wishes.natsPort}: the nodes serve HTTP on ${wishes.httpPort} to ${last}`,
-    );
+    throw new UsageError(`--http-port ${spec.httpPort}: ${nodes} nodes would need ports up to ${last}`);
+  if (spec.natsPort >= spec.httpPort && spec.natsPort <= last) {
+    throw new UsageError(`--nats-port ${spec.natsPort}: the nodes serve HTTP on ${spec.httpPort} to ${last}`);
   }
 }
 
-function notesOn(wishes: DevWishes, held: HeldData): readonly string[] {
+function notesOn(spec: DevSpec, existing: ExistingCluster): readonly string[] {
   return (["shards", "replicas", "partition"] as const)
-    .filter((what) => wishes[what] !== undefined && wishes[what] !== held[what])
+    .filter((what) => spec[what] !== undefined && spec[what] !== existing[what])
     .map(
       (what) =>
-        `--${what} ${wishes[what]} is ignored: the existing cluster was created with ${held[what]} (pass --fresh to start over)`,
+        `--${what} ${spec[what]} is ignored: the existing cluster was created with ${existing[what]} (pass --fresh to start over)`,
     );
 }
 
 /** Exponential back-off for a node that keeps crashing at start-up. A node that ran for a while gets the base delay. */
-export function restartDelayMs(livedMs: number, deathsInARow: number): number {
+export function restartDelayMs(livedMs: number, consecutiveExits: number): number {
   const first = 2000;
-  return livedMs > 5000 ? first : Math.min(30_000, first * 2 ** Math.max(0, deathsInARow - 1));
+  return livedMs > 5000 ? first : Math.min(30_000, first * 2 ** Math.max(0, consecutiveExits - 1));
 }

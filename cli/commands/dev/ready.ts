@@ -16,20 +16,20 @@ export async function checkReady(
   shards: number,
   fetch: Fetch,
 ): Promise<Readiness> {
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     [...nodes].map(async ([name, url]) => ({ name, ok: (await fetch(`${url}/readyz`))?.ok === true })),
   );
-  const waiting = answers.filter(({ ok }) => !ok).map(({ name }) => name);
+  const waiting = responses.filter(({ ok }) => !ok).map(({ name }) => name);
   if (waiting.length > 0) return { ready: false, missing: `not ready: ${waiting.join(", ")}` };
   const [first = ""] = nodes.values();
   const found = await listShards(first, fetch);
-  const whole = found.filter(isWhole).length;
-  const ready = found.length >= shards && whole === found.length;
+  const healthy = found.filter(isHealthy).length;
+  const ready = found.length >= shards && healthy === found.length;
   return {
     ready,
     missing: ready
       ? ""
-      : `${whole} of ${Math.max(shards, found.length)} shards have a leader and all replicas`,
+      : `${healthy} of ${Math.max(shards, found.length)} shards have a leader and all replicas`,
   };
 }
 
@@ -54,7 +54,7 @@ function pageOf(body: unknown): { readonly items: readonly unknown[]; readonly c
   };
 }
 
-function isWhole(shard: unknown): boolean {
+function isHealthy(shard: unknown): boolean {
   if (typeof shard !== "object" || shard === null) return false;
   return (
     "health" in shard && shard.health === "healthy" && "leader" in shard && typeof shard.leader === "string"

@@ -17,7 +17,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { freePort } from "#transport";
-import { type DevOptions, type DevSurroundings, type ManagedNats, runDev } from "./supervisor.ts";
+import { type DevDependencies, type DevOptions, type ManagedNats, runDev } from "./supervisor.ts";
 
 const stub = fileURLToPath(new URL("../../testing/stub-node.mjs", import.meta.url));
 const alive = (pid: number): boolean => {
@@ -70,7 +70,7 @@ async function twoFreePorts(): Promise<number> {
 function startNats({
   storeDir,
   configuration,
-}: Parameters<DevSurroundings["startNats"]>[0]): Promise<ManagedNats> {
+}: Parameters<DevDependencies["startNats"]>[0]): Promise<ManagedNats> {
   natsConfigurations.push(configuration);
   const usedDirectory = join(storeDir, "..");
   usedDirectories.push(usedDirectory);
@@ -91,25 +91,25 @@ function startNats({
   });
 }
 
-interface Given extends Partial<Omit<DevOptions, "wishes">> {
-  readonly wishes?: Partial<DevOptions["wishes"]>;
+interface Given extends Partial<Omit<DevOptions, "spec">> {
+  readonly spec?: Partial<DevOptions["spec"]>;
   readonly environment?: NodeJS.ProcessEnv;
   readonly ephemeral?: boolean;
 }
 
-function run({ wishes, environment, ephemeral, ...given }: Given = {}): Promise<number> {
-  const around: DevSurroundings = {
+function run({ spec, environment, ephemeral, ...given }: Given = {}): Promise<number> {
+  const deps: DevDependencies = {
     kvorum: [process.execPath, stub],
     environment: { PATH: process.env["PATH"], ...environment },
     signals,
     startNats,
-    say: (line) => lines.push(line),
+    print: (line) => lines.push(line),
     exitNow: () => {},
   };
-  const unsaid = { shards: 2, replicas: undefined, partition: undefined };
+  const defaults = { shards: 2, replicas: undefined, partition: undefined };
   return runDev(
     {
-      wishes: { nodes: 2, ...unsaid, httpPort: ports.http, natsPort: ports.nats, ...wishes },
+      spec: { nodes: 2, ...defaults, httpPort: ports.http, natsPort: ports.nats, ...spec },
       ...(ephemeral === true ? {} : { dataDir: directory }),
       fresh: false,
       restart: true,
@@ -118,11 +118,11 @@ function run({ wishes, environment, ephemeral, ...given }: Given = {}): Promise<
       firstNodeFlags: [],
       ...given,
     },
-    around,
+    deps,
   );
 }
 
-const said = (pattern: RegExp) =>
+const printed = (pattern: RegExp) =>
   vi.waitFor(() => expect(lines).toContainEqual(expect.stringMatching(pattern)), { timeout: 20_000 });
 const pidOf = (name: string): number => Number(readFileSync(join(directory, name, "pid"), "utf8"));
 const marker = () => JSON.parse(readFileSync(join(directory, "dev.json"), "utf8"));
@@ -132,7 +132,7 @@ const argumentsOf = (name: string): string[] =>
 describe("a dev cluster", () => {
   it("prints ready with every URL, and stops its nodes before NATS (R35)", async () => {
     const code = run();
-    await said(new RegExp(`^ready {2}http://127.0.0.1:${ports.http} http://127.0.0.1:${ports.http + 1}$`));
+    await printed(new RegExp(`^ready {2}http://127.0.0.1:${ports.http} http://127.0.0.1:${ports.http + 1}$`));
     expect(marker()).toMatchObject({
       nodes: 2,
       shards: 2,
@@ -151,7 +151,7 @@ describe("a dev cluster", () => {
     for (const expected of [true, false]) {
       lines = [];
       const code = run();
-      await said(/^ready/);
+      await printed(/^ready/);
       expect(argumentsOf("n1").includes("--bootstrap")).toBe(expected);
       expect(argumentsOf("n2")).not.toContain("--bootstrap");
       signals.emit("SIGINT");
@@ -164,7 +164,7 @@ describe("a dev cluster", () => {
       nodeFlags: ["--host", "db.example"],
       environment: { KVORUM_HTTP: "x", KVORUM_URL: "y" },
     });
-    await said(/^ready/);
+    await printed(/^ready/);
     const environment = JSON.parse(readFileSync(join(directory, "n1", "environment.json"), "utf8"));
     expect(Object.keys(environment).filter((name) => name.startsWith("KVORUM_"))).toEqual(["KVORUM_STOP_FD"]);
     expect(environment["GLIBC_TUNABLES"]).toBe("glibc.malloc.hugetlb=1");
@@ -178,7 +178,7 @@ describe("a dev cluster", () => {
     for (const _ of [1, 2]) {
       lines = [];
       const code = run();
-      await said(/^ready/);
+      await printed(/^ready/);
       const given = argumentsOf("n2");
       const file = given[given.indexOf("--nats-token-file") + 1] ?? "";
       expect(statSync(file).mode & 0o777).toBe(0o600);
@@ -196,10 +196,10 @@ describe("a dev cluster", () => {
 
   it("restarts a killed node, and reports both events", async () => {
     const code = run();
-    await said(/^ready/);
+    await printed(/^ready/);
     process.kill(pidOf("n2"), "SIGKILL");
-    await said(/^n2 was killed by SIGKILL$/);
-    await said(/^n2 restarted, process id \d+$/);
+    await printed(/^n2 was killed by SIGKILL$/);
+    await printed(/^n2 restarted, process id \d+$/);
     expect(argumentsOf("n2")).toContain(join(directory, "n2"));
     signals.emit("SIGTERM");
     expect(await code).toBe(0);
@@ -213,9 +213,9 @@ describe("a dev cluster", () => {
 
   it("does not restart a node with --no-restart", async () => {
     const code = run({ restart: false });
-    await said(/^ready/);
+    await printed(/^ready/);
     process.kill(pidOf("n2"), "SIGKILL");
-    await said(/^n2 was killed by SIGKILL$/);
+    await printed(/^n2 was killed by SIGKILL$/);
     signals.emit("SIGTERM");
     expect(await code).toBe(0);
     expect(lines.some((line) => line.includes("restarted"))).toBe(false);
@@ -223,7 +223,7 @@ describe("a dev cluster", () => {
 
   it("leaves no process", async () => {
     const code = run();
-    await said(/^ready/);
+    await printed(/^ready/);
     const pids = [pidOf("n1"), pidOf("n2"), natsProcess.pid ?? 0];
     expect(pids.every(alive)).toBe(true);
     signals.emit("SIGTERM");
@@ -232,8 +232,8 @@ describe("a dev cluster", () => {
   });
 
   it("without a directory, uses a temporary one and removes it", async () => {
-    const code = run({ ephemeral: true, wishes: { nodes: 1 } });
-    await said(/^ready/);
+    const code = run({ ephemeral: true, spec: { nodes: 1 } });
+    await printed(/^ready/);
     const [used = ""] = usedDirectories;
     expect(existsSync(used)).toBe(true);
     signals.emit("SIGTERM");
@@ -249,7 +249,7 @@ describe("a dev cluster", () => {
     );
     writeFileSync(join(directory, "notes.txt"), "mine");
     const code = run({ fresh: true });
-    await said(/^ready/);
+    await printed(/^ready/);
     expect(existsSync(join(directory, "n7"))).toBe(false);
     expect(existsSync(join(directory, "notes.txt"))).toBe(true);
     expect(argumentsOf("n1")).toContain("--bootstrap");

@@ -22,13 +22,13 @@ import {
   writeSecret,
 } from "./data.ts";
 import { DevFailure } from "./failure.ts";
-import { type DevPlan, type DevWishes, planDev, restartDelayMs } from "./plan.ts";
+import { type DevPlan, type DevSpec, planDev, restartDelayMs } from "./plan.ts";
 import { portsInUse } from "./ports.ts";
 import { checkReady, httpFetch } from "./ready.ts";
 import { startWatchdog, type Watchdog } from "./watchdog.ts";
 
 export interface DevOptions {
-  readonly wishes: DevWishes;
+  readonly spec: DevSpec;
   /** Absent: a temporary directory, removed at the end. */
   readonly dataDir?: string;
   /** Removes earlier data first. */
@@ -54,7 +54,7 @@ export interface ManagedNats {
   stop(): Promise<void>;
 }
 
-export interface DevSurroundings {
+export interface DevDependencies {
   /** Program and first arguments of the `kvorum` command. */
   readonly kvorum: readonly string[];
   readonly environment: Readonly<Record<string, string | undefined>>;
@@ -65,7 +65,7 @@ export interface DevSurroundings {
     readonly maxPendingBytes: number;
     readonly configuration: string;
   }) => Promise<ManagedNats>;
-  readonly say: (line: string) => void;
+  readonly print: (line: string) => void;
   /** Exits the process immediately. */
   readonly exitNow: (code: number) => void;
 }
@@ -80,13 +80,13 @@ const nodeStopLimitMs = 9500;
 const commandStopLimitMs = 3000;
 
 /** Runs the cluster until it is stopped. @returns the exit code */
-export async function runDev(options: DevOptions, around: DevSurroundings): Promise<number> {
+export async function runDev(options: DevOptions, deps: DevDependencies): Promise<number> {
   const temporary = options.dataDir === undefined ? mkdtempSync(join(tmpdir(), "kvorum-dev-")) : undefined;
   try {
     const directory = resolvePath(options.dataDir ?? temporary ?? ".");
-    const held = readMarker(directory);
-    const plan = planDev(options.wishes, options.fresh ? undefined : held);
-    await demandPorts(plan);
+    const existing = readMarker(directory);
+    const plan = planDev(options.spec, options.fresh ? undefined : existing);
+    await checkPortsFree(plan);
     if (options.fresh) wipe(directory);
     const marker: Marker = {
       format: 1,
@@ -94,18 +94,18 @@ export async function runDev(options: DevOptions, around: DevSurroundings): Prom
       shards: plan.shards,
       replicas: plan.replicas,
       partition: plan.partition,
-      bootstrapped: !options.fresh && held?.bootstrapped === true,
+      bootstrapped: !options.fresh && existing?.bootstrapped === true,
       pid: process.pid,
     };
     mkdirSync(directory, { recursive: true });
     writeMarker(directory, marker);
-    return await new DevCluster(options, around, plan, directory, marker).run();
+    return await new DevCluster(options, deps, plan, directory, marker).run();
   } finally {
     if (temporary !== undefined) rmSync(temporary, { recursive: true, force: true });
   }
 }
 
-async function demandPorts(plan: DevPlan): Promise<void> {
+async function checkPortsFree(plan: DevPlan): Promise<void> {
   const http = Array.from({ length: plan.nodes }, (_, at) => plan.httpPort + at);
   const used = await portsInUse([...http, plan.natsPort]);
   if (used.length === 0) return;
@@ -119,12 +119,12 @@ interface Member {
   readonly name: string;
   readonly url: string;
   readonly process: NodeProcess;
-  deathsInARow: number;
+  consecutiveExits: number;
 }
 
 class DevCluster {
   readonly #options: DevOptions;
-  readonly #around: DevSurroundings;
+  readonly #deps: DevDependencies;
   readonly #plan: DevPlan;
   readonly #directory: string;
   #marker: Marker;
@@ -140,15 +140,9 @@ class DevCluster {
   readonly #ended: Promise<number>;
   #end: (code: number) => void = () => {};
 
-  constructor(
-    options: DevOptions,
-    around: DevSurroundings,
-    plan: DevPlan,
-    directory: string,
-    marker: Marker,
-  ) {
+  constructor(options: DevOptions, deps: DevDependencies, plan: DevPlan, directory: string, marker: Marker) {
     this.#options = options;
-    this.#around = around;
+    this.#deps = deps;
     this.#plan = plan;
     this.#directory = directory;
     this.#marker = marker;
@@ -159,19 +153,19 @@ class DevCluster {
 
   async run(): Promise<number> {
     const onSignal = (): void => this.#onSignal();
-    for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) this.#around.signals.on(signal, onSignal);
+    for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) this.#deps.signals.on(signal, onSignal);
     try {
       await this.#start();
       void this.#untilReady();
       return await this.#ended;
     } finally {
       await this.#stop();
-      for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) this.#around.signals.off(signal, onSignal);
+      for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) this.#deps.signals.off(signal, onSignal);
     }
   }
 
   async #start(): Promise<void> {
-    for (const note of this.#plan.notes) this.#around.say(note);
+    for (const note of this.#plan.notes) this.#deps.print(note);
     this.#watchdog = startWatchdog();
     const nats = await this.#startNats();
     this.#nats = nats;
@@ -189,7 +183,7 @@ class DevCluster {
     writeSecret(natsTokenPath(this.#directory), token);
     const configuration = `authorization { token: "${token}" }`;
     try {
-      return await this.#around.startNats({
+      return await this.#deps.startNats({
         port: this.#plan.natsPort,
         storeDir,
         maxPendingBytes,
@@ -225,7 +219,7 @@ class DevCluster {
       "--nats-max-pending": `${maxPendingBytes}`,
     };
     const command = [
-      ...this.#around.kvorum,
+      ...this.#deps.kvorum,
       "node",
       ...Object.entries(flags).flat(),
       ...(number === 1 && !this.#marker.bootstrapped ? bootstrap : []),
@@ -235,29 +229,29 @@ class DevCluster {
     const process = new NodeProcess({
       name,
       command,
-      environment: nodeEnvironment(this.#around.environment),
+      environment: nodeEnvironment(this.#deps.environment),
       logPath: paths.log,
       onExit: (exit) => this.#onExit(member, exit),
     });
-    const member: Member = { name, url: `http://127.0.0.1:${port}`, process, deathsInARow: 0 };
+    const member: Member = { name, url: `http://127.0.0.1:${port}`, process, consecutiveExits: 0 };
     return member;
   }
 
   #onExit(member: Member, exit: NodeExit): void {
     if (this.#stopping) return;
     const how = exit.signal === null ? `exited with code ${exit.code}` : `was killed by ${exit.signal}`;
-    this.#around.say(`${member.name} ${how}`);
-    for (const line of exit.lastWords) this.#around.say(`${member.name}: ${line}`);
+    this.#deps.print(`${member.name} ${how}`);
+    for (const line of exit.lastErrors) this.#deps.print(`${member.name}: ${line}`);
     // A node that exits with an error before the cluster is ready would fail again.
     if (!this.#wasReady && exit.signal === null && exit.code !== 0) {
       this.#end(1);
       return;
     }
     if (!this.#options.restart) return;
-    member.deathsInARow = exit.livedMs > 5000 ? 1 : member.deathsInARow + 1;
-    this.#later(restartDelayMs(exit.livedMs, member.deathsInARow), () => {
+    member.consecutiveExits = exit.livedMs > 5000 ? 1 : member.consecutiveExits + 1;
+    this.#later(restartDelayMs(exit.livedMs, member.consecutiveExits), () => {
       member.process.start();
-      this.#around.say(`${member.name} restarted, process id ${member.process.pid}`);
+      this.#deps.print(`${member.name} restarted, process id ${member.process.pid}`);
     });
   }
 
@@ -267,7 +261,7 @@ class DevCluster {
       if (nats.pid !== undefined) this.#watchNats(nats);
       else {
         this.#watchdog?.watch(undefined);
-        this.#around.say("nats-server exited");
+        this.#deps.print("nats-server exited");
         if (this.#options.restart)
           this.#later(restartDelayMs(Number.POSITIVE_INFINITY, 1), () => void this.#restartNats(nats));
       }
@@ -278,9 +272,9 @@ class DevCluster {
     try {
       await nats.restart();
       this.#watchdog?.watch(nats.pid);
-      this.#around.say(`nats-server restarted, process id ${nats.pid}`);
+      this.#deps.print(`nats-server restarted, process id ${nats.pid}`);
     } catch (error) {
-      this.#around.say(error instanceof Error ? error.message : String(error));
+      this.#deps.print(error instanceof Error ? error.message : String(error));
     }
     if (!this.#stopping) this.#watchNats(nats);
   }
@@ -297,7 +291,7 @@ class DevCluster {
         return;
       }
       if (performance.now() > noteMs) {
-        this.#around.say(`still waiting: ${missing} (logs: ${join(this.#directory, "logs")})`);
+        this.#deps.print(`still waiting: ${missing} (logs: ${join(this.#directory, "logs")})`);
         noteMs = performance.now() + waitingNoteMs;
       }
       await new Promise<void>((resolve) => this.#later(pollMs, resolve));
@@ -311,24 +305,24 @@ class DevCluster {
     writeMarker(this.#directory, this.#marker);
     const urls = this.#members.map(({ url }) => url);
     const [first = ""] = urls;
-    this.#around.say(`ready  ${urls.join(" ")}`);
+    this.#deps.print(`ready  ${urls.join(" ")}`);
     if (this.#options.command.length > 0) {
       this.#runCommand(urls);
       return;
     }
-    this.#around.say(`  write  echo hi | curl -T - ${first}/v1/kv/a`);
-    this.#around.say(`  read   curl ${urls.at(-1)}/v1/kv/a`);
+    this.#deps.print(`  write  echo hi | curl -T - ${first}/v1/kv/a`);
+    this.#deps.print(`  read   curl ${urls.at(-1)}/v1/kv/a`);
   }
 
   #runCommand(urls: readonly string[]): void {
     const [program = "", ...args] = this.#options.command;
     const token = this.#options.token === undefined ? {} : { KVORUM_TOKEN: this.#options.token };
-    const env = { ...this.#around.environment, ...token, KVORUM_URL: urls.join(",") };
+    const env = { ...this.#deps.environment, ...token, KVORUM_URL: urls.join(",") };
     const child = spawn(program, args, { stdio: "inherit", env });
     this.#command = child;
     child.once("error", (error) => {
       this.#command = undefined;
-      this.#around.say(`${program}: ${error.message}`);
+      this.#deps.print(`${program}: ${error.message}`);
       this.#end(127);
     });
     child.once("exit", (code, signal) => {
@@ -341,10 +335,10 @@ class DevCluster {
   async #stopCommand(): Promise<void> {
     const child = this.#command;
     if (child === undefined) return;
-    const gone = new Promise((resolve) => child.once("exit", resolve));
+    const exited = new Promise((resolve) => child.once("exit", resolve));
     child.kill("SIGTERM");
     const timer = setTimeout(() => child.kill("SIGKILL"), commandStopLimitMs);
-    await gone;
+    await exited;
     clearTimeout(timer);
   }
 
@@ -356,7 +350,7 @@ class DevCluster {
       return;
     }
     for (const { process } of this.#members) process.kill();
-    this.#around.exitNow(1);
+    this.#deps.exitNow(1);
   }
 
   /** Stops all nodes at once, without leader transfer, and then NATS (R35). */
@@ -384,10 +378,10 @@ class DevCluster {
  * Makes glibc use huge pages: a node allocates and frees memory constantly, and each new page costs a fault. glibc
  * reads the variable only at process start; other systems ignore it.
  */
-const memoryInHugePages = { GLIBC_TUNABLES: "glibc.malloc.hugetlb=1" };
+const hugePagesEnvironment = { GLIBC_TUNABLES: "glibc.malloc.hugetlb=1" };
 
 /** Removes the KVORUM_ variables, which are meant for `kvorum dev` or for clients. Nodes get their settings as flags. */
-function nodeEnvironment(environment: DevSurroundings["environment"]): Record<string, string | undefined> {
+function nodeEnvironment(environment: DevDependencies["environment"]): Record<string, string | undefined> {
   const own = Object.entries(environment).filter(([name]) => !name.startsWith("KVORUM_"));
-  return { ...memoryInHugePages, ...Object.fromEntries(own), KVORUM_STOP_FD: String(stopFd) };
+  return { ...hugePagesEnvironment, ...Object.fromEntries(own), KVORUM_STOP_FD: String(stopFd) };
 }

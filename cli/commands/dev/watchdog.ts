@@ -17,7 +17,7 @@ const script =
 
 export function startWatchdog(): Watchdog {
   const child = spawn("sh", ["-c", script], { detached: true, stdio: ["pipe", "ignore", "ignore"] });
-  const gone = new Promise<void>((resolve) => {
+  const exited = new Promise<void>((resolve) => {
     child.once("exit", () => resolve());
     child.once("error", () => resolve());
   });
@@ -26,7 +26,7 @@ export function startWatchdog(): Watchdog {
     watch: (pid) => void child.stdin.write(`${pid ?? 0}\n`),
     async close() {
       child.stdin.end("0\n");
-      await gone;
+      await exited;
     },
   };
 }

@@ -3,7 +3,7 @@ import { PassThrough } from "node:stream";
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import type { RunningServer } from "#node/config";
 import { silentLogger, VirtualClock } from "#runtime";
-import { type Lifecycle, sameSignalMs, serveUntilStopped } from "./lifecycle.ts";
+import { type LifecycleOptions, sameSignalMs, serveUntilStopped } from "./lifecycle.ts";
 
 let signals: EventEmitter;
 let clock: VirtualClock;
@@ -35,9 +35,9 @@ beforeEach(() => {
   };
 });
 
-function serve(start: Lifecycle["start"] = () => Promise.resolve(server)): Promise<number> {
-  const complain = (line: string) => complaints.push(line);
-  return serveUntilStopped({ start, signals, stopPipe, clock, logger: silentLogger, exitNow, complain });
+function serve(start: LifecycleOptions["start"] = () => Promise.resolve(server)): Promise<number> {
+  const printError = (line: string) => complaints.push(line);
+  return serveUntilStopped({ start, signals, stopPipe, clock, logger: silentLogger, exitNow, printError });
 }
 
 /** Lets pending promise callbacks run. */

@@ -8,7 +8,7 @@ const stopLimitMs = 9500;
 /** Signals this close together count as one: under npm, Ctrl-C arrives from the terminal and again from npm. */
 export const sameSignalMs = 500;
 
-export interface Lifecycle {
+export interface LifecycleOptions {
   readonly start: () => Promise<RunningServer>;
   /** The process, for its signals. */
   readonly signals: Pick<EventEmitter, "on" | "off">;
@@ -19,14 +19,14 @@ export interface Lifecycle {
   /** Exits the process immediately. */
   readonly exitNow: (code: number) => void;
   /** Prints a line on stderr. */
-  readonly complain: (line: string) => void;
+  readonly printError: (line: string) => void;
 }
 
 /**
  * Runs a server until it is stopped or fails. SIGHUP reloads tokens and certificates.
  * @returns the exit code: 0 after a clean shutdown, otherwise 1
  */
-export function serveUntilStopped(life: Lifecycle): Promise<number> {
+export function serveUntilStopped(options: LifecycleOptions): Promise<number> {
   return new Promise((resolve) => {
     let server: RunningServer | undefined;
     let stopping: { readonly handOver: boolean; readonly sinceMs: number } | undefined;
@@ -34,57 +34,57 @@ export function serveUntilStopped(life: Lifecycle): Promise<number> {
     const end = (code: number): void => {
       if (ended) return;
       ended = true;
-      for (const signal of ["SIGTERM", "SIGINT"]) life.signals.off(signal, onSignal);
-      life.signals.off("SIGHUP", reload);
+      for (const signal of ["SIGTERM", "SIGINT"]) options.signals.off(signal, onSignal);
+      options.signals.off("SIGHUP", reload);
       resolve(code);
     };
     const fail = (error: unknown): void => {
       // An error during shutdown is not its cause.
       if (ended || stopping !== undefined) return;
       const message = error instanceof Error ? error.message : String(error);
-      life.logger.error({ err: error }, "fatal error");
-      life.complain(`kvorum: ${message.replaceAll("\n", " ")}`);
+      options.logger.error({ err: error }, "fatal error");
+      options.printError(`kvorum: ${message.replaceAll("\n", " ")}`);
       end(1);
     };
     const stopServer = (running: RunningServer, handOver: boolean): void => {
-      life.clock.after(stopLimitMs, () => {
+      options.clock.after(stopLimitMs, () => {
         if (ended) return;
-        life.logger.error({}, "shutdown timed out");
+        options.logger.error({}, "shutdown timed out");
         end(1);
       });
       running.stop({ handOver }).then(
         () => end(0),
         (error: unknown) => {
-          life.logger.error({ err: error }, "shutdown failed");
+          options.logger.error({ err: error }, "shutdown failed");
           end(1);
         },
       );
     };
     const stop = (handOver: boolean): void => {
       if (stopping !== undefined) return;
-      stopping = { handOver, sinceMs: life.clock.nowMs() };
-      life.logger.info({ handOver }, "stopping");
+      stopping = { handOver, sinceMs: options.clock.nowMs() };
+      options.logger.info({ handOver }, "stopping");
       // A server that is still joining serves nothing yet, and might wait for its cluster forever.
       if (server === undefined) end(0);
       else stopServer(server, handOver);
     };
     const onSignal = (): void => {
       if (stopping === undefined) stop(true);
-      else if (life.clock.nowMs() - stopping.sinceMs > sameSignalMs) life.exitNow(1);
+      else if (options.clock.nowMs() - stopping.sinceMs > sameSignalMs) options.exitNow(1);
     };
     const reload = (): void => {
       // Reload only after start-up, which may not have read the files yet.
       const reloaded = starting.then((running) => running.reload());
       reloaded.then(
-        () => life.logger.info({}, "reloaded tokens and certificates"),
+        () => options.logger.info({}, "reloaded tokens and certificates"),
         (error: unknown) =>
-          life.logger.error({ err: error }, "reload failed; keeping the current tokens and certificates"),
+          options.logger.error({ err: error }, "reload failed; keeping the current tokens and certificates"),
       );
     };
-    for (const signal of ["SIGTERM", "SIGINT"]) life.signals.on(signal, onSignal);
-    life.signals.on("SIGHUP", reload);
-    for (const event of ["data", "end", "error", "close"]) life.stopPipe?.on(event, () => stop(false));
-    const starting = life.start();
+    for (const signal of ["SIGTERM", "SIGINT"]) options.signals.on(signal, onSignal);
+    options.signals.on("SIGHUP", reload);
+    for (const event of ["data", "end", "error", "close"]) options.stopPipe?.on(event, () => stop(false));
+    const starting = options.start();
     starting.then((running) => {
       server = running;
       running.onFatal(fail);

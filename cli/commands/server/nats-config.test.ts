@@ -5,20 +5,20 @@ import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { silentLogger } from "#runtime";
 import { connectNats, freePort, type NatsServer, startNatsServer, type Wire } from "#transport";
-import { CliBench } from "../../testing/fixture.ts";
+import { CliFixture } from "../../testing/fixture.ts";
 
 const pem = (name: string): string =>
   fileURLToPath(new URL(`../../../transport/testing/${name}.pem`, import.meta.url));
 const caFile = pem("hosts");
 
-let bench: CliBench;
+let fixture: CliFixture;
 const servers: NatsServer[] = [];
 const routes: number[] = [];
 const wires: Wire[] = [];
 
 beforeAll(async () => {
-  bench = await CliBench.open();
-  const { code, out } = await bench.kvorum([
+  fixture = await CliFixture.open();
+  const { code, out } = await fixture.kvorum([
     "nats-config",
     "--cluster",
     "prod",
@@ -31,7 +31,7 @@ beforeAll(async () => {
 });
 
 afterAll(async () => {
-  bench.close();
+  fixture.close();
   for (const wire of wires) await wire.close();
   for (const server of servers) await server.stop();
 });
@@ -67,27 +67,27 @@ async function connect(at: number): Promise<Wire> {
 
 it("the servers form a mesh that survives the loss of one, and each node can use only its own ID", async () => {
   const [first, fourth, third] = [await connect(0), await connect(1), await connect(2)];
-  const heard = new Set<string>();
+  const received = new Set<string>();
   const listen = (wire: Wire, ...subjects: readonly string[]): void => {
-    for (const subject of subjects) wire.subscribe(subject, (on) => void heard.add(on));
+    for (const subject of subjects) wire.subscribe(subject, (on) => void received.add(on));
   };
   listen(third, "kvorum.prod.3.*", "kvorum-bulk.prod.3.*", "kvorum.prod.join.*");
   // Another node's subjects, and wildcards.
   listen(fourth, "kvorum.prod.3.*", "kvorum.prod.*.*", "kvorum.>", ">");
   const sent = ["kvorum.prod.3.1", "kvorum-bulk.prod.3.1", "kvorum.prod.join.1"];
   const forged = ["kvorum.prod.3.4", "kvorum.prod.3.2", "kvorum.other.3.1", "kvorum.prod.join.4"];
-  const allHeard = (): Promise<void> =>
+  const allReceived = (): Promise<void> =>
     vi.waitFor(
       () => {
         for (const subject of [...forged, ...sent]) first.publish(subject, new Uint8Array(1));
-        expect([...heard].sort()).toEqual([...sent].sort());
+        expect([...received].sort()).toEqual([...sent].sort());
       },
       { timeout: 20_000 },
     );
-  await allHeard();
+  await allReceived();
   await servers[1]?.kill();
-  heard.clear();
-  await allHeard();
+  received.clear();
+  await allReceived();
   await servers[1]?.restart();
 });
 
@@ -98,8 +98,8 @@ it("a node's certificate is not enough to open a route", async () => {
   const configuration = `cluster { ${cluster}, routes: ["nats-route://127.0.0.1:${routes[0]}"] }`;
   const own = await startNatsServer({ storeDir: folder, configuration });
   servers.push(own);
-  const heard: string[] = [];
-  (await connect(0)).subscribe("kvorum.prod.1.*", (on) => void heard.push(on));
+  const received: string[] = [];
+  (await connect(0)).subscribe("kvorum.prod.1.*", (on) => void received.push(on));
   const wire = await connectNats({ servers: [own.url], name: "thief", logger: silentLogger });
   wires.push(wire);
   await vi.waitFor(
@@ -109,7 +109,7 @@ it("a node's certificate is not enough to open a route", async () => {
     },
     { timeout: 20_000 },
   );
-  expect(heard).toEqual([]);
+  expect(received).toEqual([]);
   rmSync(folder, { recursive: true });
 });
 
@@ -128,7 +128,7 @@ it("a client without the certificate of a listed host is rejected", async () => 
 
 it("writes IP addresses as routes and as subjects of certificates", async () => {
   const hosts = ["2001:db8::1", "[2001:db8::2]=4", "192.0.2.3", "--client", "2001:db8::4=gate"];
-  const { out } = await bench.kvorum(["nats-config", "--cluster", "p", ...hosts]);
+  const { out } = await fixture.kvorum(["nats-config", "--cluster", "p", ...hosts]);
   expect(out.match(/(?<=@).*(?=")/g)).toEqual(["[2001:db8::1]:6222", "[2001:db8::2]:6222", "192.0.2.3:6222"]);
   expect(out.match(/(?<=user: "CN=)[^"]*/g)).toEqual([
     "2001:db8::1",
@@ -139,7 +139,7 @@ it("writes IP addresses as routes and as subjects of certificates", async () => 
 });
 
 it("nats-server admits the certificate of an IPv6 host as its node", async () => {
-  const { out } = await bench.kvorum(["nats-config", "--cluster", "six", "::1"]);
+  const { out } = await fixture.kvorum(["nats-config", "--cluster", "six", "::1"]);
   const file = pem("host-ipv6");
   // Over IPv4, because the machine may have no IPv6. The certificate is its own authority.
   const configuration = out
@@ -164,7 +164,7 @@ it("nats-server admits the certificate of an IPv6 host as its node", async () =>
 });
 
 it("a router publishes under its name, and cannot subscribe to join requests", async () => {
-  const { out } = await bench.kvorum([
+  const { out } = await fixture.kvorum([
     "nats-config",
     "--cluster",
     "p",
@@ -190,7 +190,7 @@ it.each([
   { args: ["--cluster", "prod", "a.test", "--client", "b.test"], names: "HOST=NAME" },
   { args: ["--cluster", "prod", "a.test", "b.test=1"], names: "a.test and b.test" },
 ])("rejects $args", async ({ args, names }) => {
-  const { code, err } = await bench.kvorum(["nats-config", ...args]);
+  const { code, err } = await fixture.kvorum(["nats-config", ...args]);
   expect(code).toBe(2);
   expect(err).toContain(names);
 });

@@ -6,7 +6,7 @@ import { writeIdentity } from "#node/recovery";
 import { supportedClusterVersion } from "#proto";
 import { silentLogger, VirtualClock } from "#runtime";
 import { openDataDirectory } from "#storage";
-import { CliBench } from "../../testing/fixture.ts";
+import { CliFixture } from "../../testing/fixture.ts";
 
 it("R11: rejects the directory of a newer cluster version, which a recovery would lower", async () => {
   const dir = mkdtempSync(join(tmpdir(), "kvorum-recover-"));
@@ -16,7 +16,7 @@ it("R11: rejects the directory of a newer cluster version, which a recovery woul
   const node = { cluster: "c", name: "n1", nonce: "ab", clusterId: "cd", nodeId: 1 };
   writeIdentity(engine, { kind: "member", ...node, clusterVersion }, () => {});
   await engine.close();
-  const cli = await CliBench.open();
+  const cli = await CliFixture.open();
   onTestFinished(() => cli.close());
 
   const { code, err } = await cli.kvorum(["recover", dir]);

@@ -1,7 +1,7 @@
 import { stat } from "node:fs/promises";
 import { connect } from "node:net";
 import {
-  carryOut,
+  applyRecovery,
   nameOf,
   planRecovery,
   type Recovery,
@@ -52,7 +52,7 @@ export const recover: Run = async (context) => {
       exitCodes.failed,
       `the plan for these directories is now ${recovery.id}: review it by running the command without --plan`,
     );
-  await demandSilence(recovery);
+  await checkUnreachable(recovery);
   const here = sources.filter(({ isDirectory }) => isDirectory);
   if (here.length === 0)
     throw new CommandError(
@@ -60,7 +60,7 @@ export const recover: Run = async (context) => {
       "--plan needs a data directory to recover, not only survey files",
     );
   for (const { path } of here)
-    await asOwnerOf(path, () => inDirectory(path, (engine) => writeAll(engine, recovery)));
+    await asOwnerOf(path, () => inDirectory(path, (engine) => applyPlan(engine, recovery)));
   return print(context, documentOf(recovery), () => doneText(recovery, here));
 };
 
@@ -105,9 +105,9 @@ async function inDirectory<T>(path: string, run: (engine: Engine) => Promise<T>)
   }
 }
 
-function writeAll(engine: Engine, recovery: Recovery): Promise<void> {
+function applyPlan(engine: Engine, recovery: Recovery): Promise<void> {
   return new Promise((resolve, reject) => {
-    carryOut(engine, recovery, realClock().wallMicros(), (error) =>
+    applyRecovery(engine, recovery, realClock().wallMicros(), (error) =>
       error === undefined ? resolve() : reject(error),
     );
   });
@@ -138,7 +138,7 @@ function surveyIn(path: string, bytes: Uint8Array): Survey | undefined {
 }
 
 /** A node that still listens is not lost, and may form a quorum with other nodes. @throws CommandError */
-async function demandSilence({ lost }: Recovery): Promise<void> {
+async function checkUnreachable({ lost }: Recovery): Promise<void> {
   const listening = await Promise.all(
     lost.map(async (node) => ((await isListening(node.http)) ? [node] : [])),
   );
@@ -153,9 +153,9 @@ function isListening(http: string): Promise<boolean> {
   if (address === undefined) return Promise.resolve(false);
   const socket = connect({ ...address, timeout: lostTimeoutMs });
   return new Promise((resolve) => {
-    const end = (answers: boolean) => () => {
+    const end = (isReachable: boolean) => () => {
       socket.destroy();
-      resolve(answers);
+      resolve(isReachable);
     };
     socket.once("connect", end(true)).once("timeout", end(false)).once("error", end(false));
   });

@@ -37,10 +37,10 @@ export const router: Run = (context) => {
 
 /** @throws UsageError that names a missing or conflicting flag */
 export function nodeOptions(values: Values): NodeOptions {
-  const made = bootstrapOptions(values);
+  const bootstrap = bootstrapOptions(values);
   const name = required(values, set.name);
   const nodeId = values.get(set.nodeId);
-  if (made !== undefined && nodeId !== undefined && nodeId !== 1)
+  if (bootstrap !== undefined && nodeId !== undefined && nodeId !== 1)
     throw new UsageError("--bootstrap creates node 1: omit --node-id");
   return {
     ...serverOptions(values, { node: name }),
@@ -48,7 +48,7 @@ export function nodeOptions(values: Values): NodeOptions {
     dataDir: resolvePath(required(values, set.nodeData)),
     labels: values.get(set.labels, {}),
     ...(nodeId === undefined ? {} : { nodeId }),
-    ...(made === undefined ? {} : { bootstrap: made }),
+    ...(bootstrap === undefined ? {} : { bootstrap }),
   };
 }
 
@@ -66,9 +66,9 @@ function serverOptions(values: Values, logFields: object): ServerOptions {
   const insecure = values.get(set.insecure, false);
   const tokenFile = values.get(set.tokenFile);
   const tls = tlsFiles(values);
-  const isLocked = tokenFile !== undefined || tls?.clientCaFile !== undefined || insecure;
+  const isAllowed = tokenFile !== undefined || tls?.clientCaFile !== undefined || insecure;
   for (const [flag, address] of Object.entries({ http, "consul-http": consulHttp, redis })) {
-    if (address === undefined || isLoopback(address.host) || isLocked) continue;
+    if (address === undefined || isLoopback(address.host) || isAllowed) continue;
     throw new UsageError(
       `--${flag} ${address.host}: on a non-loopback address, anyone could read and write: pass --token-file or --insecure`,
     );
@@ -157,6 +157,6 @@ function serve(
     clock: realClock(),
     logger,
     exitNow: (code) => process.exit(code),
-    complain: (line) => io.err(`${line}\n`),
+    printError: (line) => io.err(`${line}\n`),
   });
 }
