@@ -1,6 +1,6 @@
 import { authorise, type Behind } from "#router/http";
 import { encodedIn } from "#router/routing";
-import type { FormRoute } from "./form-service.ts";
+import type { FormRoute } from "./service.ts";
 
 /** A node as others ask for it. */
 interface Peer {

@@ -1,6 +1,6 @@
 import { type Behind, Problem, problemOf } from "#router/http";
 import type { AdminOutcome } from "#router/routing";
-import type { FormRequest } from "./form-service.ts";
+import type { FormRequest } from "./service.ts";
 
 /** As placement takes it: what is left out is as at the bootstrap. */
 export interface NewKeyspace {

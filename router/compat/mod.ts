@@ -4,5 +4,5 @@
  * @module
  */
 export { ConsulService } from "./consul/service.ts";
-export { type EarlierOptions, earlierForms } from "./earlier.ts";
+export { type EarlierOptions, earlierForms } from "./legacy/service.ts";
 export { RedisServer, type RedisServerOptions } from "./redis/server.ts";

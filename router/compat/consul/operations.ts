@@ -1,5 +1,5 @@
 import { checkKey, Problem, parseJson } from "#router/http";
-import type { Operation } from "./draft.ts";
+import type { Operation } from "./txn-builder.ts";
 import { flagsMax } from "./entry.ts";
 
 /** As many as Consul takes. */

@@ -1,10 +1,10 @@
 import { consulKeyspace as keyspace } from "#proto";
 import { authoriseRange, badParameter, Problem, sandboxHead } from "#router/http";
-import type { FormRequest } from "../form-service.ts";
+import type { FormRequest } from "../service.ts";
 import { parseGoDurationMs } from "./duration.ts";
 import { entryJson, entryOf, textJson } from "./entry.ts";
 import { keySelection, prefixSelection, type Selection, type State, sizeOf, stateOf } from "./state.ts";
-import type { Waits } from "./waits.ts";
+import type { Waits } from "./blocking-queries.ts";
 
 /** No request of ours waits for longer: the client asks again, as it does after any wait. */
 const waitMsMax = 60_000;

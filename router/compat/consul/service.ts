@@ -1,16 +1,16 @@
 import { consulKeyspace as keyspace } from "#proto";
 import { authorise, authoriseRange, type Behind, Problem, type ServerExchange } from "#router/http";
 import { addressesOf } from "../cluster.ts";
-import { type FormRequest, type FormRoute, FormService } from "../form-service.ts";
+import { type FormRequest, type FormRoute, FormService } from "../service.ts";
 import { isMissingKeyspace, makeKeyspace } from "../keyspaces.ts";
 import { Parameters } from "../parameters.ts";
-import type { Operation, Result } from "./draft.ts";
+import type { Operation, Result } from "./txn-builder.ts";
 import { entryJson } from "./entry.ts";
 import { noSessions, readFlags, readOperations } from "./operations.ts";
 import { query } from "./queries.ts";
 import { prefixSelection } from "./state.ts";
 import { transact } from "./transaction.ts";
-import { Waits } from "./waits.ts";
+import { Waits } from "./blocking-queries.ts";
 
 const makeTimeoutMs = 10_000;
 const makePauseMs = 500;

@@ -1,7 +1,7 @@
 import { type Consistency, keyBehind, consulKeyspace as keyspace, noBytes, prefixEnd } from "#proto";
 import { Problem } from "#router/http";
 import type { KeyRange, ScannedItem } from "#router/routing";
-import type { FormRequest } from "../form-service.ts";
+import type { FormRequest } from "../service.ts";
 
 /** What a query is about. */
 export interface Selection {

@@ -1,7 +1,7 @@
 import { consulKeyspace as keyspace, type Program, type StepResult } from "#proto";
 import { authorise, authoriseRange, Problem } from "#router/http";
-import type { FormRequest } from "../form-service.ts";
-import { Draft, type Operation, type Refusal, type Result } from "./draft.ts";
+import type { FormRequest } from "../service.ts";
+import { Draft, type Operation, type Refusal, type Result } from "./txn-builder.ts";
 import { type Entry, entryOf } from "./entry.ts";
 import { prefixSelection, reserve, sizeOf, stateOf } from "./state.ts";
 

@@ -1,7 +1,7 @@
 import type { Socket } from "node:net";
 import { stalledMs, type UnreadAnswers, unreadBytesSoftMax } from "#router/http";
 import { CommandReader } from "./command-reader.ts";
-import { refusalOf } from "./failures.ts";
+import { refusalOf } from "./errors.ts";
 import { type Protocol, type Reply, ReplyWriter } from "./reply.ts";
 import { nameOf, Session, type SessionOptions } from "./session.ts";
 

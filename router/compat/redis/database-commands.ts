@@ -5,7 +5,7 @@ import type { Random } from "#runtime";
 import { type Arguments, type Asker, type CommandFacts, noKeys, noValue, replyBytesMax } from "./command.ts";
 import type { Cursors } from "./cursors.ts";
 import { type DatabaseRouter, databasesCount, isMissing, keyspaceOf, timeoutMs } from "./databases.ts";
-import { errorOf } from "./failures.ts";
+import { errorOf } from "./errors.ts";
 import { type Glob, readGlob } from "./glob.ts";
 import { integerIn } from "./numbers.ts";
 import { bulk, ok, type Reply, ReplyError, syntaxError } from "./reply.ts";

@@ -17,11 +17,11 @@ import type { Command } from "./command-reader.ts";
 import type { Cursors } from "./cursors.ts";
 import { databaseCommands } from "./database-commands.ts";
 import { type DatabaseRouter, databasesCount, keyspaceOf } from "./databases.ts";
-import { refusalOf } from "./failures.ts";
+import { refusalOf } from "./errors.ts";
 import { keyCommands } from "./key-commands.ts";
 import { integerIn } from "./numbers.ts";
 import { ok, type Reply, ReplyError } from "./reply.ts";
-import { replyOf, ShardWork, type ShardWorkOptions } from "./shard-work.ts";
+import { replyOf, ShardWork, type ShardWorkOptions } from "./pipeline.ts";
 import { wrongArity } from "./string-commands.ts";
 import { Transaction } from "./transaction.ts";
 

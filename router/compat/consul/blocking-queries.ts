@@ -1,7 +1,7 @@
 import { consulKeyspace as keyspace } from "#proto";
 import { Problem } from "#router/http";
 import type { KeyRange } from "#router/routing";
-import type { FormRequest } from "../form-service.ts";
+import type { FormRequest } from "../service.ts";
 
 const waitsMax = 5_000;
 

@@ -11,8 +11,8 @@ import {
   servedHead,
   textIn,
 } from "#router/http";
-import type { FormRequest, FormRoute } from "./form-service.ts";
-import { isMissingKeyspace, writeWhereMissing } from "./keyspaces.ts";
+import type { FormRequest, FormRoute } from "../service.ts";
+import { isMissingKeyspace, writeWhereMissing } from "../keyspaces.ts";
 
 /** `/riot?key=a`: values as they are, in the keyspace `default`. */
 export const riotValue: FormRoute = {

@@ -1,8 +1,8 @@
 /** `/key` and `/rastore`: JSON objects whose values are texts, over the keyspace `default`. @module */
 import type { Consistency, Step } from "#proto";
 import { checkKey, fieldValue, jsonOfBytes, Problem, parseJson, servedHead } from "#router/http";
-import { leaderElsewhere } from "./cluster.ts";
-import type { FormRequest, FormRoute } from "./form-service.ts";
+import { leaderElsewhere } from "../cluster.ts";
+import type { FormRequest, FormRoute } from "../service.ts";
 
 const keyspace = "default";
 const contentType = "text/plain; charset=utf-8";

@@ -14,7 +14,7 @@ import {
   type Service,
 } from "#router/http";
 import type { ReadOutcome, StepOutcome } from "#router/routing";
-import { Calls, type Succeeded } from "./calls.ts";
+import { Calls, type Succeeded } from "./router-calls.ts";
 import { Parameters } from "./parameters.ts";
 
 /** One request of another system's form. */

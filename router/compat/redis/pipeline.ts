@@ -14,7 +14,7 @@ import type { ReadSpec, StepOutcome } from "#router/routing";
 import type { Clock } from "#runtime";
 import { type Asker, type KeyWork, replyBytesMax } from "./command.ts";
 import { type Databases, timeoutMs } from "./databases.ts";
-import { errorOf, failureIn, refusalOf } from "./failures.ts";
+import { errorOf, failureIn, refusalOf } from "./errors.ts";
 import { noArray, type Reply, ReplyError } from "./reply.ts";
 
 /** What a program may read (`request_too_large`), and what it should put at once. */

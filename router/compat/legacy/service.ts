@@ -1,6 +1,6 @@
 import type { Behind, Service } from "#router/http";
-import { raftStatus, riotAdmin } from "./cluster.ts";
-import { FormService } from "./form-service.ts";
+import { raftStatus, riotAdmin } from "../cluster.ts";
+import { FormService } from "../service.ts";
 import { riotBucket, riotBucketKey, riotBuckets, riotValue } from "./riot.ts";
 import { stcacheGet, stcacheSet } from "./stcache.ts";
 import { keyForm, rastoreForm } from "./text-maps.ts";

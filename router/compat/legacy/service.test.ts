@@ -4,7 +4,7 @@ import type { Step } from "#proto";
 import { parseTokenFile, type TokenRule } from "#router/http";
 import { benches, type HttpBench } from "#router/http/fixture";
 import type { ProgramIntent, ProgramOutcome, ReadIntent } from "#router/routing";
-import { earlierForms } from "./earlier.ts";
+import { earlierForms } from "./service.ts";
 
 const make = benches(onTestFinished);
 const served = { shard: 7, servedBy: 2, attempts: 1 };

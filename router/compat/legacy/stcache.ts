@@ -1,7 +1,7 @@
 /** `/get` and `/set`, texts in the keyspace `default`. @module */
 import { noBytes } from "#proto";
 import { Problem } from "#router/http";
-import type { FormRoute } from "./form-service.ts";
+import type { FormRoute } from "../service.ts";
 
 const textHead = "Content-Type: text/plain; charset=utf-8\r\nX-Content-Type-Options: nosniff\r\n";
 
