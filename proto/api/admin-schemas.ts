@@ -1,14 +1,14 @@
-/** What placement's API answers with. null: not known now. */
+/** Responses of the admin API. A null means that the value is currently unknown. */
 export const adminSchemas = {
   Cluster: {
-    description: "The cluster as a whole",
+    description: "The status of the cluster",
     type: "object",
     required: ["cluster", "cluster_id", "version", "placement", "nodes", "shards", "can_lose", "config"],
     properties: {
       cluster: { type: ["string", "null"] },
       cluster_id: { type: ["string", "null"] },
       version: {
-        description: "The cluster version: what every node supports. It only grows",
+        description: "The cluster version: the highest version that every node supports. It never decreases",
         type: ["integer", "null"],
       },
       placement: {
@@ -29,7 +29,7 @@ export const adminSchemas = {
           down: { type: "integer" },
           draining: { type: "integer" },
           sick: {
-            description: "With something wrong with their disks: see `ailment` of each",
+            description: "Nodes with an unhealthy disk; see each node's `ailment`",
             type: "integer",
           },
         },
@@ -45,7 +45,7 @@ export const adminSchemas = {
         },
       },
       can_lose: {
-        description: "However chosen, so many nodes may die now and every shard still has its quorum",
+        description: "How many arbitrary nodes can fail now without any shard losing its quorum",
         type: "object",
         required: ["nodes", "reason"],
         properties: { nodes: { type: "integer" }, reason: { type: "string" } },
@@ -54,7 +54,7 @@ export const adminSchemas = {
     },
   },
   Settings: {
-    description: "The live settings, by name",
+    description: "The cluster settings, by name",
     type: "object",
     additionalProperties: { type: ["number", "boolean"] },
     examples: [{ split_bytes: 268435456, rebalance_enabled: true }],
@@ -89,7 +89,7 @@ export const adminSchemas = {
       name: { type: "string" },
       id: { type: "integer" },
       state: {
-        description: "Its membership, and while that is `active` its liveness",
+        description: "The node's `liveness` while its `membership` is `active`, otherwise its `membership`",
         type: "string",
         enum: ["up", "suspect", "down", "draining", "decommissioning", "decommissioned"],
       },
@@ -100,7 +100,10 @@ export const adminSchemas = {
       labels: { $ref: "#/components/schemas/Labels" },
       weight: { type: "number" },
       version: { type: "string" },
-      supports: { description: "The cluster version that its build supports", type: "integer" },
+      supports: {
+        description: "The highest cluster version that the node's build supports",
+        type: "integer",
+      },
       replicas: { type: "integer" },
       leaders: { type: "integer" },
       bytes: { type: ["integer", "null"] },
@@ -109,17 +112,18 @@ export const adminSchemas = {
       fsync_p99_ms: { type: ["number", "null"] },
       started_at: { type: ["string", "null"] },
       joined_at: { type: "string" },
-      clock_off: { description: "Its clock is further off than max_clock_skew_ms", type: "boolean" },
+      clock_off: { description: "Whether the node's clock skew exceeds max_clock_skew_ms", type: "boolean" },
       ailment: {
         description:
-          "What is wrong with its disk, so that it leads nothing another node can lead, and gets no more replicas",
+          "The condition of an unhealthy disk. Such a node transfers its leaderships where possible and receives no new replicas",
         type: ["string", "null"],
         enum: ["slow_disk", "low_space", "no_space", null],
       },
     },
   },
   Labels: {
-    description: "an object of at most 32 labels, both sides text of letters, digits and . _ / : -",
+    description:
+      "an object of at most 32 labels, whose names and values consist of letters, digits and . _ / : -",
     type: "object",
     maxProperties: 32,
     propertyNames: { pattern: "^[A-Za-z0-9][A-Za-z0-9._/-]{0,62}$" },
@@ -127,7 +131,7 @@ export const adminSchemas = {
     examples: [{ zone: "a" }],
   },
   Epoch: {
-    description: "Grows with each split or merge, and with each change of the replicas",
+    description: "`version` increases with each split or merge, `conf_version` with each membership change",
     type: "object",
     required: ["version", "conf_version"],
     properties: { version: { type: "integer" }, conf_version: { type: "integer" } },
@@ -139,7 +143,10 @@ export const adminSchemas = {
       node: { type: "string" },
       replica_id: { type: "integer" },
       role: { type: "string", enum: ["voter", "learner"] },
-      match_lag: { description: "Entries of the log that it lacks", type: ["integer", "null"] },
+      match_lag: {
+        description: "The number of log entries by which the replica lags",
+        type: ["integer", "null"],
+      },
       state: {
         type: "string",
         enum: ["missing", "creating", "leader", "joining", "leaving", "snapshot", "catching_up", "follower"],
@@ -167,7 +174,7 @@ export const adminSchemas = {
     properties: {
       id: { type: "integer" },
       keyspace: { type: ["string", "null"] },
-      start: { description: "Lower-case hex of the encoded key; empty: open", type: "string" },
+      start: { description: "The encoded key in lower-case hex; empty if unbounded", type: "string" },
       end: { type: "string" },
       epoch: { $ref: "#/components/schemas/Epoch" },
       replicas: { type: "array", items: { $ref: "#/components/schemas/Replica" } },
@@ -178,11 +185,11 @@ export const adminSchemas = {
       writes_per_s: { type: ["number", "null"] },
       reads_per_s: { type: ["number", "null"] },
       health: { type: "string", enum: ["healthy", "under_replicated", "leaderless"] },
-      operation: { description: "The id of the operation that changes it", type: "string" },
+      operation: { description: "The id of the operation that is running on the shard", type: "string" },
     },
   },
   Location: {
-    description: "Where a key lives",
+    description: "The location of a key",
     type: "object",
     required: ["shard", "leader", "replicas", "epoch"],
     properties: {
@@ -196,7 +203,7 @@ export const adminSchemas = {
     ],
   },
   Why: {
-    description: "Where a key lives, and the decisions that put it there, oldest first",
+    description: "The location of a key, and the placement decisions that led to it, oldest first",
     type: "object",
     required: ["shard", "leader", "replicas", "epoch", "keyspace", "decisions"],
     properties: {
@@ -247,12 +254,15 @@ export const adminSchemas = {
     },
   },
   Plan: {
-    description: "What would be done, or is begun",
+    description: "The planned steps. They have been started unless this is a dry run",
     type: "object",
     required: ["plan", "steps", "blockers", "imbalance", "eta_ms", "reason"],
     properties: {
       operation: { description: "Absent in a dry run", type: "string" },
-      plan: { description: "Posted back, exactly these steps are carried out", type: "string" },
+      plan: {
+        description: "The id of the plan. Send it in a later request to run exactly these steps",
+        type: "string",
+      },
       steps: { type: "array", items: { $ref: "#/components/schemas/Step" } },
       blockers: { type: "array", items: { $ref: "#/components/schemas/Blocker" } },
       imbalance: {
@@ -265,14 +275,14 @@ export const adminSchemas = {
     },
   },
   Begun: {
-    description: "Begun, or still under way past the timeout",
+    description: "The operation has started or, with `wait`, was still running at the timeout",
     type: "object",
     required: ["operation"],
     properties: { operation: { description: "The id of an operation", type: "string" } },
     examples: [{ operation: "12" }],
   },
   Operation: {
-    description: "Work on the cluster",
+    description: "A long-running change to the cluster",
     type: "object",
     required: [
       "id",
@@ -293,7 +303,7 @@ export const adminSchemas = {
       into: { description: "The shard that takes over the keys", type: "integer" },
       from: { type: "string" },
       to: { type: "string" },
-      part_of: { description: "The id of the operation that it belongs to", type: "string" },
+      part_of: { description: "The id of the parent operation", type: "string" },
       plan: { type: "string" },
       state: { type: "string", enum: ["running", "done", "failed", "cancelled"] },
       progress: { type: "number", minimum: 0, maximum: 1 },
@@ -301,12 +311,12 @@ export const adminSchemas = {
       steps_done: { type: "integer" },
       steps_total: { type: "integer" },
       reason: { type: "string" },
-      blocked_by: { description: "What it waits for", type: "string" },
-      detail: { description: "Why it ended as it did, where its state does not say all", type: "string" },
+      blocked_by: { description: "What the operation is waiting for", type: "string" },
+      detail: { description: "Further explanation of the final state", type: "string" },
       started_at: { type: "string" },
       finished_at: { type: "string" },
       steps: {
-        description: "Of one operation that is work on many shards",
+        description: "The steps of an operation that spans several shards",
         type: "array",
         items: { $ref: "#/components/schemas/Task" },
       },
@@ -323,25 +333,28 @@ export const adminSchemas = {
       state: { type: "string", enum: ["waiting", "running", "done", "failed"] },
       reason: { type: "string" },
       bytes: { type: "integer" },
-      operation: { description: "The one that carries it out, or did last", type: "string" },
-      detail: { description: "Why it failed, the last time it did", type: "string" },
+      operation: {
+        description: "The id of the operation that runs this step, or last ran it",
+        type: "string",
+      },
+      detail: { description: "The reason for the most recent failure", type: "string" },
     },
   },
   RemovedNode: {
-    description: "The node is removed for good",
+    description: "The node was removed permanently",
     type: "object",
     required: ["name", "id", "deleted"],
     properties: { name: { type: "string" }, id: { type: "integer" }, deleted: { type: "boolean" } },
   },
   Snapshots: {
-    description: "How many replicas compacted their logs",
+    description: "The number of replicas that compacted their logs",
     type: "object",
     required: ["snapshots"],
     properties: { snapshots: { type: "integer" } },
     examples: [{ snapshots: 48 }],
   },
   LocalView: {
-    description: "What one node knows by itself, without a quorum",
+    description: "One node's own view of the cluster, available without a quorum",
     type: "object",
     required: ["node", "at", "cluster_id", "nodes", "groups"],
     properties: {
@@ -349,7 +362,7 @@ export const adminSchemas = {
       at: { type: "string" },
       cluster_id: { type: "string" },
       nodes: {
-        description: "The others, as far as it has heard of them",
+        description: "The other nodes that this node knows of",
         type: "array",
         items: {
           type: "object",
@@ -357,34 +370,48 @@ export const adminSchemas = {
           properties: {
             name: { type: "string" },
             http: { type: "string" },
-            up: { description: "It was heard a moment ago", type: "boolean" },
-            heard_at: { description: "null: not since the start of this node", type: ["string", "null"] },
+            up: { description: "Whether a heartbeat arrived recently", type: "boolean" },
+            heard_at: {
+              description:
+                "The time of the last heartbeat, or null if none has arrived since this node started",
+              type: ["string", "null"],
+            },
           },
         },
       },
       groups: {
-        description: "Those that it has a replica of: its shards, and placement as 0",
+        description: "The Raft groups with a replica on this node. Group 0 is placement",
         type: "array",
         items: {
           type: "object",
           required: ["id", "has_quorum", "leader", "leaderless_since", "replicas"],
           properties: {
             id: { type: "integer" },
-            has_quorum: { description: "Enough of its replicas are on nodes that are up", type: "boolean" },
+            has_quorum: {
+              description: "Whether a quorum of the replicas is on nodes that are up",
+              type: "boolean",
+            },
             leader: { type: ["string", "null"] },
             leaderless_since: { type: ["string", "null"] },
-            replicas: { description: "Names of their nodes", type: "array", items: { type: "string" } },
+            replicas: {
+              description: "The names of the replicas' nodes",
+              type: "array",
+              items: { type: "string" },
+            },
           },
         },
       },
     },
   },
   Event: {
-    description: "Something that happened to the cluster",
+    description: "A cluster event",
     type: "object",
     required: ["id", "at", "kind", "reason"],
     properties: {
-      id: { description: "Grows, also from one placement leader to the next", type: "integer" },
+      id: {
+        description: "Increases with each event, even across changes of the placement leader",
+        type: "integer",
+      },
       at: { type: "string" },
       kind: { type: "string" },
       reason: { type: "string" },

@@ -1,4 +1,4 @@
-/** What requests for keys are answered with, and errors everywhere. */
+/** Responses to single-key requests, non-JSON bodies, and the error format. */
 export const dataSchemas = {
   Value: {
     description: "The value, with the Content-Type that it was written with",
@@ -6,21 +6,21 @@ export const dataSchemas = {
     contentMediaType: "*/*",
   },
   Written: {
-    description: "Written",
+    description: "The key was written",
     type: "object",
     required: ["revision"],
     properties: { revision: { $ref: "#/components/schemas/Revision" } },
     examples: [{ revision: 1795251623667083 }],
   },
   Deleted: {
-    description: "Removed, or was absent",
+    description: "The key was deleted, or did not exist",
     type: "object",
     required: ["deleted", "revision"],
     properties: { deleted: { type: "boolean" }, revision: { $ref: "#/components/schemas/Revision" } },
     examples: [{ deleted: true, revision: 1795251623667083 }],
   },
   Counted: {
-    description: "The number after the increment",
+    description: "The value after the increment",
     type: "object",
     required: ["value", "revision"],
     properties: {
@@ -31,7 +31,7 @@ export const dataSchemas = {
     examples: [{ value: 12, revision: 1795251623667083 }],
   },
   Touched: {
-    description: "The new TTL",
+    description: "The key's new expiry time",
     type: "object",
     required: ["revision", "expires"],
     properties: {
@@ -40,14 +40,14 @@ export const dataSchemas = {
     },
     examples: [{ revision: 1795251623667083, expires: "2026-12-17T12:00:00.000Z" }],
   },
-  Expiry: { description: "When its TTL ends", type: "string", format: "date-time" },
+  Expiry: { description: "The time at which the key expires", type: "string", format: "date-time" },
   Revision: {
-    description: "Grows with every change of its key, over deletes and re-creations too",
+    description: "Increases with every change of the key, even across deletion and re-creation",
     type: "integer",
     minimum: 1,
   },
   Bytes: {
-    description: 'text, or {"base64":"…"} for bytes that are none',
+    description: 'text, or {"base64":"…"} for bytes that are not UTF-8',
     anyOf: [
       { type: "string" },
       {
@@ -60,7 +60,7 @@ export const dataSchemas = {
     examples: ["greeting", { base64: "/wA=" }],
   },
   Status: {
-    description: "All is well",
+    description: "The check passed",
     type: "object",
     required: ["status"],
     properties: { status: { type: "string", enum: ["ok", "ready"] } },
@@ -69,7 +69,7 @@ export const dataSchemas = {
   OpenApi: { description: "An OpenAPI 3.1 document", type: "object" },
   Text: { description: "Plain text", type: "string", contentMediaType: "text/plain" },
   Script: { description: "JavaScript", type: "string", contentMediaType: "text/javascript" },
-  Page: { description: "A page for people", type: "string", contentMediaType: "text/html" },
+  Page: { description: "An HTML page", type: "string", contentMediaType: "text/html" },
   EventStream: {
     description: "Server-sent events, each with its id",
     type: "string",
@@ -77,41 +77,45 @@ export const dataSchemas = {
   },
   WatchEvents: {
     description:
-      "Server-sent events: `put` (`key`, `value`, `revision`, `content_type`, `expires`), `delete` and `expire` (`key`, `revision`), `progress`, and `problem` before the server ends the stream. The id of each goes on behind it",
+      "Server-sent events: `put` (`key`, `value`, `revision`, `content_type`, `expires`), `delete` and `expire` (`key`, `revision`), `progress`, and `problem` before the server ends the stream. The id of an event is a token that resumes the watch after it",
     type: "string",
     contentMediaType: "text/event-stream",
   },
   WatchLines: {
-    description: "The same, a JSON object a line, with `type` and `token` for event and id",
+    description: "The same events as NDJSON, with the event name in `type` and the id in `token`",
     type: "string",
     contentMediaType: "application/x-ndjson",
   },
   Problem: {
-    description: "An error (RFC 9457); /docs/errors says what each code means",
+    description: "An error (RFC 9457); /docs/errors explains each code",
     type: "object",
     required: ["type", "title", "status", "code", "detail", "retryable", "request_id"],
     properties: {
       type: { description: "/docs/errors#CODE", type: "string" },
       title: { type: "string" },
       status: { type: "integer" },
-      code: { description: "Stays as it is: recognise errors by it", type: "string" },
+      code: { description: "The stable identifier of the error", type: "string" },
       detail: { type: "string" },
       retryable: { type: "boolean" },
       retry_after_ms: { type: "integer" },
       request_id: { type: "string" },
       outcome: {
-        description: "On each failed write: `not_applied` only if it was not and never will be",
+        description:
+          "Set for every failed write. `not_applied` guarantees that the write was not applied and never will be",
         type: "string",
         enum: ["not_applied", "unknown"],
       },
-      revision: { description: "precondition_failed: the present one, 0 when absent", type: "integer" },
+      revision: {
+        description: "For precondition_failed: the key's current revision, or 0 if it does not exist",
+        type: "integer",
+      },
       blockers: {
-        description: "blocked: what is in the way",
+        description: "For blocked: what prevents the operation",
         type: "array",
         items: { $ref: "#/components/schemas/Blocker" },
       },
       reasons: {
-        description: "/readyz: what the node waits for",
+        description: "For /readyz: why the node is not ready",
         type: "array",
         items: { type: "string" },
       },
@@ -119,7 +123,7 @@ export const dataSchemas = {
     examples: [
       {
         type: "/docs/errors#not_found",
-        title: "There is nothing under this name",
+        title: "The resource was not found",
         status: 404,
         code: "not_found",
         detail: "the key does not exist",

@@ -1,7 +1,7 @@
-/** Requests for many keys, and what they are answered with. */
+/** Requests and responses of batches, transactions, scans and backups. */
 export const operationSchemas = {
   DataOperation: {
-    description: "One of these",
+    description: "Exactly one operation",
     type: "object",
     minProperties: 1,
     maxProperties: 1,
@@ -56,10 +56,14 @@ export const operationSchemas = {
     },
     examples: [{ put: { key: "greeting", value: "hello", ttl: "30s" } }],
   },
-  TimeToLive: { description: "a whole number with its unit: ms, s, m, h or d", type: "string" },
-  PresentRevision: { description: "The present one; 0: the key is absent", type: "integer", minimum: 0 },
+  TimeToLive: { description: "An integer with a unit: ms, s, m, h or d", type: "string" },
+  PresentRevision: {
+    description: "The key's expected revision; 0 means that the key must not exist",
+    type: "integer",
+    minimum: 0,
+  },
   Item: {
-    description: "A value; null, at revision 0: the key is absent",
+    description: "The result of a get. An absent key has the value null and revision 0",
     type: "object",
     required: ["value", "revision"],
     properties: {
@@ -71,7 +75,7 @@ export const operationSchemas = {
     examples: [{ value: "hello", revision: 1795251623667083, content_type: "text/plain" }],
   },
   ScannedItem: {
-    description: "A key and its value; with `keys_only` without the value",
+    description: "A key and its value, which `keys_only` omits",
     type: "object",
     required: ["key", "revision", "content_type"],
     properties: {
@@ -85,25 +89,26 @@ export const operationSchemas = {
   },
   ScannedLines: {
     description:
-      'Items, one a line, without a limit; one that fails on the way ends with {"error":…,"cursor":…}',
+      'One item per line, with no limit by default. A scan that fails midway ends with {"error":…,"cursor":…}',
     type: "string",
     contentMediaType: "application/x-ndjson",
   },
   BackupPart: {
     description:
-      'What it is: {"backup":1,"keyspace","partition","slots"?,"shards"?,"replicas"?,"start","end","origin"?,"revision","at"}; then an item a line; then {"keys":N,"sha256"} of all lines before, or {"error":…}',
+      'A header line {"backup":1,"keyspace","partition","slots"?,"shards"?,"replicas"?,"start","end","origin"?,"revision","at"}, then one item per line, then a trailer {"keys":N,"sha256"} that covers all preceding lines, or {"error":…}',
     type: "string",
     contentMediaType: "application/x-ndjson",
   },
   DeletedRange: {
-    description: "How many keys were removed, and where to go on; null: all are gone",
+    description:
+      "The number of keys deleted, and a cursor to continue from, or null if the whole range was deleted",
     type: "object",
     required: ["deleted", "cursor"],
     properties: { deleted: { type: "integer" }, cursor: { type: ["string", "null"] } },
     examples: [{ deleted: 12, cursor: null }],
   },
   Result: {
-    description: "What came of one operation",
+    description: "The result of one operation",
     anyOf: [
       { $ref: "#/components/schemas/Written" },
       { $ref: "#/components/schemas/Item" },
@@ -122,7 +127,7 @@ export const operationSchemas = {
     examples: [{ ops: [{ put: { key: "a", value: "1" } }, { get: { key: "b" } }] }],
   },
   BatchResults: {
-    description: "One result an operation, in their order",
+    description: "One result per operation, in request order",
     type: "object",
     required: ["results"],
     properties: {
@@ -143,7 +148,7 @@ export const operationSchemas = {
     examples: [{ results: [{ revision: 1795251623667083 }, { value: null, revision: 0 }] }],
   },
   Condition: {
-    description: "What must hold of a key: one of the others",
+    description: "A condition on `key`: exactly one of `revision`, `value` and `exists`",
     type: "object",
     required: ["key"],
     minProperties: 2,
@@ -173,7 +178,8 @@ export const operationSchemas = {
     ],
   },
   TransactionResults: {
-    description: "Whether all of `if` held, and what came of `then`, or else of `else`",
+    description:
+      "Whether all conditions were true, and the results of the branch that ran (`then` or `else`)",
     type: "object",
     required: ["succeeded", "results"],
     properties: {

@@ -1,14 +1,14 @@
-/** What changes of the cluster may say. Descriptions follow "it must be" in the errors. */
+/** Request bodies of the admin API. Validation errors quote a description after the words "must be". */
 export const requestSchemas = {
-  Name: { description: "a name of [a-z0-9_-], 63 characters at most", type: "string", format: "name" },
-  Id: { description: "an id, as text", type: "string", pattern: "^[!-~]{1,64}$" },
+  Name: { description: "a name of at most 63 characters from [a-z0-9_-]", type: "string", format: "name" },
+  Id: { description: "an id, as a string", type: "string", pattern: "^[!-~]{1,64}$" },
   NodeChange: {
     type: "object",
     additionalProperties: false,
     properties: {
       labels: { $ref: "#/components/schemas/Labels" },
       weight: {
-        description: "a number above 0, at most 1000",
+        description: "a number greater than 0 and at most 1000",
         type: "number",
         exclusiveMinimum: 0,
         maximum: 1000,
@@ -21,7 +21,7 @@ export const requestSchemas = {
     additionalProperties: false,
     properties: {
       for: {
-        description: "a whole number with its unit (ms, s, m, h or d), 365 days at most",
+        description: "an integer with a unit (ms, s, m, h or d), at most 365 days",
         type: "string",
         format: "time-span",
       },

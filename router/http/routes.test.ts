@@ -3,7 +3,7 @@ import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { openApi } from "./api/openapi.ts";
 import { resourceNames } from "./api/resources.ts";
 import { keyTarget, type Target } from "./request/target.ts";
-import { Exchange } from "./server/exchange.ts";
+import { ClientErrors } from "./server/client-errors.ts";
 import { benches, rawRequest } from "./testing/fixture.ts";
 
 const bench = benches(onTestFinished);
@@ -11,12 +11,12 @@ const bench = benches(onTestFinished);
 /** Starts a server. @returns a function that reports how fastify routes a raw URL */
 async function startRouter(): Promise<(url: string) => Promise<Target>> {
   const { port } = await bench().server.listen("127.0.0.1", 0);
-  const responses = vi.spyOn(Exchange.prototype, "answer");
-  onTestFinished(() => responses.mockRestore());
+  const requests = vi.spyOn(ClientErrors.prototype, "follow");
+  onTestFinished(() => requests.mockRestore());
   return async (url) => {
-    responses.mockClear();
+    requests.mockClear();
     await rawRequest(port, `OPTIONS ${url} HTTP/1.1\r\nHost: localhost\r\n\r\n`);
-    return (responses.mock.contexts[0] as Exchange).target;
+    return requests.mock.calls[0]![0].target;
   };
 }
 

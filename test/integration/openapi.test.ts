@@ -222,7 +222,7 @@ describe("what the OpenAPI document says is so on a running node", () => {
     const { text, code } = await send(provocations["bad_parameter"]!(operation)!);
     expect(code).toBe("bad_parameter");
     if (operation.method === "HEAD") return;
-    const known = /known are (.*)/.exec(JSON.parse(text).detail)?.[1]?.split(", ") ?? [];
+    const known = /expected one of (.*)/.exec(JSON.parse(text).detail)?.[1]?.split(", ") ?? [];
     const named = operation.parameters.filter(({ in: place }) => place === "query").map(({ name }) => name);
     expect(known.sort()).toEqual(named.sort());
   });

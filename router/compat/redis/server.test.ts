@@ -166,11 +166,15 @@ describe("tokens", () => {
     ],
     [
       ["AUTH anybody some", "SET a/b 1", "SET b 1", "GET b"],
-      ["+OK", "+OK", ...Array(2).fill("-NOPERM the token is for keys of its prefix alone")],
+      ["+OK", "+OK", ...Array(2).fill("-NOPERM the token is restricted to a key prefix")],
     ],
     [
       ["AUTH look", "GET a", "SET a 1", "GETDEL a"],
-      ["+OK", "$-1", ...Array(2).fill("-NOPERM the token allows read, this needs write")],
+      [
+        "+OK",
+        "$-1",
+        ...Array(2).fill("-NOPERM the token has read access, but this request needs write access"),
+      ],
     ],
   ])("%j: %j", async (commands, replies) => {
     expect(await new Bench(tokens).say(...commands)).toEqual(replies);
@@ -191,10 +195,10 @@ describe("tokens", () => {
 
   it("one for a keyspace is for its database alone", async () => {
     const there = ["SELECT 1", "SET a 1", "DBSIZE", "FLUSHALL"];
-    const other = "-NOPERM the token is for the keyspace redis-1 alone";
+    const other = "-NOPERM the token is restricted to the keyspace redis-1";
     expect(await new Bench("one write@redis-1").say("AUTH one", "SET a 1", "FLUSHDB", ...there)).toEqual([
       ...["+OK", other, other, "+OK", "+OK", "-CLUSTERDOWN no leader"],
-      "-NOPERM the token is for keys of the keyspace redis-1 alone",
+      "-NOPERM the token is restricted to keys of the keyspace redis-1",
     ]);
   });
 
@@ -352,7 +356,7 @@ it("R41: a large read for which no room comes in time is an error, and the conne
   vi.spyOn(bench.unread, "admits").mockReturnValue(false);
   vi.spyOn(bench.unread, "defer").mockImplementation((read) => void setImmediate(read.reject));
   expect(await bench.say("GET a", "SET b 1")).toEqual([
-    expect.stringMatching(/^-CLUSTERDOWN too many bytes/),
+    expect.stringMatching(/^-CLUSTERDOWN too many response bytes/),
     "+OK",
   ]);
 });
@@ -370,7 +374,9 @@ it("R41: a client that reads its replies may pipeline more than the limits hold"
 it("R41: commands after a full read window are not parsed until it opens", async () => {
   const bench = new Bench();
   await bench.say("GET a", "GET b", "SET c 1");
-  expect(bench.asked.map((intent) => String("key" in intent ? intent.key : plainWriteOf(intent)?.key))).toEqual(["a", "c", "b"]);
+  expect(
+    bench.asked.map((intent) => String("key" in intent ? intent.key : plainWriteOf(intent)?.key)),
+  ).toEqual(["a", "c", "b"]);
 });
 
 it("a browser's page that sends commands as a form gets nothing done", async () => {

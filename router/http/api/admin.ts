@@ -4,21 +4,21 @@ export const adminResources = {
     path: "/v1/admin/cluster",
     GET: {
       id: "getCluster",
-      summary: "The cluster as a whole",
+      summary: "Get the cluster's status",
       asks: "cluster.get",
       answers: { 200: "Cluster" },
     },
   },
   nodes: {
     path: "/v1/admin/nodes",
-    GET: { id: "listNodes", summary: "Its nodes", asks: "nodes.list", answers: { 200: "Node[]" } },
+    GET: { id: "listNodes", summary: "List nodes", asks: "nodes.list", answers: { 200: "Node[]" } },
   },
   node: {
     path: "/v1/admin/nodes/{name}",
-    GET: { id: "getNode", summary: "One node", asks: "nodes.get", answers: { 200: "Node" } },
+    GET: { id: "getNode", summary: "Get a node", asks: "nodes.get", answers: { 200: "Node" } },
     PATCH: {
       id: "changeNode",
-      summary: "Replaces its labels, sets its weight",
+      summary: "Replace a node's labels or set its weight",
       asks: "nodes.patch",
       query: ["wait"],
       body: "NodeChange",
@@ -26,7 +26,7 @@ export const adminResources = {
     },
     DELETE: {
       id: "removeNode",
-      summary: "Forgets a node that is decommissioned, or with force one that is down",
+      summary: "Remove a decommissioned node or, with `force`, a node that is down",
       asks: "nodes.delete",
       query: ["force"],
       answers: { 200: "RemovedNode" },
@@ -36,7 +36,7 @@ export const adminResources = {
     path: "/v1/admin/nodes/{name}/drain",
     POST: {
       id: "drainNode",
-      summary: "Moves its leaders away; replicas stay",
+      summary: "Drain a node: transfer its leaderships away but keep its replicas",
       asks: "nodes.drain",
       query: ["wait"],
       body: "Drain",
@@ -48,7 +48,7 @@ export const adminResources = {
     path: "/v1/admin/nodes/{name}/undrain",
     POST: {
       id: "undrainNode",
-      summary: "Ends a drain",
+      summary: "End a node's drain",
       asks: "nodes.undrain",
       query: ["wait"],
       answers: { 202: "Begun", 200: "Operation" },
@@ -58,7 +58,7 @@ export const adminResources = {
     path: "/v1/admin/nodes/{name}/decommission",
     POST: {
       id: "decommissionNode",
-      summary: "Moves every replica off",
+      summary: "Decommission a node: move all its replicas to other nodes",
       asks: "nodes.decommission",
       query: ["dry_run", "wait"],
       body: "PlanChoice",
@@ -70,7 +70,7 @@ export const adminResources = {
     path: "/v1/admin/nodes/{name}/recommission",
     POST: {
       id: "recommissionNode",
-      summary: "Takes a node back into use",
+      summary: "Return a decommissioning or decommissioned node to service",
       asks: "nodes.recommission",
       query: ["wait"],
       answers: { 202: "Begun", 200: "Operation" },
@@ -80,7 +80,7 @@ export const adminResources = {
     path: "/v1/admin/shards",
     GET: {
       id: "listShards",
-      summary: "Its shards",
+      summary: "List shards",
       asks: "shards.list",
       query: ["node", "keyspace", "state", "limit", "cursor"],
       answers: { 200: "Shard[]" },
@@ -89,13 +89,13 @@ export const adminResources = {
   },
   shard: {
     path: "/v1/admin/shards/{id}",
-    GET: { id: "getShard", summary: "One shard", asks: "shards.get", answers: { 200: "Shard" } },
+    GET: { id: "getShard", summary: "Get a shard", asks: "shards.get", answers: { 200: "Shard" } },
   },
   shardSplit: {
     path: "/v1/admin/shards/{id}/split",
     POST: {
       id: "splitShard",
-      summary: "Splits it at a key, or by size in ways",
+      summary: "Split a shard at a key (`at`) or into parts of equal size (`ways`)",
       asks: "shards.split",
       query: ["wait"],
       body: "Split",
@@ -107,7 +107,7 @@ export const adminResources = {
     path: "/v1/admin/shards/{id}/merge",
     POST: {
       id: "mergeShards",
-      summary: "Takes over the keys of its neighbour, which ends",
+      summary: "Merge an adjacent shard into this one",
       asks: "shards.merge",
       query: ["wait"],
       body: "Merge",
@@ -118,7 +118,7 @@ export const adminResources = {
     path: "/v1/admin/shards/{id}/transfer-leader",
     POST: {
       id: "transferLeader",
-      summary: "Hands its leadership over",
+      summary: "Transfer a shard's leadership",
       asks: "shards.transferLeader",
       query: ["wait"],
       body: "LeaderTransfer",
@@ -129,7 +129,7 @@ export const adminResources = {
     path: "/v1/admin/shards/{id}/move",
     POST: {
       id: "moveReplica",
-      summary: "Moves a replica",
+      summary: "Move a replica to another node",
       asks: "shards.move",
       query: ["wait"],
       body: "Move",
@@ -140,7 +140,7 @@ export const adminResources = {
     path: "/v1/admin/shards/{id}/scatter",
     POST: {
       id: "scatterShard",
-      summary: "Spreads its replicas and leaders anew",
+      summary: "Redistribute a shard's replicas and leader",
       asks: "shards.scatter",
       query: ["wait"],
       answers: { 202: "Begun", 200: "Operation" },
@@ -150,7 +150,7 @@ export const adminResources = {
     path: "/v1/admin/shards/{id}/events",
     GET: {
       id: "listShardEvents",
-      summary: "Events of one shard",
+      summary: "List or stream the events of a shard",
       asks: "events.list",
       query: ["since"],
       headers: ["Last-Event-ID"],
@@ -161,7 +161,7 @@ export const adminResources = {
     path: "/v1/admin/locate",
     GET: {
       id: "locateKey",
-      summary: "Where a key lives",
+      summary: "Locate the shard and replicas of a key",
       asks: "locate",
       query: ["key", "keyspace"],
       answers: { 200: "Location" },
@@ -172,7 +172,7 @@ export const adminResources = {
     path: "/v1/admin/why",
     GET: {
       id: "explainKey",
-      summary: "Where a key lives, and the decisions that put it there",
+      summary: "Explain the placement decisions for a key's shard",
       asks: "shards.why",
       query: ["key", "keyspace"],
       answers: { 200: "Why" },
@@ -183,7 +183,7 @@ export const adminResources = {
     path: "/v1/admin/rebalance",
     POST: {
       id: "rebalance",
-      summary: "Plans, and unless it is a dry run, evens the cluster out",
+      summary: "Rebalance the cluster or, with `dry_run`, only plan it",
       asks: "rebalance",
       query: ["dry_run", "wait"],
       body: "PlanChoice",
@@ -195,7 +195,7 @@ export const adminResources = {
     path: "/v1/admin/operations",
     GET: {
       id: "listOperations",
-      summary: "What is under way, and what was lately",
+      summary: "List running and recent operations",
       asks: "operations.list",
       query: ["state"],
       answers: { 200: "Operation[]" },
@@ -205,13 +205,13 @@ export const adminResources = {
     path: "/v1/admin/operations/{id}",
     GET: {
       id: "getOperation",
-      summary: "One operation",
+      summary: "Get an operation",
       asks: "operations.get",
       answers: { 200: "Operation" },
     },
     DELETE: {
       id: "cancelOperation",
-      summary: "Cancels it, in a safe state",
+      summary: "Cancel an operation at a safe point",
       asks: "operations.cancel",
       answers: { 200: "Operation" },
     },
@@ -220,13 +220,13 @@ export const adminResources = {
     path: "/v1/admin/config",
     GET: {
       id: "getSettings",
-      summary: "The live settings",
+      summary: "Get the cluster settings",
       asks: "config.get",
       answers: { 200: "Settings" },
     },
     PATCH: {
       id: "changeSettings",
-      summary: "Changes settings, all of them or none",
+      summary: "Change cluster settings atomically",
       asks: "config.set",
       body: "Settings",
       answers: { 200: "Settings" },
@@ -236,13 +236,13 @@ export const adminResources = {
     path: "/v1/admin/keyspaces",
     GET: {
       id: "listKeyspaces",
-      summary: "Its keyspaces",
+      summary: "List keyspaces",
       asks: "keyspaces.list",
       answers: { 200: "Keyspace[]" },
     },
     POST: {
       id: "createKeyspace",
-      summary: "Makes a keyspace, and answers once its shards take requests",
+      summary: "Create a keyspace and wait until its shards accept requests",
       asks: "keyspaces.create",
       body: "NewKeyspace",
       answers: { 201: "Keyspace" },
@@ -253,7 +253,7 @@ export const adminResources = {
     path: "/v1/admin/keyspaces/{name}",
     DELETE: {
       id: "removeKeyspace",
-      summary: "Removes a keyspace with all its data",
+      summary: "Delete a keyspace and all its data",
       asks: "keyspaces.delete",
       query: ["wait"],
       answers: { 202: "Begun", 200: "Operation" },
@@ -264,7 +264,7 @@ export const adminResources = {
     path: "/v1/admin/snapshot",
     POST: {
       id: "compactLogs",
-      summary: "Compacts logs behind fresh snapshots",
+      summary: "Take snapshots and compact the Raft logs",
       asks: "snapshot",
       query: ["shard"],
       answers: { 200: "Snapshots" },
@@ -275,7 +275,7 @@ export const adminResources = {
     path: "/v1/admin/events",
     GET: {
       id: "listEvents",
-      summary: "Placement's decisions and what it saw, the last 10,000",
+      summary: "List or stream the last 10,000 cluster events",
       asks: "events.list",
       query: ["since"],
       headers: ["Last-Event-ID"],

@@ -4,7 +4,7 @@ export const dataResources = {
     path: "/v1/batch",
     POST: {
       id: "batch",
-      summary: "Up to 1,000 operations, each on its own; those on one key in their order",
+      summary: "Run a batch of up to 1,000 independent operations, in order per key",
       query: ["consistency", "max_staleness", "min_revision"],
       headers: ["Idempotency-Key"],
       body: "Batch",
@@ -16,7 +16,7 @@ export const dataResources = {
     path: "/v1/txn",
     POST: {
       id: "transact",
-      summary: "Operations that are done as one or not at all; all keys in one shard",
+      summary: "Run a transaction atomically on keys of one shard",
       headers: ["Idempotency-Key"],
       body: "Transaction",
       answers: { 200: "TransactionResults" },
@@ -38,7 +38,7 @@ export const dataResources = {
     path: "/v1/watch",
     GET: {
       id: "watch",
-      summary: "What happens to keys, as it happens: of up to 16 prefixes and 16 keys, or of a range",
+      summary: "Watch keys: up to 16 prefixes and 16 keys, or one range",
       query: ["prefix", "key", "start", "end", "from", "initial", "values"],
       repeats: ["prefix", "key"],
       headers: ["Last-Event-ID"],
@@ -50,7 +50,7 @@ export const dataResources = {
     path: "/v1/scan",
     GET: {
       id: "scan",
-      summary: "Keys in their order, a page of them (100 unless said, at most 4 MiB), or all as lines",
+      summary: "Scan keys in order, as a page (100 keys by default, at most 4 MiB) or as an NDJSON stream",
       query: [
         "prefix",
         "start",
@@ -68,7 +68,7 @@ export const dataResources = {
     },
     DELETE: {
       id: "deleteRange",
-      summary: "Removes keys until the time is over; not as one",
+      summary: "Delete a range of keys, not atomically; returns a cursor if the timeout expires first",
       query: ["prefix", "start", "end", "all", "cursor"],
       answers: { 200: "DeletedRange" },
     },
@@ -77,7 +77,7 @@ export const dataResources = {
     path: "/v1/backup",
     GET: {
       id: "backUp",
-      summary: "All that one shard holds, as of one revision; the next part begins where it ends",
+      summary: "Back up one shard at a single revision",
       query: ["part"],
       answers: { 200: "BackupPart" },
     },

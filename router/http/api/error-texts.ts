@@ -3,55 +3,58 @@ import { type Code, errorCodes } from "#proto";
 /** What an error means and what to do about it, for people. docs/errors.md and /docs/errors are made of it. */
 export const errorTexts: Readonly<Record<Code, string>> = {
   bad_request:
-    "The request itself is wrong: a badly escaped path, a condition without quotes, a body where none fits. `detail` says which part. Sending it again does not help.",
-  key_empty: "A key has at least one byte. `/v1/kv/` and `/v1/kv` without `?key=` name none.",
-  key_too_large: "Keys have at most 4,096 bytes, counted after percent-decoding.",
+    "The request is malformed: for example a badly escaped path, an unquoted condition or an unexpected body. `detail` names the part.",
+  key_empty: "A key must have at least one byte. `/v1/kv/` and `/v1/kv` need `?key=`.",
+  key_too_large: "A key can have at most 4,096 bytes, counted after percent-decoding.",
   bad_parameter:
-    "A query parameter, a header that works as one, a setting or a field of a JSON body is unknown, missing, given twice, or has a value that will not do. `detail` names it.",
+    "A query parameter, header, setting or JSON field is unknown, missing, repeated or invalid. `detail` names it.",
   unauthenticated:
-    "This server has a token file. Send `Authorization: Bearer TOKEN` with a token that stands in it (`KVORUM_TOKEN` for the command).",
+    "This server requires a token. Send `Authorization: Bearer TOKEN` with a token from its token file. The command line reads `KVORUM_TOKEN`.",
   forbidden:
-    "The token does not allow this, or the key lies outside its prefix; or a web page of another origin, or a `Host` that is none of this server's, is asking (`--cors-origin`, `--host`).",
-  not_found: "There is no such key, node, shard or operation at present.",
-  no_such_route: "No resource has this path. `/openapi.json` lists all there are.",
+    "The token does not allow this request, or the key is outside the token's keyspace or prefix. The server also rejects an unknown `Origin` or `Host`; allow them with `--cors-origin` and `--host`.",
+  not_found: "The key, node, shard or operation does not exist.",
+  no_such_route: "No route matches the path. `/openapi.json` lists all routes.",
   no_such_keyspace: "The keyspace does not exist. `GET /v1/admin/keyspaces` lists them.",
-  method_not_allowed: "The resource exists but does not take this method. `Allow` lists those it takes.",
-  not_acceptable: "`Accept` excludes every type in which this resource can be given.",
+  method_not_allowed:
+    "The route exists but does not support this method. The `Allow` header lists the supported methods.",
+  not_acceptable: "The `Accept` header excludes every media type in which this resource is available.",
   cross_shard:
-    "A transaction's keys are not all in one shard. In hash keyspaces give them the same `{tag}`; `detail` names the shards.",
-  not_a_number: "The value cannot be incremented: it is not a whole number in decimal text.",
-  out_of_range: "The result would lie beyond ±(2^53 − 1).",
+    "The keys of a transaction are in different shards; `detail` names the shards. In a hash keyspace, give the keys the same `{tag}`.",
+  not_a_number: "The value cannot be incremented because it is not a decimal integer.",
+  out_of_range: "The result of the increment would exceed ±(2^53 − 1).",
   idempotency_expired:
-    "The record of this `Idempotency-Key` is no longer kept, so whether the request was applied cannot be told. It is never applied again under this id.",
+    "The record of this `Idempotency-Key` is no longer retained, so it is unknown whether the original request was applied. No request with this key will be applied again.",
   conflict:
-    "Something that exists, or has changed since, is in the way; `detail` names it. A plan that no longer fits the cluster: make a new one.",
+    "The request conflicts with the current state of the cluster; `detail` says how. If a plan no longer fits the cluster, create a new one.",
   blocked:
-    "The work cannot begin, and nothing of it was begun. `blockers` says, by shard and node, what would have to change first.",
+    "The operation cannot start, and no part of it was started. `blockers` lists what must change first, by shard and node.",
   compacted:
-    "The history from that token on is no longer kept, or the token was issued before a recovery, by another cluster, or for a keyspace that was deleted. Read the present state and go on from there.",
+    "The history after this watch token is no longer retained, or the token was issued before a recovery, by another cluster, or for a keyspace that was deleted. Read the current state and watch from there.",
   precondition_failed:
-    "`If-Match` or `If-None-Match` does not hold. `ETag` (and `revision`) tell the present revision; without them the key does not exist.",
-  value_too_large: "Values have at most `max_value_bytes` (1 MiB unless set otherwise).",
+    "The `If-Match` or `If-None-Match` condition is false. `ETag` and `revision` give the current revision. If the key does not exist, there is no `ETag` and `revision` is 0.",
+  value_too_large: "A value can have at most `max_value_bytes` bytes (1 MiB by default).",
   request_too_large:
-    "The request as a whole is too large: split it. Bodies of the admin API have at most 64 KiB.",
-  uri_too_long: "The request line has more than 64 KiB.",
+    "The request is too large. Split it into smaller ones. Bodies of the admin API are limited to 64 KiB.",
+  uri_too_long: "The request line exceeds 64 KiB.",
   unsupported_media_type:
-    "The body's type or encoding is not supported here. Values may have any `Content-Type` but no `Content-Encoding`.",
-  idempotency_conflict: "The `Idempotency-Key` was used for another request. Use a new one for each request.",
+    "This route does not support the body's media type or encoding. A value can have any `Content-Type` but no `Content-Encoding`.",
+  idempotency_conflict:
+    "The `Idempotency-Key` was already used for a different request. Use a new key for each request.",
   too_busy:
-    "Too many requests or bytes are in flight. Nothing was applied; try again after `Retry-After`, with growing pauses.",
+    "Too many requests or bytes are in flight. Nothing was applied. Retry after `Retry-After`, with exponential backoff.",
   too_slow:
-    "The last event of a stream whose client has taken nothing for a minute. Read faster, or less, and go on behind the last event that was read.",
-  headers_too_large: "The headers have more than 64 KiB together.",
+    "The server ended a stream because the client read nothing for a minute, or because slow clients held too much memory. Read faster or watch fewer keys, and resume after the last event received.",
+  headers_too_large: "The headers exceed 64 KiB in total.",
   internal:
-    "A fault of the server, logged there under the `request_id`. A write may or may not have been applied.",
+    "The server hit an unexpected error, which it logged with the `request_id`. A write may or may not have been applied.",
   not_implemented:
     "`Transfer-Encoding` names a coding other than `chunked`. Nothing was applied. Send the body uncompressed.",
   unavailable:
-    "No leader or no quorum can be reached, or this node is stopping. Writes say by `outcome` whether they can still be applied; mostly they were never proposed. Try again, on another node too.",
+    "No leader or quorum is reachable, or this node is shutting down. For a write, `outcome` says whether it may still be applied; usually it was never proposed. Retry, on another node if possible.",
   timeout:
-    "No answer came before the deadline (`?timeout=`). A write may have been applied, or may still be. Read the key, or make the write conditional before repeating it; a change of the cluster is safe to repeat under the same `Idempotency-Key`.",
-  storage_full: "The disk of the shard's leader is nearly full; only deletes are taken.",
+    "No response arrived before the deadline (`?timeout=`). A write may have been applied, or may still be applied. A data write or cluster change that had an `Idempotency-Key` is safe to repeat with the same key. Otherwise read the key first, or make the write conditional.",
+  storage_full:
+    "Too few replicas of the shard have free disk space to form a quorum. Writes that add data are rejected; reads and deletes still work. Free up space or add a node.",
 };
 
 /** One section a code, in the order of the table. */
@@ -59,13 +62,13 @@ export function errorsMarkdown(): string {
   const sections = codes().map(({ code, status, title, retryable }) =>
     [
       `## ${code}`,
-      `**${status}** · ${title} · ${retryable ? "worth a retry" : "no retry helps"}`,
+      `**${status}** · ${title} · ${retryable ? "retryable" : "not retryable"}`,
       errorTexts[code],
     ].join("\n\n"),
   );
   return `${[
     "# Errors",
-    "Every error is `application/problem+json` (RFC 9457) with these codes, which stay as they are: recognise errors by `code`, never by their text. The code is in the header `Kvorum-Code` too. On each failed write `outcome` says `not_applied` (it was not, and never will be) or `unknown`.",
+    "Every error is `application/problem+json` (RFC 9457) with one of these codes. The codes are stable, so identify an error by its `code`, never by its text. The header `Kvorum-Code` repeats the code. Every failed write also has an `outcome`: `not_applied` (the write was not applied and never will be) or `unknown`.",
     ...sections,
   ].join("\n\n")}\n`;
 }
@@ -74,7 +77,7 @@ export function errorsPage(): string {
   const sections = codes().map(
     ({ code, status, title, retryable }) =>
       `<h2 id="${code}">${code}</h2><p><b>${status}</b> · ${escapeHtml(title)} · ${
-        retryable ? "worth a retry" : "no retry helps"
+        retryable ? "retryable" : "not retryable"
       }</p><p>${escapeHtml(errorTexts[code]).replace(/`([^`]*)`/g, "<code>$1</code>")}</p>`,
   );
   return page(

@@ -4,7 +4,7 @@ export const keyResources = {
     path: "/v1/kv/{key}",
     GET: {
       id: "getKey",
-      summary: "Reads a value",
+      summary: "Get a key",
       query: ["consistency", "max_staleness", "min_revision"],
       headers: ["If-Match", "If-None-Match"],
       answers: { 200: "Value", 304: null },
@@ -12,7 +12,7 @@ export const keyResources = {
     },
     PUT: {
       id: "putKey",
-      summary: "Writes a value",
+      summary: "Put a key",
       query: ["ttl", "keep_ttl"],
       headers: ["If-Match", "If-None-Match", "Idempotency-Key"],
       body: "Value",
@@ -21,7 +21,7 @@ export const keyResources = {
     },
     POST: {
       id: "changeKey",
-      summary: "Counts, or gives a new TTL: either `increment`, or `touch=true` with `ttl`",
+      summary: "Increment a counter (`increment`), or set a new TTL (`touch=true` with `ttl`)",
       query: ["increment", "touch", "ttl"],
       headers: ["If-Match", "If-None-Match", "Idempotency-Key"],
       answers: { 200: ["Counted", "Touched"] },
@@ -29,7 +29,7 @@ export const keyResources = {
     },
     DELETE: {
       id: "deleteKey",
-      summary: "Removes a key",
+      summary: "Delete a key",
       headers: ["If-Match", "If-None-Match", "Idempotency-Key"],
       answers: { 200: "Deleted" },
       codes: ["precondition_failed"],

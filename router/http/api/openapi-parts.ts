@@ -108,7 +108,10 @@ function schemaOf(body: AnswerBody): Json {
     required: ["items", "cursor"],
     properties: {
       items: { type: "array", items: ref("schemas", itemOf(body)) },
-      cursor: { description: "Of the next page; null: there is none", type: ["string", "null"] },
+      cursor: {
+        description: "The cursor of the next page, or null on the last page",
+        type: ["string", "null"],
+      },
     },
   };
 }

@@ -31,7 +31,7 @@ export class Responses {
     const [first] = bodies;
     const headers = first === undefined ? (["ETag"] as const) : (headersOf[itemOf(first)] ?? []);
     return this.#add(bodies.map((body) => body.replace("[]", ".page")).join(".") || "Unchanged", {
-      description: bodies.map(describe).join("; or: ") || "The revision is one of If-None-Match",
+      description: bodies.map(describe).join("; or ") || "The key's revision matches If-None-Match",
       headers: headerRefs(
         "Kvorum-Request-Id",
         "Kvorum-Served-By",
@@ -70,7 +70,7 @@ export class Responses {
 
 function describe(body: AnswerBody): string {
   const { description } = apiSchemas[itemOf(body)] as { readonly description?: string };
-  return isList(body) ? `Items: ${description}` : `${description}`;
+  return isList(body) ? `A page of items. ${description}` : `${description}`;
 }
 
 function headerRefs(...names: readonly AnswerHeader[]): Json {

@@ -18,16 +18,16 @@ export function openApi(version: string): Json {
       version,
       summary: "A sharded, replicated key-value store",
       description:
-        "The same on every node and stateless router. Errors are `application/problem+json`: [what each code means](/docs/errors).",
+        "Every node and stateless router serves the same API. Errors are `application/problem+json`; see the [error codes](/docs/errors).",
       license: { name: "Apache-2.0", identifier: "Apache-2.0" },
     },
     security: [{}, { token: [] }],
     tags: [
-      { name: "key", description: "One key and its value" },
-      { name: "data", description: "Many keys at once" },
-      { name: "keyspace", description: "The same in a keyspace other than `default`" },
-      { name: "admin", description: "What placement knows, and changes of the cluster" },
-      { name: "page", description: "For operators" },
+      { name: "key", description: "Read and write a single key" },
+      { name: "data", description: "Batches, transactions, scans, watches and backups" },
+      { name: "keyspace", description: "The key and data routes for a keyspace other than `default`" },
+      { name: "admin", description: "Inspect and change the cluster" },
+      { name: "page", description: "Health checks, metrics and documentation" },
     ],
     paths: Object.fromEntries(paths),
     components: { ...components(), responses: responses.all },
@@ -59,7 +59,7 @@ function describe(variant: Variant, method: string, operation: Operation, respon
   const once = variant.kind === "admin" && !["GET", "HEAD"].includes(method) ? ["Idempotency-Key"] : [];
   const good = Object.entries(answers).map(([status, bodies]) => [status, responses.answer(bodies, formats)]);
   const notes = [
-    ...(method === "HEAD" ? ["the headers alone"] : []),
+    ...(method === "HEAD" ? ["headers only"] : []),
     ...(isByQuery(variant) ? ["key in the query"] : []),
   ];
   return {

@@ -3,31 +3,31 @@ export const pageResources = {
   start: {
     path: "/",
     isOpen: true,
-    GET: { id: "getStart", summary: "Leads to the documentation", answers: { 307: "Text" } },
+    GET: { id: "getStart", summary: "Redirect to the documentation", answers: { 307: "Text" } },
   },
   healthz: {
     path: "/healthz",
     isOpen: true,
-    GET: { id: "getHealth", summary: "The process lives", answers: { 200: "Status" } },
+    GET: { id: "getHealth", summary: "Check that the process is alive", answers: { 200: "Status" } },
   },
   readyz: {
     path: "/readyz",
     isOpen: true,
     GET: {
       id: "getReadiness",
-      summary: "It has joined, has routes, and its groups have leaders",
+      summary: "Check that the node has joined, has routes, and has leaders for its groups",
       answers: { 200: "Status" },
     },
   },
   metrics: {
     path: "/metrics",
-    GET: { id: "getMetrics", summary: "For Prometheus: names kvorum_* with units", answers: { 200: "Text" } },
+    GET: { id: "getMetrics", summary: "Get Prometheus metrics", answers: { 200: "Text" } },
   },
   local: {
     path: "/v1/local",
     GET: {
       id: "getLocalView",
-      summary: "What this node knows by itself: it answers without a quorum",
+      summary: "Get this node's own view of the cluster, which needs no quorum",
       query: ["timeout"],
       answers: { 200: "LocalView" },
     },
@@ -37,7 +37,7 @@ export const pageResources = {
     isOpen: true,
     GET: {
       id: "getOpenApi",
-      summary: "This document",
+      summary: "Get this OpenAPI document",
       answers: { 200: "OpenApi" },
       codes: ["not_acceptable"],
     },
@@ -45,14 +45,19 @@ export const pageResources = {
   docs: {
     path: "/docs",
     isOpen: true,
-    GET: { id: "getDocs", summary: "Documentation", answers: { 200: "Page" }, codes: ["not_acceptable"] },
+    GET: {
+      id: "getDocs",
+      summary: "Browse the API documentation",
+      answers: { 200: "Page" },
+      codes: ["not_acceptable"],
+    },
   },
   docsScript: {
     path: "/docs/rapidoc.js",
     isOpen: true,
     GET: {
       id: "getDocsScript",
-      summary: "What /docs is made with",
+      summary: "Get the script that renders /docs",
       answers: { 200: "Script" },
       codes: ["not_acceptable"],
     },
@@ -62,7 +67,7 @@ export const pageResources = {
     isOpen: true,
     GET: {
       id: "getErrorTexts",
-      summary: "Each error, what it means and what to do",
+      summary: "Browse the error codes",
       answers: { 200: "Page" },
       codes: ["not_acceptable"],
     },

@@ -11,79 +11,95 @@ export type QueryKind = {
 );
 
 export const queryKinds = {
-  all: { kind: "truth", description: "Said with an empty `prefix`: every key there is" },
+  all: { kind: "truth", description: "Confirms that a request with an empty `prefix` deletes every key" },
   consistency: {
     kind: "choice",
     choices: ["linearizable", "leader", "stale"],
-    description: "linearizable unless something else is asked for",
+    description: "The consistency level of reads. Default: `linearizable`",
   },
-  cursor: { kind: "text", description: "Of the page before" },
-  dry_run: { kind: "truth", description: "Plan only: nothing is changed" },
+  cursor: { kind: "text", description: "The `cursor` of the previous page" },
+  dry_run: { kind: "truth", description: "Returns the plan without changing anything" },
   encoding: {
     kind: "choice",
     choices: ["base64"],
-    description: "All keys and values in base64; else only those that are no text",
+    description:
+      "Returns all keys and values in base64. By default only those that are not valid UTF-8 are encoded",
   },
-  end: { kind: "bytes", description: "Up to this key, but without it; open unless said" },
-  force: { kind: "truth", description: "Also where it is down: its voters count as missing" },
-  from: { kind: "text", description: "The id of an event: go on behind it. Last-Event-ID wins over it" },
+  end: { kind: "bytes", description: "The end of the range, exclusive. Default: unbounded" },
+  force: { kind: "truth", description: "Also removes a node that is down. Its voters then count as missing" },
+  from: {
+    kind: "text",
+    description: "Resumes after the event with this id. The Last-Event-ID header takes precedence",
+  },
   increment: {
     kind: "whole",
     min: -9_007_199_254_740_991,
     max: 9_007_199_254_740_991,
-    description: "What is added to the value, a whole number in decimal text; absent counts as 0",
+    description: "The amount to add. The value must be a decimal integer; an absent key counts as 0",
   },
-  initial: { kind: "truth", description: "First the keys as they are; then a `progress` says `ready`" },
-  keep_ttl: { kind: "truth", description: "Keep the expiry time that the key has; not together with `ttl`" },
+  initial: {
+    kind: "truth",
+    description: "Sends the current keys first, followed by a `progress` event with `ready`",
+  },
+  keep_ttl: {
+    kind: "truth",
+    description: "Keeps the key's current expiry time. Cannot be combined with `ttl`",
+  },
   key: {
     kind: "bytes",
-    description: "1 to 4,096 bytes; also for those that URL libraries would rewrite in a path",
+    description:
+      "A key of 1 to 4,096 bytes. Use this parameter for keys that URL libraries would normalise in a path",
     example: "greeting",
   },
-  keyspace: { kind: "text", description: "`default` unless said" },
-  keys_only: { kind: "truth", description: "Without values" },
-  limit: { kind: "whole", min: 1, max: 10_000, description: "Items a page" },
+  keyspace: { kind: "text", description: "The keyspace. A key is looked up in `default` if this is omitted" },
+  keys_only: { kind: "truth", description: "Omits the values" },
+  limit: { kind: "whole", min: 1, max: 10_000, description: "The maximum number of items per page" },
   max_staleness: {
     kind: "duration",
     minMs: 0,
     maxMs: 86_400_000,
-    description: "Such as 500ms; implies stale. Linearizable where no replica is that fresh",
+    description:
+      "The staleness to tolerate, such as 500ms. Implies `stale`; falls back to a linearizable read if no replica is fresh enough",
   },
   min_revision: {
     kind: "whole",
     min: 0,
     max: 9_007_199_254_740_991,
-    description: "Implies stale, of a replica that has reached this revision",
+    description: "Reads from a replica that has reached this revision. Implies `stale`",
   },
-  node: { kind: "text", description: "Those with a replica there" },
-  part: { kind: "text", description: "The `end` of the part before; the first one unless said" },
-  prefix: { kind: "bytes", description: "Keys that begin with it" },
-  reverse: { kind: "truth", description: "The last key first" },
-  shard: { kind: "whole", min: 1, max: 9_007_199_254_740_991, description: "That one only" },
+  node: { kind: "text", description: "Lists only shards with a replica on this node" },
+  part: { kind: "text", description: "The `end` of the previous part. Default: the first part" },
+  prefix: { kind: "bytes", description: "Selects the keys with this prefix" },
+  reverse: { kind: "truth", description: "Returns keys in descending order" },
+  shard: {
+    kind: "whole",
+    min: 1,
+    max: 9_007_199_254_740_991,
+    description: "Restricts the request to this shard",
+  },
   since: {
     kind: "whole",
     min: 0,
     max: 9_007_199_254_740_991,
-    description: "Those after the event of this id. Last-Event-ID wins over it",
+    description: "Returns the events after the one with this id. The Last-Event-ID header takes precedence",
   },
-  start: { kind: "bytes", description: "From this key on; from the first one unless said" },
-  state: { kind: "text", description: "Those in this state" },
+  start: { kind: "bytes", description: "The start of the range, inclusive. Default: the first key" },
+  state: { kind: "text", description: "Lists only items in this state" },
   timeout: {
     kind: "duration",
     minMs: 1,
     maxMs: 60_000,
-    description: "How long to try: 5s unless said",
+    description: "The request's time limit, including retries. Default: 5s",
   },
-  touch: { kind: "truth", description: "Gives the key a new TTL; its value and revision stay" },
+  touch: { kind: "truth", description: "Sets a new TTL without changing the value or the revision" },
   ttl: {
     kind: "duration",
     minMs: 1,
     maxMs: 315_360_000_000,
-    description:
-      "Such as 30s: how long the key is kept from now on; with `increment` only where that makes the key",
+    description: "The time to live, such as 30s. With `increment` it applies only if the key is created",
   },
-  values: { kind: "choice", choices: ["true", "false"], description: "false: no event has a value" },
-  wait: { kind: "truth", description: "Answer when the operation is over, until timeout" },
+  values: { kind: "choice", choices: ["true", "false"], description: "`false` omits the values from events" },
+  wait: { kind: "truth", description: "Waits for the operation to finish, at most until the timeout" },
 } as const;
 
 /** How often one may be given that may be repeated. */
@@ -106,41 +122,44 @@ export type QueryValue<Name extends QueryName> = ValueOf<(typeof queryKinds)[Nam
 
 /** What stands in the place of `{…}`. */
 export const pathKinds = {
-  id: { type: "integer", description: "A number", example: 7 },
+  id: { type: "integer", description: "The numeric id", example: 7 },
   key: {
     type: "string",
     description:
-      "1 to 4,096 bytes, percent-encoded; slashes may stand as they are: it is all the rest of the path",
+      "A key of 1 to 4,096 bytes, percent-encoded. It is the rest of the path, so slashes need no escaping",
     example: "greeting",
   },
-  keyspace: { type: "string", description: "Its name", example: "users" },
-  name: { type: "string", description: "Its name", example: "n1" },
+  keyspace: { type: "string", description: "The name of the keyspace", example: "users" },
+  name: { type: "string", description: "The name of the node or keyspace", example: "n1" },
 } as const;
 
 /** What a request's headers may ask for. */
 export const requestHeaders = {
-  "Idempotency-Key": "A repeat under it gets the first answer and changes nothing",
-  "If-Match": "`*`, or quoted revisions, one of which must be the present one",
-  "If-None-Match": "`*` (writes: must be absent), or quoted revisions to refuse",
-  "Kvorum-Trace": "1: the answer has Server-Timing",
-  "Last-Event-ID": "Go on behind this event",
-  "X-Request-Id": "Named in the answer and in logs",
+  "Idempotency-Key":
+    "Makes the request safe to retry: a repeat with the same key returns the first response and changes nothing",
+  "If-Match": "`*`, or quoted revisions, one of which must be the key's current revision",
+  "If-None-Match":
+    "`*` (the key must not exist), or quoted revisions, none of which may be the key's current revision",
+  "Kvorum-Trace": "`1` adds a Server-Timing header to the response",
+  "Last-Event-ID": "Resumes the stream after this event",
+  "X-Request-Id": "An id to use for this request in the response and in logs",
 } as const;
 
 export type RequestHeader = keyof typeof requestHeaders;
 
 export const answerHeaders = {
-  ETag: "The revision in quotes",
-  "Idempotent-Replay": "true: the first answer, of an earlier request",
-  "Kvorum-Code": "The error's code, for HEAD",
-  "Kvorum-Expires": "When it has a TTL",
-  "Kvorum-Request-Id": "The caller's X-Request-Id if it sent one",
+  ETag: "The key's revision, in quotes",
+  "Idempotent-Replay":
+    "`true` if this is the stored response of an earlier request with the same Idempotency-Key",
+  "Kvorum-Code": "The error code. Useful for HEAD, whose response has no body",
+  "Kvorum-Expires": "The key's expiry time, if it has a TTL",
+  "Kvorum-Request-Id": "The request's X-Request-Id, or an id generated by the server",
   "Kvorum-Served-By": "The nodes that served the request; the list is truncated to 512 bytes",
   "Kvorum-Shard": "The shards that served the request; the list is truncated to 512 bytes",
   "Kvorum-Shard-Count": "The number of shards that served the request, if Kvorum-Shard is truncated",
-  "Kvorum-Staleness-Ms": "On stale reads: an upper bound",
-  Location: "Of the operation",
-  "Retry-After": "In seconds",
+  "Kvorum-Staleness-Ms": "An upper bound on the staleness of a stale read, in milliseconds",
+  Location: "The URL of the operation",
+  "Retry-After": "How long to wait before a retry, in seconds",
   "Server-Timing": "The server's time for the request, if it has Kvorum-Trace: 1",
 } as const;
 

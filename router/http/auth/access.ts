@@ -39,7 +39,7 @@ export function authenticate(rules: readonly TokenRule[], authorization: string 
   if (found === undefined) {
     throw new Problem(
       "unauthenticated",
-      presented === undefined ? "send Authorization: Bearer TOKEN" : "the token is not known",
+      presented === undefined ? "send Authorization: Bearer TOKEN" : "unknown token",
       { head: "WWW-Authenticate: Bearer\r\n" },
     );
   }
@@ -77,7 +77,7 @@ export function ruleOfToken(rules: readonly TokenRule[], token: string | undefin
 export function grantWithin(grant: Grant, keyspace: string): Grant {
   if (grant.keyspace === undefined) return grant;
   if (grant.keyspace !== keyspace) {
-    throw new Problem("forbidden", `the token is for the keyspace ${grant.keyspace} alone`);
+    throw new Problem("forbidden", `the token is restricted to the keyspace ${grant.keyspace}`);
   }
   const { keyspace: _, ...rest } = grant;
   return rest;
@@ -89,15 +89,18 @@ export function grantWithin(grant: Grant, keyspace: string): Grant {
  */
 export function authorise(grant: Grant, wanted: AccessLevel, key?: Uint8Array): void {
   if (accessLevels.indexOf(grant.level) < accessLevels.indexOf(wanted)) {
-    throw new Problem("forbidden", `the token allows ${grant.level}, this needs ${wanted}`);
+    throw new Problem(
+      "forbidden",
+      `the token has ${grant.level} access, but this request needs ${wanted} access`,
+    );
   }
   const { keyspace, prefix } = grant;
   if (keyspace !== undefined) {
-    throw new Problem("forbidden", `the token is for keys of the keyspace ${keyspace} alone`);
+    throw new Problem("forbidden", `the token is restricted to keys of the keyspace ${keyspace}`);
   }
   if (prefix === undefined) return;
   const inside = key !== undefined && prefix.equals(key.subarray(0, prefix.length));
-  if (!inside) throw new Problem("forbidden", "the token is for keys of its prefix alone");
+  if (!inside) throw new Problem("forbidden", "the token is restricted to a key prefix");
 }
 
 /**
@@ -112,7 +115,7 @@ export function authoriseRange(
   authorise(grant, wanted, start);
   const last = grant.prefix && prefixEnd(grant.prefix);
   if (last === undefined || (end.length > 0 && compareBytes(end, last) <= 0)) return;
-  throw new Problem("forbidden", "the token is for keys of its prefix alone, and the range goes beyond it");
+  throw new Problem("forbidden", "the token is restricted to a key prefix, and the range extends beyond it");
 }
 
 function digestOf(token: string): Buffer {

@@ -45,10 +45,7 @@ export class OriginGuard {
       this.#remembered.set(host, ours);
     }
     if (ours || isLocalAddress(host, localAddress)) return;
-    throw new Problem(
-      "forbidden",
-      `the Host ${JSON.stringify(host)} is none of this server's; --host allows it`,
-    );
+    throw new Problem("forbidden", `the Host ${JSON.stringify(host)} is not allowed; allow it with --host`);
   }
 
   /** @returns the origin to allow in the answer @throws Problem forbidden */
@@ -60,7 +57,7 @@ export class OriginGuard {
     if (lower === `http://${host.toLowerCase()}` || lower === `https://${host.toLowerCase()}`) return origin;
     throw new Problem(
       "forbidden",
-      `pages of the origin ${JSON.stringify(origin)} may not ask; --cors-origin allows it`,
+      `the origin ${JSON.stringify(origin)} is not allowed; allow it with --cors-origin`,
     );
   }
 

@@ -23,7 +23,7 @@ export class DirectFront {
     this.#service = service;
     const event = connectionEvent(server);
     const [accept, ...others] = server.listeners(event) as ((socket: Socket) => void)[];
-    invariant(accept !== undefined && others.length === 0, "node:http alone takes connections until now");
+    invariant(accept !== undefined && others.length === 0, "node:http must be the only connection listener");
     server.removeAllListeners(event);
     server.on(event, (socket: Socket) => this.#take(socket, (taken) => accept.call(server, taken)));
     server.once("listening", () => {

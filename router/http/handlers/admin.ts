@@ -208,12 +208,12 @@ function pathParameters({ captured: { name, id } }: Target): PathParameters {
   const text = segment(id);
   const number = /^[1-9]\d{0,15}$/.test(text) ? Number(text) : Number.NaN;
   if (Number.isSafeInteger(number)) return { id: number };
-  throw new Problem("not_found", `${JSON.stringify(text)} is no id`);
+  throw new Problem("not_found", `invalid id ${JSON.stringify(text)}`);
 }
 
 function segment(raw: string): string {
   const text = decodeText(raw);
-  if (text === undefined) throw new Problem("bad_request", "the path is badly escaped, or not UTF-8");
+  if (text === undefined) throw new Problem("bad_request", "the path has an invalid escape or is not UTF-8");
   return text;
 }
 
@@ -241,7 +241,7 @@ function lastEventId(header: string | readonly string[] | undefined): number | u
   if (header === undefined || header === "") return undefined;
   const id = /^\d{1,16}$/.test(String(header)) ? Number(header) : Number.NaN;
   if (Number.isSafeInteger(id)) return id;
-  throw new Problem("bad_parameter", "header Last-Event-ID: it must be the id of an event");
+  throw new Problem("bad_parameter", "header Last-Event-ID: must be the id of an event");
 }
 
 function operationOf(outcome: AdminOutcome): string | undefined {

@@ -128,5 +128,5 @@ class BackupLines {
 /** @throws Problem bad_parameter */
 function boundaryOf(part: string): Uint8Array {
   if (/^(?:[\da-f]{2})+$/.test(part)) return Buffer.from(part, "hex");
-  throw new Problem("bad_parameter", 'parameter "part": it must be the "end" of the part before');
+  throw new Problem("bad_parameter", 'parameter "part": must be the "end" of the previous part');
 }

@@ -54,7 +54,7 @@ function listOf(value: unknown): readonly unknown[] {
   const ops = isObject(value) && Object.keys(value).length === 1 ? value["ops"] : undefined;
   if (!Array.isArray(ops)) throw new Problem("bad_request", 'the body must be {"ops":[…]}');
   if (ops.length <= operationsMax) return ops;
-  throw new Problem("bad_request", `a batch has at most ${operationsMax} operations, not ${ops.length}`);
+  throw new Problem("bad_request", `a batch can have at most ${operationsMax} operations, not ${ops.length}`);
 }
 
 interface BatchRequest {
@@ -148,7 +148,7 @@ class Batch {
         this.#readBytes -= written.length;
         this.#fail(
           index,
-          new Problem("request_too_large", `the values read have over ${readBytesMax} bytes`),
+          new Problem("request_too_large", `the values read by this batch exceed ${readBytesMax} bytes`),
         );
         return;
       }
@@ -187,7 +187,7 @@ class Batch {
 const noTimeLeft: StepOutcome = {
   kind: "failed",
   code: "unavailable",
-  detail: "no time was left for it",
+  detail: "the timeout expired before this operation could start",
   outcome: "not_applied",
   attempts: 0,
 };

@@ -49,7 +49,7 @@ export class DataHandlers {
     const ttlMs = query.take("ttl");
     if (query.take("keep_ttl") === true) {
       if (ttlMs !== undefined)
-        throw new Problem("bad_parameter", "a PUT takes ttl or keep_ttl=true, not both");
+        throw new Problem("bad_parameter", "ttl cannot be combined with keep_ttl=true");
       const step = { kind: "replace", key, value, contentType, lifetime: { kind: "kept" } } as const;
       this.#perform(exchange, request, { ...step, ...conditionField(exchange) });
       return;
@@ -75,7 +75,7 @@ export class DataHandlers {
     const request = readKeyed(exchange);
     authorise(request.grant, "write", request.key);
     if (announcesBody(exchange.headers)) {
-      throw new Problem("bad_request", "a POST to a key has no body; PUT writes a value");
+      throw new Problem("bad_request", "a POST to a key takes no body; use PUT to write a value");
     }
     this.#perform(exchange, request, readChange(request, exchange));
   }
@@ -111,7 +111,7 @@ export class DataHandlers {
         exchange.json(200, `${head}ETag: "${outcome.revision}"\r\n`, resultFields(outcome, jsonOfBytes));
         return;
       default:
-        exchange.fail(new Problem("internal", "a write was answered as a read", { head }));
+        exchange.fail(new Problem("internal", "a write returned the result of a read", { head }));
     }
   }
 
@@ -155,14 +155,14 @@ function readChange({ key, query }: KeyedRequest, exchange: Exchange): Step {
   const ttlMs = query.take("ttl");
   const touches = query.take("touch") === true;
   if ((by !== undefined) === touches) {
-    throw new Problem("bad_parameter", "a POST to a key has either increment=N or touch=true&ttl=…");
+    throw new Problem("bad_parameter", "a POST to a key needs either increment=N or touch=true&ttl=…");
   }
   const { condition } = conditionField(exchange);
   if (by !== undefined) {
-    if (condition !== undefined) throw new Problem("bad_request", "an increment takes no condition");
+    if (condition !== undefined) throw new Problem("bad_request", "an increment cannot have a condition");
     return { kind: "increment", key, by, ...(ttlMs === undefined ? {} : { ttlMs }) };
   }
-  if (ttlMs === undefined) throw new Problem("bad_parameter", 'parameter "ttl": a touch needs one');
+  if (ttlMs === undefined) throw new Problem("bad_parameter", 'parameter "ttl": required with touch=true');
   return { kind: "touch", key, ttlMs, ...(condition === undefined ? {} : { condition }) };
 }
 

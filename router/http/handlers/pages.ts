@@ -49,7 +49,7 @@ export class Pages {
   /** Browsers go on to the documentation; whoever does not reads where it is. */
   start(exchange: Exchange): void {
     exchange.query();
-    const text = `Kvorum ${this.#options.version}: see /docs, or /openapi.json for programs\n`;
+    const text = `Kvorum ${this.#options.version}: see /docs, or /openapi.json for the OpenAPI document\n`;
     exchange.answer(307, `Location: /docs\r\nContent-Type: text/plain; charset=utf-8\r\n${noStore}`, text);
   }
 
@@ -70,7 +70,8 @@ export class Pages {
     authorise(exchange.grant, "read");
     exchange.query();
     const view = this.#options.localView();
-    if (view === undefined) throw new Problem("not_found", "a router knows nothing by itself: ask a node");
+    if (view === undefined)
+      throw new Problem("not_found", "a stateless router has no local view; send this request to a node");
     exchange.json(200, noStore, view);
   }
 

@@ -98,9 +98,9 @@ function writerFor(query: Query, keysOnly: boolean): (item: ScannedItem) => stri
 function checkSelector(query: Query): void {
   const [prefix, start, end] = [query.take("prefix"), query.take("start"), query.take("end")];
   if (prefix === undefined && start === undefined && end === undefined)
-    throw new Problem("bad_parameter", "say what to delete: prefix, or start and end");
+    throw new Problem("bad_parameter", "specify what to delete: prefix, or start and end");
   const selects = [prefix, start, end].some((bytes) => bytes !== undefined && bytes.length > 0);
   const all = query.take("all") === true;
   if (!selects && !all)
-    throw new Problem("bad_parameter", 'parameter "all": true, if all keys of the keyspace are meant');
+    throw new Problem("bad_parameter", 'parameter "all": must be true to delete every key of the keyspace');
 }

@@ -56,7 +56,8 @@ export class TransactionHandler {
 }
 
 function problemOfAnswer(answer: Exclude<ProgramResult, { kind: "done" }>, head: string): Problem {
-  if (answer.kind === "series") return new Problem("internal", "the shard did it in parts", { head });
+  if (answer.kind === "series")
+    return new Problem("internal", "the shard did not apply the transaction atomically", { head });
   const { step, reason, revision, succeeded } = answer;
   const where = `${succeeded ? "then" : "else"}[${step}]`;
   const present = reason === "precondition_failed" ? { revision } : {};
@@ -77,7 +78,7 @@ function readProgram(value: unknown, rules: OperationRules): Program {
   if (length === 0 || length > programStepsMax) {
     throw new Problem(
       "bad_request",
-      `a transaction has 1 to ${programStepsMax} conditions and operations, not ${length}`,
+      `a transaction must have 1 to ${programStepsMax} conditions and operations, not ${length}`,
     );
   }
   return {
@@ -90,12 +91,12 @@ function readProgram(value: unknown, rules: OperationRules): Program {
 function listIn(value: Readonly<Record<string, unknown>>, name: string): readonly unknown[] {
   const list = value[name] ?? [];
   if (Array.isArray(list)) return list;
-  throw new Problem("bad_request", `${name} must be a list`);
+  throw new Problem("bad_request", `${name} must be an array`);
 }
 
 function readStep(value: unknown, where: string, op: number, rules: OperationRules): Step {
   return within(where, { op }, () => {
-    const { step } = readOperation(value, "it", rules);
+    const { step } = readOperation(value, "an operation", rules);
     if (step instanceof Problem) throw step;
     return step;
   });
@@ -118,7 +119,10 @@ function readGuard(value: unknown, { grant }: OperationRules): Guard {
   authorise(grant, "read", key);
   const [kind, ...others] = guardKinds.filter((name) => fields.has(name));
   if (kind === undefined || others.length > 0) {
-    throw new Problem("bad_request", `it must have one of ${guardKinds.join(", ")} besides its key`);
+    throw new Problem(
+      "bad_request",
+      `a condition must have a key and exactly one of ${guardKinds.join(", ")}`,
+    );
   }
   if (kind === "revision") return { kind, key, revision: fields.integer(kind) };
   return kind === "value"

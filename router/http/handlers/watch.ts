@@ -76,14 +76,14 @@ export class WatchHandler {
     this.#full.get(stream)?.();
     this.#full.delete(stream);
     if (!isFull) return;
-    const giveUp = (): void => stream.end("too_slow", "nothing was read for a minute");
+    const giveUp = (): void => stream.end("too_slow", "the client read nothing for a minute");
     this.#full.set(stream, this.#options.clock.after(patienceMs, giveUp));
     let unread = 0;
     for (const full of this.#full.keys()) unread += full.unreadBytes;
     for (const [full] of this.#full) {
       if (unread <= unreadBytesMax) return;
       unread -= full.unreadBytes;
-      full.end("too_slow", "too much is unread on this node");
+      full.end("too_slow", "too many events are waiting for slow clients on this node");
     }
   }
 }
@@ -99,11 +99,12 @@ function readRanges(query: Query): readonly KeyRange[] {
   const [start, end] = [query.take("start"), query.take("end")];
   if (start === undefined && end === undefined) {
     if (named.length > 0) return named;
-    throw new Problem("bad_parameter", "say what to watch: prefix, key, or start and end");
+    throw new Problem("bad_parameter", "specify what to watch: prefix, key, or start and end");
   }
-  if (named.length > 0) throw new Problem("bad_parameter", "start and end go with neither prefix nor key");
+  if (named.length > 0)
+    throw new Problem("bad_parameter", "start and end cannot be combined with prefix or key");
   const range = { start: start ?? noBytes, end: end ?? noBytes };
   if (range.end.length > 0 && compareBytes(range.start, range.end) >= 0)
-    throw new Problem("bad_parameter", 'parameter "end": it must be behind start');
+    throw new Problem("bad_parameter", 'parameter "end": must be greater than start');
   return [range];
 }

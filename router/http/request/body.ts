@@ -122,12 +122,12 @@ export interface BodyLimits {
 
 export function tooLarge({ resource }: Pick<BodyOf, "resource">, limitBytes: number): Problem {
   return resource === undefined || resource.kind === "key"
-    ? new Problem("value_too_large", `values have at most ${limitBytes} bytes`, { close: true })
-    : new Problem("request_too_large", `bodies here have at most ${limitBytes} bytes`, { close: true });
+    ? new Problem("value_too_large", `a value can have at most ${limitBytes} bytes`, { close: true })
+    : new Problem("request_too_large", `the body can have at most ${limitBytes} bytes`, { close: true });
 }
 
 export function noRoom(): Problem {
-  return new Problem("too_busy", "too many bytes of requests are in flight on this node", {
+  return new Problem("too_busy", "too many request bytes are in flight on this node", {
     retryAfterMs: 200,
     close: true,
   });
@@ -169,7 +169,7 @@ export function collectBody(
     if (first === undefined) stop(noBytes);
     else stop(chunks.length === 1 ? first : Buffer.concat(chunks, bytes));
   };
-  const onError = (): void => stop(new Problem("bad_request", "the body ended too early", { close: true }));
+  const onError = (): void => stop(new Problem("bad_request", "the body is incomplete", { close: true }));
   stream.on("data", onData);
   stream.on("end", onEnd);
   stream.on("error", onError);

@@ -26,7 +26,7 @@ export function parseConditions(headers: IncomingHttpHeaders): Condition | undef
 export function refuseConditions(headers: IncomingHttpHeaders, ...more: readonly string[]): void {
   for (const name of ["if-match", "if-none-match", ...more])
     if (headers[name] !== undefined)
-      throw new Problem("bad_parameter", `header ${name}: it is for requests that name one key`);
+      throw new Problem("bad_parameter", `header ${name}: only allowed on single-key requests`);
 }
 
 /** Does `revision` (0: absent) satisfy one header's list? */

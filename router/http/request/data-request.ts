@@ -33,7 +33,8 @@ export function readKeyed(exchange: Exchange): KeyedRequest {
   const rawKey = target.captured["key"];
   const query = rawKey === undefined ? exchange.query("key") : exchange.query();
   const key = rawKey === undefined ? (query.take("key") ?? noBytes) : decodeBytes(rawKey);
-  if (key === undefined) throw new Problem("bad_request", "the key is badly escaped: % and two hex digits");
+  if (key === undefined)
+    throw new Problem("bad_request", "invalid escape in the key: % must be followed by two hex digits");
   checkKey(key);
   const { keyspace, grant, timeoutMs } = requestOf(exchange, query);
   return { keyspace, grant, query, timeoutMs, key };
@@ -57,16 +58,16 @@ export function readFreshness(query: Query): ReadSpec {
 
 /** @throws Problem key_empty, key_too_large */
 export function checkKey(key: Uint8Array): void {
-  if (key.length === 0) throw new Problem("key_empty", "a key has at least one byte");
+  if (key.length === 0) throw new Problem("key_empty", "a key must have at least one byte");
   if (key.length > keyBytesMax) {
-    throw new Problem("key_too_large", `the key has ${key.length} bytes, at most ${keyBytesMax} are allowed`);
+    throw new Problem("key_too_large", `the key has ${key.length} bytes; the limit is ${keyBytesMax}`);
   }
 }
 
 /** Of a body that is a value, as it is to be kept with it. @throws Problem */
 export function readContentType({ headers, contentType }: Exchange): string {
   if (headers["content-range"] !== undefined) {
-    throw new Problem("bad_request", "a value is put whole: Content-Range is not supported");
+    throw new Problem("bad_request", "Content-Range is not supported: a PUT replaces the whole value");
   }
   if (contentType !== undefined && contentType.length > contentTypeBytesMax) {
     throw new Problem("bad_request", `Content-Type has more than ${contentTypeBytesMax} bytes`);
@@ -78,7 +79,7 @@ function readKeyspace(raw: string | undefined): string {
   if (raw === undefined) return "default";
   const name = decodeText(raw);
   if (name === undefined || !isName(name)) {
-    throw new Problem("no_such_keyspace", `${JSON.stringify(name ?? raw)} cannot be a keyspace's name`);
+    throw new Problem("no_such_keyspace", `${JSON.stringify(name ?? raw)} is not a valid keyspace name`);
   }
   return name;
 }

@@ -9,5 +9,5 @@ export function idempotencyKey({ headers }: Exchange): string | undefined {
   const text = String(header);
   const key = /^"(.*)"$/.exec(text)?.[1] ?? text;
   if (isRequestId(key)) return key;
-  throw new Problem("bad_parameter", "header Idempotency-Key: it must be 1 to 128 visible ASCII characters");
+  throw new Problem("bad_parameter", "header Idempotency-Key: must be 1 to 128 visible ASCII characters");
 }

@@ -34,7 +34,7 @@ export function parseJson(body: Uint8Array): unknown {
     return JSON.parse(utf8.decode(body));
   } catch (error) {
     const why = error instanceof Error ? error.message : String(error);
-    throw new Problem("bad_request", `the body is not JSON: ${why}`);
+    throw new Problem("bad_request", `the body is not valid JSON: ${why}`);
   }
 }
 
@@ -45,5 +45,5 @@ export function keyOf(field: string, value: ApiType<"Bytes">): Uint8Array {
   const key = bytesIn(value);
   if (key !== undefined && key.length > 0 && key.length <= keyBytesMax) return key;
   const wanted = `a key of 1 to ${keyBytesMax} bytes, as text or {"base64":"…"}`;
-  throw new Problem("bad_parameter", `field ${JSON.stringify(field)}: it must be ${wanted}`);
+  throw new Problem("bad_parameter", `field ${JSON.stringify(field)}: must be ${wanted}`);
 }

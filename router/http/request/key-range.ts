@@ -8,7 +8,7 @@ import type { Query } from "./query.ts";
 export function readKeyRange(query: Query, reverse: boolean): KeyRange {
   const [prefix, start, end] = [query.take("prefix"), query.take("start"), query.take("end")];
   if (prefix !== undefined && (start !== undefined || end !== undefined))
-    throw new Problem("bad_parameter", "prefix goes with neither start nor end");
+    throw new Problem("bad_parameter", "prefix cannot be combined with start or end");
   const range =
     prefix === undefined
       ? { start: start ?? noBytes, end: end ?? noBytes }
@@ -36,7 +36,7 @@ function positionOf(cursor: string): Uint8Array {
   const position = bytes.subarray(checkBytes);
   const isWhole = bytes.toString("base64url") === cursor && bytes.length >= checkBytes;
   if (isWhole && checkOf(position).equals(bytes.subarray(0, checkBytes))) return position;
-  throw new Problem("bad_parameter", 'parameter "cursor": it is none, or not whole');
+  throw new Problem("bad_parameter", 'parameter "cursor": invalid or truncated');
 }
 
 const checkBytes = 4;

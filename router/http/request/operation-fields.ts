@@ -13,9 +13,9 @@ export class OperationFields {
   readonly #fields: Readonly<Record<string, unknown>>;
 
   constructor(value: unknown, known: readonly string[]) {
-    if (!isObject(value)) throw new Problem("bad_request", "its fields must be an object");
+    if (!isObject(value)) throw new Problem("bad_request", "expected an object of fields");
     for (const name of Object.keys(value))
-      if (!known.includes(name)) bad(name, `known are ${known.join(", ")}`);
+      if (!known.includes(name)) bad(name, `unknown; expected one of ${known.join(", ")}`);
     this.#fields = value;
   }
 
@@ -30,18 +30,18 @@ export class OperationFields {
   }
 
   bytes(name: string): Uint8Array {
-    return bytesIn(this.#fields[name]) ?? bad(name, 'it must be text or {"base64":"…"}');
+    return bytesIn(this.#fields[name]) ?? bad(name, 'must be text or {"base64":"…"}');
   }
 
   truth(name: string): boolean {
     const value = this.#fields[name];
-    return typeof value === "boolean" ? value : bad(name, "it must be true or false");
+    return typeof value === "boolean" ? value : bad(name, "must be true or false");
   }
 
   integer(name: string, min = 0): number {
     const value = this.#fields[name];
     if (typeof value === "number" && Number.isSafeInteger(value) && value >= min) return value;
-    return bad(name, `it must be a whole number from ${min} to ${Number.MAX_SAFE_INTEGER}`);
+    return bad(name, `must be an integer from ${min} to ${Number.MAX_SAFE_INTEGER}`);
   }
 
   /** In ms. */
@@ -49,14 +49,14 @@ export class OperationFields {
     const text = textIn(this.#fields["ttl"]);
     const ms = text === undefined ? undefined : parseDurationMs(text);
     if (ms !== undefined && ms > 0 && ms <= ttlMsMax) return ms;
-    return bad("ttl", "it must be a whole number above 0 with its unit: ms, s, m, h or d; at most 3650d");
+    return bad("ttl", "must be a positive integer with a unit (ms, s, m, h or d), at most 3650d");
   }
 
   /** Goes out as a header with the value. */
   contentType(bytesMax: number): string {
     const text = textIn(this.#fields["content_type"]);
     const fits = text !== undefined && text.length <= bytesMax && /^[\t\x20-\x7e]*$/.test(text);
-    return fits ? text : bad("content_type", `it must be a content type, at most ${bytesMax} characters`);
+    return fits ? text : bad("content_type", `must be a content type of at most ${bytesMax} characters`);
   }
 }
 

@@ -103,6 +103,6 @@ function conditionField(fields: OperationFields): { condition?: Condition } {
 export function checkStep(step: Step, { grant, valueBytesMax }: OperationRules): void {
   authorise(grant, step.kind === "get" ? "read" : "write", step.key);
   if (step.kind === "put" && step.value.length > valueBytesMax) {
-    throw new Problem("value_too_large", `values have at most ${valueBytesMax} bytes`);
+    throw new Problem("value_too_large", `a value can have at most ${valueBytesMax} bytes`);
   }
 }

@@ -41,15 +41,17 @@ export class Query {
       if (name === undefined || !known.includes(name)) {
         throw badParameter(
           name ?? rawName,
-          known.length === 0 ? "there are no parameters here" : `known are ${known.join(", ")}`,
+          known.length === 0
+            ? "this route takes no parameters"
+            : `unknown; expected one of ${known.join(", ")}`,
         );
       }
       const value = equals < 0 ? "" : part.slice(equals + 1);
       const before = raw.get(name);
       if (before === undefined) raw.set(name, [value]);
-      else if (!repeated.includes(name)) throw badParameter(name, "it is given more than once");
+      else if (!repeated.includes(name)) throw badParameter(name, "given more than once");
       else if (before.push(value) > repeatsMax)
-        throw badParameter(name, `it is given more than ${repeatsMax} times`);
+        throw badParameter(name, `given more than ${repeatsMax} times`);
     }
     return new Query(raw);
   }
@@ -76,7 +78,7 @@ function read(name: QueryName, raw: string): Buffer | string | number | boolean 
   if (wanted.kind === "bytes") {
     return decodeBytes(raw, true) ?? fail(name, "a % must be followed by two hex digits");
   }
-  const text = decodeText(raw, true) ?? fail(name, "it is badly escaped, or not UTF-8");
+  const text = decodeText(raw, true) ?? fail(name, "invalid escape or invalid UTF-8");
   switch (wanted.kind) {
     case "truth":
       return oneOf(name, text, ["true", "false"]) === "true";
@@ -86,13 +88,12 @@ function read(name: QueryName, raw: string): Buffer | string | number | boolean 
       const { min, max } = wanted;
       const number = /^-?\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
       const fits = Number.isSafeInteger(number) && number >= min && number <= max;
-      return fits ? number : fail(name, `it must be a whole number from ${min} to ${max}`);
+      return fits ? number : fail(name, `must be an integer from ${min} to ${max}`);
     }
     case "duration": {
       const { minMs, maxMs } = wanted;
-      const ms =
-        parseDurationMs(text) ?? fail(name, "it must be a whole number with its unit: ms, s, m, h or d");
-      return ms >= minMs && ms <= maxMs ? ms : fail(name, `it must be from ${minMs}ms to ${maxMs}ms`);
+      const ms = parseDurationMs(text) ?? fail(name, "must be an integer with a unit (ms, s, m, h or d)");
+      return ms >= minMs && ms <= maxMs ? ms : fail(name, `must be from ${minMs}ms to ${maxMs}ms`);
     }
     default:
       return text;
@@ -100,7 +101,7 @@ function read(name: QueryName, raw: string): Buffer | string | number | boolean 
 }
 
 function oneOf(name: string, text: string, choices: readonly string[]): string {
-  return choices.includes(text) ? text : fail(name, `it must be one of ${choices.join(", ")}`);
+  return choices.includes(text) ? text : fail(name, `must be one of ${choices.join(", ")}`);
 }
 
 const defaultTimeoutMs = 5_000;

@@ -44,13 +44,14 @@ function compile(): Ajv {
 function describe({ instancePath, keyword, message, params, parentSchema }: ErrorObject): string {
   const within = instancePath.split("/").slice(1);
   const field = (...more: string[]): string => `field ${JSON.stringify([...within, ...more].join("."))}`;
-  if (keyword === "required") return `${field(params["missingProperty"])}: it is missing`;
+  if (keyword === "required") return `${field(params["missingProperty"])}: required`;
   if (keyword === "additionalProperties") {
     const known = Object.keys(parentSchema?.["properties"] ?? {});
-    const there = known.length === 0 ? "there are no fields here" : `known are ${known.join(", ")}`;
+    const there =
+      known.length === 0 ? "this route takes no fields" : `unknown; expected one of ${known.join(", ")}`;
     return `${field(params["additionalProperty"].slice(0, 128))}: ${there}`;
   }
-  const what = within.length === 0 ? "the body" : `${field()}: it`;
+  const what = within.length === 0 ? "the body" : `${field()}:`;
   const wanted = wantedBy(parentSchema);
   return wanted === undefined ? `${what} ${message}` : `${what} must be ${wanted}`;
 }
@@ -64,5 +65,5 @@ function wantedBy({
 }: AnySchemaObject = {}): string | undefined {
   if (description !== undefined) return description;
   if (choices !== undefined) return `one of ${choices.join(", ")}`;
-  return type === "integer" ? `a whole number from ${minimum} to ${maximum}` : undefined;
+  return type === "integer" ? `an integer from ${minimum} to ${maximum}` : undefined;
 }

@@ -66,7 +66,7 @@ function serveOtherMethod(exchange: Exchange, methods: readonly string[]): void 
   const allow = [...methods, "OPTIONS"].join(", ");
   let head = `Allow: ${allow}\r\n`;
   if (method !== "OPTIONS") {
-    throw new Problem("method_not_allowed", `${method} is not one of ${allow}`, { head });
+    throw new Problem("method_not_allowed", `${method} is not allowed; use one of ${allow}`, { head });
   }
   if (exchange.allowedOrigin !== undefined) {
     head += `Access-Control-Allow-Methods: ${methods.join(", ")}\r\nAccess-Control-Max-Age: 600\r\n`;

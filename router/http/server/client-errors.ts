@@ -77,12 +77,13 @@ export class ClientErrors {
 
 function problemOf(error: ClientError): Problem {
   if (error.code === "ERR_HTTP_REQUEST_TIMEOUT")
-    return new Problem("bad_request", "the request came too slowly");
+    return new Problem("bad_request", "the request was not received in time");
   if (error.code === "HPE_INVALID_URL") {
-    return new Problem("bad_request", "the URL holds bytes that must be percent-escaped");
+    return new Problem("bad_request", "the URL contains bytes that must be percent-encoded");
   }
-  if (error.code === connectCode) return new Problem("bad_request", "this is no proxy");
-  if (error.code !== "HPE_HEADER_OVERFLOW") return new Problem("bad_request", "this is not HTTP/1.1");
+  if (error.code === connectCode) return new Problem("bad_request", "CONNECT is not supported");
+  if (error.code !== "HPE_HEADER_OVERFLOW")
+    return new Problem("bad_request", "the request is not valid HTTP/1.1");
   const { rawPacket } = error;
   // The last piece that was read: without the end of a line it is most likely of the first.
   return rawPacket instanceof Uint8Array && rawPacket.includes(0x0a)

@@ -152,11 +152,8 @@ export abstract class Exchange {
   /** Responds with a thrown `Problem`. Any other error is a bug: it is logged, and the response is `internal`. */
   failWith(error: unknown): void {
     if (error instanceof Problem) return this.fail(error);
-    this.#options.logger.error(
-      { err: error, request_id: this.requestId },
-      "a request failed inside the server",
-    );
-    this.fail(new Problem("internal", "an unexpected fault; the log has it under the request_id"));
+    this.#options.logger.error({ err: error, request_id: this.requestId }, "request handler failed");
+    this.fail(new Problem("internal", "unexpected error; search the server's log for the request_id"));
   }
 
   /**
@@ -228,8 +225,7 @@ const never = (): boolean => false;
 
 /** @throws Error where a line could end in it: what follows would become a field of its own */
 export function fieldValue(text: string): string {
-  if (/[^\t\x20-\x7e\x80-\xff]/.test(text))
-    throw new Error("a header's value has a character it may not have");
+  if (/[^\t\x20-\x7e\x80-\xff]/.test(text)) throw new Error("invalid character in a header value");
   return text;
 }
 

@@ -212,7 +212,7 @@ export class HttpListener {
   }
 
   #notFound(): Problem {
-    return new Problem("no_such_route", this.#service.notFoundText ?? "there is no resource of this path");
+    return new Problem("no_such_route", this.#service.notFoundText ?? "no route matches this path");
   }
 
   /** @throws Problem */

@@ -844,7 +844,7 @@ describe("for operators", () => {
     });
     const start = await get("/");
     expect([start.statusCode, start.headers.location]).toEqual([307, "/docs"]);
-    expect(start.body).toBe("Kvorum 0.0.1: see /docs, or /openapi.json for programs\n");
+    expect(start.body).toBe("Kvorum 0.0.1: see /docs, or /openapi.json for the OpenAPI document\n");
     const docs = await get("/docs");
     expect(docs.body).toContain('spec-url="/openapi.json"');
     expect(docs.headers["content-security-policy"]).toContain("script-src 'self';");

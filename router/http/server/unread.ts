@@ -148,4 +148,4 @@ function queuedBytesOf(socket: Socket): number {
 }
 
 /** The detail of the `too_busy` with which a read is rejected. */
-export const tooMuchUnreadText = "too many bytes of responses wait for their clients on this node";
+export const tooMuchUnreadText = "too many response bytes are waiting for slow clients on this node";
