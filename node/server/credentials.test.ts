@@ -3,9 +3,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, it } from "vitest";
 import { parseTokenFile } from "#router/http";
-import { readAccess } from "./credentials.ts";
+import { readCredentials } from "./credentials.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "kvorum-access-"));
+const folder = mkdtempSync(join(tmpdir(), "kvorum-credentials-"));
 afterAll(() => rmSync(folder, { recursive: true }));
 
 function fileOf(name: string, content: string | Uint8Array): string {
@@ -27,7 +27,7 @@ it.each([
     content: Buffer.from("# José\none admin # Zoë\ntwo read a/", "latin1"),
   },
 ])("a token file with $name equals the clean one", async ({ content }) => {
-  const { tokens } = await readAccess({ tokenFile: fileOf("tokens", content) });
+  const { tokens } = await readCredentials({ tokenFile: fileOf("tokens", content) });
   expect(tokens).toHaveLength(2);
   expect(tokens).toEqual(parseTokenFile(clean));
 });
@@ -41,13 +41,13 @@ it.each([
   { line: Buffer.from("secret read josé/", "latin1"), want: "not UTF-8" },
 ])("the token line $line is rejected: $want", async ({ line, want }) => {
   const tokenFile = fileOf("tokens", Buffer.concat([Buffer.from("one admin\n"), Buffer.from(line)]));
-  const error = String(await readAccess({ tokenFile }).catch((thrown) => thrown));
+  const error = String(await readCredentials({ tokenFile }).catch((thrown) => thrown));
   for (const part of [tokenFile, "line 2", want]) expect(error).toContain(part);
   expect(error).not.toContain("secret");
 });
 
 it("a prefix that starts with # is escaped", async () => {
-  const { tokens } = await readAccess({ tokenFile: fileOf("tokens", "one read \\#ci\ntwo read a#b") });
+  const { tokens } = await readCredentials({ tokenFile: fileOf("tokens", "one read \\#ci\ntwo read a#b") });
   expect(tokens?.map(({ prefix }) => String(prefix))).toEqual(["#ci", "a#b"]);
 });
 
@@ -58,7 +58,9 @@ it("reads PEM files in UTF-16, and rejects a list of authorities that has none",
     certFile: fileOf("cert", utf16(pem("certificate"))),
     keyFile: fileOf("key", utf16(pem("key"))),
   };
-  expect((await readAccess({ tls })).tls).toEqual({ cert: pem("certificate"), key: pem("key") });
+  expect((await readCredentials({ tls })).tls).toEqual({ cert: pem("certificate"), key: pem("key") });
   const clientCaFile = fileOf("ca", "");
-  await expect(readAccess({ tls: { ...tls, clientCaFile } })).rejects.toThrow(`${clientCaFile}: is not PEM`);
+  await expect(readCredentials({ tls: { ...tls, clientCaFile } })).rejects.toThrow(
+    `${clientCaFile}: is not PEM`,
+  );
 });

@@ -6,16 +6,16 @@ import { decodePem, decodeText } from "#runtime";
 import type { ServerOptions } from "../config/options.ts";
 
 /** The tokens and certificates of the listeners. */
-export interface HttpAccess {
+export interface Credentials {
   readonly tokens?: readonly TokenRule[];
   readonly tls?: TlsIdentity;
 }
 
 /** @throws Error that names the invalid file; the message never contains a secret */
-export async function readAccess({
+export async function readCredentials({
   tokenFile,
   tls,
-}: Pick<ServerOptions, "tokenFile" | "tls">): Promise<HttpAccess> {
+}: Pick<ServerOptions, "tokenFile" | "tls">): Promise<Credentials> {
   return {
     ...(tokenFile === undefined ? {} : { tokens: await readTokens(tokenFile) }),
     ...(tls === undefined ? {} : { tls: await readTls(tls) }),

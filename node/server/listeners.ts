@@ -1,4 +1,4 @@
-/** The HTTP listener of a node or a stateless router, made from what it fronts. @module */
+/** The HTTP, Consul and Redis listeners of a node or router. @module */
 import { ConsulService, earlierForms, RedisServer } from "#router/compat";
 import { HttpServer, type HttpServerOptions } from "#router/http";
 import { cryptoRandom, realClock } from "#runtime";
@@ -7,48 +7,52 @@ import { addressText, type HostPort } from "../config/address.ts";
 import type { ServerOptions } from "../config/options.ts";
 import { packageVersion } from "../config/version.ts";
 import type { AssembledNode, AssembledRouter } from "../mod.ts";
-import { type HttpAccess, readAccess } from "./credentials.ts";
+import { type Credentials, readCredentials } from "./credentials.ts";
 import { nodeValues, transportValues } from "./metrics.ts";
 
-export type Behind =
+export type Backend =
   | { readonly kind: "node"; readonly name: string; readonly node: AssembledNode }
   | { readonly kind: "router"; readonly name: string; readonly router: AssembledRouter };
 
-export interface Front {
+export interface Listeners {
   readonly url: string;
-  /** Of `RunningServer`. */
+  /** Reloads tokens and certificates. */
   reload(): Promise<void>;
-  /** From now on requests are refused as shutting down; those under way go on, for a moment. */
+  /** Rejects new requests, and gives those in flight a short time to finish. */
   close(): Promise<void>;
 }
 
-/** @throws Error when an address cannot be listened on */
-export async function serveHttp(options: ServerOptions, access: HttpAccess, behind: Behind): Promise<Front> {
+/** @throws Error if an address cannot be bound */
+export async function startListeners(
+  options: ServerOptions,
+  credentials: Credentials,
+  backend: Backend,
+): Promise<Listeners> {
   const { http, consulHttp, logger, corsOrigins, hosts } = options;
-  const front = behind.kind === "node" ? behind.node : behind.router;
+  const service = backend.kind === "node" ? backend.node : backend.router;
   const clock = realClock();
   const settings: HttpServerOptions = {
     clock,
-    name: behind.name,
+    name: backend.name,
     version: packageVersion(),
-    router: front.router,
-    cache: front.routes,
+    router: service.router,
+    cache: service.routes,
     logger,
     random: cryptoRandom(),
     limits: () => {
-      const { max_value_bytes: maxValueBytes, max_inflight_bytes: maxInflightBytes } = front.settings;
+      const { max_value_bytes: maxValueBytes, max_inflight_bytes: maxInflightBytes } = service.settings;
       return { maxValueBytes, maxInflightBytes };
     },
     readiness: () => {
-      const reasons = front.waitsFor();
+      const reasons = service.waitsFor();
       return { ready: reasons.length === 0, reasons };
     },
-    localView: () => (behind.kind === "node" ? localView(behind.node, behind.name, clock) : undefined),
-    collect: () => [transportValues(front), behind.kind === "node" ? nodeValues(behind.node) : {}],
+    localView: () => (backend.kind === "node" ? localView(backend.node, backend.name, clock) : undefined),
+    collect: () => [transportValues(service), backend.kind === "node" ? nodeValues(backend.node) : {}],
     corsOrigins,
     hosts,
     forms: earlierForms({ isStrict: options.hasStrictForms }),
-    ...access,
+    ...credentials,
   };
   const server = new HttpServer(settings);
   const { port } = await server.listen(http.host, http.port);
@@ -58,17 +62,17 @@ export async function serveHttp(options: ServerOptions, access: HttpAccess, behi
       server.listenFor((shared) => new ConsulService(shared), address.host, address.port),
     );
     if (options.redis !== undefined)
-      redis = new RedisServer({ ...settings, unread: server.unread, clusterVersion: front.clusterVersion });
+      redis = new RedisServer({ ...settings, unread: server.unread, clusterVersion: service.clusterVersion });
     await listenAt("redis", options.redis, (address) => redis?.listen(address.host, address.port));
   } catch (error) {
     await server.close();
     throw error;
   }
-  const scheme = access.tls === undefined ? "http" : "https";
+  const scheme = credentials.tls === undefined ? "http" : "https";
   return {
     url: `${scheme}://${addressText({ host: http.host, port })}`,
     reload: async () => {
-      const { tokens, tls } = await readAccess(options);
+      const { tokens, tls } = await readCredentials(options);
       for (const one of [server, redis]) {
         if (tls !== undefined) one?.replaceTls(tls);
         if (tokens !== undefined) one?.replaceTokens(tokens);
@@ -78,7 +82,7 @@ export async function serveHttp(options: ServerOptions, access: HttpAccess, behi
   };
 }
 
-/** Where somebody else's clients are served, if anywhere. @throws Error that names the flag */
+/** Starts an optional listener. @throws Error that names the flag */
 async function listenAt(
   flag: string,
   address: HostPort | undefined,

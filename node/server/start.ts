@@ -21,8 +21,8 @@ import type {
 } from "../config/options.ts";
 import { packageVersion } from "../config/version.ts";
 import { type AssembledNode, type AssembledRouter, assembleNode, assembleRouter } from "../mod.ts";
-import { readAccess } from "./credentials.ts";
-import { type Front, serveHttp } from "./listeners.ts";
+import { readCredentials } from "./credentials.ts";
+import { type Listeners, startListeners } from "./listeners.ts";
 
 /** How long start-up retries the first connection to NATS. */
 const connectTimeoutMs = 30_000;
@@ -35,7 +35,7 @@ const connectTimeoutMs = 30_000;
 export async function startNode(options: NodeOptions): Promise<RunningNode> {
   const { logger, dataDir } = options;
   const clock = realClock();
-  const access = await readAccess(options);
+  const credentials = await readCredentials(options);
   const http = await reservePort(options);
   await mkdir(dataDir, { recursive: true });
   await checkFormat(dataDir);
@@ -52,8 +52,12 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
       assemble(options, { http, engine, wires, clock, fatal }, resolve, reject),
     );
     closers.unshift(() => new Promise((resolve) => node.stop({ handOver: false }, resolve)));
-    const front = await serveHttp({ ...options, http }, access, { kind: "node", name: options.name, node });
-    return running(front, node, engine, wires, fatal);
+    const listeners = await startListeners({ ...options, http }, credentials, {
+      kind: "node",
+      name: options.name,
+      node,
+    });
+    return running(listeners, node, engine, wires, fatal);
   } catch (error) {
     await closeAll(closers, logger);
     throw error;
@@ -64,7 +68,7 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
 export async function startRouter(options: RouterOptions): Promise<RunningServer> {
   const { logger, cluster, name } = options;
   const clock = realClock();
-  const access = await readAccess(options);
+  const credentials = await readCredentials(options);
   const http = await reservePort(options);
   const denied = new Latch();
   const wire = await connectTo(options, "router", denied);
@@ -77,17 +81,17 @@ export async function startRouter(options: RouterOptions): Promise<RunningServer
       return assembleRouter({ cluster, ...named, ...seams, ...limitsOf(options) }, resolve);
     });
     closers.unshift(() => Promise.resolve(router.kill()));
-    const front = await serveHttp({ ...options, http }, access, {
+    const listeners = await startListeners({ ...options, http }, credentials, {
       kind: "router",
       name: name ?? "router",
       router,
     });
     return {
-      httpUrl: front.url,
+      httpUrl: listeners.url,
       ready: () => router.ready(),
-      reload: () => front.reload(),
+      reload: () => listeners.reload(),
       stop: async () => {
-        await front.close();
+        await listeners.close();
         await closeAll(closers, logger);
       },
       onFatal: (handler) => fatal.listen(handler),
@@ -234,7 +238,7 @@ function assemble(
 }
 
 function running(
-  front: Front,
+  listeners: Listeners,
   node: AssembledNode,
   engine: Engine,
   wires: readonly Wire[],
@@ -242,13 +246,13 @@ function running(
 ): RunningNode {
   return {
     nodeId: node.nodeId,
-    httpUrl: front.url,
+    httpUrl: listeners.url,
     ready: () => node.ready(),
-    reload: () => front.reload(),
+    reload: () => listeners.reload(),
     stop: async ({ handOver }) => {
       // Transfer leadership while requests can still be routed, and close the listeners after that.
       if (handOver) await new Promise<void>((resolve) => node.handOver(resolve));
-      await front.close();
+      await listeners.close();
       await new Promise<void>((resolve) => node.stop({ handOver: false }, resolve));
       for (const wire of wires) await wire.close();
       await engine.close();
