@@ -30,12 +30,12 @@ function main(): number {
       verbose: { type: "boolean" },
     },
   });
-  const from = wholeNumber(values.from ?? "1", "--from");
-  const seeds = values.seeds === undefined ? undefined : wholeNumber(values.seeds, "--seeds");
-  if (values.mutants === true) return showMutants(from, seeds ?? 300, values.only, values.verbose === true);
+  const from = positiveInteger(values.from ?? "1", "--from");
+  const seeds = values.seeds === undefined ? undefined : positiveInteger(values.seeds, "--seeds");
+  if (values.mutants === true) return runMutants(from, seeds ?? 300, values.only, values.verbose === true);
   const minutes = values.minutes === undefined ? undefined : Number(values.minutes);
   if (minutes !== undefined && !(minutes > 0)) throw new Error("--minutes: expected a number above 0");
-  const fresh = values.fresh === undefined ? 0 : wholeNumber(values.fresh, "--fresh");
+  const fresh = values.fresh === undefined ? 0 : positiveInteger(values.fresh, "--fresh");
   const fixed = seeds ?? (minutes === undefined ? 10 : Number.POSITIVE_INFINITY);
   return search(chooseSeeds(from, fixed, fresh), seeds === 1, minutes, values.verbose === true);
 }
@@ -56,22 +56,24 @@ function search(
   const clock = realClock();
   const endMs = minutes === undefined ? Number.POSITIVE_INFINITY : clock.nowMs() + minutes * 60_000;
   const total = new Totals();
-  const begins = watchRuns(hangsAfterMs);
+  const onRunStart = watchRuns(hangsAfterMs);
   for (const seed of seeds) {
     if (clock.nowMs() >= endMs) break;
-    begins(seed);
+    onRunStart(seed);
     const startMs = clock.nowMs();
     const result = runSeed(seed, { assembly: productAssembly, hashing });
     total.add(result);
     const ms = Math.round(clock.nowMs() - startMs);
     if (verbose)
-      say(`${describePlan(result.plan)}: ${result.operations} operations, ${result.events} events, ${ms} ms`);
-    if (result.violation !== undefined) say(describeFailure(result));
-    if (result.trace !== undefined) say(`trace ${result.trace}`);
+      print(
+        `${describePlan(result.plan)}: ${result.operations} operations, ${result.events} events, ${ms} ms`,
+      );
+    if (result.violation !== undefined) print(describeFailure(result));
+    if (result.trace !== undefined) print(`trace ${result.trace}`);
   }
-  if (verbose) say(`faults: ${JSON.stringify(total.faults)}`);
-  if (total.failed > 0) say(`${total.failed} seeds failed`);
-  say(total.describe());
+  if (verbose) print(`faults: ${JSON.stringify(total.faults)}`);
+  if (total.failed > 0) print(`${total.failed} seeds failed`);
+  print(total.describe());
   return total.failed === 0 ? 0 : 1;
 }
 
@@ -96,15 +98,15 @@ class Totals {
   }
 }
 
-function showMutants(from: number, seedsMax: number, only: string | undefined, verbose: boolean): number {
+function runMutants(from: number, seedsMax: number, only: string | undefined, verbose: boolean): number {
   const chosen = mutants.filter((mutant) => only === undefined || mutant.name === only);
   if (chosen.length === 0) throw new Error(`--only: no mutant ${only}`);
   let missed = 0;
   for (const mutant of chosen) {
     const found = hunt(mutant, { from, seedsMax, assembly: productAssembly });
     if (found === undefined) missed += 1;
-    else if (verbose) say(describeFailure(found.result));
-    say(
+    else if (verbose) print(describeFailure(found.result));
+    print(
       found === undefined
         ? `mutant ${mutant.name}: missed`
         : `mutant ${mutant.name}: caught (seed ${found.seed})`,
@@ -113,13 +115,13 @@ function showMutants(from: number, seedsMax: number, only: string | undefined, v
   return missed === 0 ? 0 : 1;
 }
 
-function wholeNumber(text: string, flag: string): number {
+function positiveInteger(text: string, flag: string): number {
   const value = Number(text);
   if (!Number.isSafeInteger(value) || value < 1) throw new Error(`${flag}: expected a whole number above 0`);
   return value;
 }
 
-function say(line: string): void {
+function print(line: string): void {
   process.stdout.write(`${line}\n`);
 }
 

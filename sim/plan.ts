@@ -10,7 +10,7 @@ export interface Mix {
   readonly get: number;
   readonly leaderGet: number;
   readonly staleGet: number;
-  readonly puttingTtl: number;
+  readonly putWithTtl: number;
   readonly touch: number;
   readonly increment: number;
   readonly transaction: number;
@@ -29,7 +29,7 @@ export const noCalls: Mix = {
   get: 0,
   leaderGet: 0,
   staleGet: 0,
-  puttingTtl: 0,
+  putWithTtl: 0,
   touch: 0,
   increment: 0,
   transaction: 0,
@@ -230,7 +230,7 @@ function planMix(random: Random): Omit<Mix, "deleteRange" | "series"> {
     get: 1 + random.below(5),
     leaderGet: share(),
     staleGet: share(),
-    puttingTtl: share(),
+    putWithTtl: share(),
     touch: random.chance(0.5) ? 0 : 1,
     increment: share(),
     transaction: share(),

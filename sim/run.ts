@@ -5,10 +5,10 @@ import { checkExpiry } from "./checker/invariants/expiry.ts";
 import { checkHistory, checkRevisionOrder } from "./checker/invariants/linearizable-history.ts";
 import { checkService } from "./checker/invariants/service.ts";
 import type { Clocks } from "./checker/register.ts";
-import { Violation } from "./checker/violation.ts";
+import { unexpectedException, Violation } from "./checker/violation.ts";
 import type { Assembly } from "./cluster/assembly.ts";
 import { SimCluster } from "./cluster/cluster.ts";
-import type { Port } from "./cluster/port.ts";
+import type { Endpoint } from "./cluster/endpoint.ts";
 import type { World } from "./cluster/world.ts";
 import type { Mutant } from "./mutants/mutant.ts";
 import { mayMerge, type Plan, planRun } from "./plan.ts";
@@ -42,8 +42,8 @@ export interface RunResult {
   readonly trace: string | undefined;
 }
 
-interface LastCall {
-  readonly port: Port;
+interface FinalCall {
+  readonly endpoint: Endpoint;
   readonly key: string;
   readonly kind: "get" | "write";
 }
@@ -57,8 +57,8 @@ const eventsMax = 3_000_000;
 /** Runs the whole cluster once, as the seed says. Never throws for a bug in the product: it is the result. */
 export function runSeed(seed: number, options: RunOptions): RunResult {
   const planned = planRun(seed);
-  const bent = options.mutant?.plan?.(planned) ?? planned;
-  return new Run(options.adjust?.(bent) ?? bent, options).go();
+  const biased = options.mutant?.plan?.(planned) ?? planned;
+  return new Run(options.adjust?.(biased) ?? biased, options).execute();
 }
 
 class Run {
@@ -102,29 +102,29 @@ class Run {
       clock: this.#clock,
       random: random.fork("workload"),
       history: this.#history,
-      ports: () => this.#cluster.ports,
-      onAnswer: (operation) => this.#heard(operation),
+      endpoints: () => this.#cluster.endpoints,
+      onResponse: (operation) => this.#traceResponse(operation),
     });
     this.#watchers = Array.from({ length: plan.watchers }, (_, i) => {
       const name = `w${i + 1}`;
-      const ports = (): readonly Port[] => this.#cluster.ports;
+      const endpoints = (): readonly Endpoint[] => this.#cluster.endpoints;
       const { clock } = world;
-      return new Watcher({ name, plan, clock, history: this.#history, ports, random: random.fork(name) });
+      return new Watcher({ name, plan, clock, history: this.#history, endpoints, random: random.fork(name) });
     });
   }
 
-  go(): RunResult {
+  execute(): RunResult {
     let violation: Violation | undefined;
     try {
       this.#phases();
     } catch (error) {
-      violation = error instanceof Violation ? error : unexpected(error);
+      violation = error instanceof Violation ? error : unexpectedException(error);
       // What broke first is what the checks saw first.
       violation = this.#monitor.violation ?? violation;
     }
     const { stats } = this.#network;
     const { faults } = this.#cluster;
-    for (const [kind, count] of Object.entries(this.#cluster.reshaper.counts)) faults.count(kind, count);
+    for (const [kind, count] of Object.entries(this.#cluster.admin.counts)) faults.count(kind, count);
     faults.count("messagesLost", stats.lost);
     faults.count("messagesDuplicated", stats.duplicated);
     faults.count("messagesReordered", stats.reordered);
@@ -148,7 +148,7 @@ class Run {
     const { electionMaxMs } = this.#plan.timing;
     const cluster = this.#cluster;
     cluster.start();
-    this.#sampling();
+    this.#startSampling();
     if (!this.#plan.early) {
       this.#until("the cluster forms", 20_000 + 20 * electionMaxMs, () => cluster.isReady);
       this.#note("the cluster is ready; load and faults begin");
@@ -168,7 +168,7 @@ class Run {
     this.#workload.stop();
     this.#until("the cluster heals", 90_000 + 20 * electionMaxMs, () => {
       // While most nodes drain, as operators wanted it, nothing can be made on them.
-      cluster.reshaper.activate();
+      cluster.admin.activate();
       return cluster.isReady;
     });
     const { running } = cluster.copies;
@@ -179,17 +179,17 @@ class Run {
     this.#until(
       "what operators began ends",
       60_000,
-      () => cluster.reshaper.settle(),
+      () => cluster.admin.settle(),
       () => "operations still run",
       100,
     );
     this.#until("calls end", this.#plan.callTimeoutMs + 2000, () => this.#workload.running === 0);
     const { servesAfterMs = Number.POSITIVE_INFINITY } = this.#plan;
     checkService(this.#history, faultsMs + servesAfterMs, healedMs);
-    this.#everyTtlEnds();
-    this.#everyShardWorks();
-    this.#everyChangeIsTold();
-    this.#until("replicas are level", 8000 + 20 * electionMaxMs, () => cluster.isLevel);
+    this.#checkKeysExpire();
+    this.#checkShardsServe();
+    this.#checkWatchDelivery();
+    this.#until("replicas are level", 8000 + 20 * electionMaxMs, () => cluster.isCaughtUp);
     cluster.compareStates();
     cluster.checkTiling();
     const clockDriftMax = (2 * this.#plan.driftPpmMax) / 1_000_000;
@@ -213,20 +213,20 @@ class Run {
   }
 
   /** Liveness: with nothing wrong any more, what is past its TTL goes (R26). */
-  #everyTtlEnds(): void {
+  #checkKeysExpire(): void {
     const { zeroMs, offMsMax } = this.#clocks;
-    const isOver = (answer: Answer): boolean =>
+    const isExpired = (answer: Answer): boolean =>
       answer.kind === "found" &&
       answer.expiresMs !== undefined &&
       answer.expiresMs - zeroMs + offMsMax < this.#clock.nowMs();
     const calls = allOf(this.#workload.keys).flatMap((key) =>
-      this.#cluster.ports.slice(0, 1).map((port) => ({ port, key, kind: "get" as const })),
+      this.#cluster.endpoints.slice(0, 1).map((endpoint) => ({ endpoint, key, kind: "get" as const })),
     );
-    this.#lastCalls("keys past their TTL go", calls, (answer) => !isOver(answer));
+    this.#runFinalCalls("keys past their TTL go", calls, (answer) => !isExpired(answer));
   }
 
-  #everyChangeIsTold(): void {
-    for (const watcher of this.#watchers) watcher.hurry();
+  #checkWatchDelivery(): void {
+    for (const watcher of this.#watchers) watcher.disableBackpressure();
     const missing = (): string | undefined =>
       this.#watchers.map((watcher) => watcher.missing()).find((what) => what !== undefined);
     this.#until(
@@ -240,46 +240,46 @@ class Run {
   }
 
   /** Liveness, too: each key can be written and each process reads it. */
-  #everyShardWorks(): void {
-    const { ports } = this.#cluster;
+  #checkShardsServe(): void {
+    const { endpoints } = this.#cluster;
     const calls = allOf(this.#workload.keys).flatMap((key, i) =>
-      ports.map((port, j) => ({
-        port,
+      endpoints.map((endpoint, j) => ({
+        endpoint,
         key,
-        kind: j === i % ports.length ? ("write" as const) : ("get" as const),
+        kind: j === i % endpoints.length ? ("write" as const) : ("get" as const),
       })),
     );
-    this.#lastCalls("the last calls succeed", calls, () => true);
+    this.#runFinalCalls("the last calls succeed", calls, () => true);
   }
 
   /**
    * Calls that must come to a certain answer that `isFine`. A refusal that says that nothing was applied may be tried
    * again: a disk guard, say, looks at its disk only now and then.
    */
-  #lastCalls(what: string, calls: readonly LastCall[], isFine: (answer: Answer) => boolean): void {
+  #runFinalCalls(what: string, calls: readonly FinalCall[], isAcceptable: (answer: Answer) => boolean): void {
     const boundMs = 8000 + 20 * this.#plan.timing.electionMaxMs;
     const endMs = this.#clock.nowMs() + boundMs;
     const open = new Map<string, string>();
-    const ask = ({ port, key, kind }: LastCall): void => {
-      const name = `${port.name} ${kind} ${key}`;
+    const send = ({ endpoint, key, kind }: FinalCall): void => {
+      const name = `${endpoint.name} ${kind} ${key}`;
       const again = (last: string): void => {
         open.set(name, last);
         this.#clock.after(100, () => {
-          if (this.#clock.nowMs() < endMs) ask({ port, key, kind });
+          if (this.#clock.nowMs() < endMs) send({ endpoint, key, kind });
         });
       };
       // What a failed disk has spoilt may show only now: its node ends, and starts again.
-      if (!port.alive) return again("down");
+      if (!endpoint.alive) return again("down");
       open.set(name, "asked");
       const leftMs = endMs - this.#clock.nowMs();
       const call: Call = kind === "get" ? { kind } : this.#workload.writeTo(key);
-      this.#workload.call(port, "last", key, call, leftMs, ({ answer }) => {
-        if (answer !== undefined && isCertain(answer) && isFine(answer)) {
+      this.#workload.call(endpoint, "last", key, call, leftMs, ({ answer }) => {
+        if (answer !== undefined && isCertain(answer) && isAcceptable(answer)) {
           open.delete(name);
         } else again(answer?.kind ?? "unanswered");
       });
     };
-    for (const call of calls) ask(call);
+    for (const call of calls) send(call);
     this.#until(
       what,
       boundMs + 2000,
@@ -311,21 +311,21 @@ class Run {
   #setDownAfter(downAfterMs: number): void {
     const settings = { suspect_after_ms: Math.min(500, downAfterMs), down_after_ms: downAfterMs };
     let done = false;
-    this.#cluster.reshaper.configure(settings, () => {
+    this.#cluster.admin.configure(settings, () => {
       done = true;
     });
     this.#until("settings are taken", 20_000, () => done);
   }
 
-  #sampling(): void {
-    let looks = 0;
-    const look = (): void => {
+  #startSampling(): void {
+    let samples = 0;
+    const sample = (): void => {
       this.#cluster.checkTiling();
-      looks += 1;
-      if (looks % 4 === 0) this.#cluster.compareStates();
-      this.#clock.after(250, look);
+      samples += 1;
+      if (samples % 4 === 0) this.#cluster.compareStates();
+      this.#clock.after(250, sample);
     };
-    this.#clock.after(250, look);
+    this.#clock.after(250, sample);
   }
 
   /** Lets virtual time pass. */
@@ -376,7 +376,7 @@ class Run {
     if (this.#monitor.violation !== undefined) throw this.#monitor.violation;
   }
 
-  #heard(operation: Operation): void {
+  #traceResponse(operation: Operation): void {
     const { answer, call, client, key } = operation;
     // A timeline full of answers would hide what led to them.
     if (this.#trace.hashing)
@@ -386,11 +386,4 @@ class Run {
   #note(text: string): void {
     this.#trace.note(this.#clock.nowMs(), text);
   }
-}
-
-function unexpected(error: unknown): Violation {
-  return new Violation(
-    "no unexpected exception",
-    error instanceof Error ? (error.stack ?? error.message) : String(error),
-  );
 }

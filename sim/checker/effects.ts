@@ -1,10 +1,10 @@
 import {
   type Answer,
+  assignedRevisions,
   type Call,
   type KeyAnswer,
   type KeyCall,
   type Operation,
-  revisionsGiven,
   type Transaction,
 } from "./history.ts";
 import { isCount } from "./values.ts";
@@ -19,11 +19,11 @@ export interface Instant {
 export interface Part {
   readonly key: string;
   readonly call: KeyCall;
-  readonly told: KeyAnswer | undefined;
+  readonly observed: KeyAnswer | undefined;
 }
 
 /** What an operation did, to be placed once between `from` and `to`. */
-export interface Deed {
+export interface Effect {
   readonly operation: Operation;
   readonly from: Instant;
   /** Absent: at any later time. */
@@ -42,14 +42,14 @@ export interface Deed {
 
 /** Operations of unknown outcome that can replace each other, in order of their calls: each takes effect once or never. */
 export interface Unresolved {
-  readonly deeds: readonly Deed[];
+  readonly effects: readonly Effect[];
 }
 
-export interface Deeds {
+export interface Effects {
   /** In order of `from`. */
-  readonly deeds: readonly Deed[];
+  readonly effects: readonly Effect[];
   /** Those that gave a revision, in the order of these. */
-  readonly writes: readonly Deed[];
+  readonly writes: readonly Effect[];
   readonly unresolved: readonly Unresolved[];
 }
 
@@ -62,52 +62,52 @@ export interface Contradiction {
  * Finds out what each operation did. A put of unknown outcome whose value was read by anybody is known to have
  * happened, and with which revision. Answers that contradict each other whatever the order are found here.
  */
-export function deedsOf(operations: readonly Operation[], clockDriftMax: number): Deeds | Contradiction {
+export function effectsOf(operations: readonly Operation[], clockDriftMax: number): Effects | Contradiction {
   const seen = valuesSeen(operations);
   if ("why" in seen) return seen;
-  const deeds: Deed[] = [];
-  const classes = new Map<string, Deed[]>();
+  const effects: Effect[] = [];
+  const classes = new Map<string, Effect[]>();
   for (const operation of [...operations].sort((a, b) => compareInstants(a.called, b.called))) {
     const answer: Answer = operation.answer ?? { kind: "unknown" };
     if (answer.kind === "noAnswer" || answer.kind === "notApplied") continue;
     if (answer.kind !== "unknown") {
-      const problem = boundProblem(operation.call, answer);
+      const problem = stalenessProblem(operation.call, answer);
       if (problem !== undefined) return { why: problem, around: [operation] };
-      deeds.push(deedOf(operation, partsOf(operation, answer), clockDriftMax));
+      effects.push(effectOf(operation, partsOf(operation, answer), clockDriftMax));
       continue;
     }
     const parts = partsOf(operation, answer).map((part) => ({
       ...part,
-      told: toldBySight(part, seen.revisions),
+      observed: inferFromReads(part, seen.revisions),
     }));
-    const deed = { ...deedOf(operation, parts, clockDriftMax), to: undefined };
-    if (deed.revision !== undefined) {
-      deeds.push(deed);
+    const effect = { ...effectOf(operation, parts, clockDriftMax), to: undefined };
+    if (effect.revision !== undefined) {
+      effects.push(effect);
       continue;
     }
     // What nobody saw may have been any value, but for a number that others count on from.
-    const name = JSON.stringify([deed.guard, parts], (field, value) =>
+    const name = JSON.stringify([effect.guard, parts], (field, value) =>
       field === "value" && !isCount(value) ? "" : value,
     );
     const others = classes.get(name);
-    if (others === undefined) classes.set(name, [deed]);
-    else others.push(deed);
+    if (others === undefined) classes.set(name, [effect]);
+    else others.push(effect);
   }
   return sorted(
-    deeds,
-    [...classes.values()].map((alike) => ({ deeds: alike })),
+    effects,
+    [...classes.values()].map((alike) => ({ effects: alike })),
   );
 }
 
-function toldBySight({ call }: Part, revisions: ReadonlyMap<string, number>): KeyAnswer | undefined {
+function inferFromReads({ call }: Part, revisions: ReadonlyMap<string, number>): KeyAnswer | undefined {
   const revision = call.kind === "put" ? revisions.get(call.value) : undefined;
   return revision === undefined ? undefined : { kind: "put", revision };
 }
 
-function sorted(deeds: Deed[], unresolved: Unresolved[]): Deeds | Contradiction {
-  deeds.sort((a, b) => compareInstants(a.from, b.from));
-  const given = deeds.flatMap(({ operation, parts }) =>
-    parts.flatMap(({ told }) => revisionsGiven(told)).map((revision) => ({ operation, revision })),
+function sorted(effects: Effect[], unresolved: Unresolved[]): Effects | Contradiction {
+  effects.sort((a, b) => compareInstants(a.from, b.from));
+  const given = effects.flatMap(({ operation, parts }) =>
+    parts.flatMap(({ observed }) => assignedRevisions(observed)).map((revision) => ({ operation, revision })),
   );
   given.sort((a, b) => a.revision - b.revision);
   for (let i = 1; i < given.length; i++) {
@@ -115,52 +115,58 @@ function sorted(deeds: Deed[], unresolved: Unresolved[]): Deeds | Contradiction 
     if (a !== undefined && b !== undefined && a.revision === b.revision)
       return { why: `two writes have revision ${a.revision}`, around: [a.operation, b.operation] };
   }
-  const writes = deeds.filter(({ revision }) => revision !== undefined);
+  const writes = effects.filter(({ revision }) => revision !== undefined);
   writes.sort((a, b) => (a.revision ?? 0) - (b.revision ?? 0));
   // A revision of the shard as one of this register.
   const floorOf = (floor: number): number =>
     given.reduce((last, { revision }) => (revision <= floor ? revision : last), 0);
-  const floored = deeds.map((deed) => (deed.floor === 0 ? deed : { ...deed, floor: floorOf(deed.floor) }));
-  return { deeds: floored, writes, unresolved };
+  const floored = effects.map((effect) =>
+    effect.floor === 0 ? effect : { ...effect, floor: floorOf(effect.floor) },
+  );
+  return { effects: floored, writes, unresolved };
 }
 
 /** The revision under which each value was read, after checks that need no order. */
 function valuesSeen(
   operations: readonly Operation[],
 ): { readonly revisions: ReadonlyMap<string, number> } | Contradiction {
-  const putters = new Map<string, { readonly operation: Operation; readonly told: KeyAnswer | undefined }>();
+  const putters = new Map<
+    string,
+    { readonly operation: Operation; readonly observed: KeyAnswer | undefined }
+  >();
   for (const operation of operations) {
-    for (const { call, told } of partsOf(operation, operation.answer ?? { kind: "unknown" }))
-      if (call.kind === "put") putters.set(call.value, { operation, told });
+    for (const { call, observed } of partsOf(operation, operation.answer ?? { kind: "unknown" }))
+      if (call.kind === "put") putters.set(call.value, { operation, observed });
   }
   const revisions = new Map<string, number>();
   for (const operation of operations) {
-    for (const { told } of partsOf(operation, operation.answer ?? { kind: "unknown" })) {
-      if (told?.kind !== "found" || isCount(told.value)) continue;
-      const putter = putters.get(told.value);
+    for (const { observed } of partsOf(operation, operation.answer ?? { kind: "unknown" })) {
+      if (observed?.kind !== "found" || isCount(observed.value)) continue;
+      const putter = putters.get(observed.value);
       if (putter === undefined) return { why: "a value was read that nobody wrote", around: [operation] };
       const around = [putter.operation, operation];
-      const why = unreadable(putter.operation.answer, putter.told);
+      const why = whyUnreadable(putter.operation.answer, putter.observed);
       if (why !== undefined) return { why, around };
-      const revision = putter.told?.kind === "put" ? putter.told.revision : revisions.get(told.value);
-      if (revision !== undefined && revision !== told.revision)
+      const revision =
+        putter.observed?.kind === "put" ? putter.observed.revision : revisions.get(observed.value);
+      if (revision !== undefined && revision !== observed.revision)
         return { why: "one write was seen under two revisions, so it was applied twice", around };
-      revisions.set(told.value, told.revision);
+      revisions.set(observed.value, observed.revision);
     }
   }
   return { revisions };
 }
 
 /** Why nobody can have read what was put with this answer. */
-function unreadable(answer: Answer | undefined, told: KeyAnswer | undefined): string | undefined {
+function whyUnreadable(answer: Answer | undefined, observed: KeyAnswer | undefined): string | undefined {
   if (answer?.kind === "notApplied") return "a value was read whose write was said not to be applied (R24)";
-  return told?.kind === "conditionFailed"
+  return observed?.kind === "conditionFailed"
     ? "a value was read whose write was said to have failed its condition"
     : undefined;
 }
 
 /** What an answer says against its call alone. */
-function boundProblem(call: Call, answer: Answer): string | undefined {
+function stalenessProblem(call: Call, answer: Answer): string | undefined {
   const stalenessMs = answer.kind === "found" || answer.kind === "absent" ? answer.stalenessMs : undefined;
   if (call.kind !== "staleGet" || call.maxStalenessMs === undefined || stalenessMs === undefined)
     return undefined;
@@ -171,17 +177,17 @@ function boundProblem(call: Call, answer: Answer): string | undefined {
 export function partsOf({ key, call }: Operation, answer: Answer): readonly Part[] {
   if (call.kind !== "transaction") {
     const isPlain = call.kind === "leaderGet" || call.kind === "staleGet";
-    return [{ key, call: isPlain ? { kind: "get" } : call, told: isOfKey(answer) ? answer : undefined }];
+    return [{ key, call: isPlain ? { kind: "get" } : call, observed: isOfKey(answer) ? answer : undefined }];
   }
   if (answer.kind === "stopped") {
     const part = call.parts[answer.part];
-    return part === undefined ? [] : [{ ...part, told: answer.answer }];
+    return part === undefined ? [] : [{ ...part, observed: answer.answer }];
   }
-  if (answer.kind !== "ran") return call.parts.map((part) => ({ ...part, told: undefined }));
+  if (answer.kind !== "ran") return call.parts.map((part) => ({ ...part, observed: undefined }));
   return call.parts.map((part, i) => ({
     key: part.key,
     call: answer.held ? part.call : { kind: "get" },
-    told: answer.answers[i],
+    observed: answer.answers[i],
   }));
 }
 
@@ -189,10 +195,10 @@ function isOfKey(answer: Answer): answer is KeyAnswer {
   return !["ran", "stopped", "cleared", "notApplied", "unknown", "noAnswer"].includes(answer.kind);
 }
 
-function deedOf(operation: Operation, parts: readonly Part[], clockDriftMax: number): Deed {
+function effectOf(operation: Operation, parts: readonly Part[], clockDriftMax: number): Effect {
   const { call, answer } = operation;
   const isStopped = answer?.kind === "stopped";
-  const [revision] = parts.flatMap(({ told }) => revisionsGiven(told));
+  const [revision] = parts.flatMap(({ observed }) => assignedRevisions(observed));
   return {
     operation,
     from: fromOf(operation, clockDriftMax),

@@ -154,14 +154,14 @@ export function isCertain({ kind }: Answer): boolean {
 }
 
 /** Revisions that a write was given, ascending. */
-export function revisionsGiven(answer: Answer | undefined): readonly number[] {
+export function assignedRevisions(answer: Answer | undefined): readonly number[] {
   switch (answer?.kind) {
     case "put":
     case "deleted":
     case "counted":
       return [answer.revision];
     case "ran":
-      return answer.answers.flatMap(revisionsGiven);
+      return answer.answers.flatMap(assignedRevisions);
     default:
       return [];
   }

@@ -10,9 +10,16 @@
  * staleness before the call on (R19), and not before the revision the caller demanded.
  * @module
  */
-import { compareInstants, type Deed, type Deeds, deedsOf, type Instant, type Unresolved } from "./effects.ts";
-import { describeOperation, type Operation, revisionsGiven } from "./history.ts";
-import { absent, type Clocks, mayGoFromMs, play, type Value, withGuard } from "./register.ts";
+import {
+  compareInstants,
+  type Effect,
+  type Effects,
+  effectsOf,
+  type Instant,
+  type Unresolved,
+} from "./effects.ts";
+import { assignedRevisions, describeOperation, type Operation } from "./history.ts";
+import { absent, applyCall, type Clocks, earliestExpiryMs, type Value, withGuard } from "./register.ts";
 
 export type Verdict =
   | { readonly ok: true }
@@ -35,23 +42,23 @@ export interface CheckOptions {
 
 /** Checks all operations on one register, in any order. */
 export function checkRegister(operations: readonly Operation[], options: CheckOptions = {}): Verdict {
-  const deeds = deedsOf(operations, options.clockDriftMax ?? 0);
-  if ("why" in deeds) {
-    return { ok: false, undecided: false, why: deeds.why, around: deeds.around.map(describeOperation) };
+  const effects = effectsOf(operations, options.clockDriftMax ?? 0);
+  if ("why" in effects) {
+    return { ok: false, undecided: false, why: effects.why, around: effects.around.map(describeOperation) };
   }
   const clocks = options.clocks ?? { zeroMs: 0, offMsMax: Number.POSITIVE_INFINITY };
   // Few of the unknown outcomes, if any, explain what was seen: with all of them at hand a search may get lost.
   let verdict: Verdict = { ok: true };
-  const all = deeds.unresolved.reduce((sum, alike) => sum + alike.deeds.length, 0);
+  const all = effects.unresolved.reduce((sum, alike) => sum + alike.effects.length, 0);
   for (const takenMax of [0, 1, 2, 4, 8].filter((few) => few < all).concat(all)) {
-    verdict = new Search(deeds, clocks, options.maxStates ?? 50_000, takenMax).run();
+    verdict = new Search(effects, clocks, options.maxStates ?? 50_000, takenMax).run();
     if (verdict.ok) return verdict;
   }
   return verdict;
 }
 
 /** With how many of them took effect so far. */
-interface Taking extends Unresolved {
+interface UnresolvedClass extends Unresolved {
   taken: number;
 }
 
@@ -64,8 +71,8 @@ interface State {
 
 /** What may be done next, and what comes of it. A key that goes by itself is no deed. */
 interface Choice {
-  readonly deed?: Deed;
-  readonly unresolved?: Taking;
+  readonly effect?: Effect;
+  readonly unresolved?: UnresolvedClass;
   readonly state: State;
 }
 
@@ -78,19 +85,19 @@ interface Frame {
 
 /** Depth first with an own stack; deeds not done yet are a doubly linked list in order of their calls. */
 class Search {
-  readonly #deeds: readonly Deed[];
-  readonly #writes: readonly Deed[];
-  readonly #unresolved: readonly Taking[];
+  readonly #effects: readonly Effect[];
+  readonly #writes: readonly Effect[];
+  readonly #unresolved: readonly UnresolvedClass[];
   readonly #clocks: Clocks;
   readonly #maxStates: number;
-  readonly #position: ReadonlyMap<Deed, number>;
+  readonly #position: ReadonlyMap<Effect, number>;
   readonly #known: ReadonlySet<number>;
   /** The list's head is the slot behind the last deed. */
   readonly #head: number;
   readonly #next: Int32Array;
   readonly #previous: Int32Array;
   /** What was done, in order, to be taken back in reverse. */
-  readonly #trail: (Deed | Taking)[] = [];
+  readonly #trail: (Effect | UnresolvedClass)[] = [];
   /** States tried; for each time, how many of each kind of unknown outcome had been used up. */
   readonly #seen = new Map<string, (readonly number[])[]>();
   /** Of the set of deeds done: two 32-bit sums of per-deed random numbers (Zobrist). */
@@ -103,17 +110,19 @@ class Search {
   #deepest = -1;
   #failure: { readonly why: string; readonly around: readonly string[] } = { why: "", around: [] };
 
-  constructor({ deeds, writes, unresolved }: Deeds, clocks: Clocks, maxStates: number, takenMax: number) {
+  constructor({ effects, writes, unresolved }: Effects, clocks: Clocks, maxStates: number, takenMax: number) {
     this.#takenMax = takenMax;
-    this.#deeds = deeds;
+    this.#effects = effects;
     this.#writes = writes;
     this.#unresolved = unresolved.map((alike) => ({ ...alike, taken: 0 }));
     this.#clocks = clocks;
     this.#maxStates = maxStates;
-    this.#position = new Map(deeds.map((deed, i) => [deed, i]));
-    this.#known = new Set(writes.flatMap(({ parts }) => parts.flatMap(({ told }) => revisionsGiven(told))));
-    this.#head = deeds.length;
-    const slots = deeds.length + 1;
+    this.#position = new Map(effects.map((effect, i) => [effect, i]));
+    this.#known = new Set(
+      writes.flatMap(({ parts }) => parts.flatMap(({ observed }) => assignedRevisions(observed))),
+    );
+    this.#head = effects.length;
+    const slots = effects.length + 1;
     this.#next = Int32Array.from({ length: slots }, (_, i) => (i + 1) % slots);
     this.#previous = Int32Array.from({ length: slots }, (_, i) => (i + slots - 1) % slots);
     // The head comes before the first deed.
@@ -124,23 +133,23 @@ class Search {
   run(): Verdict {
     const frames: Frame[] = [];
     for (let states = 0; states < this.#maxStates; states++) {
-      this.#absorb();
+      this.#absorbNoOps();
       if (this.#next[this.#head] === this.#head) return { ok: true };
       const choices = this.#isNew() ? this.#choices() : [];
       frames.push({ choices, next: 0, mark: this.#trail.length });
       this.#noteDeepest();
-      if (!this.#goOn(frames)) return { ok: false, undecided: false, ...this.#failure };
+      if (!this.#nextChoice(frames)) return { ok: false, undecided: false, ...this.#failure };
     }
     return { ok: false, undecided: true, ...this.#failure };
   }
 
   /** Makes the next untried choice of the topmost state that has one; false when none is left. */
-  #goOn(frames: Frame[]): boolean {
+  #nextChoice(frames: Frame[]): boolean {
     for (let frame = frames.at(-1); frame !== undefined; frame = frames.at(-1)) {
-      this.#takeBack(frame.mark);
+      this.#backtrack(frame.mark);
       const choice = frame.choices[frame.next++];
       if (choice !== undefined) {
-        this.#make(choice);
+        this.#apply(choice);
         return true;
       }
       frames.pop();
@@ -148,9 +157,9 @@ class Search {
     return false;
   }
 
-  #make({ deed, unresolved, state }: Choice): void {
+  #apply({ effect, unresolved, state }: Choice): void {
     this.#state = state;
-    if (deed !== undefined) this.#remove(deed);
+    if (effect !== undefined) this.#remove(effect);
     if (unresolved !== undefined) {
       unresolved.taken += 1;
       this.#taken += 1;
@@ -159,33 +168,36 @@ class Search {
   }
 
   /** Deeds that no undone one precedes in time, first called first. @returns the first end among undone ones */
-  #eachCandidate(visit: (deed: Deed) => void): Instant | undefined {
+  #eachCandidate(visit: (effect: Effect) => void): Instant | undefined {
     let earliestEnd: Instant | undefined;
     for (
       let at = this.#next[this.#head] ?? this.#head;
       at !== this.#head;
       at = this.#next[at] ?? this.#head
     ) {
-      const deed = this.#deeds[at];
-      if (deed === undefined) break;
-      if (earliestEnd !== undefined && compareInstants(deed.from, earliestEnd) > 0) break;
-      if (deed.to !== undefined && (earliestEnd === undefined || compareInstants(deed.to, earliestEnd) < 0)) {
-        earliestEnd = deed.to;
+      const effect = this.#effects[at];
+      if (effect === undefined) break;
+      if (earliestEnd !== undefined && compareInstants(effect.from, earliestEnd) > 0) break;
+      if (
+        effect.to !== undefined &&
+        (earliestEnd === undefined || compareInstants(effect.to, earliestEnd) < 0)
+      ) {
+        earliestEnd = effect.to;
       }
-      visit(deed);
+      visit(effect);
     }
     return earliestEnd;
   }
 
   /** Does what fits the state and changes nothing: at once is as good as later, and often better. */
-  #absorb(): void {
-    for (let fitting: Deed[] = [], go = true; go; go = fitting.length > 0) {
+  #absorbNoOps(): void {
+    for (let fitting: Effect[] = [], go = true; go; go = fitting.length > 0) {
       fitting = [];
-      this.#eachCandidate((deed) => {
-        const changesNothing = deed.revision === undefined && !deed.mayWait;
-        if (changesNothing && this.#after(deed) === this.#state) fitting.push(deed);
+      this.#eachCandidate((effect) => {
+        const changesNothing = effect.revision === undefined && !effect.mayWait;
+        if (changesNothing && this.#after(effect) === this.#state) fitting.push(effect);
       });
-      for (const deed of fitting) this.#remove(deed);
+      for (const effect of fitting) this.#remove(effect);
     }
   }
 
@@ -195,32 +207,32 @@ class Search {
     const add = (choice: Omit<Choice, "state">, state: State | undefined): void => {
       if (state !== undefined) choices.push({ ...choice, state });
     };
-    const earliestEnd = this.#eachCandidate((deed) => {
-      if (deed.revision === undefined || deed === write) add({ deed }, this.#after(deed));
+    const earliestEnd = this.#eachCandidate((effect) => {
+      if (effect.revision === undefined || effect === write) add({ effect }, this.#after(effect));
     });
-    const isOver = (instant: Instant): boolean =>
+    const isTooLate = (instant: Instant): boolean =>
       earliestEnd !== undefined && compareInstants(instant, earliestEnd) > 0;
     for (const [key, value] of this.#state.values) {
-      const ms = mayGoFromMs(value, this.#clocks);
-      if (ms === Number.POSITIVE_INFINITY || isOver({ ms, order: -1 })) continue;
+      const ms = earliestExpiryMs(value, this.#clocks);
+      if (ms === Number.POSITIVE_INFINITY || isTooLate({ ms, order: -1 })) continue;
       add({}, { ...this.#state, values: new Map(this.#state.values).set(key, absent) });
     }
     for (const unresolved of this.#taken < this.#takenMax ? this.#unresolved : []) {
-      const deed = unresolved.deeds[unresolved.taken];
-      if (deed === undefined || isOver(deed.from)) continue;
-      const state = this.#after(deed);
+      const effect = unresolved.effects[unresolved.taken];
+      if (effect === undefined || isTooLate(effect.from)) continue;
+      const state = this.#after(effect);
       if (state !== this.#state) add({ unresolved }, state);
     }
     return choices;
   }
 
   /** @returns the same state where nothing changes and nothing is learnt; undefined: it cannot be done now */
-  #after({ parts, guard, held, from, to, floor }: Deed): State | undefined {
+  #after({ parts, guard, held, from, to, floor }: Effect): State | undefined {
     const state = this.#state;
     if (state.last < floor) return undefined;
     let { last } = state;
     const at = { calledMs: from.ms, returnedMs: to?.ms ?? Number.POSITIVE_INFINITY };
-    const of = { ...at, isGhost: this.#isGhost, clocks: this.#clocks };
+    const of = { ...at, isUnclaimed: this.#isUnclaimed, clocks: this.#clocks };
     let values: Map<string, Value> | undefined;
     const take = (key: string, before: Value, now: Value): void => {
       last = Math.max(last, now.revision, now.above);
@@ -234,16 +246,16 @@ class Search {
       if (now === undefined) return undefined;
       take(guard.key, before, now);
     }
-    for (const { key, call, told } of parts) {
+    for (const { key, call, observed } of parts) {
       const before = (values ?? state.values).get(key) ?? absent;
-      const now = play(call, told, before, { ...of, last });
+      const now = applyCall(call, observed, before, { ...of, last });
       if (now === undefined) return undefined;
       take(key, before, now);
     }
     return values === undefined && last === state.last ? state : { values: values ?? state.values, last };
   }
 
-  readonly #isGhost = (revision: number): boolean => !this.#known.has(revision);
+  readonly #isUnclaimed = (revision: number): boolean => !this.#known.has(revision);
 
   /** No unknown outcome has to take effect: a state that was tried with more of them left needs no second try. */
   #isNew(): boolean {
@@ -256,17 +268,17 @@ class Search {
     return true;
   }
 
-  #remove(deed: Deed): void {
-    const at = this.#position.get(deed) ?? 0;
+  #remove(effect: Effect): void {
+    const at = this.#position.get(effect) ?? 0;
     const [previous, next] = [this.#previous[at] ?? 0, this.#next[at] ?? 0];
     this.#next[previous] = next;
     this.#previous[next] = previous;
-    if (deed.revision !== undefined) this.#writesDone += 1;
+    if (effect.revision !== undefined) this.#writesDone += 1;
     this.#hash(at);
-    this.#trail.push(deed);
+    this.#trail.push(effect);
   }
 
-  #takeBack(mark: number): void {
+  #backtrack(mark: number): void {
     while (this.#trail.length > mark) {
       const last = this.#trail.pop();
       if (last === undefined) break;
@@ -292,12 +304,12 @@ class Search {
     if (this.#trail.length <= this.#deepest) return;
     this.#deepest = this.#trail.length;
     const waiting: string[] = [];
-    this.#eachCandidate((deed) => {
-      if (waiting.length < 8) waiting.push(`cannot follow: ${describeOperation(deed.operation)}`);
+    this.#eachCandidate((effect) => {
+      if (waiting.length < 8) waiting.push(`cannot follow: ${describeOperation(effect.operation)}`);
     });
-    const before = this.#trail.filter((done): done is Deed => "operation" in done).slice(-6);
+    const before = this.#trail.filter((done): done is Effect => "operation" in done).slice(-6);
     const around = [
-      ...before.map((deed) => `            then: ${describeOperation(deed.operation)}`),
+      ...before.map((effect) => `            then: ${describeOperation(effect.operation)}`),
       ...waiting,
     ];
     const why = `no order explains it; it would be at ${nameOf(this.#state)}, last ${this.#state.last}`;
@@ -311,7 +323,9 @@ function nameOf({ values }: State): string {
   for (const [key, { revision, above, value, ttl }] of values) {
     if (revision === 0) continue;
     const at = revision === -1 ? `a revision of unknown outcome above ${above}` : `revision ${revision}`;
-    parts.push(`${key}=${value} of ${at}${ttl === undefined ? "" : ` until ${ttl.toldMs ?? ttl.fromMs}`}`);
+    parts.push(
+      `${key}=${value} of ${at}${ttl === undefined ? "" : ` until ${ttl.reportedMs ?? ttl.fromMs}`}`,
+    );
   }
   return parts.sort().join(", ") || "absent";
 }

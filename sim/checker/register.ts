@@ -11,7 +11,7 @@ interface Ttl {
   readonly fromMs: number;
   readonly toMs: number;
   /** As clients were told; undefined: nobody was yet. */
-  readonly toldMs: number | undefined;
+  readonly reportedMs: number | undefined;
 }
 
 export interface Value {
@@ -28,14 +28,14 @@ const unresolved = -1;
 export const absent: Value = { revision: 0, above: 0, value: "", ttl: undefined };
 
 /** What all that happened before says of a moment, and the clocks. */
-export interface Circumstances {
+export interface Context {
   /** The highest revision known to have been given so far, deletes' too. Revisions only grow (R25). */
   readonly last: number;
   readonly calledMs: number;
   /** Infinite where no answer came. */
   readonly returnedMs: number;
   /** Whether a revision belongs to no known write, so that an unresolved one may have it. */
-  readonly isGhost: (revision: number) => boolean;
+  readonly isUnclaimed: (revision: number) => boolean;
   readonly clocks: Clocks;
 }
 
@@ -52,52 +52,55 @@ export interface Clocks {
  * @param told - its answer; undefined: it took effect, and nobody was told how
  * @returns the same object where nothing changes and nothing is learnt; undefined: this cannot have happened now
  */
-export function play(
+export function applyCall(
   call: KeyCall,
-  told: KeyAnswer | undefined,
+  observed: KeyAnswer | undefined,
   now: Value,
-  at: Circumstances,
+  at: Context,
 ): Value | undefined {
-  if (told === undefined) return playUntold(call, now, at);
-  switch (told.kind) {
+  if (observed === undefined) return applyUnobserved(call, now, at);
+  switch (observed.kind) {
     case "found": {
-      const known = withRevision(now, told.revision, at);
-      return known === undefined || known.revision === 0 || known.value !== told.value
+      const known = withRevision(now, observed.revision, at);
+      return known === undefined || known.revision === 0 || known.value !== observed.value
         ? undefined
-        : withExpiry(known, told.expiresMs, at.clocks);
+        : withExpiry(known, observed.expiresMs, at.clocks);
     }
     case "absent":
       return now.revision === 0 ? now : undefined;
     case "conditionFailed":
-      return conditionHolds(conditionOf(call), told.revision)
+      return conditionHolds(conditionOf(call), observed.revision)
         ? undefined
-        : withRevision(now, told.revision, at);
+        : withRevision(now, observed.revision, at);
     case "touched":
-      return call.kind === "touch" ? touched(call.ttlMs, told, now, at) : undefined;
+      return call.kind === "touch" ? touched(call.ttlMs, observed, now, at) : undefined;
     default:
-      return told.revision > at.last ? written(call, told, now, at) : undefined;
+      return observed.revision > at.last ? written(call, observed, now, at) : undefined;
   }
 }
 
 function written(
   call: KeyCall,
-  told: Extract<KeyAnswer, { kind: "put" | "deleted" | "counted" }>,
+  observed: Extract<KeyAnswer, { kind: "put" | "deleted" | "counted" }>,
   now: Value,
-  at: Circumstances,
+  at: Context,
 ): Value | undefined {
-  const { revision } = told;
-  const met = meeting(call, now, { ...at, isGhost: (ghost) => ghost < revision && at.isGhost(ghost) });
+  const { revision } = observed;
+  const met = satisfyCondition(call, now, {
+    ...at,
+    isUnclaimed: (candidate) => candidate < revision && at.isUnclaimed(candidate),
+  });
   if (met === undefined) return undefined;
-  if (told.kind === "deleted")
-    return told.deleted === (met.revision !== 0) ? absentAbove(revision) : undefined;
-  if (told.kind === "put") return call.kind === "put" ? put(call, revision, met, at) : undefined;
+  if (observed.kind === "deleted")
+    return observed.deleted === (met.revision !== 0) ? absentAbove(revision) : undefined;
+  if (observed.kind === "put") return call.kind === "put" ? put(call, revision, met, at) : undefined;
   if (call.kind !== "increment") return undefined;
   const next = counted(call, revision, met, at);
-  return next.value === String(told.value) ? withExpiry(next, told.expiresMs, at.clocks) : undefined;
+  return next.value === String(observed.value) ? withExpiry(next, observed.expiresMs, at.clocks) : undefined;
 }
 
-function playUntold(call: KeyCall, now: Value, before: Circumstances): Value | undefined {
-  const met = meeting(call, now, before);
+function applyUnobserved(call: KeyCall, now: Value, before: Context): Value | undefined {
+  const met = satisfyCondition(call, now, before);
   if (met === undefined) return undefined;
   const at = { ...before, last: Math.max(before.last, met.revision) };
   switch (call.kind) {
@@ -122,7 +125,7 @@ function put(
   { value, ttlMs, keepsTtl }: Extract<KeyCall, { kind: "put" }>,
   revision: number,
   now: Value,
-  at: Circumstances,
+  at: Context,
 ): Value {
   return { revision, above: at.last, value, ttl: keepsTtl ? now.ttl : ttlOf(ttlMs, at) };
 }
@@ -132,7 +135,7 @@ function counted(
   { by, ttlMs }: Extract<KeyCall, { kind: "increment" }>,
   revision: number,
   now: Value,
-  at: Circumstances,
+  at: Context,
 ): Value {
   const ttl = now.revision === 0 ? ttlOf(ttlMs, at) : now.ttl;
   return { revision, above: at.last, value: String(Number(now.value) + by), ttl };
@@ -140,24 +143,24 @@ function counted(
 
 function touched(
   ttlMs: number,
-  told: Extract<KeyAnswer, { kind: "touched" }>,
+  observed: Extract<KeyAnswer, { kind: "touched" }>,
   now: Value,
-  at: Circumstances,
+  at: Context,
 ): Value | undefined {
-  const known = withRevision(now, told.revision, at);
+  const known = withRevision(now, observed.revision, at);
   if (known === undefined || known.revision === 0) return undefined;
-  return withExpiry({ ...known, ttl: ttlOf(ttlMs, at) }, told.expiresMs, at.clocks);
+  return withExpiry({ ...known, ttl: ttlOf(ttlMs, at) }, observed.expiresMs, at.clocks);
 }
 
-function ttlOf(ttlMs: number | undefined, { calledMs, returnedMs }: Circumstances): Ttl | undefined {
+function ttlOf(ttlMs: number | undefined, { calledMs, returnedMs }: Context): Ttl | undefined {
   if (ttlMs === undefined) return undefined;
-  return { fromMs: calledMs + ttlMs, toMs: returnedMs + ttlMs, toldMs: undefined };
+  return { fromMs: calledMs + ttlMs, toMs: returnedMs + ttlMs, reportedMs: undefined };
 }
 
 /** Somebody was told the present revision. */
-function withRevision(now: Value, revision: number, at: Circumstances): Value | undefined {
+function withRevision(now: Value, revision: number, at: Context): Value | undefined {
   if (now.revision === revision) return now;
-  const mayBe = now.revision === unresolved && revision > now.above && at.isGhost(revision);
+  const mayBe = now.revision === unresolved && revision > now.above && at.isUnclaimed(revision);
   return mayBe ? { ...now, revision } : undefined;
 }
 
@@ -170,24 +173,24 @@ function withExpiry(
   const { ttl } = now;
   if (ttl === undefined || expiresMs === undefined)
     return ttl === undefined && expiresMs === undefined ? now : undefined;
-  if (ttl.toldMs !== undefined) return ttl.toldMs === expiresMs ? now : undefined;
+  if (ttl.reportedMs !== undefined) return ttl.reportedMs === expiresMs ? now : undefined;
   const ms = expiresMs - zeroMs;
   // Told in whole ms.
   const mayBe = ms > ttl.fromMs - offMsMax - 1 && ms < ttl.toMs + offMsMax + 1;
-  return mayBe ? { ...now, ttl: { ...ttl, toldMs: expiresMs } } : undefined;
+  return mayBe ? { ...now, ttl: { ...ttl, reportedMs: expiresMs } } : undefined;
 }
 
 /** The key as it must be for a transaction's guard to hold, or not to (`held`); undefined: it cannot. */
-export function withGuard(now: Value, revision: number, held: boolean, at: Circumstances): Value | undefined {
+export function withGuard(now: Value, revision: number, held: boolean, at: Context): Value | undefined {
   if (held) return withRevision(now, revision, at);
   return now.revision === revision ? undefined : now;
 }
 
 /** From when on a key may go by itself, by the run's own clock; infinite without a TTL. */
-export function mayGoFromMs({ ttl }: Value, { zeroMs, offMsMax }: Clocks): number {
+export function earliestExpiryMs({ ttl }: Value, { zeroMs, offMsMax }: Clocks): number {
   if (ttl === undefined) return Number.POSITIVE_INFINITY;
   // Whose clock set it and whose ended it may be off in opposite ways.
-  return ttl.toldMs === undefined ? ttl.fromMs - 2 * offMsMax : ttl.toldMs - zeroMs - offMsMax;
+  return ttl.reportedMs === undefined ? ttl.fromMs - 2 * offMsMax : ttl.reportedMs - zeroMs - offMsMax;
 }
 
 function conditionOf(call: KeyCall): HistoryCondition | undefined {
@@ -195,7 +198,7 @@ function conditionOf(call: KeyCall): HistoryCondition | undefined {
 }
 
 /** The key as it must be for the call's condition to hold; undefined: it cannot. */
-function meeting(call: KeyCall, now: Value, at: Circumstances): Value | undefined {
+function satisfyCondition(call: KeyCall, now: Value, at: Context): Value | undefined {
   const condition = conditionOf(call);
   if (now.revision !== unresolved) return conditionHolds(condition, now.revision) ? now : undefined;
   if (condition?.noneMatch === "any") return undefined;

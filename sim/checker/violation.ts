@@ -8,3 +8,9 @@ export class Violation extends Error {
     this.check = check;
   }
 }
+
+/** Wraps an exception that escaped from production code. */
+export function unexpectedException(error: unknown): Violation {
+  const detail = error instanceof Error ? (error.stack ?? error.message) : String(error);
+  return new Violation("no unexpected exception", detail);
+}

@@ -8,7 +8,7 @@ import type { Wire } from "#transport";
 import type { LimitsPlan, TimingPlan } from "../plan.ts";
 
 /** Places where a node's parts can be watched, or be made wrong on purpose, without a flag in the product. */
-export interface Seams {
+export interface NodeHooks {
   readonly makeCore: (config: CoreConfig, group: GroupId) => Core;
   readonly wrapMachine: (machine: StateMachine, group: GroupId) => StateMachine;
 }
@@ -32,7 +32,7 @@ export interface NodeParts extends ProcessParts {
   readonly engine: Engine;
   readonly timing: TimingPlan;
   readonly limits: LimitsPlan;
-  readonly seams: Seams;
+  readonly seams: NodeHooks;
   /** It cannot go on (R8). */
   readonly onFatal: (error: Error) => void;
 }
@@ -63,12 +63,12 @@ export interface NodeProcess extends RouterProcess {
   placement(): PlacementView | undefined;
 }
 
-export type Made<T> =
-  | { readonly ok: true; readonly made: T }
+export type AssemblyResult<T> =
+  | { readonly ok: true; readonly process: T }
   | { readonly ok: false; readonly refusal: string };
 
 /** How processes are put together: the product's own way, behind one door. */
 export interface Assembly {
-  node(parts: NodeParts, done: (result: Made<NodeProcess>) => void): void;
-  router(parts: ProcessParts, done: (result: Made<RouterProcess>) => void): void;
+  node(parts: NodeParts, done: (result: AssemblyResult<NodeProcess>) => void): void;
+  router(parts: ProcessParts, done: (result: AssemblyResult<RouterProcess>) => void): void;
 }

@@ -11,11 +11,11 @@ import { invariant } from "#runtime";
 import { calmLink, type SimLink } from "#transport/testing";
 import { entryOf } from "../checker/entry-of.ts";
 import { Violation } from "../checker/violation.ts";
-import { Reshaper } from "../faults/admin-driver.ts";
+import { AdminDriver } from "../faults/admin-driver.ts";
 import { DirectoryCopies } from "../faults/directory-copies.ts";
-import { Faults } from "../faults/injector.ts";
+import { FaultInjector } from "../faults/injector.ts";
 import { Links } from "../faults/links.ts";
-import type { Port } from "./port.ts";
+import type { Endpoint } from "./endpoint.ts";
 import { SimNode } from "./sim-node.ts";
 import { SimRouter } from "./sim-router.ts";
 import type { World } from "./world.ts";
@@ -30,8 +30,8 @@ export class SimCluster {
   readonly routers: SimRouter[] = [];
   readonly links: Links;
   readonly copies: DirectoryCopies;
-  readonly faults: Faults;
-  readonly reshaper: Reshaper;
+  readonly faults: FaultInjector;
+  readonly admin: AdminDriver;
   /** Names whose machine lost its disk: their return must be refused. */
   readonly #wiped = new Set<string>();
   #replacements = 0;
@@ -42,7 +42,7 @@ export class SimCluster {
   constructor(world: World) {
     this.world = world;
     const { network, plan } = world;
-    const hosts = (): string[] => this.ports.map((host) => host.name);
+    const hosts = (): string[] => this.endpoints.map((host) => host.name);
     this.links = new Links(network, calmLink, hosts);
     this.copies = new DirectoryCopies({
       world,
@@ -53,11 +53,11 @@ export class SimCluster {
     for (let i = 1; i <= plan.nodes; i++) this.#addNode(`n${i}`, i === 1);
     for (let i = 1; i <= plan.statelessRouters; i++) this.routers.push(new SimRouter(world, `r${i}`));
     this.links.refresh();
-    this.reshaper = new Reshaper(world, {
+    this.admin = new AdminDriver(world, {
       nodes: () => this.nodes,
       shardAt: (number) => this.groupAt(number + 1),
     });
-    this.faults = new Faults({
+    this.faults = new FaultInjector({
       world,
       links: this.links,
       copies: this.copies,
@@ -65,7 +65,7 @@ export class SimCluster {
       leaderOf: (shard) => this.leaderOf(this.groupAt(shard)),
       canLose: (node) => this.#canLose(node),
       replace: (gone) => this.#replace(gone),
-      reshape: (reshape) => this.reshaper.begin(reshape),
+      reshape: (reshape) => this.admin.begin(reshape),
       transferLeader: (shard, to) => this.#transferLeader(this.groupAt(shard + 1), to),
     });
   }
@@ -75,14 +75,14 @@ export class SimCluster {
       world: this.world,
       name,
       bootstrap,
-      onEnded: () => this.#ended(node),
+      onExit: () => this.#onExit(node),
     });
     this.nodes.push(node);
     return node;
   }
 
   /** A node stopped itself. */
-  #ended(node: SimNode): void {
+  #onExit(node: SimNode): void {
     if (this.#stopping) return;
     if (this.#wiped.has(node.name)) {
       this.faults.count("wipedNodeRefused");
@@ -111,7 +111,7 @@ export class SimCluster {
       .find((seen) => seen !== undefined);
     if (shards === undefined) return false;
     const others = this.nodes.filter((node) => node !== lost);
-    if (!this.#placementStays(others)) return false;
+    if (!this.#placementKeepsQuorum(others)) return false;
     return shards.every(({ id, replicas }) => {
       const voters = replicas.filter(({ role }) => role === "voter" || role === "incoming");
       const held = voters.filter(({ nodeId }) =>
@@ -122,7 +122,7 @@ export class SimCluster {
   }
 
   /** Would placement's own group, which is no shard, have its quorum on these? At first it has one voter alone. */
-  #placementStays(others: readonly SimNode[]): boolean {
+  #placementKeepsQuorum(others: readonly SimNode[]): boolean {
     const conf = this.leaderOf(placementGroup)?.process?.host.view(placementGroup)?.conf;
     if (conf === undefined) return false;
     const held = new Set(others.map((node) => node.process?.host.view(placementGroup)?.replica));
@@ -148,7 +148,7 @@ export class SimCluster {
 
   // ---- views
 
-  get ports(): readonly Port[] {
+  get endpoints(): readonly Endpoint[] {
     return [...this.nodes, ...this.routers, ...this.copies.running];
   }
 
@@ -177,8 +177,8 @@ export class SimCluster {
   }
 
   shardOf(key: string): GroupId | undefined {
-    for (const port of [...this.nodes, ...this.routers]) {
-      const routes = port.process?.routes;
+    for (const endpoint of [...this.nodes, ...this.routers]) {
+      const routes = endpoint.process?.routes;
       const keyspace = routes?.keyspace("default");
       if (routes === undefined || keyspace === undefined) continue;
       const { partition, slots } = keyspace.descriptor;
@@ -193,14 +193,14 @@ export class SimCluster {
 
   /** Every process runs and says that it is ready, and every group has a leader. */
   get isReady(): boolean {
-    if (!this.#everyone((process) => process.ready())) return false;
+    if (!this.#allProcesses((process) => process.ready())) return false;
     const { groups } = this;
     // Once they have been there, their number is the operators' affair.
     this.#isFormed ||= groups.length > this.world.fewestShards;
     return this.#isFormed && groups.every((group) => this.leaderOf(group) !== undefined);
   }
 
-  #everyone(holds: (process: { ready(): boolean }) => boolean): boolean {
+  #allProcesses(holds: (process: { ready(): boolean }) => boolean): boolean {
     return [...this.nodes, ...this.routers].every(({ process }) => process !== undefined && holds(process));
   }
 
@@ -223,7 +223,7 @@ export class SimCluster {
       for (const group of node.process?.host.groups() ?? []) {
         const state = node.stateOf(group);
         if (state === undefined) continue;
-        monitor.see(() => monitor.agreement.state(group, state.applied, state.hash, node.name));
+        monitor.check(() => monitor.agreement.state(group, state.applied, state.hash, node.name));
       }
     }
   }
@@ -245,7 +245,7 @@ export class SimCluster {
   }
 
   /** Whether all replicas of each group are at one applied index. */
-  get isLevel(): boolean {
+  get isCaughtUp(): boolean {
     return this.groups.every((group) => {
       const applied = new Set<number>();
       for (const node of this.nodes) {
@@ -266,7 +266,7 @@ export class SimCluster {
   }
 
   setNetwork(link: SimLink): void {
-    this.links.setUsual(link);
+    this.links.setDefault(link);
   }
 
   /** Faults end, and whoever is down comes back. */

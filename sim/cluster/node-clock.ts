@@ -14,7 +14,7 @@ export interface NodeClockOptions {
 /** A timer must not fire before its own clock says so, whatever the sums of fractions round to. */
 const roundingMs = 1e-6;
 
-interface Waiting {
+interface Timer {
   readonly run: () => void;
   cancelled: boolean;
 }
@@ -35,12 +35,10 @@ export class NodeClock implements Clock {
   readonly #wallStartMicros: number;
   #wallJumpsMicros = 0;
   #state: "running" | "paused" | "killed" = "running";
-  #held: Waiting[] = [];
+  #held: Timer[] = [];
   #pausedAtMs = 0;
   #pausedMs = 0;
-  readonly #pending = new Set<Waiting>();
-  /** Told after each callback that ran: the process may have changed. */
-  onRan: () => void = () => {};
+  readonly #pending = new Set<Timer>();
 
   constructor(world: VirtualClock, random: Random, options: NodeClockOptions) {
     this.#world = world;
@@ -75,26 +73,25 @@ export class NodeClock implements Clock {
   }
 
   #schedule(worldDelayMs: number, run: () => void): Cancel {
-    const waiting: Waiting = { run, cancelled: false };
+    const timer: Timer = { run, cancelled: false };
     if (this.#state === "killed") return () => {};
-    this.#pending.add(waiting);
-    const cancel = this.#world.after(worldDelayMs, () => this.#due(waiting));
+    this.#pending.add(timer);
+    const cancel = this.#world.after(worldDelayMs, () => this.#due(timer));
     return () => {
-      waiting.cancelled = true;
-      this.#pending.delete(waiting);
+      timer.cancelled = true;
+      this.#pending.delete(timer);
       cancel();
     };
   }
 
-  #due(waiting: Waiting): void {
-    if (waiting.cancelled || this.#state === "killed") return;
+  #due(timer: Timer): void {
+    if (timer.cancelled || this.#state === "killed") return;
     if (this.#state === "paused") {
-      this.#held.push(waiting);
+      this.#held.push(timer);
       return;
     }
-    this.#pending.delete(waiting);
-    waiting.run();
-    this.onRan();
+    this.#pending.delete(timer);
+    timer.run();
   }
 
   /** Callbacks set and neither run nor cancelled. */
@@ -124,7 +121,7 @@ export class NodeClock implements Clock {
     this.#pausedMs += this.nowMs() - this.#pausedAtMs;
     const held = this.#held;
     this.#held = [];
-    for (const waiting of held) this.#world.after(0, () => this.#due(waiting));
+    for (const timer of held) this.#world.after(0, () => this.#due(timer));
   }
 
   /** The process is gone. */

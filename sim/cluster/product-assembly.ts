@@ -52,7 +52,7 @@ export const productAssembly: Assembly = {
         const { nodeId, host, router, routes } = node;
         done({
           ok: true,
-          made: {
+          process: {
             nodeId,
             host,
             router,
@@ -76,7 +76,7 @@ export const productAssembly: Assembly = {
       const { router, routes } = assembled;
       done({
         ok: true,
-        made: {
+        process: {
           router,
           routes,
           ready: () => assembled.ready(),

@@ -44,7 +44,7 @@ export class SimLogger implements Logger {
     const why = err instanceof Error ? `: ${err.message}` : "";
     const details = Object.keys(rest).length === 0 ? "" : ` ${JSON.stringify(rest)}`;
     trace.note(nowMs(), `${name} says ${message}${why}${details}`);
-    if (!(err instanceof Error) || isOperating(err)) return;
+    if (!(err instanceof Error) || isOperationalError(err)) return;
     onBug(
       err instanceof Violation
         ? err
@@ -54,6 +54,6 @@ export class SimLogger implements Logger {
 }
 
 /** Errors that faults cause in right code. */
-function isOperating(error: Error): boolean {
+function isOperationalError(error: Error): boolean {
   return error instanceof StorageError || error instanceof ProtocolError || error instanceof KvorumError;
 }

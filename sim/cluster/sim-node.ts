@@ -10,15 +10,14 @@ import type { Wire } from "#transport";
 import type { LeaseHolder } from "../checker/invariants/leader-lease.ts";
 import { Violation } from "../checker/violation.ts";
 import { damageJournal } from "../faults/journal-damage.ts";
-import type { Place } from "../mutants/mutant.ts";
-import { watchedCore } from "../probes/core-probe.ts";
-import { WatchedEngine } from "../probes/engine-probe.ts";
-import { hashOfRows } from "../probes/machine-probe.ts";
-import { StampedMachine } from "../probes/timestamp-probe.ts";
+import type { MutantSite } from "../mutants/mutant.ts";
+import { probedCore } from "../probes/core-probe.ts";
+import { EngineProbe } from "../probes/engine-probe.ts";
+import { hashOfRows, MachineProbe } from "../probes/machine-probe.ts";
 import { tracedWire } from "../probes/traced-wire.ts";
-import type { NodeParts, NodeProcess, Seams } from "./assembly.ts";
+import type { NodeHooks, NodeParts, NodeProcess } from "./assembly.ts";
+import type { Endpoint, RouterRequest } from "./endpoint.ts";
 import { NodeClock } from "./node-clock.ts";
-import type { Asking, Port } from "./port.ts";
 import { SimLogger } from "./sim-logger.ts";
 import { openSimStorage } from "./sim-storage.ts";
 import { clusterName, type World } from "./world.ts";
@@ -45,11 +44,11 @@ export interface SimNodeOptions {
   /** Runs under the name of another node, on a copy of its disk. The checks of replicas do not apply to it. */
   readonly copy?: { readonly of: string; readonly disk: MemoryDisk };
   /** It stopped itself (R8), or was refused at joining. */
-  readonly onEnded: (why: string) => void;
+  readonly onExit: (why: string) => void;
 }
 
 /** A machine with a disk, and the node's process on it while it runs. */
-export class SimNode implements Port {
+export class SimNode implements Endpoint {
   readonly name: string;
   readonly #options: SimNodeOptions;
   readonly #random: Random;
@@ -115,14 +114,14 @@ export class SimNode implements Port {
     return this.#boot?.clock.paused ?? false;
   }
 
-  ask<T>(go: Asking<T>, done: (answer: T | undefined) => void): void {
+  request<T>(send: RouterRequest<T>, done: (answer: T | undefined) => void): void {
     const boot = this.#boot;
     invariant(boot?.process !== undefined, "calls go to nodes that are up");
     this.#callers.add(done);
     const { router } = boot.process;
     // The call comes over a socket, which nobody reads while the process sleeps.
     boot.clock.soon(() => {
-      go(router, (answer) => {
+      send(router, (answer) => {
         // What a process says while it is being killed, nobody hears.
         if (this.#boot !== boot) return;
         this.#callers.delete(done);
@@ -139,41 +138,41 @@ export class SimNode implements Port {
     this.#starts += 1;
     const { plan, network, trace, assembly, monitor, mutant } = world;
     const random = this.#random.fork(`start ${this.#starts}`);
-    const place: Place = { node: this.name, start: this.#starts, isCopy: copy !== undefined, random };
+    const site: MutantSite = { node: this.name, start: this.#starts, isCopy: copy !== undefined, random };
     const clock = new NodeClock(world.clock, random.fork("clock"), {
       driftPpm: random.below(2 * plan.driftPpmMax + 1) - plan.driftPpmMax,
       wallOffsetMicros: this.#wallOffsetMicros,
       pollMicrosMax: plan.pollMicrosMax,
       busy: random.fork("busy").chance(plan.busyShare),
     });
-    const storage = this.#openStorage(clock, random.fork("journal"), place);
+    const storage = this.#openStorage(clock, random.fork("journal"), site);
     if (storage === undefined) return;
     if (this.#isDamaged)
       monitor.report(new Violation("damaged disk", `${this.name} starts without what it had synced (R7)`));
     const nowMs = (): number => world.clock.nowMs();
     const newWire = (): Wire => {
       const wire = tracedWire(network.wire(this.name), this.name, trace, nowMs);
-      return mutant?.wire?.(wire, place) ?? wire;
+      return mutant?.wire?.(wire, site) ?? wire;
     };
     const wires = [newWire(), newWire()] as const;
-    const watched = copy === undefined ? new WatchedEngine(storage, this.diskName, monitor) : storage;
-    const engine = mutant?.engine?.(watched, place) ?? watched;
+    const probed = copy === undefined ? new EngineProbe(storage, this.diskName, monitor) : storage;
+    const engine = mutant?.engine?.(probed, site) ?? probed;
     const boot: Boot = {
       clock,
       wires,
-      engine: watched,
+      engine: probed,
       machines: new Map(),
       holders: [],
       process: undefined,
     };
     this.#boot = boot;
-    const seen: Clock = mutant?.clock?.(clock, place) ?? clock;
+    const nodeClock: Clock = mutant?.clock?.(clock, site) ?? clock;
     const parts: NodeParts = {
       name: copy?.of ?? this.name,
       cluster: clusterName,
       wire: wires[0],
       bulkWire: wires[1],
-      clock: seen,
+      clock: nodeClock,
       random,
       logger: new SimLogger({
         name: this.name,
@@ -188,31 +187,31 @@ export class SimNode implements Port {
       engine,
       timing: { ...plan.timing, ...mutant?.timing },
       limits: plan.limits,
-      seams: copy === undefined ? this.#seams(boot, place, seen) : plainSeams,
-      onFatal: (error) => this.#ended(boot, error.message),
+      seams: copy === undefined ? this.#hooks(boot, site, nodeClock) : noHooks,
+      onFatal: (error) => this.#onExit(boot, error.message),
     };
     trace.note(nowMs(), `${this.name} starts${this.#starts > 1 ? ` again (${this.#starts})` : ""}`);
     assembly.node(parts, (result) => {
       if (this.#boot !== boot) return;
       if (!result.ok) {
-        this.#ended(boot, result.refusal);
+        this.#onExit(boot, result.refusal);
         return;
       }
-      mutant?.node?.(result.made);
-      boot.process = result.made;
-      this.#nodeId = result.made.nodeId;
-      trace.note(nowMs(), `${this.name} runs as node ${result.made.nodeId}`);
+      mutant?.node?.(result.process);
+      boot.process = result.process;
+      this.#nodeId = result.process.nodeId;
+      trace.note(nowMs(), `${this.name} runs as node ${result.process.nodeId}`);
     });
   }
 
   /** Undefined where the disk takes nothing, or is known to be damaged: the process ends at once. */
-  #openStorage(clock: NodeClock, random: Random, place: Place): Engine | undefined {
-    const { world, onEnded } = this.#options;
+  #openStorage(clock: NodeClock, random: Random, site: MutantSite): Engine | undefined {
+    const { world, onExit } = this.#options;
     const { mutant } = world;
     try {
       return openSimStorage(this.#disk, clock, random, ({ base, files }) => ({
-        base: mutant?.base?.(base, place) ?? base,
-        files: mutant?.journalFiles?.(files, place) ?? files,
+        base: mutant?.base?.(base, site) ?? base,
+        files: mutant?.journalFiles?.(files, site) ?? files,
       }));
     } catch (error) {
       const isExpected =
@@ -220,40 +219,40 @@ export class SimNode implements Port {
         (this.#isDamaged && StorageError.is(error, "truncated_recovery"));
       if (!isExpected) throw error;
       world.trace.note(world.clock.nowMs(), `${this.name} does not start: ${error.message}`);
-      world.clock.after(0, () => onEnded(error.message));
+      world.clock.after(0, () => onExit(error.message));
       return undefined;
     }
   }
 
-  #ended(boot: Boot, why: string): void {
+  #onExit(boot: Boot, why: string): void {
     if (this.#boot !== boot) return;
-    const { world, onEnded } = this.#options;
+    const { world, onExit } = this.#options;
     world.trace.note(world.clock.nowMs(), `${this.name} ends: ${why}`);
     // Not from within its own call.
     world.clock.after(0, () => {
       if (this.#boot !== boot) return;
       this.kill({ keep: "all" });
-      onEnded(why);
+      onExit(why);
     });
   }
 
-  #seams(boot: Boot, place: Place, seen: Clock): Seams {
+  #hooks(boot: Boot, site: MutantSite, nodeClock: Clock): NodeHooks {
     const { monitor, mutant } = this.#options.world;
     const { diskName } = this;
     return {
       makeCore: (config, group) => {
-        const Base = mutant?.core?.(Core, group, place) ?? Core;
-        const Watched = watchedCore(Base, group, diskName, monitor);
-        const core = new Watched(config);
-        const holder = leaseHolder(core, group, seen);
+        const Base = mutant?.core?.(Core, group, site) ?? Core;
+        const Probed = probedCore(Base, group, diskName, monitor);
+        const core = new Probed(config);
+        const holder = leaseHolder(core, group, nodeClock);
         boot.holders.push(holder);
         monitor.leases.opened(holder);
         return core;
       },
       wrapMachine: (machine, group) => {
         boot.machines.set(group, machine);
-        const bent = mutant?.machine?.(machine, group, place) ?? machine;
-        return new StampedMachine(bent, group, this.name, monitor, () => boot.clock.wallMicros());
+        const mutated = mutant?.machine?.(machine, group, site) ?? machine;
+        return new MachineProbe(mutated, group, this.name, monitor, () => boot.clock.wallMicros());
       },
     };
   }
@@ -372,7 +371,7 @@ export class SimNode implements Port {
   /** Whether there is a state of the group on this disk, of a machine that is down too. */
   holds(group: GroupId): boolean {
     if (this.#boot === undefined && this.#isDamaged) return false;
-    const engine = this.#boot?.engine ?? openAtRest(this.#disk);
+    const engine = this.#boot?.engine ?? openOffline(this.#disk);
     const found = engine.get("meta", groupRow(metaTags.hostApplied, group)) !== undefined;
     if (this.#boot === undefined) void engine.close();
     return found;
@@ -402,7 +401,7 @@ export class SimNode implements Port {
   }
 }
 
-const plainSeams: Seams = { makeCore: (config) => new Core(config), wrapMachine: (machine) => machine };
+const noHooks: NodeHooks = { makeCore: (config) => new Core(config), wrapMachine: (machine) => machine };
 
 function leaseHolder(core: Core, group: GroupId, clock: Clock): LeaseHolder {
   return {
@@ -419,7 +418,7 @@ function leaseHolder(core: Core, group: GroupId, clock: Clock): LeaseHolder {
 }
 
 /** For a look at the disk of a machine that is down, be it full or failing. */
-function openAtRest(disk: MemoryDisk): Engine {
+function openOffline(disk: MemoryDisk): Engine {
   const { faults } = disk;
   const { failWrites, occupiedBytes } = faults;
   faults.failWrites = false;
@@ -434,7 +433,7 @@ function openAtRest(disk: MemoryDisk): Engine {
 
 /** Who the node is and which replicas it has, without their logs and data. */
 function copyIdentity(from: MemoryDisk, to: MemoryDisk): void {
-  const source = openAtRest(from);
+  const source = openOffline(from);
   const rangeOf = (tag: number): Range => ({
     family: "meta",
     start: Uint8Array.of(tag),
@@ -446,7 +445,7 @@ function copyIdentity(from: MemoryDisk, to: MemoryDisk): void {
 
 function copyRows(source: Engine, to: MemoryDisk, ranges: readonly Range[]): void {
   to.faults.syncDelayMs = () => 0;
-  const target = openAtRest(to);
+  const target = openOffline(to);
   const batch = target.batch();
   for (const range of ranges) {
     const { rows } = source.scan(range, { limit: Number.MAX_SAFE_INTEGER });

@@ -2,14 +2,14 @@ import { invariant } from "#runtime";
 import type { Wire } from "#transport";
 import { tracedWire } from "../probes/traced-wire.ts";
 import type { RouterProcess } from "./assembly.ts";
+import type { Endpoint, RouterRequest } from "./endpoint.ts";
 import { NodeClock } from "./node-clock.ts";
-import type { Asking, Port } from "./port.ts";
 import { SimLogger } from "./sim-logger.ts";
 import { stopGraceMs } from "./sim-node.ts";
 import { clusterName, type World } from "./world.ts";
 
 /** A stateless router's process. */
-export class SimRouter implements Port {
+export class SimRouter implements Endpoint {
   readonly name: string;
   readonly #world: World;
   #starts = 0;
@@ -33,10 +33,10 @@ export class SimRouter implements Port {
     return this.#boot?.process;
   }
 
-  ask<T>(go: Asking<T>, done: (answer: T | undefined) => void): void {
+  request<T>(send: RouterRequest<T>, done: (answer: T | undefined) => void): void {
     const router = this.#boot?.process?.router;
     invariant(router !== undefined, "calls go to routers that are up");
-    go(router, done);
+    send(router, done);
   }
 
   start(): void {
@@ -65,7 +65,7 @@ export class SimRouter implements Port {
       { name: this.name, cluster: clusterName, wire, bulkWire, clock, random, logger },
       (result) => {
         if (this.#boot !== boot) return;
-        if (result.ok) boot.process = result.made;
+        if (result.ok) boot.process = result.process;
         else this.kill();
       },
     );

@@ -35,11 +35,11 @@ export function openSimStorage(
   disk: MemoryDisk,
   clock: Clock,
   random: Random,
-  bend: (parts: StorageParts) => StorageParts = (parts) => parts,
+  mutate: (parts: StorageParts) => StorageParts = (parts) => parts,
 ): Engine {
   const opened = openMemory(disk, { clock });
   try {
-    const { base, files } = bend({ base: opened, files: new MemoryFiles(disk, clock) });
+    const { base, files } = mutate({ base: opened, files: new MemoryFiles(disk, clock) });
     return new JournaledEngine(new CachedEngine(base, cacheSize), { files, clock, random, limits });
   } catch (error) {
     void opened.close();

@@ -2,10 +2,10 @@ import { equalBytes, type GroupId, type ShardDescriptor } from "#proto";
 import type { PlacementView } from "../cluster/assembly.ts";
 import type { SimNode } from "../cluster/sim-node.ts";
 import type { World } from "../cluster/world.ts";
-import type { Reshape } from "./schedule.ts";
+import type { AdminAction } from "./schedule.ts";
 
 /** What is reshaped. */
-export interface Shape {
+export interface ClusterView {
   readonly nodes: () => readonly SimNode[];
   /** A shard by its place in order, from 0. */
   readonly shardAt: (number: number) => GroupId;
@@ -16,46 +16,46 @@ const adminTimeoutMs = 3000;
 const activateEveryMs = 500;
 
 /** Asks placement, through any node, for what operators ask for. Refusals are answers too. */
-export class Reshaper {
+export class AdminDriver {
   readonly counts: Record<string, number> = {};
   readonly #world: World;
-  readonly #shape: Shape;
+  readonly #cluster: ClusterView;
   #activatedAtMs = Number.NEGATIVE_INFINITY;
-  #asked = 0;
+  #requests = 0;
 
-  constructor(world: World, shape: Shape) {
+  constructor(world: World, cluster: ClusterView) {
     this.#world = world;
-    this.#shape = shape;
+    this.#cluster = cluster;
   }
 
   /** @returns what takes it back; undefined when there is nobody to ask */
-  begin(reshape: Reshape): (() => void) | undefined {
-    const node = (number: number): string | undefined => this.#shape.nodes()[number]?.name;
-    switch (reshape.kind) {
+  begin(action: AdminAction): (() => void) | undefined {
+    const node = (number: number): string | undefined => this.#cluster.nodes()[number]?.name;
+    switch (action.kind) {
       case "split": {
-        const id = this.#shape.shardAt(reshape.shard);
-        return this.#ask("shards.split", { id, ways: reshape.ways }) ? () => {} : undefined;
+        const id = this.#cluster.shardAt(action.shard);
+        return this.#submit("shards.split", { id, ways: action.ways }) ? () => {} : undefined;
       }
       case "merge":
-        return this.#merge(this.#shape.shardAt(reshape.shard));
+        return this.#merge(this.#cluster.shardAt(action.shard));
       case "move":
-        return this.#move(this.#shape.shardAt(reshape.shard), node(reshape.to));
+        return this.#move(this.#cluster.shardAt(action.shard), node(action.to));
       case "drain":
-        return this.#membership(node(reshape.node), "nodes.drain", "nodes.undrain");
+        return this.#membership(node(action.node), "nodes.drain", "nodes.undrain");
       case "decommission":
-        return this.#membership(node(reshape.node), "nodes.decommission", "nodes.recommission");
+        return this.#membership(node(action.node), "nodes.decommission", "nodes.recommission");
       default:
-        return this.#ask("rebalance", {}) ? () => {} : undefined;
+        return this.#submit("rebalance", {}) ? () => {} : undefined;
     }
   }
 
   /** From whichever replica there is to a node that has none. */
   #move(id: GroupId, to: string | undefined): (() => void) | undefined {
-    const from = this.#shape
+    const from = this.#cluster
       .nodes()
       .find(({ name, process }) => name !== to && process?.host.view(id) !== undefined);
     if (from === undefined || to === undefined) return undefined;
-    return this.#ask("shards.move", { id, from: from.name, to }) ? () => {} : undefined;
+    return this.#submit("shards.move", { id, from: from.name, to }) ? () => {} : undefined;
   }
 
   #merge(id: GroupId): (() => void) | undefined {
@@ -68,28 +68,28 @@ export class Reshaper {
         ? undefined
         : (shards.find((s) => isNext(shard, s)) ?? shards.find((s) => isNext(s, shard)));
     if (other === undefined) return undefined;
-    return this.#ask("shards.merge", { id, with: other.id }) ? () => {} : undefined;
+    return this.#submit("shards.merge", { id, with: other.id }) ? () => {} : undefined;
   }
 
   #placement(): PlacementView | undefined {
-    return this.#shape
+    return this.#cluster
       .nodes()
       .map(({ process }) => process?.placement())
       .find((seen) => seen !== undefined);
   }
 
   #membership(name: string | undefined, operation: string, opposite: string): (() => void) | undefined {
-    if (name === undefined || !this.#ask(operation, { name })) return undefined;
-    return () => void this.#ask(opposite, { name });
+    if (name === undefined || !this.#submit(operation, { name })) return undefined;
+    return () => void this.#submit(opposite, { name });
   }
 
   /** Live settings; asked again until it is taken. */
   configure(settings: Readonly<Record<string, unknown>>, done: () => void): void {
-    const ask = (): void => {
-      if (!this.#ask("config.set", { changes: settings }, (ok) => (ok ? done() : again()))) again();
+    const submit = (): void => {
+      if (!this.#submit("config.set", { changes: settings }, (ok) => (ok ? done() : again()))) again();
     };
-    const again = (): void => void this.#world.clock.after(100, ask);
-    ask();
+    const again = (): void => void this.#world.clock.after(100, submit);
+    submit();
   }
 
   /** Every node active again, with all that was begun ended; true once it is so. */
@@ -106,28 +106,28 @@ export class Reshaper {
     if (model === undefined || nowMs - this.#activatedAtMs < activateEveryMs) return;
     this.#activatedAtMs = nowMs;
     for (const { name, membership } of model.nodes) {
-      if (membership === "draining") this.#ask("nodes.undrain", { name });
-      else if (membership !== "active") this.#ask("nodes.recommission", { name });
+      if (membership === "draining") this.#submit("nodes.undrain", { name });
+      else if (membership !== "active") this.#submit("nodes.recommission", { name });
     }
   }
 
-  #ask(
+  #submit(
     operation: string,
     parameters: Readonly<Record<string, unknown>>,
     done: (ok: boolean) => void = () => {},
   ): boolean {
     const { clock, trace } = this.#world;
-    const doors = this.#shape.nodes().filter((node) => node.alive && !node.paused);
-    this.#asked += 1;
-    const door = doors[this.#asked % Math.max(1, doors.length)]?.process;
-    if (door === undefined) return false;
-    const asked = `${operation} ${JSON.stringify(parameters)}`;
-    trace.note(clock.nowMs(), `OPERATOR ${asked}`);
-    door.router.admin({ operation, parameters }, adminTimeoutMs, (outcome) => {
+    const available = this.#cluster.nodes().filter((node) => node.alive && !node.paused);
+    this.#requests += 1;
+    const entryNode = available[this.#requests % Math.max(1, available.length)]?.process;
+    if (entryNode === undefined) return false;
+    const request = `${operation} ${JSON.stringify(parameters)}`;
+    trace.note(clock.nowMs(), `OPERATOR ${request}`);
+    entryNode.router.admin({ operation, parameters }, adminTimeoutMs, (outcome) => {
       const ok = outcome.kind === "ok";
       const kind = ok ? operation : `${operation} refused`;
       this.counts[kind] = (this.counts[kind] ?? 0) + 1;
-      trace.note(clock.nowMs(), `${asked}: ${ok ? "taken" : JSON.stringify(outcome).slice(0, 160)}`);
+      trace.note(clock.nowMs(), `${request}: ${ok ? "taken" : JSON.stringify(outcome).slice(0, 160)}`);
       done(ok);
     });
     return true;

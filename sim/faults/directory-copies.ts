@@ -31,7 +31,7 @@ export class DirectoryCopies {
   }
 
   /** Copies the directory now, and starts the copy when it is out of date, unless `isOver` by then. */
-  begin(original: SimNode, fault: CopyFault, isOver: () => boolean): void {
+  begin(original: SimNode, fault: CopyFault, isCancelled: () => boolean): void {
     const { world, nodes } = this.#parts;
     const { nodeId } = original;
     const image = original.image();
@@ -42,7 +42,7 @@ export class DirectoryCopies {
       original.start();
     }
     const poll = (): void => {
-      if (isOver()) return;
+      if (isCancelled()) return;
       const others = nodes().filter((node) => node !== original);
       if (others.every(({ diskName }) => world.monitor.witnessed.get(diskName, nodeId) > image.sequence))
         this.#start(original, image.disk, fault);
@@ -60,7 +60,7 @@ export class DirectoryCopies {
       name: host,
       bootstrap: false,
       copy: { of: original.name, disk },
-      onEnded: () => {
+      onExit: () => {
         this.running.splice(this.running.indexOf(copy), 1);
         count("copyRejected");
       },
@@ -77,18 +77,18 @@ export class DirectoryCopies {
       fault.isolatedMs > 0 && (from === host) !== (to === host);
     world.clock.after(fault.isolatedMs, links.add({ applies: cut, link: { cut: true } }));
     copy.start();
-    this.#watch(copy);
+    this.#checkNeverLeads(copy);
   }
 
   /** A copy can only lead if other nodes have counted it, or if it has counted votes that were meant for the original. */
-  #watch(copy: SimNode): void {
+  #checkNeverLeads(copy: SimNode): void {
     const { clock, monitor } = this.#parts.world;
     if (!this.running.includes(copy)) return;
     const host = copy.process?.host;
     const led = host?.groups().find((group) => host.view(group)?.role === "leader");
     if (led !== undefined)
       monitor.report(new Violation("copied directory", `${copy.name} leads group ${led} (R1)`));
-    clock.after(pollMs, () => this.#watch(copy));
+    clock.after(pollMs, () => this.#checkNeverLeads(copy));
   }
 
   #note(text: string): void {

@@ -3,10 +3,10 @@ import type { SimNode } from "../cluster/sim-node.ts";
 import type { World } from "../cluster/world.ts";
 import type { DirectoryCopies } from "./directory-copies.ts";
 import type { Links } from "./links.ts";
-import type { CopyFault, Fault, Reshape, Target } from "./schedule.ts";
+import type { AdminAction, CopyFault, Fault, Target } from "./schedule.ts";
 
 /** What faults act on. */
-export interface FaultGround {
+export interface FaultContext {
   readonly world: World;
   readonly links: Links;
   readonly copies: DirectoryCopies;
@@ -19,26 +19,26 @@ export interface FaultGround {
   readonly replace: (gone: SimNode) => void;
   readonly transferLeader: (shard: number, to: SimNode) => void;
   /** @returns what takes it back; undefined when it could not be asked for */
-  readonly reshape: (reshape: Reshape) => (() => void) | undefined;
+  readonly reshape: (reshape: AdminAction) => (() => void) | undefined;
 }
 
 /** Makes the faults of a plan happen, counts them, and sets everything right at the end. */
-export class Faults {
+export class FaultInjector {
   readonly counts: Record<string, number> = {};
-  readonly #ground: FaultGround;
+  readonly #context: FaultContext;
   readonly #random: Random;
   /** How to end what is wrong now. */
   readonly #active = new Set<() => void>();
   #healed = false;
 
-  constructor(ground: FaultGround) {
-    this.#ground = ground;
-    this.#random = ground.world.random.fork("faults");
+  constructor(context: FaultContext) {
+    this.#context = context;
+    this.#random = context.world.random.fork("faults");
   }
 
   /** Arms all faults of the plan, from now on. */
   schedule(faults: readonly Fault[]): void {
-    for (const fault of faults) this.#ground.world.clock.after(fault.atMs, () => this.#inject(fault));
+    for (const fault of faults) this.#context.world.clock.after(fault.atMs, () => this.#inject(fault));
   }
 
   count(kind: string, times = 1): void {
@@ -47,14 +47,14 @@ export class Faults {
 
   #inject(fault: Fault): void {
     if (this.#healed) return;
-    const end = this.#begin(fault);
+    const end = this.#start(fault);
     if (end === undefined) return;
     this.count(fault.kind);
     const once = (): void => {
       if (this.#active.delete(once)) end();
     };
     this.#active.add(once);
-    this.#ground.world.clock.after(fault.forMs, once);
+    this.#context.world.clock.after(fault.forMs, once);
   }
 
   /** Faults stop: everything is set right, dead machines start. */
@@ -62,39 +62,35 @@ export class Faults {
     this.#healed = true;
     for (const end of [...this.#active]) end();
     this.#active.clear();
-    for (const node of this.#ground.nodes()) {
+    for (const node of this.#context.nodes()) {
       node.healDisk();
       if (node.paused) node.resume();
     }
   }
 
-  get healed(): boolean {
-    return this.#healed;
-  }
-
   #note(text: string): void {
-    this.#ground.world.trace.note(this.#ground.world.clock.nowMs(), `FAULT ${text}`);
+    this.#context.world.trace.note(this.#context.world.clock.nowMs(), `FAULT ${text}`);
   }
 
   #target(target: Target): SimNode | undefined {
-    if ("node" in target) return this.#ground.nodes()[target.node];
-    return this.#ground.leaderOf(target.leaderOf);
+    if ("node" in target) return this.#context.nodes()[target.node];
+    return this.#context.leaderOf(target.leaderOf);
   }
 
   /** @returns what ends it; undefined when it could not begin */
-  #begin(fault: Fault): (() => void) | undefined {
+  #start(fault: Fault): (() => void) | undefined {
     switch (fault.kind) {
       case "partition":
         return this.#partition(fault);
       case "natsRestart":
         this.#note(`the NATS server stops for ${fault.forMs} ms`);
-        this.#ground.world.network.stopServer();
-        return () => this.#ground.world.network.startServer();
+        this.#context.world.network.stopServer();
+        return () => this.#context.world.network.startServer();
       case "transferLeader": {
-        const to = this.#ground.nodes()[fault.to];
+        const to = this.#context.nodes()[fault.to];
         if (to === undefined) return undefined;
         this.#note(`leadership of shard ${fault.shard} to ${to.name}`);
-        this.#ground.transferLeader(fault.shard, to);
+        this.#context.transferLeader(fault.shard, to);
         return () => {};
       }
       case "split":
@@ -103,7 +99,7 @@ export class Faults {
       case "decommission":
       case "rebalance":
       case "merge":
-        return this.#ground.reshape(fault);
+        return this.#context.reshape(fault);
       case "wipe":
         return this.#wipe(fault);
       case "duplicateProcess":
@@ -112,16 +108,18 @@ export class Faults {
         // It is counted, and ends, only after the copy has started.
         return undefined;
       case "powerLoss":
-        return fault.all ? this.#blackout(fault.keep) : this.#die(this.#target(fault.target), fault.keep);
+        return fault.all ? this.#blackout(fault.keep) : this.#kill(this.#target(fault.target), fault.keep);
       default:
-        return this.#beginOnNode(fault);
+        return this.#startOnNode(fault);
     }
   }
 
-  #beginOnNode(
+  #startOnNode(
     fault: Exclude<
       Fault,
-      Reshape | CopyFault | { kind: "partition" | "natsRestart" | "transferLeader" | "wipe" | "powerLoss" }
+      | AdminAction
+      | CopyFault
+      | { kind: "partition" | "natsRestart" | "transferLeader" | "wipe" | "powerLoss" }
     >,
   ): (() => void) | undefined {
     const node = this.#target(fault.kind === "slowLink" ? fault.from : fault.target);
@@ -130,9 +128,9 @@ export class Faults {
       case "isolate":
         return this.#isolate(node);
       case "slowLink": {
-        const to = this.#ground.nodes()[fault.to]?.name;
+        const to = this.#context.nodes()[fault.to]?.name;
         this.#note(`slow link from ${node.name} to ${to}`);
-        return this.#ground.links.add({
+        return this.#context.links.add({
           applies: (from, other) => from === node.name && other === to,
           link: { delayMsMax: fault.delayMsMax, bytesPerMs: fault.bytesPerMs },
         });
@@ -147,21 +145,21 @@ export class Faults {
         node.jumpWall(fault.micros);
         return () => node.jumpWall(-fault.micros);
       case "crash":
-        return this.#die(node, "all");
+        return this.#kill(node, "all");
       case "disconnect":
         this.#note(`${node.name} loses its connections`);
-        this.#ground.world.network.disconnect(node.name);
+        this.#context.world.network.disconnect(node.name);
         return () => {};
       default:
-        return this.#hurtDisk(node, fault);
+        return this.#injectDiskFault(node, fault);
     }
   }
 
   #copy(fault: CopyFault): void {
     const node = this.#target(fault.target);
     // Until placement has its voters, a copy of the first node would be a quorum by itself.
-    if (node !== undefined && this.#ground.canLose(node))
-      this.#ground.copies.begin(node, fault, () => this.#healed);
+    if (node !== undefined && this.#context.canLose(node))
+      this.#context.copies.begin(node, fault, () => this.#healed);
   }
 
   #resume(node: SimNode): void {
@@ -169,7 +167,7 @@ export class Faults {
     node.resume();
   }
 
-  #hurtDisk(
+  #injectDiskFault(
     node: SimNode,
     fault: Extract<Fault, { kind: "slowDisk" | "failingDisk" | "fullDisk" }>,
   ): () => void {
@@ -187,14 +185,14 @@ export class Faults {
 
   #isolate(node: SimNode): () => void {
     this.#note(`${node.name} is cut off`);
-    return this.#ground.links.add({
+    return this.#context.links.add({
       applies: (from, to) => (from === node.name) !== (to === node.name),
       link: { cut: true },
     });
   }
 
   #partition(fault: Extract<Fault, { kind: "partition" }>): (() => void) | undefined {
-    const nodes = this.#ground.nodes();
+    const nodes = this.#context.nodes();
     const named = (numbers: readonly number[]): Set<string> =>
       new Set(numbers.flatMap((i) => nodes[i]?.name ?? []));
     const side = named(fault.side);
@@ -204,7 +202,7 @@ export class Faults {
     this.#note(
       `partition${across}: ${[...side].join(" ")}${bridge === undefined ? "" : ` with bridge ${bridge}`}`,
     );
-    return this.#ground.links.add({
+    return this.#context.links.add({
       applies: (from, to) => {
         if (from === bridge || to === bridge) return false;
         return fault.bothWays ? side.has(from) !== side.has(to) : side.has(from) && !side.has(to);
@@ -213,7 +211,7 @@ export class Faults {
     });
   }
 
-  #die(node: SimNode | undefined, keep: "all" | "random" | "none"): (() => void) | undefined {
+  #kill(node: SimNode | undefined, keep: "all" | "random" | "none"): (() => void) | undefined {
     if (node === undefined || !node.isUp) return undefined;
     this.#note(`${node.name} ${keep === "all" ? "crashes" : "loses power"}`);
     if (keep !== "all") this.count("unsyncedBatchesAtRisk", node.disk.unsyncedBatches);
@@ -222,7 +220,7 @@ export class Faults {
   }
 
   #blackout(keep: "random" | "none"): () => void {
-    const nodes = this.#ground.nodes().filter((node) => node.isUp);
+    const nodes = this.#context.nodes().filter((node) => node.isUp);
     this.#note("all nodes lose power");
     for (const node of nodes) node.kill({ keep });
     return () => {
@@ -235,13 +233,13 @@ export class Faults {
    * itself (R7); a new one takes its place.
    */
   #wipe(fault: Extract<Fault, { kind: "wipe" }>): (() => void) | undefined {
-    const node = this.#ground.nodes()[fault.node];
-    if (node === undefined || !this.#ground.canLose(node)) return undefined;
+    const node = this.#context.nodes()[fault.node];
+    if (node === undefined || !this.#context.canLose(node)) return undefined;
     node.kill({ keep: "none" });
     const isDamaged = fault.damaged && node.damage();
     if (!isDamaged) node.wipe();
     this.#note(`${node.name} ${isDamaged ? "has a damaged disk" : "loses its disk"}`);
     node.start();
-    return () => this.#ground.replace(node);
+    return () => this.#context.replace(node);
   }
 }

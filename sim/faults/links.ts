@@ -10,19 +10,19 @@ export interface LinkFault {
 export class Links {
   readonly #network: SimNetwork;
   readonly #hosts: () => readonly string[];
-  #usual: SimLink;
+  #defaultLink: SimLink;
   #faults: LinkFault[] = [];
 
-  constructor(network: SimNetwork, usual: SimLink, hosts: () => readonly string[]) {
+  constructor(network: SimNetwork, defaultLink: SimLink, hosts: () => readonly string[]) {
     this.#network = network;
-    this.#usual = usual;
+    this.#defaultLink = defaultLink;
     this.#hosts = hosts;
-    network.setDefaultLink(usual);
+    network.setDefaultLink(defaultLink);
   }
 
   /** What links are like where nothing is wrong. */
-  setUsual(link: SimLink): void {
-    this.#usual = link;
+  setDefault(link: SimLink): void {
+    this.#defaultLink = link;
     this.#network.setDefaultLink(link);
     this.refresh();
   }
@@ -42,7 +42,7 @@ export class Links {
     const hosts = this.#hosts();
     for (const from of hosts) {
       for (const to of hosts) {
-        const link = { ...this.#usual };
+        const link = { ...this.#defaultLink };
         for (const fault of this.#faults) if (fault.applies(from, to)) Object.assign(link, fault.link);
         this.#network.setLink(from, to, link);
       }

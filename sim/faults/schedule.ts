@@ -74,7 +74,7 @@ export type Fault = { readonly atMs: number; readonly forMs: number } & (
   | { readonly kind: "disconnect"; readonly target: Target }
   | { readonly kind: "natsRestart" }
   | { readonly kind: "transferLeader"; readonly shard: number; readonly to: number }
-  | Reshape
+  | AdminAction
   | Copy
 );
 
@@ -94,7 +94,7 @@ interface Copy {
 export type CopyFault = Extract<Fault, Copy>;
 
 /** What an operator asks placement for; no fault, but the worst time for one. Ended by its opposite, if it has one. */
-export type Reshape =
+export type AdminAction =
   | { readonly kind: "split"; readonly shard: number; readonly ways: number }
   | { readonly kind: "move"; readonly shard: number; readonly to: number }
   | { readonly kind: "drain"; readonly node: number }
@@ -118,15 +118,22 @@ export interface FaultSetting {
   };
 }
 
-const lasting: ReadonlySet<FaultKind> = new Set(["loss", "delay", "duplicate", "reorder", "drift", "repair"]);
+const wholeRunKinds: ReadonlySet<FaultKind> = new Set([
+  "loss",
+  "delay",
+  "duplicate",
+  "reorder",
+  "drift",
+  "repair",
+]);
 
-const copying: ReadonlySet<FaultKind> = new Set(["duplicateProcess", "diskRolledBack"]);
+const copyKinds: ReadonlySet<FaultKind> = new Set(["duplicateProcess", "diskRolledBack"]);
 
 /** Draws the events of a run: more kinds mean fewer of each, so that the cluster also gets to work. */
 export function planFaults(random: Random, kinds: readonly FaultKind[], setting: FaultSetting): Fault[] {
   // A machine that replaces a wiped one has never seen the original, so it could admit a copy.
-  const isExcluded = (kind: FaultKind): boolean => copying.has(kind) && kinds.includes("wipe");
-  const events = kinds.filter((kind) => !lasting.has(kind) && !isExcluded(kind));
+  const isExcluded = (kind: FaultKind): boolean => copyKinds.has(kind) && kinds.includes("wipe");
+  const events = kinds.filter((kind) => !wholeRunKinds.has(kind) && !isExcluded(kind));
   const faults: Fault[] = [];
   for (const kind of events) {
     const own = random.fork(kind);

@@ -3,8 +3,8 @@ import { type Kvorum, KvorumError, op, when } from "#client";
 import { type Random, seededRandom } from "#runtime";
 import { startTestCluster, type TestCluster } from "./mod.ts";
 
-/** `CHECK_SEEDS=1-200` searches on. */
-const [first = 1, last = first] = (process.env["CHECK_SEEDS"] ?? "1-2").split("-").map(Number);
+/** `SEED=1-200` searches on. */
+const [first = 1, last = first] = (process.env["SEED"] ?? "1-2").split("-").map(Number);
 const seeds = Array.from({ length: last - first + 1 }, (_, i) => first + i);
 
 const keys = ["a", "b", "{t}1", "{t}2", "{t}3", "n"];
@@ -25,7 +25,7 @@ class User {
     const kv = this.#kv;
     const key = this.#pick(keys);
     const ifRevision = this.#revision;
-    const deed = this.#pick<() => Promise<unknown>>([
+    const effect = this.#pick<() => Promise<unknown>>([
       async () => {
         this.#revision = (await kv.put(key, this.#pick(["x", "y", 5, { z: 1 }]))).revision;
       },
@@ -55,7 +55,7 @@ class User {
           ]),
         }),
     ]);
-    await deed().catch((error: unknown) => expect(KvorumError.is(error), String(error)).toBe(true));
+    await effect().catch((error: unknown) => expect(KvorumError.is(error), String(error)).toBe(true));
   }
 
   #pick<T>(from: readonly T[]): T {
@@ -77,16 +77,13 @@ async function disturb(cluster: TestCluster, random: Random): Promise<void> {
   }
 }
 
-it.each(seeds)(
-  "what a right cluster tells passes the check, whatever happens: CHECK_SEEDS=%i",
-  async (seed) => {
-    await using cluster = await startTestCluster({ seed });
-    const random = seededRandom(`users/${seed}`);
-    const busy = [1, 2, 3].map(async (name) => {
-      const user = new User(cluster.client({ timeout: "2s" }), random.fork(`${name}`));
-      for (let times = 0; times < 40; times++) await user.act();
-    });
-    await Promise.all([...busy, disturb(cluster, random)]);
-    await cluster.check();
-  },
-);
+it.each(seeds)("what a right cluster tells passes the check, whatever happens: SEED=%i", async (seed) => {
+  await using cluster = await startTestCluster({ seed });
+  const random = seededRandom(`users/${seed}`);
+  const busy = [1, 2, 3].map(async (name) => {
+    const user = new User(cluster.client({ timeout: "2s" }), random.fork(`${name}`));
+    for (let times = 0; times < 40; times++) await user.act();
+  });
+  await Promise.all([...busy, disturb(cluster, random)]);
+  await cluster.check();
+});

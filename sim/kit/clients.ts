@@ -1,26 +1,26 @@
 import type { KvorumOptions, Seams } from "#client";
 import type { Random, VirtualClock } from "#runtime";
-import type { Nights } from "./paused-time.ts";
+import type { PausedTime } from "./paused-time.ts";
 import type { Fetch } from "./real-world.ts";
-import type { Pace } from "./time-driver.ts";
+import type { TimeDriver } from "./time-driver.ts";
 
 export interface ClientWorld {
   readonly clock: VirtualClock;
   readonly random: Random;
-  readonly nights: Nights;
-  readonly pace: Pace;
+  readonly pausedTime: PausedTime;
+  readonly time: TimeDriver;
   readonly fetch: Fetch;
 }
 
 /** A client that lives in the cluster's time, so that its timeouts and pauses take none of the program's. */
-export function clientOptions({ clock, nights, random, pace, ...world }: ClientWorld): KvorumOptions {
+export function clientOptions({ clock, pausedTime, random, time, ...world }: ClientWorld): KvorumOptions {
   const seams: Partial<Seams> = {
-    nowMs: () => nights.awakeMs(),
+    nowMs: () => pausedTime.activeMs(),
     wallMs: () => clock.wallMicros() / 1_000,
     after(delayMs, run, isAwaited = false) {
-      const end = isAwaited ? pace.begin() : () => {};
-      const cancel = nights.after(delayMs, () => {
-        pace.stir();
+      const end = isAwaited ? time.begin() : () => {};
+      const cancel = pausedTime.after(delayMs, () => {
+        time.noteActivity();
         end();
         run();
       });

@@ -22,12 +22,12 @@ class KeyValues {
 export function withDistinctValues(operations: readonly Operation[]): readonly Operation[] {
   const keys = new Map<string, KeyValues>();
   for (const operation of [...operations].sort((a, b) => a.called.order - b.called.order)) {
-    for (const { key, call, told } of partsOf(operation, operation.answer ?? { kind: "unknown" })) {
+    for (const { key, call, observed } of partsOf(operation, operation.answer ?? { kind: "unknown" })) {
       const known = entryOf(keys, key, () => new KeyValues());
       if (call.kind === "increment") known.isCounter = true;
-      if (told?.kind === "found") known.seen.set(told.revision, told.value);
-      if (told?.kind === "put") known.given.add(told.revision);
-      if (call.kind === "put" && told === undefined) known.unresolved.push({ call, content: call.value });
+      if (observed?.kind === "found") known.seen.set(observed.revision, observed.value);
+      if (observed?.kind === "put") known.given.add(observed.revision);
+      if (call.kind === "put" && observed === undefined) known.unresolved.push({ call, content: call.value });
     }
   }
   const revisions = new Map<KeyCall, number>();
@@ -42,29 +42,29 @@ export function withDistinctValues(operations: readonly Operation[]): readonly O
     isCount(content) && keys.get(key)?.isCounter === true
       ? content
       : `${content} of ${revision ?? "no known revision"}`;
-  const callOf = <C extends Call>(key: string, call: C, told: KeyAnswer | undefined): C => {
+  const callOf = <C extends Call>(key: string, call: C, observed: KeyAnswer | undefined): C => {
     if (call.kind !== "put") return call;
-    const revision = told?.kind === "put" ? told.revision : revisions.get(call);
+    const revision = observed?.kind === "put" ? observed.revision : revisions.get(call);
     return { ...call, value: named(key, call.value, revision) };
   };
-  const answerOf = <A extends Answer>(key: string, answer: A): A =>
+  const responseOf = <A extends Answer>(key: string, answer: A): A =>
     answer.kind === "found" ? { ...answer, value: named(key, answer.value, answer.revision) } : answer;
 
   return operations.map((operation) => {
     const { key, call, answer } = operation;
     if (call.kind !== "transaction") {
-      const told = answer === undefined ? {} : { answer: answerOf(key, answer) };
-      return { ...operation, call: callOf(key, call, answer as KeyAnswer | undefined), ...told };
+      const observed = answer === undefined ? {} : { answer: responseOf(key, answer) };
+      return { ...operation, call: callOf(key, call, answer as KeyAnswer | undefined), ...observed };
     }
     const answers = answer?.kind === "ran" ? answer.answers : [];
     const parts = call.parts.map((part, i) => ({
       key: part.key,
       call: callOf(part.key, part.call, answers[i]),
     }));
-    const told =
+    const observed =
       answer?.kind === "ran"
-        ? { answer: { ...answer, answers: answers.map((one, i) => answerOf(parts[i]?.key ?? "", one)) } }
+        ? { answer: { ...answer, answers: answers.map((one, i) => responseOf(parts[i]?.key ?? "", one)) } }
         : {};
-    return { ...operation, call: { ...call, parts }, ...told };
+    return { ...operation, call: { ...call, parts }, ...observed };
   });
 }

@@ -8,7 +8,7 @@ import { Monitor } from "../probes/monitor.ts";
 import { Trace } from "../probes/trace.ts";
 
 /** Machines and network of a cluster, and who watches them. */
-export interface Ground {
+export interface Simulation {
   readonly cluster: SimCluster;
   readonly clock: VirtualClock;
   readonly random: Random;
@@ -17,14 +17,14 @@ export interface Ground {
 }
 
 /** A calm cluster takes a tenth of it, ms of its own time. */
-const formingMs = 60_000;
+const formTimeoutMs = 60_000;
 const mebibyte = 1024 * 1024;
 
 /**
  * Forms a cluster in one go.
  * @param wallMs - what all clocks read at the beginning, about
  */
-export function formCluster(seed: number, nodes: number, shards: number, wallMs: number): Ground {
+export function formCluster(seed: number, nodes: number, shards: number, wallMs: number): Simulation {
   const clock = new VirtualClock(Math.floor(wallMs) * 1_000);
   const random = seededRandom(`test/${seed}`);
   const trace = new Trace(false);
@@ -43,7 +43,7 @@ export function formCluster(seed: number, nodes: number, shards: number, wallMs:
     mutant: undefined,
   });
   cluster.start();
-  while (!cluster.isReady && clock.nowMs() < formingMs) clock.advance(5);
+  while (!cluster.isReady && clock.nowMs() < formTimeoutMs) clock.advance(5);
   if (monitor.violation !== undefined) throw monitor.violation;
   if (!cluster.isReady) throw new Error(`the cluster does not form: ${cluster.describeReadiness()}`);
   return { cluster, clock, random, trace, monitor };

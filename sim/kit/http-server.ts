@@ -2,7 +2,7 @@ import { type Behind, HttpServer } from "#router/http";
 import { type Clock, type Random, silentLogger } from "#runtime";
 import type { NodeProcess } from "../cluster/assembly.ts";
 
-export interface FrontOptions {
+export interface SocketlessServerOptions {
   readonly name: string;
   readonly process: NodeProcess;
   /** The process's, with whoever listens in between. */
@@ -13,26 +13,26 @@ export interface FrontOptions {
 
 export type ObservedRouter = Behind["router"];
 
-export interface Answer {
+export interface HttpResponse {
   readonly status: number;
   readonly headers: Headers;
   /** Whole, or in parts that go on until somebody ends them. */
-  readonly body: Uint8Array | Parts;
+  readonly body: Uint8Array | BodyStream;
 }
 
 /** A stream of Node's, which is events to this room. */
-export type Parts = NodeJS.ReadableStream;
+export type BodyStream = NodeJS.ReadableStream;
 
 /** Answers without an end. */
-const endless = /\/(watch|events)$/;
+const streamingPaths = /\/(watch|events)$/;
 
 /** The HTTP server of one node's process, asked without a socket. */
-export class Front {
+export class SocketlessServer {
   readonly #server: HttpServer;
   /** Takes requests; the first would come late otherwise. */
   readonly opened: Promise<unknown>;
 
-  constructor({ name, process, router, random, clock }: FrontOptions) {
+  constructor({ name, process, router, random, clock }: SocketlessServerOptions) {
     const isReady = (): boolean => process.ready();
     this.#server = new HttpServer({
       name,
@@ -56,27 +56,27 @@ export class Front {
   }
 
   /** @throws Error where the connection breaks, or `signal` ends it */
-  async ask(request: Request, body: Uint8Array, signal: AbortSignal): Promise<Answer> {
+  async send(request: Request, body: Uint8Array, signal: AbortSignal): Promise<HttpResponse> {
     const { pathname, search, host } = new URL(request.url);
-    const answer = await this.#server.inject({
+    const response = await this.#server.inject({
       method: request.method,
       url: pathname + search,
       headers: { ...Object.fromEntries(request.headers), host },
       ...(body.length === 0 ? {} : { payload: Buffer.from(body) }),
       payloadAsStream: true,
     });
-    const leave = (): void => void answer.raw.res.destroy();
-    if (signal.aborted) leave();
-    else signal.addEventListener("abort", leave, { once: true });
+    const destroy = (): void => void response.raw.res.destroy();
+    if (signal.aborted) destroy();
+    else signal.addEventListener("abort", destroy, { once: true });
     const headers = new Headers();
-    for (const [field, value] of Object.entries(answer.headers)) headers.set(field, String(value));
-    const parts = answer.stream();
-    const isEndless = answer.statusCode === 200 && endless.test(pathname);
-    return { status: answer.statusCode, headers, body: isEndless ? parts : await wholeOf(parts) };
+    for (const [field, value] of Object.entries(response.headers)) headers.set(field, String(value));
+    const parts = response.stream();
+    const isStreaming = response.statusCode === 200 && streamingPaths.test(pathname);
+    return { status: response.statusCode, headers, body: isStreaming ? parts : await readAll(parts) };
   }
 }
 
-async function wholeOf(parts: Parts): Promise<Uint8Array> {
+async function readAll(parts: BodyStream): Promise<Uint8Array> {
   const chunks: Buffer[] = [];
   for await (const chunk of parts) chunks.push(Buffer.from(chunk));
   return Buffer.concat(chunks);

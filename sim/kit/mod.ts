@@ -3,7 +3,7 @@
  * @module
  */
 import { formCluster } from "./form-cluster.ts";
-import { environmentSeed, outside } from "./real-world.ts";
+import { environmentSeed, realWorld } from "./real-world.ts";
 import { Cluster } from "./test-cluster.ts";
 import type { TestCluster, TestClusterOptions } from "./types.ts";
 
@@ -12,7 +12,7 @@ export type { TestCluster, TestClusterOptions, TestNode } from "./types.ts";
 /** Comes back when every shard has its leader and its replicas. */
 export async function startTestCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
   const { nodes = 3, shards = 4, seed = environmentSeed() ?? 1, clock = "virtual" } = options;
-  const cluster = new Cluster(seed, formCluster(seed, nodes, shards, outside.wallMs()), clock === "real");
+  const cluster = new Cluster(seed, formCluster(seed, nodes, shards, realWorld.wallMs()), clock === "real");
   for (const node of cluster.nodes) await node.open();
   return cluster;
 }

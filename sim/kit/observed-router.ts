@@ -7,20 +7,20 @@ export interface Observers {
   /** What a process says while it is being killed, nobody hears. */
   readonly isUp: () => boolean;
   /** Something leaves the cluster. */
-  readonly stir: () => void;
+  readonly noteActivity: () => void;
 }
 
 /** A node's router, with everything noted that users ask of it and are told. */
-export function observed(router: Router, { history, isUp, stir }: Observers): ObservedRouter {
-  const heard =
+export function observeRouter(router: Router, { history, isUp, noteActivity }: Observers): ObservedRouter {
+  const recording =
     <T>(note: (outcome: T) => void, done: (outcome: T) => void) =>
     (outcome: T): void => {
       if (!isUp()) return;
-      stir();
+      noteActivity();
       note(outcome);
       done(outcome);
     };
-  const unnoted = (): void => {};
+  const noRecord = (): void => {};
   return {
     get stats() {
       return router.stats;
@@ -31,27 +31,27 @@ export function observed(router: Router, { history, isUp, stir }: Observers): Ob
     get inFlightBytes() {
       return router.inFlightBytes;
     },
-    read: (intent, done) => router.read(intent, heard(history.read(intent), done)),
-    execute: (intent, done) => router.execute(intent, heard(history.program(intent), done)),
-    scan: (intent, done) => router.scan(intent, heard(history.scan(intent), done)),
-    view: (intent, done) => router.view(intent, heard(unnoted, done)),
+    read: (intent, done) => router.read(intent, recording(history.read(intent), done)),
+    execute: (intent, done) => router.execute(intent, recording(history.program(intent), done)),
+    scan: (intent, done) => router.scan(intent, recording(history.scan(intent), done)),
+    view: (intent, done) => router.view(intent, recording(noRecord, done)),
     deleteRange: (intent, done) => {
       history.rangeDelete(intent);
-      router.deleteRange(intent, heard(unnoted, done));
+      router.deleteRange(intent, recording(noRecord, done));
     },
     admin: (request, timeoutMs, done) => {
       history.admin(request);
-      router.admin(request, timeoutMs, heard(unnoted, done));
+      router.admin(request, timeoutMs, recording(noRecord, done));
     },
     watch: (intent, listener) => {
       router.watch(intent, {
         begun: (watch) => listener.begun(watch),
         event: (event, token) => {
-          stir();
+          noteActivity();
           return listener.event(event, token);
         },
         ended: (code, detail) => {
-          stir();
+          noteActivity();
           listener.ended(code, detail);
         },
       });

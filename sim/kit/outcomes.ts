@@ -4,13 +4,13 @@ import type { Answer, Call, KeyAnswer, KeyCall } from "../checker/history.ts";
 import { contentOf } from "./contents.ts";
 
 /** One thing asked, and what came of it; without an answer nobody knows. */
-export interface Told {
+export interface Exchange {
   readonly key: string;
   readonly call: Call;
   readonly answer?: Answer;
 }
 
-export function answerOfStored(stored: StoredValue): KeyAnswer {
+export function responseOfStored(stored: StoredValue): KeyAnswer {
   const { revision, expiresMs } = stored;
   return {
     kind: "found",
@@ -20,12 +20,12 @@ export function answerOfStored(stored: StoredValue): KeyAnswer {
   };
 }
 
-export interface NamedStep {
+export interface NamedOp {
   readonly key: string;
   readonly call: KeyCall;
 }
 
-export function namedStep(step: Step, keyOf: (key: Uint8Array) => string): NamedStep {
+export function namedOp(step: Step, keyOf: (key: Uint8Array) => string): NamedOp {
   const { key: bytes, ...call } = step;
   const key = keyOf(bytes);
   if (call.kind === "replace" && call.lifetime.kind === "kept") {
@@ -40,38 +40,38 @@ export function namedStep(step: Step, keyOf: (key: Uint8Array) => string): Named
 }
 
 /** The parts of a program that matter to a history. */
-export interface NamedProgram {
+export interface NamedTxn {
   /** A guard that a history knows, where there is one alone. */
   readonly guard?: { readonly key: string; readonly revision: number };
-  readonly steps: readonly NamedStep[];
-  readonly otherwise: readonly NamedStep[];
+  readonly steps: readonly NamedOp[];
+  readonly otherwise: readonly NamedOp[];
   readonly isSeries: boolean;
 }
 
 /** What may have been done where nobody was told. */
-export function toldNothing({ guard, steps, otherwise, isSeries }: NamedProgram): readonly Told[] {
+export function exchangesInDoubt({ guard, steps, otherwise, isSeries }: NamedTxn): readonly Exchange[] {
   const unknown = { kind: "unknown" } as const;
   return isSeries ? steps : [...joined(steps, unknown, guard), ...joined(otherwise, unknown, undefined)];
 }
 
-export function toldOfResult(program: NamedProgram, result: ProgramResult): readonly Told[] {
+export function exchangesOfResult(program: NamedTxn, result: ProgramResult): readonly Exchange[] {
   const { steps, otherwise, guard } = program;
   if (result.kind === "series") {
-    return steps.flatMap((step, i) => toldOfStep(step, result.results[i]));
+    return steps.flatMap((step, i) => exchangesOfOp(step, result.results[i]));
   }
   const chosen = result.succeeded ? steps : otherwise;
   if (result.kind === "failed") {
     const step = chosen[result.step];
-    return step === undefined ? [] : toldOfStep(step, { ...result, kind: "refused" });
+    return step === undefined ? [] : exchangesOfOp(step, { ...result, kind: "refused" });
   }
-  const answers = result.results.map(answerOfStep);
+  const answers = result.results.map(responseOfOp);
   const isReading = chosen.every(({ call }) => call.kind === "get");
   if (result.succeeded) return joined(chosen, { kind: "ran", held: true, answers }, guard);
   if (isReading) return joined(chosen, { kind: "ran", held: false, answers }, guard);
   return joined(chosen, { kind: "ran", held: true, answers }, undefined);
 }
 
-function joined(parts: readonly NamedStep[], answer: Answer, guard: NamedProgram["guard"]): readonly Told[] {
+function joined(parts: readonly NamedOp[], answer: Answer, guard: NamedTxn["guard"]): readonly Exchange[] {
   const [first] = parts;
   if (first === undefined) return [];
   if (parts.length === 1 && guard === undefined) {
@@ -81,15 +81,15 @@ function joined(parts: readonly NamedStep[], answer: Answer, guard: NamedProgram
   return [{ key: first.key, call, answer }];
 }
 
-function toldOfStep(step: NamedStep, result: StepResult | StepRefusal | undefined): readonly Told[] {
+function exchangesOfOp(step: NamedOp, result: StepResult | StepRefusal | undefined): readonly Exchange[] {
   if (result === undefined) return [];
-  if (result.kind !== "refused") return [{ ...step, answer: answerOfStep(result) }];
+  if (result.kind !== "refused") return [{ ...step, answer: responseOfOp(result) }];
   const { reason, revision } = result;
   if (reason === "not_found") return [{ ...step, answer: { kind: "absent" } }];
   // Of a value that is no number, or has no room for more, a history knows nothing.
   return reason === "precondition_failed" ? [{ ...step, answer: { kind: "conditionFailed", revision } }] : [];
 }
 
-function answerOfStep(result: StepResult): KeyAnswer {
-  return result.kind === "found" ? answerOfStored(result.stored) : result;
+function responseOfOp(result: StepResult): KeyAnswer {
+  return result.kind === "found" ? responseOfStored(result.stored) : result;
 }

@@ -4,9 +4,9 @@ import type { Cancel, VirtualClock } from "#runtime";
 const roundingMs = 1e-3;
 
 /** The cluster's time without what all slept through: clients run no timeouts over that. */
-export class Nights {
+export class PausedTime {
   readonly #clock: VirtualClock;
-  #sleptMs = 0;
+  #pausedMs = 0;
   /** Undefined while all are awake. */
   #sinceMs: number | undefined;
   /** What fell due in the sleep, to be set anew. */
@@ -22,26 +22,26 @@ export class Nights {
 
   end(): void {
     if (this.#sinceMs === undefined) return;
-    this.#sleptMs += this.#clock.nowMs() - this.#sinceMs;
+    this.#pausedMs += this.#clock.nowMs() - this.#sinceMs;
     this.#sinceMs = undefined;
     const late = this.#late;
     this.#late = [];
-    for (const setAnew of late) setAnew();
+    for (const reschedule of late) reschedule();
   }
 
-  awakeMs(): number {
-    return (this.#sinceMs ?? this.#clock.nowMs()) - this.#sleptMs;
+  activeMs(): number {
+    return (this.#sinceMs ?? this.#clock.nowMs()) - this.#pausedMs;
   }
 
   after(delayMs: number, run: () => void): Cancel {
-    const atMs = this.awakeMs() + delayMs;
+    const atMs = this.activeMs() + delayMs;
     let cancel: Cancel = () => {};
     let isCancelled = false;
     const wait = (): void => {
       if (isCancelled) return;
-      cancel = this.#clock.after(atMs - this.awakeMs(), () => {
+      cancel = this.#clock.after(atMs - this.activeMs(), () => {
         if (this.#sinceMs !== undefined) this.#late.push(wait);
-        else if (this.awakeMs() < atMs - roundingMs) wait();
+        else if (this.activeMs() < atMs - roundingMs) wait();
         else run();
       });
     };

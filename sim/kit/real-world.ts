@@ -3,7 +3,7 @@ const { setImmediate, setTimeout, performance } = globalThis;
 
 export type Fetch = typeof globalThis.fetch;
 
-export interface Outside {
+export interface RealWorld {
   /** Comes back when promises and streams have had their turn. */
   readonly turn: () => Promise<void>;
   /** @param keepsAlive - the process waits for it */
@@ -14,7 +14,7 @@ export interface Outside {
   readonly wallMs: () => number;
 }
 
-export const outside: Outside = {
+export const realWorld: RealWorld = {
   turn: () => new Promise((resolve) => setImmediate(resolve)),
   sleep: (ms, keepsAlive) =>
     new Promise((resolve) => {
@@ -26,7 +26,7 @@ export const outside: Outside = {
 };
 
 /** @throws Error where a test has replaced what the HTTP server moves on by: nothing would ever be answered */
-export function demandRealTurns(): void {
+export function requireRealSetImmediate(): void {
   if (globalThis.setImmediate === setImmediate) return;
   const way = 'vi.useFakeTimers({ toFake: ["Date", "setTimeout", "clearTimeout"] })';
   throw new Error(`the test cluster needs the real setImmediate: fake other timers alone, as by ${way}`);

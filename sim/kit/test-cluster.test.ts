@@ -136,10 +136,10 @@ describe("a test cluster", () => {
   });
 
   it("says what broke, and how to see it again", async () => {
-    const ground = formCluster(77, 1, 1, 0);
-    const cluster = new Cluster(77, ground, false);
+    const simulation = formCluster(77, 1, 1, 0);
+    const cluster = new Cluster(77, simulation, false);
     await expect(cluster.check()).resolves.toBeUndefined();
-    ground.monitor.report(new Violation("one leader per term", "there are two"));
+    simulation.monitor.report(new Violation("one leader per term", "there are two"));
     await expect(cluster.check()).rejects.toThrow(
       /^one leader per term: there are two\n.*KVORUM_TEST_SEED=77/,
     );
@@ -152,15 +152,15 @@ describe("a test cluster", () => {
       const kv = cluster.client();
       cluster.network({ drop: 0.1, delay: 3 });
       const { revision: first } = await kv.put("a", "first");
-      const told: unknown[] = [];
+      const observed: unknown[] = [];
       for (let i = 0; i < 10; i++) {
         if (i === 5) await (await cluster.leaderOf("a")).kill({ loseUnsynced: true });
         // Revisions are times, and the two runs begin at different ones.
         const { value, revision } = await kv.increment("b");
-        told.push([value, revision - first]);
+        observed.push([value, revision - first]);
       }
       await cluster.check();
-      return told;
+      return observed;
     };
     expect(await run()).toEqual(await run());
   });

@@ -3,33 +3,33 @@ import { type Clock, invariant, type Random } from "#runtime";
 import type { NodeProcess } from "../cluster/assembly.ts";
 import type { SimNode } from "../cluster/sim-node.ts";
 import { msOf } from "./duration.ts";
-import { Front } from "./http-server.ts";
-import { observed } from "./observed-router.ts";
-import type { Pace } from "./time-driver.ts";
+import { SocketlessServer } from "./http-server.ts";
+import { observeRouter } from "./observed-router.ts";
+import type { TimeDriver } from "./time-driver.ts";
 import type { TestNode } from "./types.ts";
 import type { UserHistory } from "./user-history.ts";
 
-export interface MachineOptions {
+export interface SimTestNodeOptions {
   readonly node: SimNode;
   readonly random: Random;
-  readonly pace: Pace;
+  readonly time: TimeDriver;
   readonly history: UserHistory;
   /** The cluster's time. */
   readonly clock: Clock;
 }
 
 /** How often a process that starts is looked at, ms of the cluster's time. */
-const lookEveryMs = 5;
-const startingMs = 60_000;
+const pollMs = 5;
+const startTimeoutMs = 60_000;
 
 /** A node's machine as tests handle it, with the HTTP server of the process that runs there now. */
-export class Machine implements TestNode {
-  readonly #options: MachineOptions;
-  #front: { readonly process: NodeProcess; readonly server: Front } | undefined;
+export class SimTestNode implements TestNode {
+  readonly #options: SimTestNodeOptions;
+  #server: { readonly process: NodeProcess; readonly server: SocketlessServer } | undefined;
   /** How far tests moved its clock, either way, ms. */
   movedMs = 0;
 
-  constructor(options: MachineOptions) {
+  constructor(options: SimTestNodeOptions) {
     this.#options = options;
   }
 
@@ -51,10 +51,10 @@ export class Machine implements TestNode {
   }
 
   async start(): Promise<void> {
-    const { node, pace } = this.#options;
+    const { node, time } = this.#options;
     node.start();
-    for (let ms = 0; node.process?.ready() !== true && ms < startingMs; ms += lookEveryMs) {
-      await pace.pass(lookEveryMs);
+    for (let ms = 0; node.process?.ready() !== true && ms < startTimeoutMs; ms += pollMs) {
+      await time.pass(pollMs);
     }
     await this.open();
   }
@@ -73,20 +73,20 @@ export class Machine implements TestNode {
   }
 
   /** @returns the HTTP server of the process that runs now; undefined where none does */
-  async open(): Promise<Front | undefined> {
-    const { node, random, pace, history, clock } = this.#options;
+  async open(): Promise<SocketlessServer | undefined> {
+    const { node, random, time, history, clock } = this.#options;
     const { process } = node;
     if (process === undefined) return undefined;
-    if (this.#front?.process !== process) {
-      const router = observed(process.router, {
+    if (this.#server?.process !== process) {
+      const router = observeRouter(process.router, {
         history,
         isUp: () => node.process === process,
-        stir: () => pace.stir(),
+        noteActivity: () => time.noteActivity(),
       });
-      const server = new Front({ name: this.name, process, router, random, clock });
-      this.#front = { process, server };
+      const server = new SocketlessServer({ name: this.name, process, router, random, clock });
+      this.#server = { process, server };
     }
-    const { server } = this.#front;
+    const { server } = this.#server;
     await server.opened;
     return server;
   }
@@ -96,12 +96,12 @@ export class Machine implements TestNode {
    * @param go - runs once the process has noticed; calls `end` with what came of it
    * @param done - hears that, or undefined where the process is gone before
    */
-  connect<T>(go: (end: (answer: T) => void) => void, done: (answer: T | undefined) => void): void {
-    const { node, pace } = this.#options;
+  connect<T>(send: (end: (answer: T) => void) => void, done: (answer: T | undefined) => void): void {
+    const { node, time } = this.#options;
     invariant(node.alive, "connections are made to processes that run");
-    node.ask<T>((_, end) => {
-      pace.stir();
-      go(end);
+    node.request<T>((_, end) => {
+      time.noteActivity();
+      send(end);
     }, done);
   }
 }

@@ -1,15 +1,15 @@
 import type { VirtualClock } from "#runtime";
-import type { Outside } from "./real-world.ts";
+import type { RealWorld } from "./real-world.ts";
 
 /** How the cluster's time goes on beside a program that knows nothing of it. */
-export interface Pace {
+export interface TimeDriver {
   /** Somebody waits for the cluster: time goes on. @returns says that he no longer does */
   begin(): () => void;
   /** Something leaves the cluster, or comes to it. Before time goes on, the program may do what follows from it. */
-  stir(): void;
+  noteActivity(): void;
   /** Somebody listens without waiting for anything in particular. @returns says that he no longer does */
   listen(): () => void;
-  readonly isListenedTo: boolean;
+  readonly hasOpenStreams: boolean;
   /** Comes back when so much of the cluster's time has passed. */
   pass(ms: number): Promise<void>;
   /** As `pass`, without waiting for the program's clock. */
@@ -18,9 +18,9 @@ export interface Pace {
   stop(): void;
 }
 
-export interface PaceOptions {
+export interface TimeDriverOptions {
   readonly clock: VirtualClock;
-  readonly outside: Outside;
+  readonly realWorld: RealWorld;
   /** Product code threw: that is a bug. */
   readonly onError: (error: unknown) => void;
 }
@@ -30,7 +30,7 @@ const quietTurns = 4;
 /** Events between two looks at the program. */
 const burstEvents = 1_000;
 /** So long after a call those who listen hear what came of it, ms of the cluster's time. */
-const echoMs = 50;
+const watchGraceMs = 50;
 /** A program that has done nothing for so long waits for what it listens to, ms. */
 const idleMs = 20;
 
@@ -38,34 +38,34 @@ const idleMs = 20;
  * Time stands while the program works, and flies while it waits for an answer. So what happens is decided by the seed and by
  * what the program does, however fast the machine is.
  */
-export class VirtualPace implements Pace {
-  readonly #options: PaceOptions;
+export class VirtualTimeDriver implements TimeDriver {
+  readonly #options: TimeDriverOptions;
   #waiting = 0;
   #listening = 0;
   /** Grows with all that goes on between the program and the cluster. */
-  #stirs = 0;
+  #activity = 0;
   /** As it was when the program last had nothing more to do. */
   #settled = 0;
   #isRunning = false;
   #isFollowing = false;
 
-  constructor(options: PaceOptions) {
+  constructor(options: TimeDriverOptions) {
     this.#options = options;
   }
 
   begin(): () => void {
     const { clock } = this.#options;
     return this.#wait((end) => {
-      if (this.#listening > 0) clock.after(echoMs, end);
+      if (this.#listening > 0) clock.after(watchGraceMs, end);
       else end();
     });
   }
 
-  stir(): void {
-    this.#stirs += 1;
+  noteActivity(): void {
+    this.#activity += 1;
   }
 
-  get isListenedTo(): boolean {
+  get hasOpenStreams(): boolean {
     return this.#listening > 0;
   }
 
@@ -94,10 +94,10 @@ export class VirtualPace implements Pace {
   /** @param atEnd - does what it is given when time need not go on any more */
   #wait(atEnd: (end: () => void) => void): () => void {
     this.#waiting += 1;
-    this.stir();
+    this.noteActivity();
     if (!this.#isRunning) void this.#run();
     return once(() => {
-      this.stir();
+      this.noteActivity();
       atEnd(() => {
         this.#waiting -= 1;
       });
@@ -108,18 +108,18 @@ export class VirtualPace implements Pace {
     this.#isRunning = true;
     while (this.#waiting > 0) {
       await this.#quiet();
-      const isOver = (): boolean => this.#waiting === 0 || this.#stirs !== this.#settled;
-      if (!burst(this.#options, isOver)) await this.#options.outside.sleep(1, true);
+      const isOver = (): boolean => this.#waiting === 0 || this.#activity !== this.#settled;
+      if (!burst(this.#options, isOver)) await this.#options.realWorld.sleep(1, true);
     }
     this.#isRunning = false;
   }
 
   /** Waits until the program does nothing more by itself. */
   async #quiet(): Promise<void> {
-    const { turn } = this.#options.outside;
+    const { turn } = this.#options.realWorld;
     await turn();
-    while (this.#stirs !== this.#settled) {
-      this.#settled = this.#stirs;
+    while (this.#activity !== this.#settled) {
+      this.#settled = this.#activity;
       for (let turns = 0; turns < quietTurns; turns++) await turn();
     }
   }
@@ -128,17 +128,17 @@ export class VirtualPace implements Pace {
   async #follow(): Promise<void> {
     this.#isFollowing = true;
     while (this.#listening > 0) {
-      const before = this.#stirs;
-      await this.#options.outside.sleep(idleMs, true);
-      if (this.#stirs === before && this.#waiting === 0) await this.pass(idleMs);
+      const before = this.#activity;
+      await this.#options.realWorld.sleep(idleMs, true);
+      if (this.#activity === before && this.#waiting === 0) await this.pass(idleMs);
     }
     this.#isFollowing = false;
   }
 }
 
 /** The cluster's time is the program's, and whatever it was put ahead by. */
-export class RealPace implements Pace {
-  readonly #options: PaceOptions;
+export class RealTimeDriver implements TimeDriver {
+  readonly #options: TimeDriverOptions;
   /** What the program's clock read at the cluster's zero. */
   #zeroMs: number;
   /** Of those who wait or listen. */
@@ -147,9 +147,9 @@ export class RealPace implements Pace {
   #isRunning = false;
   #isStopped = false;
 
-  constructor(options: PaceOptions) {
+  constructor(options: TimeDriverOptions) {
     this.#options = options;
-    this.#zeroMs = options.outside.nowMs() - options.clock.nowMs();
+    this.#zeroMs = options.realWorld.nowMs() - options.clock.nowMs();
     void this.#run();
   }
 
@@ -161,7 +161,7 @@ export class RealPace implements Pace {
     });
   }
 
-  stir(): void {}
+  noteActivity(): void {}
 
   listen(): () => void {
     const end = this.begin();
@@ -172,7 +172,7 @@ export class RealPace implements Pace {
     });
   }
 
-  get isListenedTo(): boolean {
+  get hasOpenStreams(): boolean {
     return this.#listening > 0;
   }
 
@@ -190,16 +190,16 @@ export class RealPace implements Pace {
   }
 
   async #run(): Promise<void> {
-    const { clock, outside } = this.#options;
+    const { clock, realWorld } = this.#options;
     this.#isRunning = true;
     while (!this.#isStopped || this.#others > 0) {
-      const untilMs = outside.nowMs() - this.#zeroMs;
+      const untilMs = realWorld.nowMs() - this.#zeroMs;
       if (burst(this.#options, () => false, untilMs)) {
-        await outside.turn();
+        await realWorld.turn();
         continue;
       }
       clock.advance(untilMs - clock.nowMs());
-      await outside.sleep(1, this.#others > 0);
+      await realWorld.sleep(1, this.#others > 0);
     }
     this.#isRunning = false;
   }
@@ -207,7 +207,7 @@ export class RealPace implements Pace {
 
 /** Has some events happen. @returns false where none was left */
 function burst(
-  { clock, onError }: PaceOptions,
+  { clock, onError }: TimeDriverOptions,
   isOver: () => boolean,
   untilMs = Number.POSITIVE_INFINITY,
 ): boolean {

@@ -8,18 +8,18 @@ const keyspace = "default";
 const served = { attempts: 1 };
 
 /** Somebody who writes and reads one key, and is told what a test says. */
-class Teller {
+class ScriptedUser {
   readonly history = new UserHistory(() => this.nowMs++);
   nowMs = 0;
 
-  put(value: string, told: number | "unknown" | "not_applied"): this {
+  put(value: string, script: number | "unknown" | "not_applied"): this {
     const step = { kind: "put", key: bytes("a"), value: bytes(value), contentType: "text/plain" } as const;
     const program = { guards: [], steps: [step], otherwise: [], isSeries: true } as const;
     const end = this.history.program({ keyspace, program });
-    if (typeof told === "number") {
-      const results = [{ kind: "put", revision: told }] as const;
+    if (typeof script === "number") {
+      const results = [{ kind: "put", revision: script }] as const;
       end({ ...served, kind: "ran", answer: { kind: "series", results }, replayed: false });
-    } else end({ ...served, kind: "failed", code: "timeout", detail: "", outcome: told });
+    } else end({ ...served, kind: "failed", code: "timeout", detail: "", outcome: script });
     return this;
   }
 
@@ -38,7 +38,7 @@ class Teller {
   /** A page over all keys. */
   scan(values: readonly StoredValue[]): this {
     const range = { start: bytes(""), end: bytes("") };
-    const wish = {
+    const options = {
       range,
       reverse: false,
       keysOnly: false,
@@ -47,7 +47,7 @@ class Teller {
       consistency: "linearizable",
     } as const;
     const items = values.map((value) => ({ key: bytes("a"), stored: value }));
-    const end = this.history.scan({ keyspace, ...wish, timeoutMs: 1_000 });
+    const end = this.history.scan({ keyspace, ...options, timeoutMs: 1_000 });
     end({ kind: "scanned", items, clockMicros: 0, shards: [], nodes: [] });
     return this;
   }
@@ -56,36 +56,42 @@ class Teller {
 const stored = (value: string, revision: number): StoredValue => ({
   ...{ value: bytes(value), revision, contentType: "text/plain" },
 });
-const check = ({ history }: Teller): void => checkHistory(history.joined(), {});
+const check = ({ history }: ScriptedUser): void => checkHistory(history.joined(), {});
 
 describe("what users were told", () => {
   it.each([
-    { name: "a write is read", told: () => new Teller().put("x", 1).get("x", 1) },
-    { name: "the same is written twice", told: () => new Teller().put("x", 1).put("x", 2).get("x", 2) },
-    { name: "a write of unknown end shows", told: () => new Teller().put("x", "unknown").get("x", 5) },
+    { name: "a write is read", script: () => new ScriptedUser().put("x", 1).get("x", 1) },
+    {
+      name: "the same is written twice",
+      script: () => new ScriptedUser().put("x", 1).put("x", 2).get("x", 2),
+    },
+    {
+      name: "a write of unknown end shows",
+      script: () => new ScriptedUser().put("x", "unknown").get("x", 5),
+    },
     {
       name: "a write of unknown end does not show",
-      told: () => new Teller().put("x", "unknown").get(undefined),
+      script: () => new ScriptedUser().put("x", "unknown").get(undefined),
     },
-    { name: "a scan shows it", told: () => new Teller().put("x", 1).scan([stored("x", 1)]) },
-  ])("must pass: $name", ({ told }) => expect(() => check(told())).not.toThrow());
+    { name: "a scan shows it", script: () => new ScriptedUser().put("x", 1).scan([stored("x", 1)]) },
+  ])("must pass: $name", ({ script }) => expect(() => check(script())).not.toThrow());
 
   it.each([
-    { name: "an acknowledged write is lost", told: () => new Teller().put("x", 1).get(undefined) },
-    { name: "an older value is read", told: () => new Teller().put("x", 1).put("y", 2).get("x", 1) },
+    { name: "an acknowledged write is lost", script: () => new ScriptedUser().put("x", 1).get(undefined) },
+    { name: "an older value is read", script: () => new ScriptedUser().put("x", 1).put("y", 2).get("x", 1) },
     {
       name: "the older of two equal values is read",
-      told: () => new Teller().put("x", 1).put("x", 2).get("x", 1),
+      script: () => new ScriptedUser().put("x", 1).put("x", 2).get("x", 1),
     },
-    { name: "what was never written is read", told: () => new Teller().put("x", 1).get("z", 2) },
+    { name: "what was never written is read", script: () => new ScriptedUser().put("x", 1).get("z", 2) },
     {
       name: "what was called not applied shows (R24)",
-      told: () => new Teller().put("x", "not_applied").get("x", 1),
+      script: () => new ScriptedUser().put("x", "not_applied").get("x", 1),
     },
     {
       name: "what has shown is gone",
-      told: () => new Teller().put("x", "unknown").get("x", 1).get(undefined),
+      script: () => new ScriptedUser().put("x", "unknown").get("x", 1).get(undefined),
     },
-    { name: "a scan leaves it out", told: () => new Teller().put("x", 1).scan([]) },
-  ])("must fail: $name", ({ told }) => expect(() => check(told())).toThrow("lineariz"));
+    { name: "a scan leaves it out", script: () => new ScriptedUser().put("x", 1).scan([]) },
+  ])("must fail: $name", ({ script }) => expect(() => check(script())).toThrow("lineariz"));
 });

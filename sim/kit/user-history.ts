@@ -14,31 +14,31 @@ import { coveredRange } from "../workload/scans.ts";
 import { nameOfKey } from "./contents.ts";
 import { withDistinctValues } from "./distinct-values.ts";
 import {
-  answerOfStored,
-  type NamedProgram,
-  namedStep,
-  type Told,
-  toldNothing,
-  toldOfResult,
+  type Exchange,
+  exchangesInDoubt,
+  exchangesOfResult,
+  type NamedTxn,
+  namedOp,
+  responseOfStored,
 } from "./outcomes.ts";
 
 /** A write that may be under way, under one id in several copies. */
 interface Write {
   readonly called: Moment;
-  readonly program: NamedProgram;
+  readonly program: NamedTxn;
   /** Copies that may have done something. */
   inDoubt: number;
 }
 
 /** Something that touched all keys of a range, whichever these were. */
-interface Sweep {
+interface RangeOperation {
   readonly called: Moment;
   readonly returned?: Moment;
   readonly keyspace: string;
   readonly range: KeyRange;
   /** By name: what else is known of some. */
   readonly except: ReadonlySet<string>;
-  readonly told: Omit<Told, "key">;
+  readonly exchange: Omit<Exchange, "key">;
 }
 
 /** All that users asked of a cluster's keys, through any node, and what they were told. */
@@ -47,7 +47,7 @@ export class UserHistory {
   readonly #operations: Operation[] = [];
   readonly #writes = new Set<Write>();
   readonly #writesById = new Map<string, Write>();
-  readonly #sweeps: Sweep[] = [];
+  readonly #rangeOperations: RangeOperation[] = [];
   /** By name; what users call them. */
   readonly #keys = new Map<string, { readonly keyspace: string; readonly key: Uint8Array }>();
   /** Somebody removed them whole: what is there later may be a new one's, or not. */
@@ -74,7 +74,7 @@ export class UserHistory {
       if (outcome.kind === "failed") return;
       const { stalenessMs } = outcome;
       const answer: KeyAnswer =
-        outcome.kind === "absent" ? { kind: "absent" } : answerOfStored(outcome.stored);
+        outcome.kind === "absent" ? { kind: "absent" } : responseOfStored(outcome.stored);
       const staleness = stalenessMs === undefined ? {} : { stalenessMs };
       this.#add(called, this.#moment(), { key, call, answer: { ...answer, ...staleness } });
     };
@@ -94,7 +94,8 @@ export class UserHistory {
       }
       if (!this.#writes.delete(write)) return;
       const returned = this.#moment();
-      for (const told of toldOfResult(write.program, outcome.answer)) this.#add(write.called, returned, told);
+      for (const exchange of exchangesOfResult(write.program, outcome.answer))
+        this.#add(write.called, returned, exchange);
     };
   }
 
@@ -112,18 +113,18 @@ export class UserHistory {
         const key = this.#name(keyspace, bytes);
         found.add(key);
         if (keysOnly) continue;
-        this.#add(called, returned, { key, call, answer: { ...answerOfStored(stored), ...staleness } });
+        this.#add(called, returned, { key, call, answer: { ...responseOfStored(stored), ...staleness } });
       }
-      const told = { call, answer: { kind: "absent", ...staleness } } as const;
+      const exchange = { call, answer: { kind: "absent", ...staleness } } as const;
       const covered = coveredRange(range, reverse, rest);
-      this.#sweeps.push({ called, returned, keyspace, range: covered, except: found, told });
+      this.#rangeOperations.push({ called, returned, keyspace, range: covered, except: found, exchange });
     };
   }
 
   /** Whatever is said of it, keys may go one by one from now on. */
   rangeDelete({ keyspace, range }: RangeDeleteIntent): void {
-    const told = { call: { kind: "delete" } } as const;
-    this.#sweeps.push({ called: this.#moment(), keyspace, range, except: new Set(), told });
+    const exchange = { call: { kind: "delete" } } as const;
+    this.#rangeOperations.push({ called: this.#moment(), keyspace, range, except: new Set(), exchange });
   }
 
   admin({ operation, parameters }: AdminRequest): void {
@@ -133,16 +134,16 @@ export class UserHistory {
   /** As the checker wants it: apart where keys have nothing to do with each other. */
   joined(): Pick<History, "registers" | "of"> {
     const operations = [...this.#operations];
-    const add = (called: Moment, returned: Moment | undefined, told: Told): void => {
-      operations.push(this.#operation(operations.length, called, returned, told));
+    const add = (called: Moment, returned: Moment | undefined, exchange: Exchange): void => {
+      operations.push(this.#operation(operations.length, called, returned, exchange));
     };
     for (const { called, program, inDoubt } of this.#writes) {
-      if (inDoubt > 0) for (const told of toldNothing(program)) add(called, undefined, told);
+      if (inDoubt > 0) for (const exchange of exchangesInDoubt(program)) add(called, undefined, exchange);
     }
-    for (const { called, returned, keyspace, range, except, told } of this.#sweeps) {
+    for (const { called, returned, keyspace, range, except, exchange } of this.#rangeOperations) {
       for (const [key, known] of this.#keys) {
         const isIn = known.keyspace === keyspace && inRange(known.key, range.start, range.end);
-        if (isIn && !except.has(key)) add(called, returned, { ...told, key });
+        if (isIn && !except.has(key)) add(called, returned, { ...exchange, key });
       }
     }
     const known = operations.filter(({ key }) => !this.#isRemoved(key));
@@ -176,8 +177,8 @@ export class UserHistory {
       called: this.#moment(),
       program: {
         ...(isKnown ? { guard: { key: keyOf(guard.key), revision: guard.revision } } : {}),
-        steps: steps.map((step) => namedStep(step, keyOf)),
-        otherwise: otherwise.map((step) => namedStep(step, keyOf)),
+        steps: steps.map((step) => namedOp(step, keyOf)),
+        otherwise: otherwise.map((step) => namedOp(step, keyOf)),
         isSeries,
       },
       inDoubt: 0,
@@ -197,12 +198,12 @@ export class UserHistory {
     return { ms: this.#nowMs(), order: this.#order++ };
   }
 
-  #add(called: Moment, returned: Moment, told: Told): void {
-    this.#operations.push(this.#operation(this.#operations.length, called, returned, told));
+  #add(called: Moment, returned: Moment, exchange: Exchange): void {
+    this.#operations.push(this.#operation(this.#operations.length, called, returned, exchange));
   }
 
-  #operation(id: number, called: Moment, returned: Moment | undefined, told: Told): Operation {
-    return { id, client: "user", called, ...(returned === undefined ? {} : { returned }), ...told };
+  #operation(id: number, called: Moment, returned: Moment | undefined, exchange: Exchange): Operation {
+    return { id, client: "user", called, ...(returned === undefined ? {} : { returned }), ...exchange };
   }
 }
 

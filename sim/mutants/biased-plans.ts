@@ -70,7 +70,7 @@ export const manyReads: (plan: Plan) => Plan = (plan: Plan): Plan => ({
 });
 
 /** A leader that some still hear and others do not: what leases are for. */
-export const withSplitViews: (plan: Plan) => Plan = (plan: Plan): Plan => {
+export const withPartialPartitions: (plan: Plan) => Plan = (plan: Plan): Plan => {
   const faults = Array.from({ length: 6 }, (_, i) => ({
     kind: "partition" as const,
     atMs: 300 + i * Math.floor(plan.faultMs / 7),
@@ -96,13 +96,13 @@ function isolateLeaders(plan: Plan, scale: number, times: number, callTimeoutMs:
 }
 
 /** Logs that part often. */
-export const withPartedLogs: (plan: Plan) => Plan = (plan) => isolateLeaders(plan, 0.25, 8, 300);
+export const withDivergentLogs: (plan: Plan) => Plan = (plan) => isolateLeaders(plan, 0.25, 8, 300);
 
 /**
  * Times in which routers find the new leader while the old one still believes to lead: they look elsewhere
  * after a fixed patience, which must be short against an election.
  */
-export const withOldLeaders: (plan: Plan) => Plan = (plan) => isolateLeaders(plan, 1, 4, 1000);
+export const withStaleLeaders: (plan: Plan) => Plan = (plan) => isolateLeaders(plan, 1, 4, 1000);
 
 function timesOf(scale: number): Partial<Plan["timing"]> {
   return {
@@ -135,7 +135,7 @@ export const withRetries: (plan: Plan) => Plan = (plan) => ({
  * Nothing goes wrong but that answers get lost, while many write and read: routers ask again a second later, and what
  * has become of the shards by then is all that the run is about.
  */
-export const withLostAnswers: (plan: Plan) => Plan = (plan) => ({
+export const withLostResponses: (plan: Plan) => Plan = (plan) => ({
   ...plan,
   clients: 12,
   thinkMsMax: 5,
@@ -146,18 +146,18 @@ export const withLostAnswers: (plan: Plan) => Plan = (plan) => ({
 });
 
 /** TTLs, counters and transactions, on few keys. */
-export const withPrograms: (plan: Plan) => Plan = (plan) => ({
+export const withTransactions: (plan: Plan) => Plan = (plan) => ({
   ...plan,
   partition: "hash",
   keys: Math.min(plan.keys, 3),
   counters: 2,
   pairs: 2,
   thinkMsMax: Math.min(plan.thinkMsMax, 20),
-  mix: { ...plan.mix, put: 2, get: 4, puttingTtl: 3, touch: 1, increment: 3, transaction: 4 },
+  mix: { ...plan.mix, put: 2, get: 4, putWithTtl: 3, touch: 1, increment: 3, transaction: 4 },
 });
 
 /** Requests that come a second time when their callers have long been answered. */
-export const withLateCopies: (plan: Plan) => Plan = (plan) => ({
+export const withLateDuplicates: (plan: Plan) => Plan = (plan) => ({
   ...plan,
   keys: Math.min(plan.keys, 3),
   thinkMsMax: Math.min(plan.thinkMsMax, 5),
@@ -201,7 +201,7 @@ export const withStaleRouters: (plan: Plan) => Plan = (plan) => ({
 
 /** Wall clocks far from true, now and then, and leaders that change. */
 export const withClockJumps: (plan: Plan) => Plan = (plan) =>
-  withSplitViews(
+  withPartialPartitions(
     withFaults((i, atMs, { nodes }) => ({
       kind: "clockJump",
       atMs,
@@ -318,11 +318,11 @@ export const withOneFullDisk: (plan: Plan) => Plan = (plan) =>
  * The first and the last node reach each other only through the one between. No group sleeps: whoever wakes one there may take
  * its leadership along.
  */
-export const withDetour: (plan: Plan) => Plan = (plan) => {
-  const bent = withOnly(
+export const withRelayOnlyPath: (plan: Plan) => Plan = (plan) => {
+  const biased = withOnly(
     plan,
     { kind: "partition", atMs: 10, forMs: plan.faultMs, side: [0], bothWays: true, bridge: 1 },
     { callTimeoutMs: 5000, servesAfterMs: 0, mix: { ...noCalls, put: 5, get: 2 } },
   );
-  return { ...bent, timing: { ...bent.timing, quiesceAfterMs: 2 * plan.faultMs } };
+  return { ...biased, timing: { ...biased.timing, quiesceAfterMs: 2 * plan.faultMs } };
 };

@@ -17,17 +17,20 @@ import {
   manyReads,
   slowSyncs,
   withBriefCrashes,
+  withDivergentLogs,
   withLeadersPaused,
   withMoves,
-  withOldLeaders,
-  withPartedLogs,
+  withPartialPartitions,
   withSmallAppends,
-  withSplitViews,
+  withStaleLeaders,
 } from "./biased-plans.ts";
 import type { Mutant } from "./mutant.ts";
 
 /** A core whose messages are changed before it takes them. */
-function hearing(Base: CoreClass, change: (message: Message, config: CoreConfig) => Message): CoreClass {
+function rewritingMessages(
+  Base: CoreClass,
+  change: (message: Message, config: CoreConfig) => Message,
+): CoreClass {
   return class extends Base {
     readonly #config: CoreConfig;
 
@@ -44,18 +47,18 @@ function hearing(Base: CoreClass, change: (message: Message, config: CoreConfig)
 }
 
 /** What a core says out of turn. */
-interface Said {
+interface InjectedOutput {
   readonly messages: Message[];
   readonly reads: ReadState[];
 }
 
 /** A core that hands out answers of its own making with its Readys. */
-function talking(
+function injectingOutput(
   Base: CoreClass,
-  react: (core: InstanceType<CoreClass>, input: Input, out: Said) => StepResult | undefined,
+  react: (core: InstanceType<CoreClass>, input: Input, out: InjectedOutput) => StepResult | undefined,
 ): CoreClass {
   return class extends Base {
-    readonly #out: Said = { messages: [], reads: [] };
+    readonly #out: InjectedOutput = { messages: [], reads: [] };
 
     override step(input: Input): StepResult {
       return react(this, input, this.#out) ?? super.step(input);
@@ -129,7 +132,7 @@ function committing(
 }
 
 /** The highest index that a majority of `members` has, the leader's own taken as `own`. */
-function majorityHas(core: InstanceType<CoreClass>, own: number, members = core.conf.voters): number {
+function quorumIndex(core: InstanceType<CoreClass>, own: number, members = core.conf.voters): number {
   const { progress } = core.status();
   const matches = members.map((id) => (id === core.id ? own : (progress.get(id)?.match ?? 0)));
   matches.sort((a, b) => b - a);
@@ -137,7 +140,7 @@ function majorityHas(core: InstanceType<CoreClass>, own: number, members = core.
 }
 
 /** Stands still while its process sleeps. */
-function sleepsToo(inner: NodeClock): Clock {
+function stopsWhilePaused(inner: NodeClock): Clock {
   return {
     nowMs: () => inner.nowMs() - inner.pausedMs,
     wallMicros: () => inner.wallMicros(),
@@ -151,10 +154,10 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: "old-term-committed-by-counting",
     about: "an entry of an older term counts as committed once a majority has it (Raft paper 5.4.2)",
-    plan: (plan) => withPartedLogs(withSmallAppends({ ...plan, faults: [] })),
+    plan: (plan) => withDivergentLogs(withSmallAppends({ ...plan, faults: [] })),
     core: (Base) =>
       committing(Base, (core, { storage }) => {
-        const index = Math.min(majorityHas(core, storage.lastIndex()), storage.lastIndex());
+        const index = Math.min(quorumIndex(core, storage.lastIndex()), storage.lastIndex());
         return (storage.term(index) ?? core.term) < core.term ? index : 0;
       }),
   },
@@ -164,7 +167,7 @@ export const coreMutants: readonly Mutant[] = [
     plan: slowSyncs,
     core: (Base) =>
       committing(Base, (core, { storage }) => {
-        const index = majorityHas(core, core.lastIndex);
+        const index = quorumIndex(core, core.lastIndex);
         const term = index > storage.lastIndex() ? core.term : storage.term(index);
         return term === core.term ? index : 0;
       }),
@@ -179,7 +182,7 @@ export const coreMutants: readonly Mutant[] = [
         if (learners.length === 0 || outgoing.length > 0) return 0;
         // One voter's place is taken by the learner.
         const others = voters.filter((id) => id !== core.id).slice(1);
-        const index = majorityHas(core, storage.lastIndex(), [core.id, ...learners, ...others]);
+        const index = quorumIndex(core, storage.lastIndex(), [core.id, ...learners, ...others]);
         return storage.term(index) === core.term ? index : 0;
       }),
   },
@@ -202,7 +205,7 @@ export const coreMutants: readonly Mutant[] = [
     about: "R18: a follower reads what it has, and asks nobody",
     plan: manyReads,
     core: (Base) =>
-      talking(Base, (core, input, out) => {
+      injectingOutput(Base, (core, input, out) => {
         if (core.role !== "follower" || core.leader === 0 || input.kind !== "readIndex") return undefined;
         out.reads.push({ context: input.context, index: core.commit });
         return "ok";
@@ -211,9 +214,9 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: "log-match-check-skipped",
     about: "entries are taken whatever stands before them",
-    plan: withPartedLogs,
+    plan: withDivergentLogs,
     core: (Base) =>
-      hearing(Base, (message, { storage }) => {
+      rewritingMessages(Base, (message, { storage }) => {
         const own = message.kind === "append" ? storage.term(message.index ?? 0) : undefined;
         return own === undefined || own === message.logTerm ? message : { ...message, logTerm: own };
       }),
@@ -221,9 +224,9 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: "vote-for-a-shorter-log",
     about: "a vote is given without comparing logs (Raft paper 5.4.1)",
-    plan: withSplitViews,
+    plan: withPartialPartitions,
     core: (Base) =>
-      hearing(Base, (message) => {
+      rewritingMessages(Base, (message) => {
         if (message.kind !== "vote" && message.kind !== "preVote") return message;
         return { ...message, logTerm: Number.MAX_SAFE_INTEGER, index: Number.MAX_SAFE_INTEGER };
       }),
@@ -233,7 +236,7 @@ export const coreMutants: readonly Mutant[] = [
     about: "a replica votes for everybody who asks",
     plan: withLeadersPaused,
     core: (Base) =>
-      talking(Base, (core, input, out) => {
+      injectingOutput(Base, (core, input, out) => {
         if (input.kind !== "message" || input.message.kind !== "vote") return undefined;
         const { from, term } = input.message;
         const { vote } = core.status();
@@ -245,9 +248,9 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: "vote-within-the-lease",
     about: "R17: a vote is given while the leader's lease may still run",
-    plan: (plan) => withSplitViews(manyLeaderReads(plan)),
+    plan: (plan) => withPartialPartitions(manyLeaderReads(plan)),
     core: (Base) =>
-      hearing(Base, (message) =>
+      rewritingMessages(Base, (message) =>
         message.kind === "vote" || message.kind === "preVote" ? { ...message, transfer: true } : message,
       ),
   },
@@ -266,12 +269,12 @@ export const coreMutants: readonly Mutant[] = [
     name: "lease-held-through-a-pause",
     about: "R17: a leader's clock does not see that its process slept",
     plan: (plan) => withLeadersPaused(manyLeaderReads(plan)),
-    clock: (clock) => sleepsToo(clock),
+    clock: (clock) => stopsWhilePaused(clock),
   },
   {
     name: "stale-leader-read",
     about: "a leader reads locally for as long as it believes to lead",
-    plan: (plan) => withSplitViews(withLeadersPaused(manyLeaderReads(plan))),
+    plan: (plan) => withPartialPartitions(withLeadersPaused(manyLeaderReads(plan))),
     core: (Base) =>
       class extends Base {
         override leaseHeld(): boolean {
@@ -282,9 +285,9 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: "read-index-without-quorum",
     about: "a leader answers reads without asking whether it still leads",
-    plan: (plan) => withOldLeaders(manyReads(plan)),
+    plan: (plan) => withStaleLeaders(manyReads(plan)),
     core: (Base) =>
-      talking(Base, (core, input, out) => {
+      injectingOutput(Base, (core, input, out) => {
         if (core.role !== "leader" || !core.committedInTerm) return undefined;
         if (input.kind === "readIndex") {
           out.reads.push({ context: input.context, index: core.commit });

@@ -1,9 +1,9 @@
 import type { DiskSpace } from "#storage";
 import { EngineWrapper } from "#storage";
-import { withDetour, withOneFullDisk, withOneSlowDisk } from "./biased-plans.ts";
+import { withOneFullDisk, withOneSlowDisk, withRelayOnlyPath } from "./biased-plans.ts";
 import type { Mutant } from "./mutant.ts";
 
-class AlwaysRoomy extends EngineWrapper {
+class ReportsEmptyDisk extends EngineWrapper {
   override diskSpace(): DiskSpace {
     const { totalBytes } = super.diskSpace();
     return { freeBytes: totalBytes, totalBytes };
@@ -11,7 +11,7 @@ class AlwaysRoomy extends EngineWrapper {
 }
 
 /** What one sick node, or one broken wire, does to all others when nobody gives way. */
-export const sicknessMutants: readonly Mutant[] = [
+export const diskHealthMutants: readonly Mutant[] = [
   {
     name: "slow-disk-goes-on-leading",
     about: "R39: a node whose syncs are slow keeps its leaderships, and everybody waits for its disk",
@@ -22,12 +22,12 @@ export const sicknessMutants: readonly Mutant[] = [
     name: "full-disk-not-noticed",
     about: "R36: a node goes on writing until its disk is full to the last byte, and ends",
     plan: withOneFullDisk,
-    engine: (engine) => new AlwaysRoomy(engine),
+    engine: (engine) => new ReportsEmptyDisk(engine),
   },
   {
     name: "nobody-passes-on",
     about: "writes of a node that does not reach a leader fail although another node reaches both",
-    plan: withDetour,
+    plan: withRelayOnlyPath,
     node: ({ router }) => {
       router.relay = () => {};
     },

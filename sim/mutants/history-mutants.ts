@@ -3,14 +3,14 @@ import type { StateMachine } from "#raft/host";
 import { ShardStateMachine } from "#shard";
 import type { Range } from "#storage";
 import type { Plan } from "../plan.ts";
+import { MachineWrapper } from "../probes/machine-wrapper.ts";
 import { withMoves, withSnapshots, withSplits } from "./biased-plans.ts";
-import { MachineWrapper } from "./machine-wrapper.ts";
 import type { Mutant } from "./mutant.ts";
 
 const withWatchers = (plan: Plan): Plan => ({ ...plan, watchers: 2 });
 
 /** Splits whose children know nothing of what was kept for those who follow their keys. */
-function keepsHistory(machine: StateMachine): StateMachine {
+function dropsChildHistory(machine: StateMachine): StateMachine {
   if (!(machine instanceof ShardStateMachine)) return machine;
   const { history } = machine;
   const part = history.part.bind(history);
@@ -22,7 +22,7 @@ function keepsHistory(machine: StateMachine): StateMachine {
 }
 
 /** Splits after which the parent speaks for the keys that it has given away. */
-function speaksForChildren(machine: StateMachine): StateMachine {
+function keepsChildRanges(machine: StateMachine): StateMachine {
   if (!(machine instanceof ShardStateMachine)) return machine;
   const { history } = machine;
   const part = history.part.bind(history);
@@ -30,7 +30,7 @@ function speaksForChildren(machine: StateMachine): StateMachine {
   return machine;
 }
 
-class LeavesHistoryBehind extends MachineWrapper {
+class OmitsHistory extends MachineWrapper {
   override snapshotRanges(): readonly Range[] {
     return super.snapshotRanges().filter(({ family }) => family !== "history");
   }
@@ -41,18 +41,18 @@ export const historyMutants: readonly Mutant[] = [
     name: "history-lost-on-split",
     about: "R27: a split's child does not know where its keys' earlier changes stand",
     plan: (plan) => withWatchers(withSplits(plan)),
-    machine: keepsHistory,
+    machine: dropsChildHistory,
   },
   {
     name: "parent-tells-beyond-its-split",
     about: "R27: a shard says that all has been told of keys which another has by now",
     plan: (plan) => withWatchers(withSplits(plan)),
-    machine: speaksForChildren,
+    machine: keepsChildRanges,
   },
   {
     name: "history-not-in-the-snapshot",
     about: "R27: a replica that gets a snapshot lacks the changes from before, and does not know",
     plan: (plan) => withWatchers(withMoves(withSnapshots(plan))),
-    machine: (machine, group) => (group === placementGroup ? machine : new LeavesHistoryBehind(machine)),
+    machine: (machine, group) => (group === placementGroup ? machine : new OmitsHistory(machine)),
   },
 ];

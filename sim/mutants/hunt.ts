@@ -22,8 +22,8 @@ export function hunt(
     const result = runSeed(seed, { assembly, mutant });
     if (result.violation === undefined) continue;
     const { plan } = mutant;
-    const sane = runSeed(seed, { assembly, ...(plan === undefined ? {} : { adjust: plan }) });
-    if (sane.violation === undefined) return { seed, result };
+    const control = runSeed(seed, { assembly, ...(plan === undefined ? {} : { adjust: plan }) });
+    if (control.violation === undefined) return { seed, result };
   }
   return undefined;
 }

@@ -12,7 +12,7 @@ import {
 } from "#storage";
 
 /** What a bug makes of a file's records, and when it calls them synced. */
-interface Bend {
+interface FileMutation {
   /** Changes a record, a copy, on its way to the disk. */
   readonly writes?: (record: Page, id: FileId) => void;
   /** Changes what a recovery finds, from the file's beginning on. */
@@ -21,14 +21,14 @@ interface Bend {
 }
 
 /** A file knows who it is only by its name, which changes when it is used again. */
-class BentFile implements JournalFile {
+class MutatedFile implements JournalFile {
   readonly #file: JournalFile;
-  readonly #bend: Bend;
+  readonly #mutation: FileMutation;
   id: FileId;
 
-  constructor(file: JournalFile, name: string, bend: Bend) {
+  constructor(file: JournalFile, name: string, mutation: FileMutation) {
     this.#file = file;
-    this.#bend = bend;
+    this.#mutation = mutation;
     this.id = idOf(name);
   }
 
@@ -37,33 +37,33 @@ class BentFile implements JournalFile {
   }
 
   write(bytes: Uint8Array, position: number, done: (error?: Error) => void): void {
-    const record = this.#bend.writes === undefined ? bytes : Buffer.from(bytes);
-    this.#bend.writes?.(pageOf(record), this.id);
+    const record = this.#mutation.writes === undefined ? bytes : Buffer.from(bytes);
+    this.#mutation.writes?.(pageOf(record), this.id);
     this.#file.write(record, position, done);
   }
 
   sync(done: (error?: Error) => void): void {
-    if (this.#bend.syncs === undefined) this.#file.sync(done);
-    else this.#bend.syncs(done);
+    if (this.#mutation.syncs === undefined) this.#file.sync(done);
+    else this.#mutation.syncs(done);
   }
 
   read(position: number, length: number): Uint8Array {
     const bytes = this.#file.read(position, length);
-    if (position === 0) this.#bend.finds?.(pageOf(bytes), this.id);
+    if (position === 0) this.#mutation.finds?.(pageOf(bytes), this.id);
     return bytes;
   }
 }
 
 function idOf(name: string): FileId {
-  return readFileName(name) ?? nobody;
+  return readFileName(name) ?? noFile;
 }
 
-const nobody: FileId = { number: 0, salt: 0 };
+const noFile: FileId = { number: 0, salt: 0 };
 
-function bent(files: JournalFiles, bend: Bend): JournalFiles {
-  const byName = new Map<string, BentFile>();
-  const add = (name: string, file: JournalFile): BentFile => {
-    const added = new BentFile(file, name, bend);
+function mutated(files: JournalFiles, mutation: FileMutation): JournalFiles {
+  const byName = new Map<string, MutatedFile>();
+  const add = (name: string, file: JournalFile): MutatedFile => {
+    const added = new MutatedFile(file, name, mutation);
     byName.set(name, added);
     return added;
   };
@@ -88,15 +88,15 @@ function bent(files: JournalFiles, bend: Bend): JournalFiles {
 
 /** Says of each record at once that it is synced, and never syncs. */
 export function withoutSyncs(files: JournalFiles): JournalFiles {
-  return bent(files, { syncs: (done) => done() });
+  return mutated(files, { syncs: (done) => done() });
 }
 
 /** Records on the disk are nobody's, and pass for those of whatever file they are found in. */
-export function takesOldRecords(files: JournalFiles): JournalFiles {
-  return bent(files, {
-    writes: (record, id) => sign(record, 0, id, nobody),
+export function acceptsOldRecords(files: JournalFiles): JournalFiles {
+  return mutated(files, {
+    writes: (record, id) => sign(record, 0, id, noFile),
     finds: (page, id) => {
-      for (let at = 0; at + headBytes <= page.bytes.length; ) at = sign(page, at, nobody, id) ?? at + 8;
+      for (let at = 0; at + headBytes <= page.bytes.length; ) at = sign(page, at, noFile, id) ?? at + 8;
     },
   });
 }
@@ -110,8 +110,8 @@ function sign(page: Page, at: number, from: FileId, to: FileId): number | undefi
 }
 
 /** No record but the first, which tells of another file, says how far its own was synced. */
-export function cutsAnywhere(files: JournalFiles): JournalFiles {
-  return bent(files, {
+export function truncatesAnywhere(files: JournalFiles): JournalFiles {
+  return mutated(files, {
     finds: (page, id) => {
       for (let at = 8; at + headBytes <= page.bytes.length; at += 8) {
         const head = readHead(page, at, id);

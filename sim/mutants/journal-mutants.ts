@@ -2,14 +2,14 @@ import type { Batch, Engine, Family, Range, Rows, ScanOptions } from "#storage";
 import { EngineWrapper } from "#storage";
 import { RecordedBatch } from "../probes/engine-probe.ts";
 import { withDamagedDisk, withPowerLosses } from "./biased-plans.ts";
-import { cutsAnywhere, takesOldRecords, withoutSyncs } from "./journal-files.ts";
-import type { Mutant, Place } from "./mutant.ts";
+import { acceptsOldRecords, truncatesAnywhere, withoutSyncs } from "./journal-files.ts";
+import type { Mutant, MutantSite } from "./mutant.ts";
 
 /** What lies beneath the journal of each place. */
-const bases = new WeakMap<Place, Engine>();
+const bases = new WeakMap<MutantSite, Engine>();
 
-function noteBase(base: Engine, place: Place): Engine {
-  bases.set(place, base);
+function noteBase(base: Engine, site: MutantSite): Engine {
+  bases.set(site, base);
   return base;
 }
 
@@ -78,14 +78,14 @@ export const journalMutants: readonly Mutant[] = [
   {
     name: "read-past-the-journal",
     about: "a read misses what is on its way to the database",
-    engine: (engine, place) => new GetsFromBase(engine, bases.get(place) ?? engine),
+    engine: (engine, site) => new GetsFromBase(engine, bases.get(site) ?? engine),
     base: noteBase,
   },
   {
     name: "scan-past-the-journal",
     about: "a scan misses what is on its way to the database",
     plan: withPowerLosses,
-    engine: (engine, place) => new ScansBase(engine, bases.get(place) ?? engine),
+    engine: (engine, site) => new ScansBase(engine, bases.get(site) ?? engine),
     base: noteBase,
   },
   {
@@ -98,20 +98,20 @@ export const journalMutants: readonly Mutant[] = [
     name: "record-of-a-reused-file-accepted",
     about: "the checksum does not cover which file a record is of: what a file was before passes for its end",
     plan: withPowerLosses,
-    journalFiles: takesOldRecords,
+    journalFiles: acceptsOldRecords,
   },
   {
     name: "cut-behind-the-synced-mark",
     about: "R7: a recovery drops damaged records although a later one says that they were synced",
     plan: withDamagedDisk,
-    journalFiles: cutsAnywhere,
+    journalFiles: truncatesAnywhere,
   },
   {
     name: "checkpoint-ahead-of-its-log",
     about:
       "rows are in the database before the journal has them synced: a crash takes the batch and leaves its rows",
     plan: (plan) => withPowerLosses({ ...plan, syncMsMax: 8, thinkMsMax: Math.min(5, plan.thinkMsMax) }),
-    engine: (engine, place) => new WritesAhead(engine, bases.get(place) ?? engine),
+    engine: (engine, site) => new WritesAhead(engine, bases.get(site) ?? engine),
     base: noteBase,
   },
   {

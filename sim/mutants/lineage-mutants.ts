@@ -2,7 +2,7 @@ import type { Wire } from "#transport";
 import { withoutFence } from "#transport/testing/forgery";
 import type { CopyFault } from "../faults/schedule.ts";
 import type { Plan } from "../plan.ts";
-import type { Mutant, Place } from "./mutant.ts";
+import type { Mutant, MutantSite } from "./mutant.ts";
 
 function withCopy(kind: CopyFault["kind"]): (plan: Plan) => Plan {
   return (plan) => ({
@@ -14,7 +14,7 @@ function withCopy(kind: CopyFault["kind"]): (plan: Plan) => Plan {
   });
 }
 
-const unfenceCopies = (wire: Wire, { isCopy }: Place): Wire => (isCopy ? withoutFence(wire) : wire);
+const unfenceCopies = (wire: Wire, { isCopy }: MutantSite): Wire => (isCopy ? withoutFence(wire) : wire);
 
 /** A data directory is trusted without a check. */
 export const lineageMutants: readonly Mutant[] = [

@@ -3,7 +3,7 @@
  * @module
  */
 import { coreMutants } from "./core-mutants.ts";
-import { sicknessMutants } from "./disk-health-mutants.ts";
+import { diskHealthMutants } from "./disk-health-mutants.ts";
 import { historyMutants } from "./history-mutants.ts";
 import { journalMutants } from "./journal-mutants.ts";
 import { lineageMutants } from "./lineage-mutants.ts";
@@ -13,10 +13,10 @@ import { reshapeMutants } from "./reshape-mutants.ts";
 import { serviceMutants } from "./service-mutants.ts";
 import { stateMutants } from "./state-mutants.ts";
 import { storageMutants } from "./storage-mutants.ts";
-import { programMutants } from "./txn-mutants.ts";
+import { txnMutants } from "./txn-mutants.ts";
 
-export { type HuntOptions, hunt } from "./hunt.ts";
-export type { Mutant, Place } from "./mutant.ts";
+export { hunt } from "./hunt.ts";
+export type { Mutant, MutantSite } from "./mutant.ts";
 
 export const mutants: readonly Mutant[] = [
   ...storageMutants,
@@ -25,9 +25,9 @@ export const mutants: readonly Mutant[] = [
   ...stateMutants,
   ...reshapeMutants,
   ...mergeMutants,
-  ...programMutants,
+  ...txnMutants,
   ...historyMutants,
   ...serviceMutants,
-  ...sicknessMutants,
+  ...diskHealthMutants,
   ...lineageMutants,
 ];

@@ -9,7 +9,7 @@ import type { Plan, TimingPlan } from "../plan.ts";
 import type { CoreClass } from "../probes/core-probe.ts";
 
 /** Where a mutant's part stands. */
-export interface Place {
+export interface MutantSite {
   readonly node: string;
   /** Counts the starts of this node on this disk, from 1. */
   readonly start: number;
@@ -28,14 +28,14 @@ export interface Mutant {
   readonly about: string;
   /** Bends the plan towards runs that give the bug a chance: no run may be made wrong by it alone. */
   readonly plan?: (plan: Plan) => Plan;
-  readonly engine?: (engine: Engine, place: Place) => Engine;
+  readonly engine?: (engine: Engine, site: MutantSite) => Engine;
   /** Beneath the journal. */
-  readonly base?: (base: Engine, place: Place) => Engine;
-  readonly journalFiles?: (files: JournalFiles, place: Place) => JournalFiles;
-  readonly core?: (Base: CoreClass, group: GroupId, place: Place) => CoreClass;
-  readonly machine?: (machine: StateMachine, group: GroupId, place: Place) => StateMachine;
-  readonly wire?: (wire: Wire, place: Place) => Wire;
-  readonly clock?: (clock: NodeClock, place: Place) => Clock;
+  readonly base?: (base: Engine, site: MutantSite) => Engine;
+  readonly journalFiles?: (files: JournalFiles, site: MutantSite) => JournalFiles;
+  readonly core?: (Base: CoreClass, group: GroupId, site: MutantSite) => CoreClass;
+  readonly machine?: (machine: StateMachine, group: GroupId, site: MutantSite) => StateMachine;
+  readonly wire?: (wire: Wire, site: MutantSite) => Wire;
+  readonly clock?: (clock: NodeClock, site: MutantSite) => Clock;
   /** Once the node runs: what its parts tell each other, and its clients. */
   readonly node?: (node: NodeProcess) => void;
   readonly timing?: Partial<TimingPlan>;

@@ -12,8 +12,14 @@ import {
 import { attemptsRange, ShardStateMachine } from "#shard";
 import type { OverlayBatch } from "#storage";
 import type { CoreClass } from "../probes/core-probe.ts";
-import { withLostAnswers, withMoves, withOldLeaders, withSplits, withStaleRouters } from "./biased-plans.ts";
-import { MachineWrapper } from "./machine-wrapper.ts";
+import { MachineWrapper } from "../probes/machine-wrapper.ts";
+import {
+  withLostResponses,
+  withMoves,
+  withSplits,
+  withStaleLeaders,
+  withStaleRouters,
+} from "./biased-plans.ts";
 import type { Mutant } from "./mutant.ts";
 
 const leave: ConfChange = { transition: "auto", changes: [], context: new Uint8Array(0) };
@@ -34,7 +40,7 @@ function inOneStep(Base: CoreClass): CoreClass {
 }
 
 /** A leader that believes of its learners that they have all it has. */
-function trusting(Base: CoreClass): CoreClass {
+function assumesLearnersCaughtUp(Base: CoreClass): CoreClass {
   return class extends Base {
     override status(): CoreStatus {
       const status = super.status();
@@ -49,18 +55,18 @@ function trusting(Base: CoreClass): CoreClass {
 }
 
 /** Splits whose children are written once more, later, as they were at first. */
-class BearsTwice extends MachineWrapper {
-  #born: ChildInit[] = [];
+class InitializesChildTwice extends MachineWrapper {
+  #children: ChildInit[] = [];
 
   override takeChildren(): readonly ChildInit[] {
     const children = super.takeChildren();
-    this.#born.push(...children.filter(({ replica }) => replica !== undefined));
+    this.#children.push(...children.filter(({ replica }) => replica !== undefined));
     return children;
   }
 
   override apply(entry: Entry, tx: OverlayBatch, takeOver: TakeOver): readonly unknown[] {
     const results = super.apply(entry, tx, takeOver);
-    if (entry.index % 8 === 0) for (const child of this.#born.splice(0)) writeFirstState(child, tx);
+    if (entry.index % 8 === 0) for (const child of this.#children.splice(0)) writeFirstState(child, tx);
     return results;
   }
 }
@@ -72,7 +78,7 @@ function writeFirstState({ group, index, term, conf, rows }: ChildInit, tx: Over
 }
 
 /** Splits whose children begin without their parent's record of attempts. */
-class KeepsAttempts extends MachineWrapper {
+class DropsChildSessions extends MachineWrapper {
   override takeChildren(): readonly ChildInit[] {
     return super.takeChildren().map((child) => ({
       ...child,
@@ -88,7 +94,7 @@ class KeepsAttempts extends MachineWrapper {
 const none = new Uint8Array(0);
 
 /** Splits after which the parent has forgotten the sessions that it gave its children. */
-class GivesSessionsAway extends MachineWrapper {
+class DropsParentSessions extends MachineWrapper {
   override takeChildren(): readonly ChildInit[] {
     const children = super.takeChildren();
     if (children.length > 0 && this.inner instanceof ShardStateMachine)
@@ -98,7 +104,7 @@ class GivesSessionsAway extends MachineWrapper {
 }
 
 /** Takes any command, whatever has become of the shard since its router learned of it. */
-function asksNoEpoch(machine: StateMachine): StateMachine {
+function skipsEpochCheck(machine: StateMachine): StateMachine {
   if (machine instanceof ShardStateMachine) machine.mismatch = () => undefined;
   return machine;
 }
@@ -107,37 +113,37 @@ export const reshapeMutants: readonly Mutant[] = [
   {
     name: "two-membership-changes-at-once",
     about: "R10: one replica comes and one goes in a single step, without a joint configuration (thesis 4.3)",
-    plan: (plan) => withOldLeaders(withMoves(plan)),
+    plan: (plan) => withStaleLeaders(withMoves(plan)),
     core: inOneStep,
   },
   {
     name: "moved-before-it-has-caught-up",
     about: "R10: a new replica votes, and the old one goes, before the new one has anything",
     plan: withMoves,
-    core: trusting,
+    core: assumesLearnersCaughtUp,
   },
   {
     name: "child-created-twice",
     about: "R5: a split's child is given its first state again, over what it has become",
     plan: withSplits,
-    machine: (machine, group) => (group === placementGroup ? machine : new BearsTwice(machine)),
+    machine: (machine, group) => (group === placementGroup ? machine : new InitializesChildTwice(machine)),
   },
   {
     name: "split-loses-dedup",
     about: "R23: a split's child does not know the attempts that its parent has applied",
-    plan: (plan) => withSplits(withLostAnswers(plan)),
-    machine: (machine, group) => (group === placementGroup ? machine : new KeepsAttempts(machine)),
+    plan: (plan) => withSplits(withLostResponses(plan)),
+    machine: (machine, group) => (group === placementGroup ? machine : new DropsChildSessions(machine)),
   },
   {
     name: "session-lost-on-split",
     about: "R23: a shard that gives keys away forgets the marks and records of the sessions that go along",
-    plan: (plan) => withSplits(withLostAnswers(plan)),
-    machine: (machine, group) => (group === placementGroup ? machine : new GivesSessionsAway(machine)),
+    plan: (plan) => withSplits(withLostResponses(plan)),
+    machine: (machine, group) => (group === placementGroup ? machine : new DropsParentSessions(machine)),
   },
   {
     name: "epoch-check-skipped",
     about: "R6: a shard takes commands for keys that a split has given to another",
     plan: (plan) => withSplits(withStaleRouters(plan)),
-    machine: asksNoEpoch,
+    machine: skipsEpochCheck,
   },
 ];

@@ -1,10 +1,10 @@
 import { decodeToken, encodeToken } from "#router/routing";
 import type { NodeProcess } from "../cluster/assembly.ts";
-import { withOldLeaders } from "./biased-plans.ts";
+import { withStaleLeaders } from "./biased-plans.ts";
 import type { Mutant } from "./mutant.ts";
 
 /** A replica is as fresh as the last heartbeat of the node that it takes for its leader's. */
-function goesByHeartbeats({ host }: NodeProcess): void {
+function usesNodeHeartbeats({ host }: NodeProcess): void {
   const stalenessMs = host.stalenessMs.bind(host);
   host.stalenessMs = (group) => {
     const leader = host.view(group)?.leaderNode;
@@ -41,10 +41,10 @@ export const serviceMutants: readonly Mutant[] = [
     about:
       "R19: a replica counts as fresh while its leader's node is heard, whatever its group has confirmed",
     plan: (plan) => {
-      const bent = withOldLeaders(plan);
-      return { ...bent, keys: Math.min(plan.keys, 3), mix: { ...plan.mix, put: 4, staleGet: 6 } };
+      const biased = withStaleLeaders(plan);
+      return { ...biased, keys: Math.min(plan.keys, 3), mix: { ...plan.mix, put: 4, staleGet: 6 } };
     },
-    node: goesByHeartbeats,
+    node: usesNodeHeartbeats,
   },
   {
     name: "token-that-skips-a-shard",

@@ -3,18 +3,19 @@ import type { Entry } from "#raft/core";
 import type { StateMachine, TakeOver } from "#raft/host";
 import { attemptsRange, decodeEntry, encodeEntry, ShardStateMachine } from "#shard";
 import type { OverlayBatch, Range } from "#storage";
+import { MachineWrapper } from "../probes/machine-wrapper.ts";
 import {
   withClockJumps,
-  withLateCopies,
+  withLateDuplicates,
   withPowerLosses,
   withRetries,
   withSnapshots,
 } from "./biased-plans.ts";
-import { MachineWrapper, Recodes, underAnotherSession } from "./machine-wrapper.ts";
+import { CommandRewriter, underAnotherSession } from "./command-rewriter.ts";
 import type { Mutant } from "./mutant.ts";
 
 /** Attempts lie at the end of what a shard keeps under its own id. */
-class LeavesAttemptsBehind extends MachineWrapper {
+class OmitsSessions extends MachineWrapper {
   readonly #attempts: Range;
 
   constructor(inner: StateMachine, group: GroupId) {
@@ -35,7 +36,7 @@ function isInside(row: Uint8Array, { start, end }: Range): boolean {
 }
 
 /** Lets go of the records of answered attempts, and of the mark that stands for them. */
-function forgetsMarks(machine: StateMachine): StateMachine {
+function ignoresWatermarks(machine: StateMachine): StateMachine {
   if (!(machine instanceof ShardStateMachine)) return machine;
   const { attempts } = machine;
   const find = attempts.find.bind(attempts);
@@ -47,7 +48,7 @@ function forgetsMarks(machine: StateMachine): StateMachine {
 }
 
 /** Its clock is the highest that any entry came with. */
-class MergesStamps extends MachineWrapper {
+class MergesTimestamps extends MachineWrapper {
   #highestMicros = 0;
 
   override apply(entry: Entry, tx: OverlayBatch, takeOver: TakeOver): readonly unknown[] {
@@ -66,8 +67,7 @@ export const stateMutants: readonly Mutant[] = [
     name: "dedup-not-in-the-snapshot",
     about: "R23: a replica that gets a snapshot knows nothing of attempts made before",
     plan: (plan) => withPowerLosses(withSnapshots(plan)),
-    machine: (machine, group) =>
-      group === placementGroup ? machine : new LeavesAttemptsBehind(machine, group),
+    machine: (machine, group) => (group === placementGroup ? machine : new OmitsSessions(machine, group)),
   },
   {
     name: "dedup-ignored",
@@ -75,7 +75,7 @@ export const stateMutants: readonly Mutant[] = [
     plan: withRetries,
     machine: (machine, group, { random }) => {
       if (group === placementGroup) return machine;
-      return new Recodes(machine, (command) =>
+      return new CommandRewriter(machine, (command) =>
         commandTag(command) >= ownTagMin ? command : underAnotherSession(command, random.hex(8)),
       );
     },
@@ -83,13 +83,13 @@ export const stateMutants: readonly Mutant[] = [
   {
     name: "late-copy-taken-for-news",
     about: "R23: an attempt whose caller was told an outcome is applied when a copy of it comes late",
-    plan: withLateCopies,
-    machine: forgetsMarks,
+    plan: withLateDuplicates,
+    machine: ignoresWatermarks,
   },
   {
     name: "stamp-merged-from-a-far-clock",
     about: "R25: a leader's stamps go on from the highest that came from others, not from its own clock",
     plan: withClockJumps,
-    machine: (machine, group) => (group === placementGroup ? machine : new MergesStamps(machine)),
+    machine: (machine, group) => (group === placementGroup ? machine : new MergesTimestamps(machine)),
   },
 ];

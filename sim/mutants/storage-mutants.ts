@@ -5,8 +5,8 @@ import { EngineWrapper } from "#storage";
 import { RecordedBatch } from "../probes/engine-probe.ts";
 import {
   slowSyncs,
+  withDivergentLogs,
   withFailingDisks,
-  withPartedLogs,
   withPowerLosses,
   withRetries,
   withSmallAppends,
@@ -140,7 +140,7 @@ class DropsKey extends EngineWrapper {
   }
 }
 
-class ForgetsAttempts extends EngineWrapper {
+class ForgetsSessions extends EngineWrapper {
   override scan(range: Range, options: ScanOptions): Rows {
     const { family, start } = range;
     const isOfAttempts =
@@ -194,7 +194,7 @@ export const storageMutants: readonly Mutant[] = [
   {
     name: "lost-truncation",
     about: "R3: entries cut off by a new leader's stay on the disk behind them",
-    plan: (plan) => withPartedLogs(withSmallAppends(plan)),
+    plan: (plan) => withDivergentLogs(withSmallAppends(plan)),
     engine: (engine) => new KeepsCutSuffix(engine),
   },
   {
@@ -226,7 +226,7 @@ export const storageMutants: readonly Mutant[] = [
     name: "dedup-forgotten-on-restart",
     about: "R23: a node that starts again knows nothing of attempts made before",
     plan: withRetries,
-    engine: (engine, { start }) => (start > 1 ? new ForgetsAttempts(engine) : engine),
+    engine: (engine, { start }) => (start > 1 ? new ForgetsSessions(engine) : engine),
   },
   {
     name: "wiped-node-votes-again",

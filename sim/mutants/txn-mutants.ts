@@ -21,12 +21,13 @@ import type { StateMachine, TakeOver } from "#raft/host";
 import { decodeEntry, ShardStateMachine } from "#shard";
 import type { OverlayBatch } from "#storage";
 import { conditionHolds } from "../checker/history.ts";
-import { withLostAnswers, withPrograms } from "./biased-plans.ts";
-import { MachineWrapper, Recodes, underAnotherSession } from "./machine-wrapper.ts";
+import { MachineWrapper } from "../probes/machine-wrapper.ts";
+import { withLostResponses, withTransactions } from "./biased-plans.ts";
+import { CommandRewriter, underAnotherSession } from "./command-rewriter.ts";
 import type { Mutant } from "./mutant.ts";
 
 /** Does something more once a command has been applied. */
-class Adds extends MachineWrapper {
+class AfterApply extends MachineWrapper {
   readonly #add: (command: Uint8Array, result: unknown, tx: OverlayBatch) => void;
 
   constructor(inner: StateMachine, add: (command: Uint8Array, result: unknown, tx: OverlayBatch) => void) {
@@ -45,7 +46,7 @@ class Adds extends MachineWrapper {
 /** The key goes whatever it holds by now. */
 function expireBlindly(machine: StateMachine): StateMachine {
   if (!(machine instanceof ShardStateMachine)) return machine;
-  return new Adds(machine, (command, _result, tx) => {
+  return new AfterApply(machine, (command, _result, tx) => {
     if (commandTag(command) !== expireTag) return;
     const { keyspace, keys } = decodeExpire(command);
     for (const { key } of keys) if (machine.holds(keyspace, key)) tx.delete("data", dataKey(keyspace, key));
@@ -54,21 +55,23 @@ function expireBlindly(machine: StateMachine): StateMachine {
 
 /** Commands with these tags have no effect. */
 function dropping(machine: StateMachine, ...tags: readonly number[]): StateMachine {
-  return new Recodes(machine, (command) => (tags.includes(commandTag(command)) ? encodeFloor() : command));
+  return new CommandRewriter(machine, (command) =>
+    tags.includes(commandTag(command)) ? encodeFloor() : command,
+  );
 }
 
 /** Deletion lags, and each attempt at it clears the watermark. */
 function clearsWatermarkEarly(machine: StateMachine): StateMachine {
   if (!(machine instanceof ShardStateMachine)) return machine;
-  return new Adds(dropping(machine, expireTag), (command, _result, tx) => {
+  return new AfterApply(dropping(machine, expireTag), (command, _result, tx) => {
     if (commandTag(command) === floorTag) machine.clearWatermark(tx);
   });
 }
 
 /** What came before the step that could not be done stays. */
-function keepHalves(machine: StateMachine): StateMachine {
+function keepsPartialWrites(machine: StateMachine): StateMachine {
   if (!(machine instanceof ShardStateMachine)) return machine;
-  return new Adds(machine, (command, response, tx) => {
+  return new AfterApply(machine, (command, response, tx) => {
     if (commandTag(command) !== operationTags.program) return;
     const { result } = response as WriteResponse;
     const answer = result.kind === "ran" ? decodeProgramAnswer(result.answer) : undefined;
@@ -87,13 +90,13 @@ function keepHalves(machine: StateMachine): StateMachine {
 }
 
 /** Every copy of a request is news. */
-function forgetsRequests(machine: StateMachine): StateMachine {
+function ignoresIdempotencyRecords(machine: StateMachine): StateMachine {
   if (machine instanceof ShardStateMachine) machine.requests.find = () => undefined;
   return machine;
 }
 
 /** A copy meets the present state: what the request did itself may have made its condition fail. */
-class AsksConditionsFirst extends MachineWrapper {
+class ChecksConditionsFirst extends MachineWrapper {
   /** By id, of the entry that is being applied. */
   readonly #commands = new Map<string, Uint8Array>();
 
@@ -123,54 +126,55 @@ function conditionsHold(command: Uint8Array, tx: Pick<OverlayBatch, "get">): boo
   });
 }
 
-export const programMutants: readonly Mutant[] = [
+export const txnMutants: readonly Mutant[] = [
   {
     name: "newer-value-expires",
     about: "R26: a key goes at the end of a TTL that a later write has taken away",
-    plan: withPrograms,
+    plan: withTransactions,
     machine: expireBlindly,
   },
   {
     name: "ttl-without-end",
     about: "R26: what is past its TTL stays",
-    plan: withPrograms,
+    plan: withTransactions,
     machine: (machine) =>
       machine instanceof ShardStateMachine ? dropping(machine, expireTag, watermarkTag) : machine,
   },
   {
     name: "watermark-cleared-early",
     about: "R26: the expiry watermark is cleared while it hides rows, and their keys reappear",
-    plan: withPrograms,
+    plan: withTransactions,
     machine: clearsWatermarkEarly,
   },
   {
     name: "transaction-half-applied",
     about: "a transaction that stops at one of its steps leaves behind what it did before",
-    plan: withPrograms,
-    machine: keepHalves,
+    plan: withTransactions,
+    machine: keepsPartialWrites,
   },
   {
     name: "ids-forgotten",
     about: "R22: what a user sends twice under one id is done twice",
-    plan: (plan) => ({ ...withPrograms(plan), idShare: 0.3 }),
-    machine: forgetsRequests,
+    plan: (plan) => ({ ...withTransactions(plan), idShare: 0.3 }),
+    machine: ignoresIdempotencyRecords,
   },
   {
     name: "id-looked-up-after-conditions",
     about: "R22: a copy of a write meets a condition that the write has made fail itself",
     plan: (plan) => {
-      const bent = withPrograms(plan);
-      return { ...bent, mix: { ...bent.mix, conditionalPut: 5 }, idShare: 1 };
+      const biased = withTransactions(plan);
+      return { ...biased, mix: { ...biased.mix, conditionalPut: 5 }, idShare: 1 };
     },
-    machine: (machine) => (machine instanceof ShardStateMachine ? new AsksConditionsFirst(machine) : machine),
+    machine: (machine) =>
+      machine instanceof ShardStateMachine ? new ChecksConditionsFirst(machine) : machine,
   },
   {
     name: "increment-applied-twice",
     about: "R22: a router's second attempt at a program counts as another one",
-    plan: (plan) => withPrograms(withLostAnswers(plan)),
+    plan: (plan) => withTransactions(withLostResponses(plan)),
     machine: (machine, _group, { random }) =>
       machine instanceof ShardStateMachine
-        ? new Recodes(machine, (command) =>
+        ? new CommandRewriter(machine, (command) =>
             commandTag(command) === operationTags.program
               ? underAnotherSession(command, random.hex(8))
               : command,

@@ -7,39 +7,39 @@ import type { Monitor } from "./monitor.ts";
 export type CoreClass = new (config: CoreConfig) => Core;
 
 /** `Base` with every step compared with the invariants; a violation is thrown out of the turn. */
-export function watchedCore(Base: CoreClass, group: GroupId, disk: string, monitor: Monitor): CoreClass {
-  return class WatchedCore extends Base {
-    readonly #watch: CoreWatch;
+export function probedCore(Base: CoreClass, group: GroupId, disk: string, monitor: Monitor): CoreClass {
+  return class ProbedCore extends Base {
+    readonly #probe: CoreProbe;
 
     constructor(config: CoreConfig) {
       super(config);
-      this.#watch = new CoreWatch(this, config, group, disk, monitor);
+      this.#probe = new CoreProbe(this, config, group, disk, monitor);
     }
 
     override step(input: Input): StepResult {
-      if (input.kind === "message") this.#watch.hear(input.message);
+      if (input.kind === "message") this.#probe.onMessage(input.message);
       const result = super.step(input);
-      this.#watch.look();
+      this.#probe.afterStep();
       return result;
     }
 
     override takeReady(): Ready {
       const ready = super.takeReady();
-      this.#watch.took(ready);
+      this.#probe.onReady(ready);
       return ready;
     }
 
     override applyConfChange(change: ConfChange): ConfState {
       const before = this.conf;
       const after = super.applyConfChange(change);
-      this.#watch.changed(before, after);
+      this.#probe.onConfChange(before, after);
       return after;
     }
   };
 }
 
 /** What is looked at around one core, from outside. */
-class CoreWatch {
+class CoreProbe {
   readonly #core: Core;
   readonly #config: CoreConfig;
   readonly #group: GroupId;
@@ -57,15 +57,15 @@ class CoreWatch {
     this.#monitor = monitor;
     this.#commit = core.commit;
     const { hardState } = config.storage.initialState();
-    monitor.see(() => {
+    monitor.check(() => {
       monitor.durability.opened(group, config.id, disk);
       monitor.durability.recovered(group, config.id, hardState, config.applied);
-      this.#lookAtLog();
+      this.#checkRecoveredLog();
     });
   }
 
   /** What a restart finds is a log like any other. */
-  #lookAtLog(): void {
+  #checkRecoveredLog(): void {
     const { storage } = this.#config;
     const first = storage.firstIndex();
     const last = storage.lastIndex();
@@ -73,10 +73,10 @@ class CoreWatch {
     this.#monitor.logs.appended(this.#group, entries, storage.term(first - 1));
   }
 
-  took(ready: Ready): void {
+  onReady(ready: Ready): void {
     const group = this.#group;
     const { committed, logs } = this.#monitor;
-    this.#monitor.see(() => {
+    this.#monitor.check(() => {
       const [first] = ready.append;
       if (first !== undefined) logs.appended(group, ready.append, this.#termBefore(first.index, ready));
       committed.committed(group, ready.committed);
@@ -88,33 +88,33 @@ class CoreWatch {
   }
 
   /** What others say of their disks must be so. */
-  hear(message: Message): void {
+  onMessage(message: Message): void {
     if (message.reject === true) return;
     const { durability } = this.#monitor;
     const { from, term } = message;
     if (message.kind === "appendResponse") {
-      this.#monitor.see(() => durability.acknowledged(this.#group, from, message.index ?? 0, undefined));
+      this.#monitor.check(() => durability.acknowledged(this.#group, from, message.index ?? 0, undefined));
     } else if (message.kind === "voteResponse") {
-      this.#monitor.see(() => durability.voted(this.#group, from, term, this.#core.id));
+      this.#monitor.check(() => durability.voted(this.#group, from, term, this.#core.id));
     }
   }
 
-  look(): void {
+  afterStep(): void {
     const { term, applied, commit, lastIndex, role, conf } = this.#core;
     const monitor = this.#monitor;
-    monitor.see(() => this.#order.saw(this.#group, { term, applied, commit, lastIndex }));
+    monitor.check(() => this.#order.observe(this.#group, { term, applied, commit, lastIndex }));
     const moved = commit > this.#commit;
     this.#commit = commit;
     if (role !== "leader") return;
     if (this.#ledTerm !== term) this.#elected(term);
-    else if (moved) monitor.see(() => monitor.durability.commitMoved(this.#group, commit, term, conf));
+    else if (moved) monitor.check(() => monitor.durability.commitMoved(this.#group, commit, term, conf));
   }
 
-  changed(before: ConfState, after: ConfState): void {
+  onConfChange(before: ConfState, after: ConfState): void {
     if (this.#core.role !== "leader") return;
     const group = this.#group;
     const { durability } = this.#monitor;
-    this.#monitor.see(() => checkConfChange(group, before, after, (id) => durability.hasState(group, id)));
+    this.#monitor.check(() => checkConfChange(group, before, after, (id) => durability.hasState(group, id)));
   }
 
   #elected(term: number): void {
@@ -122,7 +122,7 @@ class CoreWatch {
     const group = this.#group;
     const { storage, id } = this.#config;
     const monitor = this.#monitor;
-    monitor.see(() => {
+    monitor.check(() => {
       monitor.leaders.leads(group, term, id);
       monitor.leases.elected(group, term);
       const termAt = (index: number): number | undefined => storage.term(index);

@@ -65,7 +65,7 @@ interface Written {
  * The engine next to the disk, as the product's own wrappers and bugs do not see it: tells what really became
  * durable, and when. Knows the layout of the host's log rows: `[group, 8 bytes][tag][index, 8 bytes]`.
  */
-export class WatchedEngine extends EngineWrapper {
+export class EngineProbe extends EngineWrapper {
   readonly #disk: string;
   readonly #monitor: Monitor;
   /** Batches with raft rows that are not known to be durable, oldest first. */
@@ -86,7 +86,7 @@ export class WatchedEngine extends EngineWrapper {
     for (let i = 0; i + 1 < known.length; i += 2) this.#own(known[i], known[i + 1]);
     const all = { family: "raft", start: new Uint8Array(0) } as const;
     const { rows } = inner.scan(all, { limit: Number.MAX_SAFE_INTEGER });
-    monitor.see(() => {
+    monitor.check(() => {
       for (let i = 0; i + 1 < rows.length; i += 2) this.#durable(rows[i], rows[i + 1], this.#owners);
     });
   }
@@ -97,18 +97,18 @@ export class WatchedEngine extends EngineWrapper {
       return;
     }
     this.#noteOwners(batch);
-    if (!options.sync && batch.families.includes("raft")) this.#noteBirths(batch);
+    if (!options.sync && batch.families.includes("raft")) this.#noteSplitChildren(batch);
     if (batch.families.includes("raft")) this.#unsynced.push({ batch, owners: this.#owners });
     // Which batches a sync covers is settled now; those written while it runs are not among them.
     const covered = options.sync ? [...this.#unsynced] : [];
     let failed = false;
     this.inner.write(batch.inner, options, (error) => {
       if (error !== undefined) failed = true;
-      else if (options.sync) this.#monitor.see(() => this.#synced(covered));
+      else if (options.sync) this.#monitor.check(() => this.#synced(covered));
       if (error === undefined && options.sync) this.#noteWitnessed(batch);
       done(error);
     });
-    if (!failed && batch.families.includes("raft")) this.#monitor.see(() => this.#checkSuffixes(batch));
+    if (!failed && batch.families.includes("raft")) this.#monitor.check(() => this.#checkSuffixes(batch));
   }
 
   /** R3: an append replaces all that stood from its first entry on, in the batch that writes it. */
@@ -154,7 +154,7 @@ export class WatchedEngine extends EngineWrapper {
    * R5: a split's child begins behind a fixed index, written unsynced with its parent's entry, which is
    * durable: a restart that lost the one makes it anew from the other.
    */
-  #noteBirths(batch: RecordedBatch): void {
+  #noteSplitChildren(batch: RecordedBatch): void {
     for (let i = 0; i < batch.keys.length; i++) {
       const key = batch.keys[i];
       if (key === undefined || batch.families[i] !== "meta" || key[0] !== metaTags.hostReplica) continue;
@@ -163,7 +163,7 @@ export class WatchedEngine extends EngineWrapper {
         const other = batch.keys[j];
         if (other === undefined || batch.families[j] !== "raft" || other[8] !== 0) continue;
         if (groupOfRaftRow(other) === group)
-          this.#monitor.see(() => this.#durable(other, batch.values[j], this.#owners));
+          this.#monitor.check(() => this.#durable(other, batch.values[j], this.#owners));
       }
     }
   }

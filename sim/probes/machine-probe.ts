@@ -1,90 +1,66 @@
-import type { GroupId } from "#proto";
-import type { ConfChange, ConfState, Entry } from "#raft/core";
-import type { ChildInit, GroupView, StateMachine, TakeOver } from "#raft/host";
+import { type GroupId, placementGroup } from "#proto";
+import type { Entry } from "#raft/core";
+import type { ChildInit, StateMachine, TakeOver } from "#raft/host";
+import { decodeEntry } from "#shard";
 import type { Engine, OverlayBatch, Range } from "#storage";
 import { fingerprint } from "../checker/fingerprint.ts";
+import { checkTimestamp } from "../checker/invariants/leader-timestamps.ts";
 import { RecordedBatch } from "./engine-probe.ts";
+import { MachineWrapper } from "./machine-wrapper.ts";
 import type { Monitor } from "./monitor.ts";
 
 /** A state machine that compares what each entry changes with what it changed on other replicas. */
-export class WatchedMachine implements StateMachine {
-  readonly #inner: StateMachine;
+export class MachineProbe extends MachineWrapper {
   readonly #group: GroupId;
   readonly #name: string;
   readonly #monitor: Monitor;
+  readonly #wallMicros: () => number;
 
-  constructor(inner: StateMachine, group: GroupId, name: string, monitor: Monitor) {
-    this.#inner = inner;
+  constructor(inner: StateMachine, group: GroupId, name: string, monitor: Monitor, wallMicros: () => number) {
+    super(inner);
     this.#group = group;
     this.#name = name;
     this.#monitor = monitor;
+    this.#wallMicros = wallMicros;
   }
 
-  apply(entry: Entry, tx: OverlayBatch, takeOver: TakeOver): readonly unknown[] {
+  override apply(entry: Entry, tx: OverlayBatch, takeOver: TakeOver): readonly unknown[] {
     const { batch } = tx;
     const before = batch.size;
     // How far another group lags that is taken over here differs from node to node: what that writes is its own.
     let foreign = { from: 0, to: 0 };
-    const results = this.#inner.apply(entry, tx, (...takenOver) => {
+    const results = super.apply(entry, tx, (...takenOver) => {
       const from = batch.size;
       takeOver(...takenOver);
       foreign = { from, to: batch.size };
     });
     if (batch instanceof RecordedBatch) {
-      let print = batch.size - before - (foreign.to - foreign.from);
+      let hash = batch.size - before - (foreign.to - foreign.from);
       for (let i = before; i < batch.size; i++) {
         if (i >= foreign.from && i < foreign.to) continue;
-        print = fingerprint(batch.keys[i] ?? none, print);
-        print = fingerprint(batch.values[i] ?? none, print ^ (batch.families[i]?.length ?? 0));
+        hash = fingerprint(batch.keys[i] ?? none, hash);
+        hash = fingerprint(batch.values[i] ?? none, hash ^ (batch.families[i]?.length ?? 0));
       }
-      this.#monitor.see(() => this.#monitor.agreement.changed(this.#group, entry.index, print, this.#name));
+      this.#monitor.check(() => this.#monitor.agreement.changed(this.#group, entry.index, hash, this.#name));
     }
     return results;
   }
 
-  checkpoint(tx: OverlayBatch): void {
-    this.#inner.checkpoint?.(tx);
+  override encodeEntry(commands: readonly Uint8Array[]): Uint8Array {
+    const entry = super.encodeEntry(commands);
+    if (this.#group === placementGroup) return entry;
+    const { stampMicros } = decodeEntry(entry);
+    this.#monitor.check(() => checkTimestamp(this.#group, this.#name, stampMicros, this.#wallMicros()));
+    return entry;
   }
 
-  encodeEntry(commands: readonly Uint8Array[]): Uint8Array {
-    return this.#inner.encodeEntry(commands);
-  }
-
-  takeChildren(): readonly ChildInit[] {
-    const children = this.#inner.takeChildren?.() ?? [];
+  override takeChildren(): readonly ChildInit[] {
+    const children = super.takeChildren();
     for (const { group, replica, index } of children) {
       if (replica === undefined) continue;
-      this.#monitor.see(() => this.#monitor.durability.born(group, replica, index));
+      this.#monitor.check(() => this.#monitor.durability.childCreated(group, replica, index));
     }
     return children;
-  }
-
-  takenOver(): readonly GroupId[] {
-    return this.#inner.takenOver?.() ?? [];
-  }
-
-  applyConfChange(entry: Entry, change: ConfChange, conf: ConfState, tx: OverlayBatch): boolean {
-    return this.#inner.applyConfChange(entry, change, conf, tx);
-  }
-
-  snapshotRanges(): readonly Range[] {
-    return this.#inner.snapshotRanges();
-  }
-
-  load(): void {
-    this.#inner.load();
-  }
-
-  nodeOf(replica: number): number | undefined {
-    return this.#inner.nodeOf(replica);
-  }
-
-  leadershipChanged(view: GroupView): void {
-    this.#inner.leadershipChanged(view);
-  }
-
-  closed(): void {
-    this.#inner.closed();
   }
 }
 

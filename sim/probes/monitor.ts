@@ -32,9 +32,9 @@ export class Monitor {
   }
 
   /** Runs checks; the first violation is kept and thrown on. */
-  see(check: () => void): void {
+  check(run: () => void): void {
     try {
-      check();
+      run();
     } catch (error) {
       if (error instanceof Violation) this.#violation ??= error;
       throw error;

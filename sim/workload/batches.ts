@@ -1,23 +1,23 @@
 import type { ProgramOutcome } from "#router/routing";
 import {
   type Answer,
+  assignedRevisions,
   describeOperation,
   type History,
   type KeyCall,
   type Operation,
-  revisionsGiven,
 } from "../checker/history.ts";
 import { Violation } from "../checker/violation.ts";
-import type { Asking } from "../cluster/port.ts";
-import { answerOfRefusal, answerOfStep, keyOf, stepOf } from "./router-port.ts";
+import type { RouterRequest } from "../cluster/endpoint.ts";
+import { keyOf, responseOfOp, responseOfRejection, txnOpOf } from "./router-calls.ts";
 
 /** Writes of one key as batches send them: in one request, in their order, each on its own. */
-export function seriesThrough(
+export function batchRequest(
   key: string,
   calls: readonly KeyCall[],
   timeoutMs: number,
-): Asking<ProgramOutcome> {
-  const steps = calls.map((call) => stepOf(keyOf(key), call));
+): RouterRequest<ProgramOutcome> {
+  const steps = calls.map((call) => txnOpOf(keyOf(key), call));
   const program = { guards: [], steps, otherwise: [], isSeries: true } as const;
   return (router, done) => router.execute({ keyspace: "default", program, timeoutMs }, done);
 }
@@ -26,28 +26,28 @@ export function seriesThrough(
  * @param operations - one for each of the writes, in their order
  * @param outcome - undefined: nobody knows
  */
-export function endSeries(
+export function recordBatch(
   history: History,
   operations: readonly Operation[],
   outcome: ProgramOutcome | undefined,
   nowMs: number,
 ): void {
-  const answers = answersOf(outcome);
-  const isRefused = outcome?.kind === "failed" && outcome.outcome === "not_applied";
-  const lost: Answer = { kind: isRefused ? "notApplied" : "unknown" };
+  const answers = responsesOf(outcome);
+  const isRejected = outcome?.kind === "failed" && outcome.outcome === "not_applied";
+  const lost: Answer = { kind: isRejected ? "notApplied" : "unknown" };
   for (const [i, operation] of operations.entries()) history.end(operation, answers?.[i] ?? lost, nowMs);
-  const revisions = operations.flatMap(({ answer }) => revisionsGiven(answer));
+  const revisions = operations.flatMap(({ answer }) => assignedRevisions(answer));
   if (revisions.some((revision, i) => revision <= (revisions[i - 1] ?? 0)))
     throw new Violation("a series keeps its order", operations.map(describeOperation).join("; "));
 }
 
 /** Undefined: it was not answered. */
-function answersOf(outcome: ProgramOutcome | undefined): readonly Answer[] | undefined {
+function responsesOf(outcome: ProgramOutcome | undefined): readonly Answer[] | undefined {
   if (outcome?.kind !== "ran") return undefined;
   const { answer } = outcome;
   if (answer.kind !== "series")
     throw new Violation("a series has a result for each of its steps", JSON.stringify(answer));
   return answer.results.map((result) =>
-    result.kind === "refused" ? answerOfRefusal(result) : answerOfStep(result),
+    result.kind === "refused" ? responseOfRejection(result) : responseOfOp(result),
   );
 }

@@ -1,8 +1,8 @@
 import { inRange } from "#proto";
 import type { RangeDeleteOutcome } from "#router/routing";
 import type { History, Moment } from "../checker/history.ts";
-import type { Asking } from "../cluster/port.ts";
-import { keyOf } from "./router-port.ts";
+import type { RouterRequest } from "../cluster/endpoint.ts";
+import { keyOf } from "./router-calls.ts";
 
 /** Keys as clients know them; an empty `end` is open. */
 export interface RangeDeleteCall {
@@ -10,10 +10,10 @@ export interface RangeDeleteCall {
   readonly end: string;
 }
 
-export function deleteThrough(
+export function rangeDeleteRequest(
   { start, end }: RangeDeleteCall,
   timeoutMs: number,
-): Asking<RangeDeleteOutcome> {
+): RouterRequest<RangeDeleteOutcome> {
   const intent = { keyspace: "default", range: { start: keyOf(start), end: keyOf(end) }, timeoutMs };
   return (router, done) => router.deleteRange(intent, done);
 }
@@ -23,7 +23,7 @@ export function deleteThrough(
  * the place where it stopped keys may have gone, too.
  * @param outcome - undefined: nobody knows
  */
-export function noteRangeDelete(
+export function recordRangeDelete(
   history: History,
   client: string,
   { start, end }: RangeDeleteCall,

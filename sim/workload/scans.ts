@@ -2,8 +2,8 @@ import { compareBytes, inRange } from "#proto";
 import type { KeyRange, ScanOutcome } from "#router/routing";
 import type { Answer, Call, History, Moment } from "../checker/history.ts";
 import { Violation } from "../checker/violation.ts";
-import type { Asking } from "../cluster/port.ts";
-import { answerOfStored, keyOf } from "./router-port.ts";
+import type { RouterRequest } from "../cluster/endpoint.ts";
+import { keyOf, responseOfStored } from "./router-calls.ts";
 
 /** Keys as clients know them; an empty `end` is open. */
 export interface ScanCall {
@@ -15,7 +15,7 @@ export interface ScanCall {
   readonly isStale: boolean;
 }
 
-export function scanThrough(scan: ScanCall, timeoutMs: number): Asking<ScanOutcome> {
+export function scanRequest(scan: ScanCall, timeoutMs: number): RouterRequest<ScanOutcome> {
   const { start, end, isStale, ...rest } = scan;
   const intent = {
     ...rest,
@@ -41,7 +41,7 @@ export function coveredRange(
  * A scan is a read of each key that it went over, absent ones too, at some moment while it lasted: so it stands in the
  * history, and is checked with all else.
  */
-export function noteScan(
+export function recordScan(
   history: History,
   client: string,
   scan: ScanCall,
@@ -52,7 +52,7 @@ export function noteScan(
 ): void {
   const [start, end] = [keyOf(scan.start), keyOf(scan.end)];
   const covered = coveredRange({ start, end }, scan.reverse, rest);
-  const isOver = (key: Uint8Array): boolean =>
+  const isCovered = (key: Uint8Array): boolean =>
     inRange(key, covered.start, covered.end) && inRange(key, start, end);
   const found = new Map<string, Answer>();
   for (const [i, { key, stored }] of items.entries()) {
@@ -60,7 +60,7 @@ export function noteScan(
     const before = items[i - 1]?.key;
     const order = before === undefined ? 1 : compareBytes(key, before);
     if (
-      !isOver(key) ||
+      !isCovered(key) ||
       (scan.reverse && before !== undefined ? order >= 0 : order <= 0) ||
       !keys.includes(name)
     )
@@ -68,12 +68,12 @@ export function noteScan(
         "scans are whole",
         `${JSON.stringify(name)} is out of place in ${JSON.stringify(scan)}`,
       );
-    found.set(name, answerOfStored(stored));
+    found.set(name, responseOfStored(stored));
   }
   const staleness = scan.isStale ? { stalenessMs: stalenessMs ?? 0 } : {};
   const call: Call = { kind: scan.isStale ? "staleGet" : "get" };
   for (const key of keys) {
-    if (!isOver(keyOf(key))) continue;
+    if (!isCovered(keyOf(key))) continue;
     const operation = history.beginAt(called, `${client} scanning`, key, call);
     history.end(operation, { ...(found.get(key) ?? { kind: "absent" }), ...staleness }, nowMs);
   }

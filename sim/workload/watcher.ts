@@ -5,11 +5,11 @@ import { partsOf } from "../checker/effects.ts";
 import type { History, KeyAnswer, KeyCall, Moment } from "../checker/history.ts";
 import { valueOfBytes } from "../checker/values.ts";
 import { Violation } from "../checker/violation.ts";
-import type { Port } from "../cluster/port.ts";
+import type { Endpoint } from "../cluster/endpoint.ts";
 import { mayMerge, type Plan } from "../plan.ts";
 
 /** One change as a watcher heard it. */
-interface Heard {
+interface WatchedChange {
   readonly kind: Change["kind"];
   readonly revision: number;
   readonly value: string | undefined;
@@ -21,10 +21,10 @@ export interface WatcherOptions {
   readonly clock: VirtualClock;
   readonly random: Random;
   readonly history: History;
-  readonly ports: () => readonly Port[];
+  readonly endpoints: () => readonly Endpoint[];
 }
 
-const beginTimeoutMs = 3_000;
+const startTimeoutMs = 3_000;
 
 /**
  * A client that follows all keys, from one router to the next, where it goes on behind the last event it heard. It must
@@ -32,17 +32,17 @@ const beginTimeoutMs = 3_000;
  */
 export class Watcher {
   readonly #options: WatcherOptions;
-  readonly #heard = new Map<string, Heard[]>();
+  readonly #received = new Map<string, WatchedChange[]>();
   /** It begins with the keys as they are, each told once. */
   readonly #isInitial: boolean;
   /** What is asked for after this must be told; before it, what comes behind the first that was told of a key. */
-  #begun: Moment | undefined;
+  #startedAt: Moment | undefined;
   #token: string | undefined;
   /** Counts its connections: the last one alone is listened to. */
   #connection = 0;
   #close: () => void = () => {};
   #stopped = false;
-  #hurries = false;
+  #neverPauses = false;
 
   constructor(options: WatcherOptions) {
     this.#options = options;
@@ -50,27 +50,27 @@ export class Watcher {
   }
 
   start(): void {
-    this.#goOn(this.#options.random.below(1000));
+    this.#reconnect(this.#options.random.below(1000));
   }
 
   /** Takes all there is from now on, without a rest. */
-  hurry(): void {
-    this.#hurries = true;
+  disableBackpressure(): void {
+    this.#neverPauses = true;
   }
 
   stop(): void {
     this.#stopped = true;
-    this.#leave();
+    this.#disconnect();
   }
 
-  #leave(): void {
+  #disconnect(): void {
     this.#connection += 1;
     this.#close();
     this.#close = () => {};
   }
 
-  #goOn(afterMs: number): void {
-    this.#leave();
+  #reconnect(afterMs: number): void {
+    this.#disconnect();
     const connection = this.#connection;
     this.#options.clock.after(afterMs, () => {
       if (!this.#stopped && connection === this.#connection) this.#connect(connection);
@@ -78,47 +78,47 @@ export class Watcher {
   }
 
   #connect(connection: number): void {
-    const { ports, random, clock } = this.#options;
-    const alive = ports().filter((port) => port.alive);
-    const port = alive[random.below(Math.max(1, alive.length))];
-    if (port === undefined) return this.#goOn(50);
-    const isOver = (): boolean => this.#stopped || connection !== this.#connection;
+    const { endpoints, random, clock } = this.#options;
+    const alive = endpoints().filter((endpoint) => endpoint.alive);
+    const endpoint = alive[random.below(Math.max(1, alive.length))];
+    if (endpoint === undefined) return this.#reconnect(50);
+    const isSuperseded = (): boolean => this.#stopped || connection !== this.#connection;
     const next = (): void => {
-      if (!isOver()) this.#goOn(random.below(200));
+      if (!isSuperseded()) this.#reconnect(random.below(200));
     };
     const from = this.#token === undefined ? {} : { from: this.#token };
     const ranges = [{ start: noBytes, end: noBytes }];
-    const terms = { initial: this.#isInitial, values: true, timeoutMs: beginTimeoutMs };
-    const intent = { keyspace: "default", ranges, ...terms, ...from };
-    port.ask<void>((router, done) => router.watch(intent, this.#listener(isOver, done)), next);
+    const options = { initial: this.#isInitial, values: true, timeoutMs: startTimeoutMs };
+    const intent = { keyspace: "default", ranges, ...options, ...from };
+    endpoint.request<void>((router, done) => router.watch(intent, this.#listener(isSuperseded, done)), next);
     // Now and then it goes elsewhere without a reason.
     if (random.chance(0.5)) clock.after(random.below(3000), next);
   }
 
-  #listener(isOver: () => boolean, done: () => void): WatchListener {
+  #listener(isSuperseded: () => boolean, done: () => void): WatchListener {
     const { clock, random } = this.#options;
     let resume = (): void => {};
     return {
       begun: (watch) => {
-        if (isOver()) watch.close();
+        if (isSuperseded()) watch.close();
         else this.#close = () => watch.close();
         resume = () => watch.resume();
       },
       event: (event, token) => {
-        if (isOver()) return true;
+        if (isSuperseded()) return true;
         this.#token = token;
         const isReady = event.kind === "progress" && event.ready;
-        if (!this.#isInitial || isReady) this.#begun ??= this.#options.history.moment(clock.nowMs());
-        if (event.kind === "change") this.#hear(event.change);
-        if (this.#hurries || !random.chance(0.05)) return true;
+        if (!this.#isInitial || isReady) this.#startedAt ??= this.#options.history.moment(clock.nowMs());
+        if (event.kind === "change") this.#receive(event.change);
+        if (this.#neverPauses || !random.chance(0.05)) return true;
         clock.after(random.below(300), () => {
-          if (!isOver()) resume();
+          if (!isSuperseded()) resume();
         });
         return false;
       },
       ended: (code, detail) => {
         // Changes from before a merge are not kept (docs/adr/0010).
-        if (code === "compacted" && mayMerge(this.#options.plan)) this.#beginAnew();
+        if (code === "compacted" && mayMerge(this.#options.plan)) this.#restart();
         else if (code !== "unavailable" && code !== "timeout" && code !== "too_busy")
           throw new Violation("watches go on", `${this.#options.name}: ${code}: ${detail}`);
         done();
@@ -126,17 +126,17 @@ export class Watcher {
     };
   }
 
-  #beginAnew(): void {
-    this.#heard.clear();
-    this.#begun = undefined;
+  #restart(): void {
+    this.#received.clear();
+    this.#startedAt = undefined;
     this.#token = undefined;
   }
 
-  #hear({ kind, key: encoded, revision, value }: Change): void {
+  #receive({ kind, key: encoded, revision, value }: Change): void {
     const { plan, name } = this.#options;
     const key = Buffer.from(decodeKey(encoded, plan.partition)).toString("latin1");
-    const heard = this.#heard.get(key) ?? [];
-    const last = heard.at(-1);
+    const received = this.#received.get(key) ?? [];
+    const last = received.at(-1);
     const isAbsent = last !== undefined && last.kind !== "put";
     if (revision <= (last?.revision ?? 0) || (kind !== "put" && isAbsent)) {
       const before = last === undefined ? "" : `, after ${last.kind} ${last.revision}`;
@@ -145,25 +145,25 @@ export class Watcher {
         `${name}: ${key} ${kind} ${revision}${before}`,
       );
     }
-    heard.push({ kind, revision, value: value === undefined ? undefined : valueOfBytes(value) });
-    this.#heard.set(key, heard);
+    received.push({ kind, revision, value: value === undefined ? undefined : valueOfBytes(value) });
+    this.#received.set(key, received);
   }
 
   /** What it should have heard of by now and has not, or has heard otherwise; undefined: nothing. */
   missing(): string | undefined {
     const { history } = this.#options;
     for (const operation of history.operations) {
-      for (const { key, call, told } of operation.answer === undefined
+      for (const { key, call, observed } of operation.answer === undefined
         ? []
         : partsOf(operation, operation.answer)) {
-        const expected = changeOf(call, told);
+        const expected = changeOf(call, observed);
         if (expected === undefined) continue;
-        const heard = this.#heard.get(key) ?? [];
+        const received = this.#received.get(key) ?? [];
         const isCovered =
-          operation.called.order > (this.#begun?.order ?? Number.POSITIVE_INFINITY) ||
-          expected.revision > (heard[0]?.revision ?? Number.POSITIVE_INFINITY);
+          operation.called.order > (this.#startedAt?.order ?? Number.POSITIVE_INFINITY) ||
+          expected.revision > (received[0]?.revision ?? Number.POSITIVE_INFINITY);
         if (!isCovered) continue;
-        const found = heard.find(({ revision }) => revision === expected.revision);
+        const found = received.find(({ revision }) => revision === expected.revision);
         if (found?.kind !== expected.kind || found.value !== expected.value)
           return `${key}: ${JSON.stringify(expected)}, heard ${JSON.stringify(found ?? "nothing")}`;
       }
@@ -173,14 +173,14 @@ export class Watcher {
 }
 
 /** What a watcher is told of it; undefined: nothing. */
-function changeOf(call: KeyCall, told: KeyAnswer | undefined): Heard | undefined {
-  switch (told?.kind) {
+function changeOf(call: KeyCall, observed: KeyAnswer | undefined): WatchedChange | undefined {
+  switch (observed?.kind) {
     case "put":
-      return { kind: "put", revision: told.revision, value: call.kind === "put" ? call.value : "" };
+      return { kind: "put", revision: observed.revision, value: call.kind === "put" ? call.value : "" };
     case "counted":
-      return { kind: "put", revision: told.revision, value: String(told.value) };
+      return { kind: "put", revision: observed.revision, value: String(observed.value) };
     case "deleted":
-      return told.deleted ? { kind: "delete", revision: told.revision, value: undefined } : undefined;
+      return observed.deleted ? { kind: "delete", revision: observed.revision, value: undefined } : undefined;
     default:
       return undefined;
   }

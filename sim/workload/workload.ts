@@ -13,31 +13,31 @@ import {
   type WriteCall,
 } from "../checker/history.ts";
 import { Violation } from "../checker/violation.ts";
-import type { Asking, Port } from "../cluster/port.ts";
+import type { Endpoint, RouterRequest } from "../cluster/endpoint.ts";
 import type { Mix, Plan } from "../plan.ts";
-import { endSeries, seriesThrough } from "./batches.ts";
+import { batchRequest, recordBatch } from "./batches.ts";
 import { allOf, type Keys, keysOf } from "./keys.ts";
-import { deleteThrough, noteRangeDelete } from "./range-deletes.ts";
-import { runProgram, submitTo } from "./router-port.ts";
-import { noteScan, type ScanCall, scanThrough } from "./scans.ts";
+import { rangeDeleteRequest, recordRangeDelete } from "./range-deletes.ts";
+import { submitCall, submitTransaction } from "./router-calls.ts";
+import { recordScan, type ScanCall, scanRequest } from "./scans.ts";
 
 export interface WorkloadOptions {
   readonly plan: Plan;
   readonly clock: VirtualClock;
   readonly random: Random;
   readonly history: History;
-  readonly ports: () => readonly Port[];
-  readonly onAnswer?: (operation: Operation) => void;
+  readonly endpoints: () => readonly Endpoint[];
+  readonly onResponse?: (operation: Operation) => void;
 }
 
 /** Those that are no call of one key. */
-type Several = "scan" | "deleteRange" | "series";
+type MultiCall = "scan" | "deleteRange" | "series";
 
 /** Some end while a call is under way, some outlast the load. */
 const ttlsMs = [40, 200, 700, 2000] as const;
 
 /** A router answers by a call's deadline; later than this behind it, it has forgotten the call. */
-const answerGraceMs = 1000;
+const responseGraceMs = 1000;
 
 /** Closed-loop clients: each has one call under way, waits a little, makes the next. */
 export class Workload {
@@ -69,33 +69,33 @@ export class Workload {
   }
 
   #client(name: string, random: Random): void {
-    const { clock, plan, ports } = this.#options;
+    const { clock, plan, endpoints } = this.#options;
     let home = random.below(16);
     const next = (): void => {
       if (this.#stopped) return;
       // Where every call must succeed nobody looks first whether there is a process: users do not either.
-      const known = ports().filter((port) => port.alive || plan.servesAfterMs !== undefined);
-      const port = known[home % Math.max(1, known.length)];
-      if (port === undefined) {
+      const known = endpoints().filter((endpoint) => endpoint.alive || plan.servesAfterMs !== undefined);
+      const endpoint = known[home % Math.max(1, known.length)];
+      if (endpoint === undefined) {
         clock.after(50, next);
         return;
       }
-      const goOn = (isAnswered: boolean): void => {
+      const scheduleNext = (hasResponse: boolean): void => {
         // After bad luck, and now and then without it, a client tries its luck elsewhere.
-        if (!isAnswered || random.chance(0.1)) home += 1;
+        if (!hasResponse || random.chance(0.1)) home += 1;
         clock.after(random.below(plan.thinkMsMax * 1000 + 1) / 1000, next);
       };
       const kind = this.#drawKind(random);
-      if (kind === "scan") return this.#scan(port, name, random, goOn);
-      if (kind === "deleteRange") return this.#deleteRange(port, name, random, goOn);
-      if (kind === "series") return this.#series(port, name, random, goOn);
+      if (kind === "scan") return this.#scan(endpoint, name, random, scheduleNext);
+      if (kind === "deleteRange") return this.#deleteRange(endpoint, name, random, scheduleNext);
+      if (kind === "series") return this.#batch(endpoint, name, random, scheduleNext);
       const { key, call } = this.#draw(random, kind);
       if (!isRead(call) && random.chance(plan.idShare)) {
-        this.#callUnderId(name, key, call, random, goOn);
+        this.#callIdempotent(name, key, call, random, scheduleNext);
         return;
       }
-      this.call(port, name, key, call, plan.callTimeoutMs, ({ answer }) =>
-        goOn(answer?.kind !== "unknown" && answer?.kind !== "noAnswer"),
+      this.call(endpoint, name, key, call, plan.callTimeoutMs, ({ answer }) =>
+        scheduleNext(answer?.kind !== "unknown" && answer?.kind !== "noAnswer"),
       );
     };
     clock.after(random.below(1000) / 100, next);
@@ -110,48 +110,48 @@ export class Workload {
 
   /** One recorded call. */
   call(
-    port: Port,
+    endpoint: Endpoint,
     client: string,
     key: string,
     call: Call,
     timeoutMs: number,
     done: (operation: Operation) => void,
   ): void {
-    const { clock, history, onAnswer } = this.#options;
+    const { clock, history, onResponse } = this.#options;
     const operation = history.begin(client, key, call, clock.nowMs());
     const lost: Answer = { kind: isRead(call) ? "noAnswer" : "unknown" };
-    this.#ask<Answer>(
-      port,
+    this.#request<Answer>(
+      endpoint,
       timeoutMs,
-      (router, answered) => submitTo(router, key, call, timeoutMs, answered),
+      (router, respond) => submitCall(router, key, call, timeoutMs, respond),
       () => describeOperation(operation),
       (answer = lost) => {
         history.end(operation, answer, clock.nowMs());
-        this.#learn(call, key, answer);
-        onAnswer?.(operation);
+        this.#trackRevisions(call, key, answer);
+        onResponse?.(operation);
         done(operation);
       },
     );
   }
 
   /** Sent up to three times, through whichever routers, it has one effect and one answer (R22). */
-  #callUnderId(
+  #callIdempotent(
     client: string,
     key: string,
     call: WriteCall,
     random: Random,
-    done: (isAnswered: boolean) => void,
+    done: (hasResponse: boolean) => void,
   ): void {
-    const { clock, history, plan, ports, onAnswer } = this.#options;
+    const { clock, history, plan, endpoints, onResponse } = this.#options;
     const operation = history.begin(client, key, call, clock.nowMs());
     const answers: Answer[] = [];
     const end = (answer: Answer): void => {
       history.end(operation, answer, clock.nowMs());
-      this.#learn(call, key, answer);
-      onAnswer?.(operation);
+      this.#trackRevisions(call, key, answer);
+      onResponse?.(operation);
     };
     const copies = 1 + random.below(3);
-    const heard = (answer: Answer): void => {
+    const onCopyResponse = (answer: Answer): void => {
       const first = answers.find(isCertain);
       answers.push(answer);
       if (first === undefined && isCertain(answer)) end(answer);
@@ -161,39 +161,39 @@ export class Workload {
           `${describeOperation(operation)}, and then ${JSON.stringify(answer)}`,
         );
       if (answers.length < copies) return;
-      const isAnswered = answers.some(isCertain);
+      const hasResponse = answers.some(isCertain);
       const isOpen = answers.some(({ kind }) => kind === "unknown");
-      if (!isAnswered) end({ kind: isOpen ? "unknown" : "notApplied" });
-      done(isAnswered);
+      if (!hasResponse) end({ kind: isOpen ? "unknown" : "notApplied" });
+      done(hasResponse);
     };
-    const ask = (): void => {
-      const alive = ports().filter((port) => port.alive);
-      if (alive.length === 0) return heard({ kind: "notApplied" });
-      this.#ask<Answer>(
-        one(random, alive),
+    const sendCopy = (): void => {
+      const alive = endpoints().filter((endpoint) => endpoint.alive);
+      if (alive.length === 0) return onCopyResponse({ kind: "notApplied" });
+      this.#request<Answer>(
+        pickOne(random, alive),
         plan.callTimeoutMs,
-        (router, answered) =>
-          runProgram(router, key, call, plan.callTimeoutMs, answered, `id${operation.id}`),
+        (router, respond) =>
+          submitTransaction(router, key, call, plan.callTimeoutMs, respond, `id${operation.id}`),
         () => describeOperation(operation),
-        (answer = { kind: "unknown" }) => heard(answer),
+        (answer = { kind: "unknown" }) => onCopyResponse(answer),
       );
     };
-    ask();
-    for (let i = 1; i < copies; i++) clock.after(random.below(2 * plan.callTimeoutMs), ask);
+    sendCopy();
+    for (let i = 1; i < copies; i++) clock.after(random.below(2 * plan.callTimeoutMs), sendCopy);
   }
 
   /** Sees to it that it is answered once, in time; `done` hears undefined where the process was disturbed. */
-  #ask<T>(
-    port: Port,
+  #request<T>(
+    endpoint: Endpoint,
     timeoutMs: number,
-    go: Asking<T>,
+    send: RouterRequest<T>,
     describe: () => string,
     done: (answer: T | undefined) => void,
   ): void {
-    const { disturbances } = port;
+    const { disturbances } = endpoint;
     this.#running += 1;
     let open = true;
-    let isAnswered = false;
+    let hasResponse = false;
     const end = (answer: T | undefined): void => {
       if (!open) return;
       open = false;
@@ -201,91 +201,96 @@ export class Workload {
       cancel();
       done(answer);
     };
-    const isDisturbed = (): boolean => port.disturbances !== disturbances;
-    const cancel = this.#options.clock.after(timeoutMs + answerGraceMs, () => {
-      if (port.alive && !port.paused && !isDisturbed())
-        throw new Violation("every call is answered", `${port.name} left unanswered: ${describe()}`);
+    const isDisturbed = (): boolean => endpoint.disturbances !== disturbances;
+    const cancel = this.#options.clock.after(timeoutMs + responseGraceMs, () => {
+      if (endpoint.alive && !endpoint.paused && !isDisturbed())
+        throw new Violation("every call is answered", `${endpoint.name} left unanswered: ${describe()}`);
       end(undefined);
     });
-    if (!port.alive) {
+    if (!endpoint.alive) {
       this.#options.clock.after(0, () => end(undefined));
       return;
     }
-    port.ask(go, (answer) => {
-      if (isAnswered && !isDisturbed())
-        throw new Violation("every call is answered", `${port.name} answered twice: ${describe()}`);
-      isAnswered ||= answer !== undefined;
+    endpoint.request(send, (answer) => {
+      if (hasResponse && !isDisturbed())
+        throw new Violation("every call is answered", `${endpoint.name} answered twice: ${describe()}`);
+      hasResponse ||= answer !== undefined;
       end(answer);
     });
   }
 
-  #scan(port: Port, client: string, random: Random, done: (isAnswered: boolean) => void): void {
+  #scan(endpoint: Endpoint, client: string, random: Random, done: (hasResponse: boolean) => void): void {
     const { plan, clock, history } = this.#options;
     const keys = allOf(this.keys);
     const scan: ScanCall = {
-      start: random.chance(0.4) ? "" : one(random, keys),
-      end: random.chance(0.6) ? "" : one(random, keys),
+      start: random.chance(0.4) ? "" : pickOne(random, keys),
+      end: random.chance(0.6) ? "" : pickOne(random, keys),
       reverse: random.chance(0.3),
-      limit: one(random, [1, 3, 1000]),
-      maxBytes: one(random, [100, 2 ** 20]),
+      limit: pickOne(random, [1, 3, 1000]),
+      maxBytes: pickOne(random, [100, 2 ** 20]),
       isStale: random.chance(0.3),
     };
     const called = history.moment(clock.nowMs());
-    this.#ask(
-      port,
+    this.#request(
+      endpoint,
       plan.callTimeoutMs,
-      scanThrough(scan, plan.callTimeoutMs),
+      scanRequest(scan, plan.callTimeoutMs),
       () => `scan ${JSON.stringify(scan)}`,
       (outcome) => {
         const isDone = outcome?.kind === "scanned";
-        if (isDone) noteScan(history, client, scan, outcome, keys, called, clock.nowMs());
+        if (isDone) recordScan(history, client, scan, outcome, keys, called, clock.nowMs());
         done(isDone);
       },
     );
   }
 
-  #deleteRange(port: Port, client: string, random: Random, done: (isAnswered: boolean) => void): void {
+  #deleteRange(
+    endpoint: Endpoint,
+    client: string,
+    random: Random,
+    done: (hasResponse: boolean) => void,
+  ): void {
     const { plan, clock, history } = this.#options;
     const keys = allOf(this.keys);
     const range = {
-      start: random.chance(0.4) ? "" : one(random, keys),
-      end: random.chance(0.4) ? "" : one(random, keys),
+      start: random.chance(0.4) ? "" : pickOne(random, keys),
+      end: random.chance(0.4) ? "" : pickOne(random, keys),
     };
     const called = history.moment(clock.nowMs());
-    this.#ask(
-      port,
+    this.#request(
+      endpoint,
       plan.callTimeoutMs,
-      deleteThrough(range, plan.callTimeoutMs),
+      rangeDeleteRequest(range, plan.callTimeoutMs),
       () => `delete ${JSON.stringify(range)}`,
       (outcome) => {
-        noteRangeDelete(history, client, range, outcome, keys, called, clock.nowMs());
+        recordRangeDelete(history, client, range, outcome, keys, called, clock.nowMs());
         done(outcome?.kind === "range_deleted");
       },
     );
   }
 
-  #series(port: Port, client: string, random: Random, done: (isAnswered: boolean) => void): void {
+  #batch(endpoint: Endpoint, client: string, random: Random, done: (hasResponse: boolean) => void): void {
     const { plan, clock, history } = this.#options;
-    const key = one(random, allOf(this.keys));
+    const key = pickOne(random, allOf(this.keys));
     const calls = Array.from({ length: 2 + random.below(3) }, (_, i) => this.#write(random, key, i));
     const operations = calls.map((call) => history.begin(client, key, call, clock.nowMs()));
-    this.#ask(
-      port,
+    this.#request(
+      endpoint,
       plan.callTimeoutMs,
-      seriesThrough(key, calls, plan.callTimeoutMs),
+      batchRequest(key, calls, plan.callTimeoutMs),
       () => operations.map(describeOperation).join("; "),
       (outcome) => {
-        endSeries(history, operations, outcome, clock.nowMs());
+        recordBatch(history, operations, outcome, clock.nowMs());
         done(outcome?.kind === "ran");
       },
     );
   }
 
-  #learn(call: Call, key: string, answer: Answer): void {
+  #trackRevisions(call: Call, key: string, answer: Answer): void {
     if (call.kind === "transaction" && answer.kind === "ran") {
-      for (const [i, told] of answer.answers.entries()) {
+      for (const [i, observed] of answer.answers.entries()) {
         const part = call.parts[i];
-        if (part !== undefined) this.#learn(part.call, part.key, told);
+        if (part !== undefined) this.#trackRevisions(part.call, part.key, observed);
       }
     }
     if (answer.kind !== "put" && answer.kind !== "found" && answer.kind !== "conditionFailed") return;
@@ -302,27 +307,31 @@ export class Workload {
     });
   }
 
-  #draw(random: Random, kind: Exclude<keyof Mix, Several>): { readonly key: string; readonly call: Call } {
+  #draw(random: Random, kind: Exclude<keyof Mix, MultiCall>): { readonly key: string; readonly call: Call } {
     const { texts, counters, pairs } = this.keys;
     if (kind === "transaction") {
-      const pair = one(random, pairs);
+      const pair = pickOne(random, pairs);
       return { key: pair[0] ?? "", call: this.#transaction(random, pair) };
     }
     if (kind === "increment")
       return {
-        key: one(random, counters),
-        call: { kind, by: one(random, [1, 1, 10, -3]), ...this.#ttl(random, 0.3) },
+        key: pickOne(random, counters),
+        call: { kind, by: pickOne(random, [1, 1, 10, -3]), ...this.#ttl(random, 0.3) },
       };
-    const isPut = kind === "put" || kind === "conditionalPut" || kind === "puttingTtl";
-    const key = one(random, isPut ? texts : [...texts, ...counters]);
+    const isPut = kind === "put" || kind === "conditionalPut" || kind === "putWithTtl";
+    const key = pickOne(random, isPut ? texts : [...texts, ...counters]);
     return { key, call: this.#call(random, key, kind) };
   }
 
-  #call(random: Random, key: string, kind: Exclude<keyof Mix, Several | "increment" | "transaction">): Call {
+  #call(
+    random: Random,
+    key: string,
+    kind: Exclude<keyof Mix, MultiCall | "increment" | "transaction">,
+  ): Call {
     switch (kind) {
       case "put":
         return { kind, value: this.#value(random) };
-      case "puttingTtl":
+      case "putWithTtl":
         return { kind: "put", value: this.#value(random), ...this.#ttl(random, 1) };
       case "conditionalPut":
         return { kind: "put", value: this.#value(random), condition: this.#condition(random, key) };
@@ -331,7 +340,7 @@ export class Workload {
       case "conditionalDelete":
         return { kind: "delete", condition: this.#condition(random, key) };
       case "touch":
-        return { kind, ttlMs: one(random, ttlsMs) };
+        return { kind, ttlMs: pickOne(random, ttlsMs) };
       case "get":
       case "leaderGet":
         return { kind };
@@ -343,7 +352,7 @@ export class Workload {
   /** Some stop at a key that is not there, or at a condition, after a part that could be done. */
   #transaction(random: Random, keys: readonly string[]): Transaction {
     const parts = keys.map((key, i) => ({ key, call: this.#part(random, key, i) }));
-    const guarded = one(random, keys);
+    const guarded = pickOne(random, keys);
     const revision = random.chance(0.3) ? 0 : (this.#revisions.get(guarded) ?? 0);
     return {
       kind: "transaction",
@@ -360,14 +369,14 @@ export class Workload {
   #write(random: Random, key: string, i: number): KeyCall {
     const draw = random.below(7);
     if (draw === 0) return { kind: "delete" };
-    if (draw === 1) return { kind: "touch", ttlMs: one(random, ttlsMs) };
+    if (draw === 1) return { kind: "touch", ttlMs: pickOne(random, ttlsMs) };
     if (this.keys.counters.includes(key)) return { kind: "increment", by: 1, ...this.#ttl(random, 0.2) };
     const condition = draw === 2 ? { condition: this.#condition(random, key) } : {};
     return { kind: "put", value: this.#value(random, `-${i}`), ...this.#ttl(random, 0.2), ...condition };
   }
 
   #ttl(random: Random, chance: number): { readonly ttlMs?: number } {
-    return random.chance(chance) ? { ttlMs: one(random, ttlsMs) } : {};
+    return random.chance(chance) ? { ttlMs: pickOne(random, ttlsMs) } : {};
   }
 
   /** Unique in the run: see `values.ts`. */
@@ -393,7 +402,7 @@ export class Workload {
   }
 }
 
-function one<T>(random: Random, from: readonly T[]): T {
+function pickOne<T>(random: Random, from: readonly T[]): T {
   const chosen = from[random.below(from.length)];
   invariant(chosen !== undefined, "there is something to choose from");
   return chosen;

@@ -11,11 +11,11 @@ export class ApplyAgreement {
   readonly #states = new Map<GroupId, Map<number, { readonly hash: string; readonly by: string }>>();
   statesCompared = 0;
 
-  changed(group: GroupId, index: number, print: number, by: string): void {
+  changed(group: GroupId, index: number, hash: number, by: string): void {
     const seen = entryOf(this.#changes, group, () => new Map<number, number>());
     const other = seen.get(index);
-    if (other === undefined) seen.set(index, print);
-    else if (other !== print) {
+    if (other === undefined) seen.set(index, hash);
+    else if (other !== hash) {
       throw new Violation(
         "same state",
         `group ${group} entry ${index} changed other rows on ${by} than elsewhere`,

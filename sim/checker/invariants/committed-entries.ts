@@ -6,7 +6,7 @@ import { Violation } from "../violation.ts";
 
 interface Committed {
   readonly term: number;
-  readonly print: number;
+  readonly hash: number;
 }
 
 /**
@@ -20,10 +20,10 @@ export class CommittedEntries {
   committed(group: GroupId, entries: readonly Entry[]): void {
     const known = entryOf(this.#entries, group, () => new Map<number, Committed>());
     for (const entry of entries) {
-      const print = fingerprint(entry.data);
+      const hash = fingerprint(entry.data);
       const other = known.get(entry.index);
-      if (other === undefined) known.set(entry.index, { term: entry.term, print });
-      else if (other.term !== entry.term || other.print !== print) {
+      if (other === undefined) known.set(entry.index, { term: entry.term, hash });
+      else if (other.term !== entry.term || other.hash !== hash) {
         throw new Violation(
           "committed entries",
           `group ${group}: entry ${entry.index} was committed in term ${other.term} and again as one of term ${entry.term}`,
@@ -51,14 +51,5 @@ export class CommittedEntries {
         `group ${group}: the leader of term ${term} lacks committed entry ${highest} of term ${entry.term}`,
       );
     }
-  }
-
-  highest(group: GroupId): number {
-    return this.#highest.get(group) ?? 0;
-  }
-
-  /** The term of a committed entry, as far as any replica handed it out. */
-  termOf(group: GroupId, index: number): number | undefined {
-    return this.#entries.get(group)?.get(index)?.term;
   }
 }

@@ -48,7 +48,7 @@ export class Durability {
    * A split's child begins at `index`. Its first state need not be synced: the parent's entry is, and a restart
    * that lost the child applies that again (R5).
    */
-  born(group: GroupId, replica: ReplicaId, index: number): void {
+  childCreated(group: GroupId, replica: ReplicaId, index: number): void {
     this.truncatedSynced(group, replica, index);
   }
 

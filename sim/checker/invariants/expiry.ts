@@ -9,9 +9,9 @@ const lateMsMax = 1_000;
 export function checkExpiry({ operations }: Pick<History, "operations">, { zeroMs, offMsMax }: Clocks): void {
   for (const operation of operations) {
     if (operation.answer === undefined) continue;
-    for (const { told } of partsOf(operation, operation.answer)) {
-      if (told?.kind !== "found" && told?.kind !== "counted") continue;
-      const lateMs = operation.called.ms + zeroMs - (told.expiresMs ?? Number.POSITIVE_INFINITY);
+    for (const { observed } of partsOf(operation, operation.answer)) {
+      if (observed?.kind !== "found" && observed?.kind !== "counted") continue;
+      const lateMs = operation.called.ms + zeroMs - (observed.expiresMs ?? Number.POSITIVE_INFINITY);
       if (lateMs <= lateMsMax + offMsMax) continue;
       const detail = `found ${Math.round(lateMs)} ms after its expiry: ${describeOperation(operation)}`;
       throw new Violation("keys expire within a second", detail);

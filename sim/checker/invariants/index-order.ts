@@ -12,7 +12,7 @@ export interface Indexes {
 export class IndexOrder {
   #before: Indexes | undefined;
 
-  saw(group: GroupId, now: Indexes): void {
+  observe(group: GroupId, now: Indexes): void {
     if (now.applied > now.commit || now.commit > now.lastIndex) {
       throw new Violation("index order", `group ${group}: ${describe(now)}`);
     }

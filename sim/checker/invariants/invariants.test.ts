@@ -4,7 +4,7 @@ import { ApplyAgreement } from "./apply-agreement.ts";
 import { CommittedEntries } from "./committed-entries.ts";
 import { Durability } from "./durability.ts";
 import { IndexOrder } from "./index-order.ts";
-import { checkStamp } from "./leader-timestamps.ts";
+import { checkTimestamp } from "./leader-timestamps.ts";
 import { checkRevisionOrder } from "./linearizable-history.ts";
 import { LogMatching } from "./log-matching.ts";
 import { checkConfChange } from "./membership.ts";
@@ -48,9 +48,9 @@ describe("every check has a canary that it must see", () => {
 
   it("index order", () => {
     const check = new IndexOrder();
-    check.saw(1, { term: 1, applied: 1, commit: 2, lastIndex: 3 });
-    expect(() => check.saw(1, { term: 1, applied: 3, commit: 2, lastIndex: 3 })).toThrow("index order");
-    expect(() => check.saw(1, { term: 1, applied: 1, commit: 1, lastIndex: 3 })).toThrow("went from");
+    check.observe(1, { term: 1, applied: 1, commit: 2, lastIndex: 3 });
+    expect(() => check.observe(1, { term: 1, applied: 3, commit: 2, lastIndex: 3 })).toThrow("index order");
+    expect(() => check.observe(1, { term: 1, applied: 1, commit: 1, lastIndex: 3 })).toThrow("went from");
   });
 
   it("membership changes in steps that it can bear, to odd sizes, with voters that have something (R10)", () => {
@@ -65,8 +65,8 @@ describe("every check has a canary that it must see", () => {
   });
 
   it("stamps are of the leader's own clock (R25)", () => {
-    checkStamp(1, "n1", 5, 5);
-    expect(() => checkStamp(1, "n1", 2_000_005, 5)).toThrow("2000 ms off its own clock");
+    checkTimestamp(1, "n1", 5, 5);
+    expect(() => checkTimestamp(1, "n1", 2_000_005, 5)).toThrow("2000 ms off its own clock");
   });
 
   it("durable before acknowledged, voted and committed (R2)", () => {

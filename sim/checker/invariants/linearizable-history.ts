@@ -1,4 +1,4 @@
-import { describeOperation, type History, revisionsGiven } from "../history.ts";
+import { assignedRevisions, describeOperation, type History } from "../history.ts";
 import { type CheckOptions, checkRegister } from "../linearizability.ts";
 import { Violation } from "../violation.ts";
 
@@ -25,7 +25,7 @@ export function checkRevisionOrder(history: History, shardOf: (key: string) => n
   const ends = history.operations
     .flatMap((operation) => {
       const { answer, returned } = operation;
-      const revision = revisionsGiven(answer).at(-1);
+      const revision = assignedRevisions(answer).at(-1);
       return returned === undefined || revision === undefined
         ? []
         : [{ operation, revision, order: returned.order }];
@@ -38,7 +38,7 @@ export function checkRevisionOrder(history: History, shardOf: (key: string) => n
       if (shard === undefined || (highest.get(shard)?.revision ?? 0) >= end.revision) continue;
       highest.set(shard, { revision: end.revision, what: describeOperation(end.operation) });
     }
-    const [first] = revisionsGiven(operation.answer);
+    const [first] = assignedRevisions(operation.answer);
     const before = highest.get(shardOf(operation.key) ?? -1);
     if (first === undefined || before === undefined || first > before.revision) continue;
     const both = `\n    ${before.what}\n    ${describeOperation(operation)}`;

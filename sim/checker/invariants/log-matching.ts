@@ -6,7 +6,7 @@ import { Violation } from "../violation.ts";
 
 interface Seen {
   readonly previousTerm: number;
-  readonly print: number;
+  readonly hash: number;
 }
 
 /**
@@ -23,11 +23,11 @@ export class LogMatching {
     let before = previousTerm;
     for (const entry of entries) {
       const name = `${entry.index}/${entry.term}`;
-      const print = fingerprint(entry.data, entry.kind === "conf" ? 2 : 1);
+      const hash = fingerprint(entry.data, entry.kind === "conf" ? 2 : 1);
       const other = seen.get(name);
       if (other === undefined) {
-        if (before !== undefined) seen.set(name, { previousTerm: before, print });
-      } else if (other.print !== print || (before !== undefined && other.previousTerm !== before)) {
+        if (before !== undefined) seen.set(name, { previousTerm: before, hash });
+      } else if (other.hash !== hash || (before !== undefined && other.previousTerm !== before)) {
         throw new Violation(
           "log matching",
           `group ${group}: two different entries ${entry.index} of term ${entry.term}`,

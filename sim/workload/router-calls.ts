@@ -11,7 +11,7 @@ import { bytesOfValue, typeOfValue, valueIn } from "../checker/values.ts";
 import { Violation } from "../checker/violation.ts";
 
 /** Calls a router as HTTP would, and puts its outcomes into a history's words. */
-export function submitTo(
+export function submitCall(
   router: Router,
   key: string,
   call: Call,
@@ -19,17 +19,17 @@ export function submitTo(
   done: (answer: Answer) => void,
 ): void {
   const target = { keyspace: "default", key: keyOf(key), timeoutMs };
-  const answerRead = (outcome: ReadOutcome): void => done(answerOfRead(outcome));
+  const onRead = (outcome: ReadOutcome): void => done(responseOfRead(outcome));
   const write = (step: Step): void =>
-    executeSteps(router, { ...target, steps: [step] }, (outcome) => done(answerOfWrite(outcome)));
+    executeSteps(router, { ...target, steps: [step] }, (outcome) => done(responseOfWrite(outcome)));
   switch (call.kind) {
     case "get":
-      return router.read({ ...target, consistency: "linearizable" }, answerRead);
+      return router.read({ ...target, consistency: "linearizable" }, onRead);
     case "leaderGet":
-      return router.read({ ...target, consistency: "leader" }, answerRead);
+      return router.read({ ...target, consistency: "leader" }, onRead);
     case "staleGet": {
       const { kind: _, ...bounds } = call;
-      return router.read({ ...target, consistency: "stale", ...bounds }, answerRead);
+      return router.read({ ...target, consistency: "stale", ...bounds }, onRead);
     }
     case "delete":
       return write({ ...call, key: target.key });
@@ -40,11 +40,11 @@ export function submitTo(
     }
     default:
   }
-  runProgram(router, key, call, timeoutMs, done);
+  submitTransaction(router, key, call, timeoutMs, done);
 }
 
 /** Does a write as a program, which some can only be done as. @param id - it is done once under it */
-export function runProgram(
+export function submitTransaction(
   router: Router,
   key: string,
   call: WriteCall,
@@ -52,27 +52,27 @@ export function runProgram(
   done: (answer: Answer) => void,
   id?: string,
 ): void {
-  const isAlone = call.kind !== "transaction";
-  const program = programOf(isAlone ? { kind: "transaction", parts: [{ key, call }] } : call);
+  const isSingle = call.kind !== "transaction";
+  const program = txnOf(isSingle ? { kind: "transaction", parts: [{ key, call }] } : call);
   const intent = { keyspace: "default", program, timeoutMs, ...(id === undefined ? {} : { id }) };
   router.execute(intent, (outcome) => {
-    const answer = answerOfProgram(outcome);
-    if (isAlone && answer.kind === "ran") done(answer.answers[0] ?? { kind: "unknown" });
-    else done(isAlone && answer.kind === "stopped" ? answer.answer : answer);
+    const answer = responseOfTxn(outcome);
+    if (isSingle && answer.kind === "ran") done(answer.answers[0] ?? { kind: "unknown" });
+    else done(isSingle && answer.kind === "stopped" ? answer.answer : answer);
   });
 }
 
-function programOf({ guard, parts }: Transaction): Program {
+function txnOf({ guard, parts }: Transaction): Program {
   return {
     guards:
       guard === undefined ? [] : [{ kind: "revision", key: keyOf(guard.key), revision: guard.revision }],
-    steps: parts.map(({ key, call }) => stepOf(keyOf(key), call)),
+    steps: parts.map(({ key, call }) => txnOpOf(keyOf(key), call)),
     otherwise: parts.map(({ key }) => ({ kind: "get", key: keyOf(key) })),
   };
 }
 
 /** For every other key in the words of Redis' clients, which mean the same. */
-export function stepOf(key: Uint8Array, call: KeyCall): Step {
+export function txnOpOf(key: Uint8Array, call: KeyCall): Step {
   const isForRedis = (key.at(-1) ?? 0) % 2 === 1;
   if (call.kind === "touch" && isForRedis)
     return { kind: "expire", key, lifetime: { kind: "for", ms: call.ttlMs } };
@@ -90,7 +90,7 @@ export function keyOf(key: string): Uint8Array {
   return new Uint8Array(Buffer.from(key, "latin1"));
 }
 
-function answerOfWrite(outcome: StepOutcome): Answer {
+function responseOfWrite(outcome: StepOutcome): Answer {
   switch (outcome.kind) {
     case "put":
       return { kind: "put", revision: outcome.revision };
@@ -105,36 +105,39 @@ function answerOfWrite(outcome: StepOutcome): Answer {
   }
 }
 
-function answerOfProgram(outcome: ProgramOutcome): Answer {
+function responseOfTxn(outcome: ProgramOutcome): Answer {
   if (outcome.kind !== "ran") {
     if (outcome.code === "idempotency_conflict") throw new Violation("one id, one answer", outcome.detail);
     return { kind: outcome.outcome === "not_applied" ? "notApplied" : "unknown" };
   }
   const { answer } = outcome;
   if (answer.kind === "done")
-    return { kind: "ran", held: answer.succeeded, answers: answer.results.map(answerOfStep) };
+    return { kind: "ran", held: answer.succeeded, answers: answer.results.map(responseOfOp) };
   if (answer.kind !== "failed") return { kind: "notApplied" };
-  return { kind: "stopped", part: answer.step, answer: answerOfRefusal(answer) };
+  return { kind: "stopped", part: answer.step, answer: responseOfRejection(answer) };
 }
 
 /** Anything else than a missing key is a condition that failed: where there was none, no history explains it. */
-export function answerOfRefusal({ reason, revision }: Pick<StepRefusal, "reason" | "revision">): KeyAnswer {
+export function responseOfRejection({
+  reason,
+  revision,
+}: Pick<StepRefusal, "reason" | "revision">): KeyAnswer {
   return reason === "not_found" ? { kind: "absent" } : { kind: "conditionFailed", revision };
 }
 
-export function answerOfStep(result: StepResult): KeyAnswer {
-  return result.kind === "found" ? answerOfStored(result.stored) : result;
+export function responseOfOp(result: StepResult): KeyAnswer {
+  return result.kind === "found" ? responseOfStored(result.stored) : result;
 }
 
-export function answerOfStored(stored: StoredValue): KeyAnswer {
+export function responseOfStored(stored: StoredValue): KeyAnswer {
   const { revision, expiresMs } = stored;
   const expiry = expiresMs === undefined ? {} : { expiresMs };
   return { kind: "found", revision, value: valueIn(stored), ...expiry };
 }
 
-function answerOfRead(outcome: ReadOutcome): Answer {
+function responseOfRead(outcome: ReadOutcome): Answer {
   if (outcome.kind === "failed") return { kind: "noAnswer" };
   const staleness = outcome.stalenessMs === undefined ? {} : { stalenessMs: outcome.stalenessMs };
-  const answer: KeyAnswer = outcome.kind === "absent" ? { kind: "absent" } : answerOfStored(outcome.stored);
+  const answer: KeyAnswer = outcome.kind === "absent" ? { kind: "absent" } : responseOfStored(outcome.stored);
   return { ...answer, ...staleness };
 }

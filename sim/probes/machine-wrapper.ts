@@ -1,4 +1,3 @@
-import { decodeCommand, encodeCommand } from "#proto";
 import type { ConfChange, ConfState, Entry } from "#raft/core";
 import type { ChildInit, GroupView, StateMachine, TakeOver } from "#raft/host";
 import type { OverlayBatch, Range } from "#storage";
@@ -54,24 +53,4 @@ export class MachineWrapper implements StateMachine {
   closed(): void {
     this.inner.closed();
   }
-}
-
-/** Changes commands on their way into the log. */
-export class Recodes extends MachineWrapper {
-  readonly #change: (command: Uint8Array) => Uint8Array;
-
-  constructor(inner: StateMachine, change: (command: Uint8Array) => Uint8Array) {
-    super(inner);
-    this.#change = change;
-  }
-
-  override encodeEntry(commands: readonly Uint8Array[]): Uint8Array {
-    return super.encodeEntry(commands.map(this.#change));
-  }
-}
-
-/** To be counted as another attempt than it is. */
-export function underAnotherSession(command: Uint8Array, session: string): Uint8Array {
-  const { attempt, ...rest } = decodeCommand(command);
-  return encodeCommand({ ...rest, attempt: { ...attempt, session } });
 }

@@ -1,0 +1,23 @@
+import { decodeCommand, encodeCommand } from "#proto";
+import type { StateMachine } from "#raft/host";
+import { MachineWrapper } from "../probes/machine-wrapper.ts";
+
+/** Changes commands on their way into the log. */
+export class CommandRewriter extends MachineWrapper {
+  readonly #change: (command: Uint8Array) => Uint8Array;
+
+  constructor(inner: StateMachine, change: (command: Uint8Array) => Uint8Array) {
+    super(inner);
+    this.#change = change;
+  }
+
+  override encodeEntry(commands: readonly Uint8Array[]): Uint8Array {
+    return super.encodeEntry(commands.map(this.#change));
+  }
+}
+
+/** To be counted as another attempt than it is. */
+export function underAnotherSession(command: Uint8Array, session: string): Uint8Array {
+  const { attempt, ...rest } = decodeCommand(command);
+  return encodeCommand({ ...rest, attempt: { ...attempt, session } });
+}
