@@ -1,8 +1,8 @@
 import { Worker } from "node:worker_threads";
 
 /**
- * An endless loop inside one event never comes back to whoever counts events, so that a thread of its own has to
- * notice. It cannot say where the loop is: the replay under `node --cpu-prof` can.
+ * An infinite loop inside one event never returns to the event counter, so a separate thread must detect it. The thread
+ * cannot locate the loop; replay the seed under `node --cpu-prof` for that.
  */
 const watching = `
 const { workerData } = require("node:worker_threads");
@@ -25,8 +25,8 @@ setInterval(() => {
 `;
 
 /**
- * Ends the process, naming the seed, when a run goes on for `afterMs`.
- * @returns what is to be told of each run that begins
+ * Starts a watchdog that prints the seed and kills the process if a run lasts longer than `afterMs`.
+ * @returns a function to call at the start of each run
  */
 export function watchRuns(afterMs: number): (seed: number) => void {
   const shared = new Int32Array(new SharedArrayBuffer(8));

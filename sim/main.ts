@@ -1,5 +1,5 @@
 /**
- * The command `npm run sim`: searches seeds for bugs, or shows that deliberate ones are found.
+ * The `npm run sim` command: searches seeds for bugs, or verifies that the mutants are caught.
  * @module
  */
 import process from "node:process";
@@ -12,7 +12,7 @@ import { mutants } from "./mutants/mod.ts";
 import { describeFailure, describePlan } from "./report.ts";
 import { type RunResult, runSeed } from "./run.ts";
 
-/** A run takes seconds. */
+/** A normal run takes seconds. */
 const hangsAfterMs = 240_000;
 
 const usage = `usage: npm run sim -- [--seeds N] [--from S] [--minutes M] [--fresh N] [--verbose]
@@ -40,7 +40,7 @@ function main(): number {
   return search(chooseSeeds(from, fixed, fresh), seeds === 1, minutes, values.verbose === true);
 }
 
-/** `count` seeds from `from` on, then some that nobody has run before. */
+/** Yields `count` consecutive seeds starting at `from`, then `fresh` random ones. */
 function* chooseSeeds(from: number, count: number, fresh: number): Generator<number> {
   for (let seed = from; seed < from + count; seed++) yield seed;
   const random = cryptoRandom();

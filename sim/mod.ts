@@ -1,6 +1,6 @@
 /**
- * For tests of other rooms and of users: recording what clients were told, and deciding whether it could be true;
- * and the whole cluster under a seed.
+ * The simulator's entry point for other modules' tests: the history recorder, the linearizability checker, and seeded
+ * runs of a whole cluster.
  * @module
  */
 

@@ -1,7 +1,7 @@
 import { type Random, seededRandom } from "#runtime";
 import { type Fault, type FaultKind, faultKinds, planFaults } from "./faults/schedule.ts";
 
-/** How often each kind of call is made, in shares of their sum. */
+/** The relative weight of each kind of call. */
 export interface Mix {
   readonly put: number;
   readonly conditionalPut: number;
@@ -16,11 +16,11 @@ export interface Mix {
   readonly transaction: number;
   readonly scan: number;
   readonly deleteRange: number;
-  /** Several writes of one key in one request, as batches have them. */
+  /** Several writes to one key in one request, as a batch sends them. */
   readonly series: number;
 }
 
-/** For plans that name the calls they want. */
+/** The base for plans that enable only specific calls. */
 export const noCalls: Mix = {
   put: 0,
   conditionalPut: 0,
@@ -41,15 +41,15 @@ export const noCalls: Mix = {
 export interface NetworkPlan {
   readonly delayMsMin: number;
   readonly delayMsMax: number;
-  /** Per message, for the whole of the fault phase. */
+  /** Probabilities per message, throughout the fault phase. */
   readonly loss: number;
   readonly duplicate: number;
   readonly reorder: number;
-  /** Second copies come up to this much later, ms. */
+  /** The maximum delay of a duplicate. */
   readonly duplicateLateMs: number;
 }
 
-/** Times of the host, in ms; meanings as in its own settings. */
+/** The Raft host's timing settings, in ms. */
 export interface TimingPlan {
   readonly tickMs: number;
   readonly heartbeatMs: number;
@@ -62,7 +62,7 @@ export interface TimingPlan {
   readonly slowSyncMs: number;
 }
 
-/** Small enough that logs are compacted, snapshots sent and messages split in a short run. */
+/** Limits small enough that a short run compacts logs, sends snapshots and splits messages. */
 export interface LimitsPlan {
   readonly compactLogBytes: number;
   readonly compactCapBytes: number;
@@ -70,11 +70,11 @@ export interface LimitsPlan {
   readonly maxEntriesBytesPerMessage: number;
   readonly maxInflightMessages: number;
   readonly sliceRows: number;
-  /** Bytes under way to one destination (R28). */
+  /** The maximum number of bytes in flight to one destination (R28). */
   readonly windowBytes: number;
 }
 
-/** The machines and what connects them. */
+/** The machines and their network. */
 export interface MachinesPlan {
   readonly nodes: number;
   readonly replicas: number;
@@ -84,53 +84,53 @@ export interface MachinesPlan {
   readonly timing: TimingPlan;
   readonly limits: LimitsPlan;
   readonly maxPayloadBytes: number;
-  /** A sync takes this long on a healthy disk, ms. */
+  /** The maximum duration of a sync on a healthy disk. */
   readonly syncMsMax: number;
   readonly driftPpmMax: number;
   readonly wallOffsetMsMax: number;
   readonly pollMicrosMax: number;
-  /** Of all starts: the thread never rests, in its own eyes. */
+  /** The fraction of process starts whose event loop reports no idle time. */
   readonly busyShare: number;
 }
 
-/** Everything about a run that is decided before it begins: a function of the seed alone. */
+/** All parameters of a run. A plan is a function of the seed alone. */
 export interface Plan extends MachinesPlan {
   readonly seed: number;
   readonly clients: number;
   readonly keys: number;
   readonly counters: number;
-  /** Pairs of keys that transactions join. */
+  /** The number of key pairs that transactions use. */
   readonly pairs: number;
-  /** Clients that follow all keys. */
+  /** The number of clients that watch all keys. */
   readonly watchers: number;
-  /** Of all writes: sent several times under one id. */
+  /** The fraction of writes that are sent several times with one idempotency key. */
   readonly idShare: number;
   readonly valueBytesMax: number;
-  /** Longest wait of a client between two calls, ms. */
+  /** The maximum think time of a client between two calls. */
   readonly thinkMsMax: number;
   readonly callTimeoutMs: number;
   readonly mix: Mix;
   readonly network: NetworkPlan;
-  /** Length of the phase with load and faults, ms. */
+  /** The duration of the phase with load and faults. */
   readonly faultMs: number;
-  /** Faults and load begin with the nodes, not with a cluster that is ready. */
+  /** If true, load and faults start together with the nodes, before the cluster is ready. */
   readonly early: boolean;
-  /** Placement replaces nodes that are silent for so long; undefined: not within a run. */
+  /** Placement replaces a node that has been silent for this long. If undefined, that does not happen within a run. */
   readonly downAfterMs: number | undefined;
-  /** So long after the first fault every call must succeed; absent: the faults may make any fail. */
+  /** Every call must succeed from this long after the start of the fault phase. If unset, faults may fail any call. */
   readonly servesAfterMs?: number;
   readonly faultKinds: readonly FaultKind[];
   readonly faults: readonly Fault[];
 }
 
-/** Whether shards may have become fewer: an operator who heard nothing, or a refusal, may have got it too. */
+/** Whether shards may have been merged. A merge may happen even if its request timed out or was rejected. */
 export function mayMerge({ faults }: Plan): boolean {
   return faults.some(({ kind }) => kind === "merge");
 }
 
 /**
- * Swarm testing (Groce and others, 2012): each run has its own subset of faults and its own extremes, since a
- * run with everything on hides what needs a calm background to show.
+ * Generates a plan by swarm testing (Groce et al., 2012): each run has its own subset of faults and its own extreme
+ * settings, because enabling everything at once hides bugs that need an otherwise quiet cluster.
  */
 export function planRun(seed: number, faultMs = 7000): Plan {
   const random = seededRandom(`plan/${seed}`);
@@ -170,7 +170,7 @@ export function planRun(seed: number, faultMs = 7000): Plan {
     early,
     downAfterMs: kinds.includes("repair") ? pick(random, [1000, 1500, 2500]) : undefined,
     faultKinds: kinds,
-    // A first node without its disk is nobody: there would be no cluster to join.
+    // // If the first node lost its disk before the cluster formed, there would be no cluster to join.
     faults: planFaults(random.fork("faults"), early ? kinds.filter((kind) => kind !== "wipe") : kinds, {
       nodes,
       replicas,
@@ -188,7 +188,7 @@ export function pick<T>(random: Random, from: readonly [T, ...T[]]): T {
 }
 
 function planTiming(random: Random): TimingPlan {
-  // Short elections make a run of ten virtual seconds long in the cluster's own terms.
+  // // Short timeouts fit many elections into a run of ten virtual seconds.
   const scale = pick(random, [0.15, 0.25, 0.25, 0.5, 1]);
   return {
     tickMs: 50 * scale,
@@ -242,7 +242,7 @@ function planJoined(random: Random): Pick<Plan, "counters" | "pairs"> {
   return { counters: pick(random, [0, 1, 1, 2]), pairs: pick(random, [0, 1, 1, 3]) };
 }
 
-/** Each kind is on in half of the runs; one run in sixteen is calm, to see the cluster at its own pace. */
+/** Enables each kind with a probability of 15 to 50 %. One run in sixteen has no faults, to cover normal operation. */
 function planKinds(random: Random): FaultKind[] {
   if (random.chance(1 / 16)) return [];
   const chance = pick(random, [0.15, 0.3, 0.5]);

@@ -1,7 +1,7 @@
 import type { Plan } from "./plan.ts";
 import type { RunResult } from "./run.ts";
 
-/** One line for people: what kind of run this was. */
+/** Summarizes a plan in one line. */
 export function describePlan(plan: Plan): string {
   const { nodes, replicas, shards, partition, clients, keys, timing, faultKinds } = plan;
   return `seed ${plan.seed}: ${nodes} nodes, ${replicas} replicas, ${shards} ${partition} shards, ${plan.statelessRouters} routers, ${clients} clients, ${keys} keys, election ${timing.electionMinMs} ms, faults ${faultKinds.join(" ") || "none"}`;
@@ -9,7 +9,7 @@ export function describePlan(plan: Plan): string {
 
 const timelineLines = 60;
 
-/** What a failure prints: the seed, what broke, how to see it again, and what went on before. */
+/** Formats a failure: the seed, the violation, the preceding events and the command that replays the run. */
 export function describeFailure(result: RunResult): string {
   const { plan, violation, timeline, virtualMs } = result;
   return [

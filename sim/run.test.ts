@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { type Mutant, type Plan, productAssembly, runSeed } from "./mod.ts";
 
-/** Nothing goes wrong and little is asked, so that only what the mutant does is seen. */
+/** No faults and little load, so that only the mutant's behaviour shows. */
 const quiet = (plan: Plan): Plan => ({ ...plan, nodes: 3, statelessRouters: 0, faults: [], faultMs: 100 });
 
 function spinning(stepMs: number): Mutant {

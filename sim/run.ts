@@ -21,9 +21,9 @@ import { Workload } from "./workload/workload.ts";
 export interface RunOptions {
   readonly assembly: Assembly;
   readonly mutant?: Mutant;
-  /** Makes a trace hash; costs time. */
+  /** Computes the trace hash, which slows the run down. */
   readonly hashing?: boolean;
-  /** Changes the plan of the seed. */
+  /** Modifies the seed's plan. */
   readonly adjust?: (plan: Plan) => Plan;
 }
 
@@ -32,7 +32,7 @@ export interface RunResult {
   readonly violation: Violation | undefined;
   readonly operations: number;
   readonly answered: number;
-  /** By kind. */
+  /** Counts by kind. */
   readonly faults: Readonly<Record<string, number>>;
   readonly elections: number;
   readonly statesCompared: number;
@@ -48,13 +48,13 @@ interface FinalCall {
   readonly kind: "get" | "write";
 }
 
-/** Events without the time moving: beyond this something feeds itself. */
+/** More events than this at a single virtual time indicate a livelock. */
 const eventsPerMomentMax = 200_000;
 
-/** Many times what the busiest runs have: beyond this something feeds itself in small steps of time. */
+/** Far above the event count of the busiest run. More indicates a livelock that advances time in tiny steps. */
 const eventsMax = 3_000_000;
 
-/** Runs the whole cluster once, as the seed says. Never throws for a bug in the product: it is the result. */
+/** Simulates the run that `seed` determines. A bug in production code is returned as `violation`, never thrown. */
 export function runSeed(seed: number, options: RunOptions): RunResult {
   const planned = planRun(seed);
   const biased = options.mutant?.plan?.(planned) ?? planned;
@@ -119,7 +119,7 @@ class Run {
       this.#phases();
     } catch (error) {
       violation = error instanceof Violation ? error : unexpectedException(error);
-      // What broke first is what the checks saw first.
+      // // Prefer the first violation that a check detected, since it is the root cause.
       violation = this.#monitor.violation ?? violation;
     }
     const { stats } = this.#network;
@@ -163,18 +163,19 @@ class Run {
     const healedMs = this.#clock.nowMs();
     this.#note("faults end");
     cluster.heal();
-    // Long enough for a replica that was replaced while it was away to ask what became of it (R34: a minute).
+    // // The healing limit below lets a replica that was replaced while offline ask placement about itself (R34: a
+    // minute).
     this.#advance(500);
     this.#workload.stop();
     this.#until("the cluster heals", 90_000 + 20 * electionMaxMs, () => {
-      // While most nodes drain, as operators wanted it, nothing can be made on them.
+      // // No replica can be placed while most nodes are draining.
       cluster.admin.activate();
       return cluster.isReady;
     });
     const { running } = cluster.copies;
     const names = (): string => running.map(({ name }) => name).join(", ");
     this.#until("processes on copied directories exit (R1)", 10_000, () => running.length === 0, names);
-    // Nobody comes back for the replicas of a machine that is gone, nor for moves to it.
+    // // Replicas on a lost machine, and moves to it, are resolved only after placement declares it down.
     if (cluster.hasLostMachines) this.#setDownAfter(2000);
     this.#until(
       "what operators began ends",
@@ -205,14 +206,14 @@ class Run {
   }
 
   /**
-   * Whose clock stamped a key's writes. Before two shards were one they had two, so that after a merge only
-   * writes of one key can be compared.
+   * Identifies the clock that assigned a key's revisions. Merged shards used to have separate clocks, so after a merge
+   * only writes to the same key are comparable.
    */
   #clockOf(key: string): number | undefined {
     return mayMerge(this.#plan) ? allOf(this.#workload.keys).indexOf(key) : this.#cluster.shardOf(key);
   }
 
-  /** Liveness: with nothing wrong any more, what is past its TTL goes (R26). */
+  /** Liveness: once all faults are healed, expired keys disappear (R26). */
   #checkKeysExpire(): void {
     const { zeroMs, offMsMax } = this.#clocks;
     const isExpired = (answer: Answer): boolean =>
@@ -239,7 +240,7 @@ class Run {
     for (const watcher of this.#watchers) watcher.stop();
   }
 
-  /** Liveness, too: each key can be written and each process reads it. */
+  /** Liveness: every key can be written, and can be read through every process. */
   #checkShardsServe(): void {
     const { endpoints } = this.#cluster;
     const calls = allOf(this.#workload.keys).flatMap((key, i) =>
@@ -253,8 +254,8 @@ class Run {
   }
 
   /**
-   * Calls that must come to a certain answer that `isFine`. A refusal that says that nothing was applied may be tried
-   * again: a disk guard, say, looks at its disk only now and then.
+   * Retries each call until it gets a definite response that `isAcceptable`. A call may still be rejected shortly after
+   * healing: the disk guard, for example, checks free space only periodically.
    */
   #runFinalCalls(what: string, calls: readonly FinalCall[], isAcceptable: (answer: Answer) => boolean): void {
     const boundMs = 8000 + 20 * this.#plan.timing.electionMaxMs;
@@ -268,7 +269,7 @@ class Run {
           if (this.#clock.nowMs() < endMs) send({ endpoint, key, kind });
         });
       };
-      // What a failed disk has spoilt may show only now: its node ends, and starts again.
+      // // An earlier disk failure may surface only now, in which case the node exits and restarts.
       if (!endpoint.alive) return again("down");
       open.set(name, "asked");
       const leftMs = endMs - this.#clock.nowMs();
@@ -292,7 +293,7 @@ class Run {
     );
   }
 
-  /** Wall clocks of the nodes: how far off they begin, and whatever they jump and drift. */
+  /** Bounds the error of the nodes' wall clocks: initial offset, jumps and drift. */
   get #clocks(): Clocks {
     const { wallOffsetMsMax, faults } = this.#plan;
     const jumps = faults.map((fault) => (fault.kind === "clockJump" ? Math.abs(fault.micros) / 1000 : 0));
@@ -328,14 +329,14 @@ class Run {
     this.#clock.after(250, sample);
   }
 
-  /** Lets virtual time pass. */
+  /** Advances virtual time. */
   #advance(durationMs: number): void {
     const endMs = this.#clock.nowMs() + durationMs;
     while (this.#step(endMs));
     this.#clock.advance(endMs - this.#clock.nowMs());
   }
 
-  /** Lets time pass until `holds`, looked at every few ms; it must within `boundMs`. */
+  /** Advances time until `holds` returns true, polling every `everyMs`. Throws a liveness violation after `boundMs`. */
   #until(
     what: string,
     boundMs: number,
@@ -378,7 +379,7 @@ class Run {
 
   #traceResponse(operation: Operation): void {
     const { answer, call, client, key } = operation;
-    // A timeline full of answers would hide what led to them.
+    // // Responses go into the hash only. They would crowd their causes out of the timeline.
     if (this.#trace.hashing)
       this.#trace.mark(this.#clock.nowMs(), `${client} ${call.kind} ${key} ${JSON.stringify(answer)}`);
   }

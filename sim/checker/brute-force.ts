@@ -1,14 +1,15 @@
 import { conditionHolds, type HistoryCondition, type Operation } from "./history.ts";
 
-/** One of the versions an order gives the register; `revision` may be settled later by what saw it. */
+/** A version of the register in a candidate order. A later operation that observes it may fix its `revision`. */
 interface Version {
   readonly value: string | undefined;
   revision: number | undefined;
 }
 
 /**
- * The definition read aloud: some set of the writes of unknown outcome took effect, and some order of them and
- * all others explains every answer and keeps those apart that were apart in time. For tiny histories only.
+ * Reference checker that applies the definition of linearizability directly. It tries every subset of the writes of
+ * unknown outcome, in every order that respects real time, until one explains all responses. Use it for tiny histories
+ * only.
  */
 export function isLinearizableByBruteForce(history: readonly Operation[]): boolean {
   const sure = history.filter((o) => o.answer !== undefined && o.answer.kind !== "unknown");
@@ -40,7 +41,7 @@ function precedes(a: Operation, b: Operation): boolean {
   return difference < 0;
 }
 
-/** Plays an order; revisions nobody was told are settled by the first operation that needs one. */
+/** Replays an order. An unreported revision is fixed by the first operation that depends on it. */
 function explains(order: readonly Operation[]): boolean {
   let now: Version = { value: undefined, revision: 0 };
   const given: Version[] = [];
@@ -67,7 +68,7 @@ function explains(order: readonly Operation[]): boolean {
         const revision = answer.kind === "put" || answer.kind === "deleted" ? answer.revision : undefined;
         const written: Version = { value: call.kind === "put" ? call.value : undefined, revision };
         given.push(written);
-        // An absent key answers revision 0, whatever stamp its deletion got.
+        // // An absent key reports revision 0, regardless of the revision of its deletion.
         now = call.kind === "put" ? written : { value: undefined, revision: 0 };
       }
     }

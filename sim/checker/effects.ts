@@ -9,46 +9,46 @@ import {
 } from "./history.ts";
 import { isCount } from "./values.ts";
 
-/** An instant on the time line of a history: `order` decides within the same ms. */
+/** A point in time in a history. `order` breaks ties within one ms. */
 export interface Instant {
   readonly ms: number;
   readonly order: number;
 }
 
-/** What an operation did to one key; `told` is undefined where nobody heard. */
+/** The part of an operation that concerns one key. `observed` is undefined if the client got no result for it. */
 export interface Part {
   readonly key: string;
   readonly call: KeyCall;
   readonly observed: KeyAnswer | undefined;
 }
 
-/** What an operation did, to be placed once between `from` and `to`. */
+/** The effect of an operation. The search must linearize it exactly once between `from` and `to`. */
 export interface Effect {
   readonly operation: Operation;
   readonly from: Instant;
-  /** Absent: at any later time. */
+  /** Undefined if there is no upper bound. */
   readonly to: Instant | undefined;
   readonly parts: readonly Part[];
   readonly guard: Transaction["guard"];
   /** Whether the guard held. */
   readonly held: boolean;
-  /** The first revision that it gave; undefined: it gave none that is known. */
+  /** The first revision that the operation was assigned, if one is known. */
   readonly revision: number | undefined;
-  /** Where it finds nothing to change now, it may still find something later. */
+  /** The effect must not be linearized eagerly: it may be a no-op in the current state but change a later one. */
   readonly mayWait: boolean;
-  /** It stands behind the write with this revision; 0: anywhere. */
+  /** The effect must come after the write with this revision. 0 means no constraint. */
   readonly floor: number;
 }
 
-/** Operations of unknown outcome that can replace each other, in order of their calls: each takes effect once or never. */
+/** Interchangeable operations of unknown outcome, in call order. Each takes effect at most once. */
 export interface Unresolved {
   readonly effects: readonly Effect[];
 }
 
 export interface Effects {
-  /** In order of `from`. */
+  /** Sorted by `from`. */
   readonly effects: readonly Effect[];
-  /** Those that gave a revision, in the order of these. */
+  /** The effects with a known revision, sorted by revision. */
   readonly writes: readonly Effect[];
   readonly unresolved: readonly Unresolved[];
 }
@@ -59,8 +59,8 @@ export interface Contradiction {
 }
 
 /**
- * Finds out what each operation did. A put of unknown outcome whose value was read by anybody is known to have
- * happened, and with which revision. Answers that contradict each other whatever the order are found here.
+ * Derives the effect of each operation. If a put has an unknown outcome but its value was read, the put is known to
+ * have happened, at the revision that was read. Also detects responses that contradict each other in every order.
  */
 export function effectsOf(operations: readonly Operation[], clockDriftMax: number): Effects | Contradiction {
   const seen = valuesSeen(operations);
@@ -85,7 +85,7 @@ export function effectsOf(operations: readonly Operation[], clockDriftMax: numbe
       effects.push(effect);
       continue;
     }
-    // What nobody saw may have been any value, but for a number that others count on from.
+    // // Values that were never read are interchangeable, except for numbers, on which later increments depend.
     const name = JSON.stringify([effect.guard, parts], (field, value) =>
       field === "value" && !isCount(value) ? "" : value,
     );
@@ -117,7 +117,7 @@ function sorted(effects: Effect[], unresolved: Unresolved[]): Effects | Contradi
   }
   const writes = effects.filter(({ revision }) => revision !== undefined);
   writes.sort((a, b) => (a.revision ?? 0) - (b.revision ?? 0));
-  // A revision of the shard as one of this register.
+  // // Maps a revision of the shard to the latest revision of this register at or below it.
   const floorOf = (floor: number): number =>
     given.reduce((last, { revision }) => (revision <= floor ? revision : last), 0);
   const floored = effects.map((effect) =>
@@ -126,7 +126,7 @@ function sorted(effects: Effect[], unresolved: Unresolved[]): Effects | Contradi
   return { effects: floored, writes, unresolved };
 }
 
-/** The revision under which each value was read, after checks that need no order. */
+/** Returns the revision at which each value was read, after running the checks that do not depend on order. */
 function valuesSeen(
   operations: readonly Operation[],
 ): { readonly revisions: ReadonlyMap<string, number> } | Contradiction {
@@ -157,7 +157,7 @@ function valuesSeen(
   return { revisions };
 }
 
-/** Why nobody can have read what was put with this answer. */
+/** Returns the reason why a put with this response must never be visible, if there is one. */
 function whyUnreadable(answer: Answer | undefined, observed: KeyAnswer | undefined): string | undefined {
   if (answer?.kind === "notApplied") return "a value was read whose write was said not to be applied (R24)";
   return observed?.kind === "conditionFailed"
@@ -165,7 +165,7 @@ function whyUnreadable(answer: Answer | undefined, observed: KeyAnswer | undefin
     : undefined;
 }
 
-/** What an answer says against its call alone. */
+/** Checks the reported staleness against the bound in the call. */
 function stalenessProblem(call: Call, answer: Answer): string | undefined {
   const stalenessMs = answer.kind === "found" || answer.kind === "absent" ? answer.stalenessMs : undefined;
   if (call.kind !== "staleGet" || call.maxStalenessMs === undefined || stalenessMs === undefined)
@@ -173,7 +173,7 @@ function stalenessProblem(call: Call, answer: Answer): string | undefined {
   return stalenessMs > call.maxStalenessMs ? "a stale read is older than was asked for (R19)" : undefined;
 }
 
-/** Each key with what was asked of it and what it said; unfit for those who were told that nothing happened. */
+/** Splits an operation into a call and a response per key. Not meaningful for `notApplied` and `noAnswer`. */
 export function partsOf({ key, call }: Operation, answer: Answer): readonly Part[] {
   if (call.kind !== "transaction") {
     const isPlain = call.kind === "leaderGet" || call.kind === "staleGet";
@@ -204,7 +204,7 @@ function effectOf(operation: Operation, parts: readonly Part[], clockDriftMax: n
     from: fromOf(operation, clockDriftMax),
     to: operation.returned,
     parts,
-    // What part of a transaction that was stopped comes behind its guard.
+    // // An aborted transaction is represented by its failed part alone, without the guard.
     guard: call.kind === "transaction" && !isStopped ? call.guard : undefined,
     held: answer?.kind !== "ran" || answer.held,
     revision,
@@ -213,7 +213,7 @@ function effectOf(operation: Operation, parts: readonly Part[], clockDriftMax: n
   };
 }
 
-/** A stale answer may be as old as it says: its span begins that much earlier. */
+/** A stale read may be as old as it reports, so its interval starts that much earlier. */
 function fromOf({ called, answer }: Operation, clockDriftMax: number): Instant {
   const stalenessMs = answer?.kind === "found" || answer?.kind === "absent" ? (answer.stalenessMs ?? 0) : 0;
   return stalenessMs <= 0 ? called : { ms: called.ms - stalenessMs * (1 + clockDriftMax), order: -1 };

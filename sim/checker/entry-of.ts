@@ -1,4 +1,4 @@
-/** The entry of `map` under `key`, made by `make` where there is none. */
+/** Returns the value of `map` at `key`, inserting the result of `make` if there is none. */
 export function entryOf<K, V>(map: Map<K, V>, key: K, make: () => V): V {
   const found = map.get(key);
   if (found !== undefined) return found;

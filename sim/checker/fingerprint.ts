@@ -1,6 +1,6 @@
 import { fnv1a } from "#runtime";
 
-/** FNV-1a over the ends of `bytes` and its length: enough to tell two entries of a run apart, and cheap. */
+/** A cheap hash that distinguishes the entries of a run: FNV-1a over the length and both ends of `bytes`. */
 export function fingerprint(bytes: Uint8Array, seed = 0x811c9dc5): number {
   const head = Math.min(bytes.length, sampleBytes);
   const hash = fnv1a(bytes, 0, head, Math.imul(seed ^ bytes.length, 0x01000193));

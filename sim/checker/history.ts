@@ -1,46 +1,46 @@
-/** A write's condition on the revision it finds (0: absent), as the data API has it. */
+/** A precondition on a key's current revision (0 if absent), as in the data API. */
 export interface HistoryCondition {
   readonly match?: "any" | readonly number[];
   readonly noneMatch?: "any" | readonly number[];
 }
 
 /**
- * What is asked of one key. Values of puts are unique in a run, so that a read names the write it saw. Counters have
- * keys of their own.
+ * An operation on one key. Put values are unique within a run, so a read identifies the write that it saw. Counters use
+ * separate keys.
  */
 export type KeyCall =
   | {
       readonly kind: "put";
       readonly value: string;
       readonly ttlMs?: number;
-      /** The key keeps the TTL that it has. */
+      /** The key keeps its current TTL. */
       readonly keepsTtl?: true;
       readonly condition?: HistoryCondition;
     }
   | { readonly kind: "delete"; readonly condition?: HistoryCondition }
-  /** `ttlMs` only where it makes the key. */
+  /** `ttlMs` applies only if the increment creates the key. */
   | { readonly kind: "increment"; readonly by: number; readonly ttlMs?: number }
   | { readonly kind: "touch"; readonly ttlMs: number }
   | { readonly kind: "get" };
 
-/** All or nothing. Each key is there once. Where the guard does not hold, the keys are read instead. */
+/** An atomic transaction in which each key occurs once. If the guard fails, the keys are read instead. */
 export interface Transaction {
   readonly kind: "transaction";
-  /** 0: the key is absent. */
+  /** Revision 0 requires the key to be absent. */
   readonly guard?: { readonly key: string; readonly revision: number };
   readonly parts: readonly { readonly key: string; readonly call: KeyCall }[];
 }
 
-/** What a client asked for. */
+/** A client's request. */
 export type Call =
   | KeyCall
   | Transaction
-  /** Of the leader under its lease: linearizable too (R17). */
+  /** A read under the leader's lease. It is linearizable too (R17). */
   | { readonly kind: "leaderGet" }
-  /** Any replica may answer. `minRevision`: the answer must not be older than that revision of the shard. */
+  /** A read from any replica. The result must not be older than revision `minRevision` of the shard. */
   | { readonly kind: "staleGet"; readonly minRevision?: number; readonly maxStalenessMs?: number };
 
-/** What one key had to say. `expiresMs`: when its TTL ends, wall clock in ms since 1970. */
+/** The response for one key. `expiresMs` is the key's expiry time in ms since the Unix epoch. */
 export type KeyAnswer =
   | { readonly kind: "put"; readonly revision: number }
   | { readonly kind: "deleted"; readonly deleted: boolean; readonly revision: number }
@@ -50,9 +50,9 @@ export type KeyAnswer =
       readonly revision: number;
       readonly expiresMs?: number;
     }
-  /** The value's own revision: a touch gives none. */
+  /** `revision` is that of the existing value: a touch assigns no new one. */
   | { readonly kind: "touched"; readonly revision: number; readonly expiresMs?: number }
-  /** `revision`: the present one, 0 when absent. */
+  /** `revision` is the current revision, or 0 if the key is absent. */
   | { readonly kind: "conditionFailed"; readonly revision: number }
   | {
       readonly kind: "found";
@@ -64,28 +64,30 @@ export type KeyAnswer =
   | { readonly kind: "absent"; readonly stalenessMs?: number };
 
 /**
- * What the client was told. `unknown`: it may have taken effect, may yet at any later time, or never.
- * `notApplied`: it has not and never will (R24). `noAnswer`: a read that failed, of no further interest.
+ * The response that a client received.
+ * - `unknown`: the write may have taken effect, may do so at any later time, or may never do so.
+ * - `notApplied`: the write has not taken effect and never will (R24).
+ * - `noAnswer`: a read failed. The checker ignores it.
  */
 export type Answer =
   | KeyAnswer
-  /** A transaction's, one for each part. `held`: whether its guard did. */
+  /** A transaction ran, with one response per part. `held` is true if its guard held. */
   | { readonly kind: "ran"; readonly held: boolean; readonly answers: readonly KeyAnswer[] }
-  /** Nothing was done, because of what this part met. */
+  /** A transaction was aborted without effect because this part failed. */
   | { readonly kind: "stopped"; readonly part: number; readonly answer: KeyAnswer }
-  /** A delete's, of all keys of a range: at one moment meanwhile this one went, or was absent. */
+  /** A range delete covered this key: at some point during the call, the key was deleted or was absent. */
   | { readonly kind: "cleared" }
   | { readonly kind: "notApplied" }
   | { readonly kind: "unknown" }
   | { readonly kind: "noAnswer" };
 
-/** A moment of a run: virtual ms, and the order of events within the same ms. */
+/** A point in a run: virtual ms, and the order of events within that ms. */
 export interface Moment {
   readonly ms: number;
   readonly order: number;
 }
 
-/** One call with its answer. `returned` is absent while it runs; what never returned counts as unknown. */
+/** A call and its response. `returned` is unset while the call is in flight; a call that never returns is `unknown`. */
 export interface Operation {
   readonly id: number;
   readonly client: string;
@@ -96,18 +98,18 @@ export interface Operation {
   answer?: Answer;
 }
 
-/** Records what clients asked for and were told, in order. */
+/** Records clients' calls and responses in order. */
 export class History {
   readonly operations: Operation[] = [];
   readonly #byRegister = new Map<string, Operation[]>();
   #order = 0;
 
-  /** @param key - of a transaction: any of its keys */
+  /** @param key - for a transaction, any of its keys */
   begin(client: string, key: string, call: Call, nowMs: number): Operation {
     return this.beginAt(this.moment(nowMs), client, key, call);
   }
 
-  /** For one that stands for a part of something that began then. */
+  /** Records a per-key operation that is part of a larger call, such as a scan, that started at `called`. */
   beginAt(called: Moment, client: string, key: string, call: Call): Operation {
     const operation: Operation = { id: this.operations.length, client, key, call, called };
     this.operations.push(operation);
@@ -127,7 +129,7 @@ export class History {
     return { ms: nowMs, order: this.#order++ };
   }
 
-  /** What is checked on its own: a key, or all keys with one `{tag}`, since transactions join them. */
+  /** The units that are checked independently: a single key, or all keys with one `{tag}`, which transactions span. */
   get registers(): readonly string[] {
     return [...this.#byRegister.keys()];
   }
@@ -148,12 +150,12 @@ export function isRead(call: Call): call is ReadCall {
   return call.kind === "get" || call.kind === "leaderGet" || call.kind === "staleGet";
 }
 
-/** Whether it says what became of the call. */
+/** Whether the response carries a result, as opposed to a failure or an unknown outcome. */
 export function isCertain({ kind }: Answer): boolean {
   return kind !== "unknown" && kind !== "noAnswer" && kind !== "notApplied";
 }
 
-/** Revisions that a write was given, ascending. */
+/** Returns the revisions that a write was assigned, in ascending order. */
 export function assignedRevisions(answer: Answer | undefined): readonly number[] {
   switch (answer?.kind) {
     case "put":
@@ -167,7 +169,7 @@ export function assignedRevisions(answer: Answer | undefined): readonly number[]
   }
 }
 
-/** Does `condition` hold where the present revision is `revision` (0: absent)? */
+/** Whether `condition` holds for a key at `revision` (0 if absent). */
 export function conditionHolds(condition: HistoryCondition | undefined, revision: number): boolean {
   if (condition === undefined) return true;
   const { match, noneMatch } = condition;
@@ -175,7 +177,7 @@ export function conditionHolds(condition: HistoryCondition | undefined, revision
   return noneMatch === "any" ? revision === 0 : noneMatch === undefined || !noneMatch.includes(revision);
 }
 
-/** One line for people: `#12 c3 put k1="…" if match 17 → revision 18 [120.5…133.0]`. */
+/** Formats an operation as one line: `#12 c3 put k1="…" if match 17 → revision 18 [120.5…133.0]`. */
 export function describeOperation(o: Operation): string {
   const span = `[${o.called.ms.toFixed(2)}…${o.returned === undefined ? "" : o.returned.ms.toFixed(2)}]`;
   return `#${o.id} ${o.client} ${describeCall(o.key, o.call)} → ${describeAnswer(o.answer)} ${span}`;

@@ -5,7 +5,7 @@ import type { Answer, Call, HistoryCondition, Operation } from "./history.ts";
 import { checkRegister } from "./linearizability.ts";
 
 let id = 0;
-/** `span` in ms; without an end the call never returned. */
+/** `span` is in ms. If it has no end, the call never returned. */
 function op(call: Call, answer: Answer | undefined, span: readonly [number, number?]): Operation {
   const [from, to] = span;
   return {
@@ -165,7 +165,7 @@ describe("canaries: histories that must fail", () => {
   });
 });
 
-/** Clocks here are at most 1 ms off. */
+/** The clocks in these tests are off by at most 1 ms. */
 const clocks = { zeroMs: 1_000_000, offMsMax: 1 };
 const at = (ms: number): number => clocks.zeroMs + ms;
 const putFor = (value: string, ttlMs: number, revision: number, from: number, to: number) =>
@@ -325,7 +325,7 @@ const revision = fc.integer({ min: 1, max: 4 });
 const values = ["a", "b", "c"] as const;
 const when = (c: HistoryCondition | undefined) => (c === undefined ? {} : { condition: c });
 
-/** One operation with any answer its kind can have; values of puts are made unique afterwards. */
+/** An operation with any response that its kind allows. Put values are made unique afterwards. */
 const anyOperation = fc
   .tuple(
     fc.oneof(
@@ -368,7 +368,7 @@ const anyHistory = fc.array(anyOperation, { maxLength: 6 }).map((parts) => {
   return parts.map(({ call, answer, from, length }, i): Operation => {
     const value = values[puts] ?? `v${puts}`;
     if (call.kind === "put") puts += 1;
-    // A conditional answer without a condition cannot be: the generator does not waste time on it.
+    // // An unconditional call cannot fail a condition, so the generator skips that case.
     const isConditional = call.kind !== "get" && "condition" in call;
     const bare =
       (answer.kind === "conditionFailed" && !isConditional) || (answer.kind === "cleared" && isConditional);
@@ -411,11 +411,11 @@ describe("size", () => {
       else history.push(found(`v${i - 1}`, i, at + 5.5, at + 5.6));
     }
     const sane = history.filter((o, i) => o.call.kind !== "get" || history[i - 1]?.answer?.kind === "put");
-    // Reads overlap the next put's call, which ends later.
+    // // Each read overlaps the next put, which returns later.
     expect(checkRegister(sane, { maxStates: 100_000 })).toMatchObject({ ok: true });
   });
 
-  // As in seed 8401116: any subset of the unknown ones may have gone with the deletion.
+  // // Any subset of the increments of unknown outcome may have happened before the deletion.
   it("comes to a verdict on a counter that is deleted behind many increments of unknown outcome", () => {
     const history = [
       ...[1, 2, 4, 8, 16, 32, 64, 128].map((by) => op({ kind: "increment", by }, { kind: "unknown" }, [0])),

@@ -1,13 +1,14 @@
 /**
- * Decides whether what clients saw of one key, or of keys that transactions join, could have come from one register
- * that does each operation at one moment between its call and its answer (Herlihy and Wing). The search is Wing and Gong's with Lowe's
- * memory of states already tried ("Testing for linearizability", 2017); growing revisions prune it: writes
- * whose revision is known can only stand in its order, and what changes nothing is placed as soon as it fits,
- * so all that is left to choose is when, if ever, writes of unknown outcome took effect, and when keys went at the end
- * of their TTL: at any moment from then on, or never.
+ * Linearizability checker (Herlihy and Wing) for one register: a key, or the keys that transactions span. A history is
+ * linearizable if each operation can take effect atomically between its call and its response.
  *
- * Stale reads take part with a longer span: the answer must have been current at some moment from its claimed
- * staleness before the call on (R19), and not before the revision the caller demanded.
+ * The search is Wing and Gong's, with Lowe's memoization of visited states ("Testing for linearizability", 2017).
+ * Revisions prune it: writes with a known revision can only be ordered by revision, and an operation that changes
+ * nothing is linearized as soon as it fits. The remaining choices are when, if ever, each write of unknown outcome took
+ * effect, and when, if ever, a key was removed after its TTL ended.
+ *
+ * A stale read has a longer interval. Its result must have been current no earlier than the reported staleness before
+ * the call (R19), and must not be older than the minimum revision that the caller requested.
  * @module
  */
 import {
@@ -23,7 +24,7 @@ import { absent, applyCall, type Clocks, earliestExpiryMs, type Value, withGuard
 
 export type Verdict =
   | { readonly ok: true }
-  /** `undecided`: the search met its limit; neither right nor wrong was shown. */
+  /** `undecided` means that the search reached its state limit without a result. */
   | {
       readonly ok: false;
       readonly undecided: boolean;
@@ -32,22 +33,23 @@ export type Verdict =
     };
 
 export interface CheckOptions {
-  /** Added to a claimed staleness, per ms of it: clocks of nodes may run fast or slow. */
+  /** Clock drift as a fraction. Reported staleness is extended by it, because a node's clock may run fast or slow. */
   readonly clockDriftMax?: number;
-  /** Where TTLs are in play. Without it keys with one may go at any time. */
+  /** Needed to check TTLs. If omitted, a key with a TTL may expire at any time. */
   readonly clocks?: Clocks;
-  /** States tried at most, with so many of the unknown outcomes at hand. */
+  /** The maximum number of states per search. Each bound on the number of unknown outcomes has its own search. */
   readonly maxStates?: number;
 }
 
-/** Checks all operations on one register, in any order. */
+/** Checks all operations on one register. They may be passed in any order. */
 export function checkRegister(operations: readonly Operation[], options: CheckOptions = {}): Verdict {
   const effects = effectsOf(operations, options.clockDriftMax ?? 0);
   if ("why" in effects) {
     return { ok: false, undecided: false, why: effects.why, around: effects.around.map(describeOperation) };
   }
   const clocks = options.clocks ?? { zeroMs: 0, offMsMax: Number.POSITIVE_INFINITY };
-  // Few of the unknown outcomes, if any, explain what was seen: with all of them at hand a search may get lost.
+  // // Iterative deepening: a few unknown outcomes usually explain a history, and allowing all at once explodes the
+  // search.
   let verdict: Verdict = { ok: true };
   const all = effects.unresolved.reduce((sum, alike) => sum + alike.effects.length, 0);
   for (const takenMax of [0, 1, 2, 4, 8].filter((few) => few < all).concat(all)) {
@@ -57,33 +59,33 @@ export function checkRegister(operations: readonly Operation[], options: CheckOp
   return verdict;
 }
 
-/** With how many of them took effect so far. */
+/** Adds the number of operations in the class that have taken effect so far. */
 interface UnresolvedClass extends Unresolved {
   taken: number;
 }
 
-/** All keys of a register between two operations. */
+/** The state of all keys of a register between two operations. */
 interface State {
   readonly values: ReadonlyMap<string, Value>;
-  /** The highest revision known to have been given so far. */
+  /** The highest revision known to have been assigned so far. */
   readonly last: number;
 }
 
-/** What may be done next, and what comes of it. A key that goes by itself is no deed. */
+/** A possible next step and the resulting state. The expiry of a key is a step without an `effect`. */
 interface Choice {
   readonly effect?: Effect;
   readonly unresolved?: UnresolvedClass;
   readonly state: State;
 }
 
-/** A state of the search with what can be done from there. */
+/** A search state with its remaining choices. */
 interface Frame {
   readonly choices: readonly Choice[];
   next: number;
   readonly mark: number;
 }
 
-/** Depth first with an own stack; deeds not done yet are a doubly linked list in order of their calls. */
+/** Depth-first search with an explicit stack. Pending effects form a doubly linked list in call order. */
 class Search {
   readonly #effects: readonly Effect[];
   readonly #writes: readonly Effect[];
@@ -92,18 +94,18 @@ class Search {
   readonly #maxStates: number;
   readonly #position: ReadonlyMap<Effect, number>;
   readonly #known: ReadonlySet<number>;
-  /** The list's head is the slot behind the last deed. */
+  /** The list's sentinel: the slot after the last effect. */
   readonly #head: number;
   readonly #next: Int32Array;
   readonly #previous: Int32Array;
-  /** What was done, in order, to be taken back in reverse. */
+  /** The undo log for backtracking. */
   readonly #trail: (Effect | UnresolvedClass)[] = [];
-  /** States tried; for each time, how many of each kind of unknown outcome had been used up. */
+  /** Visited states. Each visit records how many operations of each unresolved class had been used. */
   readonly #seen = new Map<string, (readonly number[])[]>();
-  /** Of the set of deeds done: two 32-bit sums of per-deed random numbers (Zobrist). */
+  /** Zobrist hash of the set of linearized effects, in two 32-bit halves. */
   #hashes: [number, number] = [0, 0];
   #writesDone = 0;
-  /** Operations of unknown outcome that took effect. */
+  /** The number of operations of unknown outcome that have taken effect. */
   #taken = 0;
   readonly #takenMax: number;
   #state: State = { values: new Map(), last: 0 };
@@ -125,7 +127,7 @@ class Search {
     const slots = effects.length + 1;
     this.#next = Int32Array.from({ length: slots }, (_, i) => (i + 1) % slots);
     this.#previous = Int32Array.from({ length: slots }, (_, i) => (i + slots - 1) % slots);
-    // The head comes before the first deed.
+    // // The sentinel precedes the first effect.
     this.#next[this.#head] = 0;
     this.#previous[0] = this.#head;
   }
@@ -143,7 +145,7 @@ class Search {
     return { ok: false, undecided: true, ...this.#failure };
   }
 
-  /** Makes the next untried choice of the topmost state that has one; false when none is left. */
+  /** Backtracks to the latest state with an untried choice and applies that choice. Returns false if there is none. */
   #nextChoice(frames: Frame[]): boolean {
     for (let frame = frames.at(-1); frame !== undefined; frame = frames.at(-1)) {
       this.#backtrack(frame.mark);
@@ -167,7 +169,10 @@ class Search {
     }
   }
 
-  /** Deeds that no undone one precedes in time, first called first. @returns the first end among undone ones */
+  /**
+   * Visits, in call order, the pending effects that no other pending effect precedes in real time.
+   * @returns the earliest response time among the pending effects
+   */
   #eachCandidate(visit: (effect: Effect) => void): Instant | undefined {
     let earliestEnd: Instant | undefined;
     for (
@@ -189,7 +194,7 @@ class Search {
     return earliestEnd;
   }
 
-  /** Does what fits the state and changes nothing: at once is as good as later, and often better. */
+  /** Linearizes every candidate that fits the state without changing it. Doing so early never rules out a solution. */
   #absorbNoOps(): void {
     for (let fitting: Effect[] = [], go = true; go; go = fitting.length > 0) {
       fitting = [];
@@ -226,7 +231,7 @@ class Search {
     return choices;
   }
 
-  /** @returns the same state where nothing changes and nothing is learnt; undefined: it cannot be done now */
+  /** @returns the same state if the effect changes and reveals nothing, or undefined if it cannot happen now */
   #after({ parts, guard, held, from, to, floor }: Effect): State | undefined {
     const state = this.#state;
     if (state.last < floor) return undefined;
@@ -257,7 +262,7 @@ class Search {
 
   readonly #isUnclaimed = (revision: number): boolean => !this.#known.has(revision);
 
-  /** No unknown outcome has to take effect: a state that was tried with more of them left needs no second try. */
+  /** Unknown outcomes are optional, so a state that was visited with more of them unused need not be visited again. */
   #isNew(): boolean {
     const key = `${this.#hashes[0]} ${this.#hashes[1]} ${this.#state.last} ${nameOf(this.#state)}`;
     const taken = this.#unresolved.map((alike) => alike.taken);
@@ -317,7 +322,7 @@ class Search {
   }
 }
 
-/** Tells states apart, for people too: what is known of each present key. */
+/** Describes the present keys of a state. Serves both as the memoization key and in failure messages. */
 function nameOf({ values }: State): string {
   const parts: string[] = [];
   for (const [key, { revision, above, value, ttl }] of values) {
@@ -330,7 +335,7 @@ function nameOf({ values }: State): string {
   return parts.sort().join(", ") || "absent";
 }
 
-/** A fixed, well mixed number for each position. */
+/** Maps a position to a deterministic, well-mixed number. */
 function scramble(n: number): number {
   let h = Math.imul(n ^ (n >>> 16), 0x7feb352d);
   h = Math.imul(h ^ (h >>> 15), 0x846ca68b);

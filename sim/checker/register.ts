@@ -1,25 +1,25 @@
 /**
- * What a key is between two operations, and what each operation makes of it: the definition that histories are held
- * against.
+ * The sequential specification against which histories are checked: the state of a key, and how each operation changes
+ * it.
  * @module
  */
 import { conditionHolds, type HistoryCondition, type KeyAnswer, type KeyCall } from "./history.ts";
 
-/** When a TTL ends, as far as that is known. */
+/** What is known about a key's expiry time. */
 interface Ttl {
-  /** By the run's own clock, ms: the call's time and the TTL; the answer's time and the TTL. */
+  /** Bounds on the run's clock, in ms: the call time plus the TTL, and the response time plus the TTL. */
   readonly fromMs: number;
   readonly toMs: number;
-  /** As clients were told; undefined: nobody was yet. */
+  /** The expiry time reported to a client, or undefined if none has been reported yet. */
   readonly reportedMs: number | undefined;
 }
 
 export interface Value {
-  /** 0 when absent, `unresolved` of a write that nobody was told the revision of. */
+  /** 0 if the key is absent; `unresolved` if no client has learned the write's revision. */
   readonly revision: number;
-  /** Revisions up to this were given before it. */
+  /** Revisions up to this one were assigned before this value was written. */
   readonly above: number;
-  /** "" when absent; of a counter, its decimal text. */
+  /** The empty string if the key is absent; decimal text for a counter. */
   readonly value: string;
   readonly ttl: Ttl | undefined;
 }
@@ -27,30 +27,31 @@ export interface Value {
 const unresolved = -1;
 export const absent: Value = { revision: 0, above: 0, value: "", ttl: undefined };
 
-/** What all that happened before says of a moment, and the clocks. */
+/** The context in which a call is applied. */
 export interface Context {
-  /** The highest revision known to have been given so far, deletes' too. Revisions only grow (R25). */
+  /** The highest revision known to have been assigned so far, including deletes. Revisions only increase (R25). */
   readonly last: number;
   readonly calledMs: number;
-  /** Infinite where no answer came. */
+  /** Infinite if there was no response. */
   readonly returnedMs: number;
-  /** Whether a revision belongs to no known write, so that an unresolved one may have it. */
+  /** Whether a revision belongs to no known write, so that an unresolved write may have it. */
   readonly isUnclaimed: (revision: number) => boolean;
   readonly clocks: Clocks;
 }
 
-/** Wall clocks against the run's own. */
+/** Relates the nodes' wall clocks to the run's clock. */
 export interface Clocks {
-  /** What they read at its zero, ms since 1970. */
+  /** The wall time at time zero of the run, in ms since the Unix epoch. */
   readonly zeroMs: number;
-  /** How far any of them may be off, either way. */
+  /** The maximum error of any wall clock, in either direction. */
   readonly offMsMax: number;
 }
 
 /**
- * What `call` makes of a key.
- * @param told - its answer; undefined: it took effect, and nobody was told how
- * @returns the same object where nothing changes and nothing is learnt; undefined: this cannot have happened now
+ * Applies `call` to a key.
+ * @param observed - the response, or undefined if the call took effect with an unknown result
+ * @returns the same object if the call changes and reveals nothing, or undefined if it cannot have happened in this
+ * state
  */
 export function applyCall(
   call: KeyCall,
@@ -130,7 +131,7 @@ function put(
   return { revision, above: at.last, value, ttl: keepsTtl ? now.ttl : ttlOf(ttlMs, at) };
 }
 
-/** A TTL runs from the making of a counter, whatever is added later. */
+/** A counter's TTL starts when the counter is created. Later increments do not change it. */
 function counted(
   { by, ttlMs }: Extract<KeyCall, { kind: "increment" }>,
   revision: number,
@@ -157,14 +158,14 @@ function ttlOf(ttlMs: number | undefined, { calledMs, returnedMs }: Context): Tt
   return { fromMs: calledMs + ttlMs, toMs: returnedMs + ttlMs, reportedMs: undefined };
 }
 
-/** Somebody was told the present revision. */
+/** Reconciles the key with a revision that a client observed. Returns undefined on a contradiction. */
 function withRevision(now: Value, revision: number, at: Context): Value | undefined {
   if (now.revision === revision) return now;
   const mayBe = now.revision === unresolved && revision > now.above && at.isUnclaimed(revision);
   return mayBe ? { ...now, revision } : undefined;
 }
 
-/** Somebody was told when the TTL ends, or that there is none. */
+/** Reconciles the key with the expiry time, or the lack of one, that a client observed. */
 function withExpiry(
   now: Value,
   expiresMs: number | undefined,
@@ -175,21 +176,21 @@ function withExpiry(
     return ttl === undefined && expiresMs === undefined ? now : undefined;
   if (ttl.reportedMs !== undefined) return ttl.reportedMs === expiresMs ? now : undefined;
   const ms = expiresMs - zeroMs;
-  // Told in whole ms.
+  // // Expiry times are reported in whole ms.
   const mayBe = ms > ttl.fromMs - offMsMax - 1 && ms < ttl.toMs + offMsMax + 1;
   return mayBe ? { ...now, ttl: { ...ttl, reportedMs: expiresMs } } : undefined;
 }
 
-/** The key as it must be for a transaction's guard to hold, or not to (`held`); undefined: it cannot. */
+/** Reconciles the key with the outcome `held` of a transaction's guard. Returns undefined on a contradiction. */
 export function withGuard(now: Value, revision: number, held: boolean, at: Context): Value | undefined {
   if (held) return withRevision(now, revision, at);
   return now.revision === revision ? undefined : now;
 }
 
-/** From when on a key may go by itself, by the run's own clock; infinite without a TTL. */
+/** Returns the earliest time, on the run's clock, at which a key may expire. Infinite if it has no TTL. */
 export function earliestExpiryMs({ ttl }: Value, { zeroMs, offMsMax }: Clocks): number {
   if (ttl === undefined) return Number.POSITIVE_INFINITY;
-  // Whose clock set it and whose ended it may be off in opposite ways.
+  // // The clock that set the TTL and the clock that expires the key may be off in opposite directions.
   return ttl.reportedMs === undefined ? ttl.fromMs - 2 * offMsMax : ttl.reportedMs - zeroMs - offMsMax;
 }
 
@@ -197,7 +198,7 @@ function conditionOf(call: KeyCall): HistoryCondition | undefined {
   return call.kind === "put" || call.kind === "delete" ? call.condition : undefined;
 }
 
-/** The key as it must be for the call's condition to hold; undefined: it cannot. */
+/** Returns the key's state given that the call's condition holds, or undefined if it cannot hold. */
 function satisfyCondition(call: KeyCall, now: Value, at: Context): Value | undefined {
   const condition = conditionOf(call);
   if (now.revision !== unresolved) return conditionHolds(condition, now.revision) ? now : undefined;

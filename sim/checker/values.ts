@@ -1,14 +1,13 @@
 import type { StoredValue } from "#proto";
 
 /**
- * What clients store: a value of the history as bytes and a content type, and back. Counters' values are what shards
- * make of them.
+ * Converts a history's values to stored bytes with a content type, and back. Counter values are formatted by the shard.
  * @module
  */
 const types = ["text/plain", "application/json", "", "image/png;q=0", "x/é"] as const;
 const counterType = "text/plain";
 
-/** The digits behind the colon say how long the stored bytes are. */
+/** The digits after the colon give the length of the stored value in bytes. */
 const form = /^v\d+(?:-\d+)?:\d+$/;
 
 export function bytesOfValue(value: string): Uint8Array {
@@ -18,19 +17,19 @@ export function bytesOfValue(value: string): Uint8Array {
   return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
-/** Follows from the value, so that whoever reads one sees whether both are of one write. */
+/** Derives the content type from the value, so that a reader can verify that both come from the same write. */
 export function typeOfValue(value: string): string {
   return types[Number.parseInt(value.slice(1), 10) % types.length] ?? "";
 }
 
-/** @returns the value as put, or a text that no put has where what is stored is not that of any */
+/** @returns the value that was put or, if the stored row is corrupt, a description that matches no put */
 export function valueIn({ value: bytes, contentType }: StoredValue): string {
   const value = valueOfBytes(bytes);
   const type = isCount(value) ? counterType : typeOfValue(value);
   return contentType === type ? value : `${value} as ${contentType}`;
 }
 
-/** As `valueIn`, where the content type is not told. */
+/** Like `valueIn`, for callers that do not know the content type. */
 export function valueOfBytes(bytes: Uint8Array): string {
   const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("latin1");
   const end = text.indexOf(".");
@@ -39,7 +38,7 @@ export function valueOfBytes(bytes: Uint8Array): string {
   return isWhole ? value : `damaged value of ${bytes.length} bytes: ${text.slice(0, 20)}`;
 }
 
-/** Decimal text is a counter's. */
+/** Whether `value` is a counter value: decimal text. */
 export function isCount(value: string): boolean {
   return /^-?\d+$/.test(value);
 }

@@ -1,4 +1,4 @@
-/** An invariant was seen broken. `check` names it; the run ends at the first. */
+/** A violated invariant, named by `check`. The first violation ends the run. */
 export class Violation extends Error {
   override readonly name = "Violation";
   readonly check: string;

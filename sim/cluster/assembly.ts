@@ -7,7 +7,7 @@ import type { Engine } from "#storage";
 import type { Wire } from "#transport";
 import type { LimitsPlan, TimingPlan } from "../plan.ts";
 
-/** Places where a node's parts can be watched, or be made wrong on purpose, without a flag in the product. */
+/** Hooks through which probes observe a node's components and mutants alter them, without a flag in production code. */
 export interface NodeHooks {
   readonly makeCore: (config: CoreConfig, group: GroupId) => Core;
   readonly wrapMachine: (machine: StateMachine, group: GroupId) => StateMachine;
@@ -33,25 +33,25 @@ export interface NodeParts extends ProcessParts {
   readonly timing: TimingPlan;
   readonly limits: LimitsPlan;
   readonly seams: NodeHooks;
-  /** It cannot go on (R8). */
+  /** Called when the node cannot continue (R8). */
   readonly onFatal: (error: Error) => void;
 }
 
-/** A router's process, stateless or a node's. */
+/** A process with a router: a node or a stateless router. */
 export interface RouterProcess {
   readonly router: Router;
   readonly routes: RouteCache;
   ready(): boolean;
   stop(done: () => void): void;
-  /** Gone at once: nothing runs any more. */
+  /** Stops the process immediately. No further callback runs. */
   kill(): void;
 }
 
-/** The cluster as placement's leader has it. */
+/** The cluster state as the placement leader sees it. */
 export interface PlacementView {
   readonly shards: readonly ShardDescriptor[];
   readonly nodes: readonly { readonly name: string; readonly membership: string }[];
-  /** Operations under way. */
+  /** The number of running operations and jobs. */
   readonly running: number;
 }
 
@@ -59,7 +59,7 @@ export interface NodeProcess extends RouterProcess {
   readonly nodeId: NodeId;
   readonly settings: Settings;
   readonly host: GroupHost;
-  /** Undefined where this node does not lead placement. */
+  /** Returns undefined unless this node is the placement leader. */
   placement(): PlacementView | undefined;
 }
 
@@ -67,7 +67,7 @@ export type AssemblyResult<T> =
   | { readonly ok: true; readonly process: T }
   | { readonly ok: false; readonly refusal: string };
 
-/** How processes are put together: the product's own way, behind one door. */
+/** Builds the processes of a simulated cluster. */
 export interface Assembly {
   node(parts: NodeParts, done: (result: AssemblyResult<NodeProcess>) => void): void;
   router(parts: ProcessParts, done: (result: AssemblyResult<RouterProcess>) => void): void;

@@ -20,10 +20,10 @@ import { SimNode } from "./sim-node.ts";
 import { SimRouter } from "./sim-router.ts";
 import type { World } from "./world.ts";
 
-/** How long a node that stopped itself stays down, as `kvorum dev` has it but shorter, ms. */
+/** The delay before a node that exited by itself is restarted. `kvorum dev` does the same, with a longer delay. */
 const restartAfterMs = 300;
 
-/** All machines of a run, and what can be asked of them together. */
+/** All machines of a run, with cluster-wide queries and checks. */
 export class SimCluster {
   readonly world: World;
   readonly nodes: SimNode[] = [];
@@ -32,10 +32,10 @@ export class SimCluster {
   readonly copies: DirectoryCopies;
   readonly faults: FaultInjector;
   readonly admin: AdminDriver;
-  /** Names whose machine lost its disk: their return must be refused. */
+  /** The names of nodes that lost their disk. The cluster must reject them if they return. */
   readonly #wiped = new Set<string>();
   #replacements = 0;
-  /** All shards of the beginning have been seen. */
+  /** Whether all initial shards have been seen. */
   #isFormed = false;
   #stopping = false;
 
@@ -81,7 +81,7 @@ export class SimCluster {
     return node;
   }
 
-  /** A node stopped itself. */
+  /** Called when a node exits by itself. */
   #onExit(node: SimNode): void {
     if (this.#stopping) return;
     if (this.#wiped.has(node.name)) {
@@ -102,8 +102,9 @@ export class SimCluster {
   }
 
   /**
-   * A split's child begins on a replica that lags behind its parent only when a leader of its own sends it there
-   * (R5): until then it is as good as lost, and a disk lost besides may be the majority.
+   * Whether every group keeps a quorum without the disk of `lost`. A replica that lags behind a split gets the child
+   * shard only when the child's leader sends it (R5). Until then it counts as lost, and one more lost disk may break
+   * the quorum.
    */
   #canLose(lost: SimNode): boolean {
     const shards = this.nodes
@@ -121,7 +122,7 @@ export class SimCluster {
     });
   }
 
-  /** Would placement's own group, which is no shard, have its quorum on these? At first it has one voter alone. */
+  /** Whether the placement group, which is not a shard, has a quorum on these nodes. It starts with a single voter. */
   #placementKeepsQuorum(others: readonly SimNode[]): boolean {
     const conf = this.leaderOf(placementGroup)?.process?.host.view(placementGroup)?.conf;
     if (conf === undefined) return false;
@@ -141,18 +142,18 @@ export class SimCluster {
     if (host !== undefined && target !== undefined) host.transferLeader(group, target);
   }
 
-  /** A machine lost its disk for good and another took its place. */
+  /** Whether a machine has lost its disk permanently and been replaced. */
   get hasLostMachines(): boolean {
     return this.#replacements > 0;
   }
 
-  // ---- views
+  // // ---- queries
 
   get endpoints(): readonly Endpoint[] {
     return [...this.nodes, ...this.routers, ...this.copies.running];
   }
 
-  /** Groups in order, placement first; numbers beyond the last wrap. */
+  /** Returns the group at this position, where 0 is placement. Positions past the last group wrap around. */
   groupAt(number: number): GroupId {
     const groups = this.groups;
     return groups[number % Math.max(1, groups.length)] ?? placementGroup;
@@ -191,11 +192,11 @@ export class SimCluster {
     return undefined;
   }
 
-  /** Every process runs and says that it is ready, and every group has a leader. */
+  /** Whether every process is running and ready, and every group has a leader. */
   get isReady(): boolean {
     if (!this.#allProcesses((process) => process.ready())) return false;
     const { groups } = this;
-    // Once they have been there, their number is the operators' affair.
+    // // After the initial shards exist, splits and merges may change their number.
     this.#isFormed ||= groups.length > this.world.fewestShards;
     return this.#isFormed && groups.every((group) => this.leaderOf(group) !== undefined);
   }
@@ -204,7 +205,7 @@ export class SimCluster {
     return [...this.nodes, ...this.routers].every(({ process }) => process !== undefined && holds(process));
   }
 
-  /** For people: who is missing what. */
+  /** Describes the state of each process and lists the leaderless groups, for failure messages. */
   describeReadiness(): string {
     const processes = [...this.nodes, ...this.routers].map(({ name, process }) =>
       process === undefined ? `${name} down` : `${name} ${process.ready() ? "ready" : "not ready"}`,
@@ -213,9 +214,9 @@ export class SimCluster {
     return `${processes.join(", ")}; groups ${this.groups.join(" ")}; without leader: ${leaderless.join(" ") || "none"}`;
   }
 
-  // ---- looks that cost more, taken now and then
+  // // ---- expensive checks, run periodically
 
-  /** R38, wherever two replicas of a group stand at one index. */
+  /** Checks that replicas of a group at the same applied index have the same state (R38). */
   compareStates(): void {
     const { monitor } = this.world;
     for (const node of this.nodes) {
@@ -228,7 +229,7 @@ export class SimCluster {
     }
   }
 
-  /** The shards of each keyspace, as placement's leader has them, tile it. */
+  /** Checks that the shards known to the placement leader cover each keyspace without gaps or overlaps. */
   checkTiling(): void {
     for (const { name, process } of this.nodes) {
       const view = process?.placement();
@@ -244,7 +245,7 @@ export class SimCluster {
     }
   }
 
-  /** Whether all replicas of each group are at one applied index. */
+  /** Whether all replicas of each group have the same applied index. */
   get isCaughtUp(): boolean {
     return this.groups.every((group) => {
       const applied = new Set<number>();
@@ -269,7 +270,7 @@ export class SimCluster {
     this.links.setDefault(link);
   }
 
-  /** Faults end, and whoever is down comes back. */
+  /** Ends all faults and restarts the nodes that are down. */
   heal(): void {
     this.setNetwork(calmLink);
     this.faults.heal();

@@ -1,16 +1,16 @@
 import type { Router } from "#router/routing";
 
-/** Asks a router something that has one answer. */
+/** Sends a router a request that has a single response. */
 export type RouterRequest<T> = (router: Router, done: (answer: T) => void) => void;
 
-/** A router, a node's or a stateless one, as a client below HTTP calls it. */
+/** A node or a stateless router, as seen by a client that bypasses HTTP. */
 export interface Endpoint {
   readonly name: string;
-  /** Changes whenever the process behind it dies or sleeps: what was asked before may go unanswered. */
+  /** Increases whenever the process is killed, paused or resumed. Earlier requests may then get no response. */
   readonly disturbances: number;
   readonly alive: boolean;
-  /** Stopped for a while: calls to it wait in its socket. */
+  /** While the process is paused, requests wait in its socket. */
   readonly paused: boolean;
-  /** `done` hears undefined when the connection breaks. */
+  /** `done` receives undefined if the connection breaks. */
   request<T>(send: RouterRequest<T>, done: (answer: T | undefined) => void): void;
 }

@@ -1,17 +1,17 @@
 import type { Cancel, Clock, Random, VirtualClock } from "#runtime";
 
 export interface NodeClockOptions {
-  /** How fast the node's oscillator runs, in millionths away from true. */
+  /** The drift of the node's oscillator, in parts per million. */
   readonly driftPpm: number;
-  /** How far its wall clock stands from true at the start, in µs. */
+  /** The initial offset of the wall clock from true time, in µs. */
   readonly wallOffsetMicros: number;
-  /** Polls of the event loop take up to this long, in µs; drawn for each, so that nodes interleave. */
+  /** The maximum duration of an event loop poll, in µs. Each duration is random, so that nodes interleave. */
   readonly pollMicrosMax: number;
-  /** Whether the thread never rests, in its own eyes. */
+  /** Whether the event loop reports no idle time. */
   readonly busy: boolean;
 }
 
-/** A timer must not fire before its own clock says so, whatever the sums of fractions round to. */
+/** Keeps floating-point rounding from firing a timer early by the node's own clock. */
 const roundingMs = 1e-6;
 
 interface Timer {
@@ -20,8 +20,9 @@ interface Timer {
 }
 
 /**
- * The clock of one process: its own zero, drift and wall clock over the world's virtual time. Paused, as by
- * SIGSTOP, time goes on and what falls due is held and run late, in order. Killed, nothing runs any more.
+ * The clock of one process, with its own origin, drift and wall time, derived from the world's virtual time. While the
+ * process is paused, as by SIGSTOP, time passes and due callbacks are held; they run in order on resume. After a kill,
+ * no callback runs.
  */
 export class NodeClock implements Clock {
   readonly #world: VirtualClock;
@@ -29,7 +30,7 @@ export class NodeClock implements Clock {
   readonly #rate: number;
   readonly #pollMicrosMax: number;
   readonly #busy: boolean;
-  /** The world's time at the start of the process, and what its own clock said then: of no use to others. */
+  /** The world's time at process start, and this clock's arbitrary reading at that moment. */
   readonly #startMs: number;
   readonly #zeroMs: number;
   readonly #wallStartMicros: number;
@@ -94,7 +95,7 @@ export class NodeClock implements Clock {
     timer.run();
   }
 
-  /** Callbacks set and neither run nor cancelled. */
+  /** The number of scheduled callbacks that have neither run nor been cancelled. */
   get pending(): number {
     return this.#pending.size;
   }
@@ -103,7 +104,7 @@ export class NodeClock implements Clock {
     return this.#state === "paused";
   }
 
-  /** Time spent paused, by its own clock: what a clock that stands still in sleep would not count. */
+  /** The total time spent paused, by this clock. A clock that stops during suspension would miss it. */
   get pausedMs(): number {
     return this.#pausedMs;
   }
@@ -114,7 +115,7 @@ export class NodeClock implements Clock {
     this.#pausedAtMs = this.nowMs();
   }
 
-  /** Timers first, then sockets, as Node's event loop wakes up (R15): callers resume the network after this. */
+  /** Runs the held timers. Node runs timers before it polls sockets (R15), so callers resume the network afterwards. */
   resume(): void {
     if (this.#state !== "paused") return;
     this.#state = "running";
@@ -124,7 +125,7 @@ export class NodeClock implements Clock {
     for (const timer of held) this.#world.after(0, () => this.#due(timer));
   }
 
-  /** The process is gone. */
+  /** Drops all callbacks, because the process has exited. */
   kill(): void {
     this.#state = "killed";
     this.#held = [];

@@ -1,7 +1,7 @@
 import { type AssembledNode, assembleNode, assembleRouter } from "#node";
 import type { Assembly, NodeParts, PlacementView, ProcessParts } from "./assembly.ts";
 
-/** Nodes and routers put together as in production, over simulated seams. */
+/** Assembles nodes and routers as in production, on a simulated clock, disk and network. */
 export const productAssembly: Assembly = {
   node(parts: NodeParts, done) {
     const {

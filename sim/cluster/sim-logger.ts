@@ -8,11 +8,11 @@ export interface SimLoggerOptions {
   readonly name: string;
   readonly trace: Trace;
   readonly nowMs: () => number;
-  /** An error that no fault explains: a bug. */
+  /** Called for an error that no injected fault explains. */
   readonly onBug: (violation: Violation) => void;
 }
 
-/** Puts warnings into the timeline, and takes any unexpected exception that product code logs for a bug. */
+/** Adds log messages to the timeline, and reports any unexpected exception that production code logs as a bug. */
 export class SimLogger implements Logger {
   readonly #options: SimLoggerOptions;
 
@@ -53,7 +53,7 @@ export class SimLogger implements Logger {
   }
 }
 
-/** Errors that faults cause in right code. */
+/** Whether injected faults can cause this error in correct code. */
 function isOperationalError(error: Error): boolean {
   return error instanceof StorageError || error instanceof ProtocolError || error instanceof KvorumError;
 }

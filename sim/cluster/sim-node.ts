@@ -22,12 +22,12 @@ import { SimLogger } from "./sim-logger.ts";
 import { openSimStorage } from "./sim-storage.ts";
 import { clusterName, type World } from "./world.ts";
 
-/** What stopped parts may still take to notice: a poll, a wait under way. What repeats itself is seen all the same. */
+/** The time allowed for a pending poll or timer to finish after a stop. A repeating timer is still detected as a leak. */
 export const stopGraceMs = 250;
-/** A sync that a slow disk began may take this long, though the disk is well again. */
+/** A sync that started on a slow disk may take this long, even after the disk has healed. */
 const lastSyncMs = 5_000;
 
-/** One start of a node: everything that dies with its process. */
+/** The state of one process lifetime of a node. */
 interface Boot {
   readonly clock: NodeClock;
   readonly wires: readonly Wire[];
@@ -41,30 +41,30 @@ export interface SimNodeOptions {
   readonly world: World;
   readonly name: string;
   readonly bootstrap: boolean;
-  /** Runs under the name of another node, on a copy of its disk. The checks of replicas do not apply to it. */
+  /** Runs under another node's name, on a copy of its disk. The replica invariants are not checked on a copy. */
   readonly copy?: { readonly of: string; readonly disk: MemoryDisk };
-  /** It stopped itself (R8), or was refused at joining. */
+  /** Called when the node exits by itself (R8) or its join request is rejected. */
   readonly onExit: (why: string) => void;
 }
 
-/** A machine with a disk, and the node's process on it while it runs. */
+/** A simulated machine: a disk and, while it is running, the node's process. */
 export class SimNode implements Endpoint {
   readonly name: string;
   readonly #options: SimNodeOptions;
   readonly #random: Random;
   #disk: MemoryDisk;
   #wipes = 0;
-  /** Nobody may start from this disk any more. */
+  /** If true, the node must refuse to start from this disk. */
   #isDamaged = false;
   #starts = 0;
-  /** Of the machine, so that a restart of the process does not set it right. */
+  /** Belongs to the machine, so restarting the process does not reset it. */
   #wallOffsetMicros: number;
   #boot: Boot | undefined;
   #nodeId: NodeId | undefined;
   disturbances = 0;
-  /** Those with a call under way; their connection breaks with the process. */
+  /** The callbacks of in-flight requests. Their connections break when the process exits. */
   readonly #callers = new Set<(answer: undefined) => void>();
-  /** On the disk of a healthy machine. */
+  /** The sync latency of a healthy disk. */
   readonly #syncDelayMs: () => number;
 
   constructor(options: SimNodeOptions) {
@@ -84,7 +84,7 @@ export class SimNode implements Endpoint {
     return this.#disk;
   }
 
-  /** Names this disk for ever: after a wipe it is another. */
+  /** A unique name of the disk. It changes when the disk is wiped. */
   get diskName(): string {
     return this.#wipes === 0 ? this.name : `${this.name}/wiped${this.#wipes}`;
   }
@@ -97,7 +97,7 @@ export class SimNode implements Endpoint {
     return this.#boot?.process;
   }
 
-  /** As of its last start; undefined before the first. */
+  /** The id from the most recent start, or undefined before the first. */
   get nodeId(): NodeId | undefined {
     return this.#nodeId;
   }
@@ -119,10 +119,10 @@ export class SimNode implements Endpoint {
     invariant(boot?.process !== undefined, "calls go to nodes that are up");
     this.#callers.add(done);
     const { router } = boot.process;
-    // The call comes over a socket, which nobody reads while the process sleeps.
+    // // The request arrives on a socket, which a paused process does not read.
     boot.clock.soon(() => {
       send(router, (answer) => {
-        // What a process says while it is being killed, nobody hears.
+        // // A response sent while the process is being killed never arrives.
         if (this.#boot !== boot) return;
         this.#callers.delete(done);
         done(answer);
@@ -130,7 +130,7 @@ export class SimNode implements Endpoint {
     });
   }
 
-  // ---- life
+  // // ---- lifecycle
 
   start(): void {
     if (this.#boot !== undefined) return;
@@ -180,7 +180,7 @@ export class SimNode implements Endpoint {
         nowMs,
         onBug: (violation) => monitor.report(violation),
       }),
-      // A machine without its disk must not found the cluster anew, and nobody who knows it asks it to.
+      // // A wiped machine must not bootstrap the cluster again, and an operator would not tell it to.
       ...(bootstrap && this.#wipes === 0
         ? { bootstrap: { shards: plan.shards, replicas: plan.replicas, partition: plan.partition } }
         : {}),
@@ -204,7 +204,7 @@ export class SimNode implements Endpoint {
     });
   }
 
-  /** Undefined where the disk takes nothing, or is known to be damaged: the process ends at once. */
+  /** Returns undefined, and exits the process, if the disk is unwritable or known to be damaged. */
   #openStorage(clock: NodeClock, random: Random, site: MutantSite): Engine | undefined {
     const { world, onExit } = this.#options;
     const { mutant } = world;
@@ -228,7 +228,7 @@ export class SimNode implements Endpoint {
     if (this.#boot !== boot) return;
     const { world, onExit } = this.#options;
     world.trace.note(world.clock.nowMs(), `${this.name} ends: ${why}`);
-    // Not from within its own call.
+    // // Deferred, so that the process is not killed from inside its own callback.
     world.clock.after(0, () => {
       if (this.#boot !== boot) return;
       this.kill({ keep: "all" });
@@ -257,7 +257,7 @@ export class SimNode implements Endpoint {
     };
   }
 
-  /** The process is gone; `keep` says what of the unsynced the disk still has. */
+  /** Kills the process. `options.keep` selects which unsynced writes survive. */
   kill(options: CrashOptions): void {
     const boot = this.#boot;
     if (boot === undefined) return;
@@ -267,7 +267,7 @@ export class SimNode implements Endpoint {
     boot.process?.kill();
     boot.clock.kill();
     for (const wire of boot.wires) void wire.close();
-    // The pause was the process's, not the machine's.
+    // // A pause ends with the process.
     this.#options.world.network.resume(this.name);
     this.#disk.crash(this.#random.fork(`crash ${this.disturbances}`), options);
     const callers = [...this.#callers];
@@ -275,7 +275,7 @@ export class SimNode implements Endpoint {
     for (const lost of callers) lost(undefined);
   }
 
-  /** Like SIGSTOP. */
+  /** Pauses the process, like SIGSTOP. */
   pause(): void {
     const boot = this.#boot;
     if (boot === undefined) return;
@@ -289,7 +289,7 @@ export class SimNode implements Endpoint {
     if (boot === undefined || !boot.clock.paused) return;
     this.disturbances += 1;
     boot.clock.resume();
-    // Timers come before sockets in Node's loop (R15); what waited in the socket is read right after.
+    // // Node runs timers before it polls sockets (R15), so queued packets are delivered after the held timers.
     this.#options.world.clock.after(0, () => this.#options.world.network.resume(this.name));
   }
 
@@ -308,7 +308,7 @@ export class SimNode implements Endpoint {
     this.healDisk();
   }
 
-  /** A copy of the disk as it is now, with its number of synced writes; undefined while the process does not run. */
+  /** Returns a copy of the disk and its count of synced writes, or undefined if the process is not running. */
   image(): { readonly disk: MemoryDisk; readonly sequence: number } | undefined {
     if (this.#boot?.process === undefined) return undefined;
     const { engine } = this.#boot;
@@ -322,14 +322,14 @@ export class SimNode implements Endpoint {
     return { disk, sequence: readSequence(engine) };
   }
 
-  /** @returns false where the disk has nothing yet whose loss would show */
+  /** @returns false if the disk has no record yet whose loss could be detected */
   damage(): boolean {
     invariant(this.#boot === undefined, "only a dead machine's disk is damaged");
     this.#isDamaged = damageJournal(this.#disk);
     return this.#isDamaged;
   }
 
-  /** Ends the process in order. `done` hears how many callbacks it left behind: none, or it leaks. */
+  /** Stops the process gracefully. `done` receives the number of leaked callbacks, which must be 0. */
   stop(done: (left: number) => void): void {
     const boot = this.#boot;
     if (boot?.process === undefined) {
@@ -339,7 +339,7 @@ export class SimNode implements Endpoint {
     }
     boot.process.stop(() => {
       void boot.engine.close();
-      // What waits for the next poll only is no leak.
+      // // A callback that only waits for the next poll is not a leak.
       const { clock } = this.#options.world;
       const end = (): void => {
         const left = boot.clock.pending;
@@ -366,9 +366,9 @@ export class SimNode implements Endpoint {
     this.#disk.faults.occupiedBytes = 0;
   }
 
-  // ---- views
+  // // ---- queries
 
-  /** Whether there is a state of the group on this disk, of a machine that is down too. */
+  /** Whether this disk holds state of the group. Also works while the machine is down. */
   holds(group: GroupId): boolean {
     if (this.#boot === undefined && this.#isDamaged) return false;
     const engine = this.#boot?.engine ?? openOffline(this.#disk);
@@ -377,7 +377,7 @@ export class SimNode implements Endpoint {
     return found;
   }
 
-  /** Whether a key stands here whose TTL is over by this machine's clock. */
+  /** Whether this node stores a key that has expired by the machine's clock. */
   get hasOverdueKeys(): boolean {
     if (this.#boot === undefined) return false;
     const { clock, engine } = this.#boot;
@@ -388,14 +388,14 @@ export class SimNode implements Endpoint {
     return rows.some((row, i) => i % 2 === 1 && readExpiryRow(rows[i - 1] ?? row, row).expiresMs <= nowMs);
   }
 
-  /** The state of a group as it stands on this disk; undefined while a snapshot is being installed (R4). */
+  /** Hashes the group's state on this disk. Returns undefined while a snapshot is being installed (R4). */
   stateOf(group: GroupId): { readonly applied: number; readonly hash: string } | undefined {
     const boot = this.#boot;
     const view = boot?.process?.host.view(group);
     const machine = boot?.machines.get(group);
     if (boot === undefined || view === undefined || machine === undefined) return undefined;
     if (boot.engine.get("meta", groupRow(metaTags.hostInstalling, group)) !== undefined) return undefined;
-    // Where one row of a shard's history ends and the next begins differs from replica to replica (R38).
+    // // Row boundaries in a shard's change history differ between replicas (R38).
     const ranges = machine.snapshotRanges().filter(({ family }) => family !== "history");
     return { applied: view.applied, hash: hashOfRows(boot.engine, ranges) };
   }
@@ -417,7 +417,7 @@ function leaseHolder(core: Core, group: GroupId, clock: Clock): LeaseHolder {
   };
 }
 
-/** For a look at the disk of a machine that is down, be it full or failing. */
+/** Opens the disk of a stopped machine for inspection, even if the disk is full or failing. */
 function openOffline(disk: MemoryDisk): Engine {
   const { faults } = disk;
   const { failWrites, occupiedBytes } = faults;
@@ -431,7 +431,7 @@ function openOffline(disk: MemoryDisk): Engine {
   }
 }
 
-/** Who the node is and which replicas it has, without their logs and data. */
+/** Copies the node's identity and its replica records, but not their logs or data. */
 function copyIdentity(from: MemoryDisk, to: MemoryDisk): void {
   const source = openOffline(from);
   const rangeOf = (tag: number): Range => ({

@@ -8,7 +8,7 @@ import { SimLogger } from "./sim-logger.ts";
 import { stopGraceMs } from "./sim-node.ts";
 import { clusterName, type World } from "./world.ts";
 
-/** A stateless router's process. */
+/** A simulated stateless router process. */
 export class SimRouter implements Endpoint {
   readonly name: string;
   readonly #world: World;
@@ -81,7 +81,7 @@ export class SimRouter implements Endpoint {
     for (const wire of boot.wires) void wire.close();
   }
 
-  /** Ends in order; `done` hears how many callbacks were left behind. */
+  /** Stops the process gracefully. `done` receives the number of leaked callbacks. */
   stop(done: (left: number) => void): void {
     const boot = this.#boot;
     if (boot?.process === undefined) {

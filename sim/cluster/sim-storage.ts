@@ -9,7 +9,7 @@ import {
 } from "#storage";
 import { type MemoryDisk, MemoryFiles, openMemory } from "#storage/testing";
 
-/** So small that files of the journal are given up all the time. */
+/** Small enough that journal files are recycled constantly. */
 const limits: JournalLimits = {
   fileBytes: 32 * 1024,
   journalBytes: 128 * 1024,
@@ -18,18 +18,18 @@ const limits: JournalLimits = {
   stateLagBytes: 24 * 1024,
 };
 
-/** So small that the bytes of a row are soon another's. */
+/** Small enough that cached rows are evicted quickly. */
 const cacheSize: CacheSize = { bytes: 16 * 1024, rows: 64 };
 
-/** What a deliberate bug may replace. */
+/** The storage components that a mutant may replace. */
 export interface StorageParts {
   readonly base: Engine;
   readonly files: JournalFiles;
 }
 
 /**
- * Opens a simulated disk as a node does its data directory: a journal over the rows.
- * @throws StorageError `open_failed` where the disk is full or broken
+ * Opens a simulated disk with the production storage stack: journal, row cache and base engine.
+ * @throws StorageError `open_failed` if the disk is full or failing
  */
 export function openSimStorage(
   disk: MemoryDisk,

@@ -6,10 +6,10 @@ import type { Monitor } from "../probes/monitor.ts";
 import type { Trace } from "../probes/trace.ts";
 import type { Assembly } from "./assembly.ts";
 
-/** What all machines of a run share. */
+/** The environment that all machines of a run share. */
 export interface World {
   readonly plan: MachinesPlan;
-  /** Shards that there are at least, once all have been made. */
+  /** The minimum number of shards once the cluster has formed. */
   readonly fewestShards: number;
   readonly clock: VirtualClock;
   readonly random: Random;
@@ -17,9 +17,9 @@ export interface World {
   readonly trace: Trace;
   readonly monitor: Monitor;
   readonly assembly: Assembly;
-  /** A deliberate bug, to see it caught. */
+  /** The deliberate bug to inject, if any. */
   readonly mutant: Mutant | undefined;
 }
 
-/** NATS subjects carry it. */
+/** Appears in NATS subjects. */
 export const clusterName = "sim";

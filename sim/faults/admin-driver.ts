@@ -4,18 +4,18 @@ import type { SimNode } from "../cluster/sim-node.ts";
 import type { World } from "../cluster/world.ts";
 import type { AdminAction } from "./schedule.ts";
 
-/** What is reshaped. */
+/** What the driver needs to know about the cluster. */
 export interface ClusterView {
   readonly nodes: () => readonly SimNode[];
-  /** A shard by its place in order, from 0. */
+  /** Returns the shard at this position, counting from 0. */
   readonly shardAt: (number: number) => GroupId;
 }
 
 const adminTimeoutMs = 3000;
-/** Nodes are made active again by asking this often, ms: what was asked for may come late, behind what takes it back. */
+/** Reactivation is repeated at this interval, because a drain request may arrive after the request that undoes it. */
 const activateEveryMs = 500;
 
-/** Asks placement, through any node, for what operators ask for. Refusals are answers too. */
+/** Sends admin requests to placement through any node, as an operator would. A rejection is a valid outcome. */
 export class AdminDriver {
   readonly counts: Record<string, number> = {};
   readonly #world: World;
@@ -28,7 +28,7 @@ export class AdminDriver {
     this.#cluster = cluster;
   }
 
-  /** @returns what takes it back; undefined when there is nobody to ask */
+  /** @returns a function that undoes the action, or undefined if the request could not be sent */
   begin(action: AdminAction): (() => void) | undefined {
     const node = (number: number): string | undefined => this.#cluster.nodes()[number]?.name;
     switch (action.kind) {
@@ -49,7 +49,7 @@ export class AdminDriver {
     }
   }
 
-  /** From whichever replica there is to a node that has none. */
+  /** Moves one of the shard's replicas to the node `to`. */
   #move(id: GroupId, to: string | undefined): (() => void) | undefined {
     const from = this.#cluster
       .nodes()
@@ -83,7 +83,7 @@ export class AdminDriver {
     return () => void this.#submit(opposite, { name });
   }
 
-  /** Live settings; asked again until it is taken. */
+  /** Changes cluster settings, retrying until the change is accepted. */
   configure(settings: Readonly<Record<string, unknown>>, done: () => void): void {
     const submit = (): void => {
       if (!this.#submit("config.set", { changes: settings }, (ok) => (ok ? done() : again()))) again();
@@ -92,14 +92,14 @@ export class AdminDriver {
     submit();
   }
 
-  /** Every node active again, with all that was begun ended; true once it is so. */
+  /** Reactivates all nodes. Returns true once all are active and no operation is running. */
   settle(): boolean {
     this.activate();
     const model = this.#placement();
     return model?.running === 0 && model.nodes.every(({ membership }) => membership === "active");
   }
 
-  /** Asks for every node that is not active to be so again. */
+  /** Undrains or recommissions every node that is not active. */
   activate(): void {
     const nowMs = this.#world.clock.nowMs();
     const model = this.#placement();

@@ -30,7 +30,7 @@ export class DirectoryCopies {
     this.#parts = parts;
   }
 
-  /** Copies the directory now, and starts the copy when it is out of date, unless `isOver` by then. */
+  /** Copies the directory now and starts the copy once it is out of date, unless `isCancelled` returns true first. */
   begin(original: SimNode, fault: CopyFault, isCancelled: () => boolean): void {
     const { world, nodes } = this.#parts;
     const { nodeId } = original;
@@ -72,7 +72,7 @@ export class DirectoryCopies {
       original.kill({ keep: "all" });
       world.clock.after(fault.forMs, () => original.start());
     }
-    // A copy that is cut off passes its start-up check, and meets the fences of the others while it runs.
+    // // An isolated copy passes its start-up check, and is fenced by the other nodes while it runs.
     const cut = (from: string, to: string): boolean =>
       fault.isolatedMs > 0 && (from === host) !== (to === host);
     world.clock.after(fault.isolatedMs, links.add({ applies: cut, link: { cut: true } }));

@@ -5,29 +5,29 @@ import type { DirectoryCopies } from "./directory-copies.ts";
 import type { Links } from "./links.ts";
 import type { AdminAction, CopyFault, Fault, Target } from "./schedule.ts";
 
-/** What faults act on. */
+/** The parts of the cluster that faults act on. */
 export interface FaultContext {
   readonly world: World;
   readonly links: Links;
   readonly copies: DirectoryCopies;
   readonly nodes: () => readonly SimNode[];
-  /** The node that leads a shard, by the shard's place in order; 0 is placement. */
+  /** Returns the leader of the group at this position, where 0 is placement. */
   readonly leaderOf: (shard: number) => SimNode | undefined;
-  /** Whether every shard keeps a majority of what there is of it without the node's disk. */
+  /** Whether every shard keeps a quorum of initialized replicas without this node's disk. */
   readonly canLose: (node: SimNode) => boolean;
-  /** Makes a new, empty machine in place of one that is gone for good. */
+  /** Replaces a permanently lost machine with a new, empty one. */
   readonly replace: (gone: SimNode) => void;
   readonly transferLeader: (shard: number, to: SimNode) => void;
-  /** @returns what takes it back; undefined when it could not be asked for */
+  /** @returns a function that undoes the action, or undefined if the request could not be sent */
   readonly reshape: (reshape: AdminAction) => (() => void) | undefined;
 }
 
-/** Makes the faults of a plan happen, counts them, and sets everything right at the end. */
+/** Injects the faults of a plan, counts them, and heals them at the end. */
 export class FaultInjector {
   readonly counts: Record<string, number> = {};
   readonly #context: FaultContext;
   readonly #random: Random;
-  /** How to end what is wrong now. */
+  /** One function per active fault, which ends that fault. */
   readonly #active = new Set<() => void>();
   #healed = false;
 
@@ -36,7 +36,7 @@ export class FaultInjector {
     this.#random = context.world.random.fork("faults");
   }
 
-  /** Arms all faults of the plan, from now on. */
+  /** Schedules the faults, relative to the current time. */
   schedule(faults: readonly Fault[]): void {
     for (const fault of faults) this.#context.world.clock.after(fault.atMs, () => this.#inject(fault));
   }
@@ -57,7 +57,7 @@ export class FaultInjector {
     this.#context.world.clock.after(fault.forMs, once);
   }
 
-  /** Faults stop: everything is set right, dead machines start. */
+  /** Ends all active faults, restarts the machines that they killed, and injects no more. */
   heal(): void {
     this.#healed = true;
     for (const end of [...this.#active]) end();
@@ -77,7 +77,7 @@ export class FaultInjector {
     return this.#context.leaderOf(target.leaderOf);
   }
 
-  /** @returns what ends it; undefined when it could not begin */
+  /** @returns a function that ends the fault, or undefined if it could not be injected */
   #start(fault: Fault): (() => void) | undefined {
     switch (fault.kind) {
       case "partition":
@@ -105,7 +105,7 @@ export class FaultInjector {
       case "duplicateProcess":
       case "diskRolledBack":
         this.#copy(fault);
-        // It is counted, and ends, only after the copy has started.
+        // // `DirectoryCopies` counts and ends this fault once the copy has started.
         return undefined;
       case "powerLoss":
         return fault.all ? this.#blackout(fault.keep) : this.#kill(this.#target(fault.target), fault.keep);
@@ -229,8 +229,8 @@ export class FaultInjector {
   }
 
   /**
-   * The machine comes back empty under its old name, which must be refused (R1), or with a disk that it must refuse
-   * itself (R7); a new one takes its place.
+   * Restarts a machine with an empty disk under its old name, which the cluster must reject (R1), or with a damaged
+   * disk, from which it must refuse to start (R7). A new machine then replaces it.
    */
   #wipe(fault: Extract<Fault, { kind: "wipe" }>): (() => void) | undefined {
     const node = this.#context.nodes()[fault.node];

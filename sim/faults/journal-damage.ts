@@ -2,9 +2,9 @@ import { align, headBytes, pageOf, readFileName, readHead } from "#storage";
 import type { MemoryDisk } from "#storage/testing";
 
 /**
- * Spoils the last record of the journal of which a later one says that it was synced: as a disk does that loses a
- * sector. Nobody may start from that (R7).
- * @returns false where there is no such record
+ * Simulates a lost sector: corrupts the last journal record that a later record marks as synced. A node must refuse to
+ * start from such a journal (R7).
+ * @returns false if there is no such record
  */
 export function damageJournal({ folder }: MemoryDisk): boolean {
   for (const name of [...folder.files.keys()].sort().reverse()) {
@@ -15,7 +15,7 @@ export function damageJournal({ folder }: MemoryDisk): boolean {
     const records: number[] = [];
     let synced = 0;
     for (let at = 0, head = readHead(page, 0, id); head !== undefined; head = readHead(page, at, id)) {
-      // The first one's is of the file before.
+      // // The mark in a file's first record refers to the previous file.
       if (at > 0) synced = head.mark;
       records.push(at);
       at = align(at + headBytes + head.contentBytes);

@@ -1,12 +1,12 @@
 import type { SimLink, SimNetwork } from "#transport/testing";
 
-/** One thing that is wrong with some links. Later ones are laid over earlier ones. */
+/** A fault on some network links. Later faults override earlier ones. */
 export interface LinkFault {
   readonly applies: (from: string, to: string) => boolean;
   readonly link: Partial<SimLink>;
 }
 
-/** Keeps all that is wrong with the network at the moment, so that each fault can end without ending others. */
+/** Tracks all active link faults, so that one can end without ending the others. */
 export class Links {
   readonly #network: SimNetwork;
   readonly #hosts: () => readonly string[];
@@ -20,14 +20,14 @@ export class Links {
     network.setDefaultLink(defaultLink);
   }
 
-  /** What links are like where nothing is wrong. */
+  /** Sets the behaviour of links that have no fault. */
   setDefault(link: SimLink): void {
     this.#defaultLink = link;
     this.#network.setDefaultLink(link);
     this.refresh();
   }
 
-  /** @returns ends the fault */
+  /** @returns a function that ends the fault */
   add(fault: LinkFault): () => void {
     this.#faults.push(fault);
     this.refresh();
@@ -37,7 +37,7 @@ export class Links {
     };
   }
 
-  /** After a host was added, too. */
+  /** Recomputes all links. Must also be called after a host is added. */
   refresh(): void {
     const hosts = this.#hosts();
     for (const from of hosts) {

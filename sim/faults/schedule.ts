@@ -1,6 +1,6 @@
 import type { Random } from "#runtime";
 
-/** Kinds that last for a whole run, then those that come as events. */
+/** The kinds of fault. Some last for a whole run (`wholeRunKinds`); the others are scheduled events. */
 export const faultKinds = [
   "loss",
   "delay",
@@ -33,10 +33,10 @@ export const faultKinds = [
 ] as const;
 export type FaultKind = (typeof faultKinds)[number];
 
-/** A node by its number, or whoever leads a shard by then: the one most worth hurting. */
+/** A node by index, or the leader of a shard at injection time, where a fault does the most harm. */
 export type Target = { readonly node: number } | { readonly leaderOf: number };
 
-/** One thing that goes wrong at a time of the fault phase; `forMs` later it is set right again. */
+/** A fault that starts `atMs` into the fault phase and is healed `forMs` later. */
 export type Fault = { readonly atMs: number; readonly forMs: number } & (
   | {
       readonly kind: "partition";
@@ -54,9 +54,9 @@ export type Fault = { readonly atMs: number; readonly forMs: number } & (
     }
   | { readonly kind: "pause"; readonly target: Target }
   | { readonly kind: "clockJump"; readonly target: Target; readonly micros: number }
-  /** The process dies, the machine lives on. */
+  /** The process is killed, but the machine keeps its unsynced writes. */
   | { readonly kind: "crash"; readonly target: Target }
-  /** The machine dies, and with it what was not synced; `all`: every node at once. */
+  /** The machine loses power and unsynced writes. With `all`, every node does so at once. */
   | {
       readonly kind: "powerLoss";
       readonly target: Target;
@@ -67,8 +67,8 @@ export type Fault = { readonly atMs: number; readonly forMs: number } & (
   | { readonly kind: "failingDisk"; readonly target: Target; readonly fails: "writes" | "syncs" }
   | { readonly kind: "fullDisk"; readonly target: Target; readonly freeBytes: number }
   /**
-   * The disk is gone, and the node's name must be refused; or `damaged`, and the node must refuse to start from it
-   * (R7). Then a new one joins.
+   * The disk is lost, and the cluster must reject the node's name. With `damaged`, the disk is corrupt instead, and the
+   * node must refuse to start (R7). A new node then joins.
    */
   | { readonly kind: "wipe"; readonly node: number; readonly damaged: boolean }
   | { readonly kind: "disconnect"; readonly target: Target }
@@ -79,28 +79,31 @@ export type Fault = { readonly atMs: number; readonly forMs: number } & (
 );
 
 /**
- * A node's directory is copied, and the copy is started later: beside the node's process, or for `forMs` in its place. The copy
- * must exit without having been counted (R1).
+ * A node's directory is copied, and a process later starts on the copy, either beside the original or in its place for
+ * `forMs`. The copy must exit without ever counting towards a quorum (R1).
  */
 interface Copy {
   readonly kind: "duplicateProcess" | "diskRolledBack";
   readonly target: Target;
-  /** The node is restarted right after the copy, as if it had been stopped for it. */
+  /** The node restarts right after the copy is taken, as if it had been stopped for it. */
   readonly restarts: boolean;
-  /** The copy is cut off from everything for this long after its start. */
+  /** The copy is isolated from all other hosts for this long after it starts. */
   readonly isolatedMs: number;
 }
 
 export type CopyFault = Extract<Fault, Copy>;
 
-/** What an operator asks placement for; no fault, but the worst time for one. Ended by its opposite, if it has one. */
+/**
+ * An operator's request to placement. It is not a fault, but faults are most dangerous while it runs. Its inverse, if
+ * it has one, ends it.
+ */
 export type AdminAction =
   | { readonly kind: "split"; readonly shard: number; readonly ways: number }
   | { readonly kind: "move"; readonly shard: number; readonly to: number }
   | { readonly kind: "drain"; readonly node: number }
   | { readonly kind: "decommission"; readonly node: number }
   | { readonly kind: "rebalance" }
-  /** With a neighbour: the one behind it, or the one before. */
+  /** Merges the shard with its right neighbour or, if it has none, with its left. */
   | { readonly kind: "merge"; readonly shard: number };
 
 export interface FaultSetting {
@@ -108,7 +111,7 @@ export interface FaultSetting {
   readonly replicas: number;
   readonly shards: number;
   readonly faultMs: number;
-  /** Faults of a kind come this many times as often. */
+  /** Multiplies the number of faults of each kind. */
   readonly intensity: number;
   readonly windowBytes: number;
   readonly timing: {
@@ -129,7 +132,10 @@ const wholeRunKinds: ReadonlySet<FaultKind> = new Set([
 
 const copyKinds: ReadonlySet<FaultKind> = new Set(["duplicateProcess", "diskRolledBack"]);
 
-/** Draws the events of a run: more kinds mean fewer of each, so that the cluster also gets to work. */
+/**
+ * Generates a run's fault schedule. The more kinds are enabled, the fewer faults of each, so that the cluster makes
+ * progress.
+ */
 export function planFaults(random: Random, kinds: readonly FaultKind[], setting: FaultSetting): Fault[] {
   // A machine that replaces a wiped one has never seen the original, so it could admit a copy.
   const isExcluded = (kind: FaultKind): boolean => copyKinds.has(kind) && kinds.includes("wipe");
@@ -158,7 +164,7 @@ function planFault(random: Random, kind: FaultKind, setting: FaultSetting): Faul
     case "partition":
       return planPartition(random, base, nodes);
     case "slowLink": {
-      // What is under way must be through soon after the fault ends.
+      // // In-flight bytes must drain soon after the fault ends.
       const bytesPerMs = Math.ceil(setting.windowBytes / (100 + random.below(1000)));
       return {
         ...base,
@@ -180,7 +186,7 @@ function planFault(random: Random, kind: FaultKind, setting: FaultSetting): Faul
     case "fullDisk":
       return { ...base, kind, target, freeBytes: random.chance(0.5) ? 0 : 4000 };
     case "wipe":
-      // Nothing replaces the lost replicas by itself: the others must stay a quorum of every group.
+      // // Lost replicas are not replaced automatically, so the others must remain a quorum of every group.
       return setting.replicas < 3
         ? undefined
         : { ...base, kind, node: random.below(nodes), damaged: random.chance(0.5) };
@@ -220,7 +226,10 @@ function planTarget(random: Random, { nodes, shards }: FaultSetting): Target {
   return random.chance(0.5) ? { node: random.below(nodes) } : { leaderOf: random.below(shards + 1) };
 }
 
-/** Splits the nodes in two; a bridge hears both sides, one way means that the others still hear this side. */
+/**
+ * Splits the nodes in two. A bridge node reaches both sides. A one-way partition drops only the messages sent from
+ * `side`.
+ */
 function planPartition(random: Random, base: { atMs: number; forMs: number }, nodes: number): Fault {
   const side: number[] = [];
   for (let i = 0; i < nodes; i++) if (random.chance(0.5)) side.push(i);

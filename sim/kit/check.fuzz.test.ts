@@ -3,17 +3,17 @@ import { type Kvorum, KvorumError, op, when } from "#client";
 import { type Random, seededRandom } from "#runtime";
 import { startTestCluster, type TestCluster } from "./mod.ts";
 
-/** `SEED=1-200` searches on. */
+/** `SEED=7` replays one seed; `SEED=1-200` runs a range. */
 const [first = 1, last = first] = (process.env["SEED"] ?? "1-2").split("-").map(Number);
 const seeds = Array.from({ length: last - first + 1 }, (_, i) => first + i);
 
 const keys = ["a", "b", "{t}1", "{t}2", "{t}3", "n"];
 
-/** Whatever a program may do, in any order, with few keys and few values. */
+/** Performs random client operations on a small set of keys and values. */
 class User {
   readonly #kv: Kvorum;
   readonly #random: Random;
-  /** Read or written last. */
+  /** The revision most recently read or written. */
   #revision = 1;
 
   constructor(kv: Kvorum, random: Random) {

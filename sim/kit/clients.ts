@@ -12,7 +12,7 @@ export interface ClientWorld {
   readonly fetch: Fetch;
 }
 
-/** A client that lives in the cluster's time, so that its timeouts and pauses take none of the program's. */
+/** Options that run a client on the cluster's clock, so that its timeouts and back-off take no real time. */
 export function clientOptions({ clock, pausedTime, random, time, ...world }: ClientWorld): KvorumOptions {
   const seams: Partial<Seams> = {
     nowMs: () => pausedTime.activeMs(),

@@ -5,12 +5,12 @@ import { isCount } from "../checker/values.ts";
 
 const textMax = 60;
 
-/** A key as people read it. Different keys have different names. */
+/** Returns a readable name that is unique to the key. */
 export function nameOfKey(keyspace: string, key: Uint8Array): string {
   return `${keyspace === "default" ? "" : `${keyspace}: `}${textIn(key) ?? `bytes ${hexOf(key)}`}`;
 }
 
-/** What is stored, short enough to be printed. Different values have different ones; numbers are as they are. */
+/** Returns a short, printable description that is unique to the stored value. Counter values are returned unchanged. */
 export function contentOf({ value, contentType }: Pick<StoredValue, "value" | "contentType">): string {
   const text = textIn(value);
   if (text !== undefined && isCount(text)) return text;

@@ -3,21 +3,22 @@ import { entryOf } from "../checker/entry-of.ts";
 import type { Answer, Call, KeyAnswer, KeyCall, Operation } from "../checker/history.ts";
 import { isCount } from "../checker/values.ts";
 
-/** What is known of the values of one key. */
+/** What is known about the values of one key. */
 class KeyValues {
-  /** Somebody counts here: numbers stay what they are. */
+  /** Whether the key is ever incremented. Its numeric values must then stay unchanged. */
   isCounter = false;
-  /** Revisions that a write is known to have given. */
+  /** Revisions that are known to belong to a write. */
   readonly given = new Set<number>();
-  /** Contents that were read, by their revisions. */
+  /** The contents that were read, by revision. */
   readonly seen = new Map<number, string>();
-  /** Puts that nobody knows the end of, in order of their calls. */
+  /** Puts of unknown outcome, in call order. */
   readonly unresolved: { readonly call: KeyCall; readonly content: string }[] = [];
 }
 
 /**
- * The checker tells writes apart by what they wrote; users may write the same twice. So each value is named after its
- * revision, too. Where no known write gave a revision, the first of unknown end did that wrote the like.
+ * Makes values unique by appending their revision. The checker identifies a write by its value, but users may write the
+ * same value twice. A revision that no known write has is attributed to the first put of unknown outcome with that
+ * value.
  */
 export function withDistinctValues(operations: readonly Operation[]): readonly Operation[] {
   const keys = new Map<string, KeyValues>();

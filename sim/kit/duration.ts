@@ -1,7 +1,10 @@
 import type { Duration } from "#client";
 import { parseDuration } from "#client/duration";
 
-/** Negative ones, too: clocks go back. @throws RangeError */
+/**
+ * Converts a duration to ms. It may be negative, to set a clock back.
+ * @throws RangeError if the duration is malformed
+ */
 export function msOf(duration: Duration): number {
   const ms = parseDuration(`${duration}`);
   if (Number.isFinite(ms)) return ms;

@@ -6,11 +6,11 @@ import type { TimeDriver } from "./time-driver.ts";
 export interface FetchOptions {
   readonly machines: readonly SimTestNode[];
   readonly time: TimeDriver;
-  /** The cluster's, in ms since 1970. */
+  /** The cluster's wall time, in ms since the Unix epoch. */
   readonly wallMs: () => number;
 }
 
-/** A `fetch` that finds the machines without a network. */
+/** Returns a `fetch` that reaches the simulated nodes without a network. */
 export function fetchFrom({ machines, time, wallMs }: FetchOptions): Fetch {
   return async (input, init) => {
     requireRealSetImmediate();
@@ -58,7 +58,7 @@ function responseOf(
   });
 }
 
-/** @param left - ends the request where nobody reads on */
+/** @param abandoned - aborted when the reader cancels the stream, which ends the request */
 function streamOf(
   machine: SimTestNode,
   parts: BodyStream,
@@ -90,7 +90,7 @@ function streamOf(
   });
 }
 
-/** As Node's own `fetch` says it. */
+/** Builds the error that Node's own `fetch` would throw. */
 function fetchError(code: "ECONNREFUSED" | "ECONNRESET", why: string): TypeError {
   return new TypeError("fetch failed", { cause: Object.assign(new Error(`${code}: ${why}`), { code }) });
 }

@@ -7,7 +7,7 @@ import type { MachinesPlan } from "../plan.ts";
 import { Monitor } from "../probes/monitor.ts";
 import { Trace } from "../probes/trace.ts";
 
-/** Machines and network of a cluster, and who watches them. */
+/** A simulated cluster with its clock, random source and probes. */
 export interface Simulation {
   readonly cluster: SimCluster;
   readonly clock: VirtualClock;
@@ -16,13 +16,13 @@ export interface Simulation {
   readonly monitor: Monitor;
 }
 
-/** A calm cluster takes a tenth of it, ms of its own time. */
+/** In virtual ms. A cluster without faults forms within a tenth of this. */
 const formTimeoutMs = 60_000;
 const mebibyte = 1024 * 1024;
 
 /**
- * Forms a cluster in one go.
- * @param wallMs - what all clocks read at the beginning, about
+ * Forms a cluster synchronously.
+ * @param wallMs - the approximate initial time of all wall clocks
  */
 export function formCluster(seed: number, nodes: number, shards: number, wallMs: number): Simulation {
   const clock = new VirtualClock(Math.floor(wallMs) * 1_000);
@@ -49,7 +49,7 @@ export function formCluster(seed: number, nodes: number, shards: number, wallMs:
   return { cluster, clock, random, trace, monitor };
 }
 
-/** Machines as in production, on a fast network. */
+/** Production settings on a fast network. */
 function machinesPlan(nodes: number, shards: number): MachinesPlan {
   return {
     nodes,

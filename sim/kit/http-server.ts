@@ -5,7 +5,7 @@ import type { NodeProcess } from "../cluster/assembly.ts";
 export interface SocketlessServerOptions {
   readonly name: string;
   readonly process: NodeProcess;
-  /** The process's, with whoever listens in between. */
+  /** The process's router, wrapped to record the history. */
   readonly router: ObservedRouter;
   readonly random: Random;
   readonly clock: Clock;
@@ -16,20 +16,20 @@ export type ObservedRouter = Behind["router"];
 export interface HttpResponse {
   readonly status: number;
   readonly headers: Headers;
-  /** Whole, or in parts that go on until somebody ends them. */
+  /** The complete body, or a stream that stays open until one side closes it. */
   readonly body: Uint8Array | BodyStream;
 }
 
-/** A stream of Node's, which is events to this room. */
+/** A Node stream. The kit uses only its events and its iterator. */
 export type BodyStream = NodeJS.ReadableStream;
 
-/** Answers without an end. */
+/** The routes whose responses stream indefinitely. */
 const streamingPaths = /\/(watch|events)$/;
 
-/** The HTTP server of one node's process, asked without a socket. */
+/** The HTTP server of one node process. Requests are injected without a socket. */
 export class SocketlessServer {
   readonly #server: HttpServer;
-  /** Takes requests; the first would come late otherwise. */
+  /** Resolves when the server is ready. Without this warm-up, the first request would be delayed. */
   readonly opened: Promise<unknown>;
 
   constructor({ name, process, router, random, clock }: SocketlessServerOptions) {
@@ -55,7 +55,7 @@ export class SocketlessServer {
     this.opened = this.#server.inject({ url: "/healthz", headers: { host: name } });
   }
 
-  /** @throws Error where the connection breaks, or `signal` ends it */
+  /** @throws Error if the connection breaks or `signal` aborts the request */
   async send(request: Request, body: Uint8Array, signal: AbortSignal): Promise<HttpResponse> {
     const { pathname, search, host } = new URL(request.url);
     const response = await this.#server.inject({

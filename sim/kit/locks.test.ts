@@ -8,14 +8,14 @@ it.each([2, 3])(
   "a lock has one holder at most, whatever happens to nodes and clocks: seed %i",
   async (seed) => {
     await using cluster = await startTestCluster({ seed });
-    // Each is near enough to the third one to lead.
+    // // Each clock is close enough to the third for its node to lead.
     cluster.nodes[0]?.skewClock(450);
     cluster.nodes[1]?.skewClock(-450);
     let holder: Lock | undefined;
     let turns = 0;
     let lost = 0;
 
-    /** Asks one node alone: when that dies, the lock cannot be renewed. */
+    /** Uses a single node, so that the lock cannot be renewed when that node dies. */
     async function contend(url: string): Promise<void> {
       const kv = cluster.client({ urls: url, timeout: "3s" });
       while (turns < turnsWanted) {

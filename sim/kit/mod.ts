@@ -1,5 +1,5 @@
 /**
- * A whole cluster for users' own tests, in their process: `import { startTestCluster } from "kvorum/testing"`.
+ * An in-process Kvorum cluster for application tests: `import { startTestCluster } from "kvorum/testing"`.
  * @module
  */
 import { formCluster } from "./form-cluster.ts";
@@ -9,7 +9,10 @@ import type { TestCluster, TestClusterOptions } from "./types.ts";
 
 export type { TestCluster, TestClusterOptions, TestNode } from "./types.ts";
 
-/** Comes back when every shard has its leader and its replicas. */
+/**
+ * Starts a simulated cluster. Resolves when every shard has its replicas and a leader.
+ * @throws Error if the cluster does not form within 60 s of virtual time
+ */
 export async function startTestCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
   const { nodes = 3, shards = 4, seed = environmentSeed() ?? 1, clock = "virtual" } = options;
   const cluster = new Cluster(seed, formCluster(seed, nodes, shards, realWorld.wallMs()), clock === "real");

@@ -4,13 +4,13 @@ import type { UserHistory } from "./user-history.ts";
 
 export interface Observers {
   readonly history: UserHistory;
-  /** What a process says while it is being killed, nobody hears. */
+  /** Responses that a process sends while it is being killed are dropped. */
   readonly isUp: () => boolean;
-  /** Something leaves the cluster. */
+  /** Called when a response or event leaves the cluster. */
   readonly noteActivity: () => void;
 }
 
-/** A node's router, with everything noted that users ask of it and are told. */
+/** Wraps a node's router to record users' requests and their responses in the history. */
 export function observeRouter(router: Router, { history, isUp, noteActivity }: Observers): ObservedRouter {
   const recording =
     <T>(note: (outcome: T) => void, done: (outcome: T) => void) =>

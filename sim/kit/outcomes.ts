@@ -1,9 +1,9 @@
-/** What users ask of keys and are told, in a history's words. @module */
+/** Translates router requests and outcomes into history calls and responses. @module */
 import type { ProgramResult, Step, StepRefusal, StepResult, StoredValue } from "#proto";
 import type { Answer, Call, KeyAnswer, KeyCall } from "../checker/history.ts";
 import { contentOf } from "./contents.ts";
 
-/** One thing asked, and what came of it; without an answer nobody knows. */
+/** A call and its response. A missing response means that the outcome is unknown. */
 export interface Exchange {
   readonly key: string;
   readonly call: Call;
@@ -39,16 +39,16 @@ export function namedOp(step: Step, keyOf: (key: Uint8Array) => string): NamedOp
   return { key, call: { ...rest, value: contentOf(call) } };
 }
 
-/** The parts of a program that matter to a history. */
+/** The parts of a transaction that the history records. */
 export interface NamedTxn {
-  /** A guard that a history knows, where there is one alone. */
+  /** Set only if the transaction has exactly one comparison, on a revision. The history cannot express others. */
   readonly guard?: { readonly key: string; readonly revision: number };
   readonly steps: readonly NamedOp[];
   readonly otherwise: readonly NamedOp[];
   readonly isSeries: boolean;
 }
 
-/** What may have been done where nobody was told. */
+/** Returns everything that a transaction of unknown outcome may have done. */
 export function exchangesInDoubt({ guard, steps, otherwise, isSeries }: NamedTxn): readonly Exchange[] {
   const unknown = { kind: "unknown" } as const;
   return isSeries ? steps : [...joined(steps, unknown, guard), ...joined(otherwise, unknown, undefined)];
@@ -86,7 +86,7 @@ function exchangesOfOp(step: NamedOp, result: StepResult | StepRefusal | undefin
   if (result.kind !== "refused") return [{ ...step, answer: responseOfOp(result) }];
   const { reason, revision } = result;
   if (reason === "not_found") return [{ ...step, answer: { kind: "absent" } }];
-  // Of a value that is no number, or has no room for more, a history knows nothing.
+  // // The history does not model increments that fail on a non-numeric value or on overflow.
   return reason === "precondition_failed" ? [{ ...step, answer: { kind: "conditionFailed", revision } }] : [];
 }
 

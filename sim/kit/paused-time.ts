@@ -1,15 +1,15 @@
 import type { Cancel, VirtualClock } from "#runtime";
 
-/** Sums of fractions do not come out even. */
+/** Tolerance for floating-point rounding. */
 const roundingMs = 1e-3;
 
-/** The cluster's time without what all slept through: clients run no timeouts over that. */
+/** The cluster's time, minus the periods during which all nodes were paused. Client timeouts do not run during those. */
 export class PausedTime {
   readonly #clock: VirtualClock;
   #pausedMs = 0;
-  /** Undefined while all are awake. */
+  /** The start of the current pause, or undefined if there is none. */
   #sinceMs: number | undefined;
-  /** What fell due in the sleep, to be set anew. */
+  /** Timers that fell due during the pause and must be rescheduled. */
   #late: (() => void)[] = [];
 
   constructor(clock: VirtualClock) {

@@ -1,16 +1,16 @@
-/** The program around the cluster, on the real event loop. Timers are taken as they are now: tests replace them. */
+/** The real timers, captured at import because tests may replace the globals with fakes. */
 const { setImmediate, setTimeout, performance } = globalThis;
 
 export type Fetch = typeof globalThis.fetch;
 
 export interface RealWorld {
-  /** Comes back when promises and streams have had their turn. */
+  /** Resolves after one event loop iteration, when pending promises and streams have run. */
   readonly turn: () => Promise<void>;
-  /** @param keepsAlive - the process waits for it */
+  /** @param keepsAlive - whether the timer keeps the process alive */
   readonly sleep: (ms: number, keepsAlive: boolean) => Promise<void>;
   /** Monotonic. */
   readonly nowMs: () => number;
-  /** Since 1970, as the program sees it. */
+  /** The wall time in ms since the Unix epoch, as the test sees it. */
   readonly wallMs: () => number;
 }
 
@@ -25,14 +25,14 @@ export const realWorld: RealWorld = {
   wallMs: () => Date.now(),
 };
 
-/** @throws Error where a test has replaced what the HTTP server moves on by: nothing would ever be answered */
+/** @throws Error if a test has faked `setImmediate`, without which the HTTP server would never respond */
 export function requireRealSetImmediate(): void {
   if (globalThis.setImmediate === setImmediate) return;
   const way = 'vi.useFakeTimers({ toFake: ["Date", "setTimeout", "clearTimeout"] })';
   throw new Error(`the test cluster needs the real setImmediate: fake other timers alone, as by ${way}`);
 }
 
-/** So that the same tests can be run with other seeds, and again with one that failed. */
+/** Reads the default seed from the environment, so that a suite can run under other seeds and replay a failure. */
 export function environmentSeed(): number | undefined {
   const seed = process.env["KVORUM_TEST_SEED"];
   return seed === undefined || seed === "" ? undefined : Number(seed);

@@ -10,7 +10,7 @@ async function start(options?: TestClusterOptions): Promise<TestCluster> {
   return cluster;
 }
 
-/** Asks the nodes in turn until one answers, as clients do. */
+/** Tries each node until one responds, as the client does. */
 async function ask({ fetch, nodes }: TestCluster, path: string, init?: RequestInit): Promise<Response> {
   for (const { url } of [...nodes, ...nodes]) {
     const answer = await fetch(`${url}${path}`, init).catch(() => undefined);
@@ -155,7 +155,7 @@ describe("a test cluster", () => {
       const observed: unknown[] = [];
       for (let i = 0; i < 10; i++) {
         if (i === 5) await (await cluster.leaderOf("a")).kill({ loseUnsynced: true });
-        // Revisions are times, and the two runs begin at different ones.
+        // // Revisions are timestamps, and the two runs start at different times.
         const { value, revision } = await kv.increment("b");
         observed.push([value, revision - first]);
       }
@@ -166,7 +166,7 @@ describe("a test cluster", () => {
   });
 });
 
-/** Without signs of life. */
+/** Skips keep-alive lines. */
 async function* linesOf(answer: Response): AsyncGenerator<Record<string, unknown>> {
   let text = "";
   for await (const part of answer.body!) {

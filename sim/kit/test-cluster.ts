@@ -12,16 +12,16 @@ import { RealTimeDriver, type TimeDriver, VirtualTimeDriver } from "./time-drive
 import type { TestCluster, TestNode } from "./types.ts";
 import { UserHistory } from "./user-history.ts";
 
-/** Who waits for something looks for it so often, ms of the cluster's time. */
+/** The polling interval of `leaderOf`, in virtual ms. */
 const pollMs = 5;
 const leaderTimeoutMs = 60_000;
-/** The end of a long advance is lived through; machines and clients sleep through what comes before, ms. */
+/** Only this final part of a long `advance` is simulated. Nodes and clients are paused for the time before it. */
 const simulatedMs = 5_000;
-/** While somebody watches, they wake up now and then: changes are kept for an hour. */
+/** While a watch is open, paused nodes must resume periodically, because changes are retained for only an hour. */
 const pauseMsMax = 20 * 60_000;
-/** Clocks are alike, but told in whole ms. */
+/** The nodes' clocks agree, but times are reported in whole ms. */
 const roundingMs = 5;
-/** Until what is past its TTL has gone, ms: at most, and between two looks. */
+/** How long `advance` waits for expired keys to be deleted, and how often it checks. */
 const expiryMsMax = 1_000;
 const expiryPollMs = 25;
 const eventsShown = 40;

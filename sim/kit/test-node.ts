@@ -14,19 +14,19 @@ export interface SimTestNodeOptions {
   readonly random: Random;
   readonly time: TimeDriver;
   readonly history: UserHistory;
-  /** The cluster's time. */
+  /** The cluster's virtual clock. */
   readonly clock: Clock;
 }
 
-/** How often a process that starts is looked at, ms of the cluster's time. */
+/** How often a starting process is polled for readiness, in virtual ms. */
 const pollMs = 5;
 const startTimeoutMs = 60_000;
 
-/** A node's machine as tests handle it, with the HTTP server of the process that runs there now. */
+/** Implements `TestNode`: a simulated machine and the HTTP server of its current process. */
 export class SimTestNode implements TestNode {
   readonly #options: SimTestNodeOptions;
   #server: { readonly process: NodeProcess; readonly server: SocketlessServer } | undefined;
-  /** How far tests moved its clock, either way, ms. */
+  /** The sum of the absolute clock skews that the test has applied. */
   movedMs = 0;
 
   constructor(options: SimTestNodeOptions) {
@@ -72,7 +72,7 @@ export class SimTestNode implements TestNode {
     this.#options.node.jumpWall(ms * 1_000);
   }
 
-  /** @returns the HTTP server of the process that runs now; undefined where none does */
+  /** @returns the HTTP server of the current process, or undefined if the node is down */
   async open(): Promise<SocketlessServer | undefined> {
     const { node, random, time, history, clock } = this.#options;
     const { process } = node;
@@ -92,9 +92,9 @@ export class SimTestNode implements TestNode {
   }
 
   /**
-   * A connection to the process, which may sleep.
-   * @param go - runs once the process has noticed; calls `end` with what came of it
-   * @param done - hears that, or undefined where the process is gone before
+   * Simulates a connection to the process, which may be paused.
+   * @param send - runs once the process accepts the connection, and calls `end` with the result
+   * @param done - receives the result, or undefined if the process exits first
    */
   connect<T>(send: (end: (answer: T) => void) => void, done: (answer: T | undefined) => void): void {
     const { node, time } = this.#options;

@@ -1,50 +1,50 @@
 import type { VirtualClock } from "#runtime";
 import type { RealWorld } from "./real-world.ts";
 
-/** How the cluster's time goes on beside a program that knows nothing of it. */
+/** Advances the cluster's virtual clock on behalf of a test that is unaware of it. */
 export interface TimeDriver {
-  /** Somebody waits for the cluster: time goes on. @returns says that he no longer does */
+  /** Registers a caller that waits for the cluster, which keeps time advancing. Returns a function that ends the wait. */
   begin(): () => void;
-  /** Something leaves the cluster, or comes to it. Before time goes on, the program may do what follows from it. */
+  /** Records traffic to or from the cluster. The test gets to react to it before time advances further. */
   noteActivity(): void;
-  /** Somebody listens without waiting for anything in particular. @returns says that he no longer does */
+  /** Registers an open stream, such as a watch. Returns a function to call when the stream closes. */
   listen(): () => void;
   readonly hasOpenStreams: boolean;
-  /** Comes back when so much of the cluster's time has passed. */
+  /** Resolves after `ms` of the cluster's time. */
   pass(ms: number): Promise<void>;
-  /** As `pass`, without waiting for the program's clock. */
+  /** Like `pass`, but never waits for real time. */
   advance(ms: number): Promise<void>;
-  /** The cluster is gone: time goes on only for those who still wait. */
+  /** Called when the cluster is disposed. Time then advances only for callers that are still waiting. */
   stop(): void;
 }
 
 export interface TimeDriverOptions {
   readonly clock: VirtualClock;
   readonly realWorld: RealWorld;
-  /** Product code threw: that is a bug. */
+  /** Called when production code throws, which is a bug. */
   readonly onError: (error: unknown) => void;
 }
 
-/** Rounds of the event loop without anything new, and the program is taken to wait. */
+/** After this many event loop iterations without activity, the test is assumed to be waiting. */
 const quietTurns = 4;
-/** Events between two looks at the program. */
+/** The maximum number of simulated events between two yields to the test. */
 const burstEvents = 1_000;
-/** So long after a call those who listen hear what came of it, ms of the cluster's time. */
+/** Time keeps advancing for this long after a call, so that open watches receive its changes. In virtual ms. */
 const watchGraceMs = 50;
-/** A program that has done nothing for so long waits for what it listens to, ms. */
+/** A test that is idle for this long, in real ms, is assumed to be waiting on an open stream. */
 const idleMs = 20;
 
 /**
- * Time stands while the program works, and flies while it waits for an answer. So what happens is decided by the seed and by
- * what the program does, however fast the machine is.
+ * Stops time while the test runs, and advances it as fast as possible while the test waits for a response. A run
+ * therefore depends only on the seed and the test's actions, not on the speed of the machine.
  */
 export class VirtualTimeDriver implements TimeDriver {
   readonly #options: TimeDriverOptions;
   #waiting = 0;
   #listening = 0;
-  /** Grows with all that goes on between the program and the cluster. */
+  /** Counts the traffic between the test and the cluster. */
   #activity = 0;
-  /** As it was when the program last had nothing more to do. */
+  /** The value of `#activity` when the test last went idle. */
   #settled = 0;
   #isRunning = false;
   #isFollowing = false;
@@ -91,7 +91,7 @@ export class VirtualTimeDriver implements TimeDriver {
 
   stop(): void {}
 
-  /** @param atEnd - does what it is given when time need not go on any more */
+  /** @param atEnd - called when the wait is over; time keeps advancing until it calls `end` */
   #wait(atEnd: (end: () => void) => void): () => void {
     this.#waiting += 1;
     this.noteActivity();
@@ -114,7 +114,7 @@ export class VirtualTimeDriver implements TimeDriver {
     this.#isRunning = false;
   }
 
-  /** Waits until the program does nothing more by itself. */
+  /** Waits until the test is idle. */
   async #quiet(): Promise<void> {
     const { turn } = this.#options.realWorld;
     await turn();
@@ -124,7 +124,7 @@ export class VirtualTimeDriver implements TimeDriver {
     }
   }
 
-  /** While the program only listens, time goes on as it does outside: what it waits for may need some. */
+  /** While the test only waits on streams, advances time at real speed, because the awaited event may depend on a timer. */
   async #follow(): Promise<void> {
     this.#isFollowing = true;
     while (this.#listening > 0) {
@@ -136,12 +136,12 @@ export class VirtualTimeDriver implements TimeDriver {
   }
 }
 
-/** The cluster's time is the program's, and whatever it was put ahead by. */
+/** Keeps the cluster's time equal to real time plus whatever `advance` has added. */
 export class RealTimeDriver implements TimeDriver {
   readonly #options: TimeDriverOptions;
-  /** What the program's clock read at the cluster's zero. */
+  /** The real time at the cluster's time zero. */
   #zeroMs: number;
-  /** Of those who wait or listen. */
+  /** The number of waiting callers and open streams. */
   #others = 0;
   #listening = 0;
   #isRunning = false;
@@ -205,7 +205,7 @@ export class RealTimeDriver implements TimeDriver {
   }
 }
 
-/** Has some events happen. @returns false where none was left */
+/** Runs a bounded number of events. Returns false if it ran out of events. */
 function burst(
   { clock, onError }: TimeDriverOptions,
   isOver: () => boolean,
@@ -221,7 +221,7 @@ function burst(
   return true;
 }
 
-/** @param end - of the wait for it */
+/** @param end - ends the wait that was registered for this delay */
 function passed(clock: VirtualClock, ms: number, end: () => void): Promise<void> {
   return new Promise((resolve) => {
     clock.after(ms, () => {

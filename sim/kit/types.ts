@@ -2,66 +2,77 @@ import type { Duration, Kvorum, KvorumOptions } from "#client";
 import type { Fetch } from "./real-world.ts";
 
 export interface TestClusterOptions {
-  /** 3 unless said; with three or more every shard has three replicas. */
+  /** The number of nodes. Defaults to 3. With three or more, every shard has three replicas; otherwise it has one. */
   readonly nodes?: number;
-  /** 4 unless said. */
+  /** The initial number of shards in the default keyspace. Defaults to 4. */
   readonly shards?: number;
-  /** Decides all that is left to chance in the cluster. `KVORUM_TEST_SEED` unless said, else 1. */
+  /** Seeds every random decision in the cluster. Defaults to the environment variable `KVORUM_TEST_SEED`, or else 1. */
   readonly seed?: number;
   /**
-   * `virtual`, the default: the cluster's time goes on while somebody waits for the cluster, as fast as the machine can,
-   * and stands otherwise. `real`: it is the program's.
+   * How the cluster's time advances.
+   * - `virtual` (default): as fast as possible while the test waits for the cluster, and not at all otherwise.
+   * - `real`: in step with real time.
    */
   readonly clock?: "virtual" | "real";
 }
 
-/** A machine with a disk, and the node's process on it. */
+/** A simulated machine: a disk and the node's process. */
 export interface TestNode {
   readonly name: string;
-  /** Where the cluster's `fetch` finds it. */
+  /** The node's base URL. Only the cluster's `fetch` can reach it. */
   readonly url: string;
   readonly isUp: boolean;
   /**
-   * Ends the process at once, as `kill -9` does: calls under way lose their connection.
-   * @param options - `loseUnsynced`: as if the machine had lost power, so that the disk has only what was synced
+   * Kills the process immediately, like `kill -9`. In-flight requests lose their connection.
+   * @param options - set `loseUnsynced` to simulate a power loss, which discards all writes that were not synced
    */
   kill(options?: { readonly loseUnsynced?: boolean }): Promise<void>;
-  /** Starts the process again on its disk; comes back when it takes requests. */
+  /** Restarts the process on its disk. Resolves when the node is ready, or after 60 s of cluster time. */
   start(): Promise<void>;
-  /** The process stands still for so long, as after SIGSTOP. Comes back at once. */
+  /**
+   * Pauses the process for `duration`, like SIGSTOP. Resolves immediately.
+   * @throws RangeError if the duration is malformed
+   */
   pause(duration: Duration): Promise<void>;
-  /** Moves the machine's wall clock, ahead or, with a negative number of ms, back. */
+  /**
+   * Moves the machine's wall clock forward by `duration`, or backward if it is a negative number of ms.
+   * @throws RangeError if the duration is malformed
+   */
   skewClock(duration: Duration): void;
 }
 
-/** A whole cluster in this process. */
+/** A complete cluster that runs in the current process. Disposing of it kills all nodes. */
 export interface TestCluster extends AsyncDisposable {
   readonly seed: number;
   readonly nodes: readonly TestNode[];
   /**
-   * A client of all nodes, or of `urls` alone. Its timeouts are in the cluster's time. `expires` of what it reads is, too.
+   * Creates a client for all nodes, or only for `urls` if given. Its timeouts, and the `expires` of the entries that it
+   * reads, are in cluster time.
    */
   client(options?: Omit<KvorumOptions, "fetch" | "seams">): Kvorum;
-  /** For code that speaks HTTP by itself: reaches the nodes' URLs, and nothing else. */
+  /** A `fetch` for code that uses the HTTP API directly. It reaches the nodes' URLs and nothing else. */
   readonly fetch: Fetch;
-  /** The node that leads the shard of a key of the default keyspace, once there is one. */
+  /**
+   * Returns the leader of the shard that holds `key` in the default keyspace, waiting for an election if necessary.
+   * @throws Error if the shard has no leader within 60 s of cluster time
+   */
   leaderOf(key: string | Uint8Array): Promise<TestNode>;
   /**
-   * Cuts the network between these sides; nodes that none of them names are one more. Clients still reach every node.
-   * @returns mends it
+   * Partitions the network between the given sides. Unlisted nodes form one more side. Clients still reach every node.
+   * @returns a function that heals the partition
    */
   partition(...sides: readonly (readonly TestNode[])[]): () => void;
   /**
-   * Makes the network between nodes lose a share of all messages (`drop`, 0 to 1), or take longer.
-   * @returns mends it
+   * Degrades the network between nodes: drops the fraction `drop` (0 to 1) of all messages, and delays each by `delay`.
+   * @returns a function that restores the network
    */
   network(faults: { readonly drop?: number; readonly delay?: Duration }): () => void;
-  /** Lets so much of the cluster's time pass. What is past its TTL by then is gone, which may take up to a second more. */
+  /** Advances cluster time by `duration`, then by up to one more second until all expired keys have been deleted. */
   advance(duration: Duration): Promise<void>;
   /**
-   * Holds what has happened so far against the rules: all that was asked of keys, through whichever client, must have
-   * answers that one copy of the data could have given, and the nodes must have kept to the protocol.
-   * @throws Error that says what broke, and with which seed
+   * Verifies the run so far: the history of all clients must be linearizable, and no node may have violated a protocol
+   * invariant.
+   * @throws Error that names the violated invariant and the seed that reproduces it
    */
   check(): Promise<void>;
 }

@@ -7,7 +7,7 @@ const bytes = (text: string): Uint8Array => Buffer.from(text);
 const keyspace = "default";
 const served = { attempts: 1 };
 
-/** Somebody who writes and reads one key, and is told what a test says. */
+/** Writes and reads one key, and receives the responses that the test dictates. */
 class ScriptedUser {
   readonly history = new UserHistory(() => this.nowMs++);
   nowMs = 0;
@@ -35,7 +35,7 @@ class ScriptedUser {
     return this;
   }
 
-  /** A page over all keys. */
+  /** Scans all keys in one page. */
   scan(values: readonly StoredValue[]): this {
     const range = { start: bytes(""), end: bytes("") };
     const options = {

@@ -22,39 +22,39 @@ import {
   responseOfStored,
 } from "./outcomes.ts";
 
-/** A write that may be under way, under one id in several copies. */
+/** A write that may be in flight. Retries with the same idempotency key are copies of one write. */
 interface Write {
   readonly called: Moment;
   readonly program: NamedTxn;
-  /** Copies that may have done something. */
+  /** The number of copies that may have been applied. */
   inDoubt: number;
 }
 
-/** Something that touched all keys of a range, whichever these were. */
+/** A scan or range delete, which affects every key in its range. */
 interface RangeOperation {
   readonly called: Moment;
   readonly returned?: Moment;
   readonly keyspace: string;
   readonly range: KeyRange;
-  /** By name: what else is known of some. */
+  /** The names of the keys that are recorded separately. */
   readonly except: ReadonlySet<string>;
   readonly exchange: Omit<Exchange, "key">;
 }
 
-/** All that users asked of a cluster's keys, through any node, and what they were told. */
+/** Records all key operations that users send to a cluster, through any node, and their responses. */
 export class UserHistory {
   readonly #nowMs: () => number;
   readonly #operations: Operation[] = [];
   readonly #writes = new Set<Write>();
   readonly #writesById = new Map<string, Write>();
   readonly #rangeOperations: RangeOperation[] = [];
-  /** By name; what users call them. */
+  /** Every key that users have accessed, by its name in the history. */
   readonly #keys = new Map<string, { readonly keyspace: string; readonly key: Uint8Array }>();
-  /** Somebody removed them whole: what is there later may be a new one's, or not. */
+  /** Deleted keyspaces. They are not checked, because a later key may belong to a new keyspace of the same name. */
   readonly #removed = new Set<string>();
   #order = 0;
 
-  /** @param nowMs - the run's own clock */
+  /** @param nowMs - the simulation's clock */
   constructor(nowMs: () => number) {
     this.#nowMs = nowMs;
   }
@@ -121,7 +121,7 @@ export class UserHistory {
     };
   }
 
-  /** Whatever is said of it, keys may go one by one from now on. */
+  /** Records a range delete. Regardless of its response, each key in the range may be deleted at any later time. */
   rangeDelete({ keyspace, range }: RangeDeleteIntent): void {
     const exchange = { call: { kind: "delete" } } as const;
     this.#rangeOperations.push({ called: this.#moment(), keyspace, range, except: new Set(), exchange });
@@ -131,7 +131,7 @@ export class UserHistory {
     if (operation === "keyspaces.delete") this.#removed.add(String(parameters["name"]));
   }
 
-  /** As the checker wants it: apart where keys have nothing to do with each other. */
+  /** Returns the history for the checker, partitioned into independent registers. */
   joined(): Pick<History, "registers" | "of"> {
     const operations = [...this.#operations];
     const add = (called: Moment, returned: Moment | undefined, exchange: Exchange): void => {
@@ -207,7 +207,7 @@ export class UserHistory {
   }
 }
 
-/** Transactions join the keys that they name. */
+/** Groups operations into registers by union-find: the keys of a transaction share a register. */
 function joinedByKeys(operations: readonly Operation[]): ReadonlyMap<string, readonly Operation[]> {
   const parents = new Map<string, string>();
   const rootOf = (key: string): string => {

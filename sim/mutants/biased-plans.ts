@@ -2,7 +2,7 @@ import type { Fault } from "../faults/schedule.ts";
 import { noCalls, type Plan } from "../plan.ts";
 
 /**
- * Plans bent towards what gives a bug its chance. Nothing here may make a right cluster fail.
+ * Transformations that bias a plan towards runs that expose a given bug. None may make a correct cluster fail.
  * @module
  */
 export const slowSyncs: (plan: Plan) => Plan = (plan: Plan): Plan => ({
@@ -10,7 +10,7 @@ export const slowSyncs: (plan: Plan) => Plan = (plan: Plan): Plan => ({
   syncMsMax: Math.max(2, plan.syncMsMax),
 });
 
-/** Adds faults, spread over the run, of kinds that every right cluster survives. */
+/** Adds four faults, spread over the run. They must be of kinds that a correct cluster survives. */
 function withFaults(make: (i: number, atMs: number, plan: Plan) => Fault): (plan: Plan) => Plan {
   return (plan) => {
     const added = Array.from({ length: 4 }, (_, i) => make(i, 500 + i * Math.floor(plan.faultMs / 5), plan));
@@ -35,7 +35,7 @@ export const withFailingDisks: (plan: Plan) => Plan = withFaults((i, atMs, plan)
   fails: i % 2 === 0 ? "syncs" : "writes",
 }));
 
-/** A machine that was busy comes back with a disk that lost something it had synced. */
+/** A busy machine restarts with a disk that has lost a synced record. */
 export const withDamagedDisk: (plan: Plan) => Plan = (plan) => ({
   ...plan,
   nodes: 3,
@@ -69,7 +69,7 @@ export const manyReads: (plan: Plan) => Plan = (plan: Plan): Plan => ({
   mix: { ...plan.mix, put: 4, get: 5 },
 });
 
-/** A leader that some still hear and others do not: what leases are for. */
+/** Partitions in which only some nodes reach the leader: the case that leases must handle. */
 export const withPartialPartitions: (plan: Plan) => Plan = (plan: Plan): Plan => {
   const faults = Array.from({ length: 6 }, (_, i) => ({
     kind: "partition" as const,
@@ -82,7 +82,7 @@ export const withPartialPartitions: (plan: Plan) => Plan = (plan: Plan): Plan =>
   return { ...plan, faults: [...plan.faults, ...faults] };
 };
 
-/** Leaders cut off, one after the other, with clients of their own who go on writing and reading there. */
+/** Isolates one leader after another, while clients keep writing and reading through it. */
 function isolateLeaders(plan: Plan, scale: number, times: number, callTimeoutMs: number): Plan {
   const everyMs = Math.floor(plan.faultMs / (times + 1));
   const faults = Array.from({ length: times }, (_, i) => ({
@@ -95,12 +95,12 @@ function isolateLeaders(plan: Plan, scale: number, times: number, callTimeoutMs:
   return { ...plan, clients: 8, callTimeoutMs, timing, faults: [...plan.faults, ...faults] };
 }
 
-/** Logs that part often. */
+/** Makes the replicas' logs diverge often. */
 export const withDivergentLogs: (plan: Plan) => Plan = (plan) => isolateLeaders(plan, 0.25, 8, 300);
 
 /**
- * Times in which routers find the new leader while the old one still believes to lead: they look elsewhere
- * after a fixed patience, which must be short against an election.
+ * Lets routers find the new leader while the old one still considers itself the leader. Routers try another replica
+ * after a fixed timeout, which must be short relative to an election.
  */
 export const withStaleLeaders: (plan: Plan) => Plan = (plan) => isolateLeaders(plan, 1, 4, 1000);
 
@@ -124,7 +124,7 @@ export const withLeadersPaused: (plan: Plan) => Plan = (plan: Plan): Plan => {
   return { ...plan, faults: [...plan.faults, ...faults] };
 };
 
-/** Answers get lost, so that routers ask again. */
+/** Loses responses, so that routers retry. */
 export const withRetries: (plan: Plan) => Plan = (plan) => ({
   ...withPowerLosses(plan),
   callTimeoutMs: Math.max(2000, plan.callTimeoutMs),
@@ -132,8 +132,8 @@ export const withRetries: (plan: Plan) => Plan = (plan) => ({
 });
 
 /**
- * Nothing goes wrong but that answers get lost, while many write and read: routers ask again a second later, and what
- * has become of the shards by then is all that the run is about.
+ * Heavy load with message loss as the only fault. Routers retry a second later, which tests whatever has happened to
+ * the shards in the meantime.
  */
 export const withLostResponses: (plan: Plan) => Plan = (plan) => ({
   ...plan,
@@ -145,7 +145,7 @@ export const withLostResponses: (plan: Plan) => Plan = (plan) => ({
   faults: [],
 });
 
-/** TTLs, counters and transactions, on few keys. */
+/** TTLs, counters and transactions on a few keys. */
 export const withTransactions: (plan: Plan) => Plan = (plan) => ({
   ...plan,
   partition: "hash",
@@ -156,7 +156,7 @@ export const withTransactions: (plan: Plan) => Plan = (plan) => ({
   mix: { ...plan.mix, put: 2, get: 4, putWithTtl: 3, touch: 1, increment: 3, transaction: 4 },
 });
 
-/** Requests that come a second time when their callers have long been answered. */
+/** Duplicates requests long after their callers have received a response. */
 export const withLateDuplicates: (plan: Plan) => Plan = (plan) => ({
   ...plan,
   keys: Math.min(plan.keys, 3),
@@ -164,7 +164,7 @@ export const withLateDuplicates: (plan: Plan) => Plan = (plan) => ({
   network: { ...plan.network, duplicate: 0.3, duplicateLateMs: 200 },
 });
 
-/** Replicas on the move, so that there are learners and joint configurations. */
+/** Moves replicas, so that there are learners and joint configurations. */
 export const withMoves: (plan: Plan) => Plan = (plan) => {
   const nodes = Math.max(plan.nodes, 5);
   const faults = Array.from({ length: 20 }, (_, i) => ({
@@ -178,7 +178,7 @@ export const withMoves: (plan: Plan) => Plan = (plan) => {
   return { ...plan, nodes, replicas: 3, network, faults: [...plan.faults, ...faults] };
 };
 
-/** Shards that split again and again, and few enough at first for that. */
+/** Splits shards repeatedly, starting from few. */
 export const withSplits: (plan: Plan) => Plan = (plan) => {
   const faults = Array.from({ length: 12 }, (_, i) => ({
     kind: "split" as const,
@@ -190,7 +190,7 @@ export const withSplits: (plan: Plan) => Plan = (plan) => {
   return { ...plan, shards: Math.min(2, plan.shards), keys: 24, faults: [...plan.faults, ...faults] };
 };
 
-/** Routers that hear late of what has changed, and have much to ask. */
+/** Routers that learn of route changes late, under heavy load. */
 export const withStaleRouters: (plan: Plan) => Plan = (plan) => ({
   ...plan,
   statelessRouters: 2,
@@ -199,7 +199,7 @@ export const withStaleRouters: (plan: Plan) => Plan = (plan) => ({
   network: { ...plan.network, delayMsMax: Math.max(10, plan.network.delayMsMax) },
 });
 
-/** Wall clocks far from true, now and then, and leaders that change. */
+/** Large wall clock jumps, combined with leader changes. */
 export const withClockJumps: (plan: Plan) => Plan = (plan) =>
   withPartialPartitions(
     withFaults((i, atMs, { nodes }) => ({
@@ -212,8 +212,8 @@ export const withClockJumps: (plan: Plan) => Plan = (plan) =>
   );
 
 /**
- * One node hears the leader and another that does not, and starts again and again: what it knew of the lease it
- * has forgotten, and the other asks for its vote.
+ * A bridge node, which reaches both the leader and a node cut off from the leader, restarts repeatedly. It forgets the
+ * leader's lease each time, while the cut-off node requests its vote.
  */
 export const withBriefCrashes: (plan: Plan) => Plan = (plan) => {
   const times = timesOf(1);
@@ -239,7 +239,7 @@ export const withBriefCrashes: (plan: Plan) => Plan = (plan) => {
   return { ...plan, nodes: 3, replicas: 3, timing, faults: faults.flat().sort((a, b) => a.atMs - b.atMs) };
 };
 
-/** Neighbours that become one, while nodes are cut off for a moment: too short for anybody to notice. */
+/** Merges adjacent shards while nodes are isolated too briefly for failure detection to notice. */
 export const withMerges: (plan: Plan) => Plan = (plan) => {
   const shards = Math.max(6, plan.shards);
   const merges = Array.from({ length: 8 }, (_, i) => ({
@@ -257,7 +257,7 @@ export const withMerges: (plan: Plan) => Plan = (plan) => {
   return { ...plan, shards, early: false, faults: [...plan.faults, ...merges, ...cuts] };
 };
 
-/** Nothing but one thing is wrong, from the beginning to the end, and two of three nodes are well: everybody is served. */
+/** A single fault lasts for the whole run and leaves two of three nodes healthy, so every call must succeed. */
 function withOnly(plan: Plan, fault: Fault, changes: Partial<Plan>): Plan {
   return {
     ...plan,
@@ -281,7 +281,7 @@ function withOnly(plan: Plan, fault: Fault, changes: Partial<Plan>): Plan {
   };
 }
 
-/** One shard, led by the sick node. Writes alone: a read through that node waits for its disk. */
+/** One shard, led by the node with the slow disk. Writes only, because a read through that node waits for its disk. */
 export const withOneSlowDisk: (plan: Plan) => Plan = (plan) =>
   withOnly(
     plan,
@@ -289,7 +289,7 @@ export const withOneSlowDisk: (plan: Plan) => Plan = (plan) =>
     { shards: 1, callTimeoutMs: 100, servesAfterMs: 3000, mix: { ...noCalls, put: 5, increment: 1 } },
   );
 
-/** What the writes of a run need is several times what is left there: logs keep all of them, and go out in large pieces. */
+/** Retains the whole log and sends it in large messages, so that a run needs several times the disk's free space. */
 const largeLogs: Partial<Plan["limits"]> = {
   compactLogBytes: 10_000_000,
   compactCapBytes: 20_000_000,
@@ -297,7 +297,7 @@ const largeLogs: Partial<Plan["limits"]> = {
   maxInflightMessages: 256,
 };
 
-/** Calls go through the node that has no room as well: were it to end, they would fail. */
+/** Calls also go through the node with the full disk, and would fail if that node exited. */
 export const withOneFullDisk: (plan: Plan) => Plan = (plan) =>
   withOnly(
     plan,
@@ -315,8 +315,8 @@ export const withOneFullDisk: (plan: Plan) => Plan = (plan) =>
   );
 
 /**
- * The first and the last node reach each other only through the one between. No group sleeps: whoever wakes one there may take
- * its leadership along.
+ * The first and last nodes reach each other only through the middle one. Groups never quiesce, because a node that
+ * wakes a group in this topology may take over its leadership.
  */
 export const withRelayOnlyPath: (plan: Plan) => Plan = (plan) => {
   const biased = withOnly(

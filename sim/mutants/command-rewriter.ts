@@ -2,7 +2,7 @@ import { decodeCommand, encodeCommand } from "#proto";
 import type { StateMachine } from "#raft/host";
 import { MachineWrapper } from "../probes/machine-wrapper.ts";
 
-/** Changes commands on their way into the log. */
+/** Rewrites commands before they are appended to the log. */
 export class CommandRewriter extends MachineWrapper {
   readonly #change: (command: Uint8Array) => Uint8Array;
 
@@ -16,7 +16,7 @@ export class CommandRewriter extends MachineWrapper {
   }
 }
 
-/** To be counted as another attempt than it is. */
+/** Changes the command's session, so that deduplication treats it as a new write. */
 export function underAnotherSession(command: Uint8Array, session: string): Uint8Array {
   const { attempt, ...rest } = decodeCommand(command);
   return encodeCommand({ ...rest, attempt: { ...attempt, session } });

@@ -26,7 +26,7 @@ import {
 } from "./biased-plans.ts";
 import type { Mutant } from "./mutant.ts";
 
-/** A core whose messages are changed before it takes them. */
+/** Returns a core that rewrites each incoming message before stepping it. */
 function rewritingMessages(
   Base: CoreClass,
   change: (message: Message, config: CoreConfig) => Message,
@@ -46,13 +46,13 @@ function rewritingMessages(
   };
 }
 
-/** What a core says out of turn. */
+/** Output that a mutant adds to the core's own. */
 interface InjectedOutput {
   readonly messages: Message[];
   readonly reads: ReadState[];
 }
 
-/** A core that hands out answers of its own making with its Readys. */
+/** Returns a core that adds forged messages and read states to its Readys. */
 function injectingOutput(
   Base: CoreClass,
   react: (core: InstanceType<CoreClass>, input: Input, out: InjectedOutput) => StepResult | undefined,
@@ -80,7 +80,7 @@ function injectingOutput(
   };
 }
 
-/** A leader that commits up to an index of its own choice, if that is further than the right one. */
+/** Returns a core that, as leader, commits up to the index from `choose` if that exceeds the correct commit index. */
 function committing(
   Base: CoreClass,
   choose: (core: InstanceType<CoreClass>, config: CoreConfig) => number,
@@ -131,7 +131,7 @@ function committing(
   };
 }
 
-/** The highest index that a majority of `members` has, the leader's own taken as `own`. */
+/** Returns the highest index replicated on a majority of `members`, counting `own` as the leader's index. */
 function quorumIndex(core: InstanceType<CoreClass>, own: number, members = core.conf.voters): number {
   const { progress } = core.status();
   const matches = members.map((id) => (id === core.id ? own : (progress.get(id)?.match ?? 0)));
@@ -139,7 +139,7 @@ function quorumIndex(core: InstanceType<CoreClass>, own: number, members = core.
   return matches[Math.floor(members.length / 2)] ?? 0;
 }
 
-/** Stands still while its process sleeps. */
+/** Returns a clock that stops while its process is paused. */
 function stopsWhilePaused(inner: NodeClock): Clock {
   return {
     nowMs: () => inner.nowMs() - inner.pausedMs,
@@ -180,7 +180,7 @@ export const coreMutants: readonly Mutant[] = [
       committing(Base, (core, { storage }) => {
         const { voters, learners, outgoing } = core.conf;
         if (learners.length === 0 || outgoing.length > 0) return 0;
-        // One voter's place is taken by the learner.
+        // // The learner takes the place of one voter.
         const others = voters.filter((id) => id !== core.id).slice(1);
         const index = quorumIndex(core, storage.lastIndex(), [core.id, ...learners, ...others]);
         return storage.term(index) === core.term ? index : 0;
@@ -326,7 +326,7 @@ function joiningReads(Base: CoreClass): CoreClass {
     readonly #joined: string[] = [];
 
     override step(input: Input): StepResult {
-      // What is never answered must not hold up the others for good.
+      // // A request that never gets a response must not block later reads forever.
       if (input.kind === "tick" && this.#first !== undefined && ++this.#ticks > 10) this.#first = undefined;
       if (input.kind !== "readIndex") return super.step(input);
       if (this.#first !== undefined) {

@@ -10,7 +10,7 @@ class ReportsEmptyDisk extends EngineWrapper {
   }
 }
 
-/** What one sick node, or one broken wire, does to all others when nobody gives way. */
+/** Bugs that let one unhealthy node, or one broken link, degrade the whole cluster. */
 export const diskHealthMutants: readonly Mutant[] = [
   {
     name: "slow-disk-goes-on-leading",

@@ -9,7 +9,7 @@ import type { Mutant } from "./mutant.ts";
 
 const withWatchers = (plan: Plan): Plan => ({ ...plan, watchers: 2 });
 
-/** Splits whose children know nothing of what was kept for those who follow their keys. */
+/** After a split, the children do not know about the changes retained for watchers of their keys. */
 function dropsChildHistory(machine: StateMachine): StateMachine {
   if (!(machine instanceof ShardStateMachine)) return machine;
   const { history } = machine;
@@ -21,7 +21,7 @@ function dropsChildHistory(machine: StateMachine): StateMachine {
   return machine;
 }
 
-/** Splits after which the parent speaks for the keys that it has given away. */
+/** After a split, the parent still reports watch progress for the keys that it gave away. */
 function keepsChildRanges(machine: StateMachine): StateMachine {
   if (!(machine instanceof ShardStateMachine)) return machine;
   const { history } = machine;

@@ -9,9 +9,8 @@ export interface HuntOptions {
 }
 
 /**
- * Runs seeds with the bug in until one fails. Only a failure that the same run without the bug does not have
- * counts.
- * @returns undefined when no seed showed it
+ * Runs seeds with the mutant until one fails. A failure counts only if the same run passes without the mutant.
+ * @returns undefined if no seed exposed the mutant
  */
 export function hunt(
   mutant: Mutant,

@@ -11,16 +11,16 @@ import {
   writeHead,
 } from "#storage";
 
-/** What a bug makes of a file's records, and when it calls them synced. */
+/** How a mutant alters a journal file's records and syncs. */
 interface FileMutation {
-  /** Changes a record, a copy, on its way to the disk. */
+  /** Alters a copy of a record before it is written. */
   readonly writes?: (record: Page, id: FileId) => void;
-  /** Changes what a recovery finds, from the file's beginning on. */
+  /** Alters what recovery reads from the start of the file. */
   readonly finds?: (page: Page, id: FileId) => void;
   readonly syncs?: JournalFile["sync"];
 }
 
-/** A file knows who it is only by its name, which changes when it is used again. */
+/** A journal file with a mutation. Its id comes from its name, which changes when the file is reused. */
 class MutatedFile implements JournalFile {
   readonly #file: JournalFile;
   readonly #mutation: FileMutation;
@@ -86,12 +86,12 @@ function mutated(files: JournalFiles, mutation: FileMutation): JournalFiles {
   };
 }
 
-/** Says of each record at once that it is synced, and never syncs. */
+/** Reports every sync as complete immediately, without syncing. */
 export function withoutSyncs(files: JournalFiles): JournalFiles {
   return mutated(files, { syncs: (done) => done() });
 }
 
-/** Records on the disk are nobody's, and pass for those of whatever file they are found in. */
+/** Writes records without a file id, so that recovery accepts them in any file that contains them. */
 export function acceptsOldRecords(files: JournalFiles): JournalFiles {
   return mutated(files, {
     writes: (record, id) => sign(record, 0, id, noFile),
@@ -101,7 +101,10 @@ export function acceptsOldRecords(files: JournalFiles): JournalFiles {
   });
 }
 
-/** Makes a record of `from` one of `to`. @returns where the next may begin; undefined where there is none */
+/**
+ * Rewrites a record header from file id `from` to `to`. Returns the next record's offset, or undefined if there is no
+ * record at `at`.
+ */
 function sign(page: Page, at: number, from: FileId, to: FileId): number | undefined {
   const head = readHead(page, at, from);
   if (head === undefined) return undefined;
@@ -109,7 +112,7 @@ function sign(page: Page, at: number, from: FileId, to: FileId): number | undefi
   return align(at + headBytes + head.contentBytes);
 }
 
-/** No record but the first, which tells of another file, says how far its own was synced. */
+/** Clears the sync mark of every record except the first, whose mark refers to the previous file. */
 export function truncatesAnywhere(files: JournalFiles): JournalFiles {
   return mutated(files, {
     finds: (page, id) => {

@@ -5,7 +5,7 @@ import { withDamagedDisk, withPowerLosses } from "./biased-plans.ts";
 import { acceptsOldRecords, truncatesAnywhere, withoutSyncs } from "./journal-files.ts";
 import type { Mutant, MutantSite } from "./mutant.ts";
 
-/** What lies beneath the journal of each place. */
+/** The base engine beneath each process's journal. */
 const bases = new WeakMap<MutantSite, Engine>();
 
 function noteBase(base: Engine, site: MutantSite): Engine {
@@ -13,7 +13,7 @@ function noteBase(base: Engine, site: MutantSite): Engine {
   return base;
 }
 
-/** Reads point rows past the journal, from where they come later. */
+/** Serves point reads from the base engine, and so misses rows that are still only in the journal. */
 class GetsFromBase extends EngineWrapper {
   readonly #base: Engine;
 
@@ -27,7 +27,7 @@ class GetsFromBase extends EngineWrapper {
   }
 }
 
-/** The same of scans, whatever they are for. */
+/** Like `GetsFromBase`, for all scans outside the Raft log. */
 class ScansBase extends EngineWrapper {
   readonly #base: Engine;
 
@@ -41,7 +41,7 @@ class ScansBase extends EngineWrapper {
   }
 }
 
-/** Gives rows to the base when they are written, not when the journal has them synced. */
+/** Writes rows to the base engine immediately, instead of after the journal has synced them. */
 class WritesAhead extends EngineWrapper {
   readonly #base: Engine;
 
@@ -56,7 +56,7 @@ class WritesAhead extends EngineWrapper {
       for (const [i, key] of batch.keys.entries()) {
         const family = batch.families[i] ?? "raft";
         const value = batch.values[i];
-        // Entries go there only when their file is wanted back.
+        // // Log entries reach the base engine only when their journal file is recycled.
         if (family === "raft") continue;
         if (value === undefined) rows.delete(family, key);
         else rows.put(family, key, value);
@@ -67,7 +67,7 @@ class WritesAhead extends EngineWrapper {
   }
 }
 
-/** A base that says of its rows at once that they are synced. */
+/** A base engine that reports writes as synced without syncing them. */
 class NeverSyncs extends EngineWrapper {
   override write(batch: Batch, _options: { readonly sync: boolean }, done: (error?: Error) => void): void {
     super.write(batch, { sync: false }, done);

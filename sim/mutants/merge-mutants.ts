@@ -6,14 +6,14 @@ import type { CoreClass } from "../probes/core-probe.ts";
 import { withLostResponses, withMerges } from "./biased-plans.ts";
 import type { Mutant, MutantSite } from "./mutant.ts";
 
-/** Machines by node, start and group: a core does not know its own. */
+/** State machines by node, start and group, because a core has no reference to its state machine. */
 const machines = new Map<string, ShardStateMachine>();
 
 function nameOf({ node, start }: MutantSite, group: GroupId): string {
   return `${node}/${start}/${group}`;
 }
 
-/** A leader that takes its followers to have the freeze as soon as it has it itself. */
+/** A leader that assumes that its followers have the freeze entry as soon as it has the entry itself. */
 function assumesFreezeReplicated(Base: CoreClass, group: GroupId, site: MutantSite): CoreClass {
   return class extends Base {
     override status(): CoreStatus {
@@ -26,7 +26,7 @@ function assumesFreezeReplicated(Base: CoreClass, group: GroupId, site: MutantSi
   };
 }
 
-/** Takes over a neighbour's rows, but not what is known of the attempts on them. */
+/** A merge takes over the neighbour's rows but not its deduplication sessions. */
 function dropsMergedSessions(machine: StateMachine): StateMachine {
   if (machine instanceof ShardStateMachine) machine.attempts.takeOver = () => {};
   return machine;

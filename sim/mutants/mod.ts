@@ -1,5 +1,5 @@
 /**
- * Deliberate bugs and the search that shows them caught.
+ * Mutants, which are deliberate bugs, and the search that shows that the checks catch them.
  * @module
  */
 import { coreMutants } from "./core-mutants.ts";

@@ -8,10 +8,10 @@ import type { NodeClock } from "../cluster/node-clock.ts";
 import type { Plan, TimingPlan } from "../plan.ts";
 import type { CoreClass } from "../probes/core-probe.ts";
 
-/** Where a mutant's part stands. */
+/** Identifies the process into which a mutant is injected. */
 export interface MutantSite {
   readonly node: string;
-  /** Counts the starts of this node on this disk, from 1. */
+  /** The number of times that this node has started, beginning at 1. */
   readonly start: number;
   /** The process runs on a copy of the node's directory. */
   readonly isCopy: boolean;
@@ -19,26 +19,26 @@ export interface MutantSite {
 }
 
 /**
- * A deliberate bug, put in at a seam, to show that the checks would catch it. Each replaces or wraps one part;
- * the watchers stand outside of it, next to the disk and around the core, and see only what it does.
+ * A deliberate bug that shows that the checks would catch a real one. Each hook replaces or wraps one component. The
+ * probes sit outside the mutant, next to the disk and around the core, and see only its effects.
  */
 export interface Mutant {
   readonly name: string;
-  /** What is wrong, and the rule it breaks. */
+  /** Describes the bug and the rule that it breaks. */
   readonly about: string;
-  /** Bends the plan towards runs that give the bug a chance: no run may be made wrong by it alone. */
+  /** Biases the plan towards runs that expose the bug. The biased plan alone must not make a run fail. */
   readonly plan?: (plan: Plan) => Plan;
   readonly engine?: (engine: Engine, site: MutantSite) => Engine;
-  /** Beneath the journal. */
+  /** Wraps the engine beneath the journal. */
   readonly base?: (base: Engine, site: MutantSite) => Engine;
   readonly journalFiles?: (files: JournalFiles, site: MutantSite) => JournalFiles;
   readonly core?: (Base: CoreClass, group: GroupId, site: MutantSite) => CoreClass;
   readonly machine?: (machine: StateMachine, group: GroupId, site: MutantSite) => StateMachine;
   readonly wire?: (wire: Wire, site: MutantSite) => Wire;
   readonly clock?: (clock: NodeClock, site: MutantSite) => Clock;
-  /** Once the node runs: what its parts tell each other, and its clients. */
+  /** Patches a running node: the calls between its components, or its responses to clients. */
   readonly node?: (node: NodeProcess) => void;
   readonly timing?: Partial<TimingPlan>;
-  /** The wiped node comes back under its old name with what this keeps of its disk. */
+  /** A wiped node keeps its identity and replica records, and returns under its old name. */
   readonly keepsIdentityWhenWiped?: boolean;
 }

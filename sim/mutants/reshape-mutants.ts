@@ -24,7 +24,7 @@ import type { Mutant } from "./mutant.ts";
 
 const leave: ConfChange = { transition: "auto", changes: [], context: new Uint8Array(0) };
 
-/** The configuration that is meant, at once: no time in which both majorities must agree. */
+/** Switches directly to the target configuration, skipping the joint phase in which both majorities must agree. */
 function inOneStep(Base: CoreClass): CoreClass {
   return class extends Base {
     override previewConfChange(change: ConfChange): ConfState {
@@ -39,7 +39,7 @@ function inOneStep(Base: CoreClass): CoreClass {
   };
 }
 
-/** A leader that believes of its learners that they have all it has. */
+/** A leader that assumes that its learners have its whole log. */
 function assumesLearnersCaughtUp(Base: CoreClass): CoreClass {
   return class extends Base {
     override status(): CoreStatus {
@@ -54,7 +54,7 @@ function assumesLearnersCaughtUp(Base: CoreClass): CoreClass {
   };
 }
 
-/** Splits whose children are written once more, later, as they were at first. */
+/** Writes the initial state of a split's children a second time, later on. */
 class InitializesChildTwice extends MachineWrapper {
   #children: ChildInit[] = [];
 
@@ -77,7 +77,7 @@ function writeFirstState({ group, index, term, conf, rows }: ChildInit, tx: Over
   rows(tx);
 }
 
-/** Splits whose children begin without their parent's record of attempts. */
+/** The children of a split start without their parent's deduplication sessions. */
 class DropsChildSessions extends MachineWrapper {
   override takeChildren(): readonly ChildInit[] {
     return super.takeChildren().map((child) => ({
@@ -93,7 +93,7 @@ class DropsChildSessions extends MachineWrapper {
 
 const none = new Uint8Array(0);
 
-/** Splits after which the parent has forgotten the sessions that it gave its children. */
+/** After a split, the parent forgets the sessions that it copied to its children. */
 class DropsParentSessions extends MachineWrapper {
   override takeChildren(): readonly ChildInit[] {
     const children = super.takeChildren();
@@ -103,7 +103,7 @@ class DropsParentSessions extends MachineWrapper {
   }
 }
 
-/** Takes any command, whatever has become of the shard since its router learned of it. */
+/** Accepts any command, even if the shard's range or epoch has changed since the router looked it up. */
 function skipsEpochCheck(machine: StateMachine): StateMachine {
   if (machine instanceof ShardStateMachine) machine.mismatch = () => undefined;
   return machine;

@@ -3,7 +3,7 @@ import type { NodeProcess } from "../cluster/assembly.ts";
 import { withStaleLeaders } from "./biased-plans.ts";
 import type { Mutant } from "./mutant.ts";
 
-/** A replica is as fresh as the last heartbeat of the node that it takes for its leader's. */
+/** Derives a replica's staleness from the last heartbeat of its presumed leader's node. */
 function usesNodeHeartbeats({ host }: NodeProcess): void {
   const stalenessMs = host.stalenessMs.bind(host);
   host.stalenessMs = (group) => {
@@ -14,7 +14,7 @@ function usesNodeHeartbeats({ host }: NodeProcess): void {
 
 const heartbeatMs = 100;
 
-/** Tokens say of all shards what is so of the one that is furthest. */
+/** Issues watch tokens that claim the progress of the most advanced shard for all shards. */
 function skipsShards({ router }: NodeProcess): void {
   const watch = router.watch.bind(router);
   router.watch = (intent, listener) =>

@@ -14,7 +14,7 @@ import {
 import { CommandRewriter, underAnotherSession } from "./command-rewriter.ts";
 import type { Mutant } from "./mutant.ts";
 
-/** Attempts lie at the end of what a shard keeps under its own id. */
+/** Omits sessions from snapshots. They are the last rows under the shard's own id. */
 class OmitsSessions extends MachineWrapper {
   readonly #attempts: Range;
 
@@ -35,7 +35,7 @@ function isInside(row: Uint8Array, { start, end }: Range): boolean {
   return Buffer.compare(start, row) <= 0 && (end === undefined || Buffer.compare(row, end) < 0);
 }
 
-/** Lets go of the records of answered attempts, and of the mark that stands for them. */
+/** Forgets completed attempts together with the low watermark that represents them. */
 function ignoresWatermarks(machine: StateMachine): StateMachine {
   if (!(machine instanceof ShardStateMachine)) return machine;
   const { attempts } = machine;
@@ -47,7 +47,7 @@ function ignoresWatermarks(machine: StateMachine): StateMachine {
   return machine;
 }
 
-/** Its clock is the highest that any entry came with. */
+/** Uses the highest timestamp of any applied entry as its clock. */
 class MergesTimestamps extends MachineWrapper {
   #highestMicros = 0;
 

@@ -14,7 +14,7 @@ import {
 } from "./biased-plans.ts";
 import type { Mutant } from "./mutant.ts";
 
-/** Tags of the host's rows in `raft`, behind eight bytes of group. */
+/** Tags of the host's rows in the `raft` family. The tag follows the 8-byte group id. */
 const hardStateTag = 1;
 const entryTag = 2;
 
@@ -22,7 +22,7 @@ class ForgetsVote extends EngineWrapper {
   override get(family: Family, key: Uint8Array): Uint8Array | undefined {
     const value = super.get(family, key);
     if (family !== "raft" || key[8] !== hardStateTag || value === undefined) return value;
-    // Behind the format and the term.
+    // // The vote follows the format byte and the term.
     return Buffer.from(value).fill(0, 9, 17);
   }
 }
@@ -52,7 +52,7 @@ interface Row {
   readonly value: Uint8Array | undefined;
 }
 
-/** Writes batches of its own making in place of each. */
+/** Replaces each batch with one or more rewritten batches. */
 abstract class Rewrites extends EngineWrapper {
   protected abstract parts(rows: readonly Row[]): readonly (readonly Row[])[];
 
@@ -114,12 +114,12 @@ class ForgetsApplied extends EngineWrapper {
     const value = super.get(family, key);
     if (family !== "meta" || key[0] !== metaTags.hostApplied || value === undefined) return value;
     const earlier = Buffer.from(value);
-    // Behind the format; runs are short.
+    // // The index follows the format byte. Runs are short, so its low 32 bits suffice.
     const index = earlier.readUInt32LE(1);
     earlier.writeUInt32LE(index - 1, 1);
     const entry = Buffer.concat([key.subarray(1, 9), Buffer.of(entryTag), Buffer.alloc(8)]);
     entry.writeBigUInt64BE(BigInt(index), 9);
-    // Only where the last applied entry is still in the log.
+    // // Rewind only if the last applied entry is still in the log.
     return super.get("raft", entry) === undefined ? value : earlier;
   }
 }
@@ -151,7 +151,7 @@ class ForgetsSessions extends EngineWrapper {
   }
 }
 
-/** Bytes of the keyspace's id in front of a row of data. */
+/** The length of the keyspace id that prefixes a data row's key. */
 const keyspaceBytes = 4;
 
 class CopiesKeyspace extends EngineWrapper {

@@ -26,7 +26,7 @@ import { withLostResponses, withTransactions } from "./biased-plans.ts";
 import { CommandRewriter, underAnotherSession } from "./command-rewriter.ts";
 import type { Mutant } from "./mutant.ts";
 
-/** Does something more once a command has been applied. */
+/** Runs an additional action after each command is applied. */
 class AfterApply extends MachineWrapper {
   readonly #add: (command: Uint8Array, result: unknown, tx: OverlayBatch) => void;
 
@@ -43,7 +43,7 @@ class AfterApply extends MachineWrapper {
   }
 }
 
-/** The key goes whatever it holds by now. */
+/** Deletes an expiring key even if it has been overwritten since. */
 function expireBlindly(machine: StateMachine): StateMachine {
   if (!(machine instanceof ShardStateMachine)) return machine;
   return new AfterApply(machine, (command, _result, tx) => {
@@ -60,7 +60,7 @@ function dropping(machine: StateMachine, ...tags: readonly number[]): StateMachi
   );
 }
 
-/** Deletion lags, and each attempt at it clears the watermark. */
+/** Deletion of expired keys lags, and each attempt at it clears the expiry watermark. */
 function clearsWatermarkEarly(machine: StateMachine): StateMachine {
   if (!(machine instanceof ShardStateMachine)) return machine;
   return new AfterApply(dropping(machine, expireTag), (command, _result, tx) => {
@@ -68,7 +68,7 @@ function clearsWatermarkEarly(machine: StateMachine): StateMachine {
   });
 }
 
-/** What came before the step that could not be done stays. */
+/** Keeps the writes that preceded the failed operation of a transaction. */
 function keepsPartialWrites(machine: StateMachine): StateMachine {
   if (!(machine instanceof ShardStateMachine)) return machine;
   return new AfterApply(machine, (command, response, tx) => {
@@ -89,15 +89,15 @@ function keepsPartialWrites(machine: StateMachine): StateMachine {
   });
 }
 
-/** Every copy of a request is news. */
+/** Treats every retry as a new request. */
 function ignoresIdempotencyRecords(machine: StateMachine): StateMachine {
   if (machine instanceof ShardStateMachine) machine.requests.find = () => undefined;
   return machine;
 }
 
-/** A copy meets the present state: what the request did itself may have made its condition fail. */
+/** Evaluates conditions before looking up the idempotency key, so that a retry can fail against its own write. */
 class ChecksConditionsFirst extends MachineWrapper {
-  /** By id, of the entry that is being applied. */
+  /** The commands of the entry being applied, by idempotency key. */
   readonly #commands = new Map<string, Uint8Array>();
 
   constructor(machine: ShardStateMachine) {

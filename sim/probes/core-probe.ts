@@ -6,7 +6,7 @@ import type { Monitor } from "./monitor.ts";
 
 export type CoreClass = new (config: CoreConfig) => Core;
 
-/** `Base` with every step compared with the invariants; a violation is thrown out of the turn. */
+/** Subclasses `Base` to check the invariants at every step. A violation is thrown out of the host's turn. */
 export function probedCore(Base: CoreClass, group: GroupId, disk: string, monitor: Monitor): CoreClass {
   return class ProbedCore extends Base {
     readonly #probe: CoreProbe;
@@ -38,7 +38,7 @@ export function probedCore(Base: CoreClass, group: GroupId, disk: string, monito
   };
 }
 
-/** What is looked at around one core, from outside. */
+/** Observes one Raft core and feeds the invariant checks. */
 class CoreProbe {
   readonly #core: Core;
   readonly #config: CoreConfig;
@@ -64,7 +64,7 @@ class CoreProbe {
     });
   }
 
-  /** What a restart finds is a log like any other. */
+  /** A log recovered at start-up must satisfy log matching too. */
   #checkRecoveredLog(): void {
     const { storage } = this.#config;
     const first = storage.firstIndex();
@@ -87,7 +87,7 @@ class CoreProbe {
     return snapshot?.index === index - 1 ? snapshot.term : this.#config.storage.term(index - 1);
   }
 
-  /** What others say of their disks must be so. */
+  /** Checks that an acknowledgement or vote is durable on its sender's disk. */
   onMessage(message: Message): void {
     if (message.reject === true) return;
     const { durability } = this.#monitor;

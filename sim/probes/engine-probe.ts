@@ -12,7 +12,7 @@ import { type Batch, type Engine, EngineWrapper, type Family } from "#storage";
 import { Violation } from "../checker/violation.ts";
 import type { Monitor } from "./monitor.ts";
 
-/** A batch that also remembers what is in it. */
+/** A batch that also records its writes. */
 export class RecordedBatch implements Batch {
   readonly inner: Batch;
   readonly families: Family[] = [];
@@ -57,20 +57,20 @@ function groupOfRaftRow(key: Uint8Array): GroupId {
 
 interface Written {
   readonly batch: RecordedBatch;
-  /** By the time of the write. */
+  /** The owners at the time of the write. */
   readonly owners: ReadonlyMap<GroupId, ReplicaId>;
 }
 
 /**
- * The engine next to the disk, as the product's own wrappers and bugs do not see it: tells what really became
- * durable, and when. Knows the layout of the host's log rows: `[group, 8 bytes][tag][index, 8 bytes]`.
+ * Reports what has become durable, and when. It sits next to the disk, beneath production wrappers and mutants. It
+ * depends on the key layout of the host's log rows: `[group, 8 bytes][tag][index, 8 bytes]`.
  */
 export class EngineProbe extends EngineWrapper {
   readonly #disk: string;
   readonly #monitor: Monitor;
-  /** Batches with raft rows that are not known to be durable, oldest first. */
+  /** Batches with Raft rows that are not yet known to be durable, oldest first. */
   #unsynced: Written[] = [];
-  /** Whose the raft rows of a group are; a replica that was destroyed may be followed by another. */
+  /** The replica that owns each group's Raft rows. A destroyed replica may be succeeded by another. */
   #owners: ReadonlyMap<GroupId, ReplicaId> = new Map();
 
   constructor(inner: Engine, disk: string, monitor: Monitor) {
@@ -99,7 +99,7 @@ export class EngineProbe extends EngineWrapper {
     this.#noteOwners(batch);
     if (!options.sync && batch.families.includes("raft")) this.#noteSplitChildren(batch);
     if (batch.families.includes("raft")) this.#unsynced.push({ batch, owners: this.#owners });
-    // Which batches a sync covers is settled now; those written while it runs are not among them.
+    // // A sync covers the batches written so far, but not those written while it runs.
     const covered = options.sync ? [...this.#unsynced] : [];
     let failed = false;
     this.inner.write(batch.inner, options, (error) => {
@@ -111,7 +111,7 @@ export class EngineProbe extends EngineWrapper {
     if (!failed && batch.families.includes("raft")) this.#monitor.check(() => this.#checkSuffixes(batch));
   }
 
-  /** R3: an append replaces all that stood from its first entry on, in the batch that writes it. */
+  /** An append must remove the old log suffix, from its first entry on, in the same batch (R3). */
   #checkSuffixes(batch: RecordedBatch): void {
     const last = new Map<string, Uint8Array>();
     for (let i = 0; i < batch.keys.length; i++) {
@@ -151,8 +151,8 @@ export class EngineProbe extends EngineWrapper {
   }
 
   /**
-   * R5: a split's child begins behind a fixed index, written unsynced with its parent's entry, which is
-   * durable: a restart that lost the one makes it anew from the other.
+   * Counts the initial state of a split's child as durable, although it is written unsynced. The parent's split entry
+   * is durable, and a restart that lost the child recreates it from that entry (R5).
    */
   #noteSplitChildren(batch: RecordedBatch): void {
     for (let i = 0; i < batch.keys.length; i++) {
@@ -171,7 +171,7 @@ export class EngineProbe extends EngineWrapper {
   #own(key: Uint8Array | undefined, value: Uint8Array | undefined): void {
     if (key === undefined || value === undefined || key[0] !== metaTags.hostReplica) return;
     const replica = FieldReader.of(value, "replica record").integer(1);
-    // Batches under way keep the map of their time.
+    // // Copy on write: in-flight batches keep the map from the time of their write.
     this.#owners = new Map(this.#owners).set(groupOfRow(key), replica);
   }
 

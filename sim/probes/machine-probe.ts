@@ -9,7 +9,7 @@ import { RecordedBatch } from "./engine-probe.ts";
 import { MachineWrapper } from "./machine-wrapper.ts";
 import type { Monitor } from "./monitor.ts";
 
-/** A state machine that compares what each entry changes with what it changed on other replicas. */
+/** Compares the rows that each entry changes across replicas, and each entry's timestamp with the node's own clock. */
 export class MachineProbe extends MachineWrapper {
   readonly #group: GroupId;
   readonly #name: string;
@@ -27,7 +27,7 @@ export class MachineProbe extends MachineWrapper {
   override apply(entry: Entry, tx: OverlayBatch, takeOver: TakeOver): readonly unknown[] {
     const { batch } = tx;
     const before = batch.size;
-    // How far another group lags that is taken over here differs from node to node: what that writes is its own.
+    // // Exclude the writes that catch up a merged group, because its lag differs from node to node.
     let foreign = { from: 0, to: 0 };
     const results = super.apply(entry, tx, (...takenOver) => {
       const from = batch.size;
@@ -66,7 +66,7 @@ export class MachineProbe extends MachineWrapper {
 
 const none = new Uint8Array(0);
 
-/** A hash over the rows of `ranges`: equal on two replicas exactly when their rows are. */
+/** Hashes the rows in `ranges`, to compare the state of two replicas. */
 export function hashOfRows(engine: Engine, ranges: readonly Range[]): string {
   let a = 0x811c9dc5;
   let b = 0x01000193;

@@ -2,7 +2,7 @@ import type { ConfChange, ConfState, Entry } from "#raft/core";
 import type { ChildInit, GroupView, StateMachine, TakeOver } from "#raft/host";
 import type { OverlayBatch, Range } from "#storage";
 
-/** Hands everything on; bugs override what they spoil. */
+/** Delegates every call to another state machine. Probes and mutants override what they need. */
 export class MachineWrapper implements StateMachine {
   protected readonly inner: StateMachine;
 

@@ -9,8 +9,8 @@ import { Violation } from "../checker/violation.ts";
 import { Witnessed } from "./witnessed.ts";
 
 /**
- * All checks of a run. They throw; what they throw passes through product code that is made to survive
- * exceptions, so the first is kept here, where the driver finds it after the step.
+ * Holds the invariant checks of a run. A check throws a `Violation`, but production code may catch it, so the first one
+ * is also stored here, where the driver finds it after the event.
  */
 export class Monitor {
   readonly leaders: OneLeaderPerTerm = new OneLeaderPerTerm();
@@ -31,7 +31,7 @@ export class Monitor {
     return this.#violation;
   }
 
-  /** Runs checks; the first violation is kept and thrown on. */
+  /** Runs a check. Stores the first violation and rethrows it. */
   check(run: () => void): void {
     try {
       run();

@@ -1,20 +1,20 @@
-/** What happened in a run: the last notable events as text, and a hash over everything. */
+/** The record of a run: a timeline of the latest notable events, and a hash of all events. */
 export class Trace {
   readonly #lines: string[] = [];
   readonly #linesMax: number;
-  /** Whether a digest is asked for: else making lines for it is a waste. */
+  /** Whether a digest is computed. If not, callers need not build text for it. */
   readonly hashing: boolean;
   #next = 0;
   #a = 0x811c9dc5;
   #b = 0x9747b28c;
 
-  /** @param hashing - off, `digest` is undefined and `feed` costs nothing */
+  /** @param hashing - if false, `digest` returns undefined and `feed` does nothing */
   constructor(hashing: boolean, linesMax = 400) {
     this.hashing = hashing;
     this.#linesMax = linesMax;
   }
 
-  /** Keeps a line for people; part of the hash too. */
+  /** Adds a line to the timeline and to the hash. */
   note(nowMs: number, text: string): void {
     const line = `${nowMs.toFixed(3).padStart(10)} ${text}`;
     this.#lines[this.#next % this.#linesMax] = line;
@@ -22,12 +22,12 @@ export class Trace {
     if (this.hashing) this.#mixText(line);
   }
 
-  /** A line for the hash alone. */
+  /** Adds a line to the hash only. */
   mark(nowMs: number, text: string): void {
     if (this.hashing) this.#mixText(`${nowMs.toFixed(3)} ${text}`);
   }
 
-  /** Adds to the hash alone: a delivered packet, say. */
+  /** Adds bytes, such as a delivered packet, to the hash only. */
   feed(nowMs: number, what: string, data: Uint8Array): void {
     if (!this.hashing) return;
     this.#mixText(`${nowMs.toFixed(3)} ${what}`);
@@ -40,20 +40,20 @@ export class Trace {
     this.#mix(text.length);
   }
 
-  /** FNV-1a in one lane, a multiply and shift in the other. */
+  /** One lane is FNV-1a; the other is a multiply-xorshift. */
   #mix(value: number): void {
     this.#a = Math.imul(this.#a ^ value, 0x01000193);
     this.#b = Math.imul(this.#b + value + 1, 0x85ebca6b) ^ (this.#b >>> 15);
   }
 
-  /** The last lines, oldest first. */
+  /** Returns the latest lines, oldest first. */
   timeline(): readonly string[] {
     if (this.#next <= this.#linesMax) return this.#lines.slice(0, this.#next);
     const start = this.#next % this.#linesMax;
     return [...this.#lines.slice(start), ...this.#lines.slice(0, start)];
   }
 
-  /** 16 hex digits; the trace goes on afterwards. */
+  /** Returns the hash so far as 16 hex digits. The trace can continue afterwards. */
   digest(): string | undefined {
     return this.hashing ? hex(this.#a) + hex(this.#b) : undefined;
   }

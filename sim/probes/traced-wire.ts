@@ -1,7 +1,7 @@
 import type { Wire, WireHandler } from "#transport";
 import type { Trace } from "./trace.ts";
 
-/** A wire whose deliveries are part of the trace hash. `ran` is called after each, for the checks. */
+/** Wraps a wire so that every delivered packet contributes to the trace hash. */
 export function tracedWire(inner: Wire, host: string, trace: Trace, nowMs: () => number): Wire {
   const traced = (handler: WireHandler): WireHandler => {
     return (subject, data, noResponders) => {

@@ -11,7 +11,7 @@ import { Violation } from "../checker/violation.ts";
 import type { RouterRequest } from "../cluster/endpoint.ts";
 import { keyOf, responseOfOp, responseOfRejection, txnOpOf } from "./router-calls.ts";
 
-/** Writes of one key as batches send them: in one request, in their order, each on its own. */
+/** Sends writes to one key as a batch does: in one request, in order, each applied independently. */
 export function batchRequest(
   key: string,
   calls: readonly KeyCall[],
@@ -23,8 +23,8 @@ export function batchRequest(
 }
 
 /**
- * @param operations - one for each of the writes, in their order
- * @param outcome - undefined: nobody knows
+ * @param operations - one per write, in order
+ * @param outcome - undefined if the outcome is unknown
  */
 export function recordBatch(
   history: History,
@@ -41,7 +41,7 @@ export function recordBatch(
     throw new Violation("a series keeps its order", operations.map(describeOperation).join("; "));
 }
 
-/** Undefined: it was not answered. */
+/** Returns undefined if the request failed or got no response. */
 function responsesOf(outcome: ProgramOutcome | undefined): readonly Answer[] | undefined {
   if (outcome?.kind !== "ran") return undefined;
   const { answer } = outcome;

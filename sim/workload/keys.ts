@@ -1,16 +1,16 @@
 import type { Plan } from "../plan.ts";
 
-/** What clients write to. */
+/** The keys of the workload. */
 export interface Keys {
-  /** Those of pairs, too. */
+  /** The keys that hold text values, including those of `pairs`. */
   readonly texts: readonly string[];
   readonly counters: readonly string[];
-  /** Keys that always share a shard: what transactions join. */
+  /** Pairs of keys that always share a shard, for transactions. */
   readonly pairs: readonly (readonly string[])[];
 }
 
 export function keysOf({ keys, counters, pairs, partition }: Plan): Keys {
-  // Only a hash keyspace knows tags.
+  // // Only hash keyspaces support tags.
   const tags = Array.from({ length: partition === "hash" ? pairs : 0 }, (_, i) => `{t${i}}`);
   const joined = tags.map((tag) => [`${tag}a`, `b${tag}`]);
   return { texts: [...spread("k", keys), ...joined.flat()], counters: spread("n", counters), pairs: joined };
@@ -20,7 +20,7 @@ export function allOf({ texts, counters }: Keys): readonly string[] {
   return [...texts, ...counters];
 }
 
-/** Over the byte range, so that range shards get their share too. */
+/** Spreads keys over the printable ASCII range, so that range shards also share the load. */
 function spread(name: string, count: number): string[] {
   return Array.from({ length: count }, (_, i) => {
     const first = 32 + Math.floor((i * 95) / count);

@@ -4,7 +4,7 @@ import type { History, Moment } from "../checker/history.ts";
 import type { RouterRequest } from "../cluster/endpoint.ts";
 import { keyOf } from "./router-calls.ts";
 
-/** Keys as clients know them; an empty `end` is open. */
+/** A range of user keys. An empty `end` means no upper bound. */
 export interface RangeDeleteCall {
   readonly start: string;
   readonly end: string;
@@ -19,9 +19,9 @@ export function rangeDeleteRequest(
 }
 
 /**
- * It is no single step: each key of the range goes, or is found to be absent, at a moment of its own while it lasts. Behind
- * the place where it stopped keys may have gone, too.
- * @param outcome - undefined: nobody knows
+ * Records a range delete, which is not atomic: each key is deleted, or found absent, at its own point during the call.
+ * Keys after the position where the call stopped may have been deleted too.
+ * @param outcome - undefined if the outcome is unknown
  */
 export function recordRangeDelete(
   history: History,

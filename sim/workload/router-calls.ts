@@ -10,7 +10,7 @@ import type { Answer, Call, KeyAnswer, KeyCall, Transaction, WriteCall } from ".
 import { bytesOfValue, typeOfValue, valueIn } from "../checker/values.ts";
 import { Violation } from "../checker/violation.ts";
 
-/** Calls a router as HTTP would, and puts its outcomes into a history's words. */
+/** Calls a router as the HTTP layer would, and translates the outcome into a history response. */
 export function submitCall(
   router: Router,
   key: string,
@@ -43,7 +43,10 @@ export function submitCall(
   submitTransaction(router, key, call, timeoutMs, done);
 }
 
-/** Does a write as a program, which some can only be done as. @param id - it is done once under it */
+/**
+ * Submits a write as a transaction, which is the only form that some writes have.
+ * @param id - the idempotency key
+ */
 export function submitTransaction(
   router: Router,
   key: string,
@@ -71,7 +74,7 @@ function txnOf({ guard, parts }: Transaction): Program {
   };
 }
 
-/** For every other key in the words of Redis' clients, which mean the same. */
+/** Converts a call to a transaction op. Every other key uses the equivalent op of the Redis API, to cover both. */
 export function txnOpOf(key: Uint8Array, call: KeyCall): Step {
   const isForRedis = (key.at(-1) ?? 0) % 2 === 1;
   if (call.kind === "touch" && isForRedis)
@@ -117,7 +120,10 @@ function responseOfTxn(outcome: ProgramOutcome): Answer {
   return { kind: "stopped", part: answer.step, answer: responseOfRejection(answer) };
 }
 
-/** Anything else than a missing key is a condition that failed: where there was none, no history explains it. */
+/**
+ * Maps every rejection except a missing key to a failed condition. If the call had none, the checker rejects the
+ * history.
+ */
 export function responseOfRejection({
   reason,
   revision,

@@ -5,7 +5,7 @@ import { Violation } from "../checker/violation.ts";
 import type { RouterRequest } from "../cluster/endpoint.ts";
 import { keyOf, responseOfStored } from "./router-calls.ts";
 
-/** Keys as clients know them; an empty `end` is open. */
+/** A scan of user keys. An empty `end` means no upper bound. */
 export interface ScanCall {
   readonly start: string;
   readonly end: string;
@@ -28,7 +28,7 @@ export function scanRequest(scan: ScanCall, timeoutMs: number): RouterRequest<Sc
   return (router, done) => router.scan(intent, done);
 }
 
-/** What of `range` a page went over that left `rest`. */
+/** Returns the part of a range that a page covered, given the position `rest` at which the next page starts. */
 export function coveredRange(
   { start, end }: KeyRange,
   reverse: boolean,
@@ -38,8 +38,8 @@ export function coveredRange(
 }
 
 /**
- * A scan is a read of each key that it went over, absent ones too, at some moment while it lasted: so it stands in the
- * history, and is checked with all else.
+ * Records a scan as one read per key that it covered, including absent keys, each at some point during the call. The
+ * linearizability checker then verifies these reads like any other.
  */
 export function recordScan(
   history: History,

@@ -8,7 +8,7 @@ import { Violation } from "../checker/violation.ts";
 import type { Endpoint } from "../cluster/endpoint.ts";
 import { mayMerge, type Plan } from "../plan.ts";
 
-/** One change as a watcher heard it. */
+/** A change as a watcher received it. */
 interface WatchedChange {
   readonly kind: Change["kind"];
   readonly revision: number;
@@ -27,18 +27,21 @@ export interface WatcherOptions {
 const startTimeoutMs = 3_000;
 
 /**
- * A client that follows all keys, from one router to the next, where it goes on behind the last event it heard. It must
- * hear each change once, in each key's order (R27).
+ * A client that watches all keys. It moves from router to router and resumes after the last event that it received. It
+ * must receive each change exactly once, in order per key (R27).
  */
 export class Watcher {
   readonly #options: WatcherOptions;
   readonly #received = new Map<string, WatchedChange[]>();
-  /** It begins with the keys as they are, each told once. */
+  /** Whether the watch starts with one event for each existing key. */
   readonly #isInitial: boolean;
-  /** What is asked for after this must be told; before it, what comes behind the first that was told of a key. */
+  /**
+   * Every write called after this moment must be delivered. An earlier write must be delivered if it follows the first
+   * event received for its key.
+   */
   #startedAt: Moment | undefined;
   #token: string | undefined;
-  /** Counts its connections: the last one alone is listened to. */
+  /** Counts connections. Events from all but the latest are ignored. */
   #connection = 0;
   #close: () => void = () => {};
   #stopped = false;
@@ -53,7 +56,7 @@ export class Watcher {
     this.#reconnect(this.#options.random.below(1000));
   }
 
-  /** Takes all there is from now on, without a rest. */
+  /** Accepts all events from now on, without pausing the stream. */
   disableBackpressure(): void {
     this.#neverPauses = true;
   }
@@ -91,7 +94,7 @@ export class Watcher {
     const options = { initial: this.#isInitial, values: true, timeoutMs: startTimeoutMs };
     const intent = { keyspace: "default", ranges, ...options, ...from };
     endpoint.request<void>((router, done) => router.watch(intent, this.#listener(isSuperseded, done)), next);
-    // Now and then it goes elsewhere without a reason.
+    // // Sometimes switch routers even though nothing has failed.
     if (random.chance(0.5)) clock.after(random.below(3000), next);
   }
 
@@ -117,7 +120,7 @@ export class Watcher {
         return false;
       },
       ended: (code, detail) => {
-        // Changes from before a merge are not kept (docs/adr/0010).
+        // // Changes from before a merge are not retained (ADR 10).
         if (code === "compacted" && mayMerge(this.#options.plan)) this.#restart();
         else if (code !== "unavailable" && code !== "timeout" && code !== "too_busy")
           throw new Violation("watches go on", `${this.#options.name}: ${code}: ${detail}`);
@@ -149,7 +152,7 @@ export class Watcher {
     this.#received.set(key, received);
   }
 
-  /** What it should have heard of by now and has not, or has heard otherwise; undefined: nothing. */
+  /** Describes the first change that should have been delivered but is missing or different, if there is one. */
   missing(): string | undefined {
     const { history } = this.#options;
     for (const operation of history.operations) {
@@ -172,7 +175,7 @@ export class Watcher {
   }
 }
 
-/** What a watcher is told of it; undefined: nothing. */
+/** Returns the watch event that a call must produce, if any. */
 function changeOf(call: KeyCall, observed: KeyAnswer | undefined): WatchedChange | undefined {
   switch (observed?.kind) {
     case "put":

@@ -30,20 +30,20 @@ export interface WorkloadOptions {
   readonly onResponse?: (operation: Operation) => void;
 }
 
-/** Those that are no call of one key. */
+/** The kinds of call that are not a single operation on one key. */
 type MultiCall = "scan" | "deleteRange" | "series";
 
-/** Some end while a call is under way, some outlast the load. */
+/** Some TTLs end while a call is in flight; others outlast the load. */
 const ttlsMs = [40, 200, 700, 2000] as const;
 
-/** A router answers by a call's deadline; later than this behind it, it has forgotten the call. */
+/** A router must respond by the call's deadline. If it is later by more than this, it has lost the call. */
 const responseGraceMs = 1000;
 
-/** Closed-loop clients: each has one call under way, waits a little, makes the next. */
+/** Closed-loop clients: each has one call in flight, and waits for a think time before the next. */
 export class Workload {
   readonly #options: WorkloadOptions;
   readonly keys: Keys;
-  /** The highest revision any client was told of, by key: for conditions that hold, and some that do not. */
+  /** The highest revision that any client has seen, by key. Used to build conditions, some of which hold. */
   readonly #revisions = new Map<string, number>();
   #stopped = false;
   #running = 0;
@@ -53,7 +53,7 @@ export class Workload {
     this.keys = keysOf(options.plan);
   }
 
-  /** Calls without an answer so far. */
+  /** The number of calls in flight. */
   get running(): number {
     return this.#running;
   }
@@ -63,7 +63,7 @@ export class Workload {
     for (let i = 0; i < plan.clients; i++) this.#client(`c${i + 1}`, random.fork(`client ${i}`));
   }
 
-  /** Clients make no new calls; those under way end as they will. */
+  /** Stops issuing new calls. In-flight calls continue. */
   stop(): void {
     this.#stopped = true;
   }
@@ -73,7 +73,7 @@ export class Workload {
     let home = random.below(16);
     const next = (): void => {
       if (this.#stopped) return;
-      // Where every call must succeed nobody looks first whether there is a process: users do not either.
+      // // If every call must succeed, dead processes are not skipped, because real users would not skip them either.
       const known = endpoints().filter((endpoint) => endpoint.alive || plan.servesAfterMs !== undefined);
       const endpoint = known[home % Math.max(1, known.length)];
       if (endpoint === undefined) {
@@ -81,7 +81,7 @@ export class Workload {
         return;
       }
       const scheduleNext = (hasResponse: boolean): void => {
-        // After bad luck, and now and then without it, a client tries its luck elsewhere.
+        // // Switch endpoints after a failure, and occasionally without one.
         if (!hasResponse || random.chance(0.1)) home += 1;
         clock.after(random.below(plan.thinkMsMax * 1000 + 1) / 1000, next);
       };
@@ -101,14 +101,14 @@ export class Workload {
     clock.after(random.below(1000) / 100, next);
   }
 
-  /** A write that any such key takes. */
+  /** Returns a write that is valid for the key's type. */
   writeTo(key: string): Call {
     return this.keys.counters.includes(key)
       ? { kind: "increment", by: 1 }
       : { kind: "put", value: `v${this.#options.history.operations.length}:1` };
   }
 
-  /** One recorded call. */
+  /** Makes one call and records it in the history. */
   call(
     endpoint: Endpoint,
     client: string,
@@ -134,7 +134,10 @@ export class Workload {
     );
   }
 
-  /** Sent up to three times, through whichever routers, it has one effect and one answer (R22). */
+  /**
+   * Sends a write up to three times with one idempotency key, through random routers. All copies together must have one
+   * effect and the same response (R22).
+   */
   #callIdempotent(
     client: string,
     key: string,
@@ -182,7 +185,10 @@ export class Workload {
     for (let i = 1; i < copies; i++) clock.after(random.below(2 * plan.callTimeoutMs), sendCopy);
   }
 
-  /** Sees to it that it is answered once, in time; `done` hears undefined where the process was disturbed. */
+  /**
+   * Checks that a request gets exactly one response, in time. `done` receives undefined if the process was killed or
+   * paused.
+   */
   #request<T>(
     endpoint: Endpoint,
     timeoutMs: number,
@@ -349,7 +355,7 @@ export class Workload {
     }
   }
 
-  /** Some stop at a key that is not there, or at a condition, after a part that could be done. */
+  /** Some transactions abort on a missing key or a failed condition, after an earlier part has succeeded. */
   #transaction(random: Random, keys: readonly string[]): Transaction {
     const parts = keys.map((key, i) => ({ key, call: this.#part(random, key, i) }));
     const guarded = pickOne(random, keys);
@@ -365,7 +371,7 @@ export class Workload {
     return random.below(10) < 3 ? { kind: "get" } : this.#write(random, key, i);
   }
 
-  /** @param i - its place among those of one request */
+  /** @param i - the write's position in its request */
   #write(random: Random, key: string, i: number): KeyCall {
     const draw = random.below(7);
     if (draw === 0) return { kind: "delete" };
@@ -379,7 +385,7 @@ export class Workload {
     return random.chance(chance) ? { ttlMs: pickOne(random, ttlsMs) } : {};
   }
 
-  /** Unique in the run: see `values.ts`. */
+  /** Returns a value that is unique within the run, in the format of `checker/values.ts`. */
   #value(random: Random, part = ""): string {
     const { history, plan } = this.#options;
     return `v${history.operations.length}${part}:${random.below(plan.valueBytesMax + 1)}`;

@@ -10,8 +10,8 @@ interface Committed {
 }
 
 /**
- * What was committed anywhere stays, and is the same everywhere (state machine safety); a new leader has all of
- * it (leader completeness).
+ * A committed entry is permanent and identical on all replicas (state machine safety). A new leader has every committed
+ * entry (leader completeness).
  */
 export class CommittedEntries {
   readonly #entries = new Map<GroupId, Map<number, Committed>>();
@@ -33,7 +33,7 @@ export class CommittedEntries {
     }
   }
 
-  /** @param termAt - the new leader's log: term of an index, undefined where it has none or compacted it */
+  /** @param termAt - the term at an index of the new leader's log, or undefined if that entry is missing or compacted */
   elected(
     group: GroupId,
     term: number,
@@ -43,7 +43,7 @@ export class CommittedEntries {
   ): void {
     const highest = this.#highest.get(group) ?? 0;
     const entry = this.#entries.get(group)?.get(highest);
-    // One elected in an older term may learn of it late: it can commit nothing any more.
+    // // A candidate may learn late that it won an older term. It can no longer commit anything.
     if (entry === undefined || entry.term >= term || highest < firstIndex) return;
     if (highest > lastIndex || (termAt(highest) ?? entry.term) !== entry.term) {
       throw new Violation(

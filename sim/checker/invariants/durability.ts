@@ -3,26 +3,26 @@ import type { ConfState, HardState } from "#raft/core";
 import { entryOf } from "../entry-of.ts";
 import { Violation } from "../violation.ts";
 
-/** What of one replica is known to have been durable, ever. */
+/** Everything that is known to have been durable on one replica at any time. */
 interface DurableLog {
-  /** Terms that were durable at an index, oldest first; almost always one. */
+  /** The terms that have been durable at each index, oldest first. There is almost always just one. */
   readonly terms: Map<number, number | number[]>;
-  /** Everything up to here came with a snapshot or was compacted. */
+  /** All entries up to this index were compacted or covered by a snapshot. */
   truncated: number;
   readonly votes: Map<number, ReplicaId>;
   hardState: HardState;
 }
 
 /**
- * R2: nothing is said before it is on disk, and nothing counts before. Acknowledgements and votes are compared
- * with what their sender's disk has synced when they arrive; a leader's commit with the disks of its voters
- * when it moves. Over restarts, term and vote never go back, commit never below applied.
+ * State must be durable before it is acknowledged or counted (R2). An acknowledgement or vote is compared, on arrival,
+ * with what its sender has synced. A leader's commit index is compared, when it advances, with the disks of the voters.
+ * Across restarts, term and vote never regress, and the commit index never falls below the applied index.
  */
 export class Durability {
   readonly #logs = new Map<GroupId, Map<ReplicaId, DurableLog>>();
   readonly #disks = new Map<GroupId, Map<ReplicaId, string>>();
 
-  /** A replica is opened on a disk. R1, R34: an id is never seen on another. */
+  /** Records that a replica was opened on `disk`. A replica id must never appear on another disk (R1, R34). */
   opened(group: GroupId, replica: ReplicaId, disk: string): void {
     const disks = entryOf(this.#disks, group, () => new Map<ReplicaId, string>());
     const other = disks.get(replica);
@@ -45,8 +45,8 @@ export class Durability {
   }
 
   /**
-   * A split's child begins at `index`. Its first state need not be synced: the parent's entry is, and a restart
-   * that lost the child applies that again (R5).
+   * Records that the child of a split starts at `index`. Its initial state need not be synced: the parent's split entry
+   * is durable, and is applied again if a restart loses the child (R5).
    */
   childCreated(group: GroupId, replica: ReplicaId, index: number): void {
     this.truncatedSynced(group, replica, index);
@@ -71,7 +71,7 @@ export class Durability {
     if (next.vote !== 0) log.votes.set(next.term, next.vote);
   }
 
-  /** A restart read this: never behind what was synced. */
+  /** Checks that the state recovered by a restart is not older than what was synced. */
   recovered(group: GroupId, replica: ReplicaId, state: HardState, applied: number): void {
     const before = this.#log(group, replica).hardState;
     const isVoteLost = state.term === before.term && before.vote !== 0 && state.vote !== before.vote;
@@ -89,7 +89,7 @@ export class Durability {
     }
   }
 
-  /** `replica` says that its log agrees up to `index`; `term` of that entry where the asker knows it. */
+  /** Checks an acknowledgement that the log of `replica` matches up to `index`. `term` is that entry's term, if known. */
   acknowledged(group: GroupId, replica: ReplicaId, index: number, term: number | undefined): void {
     if (index === 0 || this.#holds(group, replica, index, term)) return;
     throw new Violation(
@@ -101,7 +101,7 @@ export class Durability {
   voted(group: GroupId, replica: ReplicaId, term: number, candidate: ReplicaId): void {
     if (this.#disks.get(group)?.has(replica) !== true) return;
     const { hardState, votes } = this.#log(group, replica);
-    // On disk in a later term it cannot vote in this one again, so the vote itself need not be there.
+    // // A replica with a later term on disk cannot vote in this term again, so the vote itself need not be durable.
     if (votes.get(term) === candidate || hardState.term > term) return;
     throw new Violation(
       "durable before acknowledged",
@@ -109,7 +109,7 @@ export class Durability {
     );
   }
 
-  /** A leader moved its commit to `index`, an entry of its own term. */
+  /** Checks a leader's new commit index, which is an entry of the leader's own term. */
   commitMoved(group: GroupId, index: number, term: number, conf: ConfState): void {
     for (const half of [conf.voters, conf.outgoing]) {
       if (half.length === 0) continue;
@@ -122,14 +122,14 @@ export class Durability {
     }
   }
 
-  /** Whether anything of the group was ever durable there: entries, a snapshot, a first state. */
+  /** Whether the replica has ever had durable state: entries, a snapshot or an initial state. */
   hasState(group: GroupId, replica: ReplicaId): boolean {
     const { terms, truncated } = this.#log(group, replica);
     return truncated > 0 || terms.size > 0;
   }
 
   #holds(group: GroupId, replica: ReplicaId, index: number, term: number | undefined): boolean {
-    // Nobody opened it: only made-up messages could speak for it, and those have other tests.
+    // // The replica was never opened. Only forged messages could come from it, and other tests cover those.
     if (this.#disks.get(group)?.has(replica) !== true) return true;
     const log = this.#log(group, replica);
     if (index <= log.truncated) return true;

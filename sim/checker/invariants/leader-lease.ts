@@ -1,17 +1,17 @@
 import type { GroupId, ReplicaId } from "#proto";
 import { Violation } from "../violation.ts";
 
-/** A running replica, as far as leases go. */
+/** The lease state of a running replica. */
 export interface LeaseHolder {
   readonly group: GroupId;
   readonly replica: ReplicaId;
   readonly term: number;
   readonly isLeader: boolean;
-  /** By its own clock, as its own code reads it. */
+  /** Evaluated by the replica's own code, on its own clock. */
   holdsLease(): boolean;
 }
 
-/** R17: nobody wins an election while another replica's lease runs: it would answer reads that are out of date. */
+/** No replica may win an election while another holds a lease, because the holder would serve stale reads (R17). */
 export class LeaderLease {
   readonly #running = new Map<GroupId, Set<LeaseHolder>>();
 
@@ -21,7 +21,7 @@ export class LeaderLease {
     else holders.add(holder);
   }
 
-  /** Its process is gone. */
+  /** Called when the holder's process has exited. */
   closed(holder: LeaseHolder): void {
     this.#running.get(holder.group)?.delete(holder);
   }

@@ -1,7 +1,7 @@
 import type { GroupId } from "#proto";
 import { Violation } from "../violation.ts";
 
-/** R25: a leader's stamp is what its own wall clock says, whatever others have said theirs are. */
+/** A leader's timestamp must come from its own wall clock, never from timestamps of other nodes (R25). */
 export function checkTimestamp(group: GroupId, node: string, stampMicros: number, wallMicros: number): void {
   if (stampMicros === wallMicros) return;
   const offMs = Math.round((stampMicros - wallMicros) / 1000);

@@ -2,7 +2,7 @@ import { assignedRevisions, describeOperation, type History } from "../history.t
 import { type CheckOptions, checkRegister } from "../linearizability.ts";
 import { Violation } from "../violation.ts";
 
-/** Every acknowledged write is read by later linearizable reads, and all that a register owes its clients. */
+/** Checks that each register's history is linearizable, which implies that no acknowledged write is lost. */
 export function checkHistory(history: Pick<History, "registers" | "of">, options: CheckOptions): void {
   for (const register of history.registers) {
     const verdict = checkRegister(history.of(register), options);
@@ -17,8 +17,8 @@ export function checkHistory(history: Pick<History, "registers" | "of">, options
 }
 
 /**
- * Revisions of one shard only grow (R25): a write called after another was answered has the larger one, on
- * whatever keys.
+ * Checks that the revisions of a shard increase (R25): a write that starts after another has returned gets a higher
+ * revision, even on a different key.
  */
 export function checkRevisionOrder(history: History, shardOf: (key: string) => number | undefined): void {
   const highest = new Map<number, { revision: number; what: string }>();

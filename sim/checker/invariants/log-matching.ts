@@ -10,14 +10,13 @@ interface Seen {
 }
 
 /**
- * Log matching: entries of one index and term are the same on every replica, and so are those before them.
- * Each append is compared with all appends ever seen; that the predecessors agree follows by induction from
- * comparing the predecessor's term.
+ * Log matching: entries with the same index and term are identical on all replicas, and so are the entries before them.
+ * Each append is compared with all earlier appends. Comparing the previous entry's term covers the prefix by induction.
  */
 export class LogMatching {
   readonly #entries = new Map<GroupId, Map<string, Seen>>();
 
-  /** @param previousTerm - of the entry before the first, undefined when that one is compacted away */
+  /** @param previousTerm - the term of the entry before the first, or undefined if that entry is compacted */
   appended(group: GroupId, entries: readonly Entry[], previousTerm: number | undefined): void {
     const seen = entryOf(this.#entries, group, () => new Map<string, Seen>());
     let before = previousTerm;

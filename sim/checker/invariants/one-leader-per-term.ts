@@ -2,7 +2,7 @@ import type { GroupId, ReplicaId } from "#proto";
 import { entryOf } from "../entry-of.ts";
 import { Violation } from "../violation.ts";
 
-/** Election safety: at most one replica of a group ever leads in one term (Raft paper, figure 3). */
+/** Election safety: a group has at most one leader per term (Raft paper, figure 3). */
 export class OneLeaderPerTerm {
   readonly #leaders = new Map<GroupId, Map<number, ReplicaId>>();
 
@@ -18,7 +18,7 @@ export class OneLeaderPerTerm {
     }
   }
 
-  /** Elections won so far, over all groups. */
+  /** The number of elections won so far, across all groups. */
   get elections(): number {
     let count = 0;
     for (const terms of this.#leaders.values()) count += terms.size;
