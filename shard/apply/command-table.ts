@@ -65,7 +65,7 @@ export const logCommands: readonly LogCommand[] = [
   },
   {
     tag: requestLimitsTag,
-    name: "limits of what is known of requests",
+    name: "idempotency limits",
     since: 2,
     read: decodeRequestLimits,
     apply: limitRequests,

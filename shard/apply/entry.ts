@@ -39,7 +39,7 @@ export function decodeEntry(data: Uint8Array): ShardEntry {
   for (let at = headBytes; at < data.length; ) {
     const start = at + lengthBytes;
     at = start + readU32(data, at);
-    if (at > data.length) throw new ProtocolError("shard entry: cut short");
+    if (at > data.length) throw new ProtocolError("shard entry: truncated");
     commands.push(data.subarray(start, at));
   }
   return { stampMicros, commands };

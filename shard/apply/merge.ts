@@ -25,10 +25,10 @@ export function mergeProblem(
 ): string | undefined {
   switch (step.kind) {
     case "freeze":
-      if (frozen !== undefined) return `it is frozen already, by operation ${frozen.operation}`;
+      if (frozen !== undefined) return `it is already frozen by operation ${frozen.operation}`;
       return epochProblem(step, shard) ?? membersProblem(shard);
     case "merge":
-      if (frozen !== undefined) return `it is frozen itself, by operation ${frozen.operation}`;
+      if (frozen !== undefined) return `the target is frozen by operation ${frozen.operation}`;
       return epochProblem(step, shard) ?? membersProblem(shard) ?? neighbourProblem(step.source, shard);
     case "seal":
       return shard.epoch.version > step.version ? `it is at version ${shard.epoch.version}` : undefined;
@@ -93,7 +93,7 @@ function mergeSource(
   { tx, takeOver, sibling }: Applying,
 ): MergeResult {
   const { source, index, term } = step;
-  invariant(takeOver !== undefined, `shard ${shard.group}: a merge without a host`);
+  invariant(takeOver !== undefined, `shard ${shard.group}: merge applied without a host`);
   takeOver(source.id, { index, term }, namedRanges(source.id));
   const taken = sibling(source.id);
   invariant(taken?.frozen?.index === index, `shard ${shard.group}: shard ${source.id} is not frozen here`);

@@ -97,7 +97,7 @@ export class ShardState {
 
   /** The descriptor of a shard that applies something. */
   get present(): ShardDescriptor {
-    invariant(this.#descriptor !== undefined, "a shard has its first rows before it applies anything");
+    invariant(this.#descriptor !== undefined, "a shard is initialised before it applies an entry");
     return this.#descriptor;
   }
 

@@ -46,7 +46,7 @@ function boundaryProblem(
   let previous = parent.start;
   for (const boundary of boundaries) {
     if (compareBytes(boundary, previous) <= 0 || !inRange(boundary, parent.start, parent.end))
-      return "a boundary is not inside the shard's range, in ascending order";
+      return "boundaries must ascend and lie inside the shard's range";
     if (partition === "hash" && boundary.length !== slotBytes)
       return "a boundary of a hash keyspace is not between two slots";
     previous = boundary;
@@ -56,14 +56,14 @@ function boundaryProblem(
 
 function idProblem(children: readonly SplitChild[], parent: ShardDescriptor): string | undefined {
   const ids = new Set([parent.id, ...children.map((child) => child.id)]);
-  if (ids.size !== children.length + 1) return "a child's id is there twice";
+  if (ids.size !== children.length + 1) return "duplicate child id";
   const members = new Set(parent.replicas.map((r) => r.replicaId));
   for (const { id, replicas } of children) {
     const mapped = new Set(replicas.map((r) => r.parent));
     const own = new Set(replicas.map((r) => r.child));
     const complete = replicas.length === members.size && replicas.every((r) => members.has(r.parent));
     if (!complete || mapped.size !== members.size || own.size !== members.size)
-      return `child ${id} has not one replica for each of the shard's`;
+      return `child ${id} must have one replica for each replica of the shard`;
   }
   return undefined;
 }

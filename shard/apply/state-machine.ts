@@ -165,7 +165,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
     const since = (isLatest ? undefined : known?.sinceOf?.(command)) ?? known?.since;
     if (since !== undefined && since <= clusterVersion) return undefined;
     const name = known?.name ?? "this operation";
-    return `${name} needs ${since === undefined ? "a later cluster version" : `cluster version ${since}`}, and the cluster is at ${clusterVersion}: some node is older`;
+    return `${name} needs ${since === undefined ? "a later cluster version" : `cluster version ${since}`}, and the cluster is at ${clusterVersion}: a node runs an older version`;
   }
 
   /** Those read before it came twice or were replaced: they go too. */

@@ -24,7 +24,7 @@ import { TxnEvaluator } from "./txn.ts";
 
 const reusedSequence: WriteResult = {
   kind: "bad_command",
-  detail: "the session has given this sequence to another key",
+  detail: "the session reused this sequence number for another key",
 };
 /** The caller already has an outcome, so this response has no receiver and must not claim one. */
 const lateDuplicate: WriteResult = { kind: "unknown" };

@@ -54,7 +54,7 @@ function elsewhere({ shard, descriptor, terms }: Kept, request: ChangesRequest, 
 /** Of a range that is not this shard's, or not all of it. */
 function holders(shard: ShardState, own: ShardDescriptor, request: ChangesRequest): Refusal {
   if (request.version > own.epoch.version)
-    return { kind: "not_now", detail: "this replica has yet to hear of a split or merge" };
+    return { kind: "not_now", detail: "this replica has not yet applied a split or merge" };
   const { version, keyspace, start } = request;
   const missing = shard.holds(keyspace, start) ? own.end : start;
   return { kind: "epoch_mismatch", current: shard.mismatch(version, keyspace, missing) ?? [own] };

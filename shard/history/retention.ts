@@ -161,15 +161,15 @@ export function loadTerms(engine: Engine, group: GroupId): Terms | undefined {
   if (f === undefined) return undefined;
   const times = { untilMicros: f.integer(), keepMicros: f.integer(), keepBytes: f.integer() };
   const spans = f.list((value) => {
-    const r = new FieldReader(value, "a span of a shard's history");
+    const r = new FieldReader(value, "history span");
     return { from: r.integer(), start: r.bytes().slice(), end: r.bytes().slice() };
   });
   const origin = f.optional((o) => {
-    const r = new FieldReader(o.any(), "the origin of a shard's history");
+    const r = new FieldReader(o.any(), "history origin");
     return { group: r.integer(1), at: r.integer() };
   });
   const joined = f.list((value) => {
-    const r = new FieldReader(value, "a shard that has ended here");
+    const r = new FieldReader(value, "merged shard");
     return { group: r.integer(1), last: r.integer(), at: r.integer() };
   });
   return { ...times, spans, ...(origin === undefined ? {} : { origin }), joined };

@@ -112,7 +112,7 @@ export class ChangesDoor {
     const { request, group } = question;
     const shard = this.#shards.get(group);
     if (shard === undefined) return answer(question, this.#elsewhere(question));
-    if (clockBad()) return answer(question, notNow("this node's clock is off"));
+    if (clockBad()) return answer(question, notNow("this node's clock is skewed"));
     const { machine } = shard;
     const wanted = keeping();
     const isDue = isKeepingDue(machine.history.terms, wanted, clock.wallMicros());
@@ -145,12 +145,12 @@ export class ChangesDoor {
     if (clock.nowMs() < endMs) return this.#wait(question);
     const { isLeader, leaderNode } = shard.leadership;
     if (isLeader || leaderNode !== undefined) tell(question, kept, reading);
-    else answer(question, notNow("this replica knows no leader: much may have happened elsewhere"));
+    else answer(question, notNow("this replica has no leader and may be stale"));
   }
 
   #wait(question: Question): void {
     if (this.#waiting.bytes + question.bytes <= waitingBytesMax) this.#waiting.add(question);
-    else answer(question, notNow("too many follow the shards of this node"));
+    else answer(question, notNow("too many watchers on this node"));
   }
 
   /** The shard as it is applied here, if it can tell anything. */
@@ -160,7 +160,7 @@ export class ChangesDoor {
     const { machine, descriptor } = shard;
     const { terms } = machine.history;
     // A snapshot that is being put in place has cleared some rows (R4).
-    if (this.#host.view(question.group)?.installing !== false) return notNow("this replica takes a snapshot");
+    if (this.#host.view(question.group)?.installing !== false) return notNow("this replica is installing a snapshot");
     if (terms === undefined || terms.untilMicros < machine.clockMicros) return onlyLeader(shard);
     return { shard: machine, descriptor, terms };
   }
@@ -174,7 +174,7 @@ export class ChangesDoor {
 
   #unread(question: Question, refused: Extract<ReadOutcome, { kind: "refused" }>): ChangesResult {
     if (refused.reason === "no_replica") return this.#elsewhere(question);
-    return notNow("no read point could be had", refused.leaderNode);
+    return notNow("could not obtain a read index", refused.leaderNode);
   }
 }
 
@@ -183,7 +183,7 @@ function notNow(detail: string, leader?: NodeId): ChangesResult {
 }
 
 function onlyLeader({ machine }: ReadyShard): ChangesResult {
-  return notNow("only the shard's leader can prepare for it", machine.leadership.leaderNode);
+  return notNow("only the shard's leader can start or extend its change log", machine.leadership.leaderNode);
 }
 
 /** With keys of its own: a view would keep the whole message that it came in. */

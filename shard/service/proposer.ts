@@ -107,8 +107,8 @@ export class OrderDoor {
   ): void {
     const refuse = (reason: string): void => done({ kind: "refused", reason });
     const shard = this.#shards.get(group);
-    if (shard === undefined) return refuse("there is no replica of it here");
-    if (!shard.machine.leadership.isLeader) return refuse("its leader is not here");
+    if (shard === undefined) return refuse("this node has no replica of the shard");
+    if (!shard.machine.leadership.isLeader) return refuse("this node is not the shard's leader");
     const nothing = order.voidIn(shard);
     if (nothing !== undefined) return done(nothing);
     const command = order.encode();

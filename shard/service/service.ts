@@ -206,7 +206,7 @@ export class ShardService implements StateMachineFactory {
    */
   suggestSplit(group: GroupId, wish: SplitWish & { readonly by: "size" | "load" }): SplitSuggestion {
     const shard = this.#shards.get(group);
-    if (shard === undefined) return { kind: "blocked", reason: "there is no replica of it here" };
+    if (shard === undefined) return { kind: "blocked", reason: "this node has no replica of the shard" };
     const { descriptor, load } = shard;
     return wish.by === "size"
       ? splitBySize(this.#options.engine, descriptor, wish)
@@ -214,7 +214,7 @@ export class ShardService implements StateMachineFactory {
   }
 
   #closedBecause(shard: ShardDescriptor): string | undefined {
-    if (this.#clockBad) return "this node's clock is off";
+    if (this.#clockBad) return "this node's clock is skewed";
     const isAlone = shard.replicas.filter((replica) => replica.role !== "learner").length <= 1;
     return this.#draining && !isAlone ? "this node is draining" : undefined;
   }

@@ -88,7 +88,7 @@ export class ViewDoor extends ReadingDoor<ReadRequest> {
     if (this.#views.size >= viewsMax) {
       const result = {
         kind: "too_busy",
-        detail: `${viewsMax} shards are being read whole on this node`,
+        detail: `${viewsMax} shard snapshots are already open on this node`,
       } as const;
       asker.answer(number, { clockMicros, result }, appendReadRefusal);
       return;

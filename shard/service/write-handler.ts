@@ -101,7 +101,7 @@ export class WriteDoor {
     const giveUp = (): void =>
       this.#refuse(shard, asker, number, {
         kind: "too_busy",
-        detail: "too many bytes of writes are in flight here",
+        detail: "too many bytes of writes are in flight on this node",
       });
     const enter = (): void => {
       if (this.#refused.has(asker, number)) return;
@@ -189,7 +189,7 @@ export class WriteDoor {
     if (room === "enough" || !commandGrows(command) || machine.hasDone(command)) return undefined;
     return room === "none"
       ? { kind: "storage_full" }
-      : { kind: "not_now", detail: "the disk here is nearly full, and another replica takes over" };
+      : { kind: "not_now", detail: "this node's disk is nearly full; leadership is moving to another replica" };
   }
 
   #refusedByNode(command: Uint8Array, descriptor: ShardDescriptor): WriteResult | undefined {
@@ -197,9 +197,9 @@ export class WriteDoor {
     if (closedBecause !== undefined) return { kind: "not_now", detail: closedBecause };
     const { maxValueBytes } = this.#gate.settings();
     if (commandValueBytes(command) > maxValueBytes)
-      return { kind: "bad_command", detail: `a value of more than ${maxValueBytes} bytes` };
+      return { kind: "bad_command", detail: `value is larger than ${maxValueBytes} bytes` };
     if (commandWindow(command) > windowMax)
-      return { kind: "too_busy", detail: "too many writes came after one that still has no answer" };
+      return { kind: "too_busy", detail: "too many writes were sent after one that is still unacknowledged" };
     return undefined;
   }
 }

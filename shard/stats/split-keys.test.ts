@@ -40,7 +40,7 @@ describe("splits by size", () => {
     const suggested = splitBySize(filled(letters), shard, range(8));
     expect(text(suggested)).toEqual(["b", "c"]);
     expect(text(splitBySize(filled([Buffer.from("a")]), shard, range(2)))).toEqual([
-      "the shard has too few keys to part",
+      "the shard has too few keys to split",
     ]);
   });
 
@@ -67,7 +67,7 @@ describe("splits by size", () => {
     const shard = { ...whole, start: slotBoundary(7), end: slotBoundary(8) };
     expect(splitBySize(filled([]), shard, hash(2))).toEqual({
       kind: "blocked",
-      reason: "the shard is one slot already",
+      reason: "the shard has only one slot",
     });
     const last = { ...whole, start: slotBoundary(255) };
     expect(splitBySize(filled([]), last, hash(2)).kind).toBe("blocked");
@@ -83,7 +83,7 @@ describe("splits by load", () => {
   it("are blocked where one key has the load, or there is none", () => {
     const shard = { ...whole, start: Buffer.from("b") };
     const hot = Array<Uint8Array>(9).fill(Buffer.from("b"));
-    expect(text(splitByLoad(hot, shard, range(2)))).toEqual(["the load is on one key, or there is none"]);
+    expect(text(splitByLoad(hot, shard, range(2)))).toEqual(["the shard has no load, or all of it is on one key"]);
     expect(splitByLoad([], shard, range(2)).kind).toBe("blocked");
     expect(splitByLoad([], whole, hash(2)).kind).toBe("blocked");
   });

@@ -36,7 +36,7 @@ export function splitBySize(engine: Engine, shard: ShardDescriptor, wish: SplitW
   const found = sizeQuantiles(engine, shard, wish.ways);
   if (wish.partition === "hash")
     return found.length === 0 ? evenSlots(shard, wish) : rounded(found, shard, wish);
-  return suggestion(found, shard, "the shard has too few keys to part");
+  return suggestion(found, shard, "the shard has too few keys to split");
 }
 
 /** Boundaries between parts that get about equal shares of the sampled requests. */
@@ -51,7 +51,7 @@ export function splitByLoad(
   const found = quantiles(wish.ways).flatMap((share) => keys[Math.floor(share * keys.length)] ?? []);
   return wish.partition === "hash"
     ? rounded(found, shard, wish)
-    : suggestion(found, shard, "the load is on one key, or there is none");
+    : suggestion(found, shard, "the shard has no load, or all of it is on one key");
 }
 
 function blockedBecause(
@@ -60,7 +60,7 @@ function blockedBecause(
 ): SplitSuggestion | undefined {
   if (partition === "range") return undefined;
   const { first, end } = slotsOf(shard, slots);
-  return end - first < 2 ? { kind: "blocked", reason: "the shard is one slot already" } : undefined;
+  return end - first < 2 ? { kind: "blocked", reason: "the shard has only one slot" } : undefined;
 }
 
 function suggestion(
@@ -83,7 +83,7 @@ function rounded(
   { slots }: SplitWish,
 ): SplitSuggestion {
   const boundaries = found.flatMap((key) => boundaryNear(slotAt(key), shard, slots) ?? []);
-  return suggestion(boundaries, shard, "the load is in one slot, or there is none");
+  return suggestion(boundaries, shard, "the shard has no load, or all of it is in one slot");
 }
 
 function evenSlots(shard: ShardDescriptor, { ways, slots }: SplitWish): SplitSuggestion {

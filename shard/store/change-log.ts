@@ -90,13 +90,13 @@ function valueBytesOf(noted: Noted): number {
 /** @throws ProtocolError */
 export function bytesBeforeChunk(chunk: Uint8Array): number {
   if (chunk.length < headBytes || chunk[0] !== format)
-    throw new ProtocolError("a chunk of changes: unknown format");
+    throw new ProtocolError("change log chunk: unknown format");
   return readDouble(chunk, 1);
 }
 
 /** By revision. @throws ProtocolError; keys and values are views */
 export function* changesOfChunk(chunk: Uint8Array): Generator<Change> {
-  const r = new ByteReader(chunk.subarray(headBytes), "a chunk of changes");
+  const r = new ByteReader(chunk.subarray(headBytes), "change log chunk");
   while (r.left > 0) {
     const kind = r.u8();
     const [rowBytes, valueBytes] = [r.u16(), r.u32()];

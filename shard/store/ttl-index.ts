@@ -35,7 +35,7 @@ export function expiryValue(expiresMs: number, mark?: number): Uint8Array {
 export function readExpiryRow(row: Uint8Array, value: Uint8Array): TtlEntry {
   const key = unescapeKey(row.subarray(keyAt))?.key;
   if (key === undefined || (value.length !== plainBytes && value.length !== markedBytes))
-    throw new ProtocolError("a row of a TTL: too short");
+    throw new ProtocolError("TTL index entry: too short");
   return { key, expiresMs: Buffer.from(value.buffer, value.byteOffset, 8).readDoubleBE(0) };
 }
 

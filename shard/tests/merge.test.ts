@@ -82,7 +82,7 @@ describe("a step of a merge is void unless what it expects is so (R6)", () => {
     { what: "a freeze", step: freeze(epoch), want: undefined },
     { what: "a freeze of an older version", step: freeze(older), want: /epoch/ },
     { what: "a freeze of another membership", step: freeze(otherConf), want: /epoch/ },
-    { what: "a second freeze", step: freeze(epoch), isFrozen: true, want: /frozen already/ },
+    { what: "a second freeze", step: freeze(epoch), isFrozen: true, want: /already frozen/ },
     { what: "a merge", step: merge(epoch), want: undefined },
     { what: "a merge into an older version", step: merge(older), want: /epoch/ },
     { what: "a merge into another membership", step: merge(otherConf), want: /epoch/ },

@@ -75,7 +75,7 @@ it("R11: an operation that one node does not know yet is refused before the log,
   const upgrade = new Upgrade();
   expect(upgrade.split()).toMatchObject({
     kind: "refused",
-    reason: expect.stringMatching(/some node is older/),
+    reason: expect.stringMatching(/a node runs an older version/),
   });
   upgrade.cluster.crash(3, "all");
   upgrade.builds.delete(3);

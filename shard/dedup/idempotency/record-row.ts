@@ -48,7 +48,7 @@ export function requestRowOf(command: Uint8Array): Uint8Array {
 /** The id that a row is of. @throws ProtocolError */
 export function idOfRow(row: Uint8Array): Uint8Array {
   const key = unescapeKey(row.subarray(keyAt));
-  if (key === undefined) throw new ProtocolError("a record of a request: its key does not end");
+  if (key === undefined) throw new ProtocolError("idempotency record: unterminated key");
   return row.subarray(keyAt + key.length);
 }
 
@@ -67,8 +67,8 @@ export function encodeRecord({ atMicros, print, answer }: RequestRecord): Uint8A
 
 /** @throws ProtocolError; the answer is a view */
 export function decodeRecord(value: Uint8Array): RequestRecord {
-  const r = new ByteReader(value, "a record of a request");
-  if (r.u8() !== format) throw new ProtocolError("a record of a request: unknown format");
+  const r = new ByteReader(value, "idempotency record");
+  if (r.u8() !== format) throw new ProtocolError("idempotency record: unknown format");
   const atMicros = r.u64();
   const print = { length: r.u32(), checksum: r.u32() };
   return { atMicros, print, answer: r.bytes(r.left) };

@@ -209,7 +209,7 @@ export class Requests {
   /** @throws ProtocolError */
   load(engine: Pick<Engine, "get">): void {
     const value = engine.get("meta", this.#row);
-    const f = value === undefined ? undefined : FieldReader.of(value, "a shard's requests");
+    const f = value === undefined ? undefined : FieldReader.of(value, "idempotency state");
     f?.choice([format]);
     this.#limits =
       f === undefined ? firstRequestLimits : { keepMs: f.integer(1), keepPerShard: f.integer(1) };
@@ -220,7 +220,7 @@ export class Requests {
     this.#dueRows = f?.integer() ?? 0;
     const cutoffMicros = f?.integer() ?? 0;
     this.#window.load(
-      spansOf(f?.list((n) => new FieldReader([n], "a shard's requests").integer()) ?? []),
+      spansOf(f?.list((n) => new FieldReader([n], "idempotency state").integer()) ?? []),
       cutoffMicros,
     );
     this.#isChanged = false;

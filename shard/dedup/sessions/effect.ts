@@ -36,6 +36,6 @@ export function effectOf(kind: number, revision: number, answer: () => Uint8Arra
     case kinds.replayed:
       return { kind: "ran", revision, answer: answer(), replayed: kind === kinds.replayed };
     default:
-      throw new ProtocolError(`a recorded attempt: unknown kind ${kind}`);
+      throw new ProtocolError(`session record: unknown kind ${kind}`);
   }
 }

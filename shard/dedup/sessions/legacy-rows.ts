@@ -32,7 +32,7 @@ export function readFormerRow(row: Uint8Array, value: Uint8Array): FormerRow {
   const sessionAt = keyAt + (unescaped?.length ?? 0);
   const sequenceAt = sessionAt + sessionBytes;
   if (unescaped === undefined || name.length !== sequenceAt + sequenceBytes || value.length < valueBytes)
-    throw new ProtocolError("a former row of an attempt: too short");
+    throw new ProtocolError("legacy session record: too short");
   const fields = Buffer.from(value.buffer, value.byteOffset, value.length);
   return {
     session: name.toString("hex", sessionAt, sequenceAt),
@@ -46,7 +46,7 @@ export function readFormerRow(row: Uint8Array, value: Uint8Array): FormerRow {
 }
 
 function noAnswer(): never {
-  throw new ProtocolError("a former row of an attempt: there were no programs then");
+  throw new ProtocolError("legacy session record: cannot hold a transaction");
 }
 
 /** One slice. @returns whether more may be left */

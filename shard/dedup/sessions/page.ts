@@ -51,7 +51,7 @@ export class Page {
 
   #answerOf(sequence: number): Uint8Array {
     const answer = this.#answers?.get(sequence);
-    invariant(answer !== undefined, "what a program came to is kept for as long as a copy may ask for it");
+    invariant(answer !== undefined, "a transaction's response is kept while a retry may need it");
     return answer;
   }
 
@@ -130,8 +130,8 @@ export function decodePage(
   const numberAt = row.length - numberBytes;
   const number = Buffer.from(row.buffer, row.byteOffset, row.length).readUIntBE(numberAt, numberBytes);
   const page = new Page(row, number);
-  const r = new ByteReader(value, "recorded attempts");
-  if (r.u8() !== format) throw new ProtocolError("recorded attempts: unknown format");
+  const r = new ByteReader(value, "session page");
+  if (r.u8() !== format) throw new ProtocolError("session page: unknown format");
   page.mark = r.u64();
   page.latestMicros = r.u64();
   while (r.left > 0) {
