@@ -1,5 +1,5 @@
 /**
- * One shard's state machine and the node's service in front of it: see README.md.
+ * The state machine of a shard, and the service that handles requests for a node's shards. See README.md.
  * @module
  */
 export { decodeEntry, encodeEntry, stampMicrosMax } from "./apply/entry.ts";

@@ -28,21 +28,21 @@ import type { ShardState } from "./shard-state.ts";
 import { applySplit } from "./split.ts";
 import { applyWrite } from "./write.ts";
 
-/** Of a merge: proposed by the shard's node, on placement's order. */
+/** Merge steps are proposed by the shard's leader at placement's request. */
 const mergeStep = { read: decodeMergeStep, apply: applyMergeStep } satisfies Partial<LogCommand<MergeStep>>;
 
 /** The cluster version that introduced the expiry watermark. */
 export const watermarkSince = 5;
 
-/** A frozen shard changes nothing. */
+/** Has no effect on a frozen shard. */
 function limitRequests(shard: ShardState, limits: RequestLimits): FloorResult {
   if (shard.frozen === undefined) shard.requests.limit(limits, shard.clockMicros);
   return { clockMicros: shard.clockMicros };
 }
 
 /**
- * Everything that may stand in a shard's log. A new operation is a new line, with the next cluster version: it will
- * not be proposed before every node knows it (R11).
+ * Every command that a shard's log may contain. A new command takes the next cluster version, so it is not proposed
+ * until every node supports it (R11).
  */
 export const logCommands: readonly LogCommand[] = [
   { tag: operationTags.put, name: "put", since: 1, read: checkedCommand, apply: applyWrite },

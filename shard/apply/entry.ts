@@ -1,26 +1,26 @@
 import { ByteWriter, FieldReader, ProtocolError, readU32, readU64 } from "#proto";
 
-/** R25: a stamp beyond this (the year 2112) is a broken clock's. */
+/** A later timestamp (after the year 2112) comes from a broken clock (R25). */
 export const stampMicrosMax: number = 2 ** 52;
 
-/** The commands of one turn and the leader's clock at their joining, in µs. */
+/** The commands proposed in one turn, and the leader's wall clock at that time, in µs. */
 export interface ShardEntry {
   readonly stampMicros: number;
   readonly commands: readonly Uint8Array[];
 }
 
-/** `u8 format | u64 stamp`, then each command: `u32 length | bytes`; little-endian. */
+/** `u8 format | u64 timestamp`, then for each command `u32 length | bytes`; little-endian. */
 const format = 2;
 const headBytes = 9;
 const lengthBytes = 4;
-/** What entries of older logs begin with: a MessagePack array of three. */
+/** The first byte of a legacy entry, which is a MessagePack array of three elements. */
 const formerFormat = 0x93;
 
 const writer = new ByteWriter();
 
 export function encodeEntry({ stampMicros, commands }: ShardEntry): Uint8Array {
   writer.u8(format);
-  // What a wild clock says must still be read everywhere; apply refuses it by `stampMicrosMax`.
+  // Even a broken clock's timestamp must decode on every replica; apply then rejects the commands.
   writer.u64(Math.min(Math.max(0, Math.floor(stampMicros)), Number.MAX_SAFE_INTEGER));
   for (const command of commands) {
     writer.u32(command.length);
@@ -29,7 +29,7 @@ export function encodeEntry({ stampMicros, commands }: ShardEntry): Uint8Array {
   return writer.take();
 }
 
-/** @throws ProtocolError; commands are views into `data` */
+/** The returned commands are views into `data`. @throws ProtocolError */
 export function decodeEntry(data: Uint8Array): ShardEntry {
   if (data[0] === formerFormat) return decodeFormerEntry(data);
   const stampMicros = readU64(data, 1);

@@ -2,10 +2,10 @@ import { decodeConfContext, replicasOfConf, type ShardDescriptor } from "#proto"
 import type { ConfChange, ConfState } from "#raft/core";
 
 /**
- * The descriptor under the new configuration. Undefined voids the change: it expected another epoch (R6), or
- * brings in a replica whose node nobody knows. Leaving a joint configuration expects nothing, since Raft
- * itself proposes it.
- * @throws ProtocolError when the change's context does not decode (R11)
+ * Returns the descriptor under the new configuration, or undefined if the change is void: it expects another epoch
+ * (R6), or adds a replica whose node is unknown. Leaving a joint configuration has no expected epoch, because Raft
+ * proposes it.
+ * @throws ProtocolError if the change's context does not decode (R11)
  */
 export function withConfiguration(
   descriptor: ShardDescriptor,

@@ -15,8 +15,8 @@ import type { ShardState } from "./shard-state.ts";
 type StepOf<K extends MergeStep["kind"]> = Extract<MergeStep, { kind: K }>;
 
 /**
- * Why this step of a merge changes nothing here; undefined: it does. Decided at apply, of the step, the
- * descriptor and whether the shard is frozen, so alike on every replica (R6).
+ * Returns the reason why a merge step is void, or undefined if it takes effect. The result depends only on the
+ * arguments, so it is the same on every replica (R6).
  */
 export function mergeProblem(
   step: MergeStep,
@@ -48,12 +48,12 @@ function epochProblem(
     : `it is at epoch ${epoch.version}.${epoch.confVersion}, not ${expected.version}.${expected.confVersion}`;
 }
 
-/** A replica that is no voter may lack what the freeze waits for. */
+/** A non-voter may lack entries that the freeze waits for. */
 function membersProblem({ replicas }: ShardDescriptor): string | undefined {
   return replicas.every(({ role }) => role === "voter") ? undefined : "its membership is changing";
 }
 
-/** Can these two be one? Of the same keyspace, side by side, on the same nodes. */
+/** Two shards can merge only if they are adjacent in one keyspace and on the same nodes. */
 export function neighbourProblem(source: ShardDescriptor, target: ShardDescriptor): string | undefined {
   if (!areNeighbours(source, target)) return `shard ${source.id} is not its neighbour`;
   if (membersProblem(source) !== undefined || !areOnSameNodes(source, target))
@@ -61,10 +61,10 @@ export function neighbourProblem(source: ShardDescriptor, target: ShardDescripto
   return undefined;
 }
 
-/** One step of a merge: void, or it takes effect (R6). */
+/** Applies one step of a merge (R6). */
 export function applyMergeStep(shard: ShardState, step: MergeStep, at: Applying): MergeApplied {
   const merge = stepOf(shard, step, at);
-  // A merge lifts the clock.
+  // Read the clock afterwards, because a merge advances it.
   return { clockMicros: shard.clockMicros, merge };
 }
 
@@ -81,12 +81,12 @@ function stepOf(shard: ShardState, step: MergeStep, at: Applying): MergeResult {
   return { kind: "done", shard: shard.present };
 }
 
-/** The same range and members, a version later: whatever expects an earlier one is void. */
+/** Increments the version, which voids every command that expects an earlier one. */
 function movedOn(shard: ShardDescriptor): ShardDescriptor {
   return { ...shard, epoch: { ...shard.epoch, version: shard.epoch.version + 1 } };
 }
 
-/** The source's rows are here already and become this shard's; its replica here ends (R23, R25). */
+/** Takes over the source's rows in place and ends its replica on this node (R23, R25). */
 function mergeSource(
   shard: ShardState,
   step: StepOf<"merge">,

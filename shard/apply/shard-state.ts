@@ -28,27 +28,27 @@ import {
   stateRow,
 } from "../store/state-rows.ts";
 
-/** Of those that have ended here so many are named, so that a replica left of one gives way to a snapshot. */
+/** How many ids of merged shards are kept. A snapshot may overwrite a leftover replica of one of them. */
 const takenOverMax = 1_024;
-/** How often what nobody will ask for is looked for, by the shard's own clock: about a minute, µs. */
+/** How often old deduplication records are pruned: about a minute of the shard's clock, in µs. */
 const forgetEveryMicros = 2 ** 26;
 
-/** Finds the shard of this node that holds a key, if any: to be named in refusals. */
+/** Finds the local shard that holds a key, so that a rejection can name it. */
 export type Locate = (keyspace: number, key: Uint8Array) => ShardDescriptor | undefined;
 
-/** Told, as entries are applied, of what is to expire (R26). */
+/** Receives TTL events while entries are applied (R26). */
 export interface TtlObserver {
-  /** A key has a TTL that ends then, wall clock in ms since 1970. */
+  /** A key's TTL now ends at `expiresMs`, wall clock in ms since 1970. */
   ttlSet(group: GroupId, key: Uint8Array, expiresMs: number): void;
-  /** Keys of another shard have come, some perhaps with a TTL. */
+  /** A merge has added keys, which may have TTLs. */
   keysCame(group: GroupId): void;
   /** The watermark may hide rows that are still to be deleted. */
   watermarkRaised(group: GroupId): void;
 }
 
 /**
- * What a shard knows of itself, apart from the users' rows. Entries alone change it, alike on every replica (R38).
- * The clock and the attempts, which nearly every entry changes, are written by `checkpoint`; the rest at once.
+ * A shard's replicated state, apart from user rows. Only log entries change it, identically on every replica (R38). The
+ * clock and the sessions change with almost every entry and are written by `checkpoint`; the rest is written at once.
  */
 export class ShardState {
   readonly group: GroupId;
@@ -62,13 +62,13 @@ export class ShardState {
   #descriptor: ShardDescriptor | undefined;
   #frozen: Frozen | undefined;
   #takenOver: readonly GroupId[] = [];
-  /** What the last split made: named in refusals, and not yet open while the turn that applied it lasts. */
+  /** The children of the last split. Rejections name them, because they are not open until the turn ends. */
   #children: readonly ShardDescriptor[] = [];
   #watermarkMs = 0;
   #clockMicros = 0;
   /**
-   * A put leaves the clock's new reading as a revision among the attempts; only where it moved without one it has
-   * to be written: the clock is the highest of all these.
+   * Whether the clock equals a revision in a session record. On load the clock is the maximum of those revisions and
+   * the clock row, so the row is written only when the clock has moved without such a record.
    */
   #isClockOnRecord = true;
   #unrecordedMicros = 0;
@@ -90,23 +90,23 @@ export class ShardState {
     this.#clockRow = stateRow(group, stateParts.clock);
   }
 
-  /** Undefined until the first rows or a snapshot have come. */
+  /** Undefined until the replica is initialised, by its initial rows or a snapshot. */
   get descriptor(): ShardDescriptor | undefined {
     return this.#descriptor;
   }
 
-  /** The descriptor of a shard that applies something. */
+  /** The descriptor of a replica that is known to be initialised. */
   get present(): ShardDescriptor {
     invariant(this.#descriptor !== undefined, "a shard is initialised before it applies an entry");
     return this.#descriptor;
   }
 
-  /** The last stamp, µs: what deadlines and revisions are measured by. */
+  /** The last timestamp issued, in µs. Revisions and deadlines are readings of this clock. */
   get clockMicros(): number {
     return this.#clockMicros;
   }
 
-  /** Set while the shard stands still, to be taken over by a neighbour. */
+  /** Set while the shard is frozen as the source of a merge. */
   get frozen(): Frozen | undefined {
     return this.#frozen;
   }
@@ -129,7 +129,7 @@ export class ShardState {
     putWatermark(tx, this.group, 0);
   }
 
-  /** Shards that have ended in this one. */
+  /** The shards that were merged into this one. */
   takenOver(): readonly GroupId[] {
     return this.#takenOver;
   }
@@ -139,16 +139,16 @@ export class ShardState {
     return keyspace === shard.keyspace && inRange(key, shard.start, shard.end);
   }
 
-  /** What a command would meet now: undefined when this shard holds the key in that version. */
+  /** Returns undefined if this shard serves the key at `version`; otherwise the descriptors that the caller needs. */
   mismatch(version: number, keyspace: number, key: Uint8Array): readonly ShardDescriptor[] | undefined {
     const shard = this.present;
     if (!this.holds(keyspace, key)) return [shard, ...this.#holderOf(keyspace, key)];
-    // Whether its keys are another's by now, this shard cannot know: whoever asks is to ask again.
+    // A frozen shard cannot know whether the merge has happened, so the caller must retry.
     if (this.#frozen !== undefined) return [shard];
     return version === shard.epoch.version ? undefined : [shard];
   }
 
-  /** So that a router heals in one step: what is open here knows best, else what the last split said. */
+  /** Names the key's holder, so that a router corrects its cache in one step. An open replica has the newest data. */
   #holderOf(keyspace: number, key: Uint8Array): readonly ShardDescriptor[] {
     const holder =
       this.#locate(keyspace, key) ??
@@ -157,28 +157,27 @@ export class ShardState {
   }
 
   /**
-   * Every command draws a stamp of its own, above the last (R25), whatever becomes of it: so an idle shard's clock
-   * moves on too. A frozen one's stands: it is what the target's is lifted above.
+   * Advances the clock strictly, to at least the entry's timestamp (R25). Every command does so, even a rejected one. A
+   * frozen shard's clock stops, because the merge target continues from it.
    */
   drawStamp(entryMicros: number): void {
     if (this.#frozen === undefined) this.#moveClock(Math.max(entryMicros, this.#clockMicros + 1));
   }
 
-  /** An attempt is let through, and this has come of it (R22). */
+  /** Records the result of an evaluated write, for retries (R22). */
   record(attempt: Attempt, keyHash: number, effect: Effect): void {
     this.attempts.record(attempt, keyHash, effect);
     this.#isClockOnRecord = effect.revision === this.#clockMicros;
   }
 
-  /** Range, epoch and members from here on. */
   become(descriptor: ShardDescriptor, tx: RowWriter): void {
     putDescriptor(tx, descriptor);
     this.#descriptor = descriptor;
   }
 
   /**
-   * `children` have the keys that `parent` lacks: their rows stay where they are (R23).
-   * @returns writes what a child knows of its keys' history
+   * Shrinks this shard to `parent`. The rows of the other keys stay in place and now belong to `children` (R23).
+   * @returns a function that writes a child's initial history state
    */
   part(
     parent: ShardDescriptor,
@@ -190,19 +189,19 @@ export class ShardState {
     return this.history.part(parent, this.#clockMicros, tx);
   }
 
-  /** Somebody follows its keys. One that stands still changes nothing. */
+  /** Starts or extends the change log for watchers. Has no effect on a frozen shard. */
   keepHistory(how: KeepHistory, tx: RowWriter): void {
     if (this.#frozen === undefined) this.history.keep(how, this.present, this.#clockMicros, tx);
   }
 
-  /** Stands still from here on, or no more. */
+  /** Freezes the shard, or thaws it if `frozen` is undefined. */
   setFrozen(frozen: Frozen | undefined, tx: RowWriter): void {
     putFrozen(tx, this.group, frozen);
     this.#frozen = frozen;
     this.history.callAttention();
   }
 
-  /** Is `merged` from here on, with all that `source` knows, whose rows are here already (R23, R25). */
+  /** Becomes `merged` and takes over the state of `source`, whose user rows are already in place (R23, R25). */
   takeOver(source: ShardState, merged: ShardDescriptor, tx: RowWriter): void {
     this.become(merged, tx);
     this.attempts.takeOver(source.attempts);
@@ -226,7 +225,7 @@ export class ShardState {
     this.requests.checkpoint(tx);
   }
 
-  /** Reads the rows anew. @throws ProtocolError */
+  /** Reloads the state from the engine. @throws ProtocolError */
   load(): void {
     const { group } = this;
     const engine = this.#engine;

@@ -17,21 +17,21 @@ import { initialRows, putWatermark, type RowsCopy, type RowWriter } from "../sto
 import type { Applying, SplitApplied, SplitResult } from "./command.ts";
 import type { ShardState } from "./shard-state.ts";
 
-/** Bytes of a boundary between two slots. */
+/** Length of a boundary in a hash keyspace. */
 const slotBytes = 2;
-/** Children of one split, at most: each costs every replica an opening in one turn. */
+/** Limits the children of one split, because every replica opens them all in one turn. */
 const childrenMax = 64;
 
 /**
- * Why `parent` cannot be split so; undefined: it can. Asked before proposing and again at apply, where it
- * decides alone: of command and descriptor only, so alike on every replica (R6).
+ * Returns the reason why the split is void, or undefined if it is valid. Called before proposing and again at apply.
+ * The result depends only on the arguments, so it is the same on every replica (R6).
  */
 export function splitProblem(command: SplitCommand, parent: ShardDescriptor): string | undefined {
   const { expected, boundaries, children } = command;
   const { version, confVersion } = parent.epoch;
   if (!isSameEpoch(expected, parent.epoch))
     return `the shard is at epoch ${version}.${confVersion}, not ${expected.version}.${expected.confVersion}`;
-  // The halves of a joint configuration would have to be split too, and left by each child on its own.
+  // Otherwise each child would inherit the joint configuration and have to leave it on its own.
   if (parent.replicas.some(({ role }) => role === "incoming" || role === "outgoing"))
     return "the shard's membership is changing";
   if (children.length === 0 || children.length > childrenMax || children.length !== boundaries.length)
@@ -68,7 +68,7 @@ function idProblem(children: readonly SplitChild[], parent: ShardDescriptor): st
   return undefined;
 }
 
-/** The users' rows stay where they are, and from here on some of them are the children's (R5, R6). */
+/** Splits the shard. User rows stay in place and only change their owner (R5, R6). */
 export function applySplit(shard: ShardState, command: SplitCommand, at: Applying): SplitApplied {
   return { clockMicros: shard.clockMicros, split: split(shard, command, at) };
 }
@@ -95,9 +95,9 @@ function replicaHere(child: SplitChild | undefined, here: ReplicaId): ReplicaId 
 }
 
 /**
- * A child as the host is to write it beside the parent's change (R5). Its data is here already: it lies by key, not
- * by shard. Its clock goes on from the parent's (R25), so that neither revisions nor deadlines ever go back; and it
- * knows all that the parent knows of attempts and requests: which of them were on its keys, nobody has kept (R23).
+ * Builds a child's initial state, which the host writes in the parent's batch (R5). The child's clock continues from
+ * the parent's, so revisions and deadlines never go back (R25). It inherits all of the parent's deduplication state,
+ * which is not kept by key (R23).
  */
 function initOf(
   child: ShardDescriptor,

@@ -25,7 +25,7 @@ import { type Locate, ShardState, type TtlObserver } from "./shard-state.ts";
 const formerNodesMax = 16;
 const noChildren: readonly ChildInit[] = [];
 
-/** Entries kept that were read and are not applied yet: more are read again. */
+/** Limits the cache of entries that are decoded but not yet applied. Further entries are decoded again. */
 const unappliedMax = 64;
 
 interface ReadCommand {
@@ -39,34 +39,33 @@ interface ReadEntry {
   readonly commands: readonly ReadCommand[];
 }
 
-/** Log commands by their tags. */
+/** Log commands, indexed by tag. */
 export type CommandTable = readonly (LogCommand | undefined)[];
 const knownCommands: CommandTable = byTag(logCommands);
 
-/** What the node's side of the shard wants to hear of. */
+/** Receives a state machine's events on behalf of the node. */
 export interface ShardObserver extends TtlObserver {
   leadershipChanged(machine: ShardStateMachine, view: GroupView): void;
-  /** Whoever follows its keys has something to be told once the turn is over. */
+  /** The shard has something to report to watchers after this turn. */
   hasNews?(machine: ShardStateMachine): void;
   closed(machine: ShardStateMachine): void;
 }
 
 export interface ShardMachineOptions {
   readonly group: GroupId;
-  /** This replica's own id. */
   readonly replica: ReplicaId;
   readonly engine: Engine;
-  /** The leader's stamps come from its wall clock, never from messages (R25). */
+  /** A leader's timestamps come from its own wall clock, never from messages (R25). */
   readonly clock: Clock;
   readonly observer?: ShardObserver;
   readonly locate?: Locate;
-  /** Another shard's state here: what a merge takes over. */
+  /** Returns the state of another shard on this node, for a merge. */
   readonly sibling?: (group: GroupId) => ShardState | undefined;
-  /** What this version knows of what may stand in the log. */
+  /** The log commands that this build supports. */
   readonly commands?: CommandTable;
 }
 
-/** Who leads, as of the last turn that changed it. */
+/** The leader, as of the last turn that changed it. */
 export interface Leadership {
   readonly isLeader: boolean;
   readonly term: number;
@@ -74,8 +73,8 @@ export interface Leadership {
 }
 
 /**
- * The state machine of one shard, as the host drives it. What a command does is in `logCommands`; this class reads
- * entries, hands them on, and knows who leads and where the replicas are.
+ * The Raft state machine of one shard. It decodes entries, dispatches their commands through `logCommands`, and tracks
+ * the leader and the nodes of the replicas.
  */
 export class ShardStateMachine extends ShardState implements StateMachine {
   readonly #replica: ReplicaId;
@@ -87,9 +86,9 @@ export class ShardStateMachine extends ShardState implements StateMachine {
   #leadership: Leadership = { isLeader: false, term: 0 };
   #childInits: ChildInit[] = [];
   #appliedBytes = 0;
-  /** What `reads` has read, in that order: `apply` need not do so again. */
+  /** Entries that were decoded on receipt, in order, so that `apply` need not decode them again. */
   #unapplied: ReadEntry[] = [];
-  /** Nodes of replicas that were removed: they must still be told so for a while (R10). */
+  /** The nodes of removed replicas, which must still be notified of their removal (R10). */
   readonly #formerNodes: Map<ReplicaId, NodeId> = new Map();
 
   constructor(options: ShardMachineOptions) {
@@ -106,7 +105,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
     return this.#leadership;
   }
 
-  /** Of the entries applied since this replica was opened. */
+  /** Bytes of entries applied since this replica was opened. */
   get appliedBytes(): number {
     return this.#appliedBytes;
   }
@@ -115,7 +114,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
     return encodeEntry({ stampMicros: this.#clock.wallMicros(), commands });
   }
 
-  /** @throws InvariantError for what cannot be read: skipping it would part this replica from the others (R11) */
+  /** @throws InvariantError if the entry does not decode; skipping it would make this replica diverge (R11) */
   apply(entry: Entry, tx: OverlayBatch, takeOver?: TakeOver): readonly CommandResult[] {
     this.#appliedBytes += entry.data.length;
     try {
@@ -153,12 +152,12 @@ export class ShardStateMachine extends ShardState implements StateMachine {
     }
   }
 
-  /** Has anything been done here under the id of `command`? Then it asks for an answer, and for no room. */
+  /** Whether the command's idempotency key has a record. Replaying it needs no disk space. */
   hasDone(command: Uint8Array): boolean {
     return commandId(command).length > 0 && this.#engine.get("meta", requestRowOf(command)) !== undefined;
   }
 
-  /** Why `command` must not be proposed in a cluster of this version: some node would stop at it (R11). */
+  /** Returns the reason why `command` must not be proposed at this cluster version, if any (R11). */
   tooNewBecause(command: Uint8Array, clusterVersion: number): string | undefined {
     const known = this.#commands[commandTag(command)];
     const isLatest = clusterVersion >= supportedClusterVersion;
@@ -168,7 +167,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
     return `${name} needs ${since === undefined ? "a later cluster version" : `cluster version ${since}`}, and the cluster is at ${clusterVersion}: a node runs an older version`;
   }
 
-  /** Those read before it came twice or were replaced: they go too. */
+  /** Also drops earlier cached entries, which were duplicates or have been overwritten. */
   #takeUnapplied(data: Uint8Array): ReadEntry | undefined {
     let taken: ReadEntry | undefined;
     for (let at = this.#unapplied.findIndex((read) => read.data === data); at >= 0; at--)
@@ -217,7 +216,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
 
   applyConfChange(_entry: Entry, change: ConfChange, conf: ConfState, tx: OverlayBatch): boolean {
     const before = this.present;
-    // The freeze waits for all of these replicas: no other may come, none may go.
+    // The merge waits for exactly these replicas, so the membership must not change.
     if (this.frozen !== undefined) return false;
     const after = withConfiguration(before, change, conf);
     if (after === undefined) return false;
@@ -249,7 +248,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
     this.#observer?.closed(this);
   }
 
-  /** Over all rows that entries alone decide, which its history's are not: equal on replicas that have applied the same (R38). */
+  /** Hashes all rows except the change log. Replicas that have applied the same entries have the same hash (R38). */
   stateHash(): string {
     return hashRows(
       this.#engine,
@@ -257,7 +256,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
     );
   }
 
-  /** Rows and bytes of the users' keys, roughly. */
+  /** Estimates the bytes and the number of user keys. */
   approximateSize(): { readonly bytes: number; readonly keys: number } {
     if (this.descriptor === undefined) return { bytes: 0, keys: 0 };
     return estimateSize(this.#engine, this.descriptor);

@@ -1,19 +1,19 @@
 import type { GroupId } from "#proto";
 import type { Cancel, Clock } from "#runtime";
 
-/** What waits for a shard to change. */
+/** A long poll that waits for a shard to change. */
 export interface Waiter {
   readonly group: GroupId;
-  /** Monotonic ms: it is answered then, whatever has happened. */
+  /** The deadline, in monotonic ms. */
   readonly endMs: number;
-  /** Kept in memory for it. */
+  /** The memory that it holds. */
   readonly bytes: number;
 }
 
-/** Ends are looked for so often at most, so that those close together share a look. */
+/** The minimum timer delay, so that nearby deadlines share one firing. */
 const leastRestMs = 20;
 
-/** Questions that nothing can be said to yet, by shard. One timer serves them all. */
+/** The long polls that wait on this node, by shard. One timer serves all their deadlines. */
 export class Waiting<W extends Waiter> {
   readonly #clock: Clock;
   readonly #end: (waiter: W) => void;
@@ -21,7 +21,7 @@ export class Waiting<W extends Waiter> {
   #bytes = 0;
   #timer: { readonly atMs: number; readonly cancel: Cancel } | undefined;
 
-  /** @param end - its time is over; it waits no more */
+  /** @param onDeadline - receives a poll that was removed at its deadline */
   constructor(clock: Clock, end: (waiter: W) => void) {
     this.#clock = clock;
     this.#end = end;
@@ -43,7 +43,7 @@ export class Waiting<W extends Waiter> {
     this.#wakeAt(waiter.endMs);
   }
 
-  /** All that wait for a shard; they wait no more. */
+  /** Removes and returns all polls of a shard. */
   take(group: GroupId): readonly W[] {
     const taken = [...(this.#groups.get(group) ?? [])];
     this.#groups.delete(group);

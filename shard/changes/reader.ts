@@ -10,24 +10,23 @@ import type { ShardState } from "../apply/shard-state.ts";
 import { covers, placeIn, type Terms } from "../history/retention.ts";
 import { changesOfChunk } from "../store/change-log.ts";
 
-/** Read for one answer at most, whether or not it is told (R13). */
+/** Limits the bytes read for one response, including changes that are filtered out (R13). */
 const readBytesMax = 2 ** 20;
-/** Of a change in an answer, beside its key, value and content type. */
+/** Size of a change in a response, without its key, value and content type. */
 const changeBytes = 16;
 
-/** A shard that keeps its changes, as it stands applied. */
+/** The applied state of a shard that retains its changes. */
 export interface Kept<State extends ShardState = ShardState> {
   readonly shard: State;
   readonly descriptor: ShardDescriptor;
   readonly terms: Terms;
 }
 
-/** What a shard says when it does not tell changes. */
 export type Refusal = Exclude<ChangesResult, { kind: "changes" }>;
 
 /**
- * The revision of this shard behind which a question goes on, or who else is to be asked. What the shard held is looked
- * at as of that position: of a range that a split has given away it tells all from before.
+ * Returns the revision of this shard after which a request continues, or a rejection. The shard's range is taken as of
+ * that position, so a parent still serves the changes from before a split for the keys that it gave away.
  */
 export function placeOf(kept: Kept, request: ChangesRequest, after: Position): number | Refusal {
   const { shard, terms } = kept;
@@ -38,20 +37,20 @@ export function placeOf(kept: Kept, request: ChangesRequest, after: Position): n
   return elsewhere(kept, request, span === undefined);
 }
 
-/** @param isEarlier - the position is before all that this shard has kept */
+/** @param isEarlier - the position precedes this shard's retained history */
 function elsewhere({ shard, descriptor, terms }: Kept, request: ChangesRequest, isEarlier: boolean): Refusal {
   const { origin, spans } = terms;
   const [first] = spans;
   if (isEarlier && origin !== undefined && first !== undefined && covers(first, request))
     return { kind: "before", ...origin };
   const isHeld = descriptor.keyspace === request.keyspace && covers(descriptor, request);
-  // Asked about the time before a split, this shard is the only one to know.
+  // No other shard has the changes from before a split.
   if (isHeld || request.until !== undefined)
     return { kind: "compacted", since: (isEarlier ? first : spans.at(-1))?.from ?? shard.clockMicros };
   return holders(shard, descriptor, request);
 }
 
-/** Of a range that is not this shard's, or not all of it. */
+/** Rejects a range that this shard does not hold completely. */
 function holders(shard: ShardState, own: ShardDescriptor, request: ChangesRequest): Refusal {
   if (request.version > own.epoch.version)
     return { kind: "not_now", detail: "this replica has not yet applied a split or merge" };
@@ -60,19 +59,19 @@ function holders(shard: ShardState, own: ShardDescriptor, request: ChangesReques
   return { kind: "epoch_mismatch", current: shard.mismatch(version, keyspace, missing) ?? [own] };
 }
 
-/** What is told, and how it goes on. */
+/** The changes for one response. */
 export interface Reading {
   readonly changes: readonly Change[];
-  /** All up to here is told, or was none of the range's. */
+  /** Every change in the range up to this revision has been returned. */
   readonly upTo: number;
   readonly more: boolean;
-  /** Nothing further will come from this shard, as things are. */
+  /** This shard will have no further changes for the request. */
   readonly isLast: boolean;
 }
 
 /**
- * Changes of the range behind `place`.
- * @param nowMicros - by which the window's length is held: rows that should have gone may still be there
+ * Reads the range's changes after revision `after`.
+ * @param nowMicros - enforces the retention time, because older chunks may not be deleted yet
  */
 export function readOn(
   { shard, terms }: Kept,
@@ -104,13 +103,13 @@ export function readOn(
   return taken.reading(Math.max(place, end), false);
 }
 
-/** Up to where this shard has all changes of the range: till it gives some of it away, or to where they are wanted. */
+/** The last revision to read: where the shard gave away part of the range, or the request's `until`. */
 function boundOf({ spans }: Terms, request: ChangesRequest, place: number): number {
   const given = spans.find((span) => span.from > place && !covers(span, request));
   return Math.min(given?.from ?? Number.POSITIVE_INFINITY, request.until ?? Number.POSITIVE_INFINITY);
 }
 
-/** The changes of an answer. */
+/** Collects the changes for one response. */
 class Taken {
   readonly #request: ChangesRequest;
   readonly #bound: number;
@@ -122,7 +121,7 @@ class Taken {
     this.#bound = bound;
   }
 
-  /** @returns false when there is no room for it; one always has */
+  /** @returns false if the response is full. The first change always fits. */
   take(change: Change): boolean {
     const { start, end, values, maxBytes } = this.#request;
     if (!inRange(change.key, start, end)) return true;

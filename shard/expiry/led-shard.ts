@@ -5,14 +5,14 @@ import { expiriesRange } from "../store/owned-rows.ts";
 import { indexedExpiryMs, scanTtlIndex } from "../store/ttl-index.ts";
 import { Upcoming } from "./upcoming.ts";
 
-/** Keys of one command: what `apply` does in a few ms, so that no turn stands still (R13). */
+/** Keys per `expire` command. Applying them takes a few ms, so no turn stalls (R13). */
 const keysMax = 256;
-/** Rows read at once, at most. */
+/** Limits of one read of the TTL index. */
 const sliceRows = 1_024;
 const sliceBytes = 2 ** 20;
 /** Deletion that lags by more than this is covered by the watermark. Longer than the sweeper's period. */
 const lagMsMax = 300;
-/** Least time between two raises of a shard's watermark. */
+/** Minimum time between two raises of a shard's watermark. */
 const raiseEveryMs = 200;
 
 /** Proposes commands to the log of a shard led here. `done` receives undefined if a command may not have been applied. */
@@ -23,7 +23,7 @@ export interface ExpiryLog {
   watermark(group: GroupId, command: WatermarkCommand, done: (clockMicros: number | undefined) => void): void;
 }
 
-/** What a piece of work has left: `more` at once, something for `later`, or `nothing` until a TTL is set. */
+/** The work that remains: `more` now, some `later`, or `nothing` until a TTL is set. */
 export type Left = "more" | "later" | "nothing";
 
 interface Raise {
@@ -41,7 +41,7 @@ export class LedShard {
   readonly #engine: Pick<Engine, "get" | "scan">;
   readonly #log: ExpiryLog;
   readonly #upcoming = new Upcoming();
-  /** Rows not read yet: they may have expiries that memory lacks. */
+  /** The unread part of the TTL index, which may have expiries that `#upcoming` lacks. */
   #unread: Range | undefined;
   #unreadSinceMs: number | undefined;
   #isUnderWay = false;
@@ -71,7 +71,7 @@ export class LedShard {
     return this.#hasInheritedEntries || this.#unread !== undefined;
   }
 
-  /** Keys may have come of which nothing was told. */
+  /** Restarts the scan of the TTL index. */
   readAgain(): void {
     this.#upcoming.beginAnew();
     this.#unread = expiriesRange(this.#machine.present);
@@ -113,12 +113,12 @@ export class LedShard {
   }
 
   /**
-   * Does one piece: a command with what is due, or a slice of the rows.
-   * @param done - runs when a command under way is decided; says whether it was applied
+   * Does one unit of work: proposes the deletion of due keys, or reads a slice of the TTL index.
+   * @param done - receives the number of deleted keys, or undefined if the command may not have been applied
    */
   work(nowMs: number, done: (expired: number | undefined) => void): Left {
     const { group, frozen, present, watermarkMs } = this.#machine;
-    // A frozen shard changes nothing; it thaws, or its keys become another's.
+    // A frozen shard applies nothing until it thaws or is merged.
     if (this.#isUnderWay || frozen !== undefined) return "later";
     // An earlier leader's clock may have been ahead of this one.
     const dueMs = Math.max(nowMs, watermarkMs);
@@ -150,8 +150,8 @@ export class LedShard {
   }
 
   /**
-   * As their rows say: a key leaves memory only when its row has gone or says another time, so nothing has to be known
-   * of what became of a command.
+   * Checks candidates against the TTL index. A key leaves memory only when its entry is deleted or has another time, so
+   * the outcome of a proposal need not be known.
    */
   #stillDue(names: readonly string[], keyspace: number, nowMs: number): readonly Expired[] {
     const due: Expired[] = [];

@@ -5,33 +5,33 @@ import type { Engine } from "#storage";
 import type { ShardObserver, ShardStateMachine } from "../apply/state-machine.ts";
 import { type ExpiryLog, LedShard } from "./led-shard.ts";
 
-/** So much later a key may go than its TTL says; and how long a jump of the clock can stay unseen. */
+/** The polling period. It bounds how late a deletion starts, and how long a clock jump goes unnoticed. */
 const lookEveryMs = 250;
-/** In one go, before others have their turn (R13); of a thread that does nothing else, such slices take a quarter. */
+/** Length of one work slice (R13). Three times as much idle time follows, so expiry uses a quarter of the thread. */
 const sliceMs = 2;
 const restsPerWork = 3;
-/** A wall clock that goes further ahead than time itself, at once, has jumped. */
+/** The wall clock has jumped if it gains this much on the monotonic clock between two readings. */
 const jumpMs = 500;
-/** By then placement has said whether the clock that jumped is the right one (R25). */
+/** The time that placement needs to decide whether a clock that jumped is correct (R25). */
 const doubtMs = 3_000;
 
 /**
- * Proposes that keys past their TTL go, for all shards led here (R26). One timer for the node, and none while no shard
- * led here has a TTL; shards sleep until something is due.
+ * Proposes the deletion of expired keys for all shards that this node leads (R26). It uses one timer, and none while no
+ * such shard has a TTL. Shards stay quiesced until a key is due.
  */
 export class ExpirySweeper implements ShardObserver {
   readonly #engine: Pick<Engine, "get" | "scan">;
   readonly #clock: Clock;
   readonly #log: ExpiryLog;
   readonly #led: Map<GroupId, LedShard> = new Map();
-  /** Those that have a TTL, or may have one. Who had its turn goes to the end. */
+  /** The shards that may have a TTL, in round-robin order. */
   readonly #active: Set<LedShard> = new Set();
   #timer: { readonly atMs: number; readonly cancel: Cancel } | undefined;
   #closed = false;
-  /** How far the wall clock was ahead of the monotonic one, ms. */
+  /** The wall clock minus the monotonic clock at the last reading. */
   #aheadMs: number | undefined;
   #doubtedUntilMs = 0;
-  /** By how much the wall clock has jumped ahead while in doubt. */
+  /** The size of the forward jump that is being ignored. */
   #ignoredMs = 0;
   #expired = 0;
 
@@ -41,7 +41,7 @@ export class ExpirySweeper implements ShardObserver {
     this.#log = log;
   }
 
-  /** Keys that went here as leader, since the start. */
+  /** Keys that this node has deleted as leader since it started. */
   get expired(): number {
     return this.#expired;
   }
@@ -123,7 +123,7 @@ export class ExpirySweeper implements ShardObserver {
     if (this.#active.size > 0) this.#workIn(isMoreLeft ? Math.max(1, tookMs * restsPerWork) : lookEveryMs);
   }
 
-  /** One slice. @returns whether there is more to do at once */
+  /** Works for one slice. @returns whether more work is due now */
   #work(startMs: number, wallMs: number): boolean {
     // For every shard in every slice: this must not queue behind the deletions of other shards.
     for (const shard of this.#active) shard.coverLag(wallMs);
@@ -139,14 +139,14 @@ export class ExpirySweeper implements ShardObserver {
   }
 
   #decided(expired: number | undefined): void {
-    // What could not be proposed is tried again when the timer comes round.
+    // A failed proposal is retried at the next poll.
     if (expired === undefined) return;
     this.#expired += expired;
     this.#workIn(0);
   }
 
   /**
-   * The wall clock. A jump ahead is ignored until placement has judged it: it would end TTLs early, and with them locks.
+   * The wall clock, ignoring a forward jump until placement has judged it. A jump would end TTLs, and so locks, early.
    */
   #trustedWallMs(): number {
     const nowMs = this.#clock.nowMs();

@@ -1,14 +1,14 @@
-/** What one shard's keys may take in memory, bytes; about ten thousand short keys. */
+/** The memory limit per shard; about ten thousand short keys. */
 const bytesMax = 2 ** 20;
-/** Of an entry besides its key, roughly. */
+/** Approximate size of an entry without its key. */
 const entryBytes = 64;
 
 /**
- * The earliest expiries of a shard, as far as there is room. Of those that were let go of only the earliest time is
- * known: by then the rows have to be read again. Times are wall clock in ms since 1970.
+ * A bounded cache of a shard's earliest expiries. For evicted keys it keeps only the earliest time, at which the TTL
+ * index must be read again. Times are wall clock in ms since 1970.
  */
 export class Upcoming {
-  /** By key, as latin1: a string holds its bytes and nothing else. */
+  /** Keys are latin1 strings, which retain no larger buffer. */
   readonly #known: Map<string, number> = new Map();
   readonly #bytesMax: number;
   #bytes = 0;
@@ -24,17 +24,16 @@ export class Upcoming {
     return Math.min(this.#earliestMs, this.#beyondMs);
   }
 
-  /** From here on keys may expire that are not known here. */
+  /** From this time on, keys that are not cached may expire. */
   get beyondMs(): number {
     return this.#beyondMs;
   }
 
-  /** All rows are being read from now on: what they say comes by `note`. */
+  /** Call before reading the whole TTL index into `set`. */
   beginAnew(): void {
     this.#beyondMs = Number.POSITIVE_INFINITY;
   }
 
-  /** A key's present TTL ends then. */
   note(key: string, expiresMs: number): void {
     this.forget(key);
     if (expiresMs >= this.#beyondMs) return;
@@ -48,7 +47,7 @@ export class Upcoming {
     if (this.#known.delete(key)) this.#bytes -= key.length + entryBytes;
   }
 
-  /** Up to `limit` keys that are known to expire by `nowMs`. */
+  /** Returns up to `limit` cached keys that expire by `nowMs`. */
   due(nowMs: number, limit: number): readonly string[] {
     if (this.#earliestMs > nowMs) return [];
     const due: string[] = [];
@@ -61,7 +60,7 @@ export class Upcoming {
     return due;
   }
 
-  /** Of the later half. */
+  /** Evicts the later half. */
   #letGo(): void {
     const byTime = [...this.#known].sort(([, a], [, b]) => a - b);
     for (const [key, expiresMs] of byTime.slice(byTime.length >> 1)) {

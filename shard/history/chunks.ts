@@ -14,40 +14,40 @@ import {
 import { allRows } from "../store/ranges.ts";
 
 /**
- * A chunk below this gets what comes next, too, and is written anew: rows that are overwritten soon cost the journal some
- * bytes, and RocksDB nothing.
+ * A smaller chunk is rewritten with the next changes appended. A row that is soon overwritten costs some journal bytes,
+ * but never reaches RocksDB.
  */
 const openBytes = 1_024;
-/** A chunk ends with the change that reaches this. */
+/** A chunk ends with the change that reaches this size. */
 const chunkBytes = 2 ** 20;
-/** The newest chunks are found by name: a scan costs a hundred times as much, and most questions are for these. */
+/** The newest chunks are read by key. Most requests are for them, and a scan costs a hundred times as much. */
 const recentMax = 1_024;
-/** Looked at in one go when old ones are to go (R13), and of bytes twice as much as has come since the last time. */
+/** Limits of one scan for old chunks (R13). The byte limit grows by twice the bytes written since the last scan. */
 const sliceRows = 256;
 const sliceBytes = 2 ** 20;
 
-/** Of a chunk: where it begins, and how much there was before it. */
+/** A chunk's starting revision, and the bytes of all earlier chunks. */
 interface Place {
   readonly from: number;
   readonly bytesBefore: number;
 }
 
-/** The rows of a shard's history on this node: written at the new end, cleared at the old one. */
+/** The chunks of a replica's change log: appended at the new end and trimmed at the old end. */
 export class Chunks {
   readonly #group: GroupId;
   readonly #engine: Engine;
-  /** The revision of the newest change; 0 where there is none. */
+  /** The revision of the newest change, or 0. */
   #last = 0;
-  /** Of all chunks there ever were. */
+  /** Total bytes of all chunks ever written. */
   #bytes = 0;
-  /** The newest chunk, while more fits into it. */
+  /** The newest chunk, while it can be extended. */
   #open: { readonly row: Uint8Array; readonly chunk: Uint8Array } | undefined;
-  /** Where the newest chunks begin: all from the first of these on. */
+  /** The starting revisions of the newest chunks, without gaps. */
   #recent: number[] = [];
-  /** The oldest ones, as far as they were looked at, which was when there were `#bytesLooked`. */
+  /** The oldest chunks scanned so far, and the value of `#bytes` at the last scan. */
   #oldest: Place[] = [];
   #bytesLooked = 0;
-  /** Where the newest one begins, the last one that was looked at, and the last one that is gone. */
+  /** The starting revisions of the newest chunk, the last scanned one and the last deleted one. */
   #newest = 0;
   #looked = 0;
   #cleared = 0;
@@ -61,7 +61,7 @@ export class Chunks {
     return this.#newest <= this.#cleared;
   }
 
-  /** Reads anew where they end. @throws ProtocolError */
+  /** Reloads the position of the last chunk. @throws ProtocolError */
   load(): void {
     const [row, chunk] = this.#engine.scan(historyRange(this.#group), { limit: 1, reverse: true }).rows;
     const last = chunk === undefined ? undefined : [...changesOfChunk(chunk)].at(-1);
@@ -76,7 +76,7 @@ export class Chunks {
     this.#cleared = 0;
   }
 
-  /** @param since - where history begins: nothing is missing between that and the first of `changes` */
+  /** @param since - the start of the history; no change is missing between it and `changes` */
   add(changes: readonly Noted[], since: number, tx: OverlayBatch): void {
     let [from, bytes] = [0, 0];
     for (let at = 0; at < changes.length; at++) {
@@ -107,8 +107,8 @@ export class Chunks {
   }
 
   /**
-   * Clears those that end before `oldest`, and what is more than `keepBytes`. The newest one stays: it says up to where
-   * nothing is missing.
+   * Deletes chunks that end before `oldest` or exceed `keepBytes`. The newest chunk is kept, because it records how far
+   * the history is complete.
    */
   trim(oldest: number, keepBytes: number, tx: OverlayBatch): void {
     this.#clear(
@@ -118,13 +118,12 @@ export class Chunks {
     );
   }
 
-  /** Clears a slice of all there are. */
+  /** Deletes a slice of the chunks, whatever their age. */
   clear(tx: OverlayBatch): void {
     this.#open = undefined;
     this.#clear(() => true, tx);
   }
 
-  /** @param mayGo - told of the one behind it, too */
   #clear(mayGo: (old: Place, next: Place | undefined) => boolean, tx: OverlayBatch): void {
     if (this.#oldest.length < 2 && this.#looked < this.#newest) this.#look();
     let gone = 0;
@@ -137,7 +136,7 @@ export class Chunks {
     if (gone > 0) this.#oldest.splice(0, gone);
   }
 
-  /** Those that are written in this very turn are not seen yet, and need not be. */
+  /** Chunks written in this turn are not visible yet, and are not needed. */
   #look(): void {
     const rest = { ...historyRange(this.#group), start: chunkRow(this.#group, this.#looked + 1) };
     const maxBytes = sliceBytes + 2 * (this.#bytes - this.#bytesLooked);
@@ -150,7 +149,7 @@ export class Chunks {
     }
   }
 
-  /** Those that have changes behind `revision`, in order, and what else is in them: as they are between two turns. */
+  /** Yields, in order, the chunks that hold changes after `revision`. Call only between turns. */
   *behind(revision: number): Generator<{ readonly from: number; readonly chunk: Uint8Array }> {
     if (revision >= this.#last) return;
     const first = this.#recent.findLastIndex((from) => from <= revision);

@@ -15,8 +15,8 @@ import {
 } from "./retention.ts";
 
 /**
- * The changes of a shard's keys, for those who follow them. Kept only while somebody does (docs/adr/0010): else noting
- * one costs the look at a flag.
+ * A shard's change log, for watchers. It is written only while the shard is watched (ADR 10); otherwise recording a
+ * change costs one flag test.
  */
 export class History {
   readonly #group: GroupId;
@@ -33,36 +33,36 @@ export class History {
     this.chunks = new Chunks(group, engine);
   }
 
-  /** As entries say; they may be over. */
+  /** The replicated retention state, which may have lapsed. */
   get terms(): Terms | undefined {
     return this.#terms;
   }
 
-  /** Its time is over, and there are rows of it still. */
+  /** Whether retention has lapsed while chunks remain. */
   isLeft(nowMicros: number): boolean {
     return this.#terms !== undefined && this.#termsAt(nowMicros) === undefined && !this.chunks.isEmpty;
   }
 
-  /** @param row - of its key in `data`; @param value - what stands there now */
+  /** Records a put. `row` and `value` are the key and value of the stored row. */
   put(row: Uint8Array, value: Uint8Array): void {
     if (this.#isKept) this.#noted.push({ kind: "put", row, value });
   }
 
-  /** A key is gone that was there. */
+  /** Records the removal of an existing key. */
   gone(kind: "delete" | "expire", row: Uint8Array, revision: number): void {
     if (this.#isKept) this.#noted.push({ kind, row, revision });
   }
 
-  // ---- What entries say of it
+  // Replicated state
 
-  /** Changes are kept from here on, or for longer than was said before. */
+  /** Starts or extends retention. */
   keep(how: KeepHistory, range: KeyRange, clockMicros: number, tx: RowWriter): void {
     const before = this.#termsAt(clockMicros);
     if (before === undefined) this.#noted = [];
     this.#become(keptOn(before, how, range, clockMicros), tx);
   }
 
-  /** `children` have the keys that the shard lacks from here on. @returns writes what each of them begins with */
+  /** Narrows the history to `parent`. @returns a function that writes a child's initial retention state */
   part(
     parent: KeyRange,
     clockMicros: number,
@@ -74,7 +74,7 @@ export class History {
     return (child, rows) => putTerms(rows, child.id, childTerms(terms, this.#group, child, clockMicros));
   }
 
-  /** `source` ended here; its last change was at `last` or before. */
+  /** Merges `source`, whose last change is at or before `last`. */
   join(source: History, last: number, merged: KeyRange, clockMicros: number, tx: RowWriter): void {
     const before = this.#termsAt(clockMicros);
     const other = { group: source.#group, terms: source.#termsAt(last), last };
@@ -94,7 +94,7 @@ export class History {
     this.#hasNews = true;
   }
 
-  // ---- What this replica does about it
+  // Local state
 
   checkpoint(clockMicros: number, tx: OverlayBatch): void {
     if (this.#terms === undefined) return;
@@ -113,12 +113,12 @@ export class History {
     this.chunks.trim(clockMicros - terms.keepMicros, terms.keepBytes, tx);
   }
 
-  /** Whoever follows is to be answered, though no key has changed. */
+  /** Wakes watchers although no key has changed. */
   callAttention(): void {
     this.#hasNews = true;
   }
 
-  /** Is there something to tell since the last time this was asked? */
+  /** Whether watchers have something new since the last call. */
   takeNews(): boolean {
     const had = this.#hasNews;
     this.#hasNews = false;

@@ -8,44 +8,41 @@ export interface KeyRange {
   readonly end: Uint8Array;
 }
 
-/** What the shard holds behind revision `from`, till the next one's. */
+/** The shard's range after revision `from`, until the next span. */
 export interface Span extends KeyRange {
   readonly from: number;
 }
 
-/** A shard that has ended in this one: whoever knows all of it, up to `last`, goes on here behind `at`. */
+/** A shard that was merged into this one. A watcher that has all its changes, up to `last`, continues after `at`. */
 export interface Joined {
   readonly group: GroupId;
   readonly last: number;
   readonly at: number;
 }
 
-/**
- * What a shard's entries say of its history, alike on every replica (R38). All in µs of the shard's clock, as revisions
- * are.
- */
+/** The replicated state of a shard's history (R38). Times and revisions are in µs of the shard's clock. */
 export interface Terms {
-  /** Once the clock is past it, nothing is kept any more. */
+  /** Retention lapses when the clock passes this time. */
   readonly untilMicros: number;
   readonly keepMicros: number;
   readonly keepBytes: number;
-  /** By `from`; never empty. History begins behind the first's. */
+  /** Sorted by `from` and never empty. The history starts after the first span's `from`. */
   readonly spans: readonly Span[];
-  /** Where the history before that stands: with the shard that this one has split off from. */
+  /** The parent shard, which has the history up to the split at `at`. */
   readonly origin?: { readonly group: GroupId; readonly at: number };
   readonly joined: readonly Joined[];
 }
 
-/** A question may wait so long for changes. */
+/** The longest time that a long poll waits. */
 export const waitMsMax = 60_000;
-/** What is left beyond twice the window: told positions must last, and shards are not to be asked for it often. */
+/** Added to twice the retention time, so that returned positions stay valid and extensions are rare. */
 const spareMicros = 4_000 * waitMsMax;
 const spansMax = 256;
 const joinedMax = 64;
 
 /**
- * Is it time for an entry that has the shard keep its changes (any longer)? A position that is told now, or when a
- * question has waited, must be good for the whole window.
+ * Whether retention must be started or extended. A position that is returned now, or after a long poll, must stay valid
+ * for the whole retention time.
  */
 export function isKeepingDue(terms: Terms | undefined, wanted: KeepHistory, nowMicros: number): boolean {
   if (terms === undefined) return true;
@@ -53,7 +50,7 @@ export function isKeepingDue(terms: Terms | undefined, wanted: KeepHistory, nowM
   return isOther || terms.untilMicros < nowMicros + terms.keepMicros + 1000 * waitMsMax;
 }
 
-/** From this entry on, or further on. @param before - undefined where nothing is kept */
+/** Starts or extends retention. @param before - undefined if nothing is retained */
 export function keptOn(
   before: Terms | undefined,
   { keepMs, keepBytes }: KeepHistory,
@@ -66,12 +63,12 @@ export function keptOn(
   return pruned({ ...before, ...times }, clockMicros);
 }
 
-/** The shard has another range behind `clockMicros`. */
+/** Records that the shard has a new range after `clockMicros`. */
 export function respanned(terms: Terms, { start, end }: KeyRange, clockMicros: number): Terms {
   return pruned({ ...terms, spans: [...terms.spans, { from: clockMicros, start, end }] }, clockMicros);
 }
 
-/** Of a shard that splits off: it goes on where its parent's stands. */
+/** The state of a split's child, whose history continues its parent's. */
 export function childTerms(
   { untilMicros, keepMicros, keepBytes }: Terms,
   parent: GroupId,
@@ -83,7 +80,7 @@ export function childTerms(
   return { untilMicros, keepMicros, keepBytes, spans, origin, joined: [] };
 }
 
-/** `source`, whose changes end at `last`, has ended in this shard, which has both ranges behind `clockMicros`. */
+/** The state after a merge at `clockMicros`. The changes of `source` end at `last`. */
 export function joinedTerms(
   target: Terms | undefined,
   source: { readonly group: GroupId; readonly terms: Terms | undefined; readonly last: number },
@@ -99,7 +96,7 @@ export function joinedTerms(
   return respanned({ ...known, untilMicros: longest, joined }, range, clockMicros);
 }
 
-/** Without what no position can be asked about any more. */
+/** Drops what no valid position can refer to. */
 function pruned(terms: Terms, clockMicros: number): Terms {
   const oldest = clockMicros - terms.keepMicros;
   const { spans, joined, origin, ...rest } = terms;
@@ -117,8 +114,8 @@ function pruned(terms: Terms, clockMicros: number): Terms {
 }
 
 /**
- * The revision behind which this shard's changes are new to who stands at `position`; undefined: what is missing stands
- * further back than it can tell.
+ * Translates a watcher's position into the revision of this shard after which it continues. Returns undefined if the
+ * watcher lacks changes that this shard does not have.
  */
 export function placeIn(
   { joined, origin }: Terms,
@@ -126,15 +123,15 @@ export function placeIn(
   { revision, of }: Position,
 ): number | undefined {
   if (of === undefined || of === group) return revision;
-  // The parent may have ended here too: of this shard's own keys it has told nothing since they parted.
+  // Before `joined`: the parent may have been merged back, but had none of this shard's keys since the split.
   if (origin?.group === of && revision <= origin.at) return revision;
   const other = joined.findLast((known) => known.group === of);
   if (other !== undefined) return revision >= other.last ? other.at : undefined;
-  // Of an earlier ancestor: what came between is the parent's to tell.
+  // The parent has the changes up to the split.
   return origin?.group === of ? Math.min(revision, origin.at) : undefined;
 }
 
-/** Does `range` hold all of `part`? */
+/** Whether `range` contains all of `part`. */
 export function covers(range: KeyRange, part: KeyRange): boolean {
   if (compareBytes(part.start, range.start) < 0) return false;
   return range.end.length === 0 || (part.end.length > 0 && compareBytes(part.end, range.end) <= 0);

@@ -1,27 +1,24 @@
 import type { Cancel, Clock } from "#runtime";
 
 const mebibyte = 2 ** 20;
-/** So much is always let in: where fewer bytes wait for long, it is not for their number. */
+/** The limit never falls below this: with fewer bytes in flight, slow writes have another cause. */
 const roomBytesMin = 4 * mebibyte;
-/** Writes should be decided well before their callers give up, ms. */
+/** The latency target, well below the callers' timeouts. */
 const decidedMsMax = 1_000;
 const largeBytesMin = 64 * 1024;
-/** Of the operator's limit; the rest is for small writes. */
+/** The share of the configured limit for large writes; the rest is for small ones. */
 const largeShare = 3 / 4;
 
-/** Who waits for room. Exactly one of the two is called, once. */
+/** A queued write. Exactly one of its methods is called, once. */
 export interface Waiting {
   readonly bytes: number;
-  /** To be proposed now, or refused after all. */
+  /** The write is admitted. It may still be rejected. */
   enter(): void;
-  /** There was no room in time. */
+  /** The write was not admitted in time. */
   giveUp(): void;
 }
 
-/**
- * Writes that have come to this node and are not decided yet. Large and small ones each have a lane, so that neither
- * kind waits for the other.
- */
+/** Admission control for a node's writes. Large and small writes have separate lanes, so neither delays the other. */
 export class WriteRoom {
   readonly #small: Lane;
   readonly #large: Lane;
@@ -37,12 +34,11 @@ export class WriteRoom {
 }
 
 /**
- * As many writes are in the log at once as disks and network get through within a second: of more, all would take longer,
- * until all of them time out (R42). The limit is found as TCP finds its window: halved when a write took too long, and
- * raised little by little while they do not. The others wait here, first come, first served.
+ * Limits the bytes that are proposed but not yet applied; further writes queue in FIFO order. The limit is adjusted by
+ * AIMD: it halves when a write takes over 1 s, and grows while writes take under 500 ms. Without it, queueing delay
+ * under overload would make every write time out (R42).
  *
- * Each limit may be passed by one write. So one alone always gets in, and it never matters how large one is: else large
- * ones would wait for as long as smaller ones come.
+ * The limits are soft: one write of any size may exceed them, so small writes cannot starve a large one.
  */
 export class Lane {
   readonly #clock: Clock;
@@ -54,7 +50,7 @@ export class Lane {
   #loweredAtMs = Number.NEGATIVE_INFINITY;
   #isCalling = false;
 
-  /** @param share - of the operator's limit */
+  /** @param share - the lane's fraction of the configured limit */
   constructor(clock: Clock, share: number) {
     this.#clock = clock;
     this.#share = share;
@@ -64,14 +60,14 @@ export class Lane {
     return this.#proposedBytes + this.#waitingBytes;
   }
 
-  /** Whether one more may be proposed now. @param maxBytes - the operator's limit for all lanes */
+  /** Whether a write may be proposed now. @param maxBytes - the configured limit for all lanes */
   isOpen(maxBytes: number): boolean {
     return (
       this.#waiting.size === 0 && this.#proposedBytes < Math.min(maxBytes * this.#share, this.#limitBytes)
     );
   }
 
-  /** @returns false when too much waits already */
+  /** Queues a write. @returns false if the queue is full or the write has no time left */
   wait(waiting: Waiting, maxBytes: number, patienceMs: number): boolean {
     if (this.bytes >= maxBytes * this.#share || patienceMs <= 0) return false;
     const cancel = this.#clock.after(patienceMs, () => {
@@ -83,13 +79,13 @@ export class Lane {
     return true;
   }
 
-  /** @returns to be handed to `leave`: when it was, or undefined where there is no need to know */
+  /** Counts a proposed write. @returns the time to pass to `leave`; undefined if the lane is too empty to measure */
   enter(bytes: number): number | undefined {
     this.#proposedBytes += bytes;
     return this.#proposedBytes > roomBytesMin / 2 ? this.#clock.nowMs() : undefined;
   }
 
-  /** It is decided. */
+  /** Releases a write that has an outcome. */
   leave(bytes: number, enteredAtMs: number | undefined): void {
     if (enteredAtMs !== undefined) this.#learn(bytes, enteredAtMs);
     this.#proposedBytes -= bytes;
@@ -100,14 +96,14 @@ export class Lane {
     const nowMs = this.#clock.nowMs();
     const tookMs = nowMs - enteredAtMs;
     if (tookMs <= decidedMsMax / 2) this.#limitBytes += bytes / 4;
-    // Those that were in already when it was lowered tell nothing new.
+    // Writes admitted before the last decrease do not lower the limit again.
     if (tookMs <= decidedMsMax || enteredAtMs <= this.#loweredAtMs) return;
     this.#limitBytes = Math.max(roomBytesMin, Math.min(this.#limitBytes, this.#proposedBytes) / 2);
     this.#loweredAtMs = nowMs;
   }
 
   #callNext(): void {
-    // One that is refused at once leaves at once.
+    // An admitted write that fails at once re-enters through `leave`.
     if (this.#isCalling) return;
     this.#isCalling = true;
     for (const waiting of this.#waiting.keys()) {

@@ -20,20 +20,20 @@ import { Leftovers } from "./history-cleaner.ts";
 import type { LocalShards, ReadyShard } from "./local-shards.ts";
 import { floorOrder, keepOrder, type OrderDoor } from "./proposer.ts";
 
-/** For a read point; who asks has a time limit of its own. */
+/** The timeout of ReadIndex. The caller has its own deadline. */
 const readTimeoutMs = 2_000;
-/** Of an answer, whatever is asked for. */
+/** Caps the size of a response, whatever the request allows. */
 const answerBytesMax = 2 ** 20;
-/** Of questions that wait on this node, and of what each costs beside its keys. */
+/** Limits the memory of all long polls on this node. Each counts `waiterBytes` plus its keys. */
 const waitingBytesMax = 32 * 2 ** 20;
 const waiterBytes = 500;
 
-/** What of the node decides how it answers. */
+/** The node state that the handler depends on. */
 export interface ChangesGate {
   readonly clock: Clock;
-  /** How long changes are kept. */
+  /** The configured retention. */
   keeping(): KeepHistory;
-  /** R25: it cannot say then how old a change is. */
+  /** A node with a skewed clock cannot judge the age of a change (R25). */
   clockBad(): boolean;
 }
 
@@ -41,13 +41,13 @@ interface Question extends Waiter {
   readonly request: ChangesRequest;
   readonly asker: Asker;
   readonly number: number;
-  /** Behind this it goes on; undefined: behind all there is at its first look. */
+  /** The position to continue after; undefined for the shard's clock at the first check. */
   after: Position | undefined;
 }
 
 /**
- * Answers routers that follow keys, out of what is applied here: any replica will do. Only where the shard is to begin
- * keeping its changes, or to go on with it, must its leader be asked: that is an entry (docs/adr/0010).
+ * Serves the long polls of watchers from the applied state of any replica. Only starting or extending retention needs
+ * the leader, because that takes a log entry (ADR 10).
  */
 export class ChangesDoor {
   readonly #host: GroupHost;
@@ -56,7 +56,7 @@ export class ChangesDoor {
   readonly #gate: ChangesGate;
   readonly #waiting: Waiting<Question>;
   readonly #leftovers: Leftovers;
-  /** Shards whose questions are looked at once the turn is over. */
+  /** The shards whose polls are checked after this turn. */
   readonly #due: Set<GroupId> = new Set();
   #closed = false;
 
@@ -77,7 +77,7 @@ export class ChangesDoor {
     this.#leftovers.close();
   }
 
-  /** @throws ProtocolError when the request cannot be read: there is nobody to answer then */
+  /** @throws ProtocolError if the request does not decode; no response is sent */
   handle(asker: Asker, number: number, message: Uint8Array, start: number, end: number): void {
     const request = owned(decodeChangesRequest(message.subarray(start, end)));
     const waitMs = Math.min(request.waitMs, waitMsMax);
@@ -95,7 +95,7 @@ export class ChangesDoor {
       });
   }
 
-  /** Something has happened to a shard in this turn: its rows are not there before the end of it. */
+  /** Schedules a check of a shard's polls. The rows of the current turn are not readable until it ends. */
   hasNews(group: GroupId): void {
     if (!this.#waiting.has(group) || this.#due.has(group)) return;
     this.#due.add(group);
@@ -106,7 +106,7 @@ export class ChangesDoor {
     });
   }
 
-  /** Sees to it that the shard keeps its changes for long enough, and that its clock is as wanted. */
+  /** Extends retention if that is due, or advances the shard's clock if the request asks for it. */
   #prepare(question: Question): void {
     const { clock, keeping, clockBad } = this.#gate;
     const { request, group } = question;
@@ -124,13 +124,13 @@ export class ChangesDoor {
     });
   }
 
-  /** Answers it, or has it wait (on). */
+  /** Responds to the poll or leaves it waiting. */
   #look(question: Question): void {
     const { request, endMs } = question;
     const kept = this.#kept(question);
     if ("kind" in kept) return answer(question, kept);
     const { shard } = kept;
-    // Each time: what it waited for may have been a split, whose revision another replica has told before.
+    // Checked each time: the poll may have waited for a split whose revision another replica had already returned.
     const place = placeOf(kept, request, question.after ?? { revision: shard.clockMicros });
     if (typeof place !== "number") return answer(question, place);
     const { clock } = this.#gate;
@@ -138,7 +138,7 @@ export class ChangesDoor {
     if ("kind" in reading) return answer(question, reading);
     const { changes, upTo, more, isLast } = reading;
     question.after = { revision: upTo };
-    // Whoever takes a frozen shard over goes on where all of it has been told.
+    // A merge target continues from the end of the source's history, so a frozen shard reports that position.
     const isEnd = isLast || (shard.frozen !== undefined && upTo > place);
     const isAtOnce = request.after === undefined || request.floor;
     if (changes.length > 0 || more || isEnd || isAtOnce) return tell(question, kept, reading);
@@ -153,19 +153,19 @@ export class ChangesDoor {
     else answer(question, notNow("too many watchers on this node"));
   }
 
-  /** The shard as it is applied here, if it can tell anything. */
+  /** Returns the shard's applied state, or a rejection if it cannot serve changes. */
   #kept(question: Question): Kept<ShardStateMachine> | ChangesResult {
     const shard = this.#shards.get(question.group);
     if (shard === undefined) return this.#elsewhere(question);
     const { machine, descriptor } = shard;
     const { terms } = machine.history;
-    // A snapshot that is being put in place has cleared some rows (R4).
+    // A snapshot install has already deleted some rows (R4).
     if (this.#host.view(question.group)?.installing !== false) return notNow("this replica is installing a snapshot");
     if (terms === undefined || terms.untilMicros < machine.clockMicros) return onlyLeader(shard);
     return { shard: machine, descriptor, terms };
   }
 
-  /** A shard that went into its neighbour has that one in its place, on the same nodes. */
+  /** Names the shard that now holds the keys. A merge target is on the same nodes as its source. */
   #elsewhere({ request }: Question): ChangesResult {
     const { version, keyspace, start: key } = request;
     const holder = this.#shards.newHolderOf({ version, keyspace, key });
@@ -186,7 +186,7 @@ function onlyLeader({ machine }: ReadyShard): ChangesResult {
   return notNow("only the shard's leader can start or extend its change log", machine.leadership.leaderNode);
 }
 
-/** With keys of its own: a view would keep the whole message that it came in. */
+/** Copies the keys, because views would retain the whole message. */
 function owned(request: ChangesRequest): ChangesRequest {
   const { start, end, maxBytes } = request;
   return { ...request, start: start.slice(), end: end.slice(), maxBytes: Math.min(maxBytes, answerBytesMax) };

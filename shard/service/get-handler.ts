@@ -2,10 +2,10 @@ import { appendFoundRow, type ReadRequest, readReadRequest, type ShardDescriptor
 import { readKey } from "../store/user-rows.ts";
 import { type Question, ReadingDoor } from "./read-handler.ts";
 
-/** A smaller row is read and handed on in no time. */
+/** Smaller rows are too cheap to count against the throttle. */
 const largeBytesMin = 64 * 1024;
 
-/** Answers routers' reads of one key. */
+/** Serves reads of one key. */
 export class ReadDoor extends ReadingDoor<ReadRequest> {
   protected override parse(message: Uint8Array, start: number, end: number): ReadRequest {
     return readReadRequest(message, start, end);

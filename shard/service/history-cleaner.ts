@@ -2,14 +2,14 @@ import type { GroupId } from "#proto";
 import type { Cancel, Clock } from "#runtime";
 import type { LocalShards } from "./local-shards.ts";
 
-/** How often shards are looked for that keep changes which nobody may ask for any more. */
+/** How often shards are checked for lapsed history. */
 const lookEveryMs = 60_000;
-/** Between two entries while some do: each clears a slice on every replica (R13). */
+/** The pause between no-op entries. Each entry deletes a slice on every replica (R13). */
 const sliceEveryMs = 100;
 
 /**
- * History that is over goes as entries are applied. In shards led here that have none to apply, this brings some: what
- * they kept would lie on the disks for ever.
+ * Proposes no-op entries in shards whose retention has lapsed. Chunks are deleted only while entries are applied, so an
+ * idle shard would otherwise keep them permanently.
  */
 export class Leftovers {
   readonly #shards: LocalShards;
@@ -17,7 +17,6 @@ export class Leftovers {
   readonly #floor: (group: GroupId) => void;
   #cancel: Cancel = () => {};
 
-  /** @param floor - proposes an entry that does nothing else */
   constructor(shards: LocalShards, clock: Clock, floor: (group: GroupId) => void) {
     this.#shards = shards;
     this.#clock = clock;

@@ -8,20 +8,20 @@ import { byTag, type CommandTable, type ShardObserver, ShardStateMachine } from 
 import { ShardLoad } from "../stats/load.ts";
 import { ShardSize } from "../stats/size.ts";
 
-/** One shard's replica here, with what this node has measured of it. */
+/** A local replica and its statistics. */
 export interface LocalShard {
   readonly machine: ShardStateMachine;
   readonly load: ShardLoad;
   readonly size: ShardSize;
 }
 
-/** One that has its first rows. */
+/** An initialised replica. */
 export interface ReadyShard extends LocalShard {
-  /** As of the asking. */
+  /** As of the lookup. */
   readonly descriptor: ShardDescriptor;
 }
 
-/** What placement wants to know of a shard led here; bytes and keys are estimates. */
+/** A shard's report to placement. `bytes` and `keys` are estimates. */
 export interface ShardReport {
   readonly descriptor: ShardDescriptor;
   readonly clockMicros: number;
@@ -29,7 +29,7 @@ export interface ShardReport {
   readonly keys: number;
 }
 
-/** The shards of this node: makes their state machines, and knows which of them are led here. */
+/** The registry of this node's shards. It creates their state machines and tracks which of them the node leads. */
 export class LocalShards implements StateMachineFactory {
   readonly #engine: Engine;
   readonly #clock: Clock;
@@ -37,12 +37,12 @@ export class LocalShards implements StateMachineFactory {
   readonly #commands: CommandTable;
   readonly #shards: Map<GroupId, LocalShard> = new Map();
   readonly #led: Set<GroupId> = new Set();
-  /** Who is to hear of a shard that has changed, for those who follow it, or is gone. */
+  /** Called when a shard has something new for watchers, or is closed. */
   onNews: (group: GroupId) => void = () => {};
 
   /**
-   * @param expiry - hears all that the machines say
-   * @param commands - what this node knows of what may stand in a shard's log
+   * @param expiry - receives the events of all state machines
+   * @param commands - the log commands that this build supports
    */
   constructor(
     engine: Engine,
@@ -83,19 +83,19 @@ export class LocalShards implements StateMachineFactory {
     return machine;
   }
 
-  /** With a descriptor only: before that there is nothing to ask it. */
+  /** Returns only an initialised replica. */
   get(group: GroupId): ReadyShard | undefined {
     const shard = this.#shards.get(group);
     const descriptor = shard?.machine.descriptor;
     return shard === undefined || descriptor === undefined ? undefined : { ...shard, descriptor };
   }
 
-  /** Whatever it has: every user's request asks for it. */
+  /** Returns any replica and allocates nothing, because every request calls it. */
   find(group: GroupId): LocalShard | undefined {
     return this.#shards.get(group);
   }
 
-  /** The shard here that holds an encoded key. A walk over all: for refusals only. */
+  /** The local shard that holds an encoded key. A linear search, so use it only for rejections. */
   locate(keyspace: number, key: Uint8Array): ShardDescriptor | undefined {
     for (const { machine } of this.#shards.values()) {
       const shard = machine.descriptor;
@@ -104,7 +104,7 @@ export class LocalShards implements StateMachineFactory {
     return undefined;
   }
 
-  /** As `locate`, but only what is newer than what the asker knows: else it learns nothing. */
+  /** Like `locate`, but only if the descriptor is newer than the caller's `version`. */
   newHolderOf({
     version,
     keyspace,
@@ -118,12 +118,12 @@ export class LocalShards implements StateMachineFactory {
     return holder !== undefined && holder.epoch.version > version ? holder : undefined;
   }
 
-  /** Ascending. */
+  /** The shards that this node leads, ascending. */
   led(): readonly GroupId[] {
     return [...this.#led].sort((a, b) => a - b);
   }
 
-  /** The least of all shards here; `keepMs` where none has forgotten anything before its time. */
+  /** The shortest idempotency window of any local shard, at most `keepMs`. */
   requestsKeptMs(keepMs: number): number {
     let leastMs = keepMs;
     for (const { machine } of this.#shards.values()) {
@@ -152,7 +152,7 @@ export class LocalShards implements StateMachineFactory {
   }
 
   #closed(machine: ShardStateMachine): void {
-    // A later replica of the same group may have its machine here already.
+    // A newer replica of the same group may already be registered.
     if (this.#shards.get(machine.group)?.machine !== machine) return;
     this.#shards.delete(machine.group);
     this.#led.delete(machine.group);

@@ -25,18 +25,18 @@ import { mergeProblem } from "../apply/merge.ts";
 import { splitProblem } from "../apply/split.ts";
 import type { LocalShards, ReadyShard } from "./local-shards.ts";
 
-/** `refused`: it stands in no log. `unknown`: it may yet be applied; asking again is harmless. */
+/** `refused`: the command is in no log. `unknown`: it may still be applied, and a retry is safe. */
 export type Undecided = { readonly kind: "refused"; readonly reason: string } | { readonly kind: "unknown" };
 
 export type SplitOutcome = SplitResult | Undecided;
 export type MergeOutcome = MergeResult | Undecided;
 
-/** A change of a shard that placement orders. */
+/** A log command that the node proposes itself, not on behalf of a router. */
 export interface ShardOrder<Result> {
-  /** Why it can change nothing in this shard; undefined: it can. */
+  /** Returns the result if the command is already known to be void. */
   readonly voidIn: (shard: ReadyShard) => Result | undefined;
   readonly encode: () => Uint8Array;
-  /** What it came to, of what `apply` answers. */
+  /** Extracts the result from the return value of `apply`. */
   readonly resultOf: (applied: unknown) => Result;
 }
 
@@ -62,14 +62,14 @@ export function mergeOrder(step: MergeStep): ShardOrder<MergeResult> {
   };
 }
 
-/** Moves an idle shard's clock on (R24); it comes to where that stands. */
+/** Advances an idle shard's clock (R24). The result is the clock. */
 export const floorOrder: ShardOrder<number> = {
   voidIn: () => undefined,
   encode: encodeFloor,
   resultOf: (applied) => (applied as FloorResult).clockMicros,
 };
 
-/** Removes keys past their TTL (R26); it comes to how many have gone. */
+/** Deletes expired keys (R26). The result is their number. */
 export function expireOrder(command: ExpireCommand): ShardOrder<number> {
   return {
     voidIn: () => undefined,
@@ -83,12 +83,12 @@ export function watermarkOrder(command: WatermarkCommand): ShardOrder<number> {
   return { ...floorOrder, encode: () => encodeWatermark(command) };
 }
 
-/** Has a shard keep its changes for who follows them; it comes to where its clock stands. */
+/** Starts or extends the change log. The result is the shard's clock. */
 export function keepOrder(how: KeepHistory): ShardOrder<number> {
   return { ...floorOrder, encode: () => encodeKeepHistory(how) };
 }
 
-/** The leader's door for what the shards themselves put into their logs: what cannot be done is refused before (R12). */
+/** Validates and proposes internal commands on the leader (R12). */
 export class OrderDoor {
   readonly #host: GroupHost;
   readonly #shards: LocalShards;

@@ -6,7 +6,7 @@ import type { OverdueReads } from "../expiry/overdue-reads.ts";
 import type { LocalShard, LocalShards } from "./local-shards.ts";
 import type { ReadPace } from "./read-throttle.ts";
 
-/** One request and who is to hear of it. */
+/** A read request and the destination of its response. */
 export interface Question<Request> {
   readonly request: Request;
   readonly shard: LocalShard;
@@ -17,8 +17,11 @@ export interface Question<Request> {
 }
 
 /**
- * When the replica at hand may answer a router that wants to read: `linearizable` by ReadIndex on leader or follower,
- * `leader` under the lease, `stale` at once with an upper bound of staleness (R17–R19). What is read is others' matter.
+ * Base class of read handlers. Waits until the local replica satisfies the requested consistency level, then calls the
+ * subclass to read the data (R17–R19).
+ * - `linearizable`: ReadIndex, on the leader or a follower.
+ * - `leader`: the leader's lease.
+ * - `stale`: no wait; the response carries an upper bound on staleness.
  */
 export abstract class ReadingDoor<Request extends ReadTerms> {
   protected readonly engine: Engine;
@@ -39,20 +42,20 @@ export abstract class ReadingDoor<Request extends ReadTerms> {
   protected abstract parse(message: Uint8Array, start: number, end: number): Request;
   /** The encoded key that the shard must hold. */
   protected abstract keyOf(request: Request): Uint8Array;
-  /** Reads and answers: the shard holds the key, at the version that the router knows. */
+  /** Reads the data and responds. The shard holds the key, at the router's version. */
   protected abstract answer(
     question: Question<Request>,
     shard: ShardDescriptor,
     stalenessMs: number | undefined,
   ): void;
 
-  /** @throws ProtocolError when the request cannot be read: there is nobody to answer then */
+  /** @throws ProtocolError if the request does not decode; no response is sent */
   handle(asker: Asker, number: number, message: Uint8Array, start: number, end: number): void {
     const request = this.parse(message, start, end);
     const shard = this.#shards.find(request.shard);
     const descriptor = shard?.machine.descriptor;
     if (shard === undefined || descriptor === undefined) {
-      // A shard that went into its neighbour has that one in its place.
+      // If the shard was merged, name the target.
       const { version, keyspace } = request;
       const holder = this.#shards.newHolderOf({ version, keyspace, key: this.keyOf(request) });
       const result: ReadRefusal =
@@ -92,7 +95,7 @@ export abstract class ReadingDoor<Request extends ReadTerms> {
     return true;
   }
 
-  /** R19: a stale read of a replica that does not know how stale it is goes this way too, staleness 0. */
+  /** Also serves a stale read, with staleness 0, while the replica's staleness is unknown (R19). */
   #readConfirmed(question: Question<Request>, descriptor: ShardDescriptor): void {
     const { shard: group, consistency, timeoutMs, version } = question.request;
     const { isLeader, leaderNode } = question.shard.machine.leadership;
@@ -100,7 +103,7 @@ export abstract class ReadingDoor<Request extends ReadTerms> {
       refuse(question, notLeader(leaderNode));
       return;
     }
-    // A version above ours may be that of a split not yet applied here; it will be when the read is ready.
+    // Reject an older version without waiting. A newer one may be a split that is applied during the wait.
     if (version < descriptor.epoch.version) {
       this.#read(question, undefined);
       return;
@@ -111,7 +114,7 @@ export abstract class ReadingDoor<Request extends ReadTerms> {
     });
   }
 
-  /** R18: whether the key is this shard's is asked at the applied state, after the wait. */
+  /** Checks the range against the applied state, after the wait (R18). */
   #read(question: Question<Request>, stalenessMs: number | undefined): void {
     const { request, shard } = question;
     if (stalenessMs !== undefined && isTooStale(request, stalenessMs, shard)) {

@@ -1,8 +1,8 @@
 import type { Clock } from "#runtime";
 
-/** What may be read and handed on between two polls: others wait for this thread, and for room in memory (R13). */
+/** The byte budget per event loop iteration. It bounds both the delay of other work and the memory used (R13). */
 const bytesAPoll = 1024 * 1024;
-/** Further ones are nobody's any more by the time their turn would come. */
+/** Limits the queue. Reads beyond this would time out before they ran. */
 const waitingMax = 10_000;
 
 interface Waiting {
@@ -12,9 +12,9 @@ interface Waiting {
 }
 
 /**
- * Spreads large reads over time. While too much was read since the last poll all others wait for the next one. Then the latest
- * and the oldest go in turns: so somebody who asks for one small value does not stand behind three hundred who ask for a
- * large one, and these get theirs, too.
+ * Spreads large reads over event loop iterations. Once the budget is spent, further reads queue. The queue is served
+ * alternately from its newest and oldest end, so a small read does not wait for hundreds of large ones, and those do
+ * not starve.
  */
 export class ReadPace {
   readonly #clock: Clock;
@@ -35,7 +35,7 @@ export class ReadPace {
     this.#bytes += bytes;
   }
 
-  /** `read` comes after a poll, or never, if nobody waits for it by then. */
+  /** Runs `read` in a later iteration, or drops it if it has timed out by then. */
   later(timeoutMs: number, read: (waitedMs: number) => void): void {
     this.#waiting.push({ sinceMs: this.#clock.nowMs(), timeoutMs, read });
     if (this.#waiting.length > waitingMax) this.#waiting.shift();

@@ -1,11 +1,11 @@
 import type { Asker } from "#transport";
 
-/** Numbers remembered of each process that asks; a power of two. */
+/** Request numbers remembered per caller; a power of two. */
 const numbersMax = 256;
 
 /**
- * Requests that were refused before the log. The network may carry one twice, and whoever was told that it was not applied
- * must not find it done by the copy (R24). Of those that were applied shards know themselves (R23).
+ * Remembers writes that were rejected before the log. The network may duplicate a request, and a write reported as not
+ * applied must not be applied by its duplicate (R24). Sessions deduplicate the writes that were applied (R23).
  */
 export class RefusedWrites {
   readonly #numbers = new WeakMap<Asker, Uint32Array>();

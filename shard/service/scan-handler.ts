@@ -2,10 +2,10 @@ import { appendScanPage, decodeScanRequest, type ScanRequest, type ShardDescript
 import { earliestExpiryMs, readPage } from "../store/scan.ts";
 import { type Question, ReadingDoor } from "./read-handler.ts";
 
-/** What looking for a page costs, however little there is on it, as bytes. */
+/** The fixed cost of a page, in bytes of the throttle's budget. */
 const pageCostBytes = 64 * 1024;
 
-/** Answers routers' scans, a page at a time. */
+/** Serves scans, one page per request. */
 export class ScanDoor extends ReadingDoor<ScanRequest> {
   protected override parse(message: Uint8Array, start: number, end: number): ScanRequest {
     return decodeScanRequest(message.subarray(start, end));

@@ -47,15 +47,15 @@ export interface ShardServiceOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly settings: ShardSettings;
-  /** What all nodes of the cluster know (R11); 1 where nobody says. */
+  /** The version that all nodes support (R11). Defaults to 1. */
   readonly clusterVersion?: () => number;
-  /** What this node knows of what may stand in a shard's log. */
+  /** The log commands that this build supports. */
   readonly commands?: readonly LogCommand[];
 }
 
 /**
- * A node's side of the shards: makes their state machines for the host, and answers routers. Deadlines are
- * the routers' own; here nothing waits longer than the host makes it wait.
+ * Creates the state machines of a node's shards and serves routers' requests for them. Routers enforce their own
+ * deadlines; a request waits here only as long as the host makes it.
  */
 export class ShardService implements StateMachineFactory {
   readonly #options: ShardServiceOptions;
@@ -79,7 +79,7 @@ export class ShardService implements StateMachineFactory {
     this.#shards = new LocalShards(engine, clock, this.#expiry, commands);
   }
 
-  /** Begins to answer. The host needs this factory and this service needs the host: hence two steps. */
+  /** Registers the handlers. It is separate from the constructor because the host needs this object as its factory. */
   start(host: GroupHost): void {
     const { rpc, engine, clock, clusterVersion = () => 1 } = this.#options;
     const orders = new OrderDoor(host, this.#shards, clusterVersion);
@@ -122,12 +122,12 @@ export class ShardService implements StateMachineFactory {
     return group === placementGroup ? undefined : this.#shards.make(group, replica);
   }
 
-  /** New values of live settings. */
+  /** Updates live settings. */
   configure(settings: Partial<ShardSettings>): void {
     this.#settings = { ...this.#settings, ...settings };
   }
 
-  /** R25: while this node's clock is declared bad it proposes nothing. */
+  /** While this node's clock is skewed, it proposes nothing (R25). */
   setClockBad(bad: boolean): void {
     this.#clockBad = bad;
   }
@@ -137,12 +137,12 @@ export class ShardService implements StateMachineFactory {
     this.#draining = draining;
   }
 
-  /** Keys that went at the end of their TTL from shards led here, since the start. */
+  /** Expired keys that this node has deleted as leader since it started. */
   get expiredKeys(): number {
     return this.#expiry.expired;
   }
 
-  /** How far back all requests under ids are known here, ms: in the shard where that is least. */
+  /** How far back idempotency records are complete, in ms; the minimum over all local shards. */
   get requestsKeptMs(): number {
     return this.#shards.requestsKeptMs((this.#settings.requestLimits ?? firstRequestLimits).keepMs);
   }
@@ -151,40 +151,40 @@ export class ShardService implements StateMachineFactory {
     return this.#shards.get(group)?.machine;
   }
 
-  /** Shards led here, ascending. */
+  /** The shards that this node leads, ascending. */
   ledShards(): readonly GroupId[] {
     return this.#shards.led();
   }
 
-  /** Of any shard with a replica here; undefined before its first rows have come. */
+  /** Undefined unless this node has an initialised replica. */
   reportOf(group: GroupId): ShardReport | undefined {
     return this.#shards.reportOf(group);
   }
 
-  /** What the replica here serves, leader or not; undefined while it has no load. */
+  /** The request rates of the local replica, leader or not; undefined while it has no load. */
   ratesOf(group: GroupId): ShardRates | undefined {
     return this.#shards.find(group)?.load.rates();
   }
 
-  /** Moves an idle shard's clock on (R24). `done` hears where it stands, undefined when it did not move. */
+  /** Advances an idle shard's clock (R24). `done` receives the clock, or undefined on failure. */
   floor(group: GroupId, done: (clockMicros: number | undefined) => void): void {
     this.#propose(group, floorOrder, done);
   }
 
   /**
-   * Splits a shard led here, on placement's order. Asked again after `unknown` it does no harm: the epoch it
-   * expects is gone once it was applied (R6).
+   * Splits a shard that this node leads. A retry after `unknown` is safe, because a split changes the epoch that it
+   * expects (R6).
    */
   split(group: GroupId, request: SplitCommand, done: (outcome: SplitOutcome) => void): void {
     this.#carryOut(group, splitOrder(request), done);
   }
 
-  /** One step of a merge in the log of a shard led here, on placement's order. Asked again it does no harm. */
+  /** Proposes a merge step in a shard that this node leads. A retry is safe. */
   merge(group: GroupId, step: MergeStep, done: (outcome: MergeOutcome) => void): void {
     this.#carryOut(group, mergeOrder(step), done);
   }
 
-  /** What a node wants of its own accord. `done` hears undefined where it was not, or perhaps not, applied. */
+  /** Proposes a maintenance command. `done` receives undefined if it may not have been applied. */
   #propose(group: GroupId, order: ShardOrder<number>, done: (result: number | undefined) => void): void {
     const descriptor = this.#shards.get(group)?.descriptor;
     if (descriptor === undefined || this.#closedBecause(descriptor) !== undefined) return done(undefined);
@@ -200,10 +200,7 @@ export class ShardService implements StateMachineFactory {
     else this.#orders.carryOut(group, order, done);
   }
 
-  /**
-   * Where to split a shard with a replica here: into parts of about equal bytes, or of equal shares of the
-   * requests lately served here.
-   */
+  /** Suggests boundaries that divide a local shard evenly, by bytes or by recent requests. */
   suggestSplit(group: GroupId, wish: SplitWish & { readonly by: "size" | "load" }): SplitSuggestion {
     const shard = this.#shards.get(group);
     if (shard === undefined) return { kind: "blocked", reason: "this node has no replica of the shard" };

@@ -20,22 +20,22 @@ import type { LocalShards } from "./local-shards.ts";
 import { type Question, ReadingDoor } from "./read-handler.ts";
 import type { ReadPace } from "./read-throttle.ts";
 
-/** Each keeps files that have been compacted away. */
+/** An open snapshot pins files that compaction has replaced. */
 const viewsMax = 8;
-/** Of a page: read in one go (R13). */
+/** Limits of a page, which is read without yielding (R13). */
 const pageRows = 1_000;
 const pageBytes = 256 * 1024;
 
 interface View {
   readonly cursor: SnapshotCursor;
   readonly clockMicros: number;
-  /** Which page `last` is; -1: none was read. */
+  /** The number of the page in `last`; -1 before the first. */
   page: number;
   last: RawPage | undefined;
   cancel: Cancel;
 }
 
-/** Holds the rows of a shard as they were at one reading of its clock, for whoever reads them page by page. */
+/** Serves point-in-time snapshots of a shard's keys, page by page, for backups. */
 export class ViewDoor extends ReadingDoor<ReadRequest> {
   readonly #clock: Clock;
   readonly #views = new Map<number, View>();
@@ -53,7 +53,7 @@ export class ViewDoor extends ReadingDoor<ReadRequest> {
     this.#clock = clock;
   }
 
-  /** Takes the request for a page of a view that is open here. @throws ProtocolError */
+  /** Serves a page of an open snapshot. @throws ProtocolError */
   next(asker: Asker, number: number, message: Uint8Array, start: number, end: number): void {
     const { view: id, page } = decodeViewPageRequest(message.subarray(start, end));
     const view = this.#views.get(id);
@@ -117,7 +117,7 @@ export class ViewDoor extends ReadingDoor<ReadRequest> {
   }
 }
 
-/** The one that was asked for last, again, or the one behind it; undefined for any other. */
+/** Returns the next page, or the last one again for a retry; undefined for any other. */
 function pageOf(view: View, page: number): RawPage | undefined {
   if (page === view.page) return view.last;
   if (page !== view.page + 1) return undefined;

@@ -28,39 +28,39 @@ import { WriteRoom } from "./admission.ts";
 import type { LocalShard, LocalShards } from "./local-shards.ts";
 import { RefusedWrites } from "./rejected-writes.ts";
 
-/** Live settings of the configuration that concern the service. */
+/** The live settings that the service uses. */
 export interface ShardSettings {
   readonly maxValueBytes: number;
-  /** Bytes of writes proposed on this node and not yet decided. */
+  /** Limits the bytes of writes in flight on this node. */
   readonly maxInflightBytes: number;
-  /** How long, and how much, shards keep of their changes for who follows them. */
+  /** The retention of changes for watchers. */
   readonly watch: KeepHistory;
-  /** Undefined until the node has heard: shards keep to what stands in their logs. */
+  /** Undefined until the node has received the settings; shards then keep the limits in their logs. */
   readonly requestLimits?: RequestLimits | undefined;
 }
 
 /**
- * Attempts of one session that a shard may have to remember: what one call that stands may hold up. A router is
- * told to wait before that fills memory, or is cleared in one go (R13).
+ * Limits a session's sequence numbers after its lowest unacknowledged one. One stalled write keeps all later records
+ * alive, so the router must back off before they fill memory or have to be dropped at once (R13).
  */
 const windowMax = 2 ** 18;
-/** A refusal needs so long to reach the router, ms. */
+/** The time allowed for a rejection to reach the router. */
 const lastWordMs = 100;
-/** No caller's timeout is longer. */
+/** The longest timeout of any caller. */
 const patienceMsMax = 60_000;
 
-/** What of the node decides whether it takes writes now. */
+/** The node state that decides whether writes are accepted. */
 export interface WriteGate {
   settings(): ShardSettings;
-  /** Why this node proposes nothing in `shard` now (R25, R35); undefined: it does. */
+  /** Returns the reason why this node must not propose in `shard` now, if any (R25, R35). */
   closedBecause(shard: ShardDescriptor): string | undefined;
-  /** What all nodes of the cluster know (R11). */
+  /** The version that all nodes support (R11). */
   clusterVersion(): number;
   /** May propose commands that must precede the write in the log (R26). */
   beforeWrite(group: GroupId): void;
 }
 
-/** The leader's door for routers' writes: all that can be refused is refused here, before the log (R12). */
+/** Validates, admits and proposes routers' writes on the leader (R12). `apply/write.ts` applies them once committed. */
 export class WriteDoor {
   readonly #host: GroupHost;
   readonly #shards: LocalShards;
@@ -77,7 +77,7 @@ export class WriteDoor {
     this.#gate = gate;
   }
 
-  /** @throws ProtocolError when the request itself cannot be read: there is nobody to answer then */
+  /** @throws ProtocolError if the request does not decode; no response is sent */
   handle(asker: Asker, number: number, message: Uint8Array, start: number, end: number): void {
     if (end - start <= requestHeadBytes) throw new ProtocolError("write request: too short");
     if (this.#refused.has(asker, number)) return;
@@ -96,7 +96,7 @@ export class WriteDoor {
     else this.#wait(group, command, shard, asker, number);
   }
 
-  /** What has come over the network need not come again: it waits here, within the operator's limit. */
+  /** Queues the write, within the configured limit, so that the router need not send it again. */
   #wait(group: GroupId, command: Uint8Array, shard: LocalShard, asker: Asker, number: number): void {
     const giveUp = (): void =>
       this.#refuse(shard, asker, number, {
@@ -105,7 +105,7 @@ export class WriteDoor {
       });
     const enter = (): void => {
       if (this.#refused.has(asker, number)) return;
-      // Much may have changed meanwhile.
+      // Validate again: the state may have changed during the wait.
       const descriptor = shard.machine.descriptor;
       const result =
         descriptor === undefined
@@ -120,13 +120,15 @@ export class WriteDoor {
       giveUp();
   }
 
-  /** Until shortly before its caller gives up, who then hears for certain that it was not applied (R24). */
+  /** Ends shortly before the caller's deadline, so that the caller learns that the write was not applied (R24). */
   #patienceMs(command: Uint8Array, { machine }: LocalShard): number {
     const nowMicros = Math.max(machine.clockMicros, this.#clock.wallMicros());
     return Math.min((commandDeadline(command) - nowMicros) / 1000 - lastWordMs, patienceMsMax);
   }
 
-  /** Replicas must remember alike, so a changed setting reaches them through the log, just before it counts. */
+  /**
+   * Replicas must retain the same records, so changed limits go through the log, ahead of the write that needs them.
+   */
   #tellLimits(group: GroupId, { machine }: LocalShard): void {
     const { limits } = machine.requests;
     const { keepMs, keepPerShard } = this.#gate.settings().requestLimits ?? limits;
@@ -139,7 +141,7 @@ export class WriteDoor {
     asker.answer(number, { clockMicros: shard?.machine.clockMicros ?? 0, result }, appendWriteResponse);
   }
 
-  /** A shard that went into its neighbour has that one in its place, on the same nodes. */
+  /** Names the shard that now holds the key. A merge target is on the same nodes as its source. */
   #elsewhere(command: Uint8Array): WriteResult {
     const version = brokenBecause(command) === undefined ? commandVersion(command) : undefined;
     if (version === undefined) return { kind: "no_replica" };
@@ -148,7 +150,7 @@ export class WriteDoor {
     return holder === undefined ? { kind: "no_replica" } : { kind: "epoch_mismatch", current: [holder] };
   }
 
-  /** The command goes into the log as it came. */
+  /** Proposes the command's bytes unchanged. */
   #propose(group: GroupId, command: Uint8Array, shard: LocalShard, asker: Asker, number: number): void {
     if (commandId(command).length > 0) this.#tellLimits(group, shard);
     this.#gate.beforeWrite(group);
@@ -174,8 +176,7 @@ export class WriteDoor {
     shard.load.sample.note(key);
     const version = commandVersion(command);
     const current = machine.mismatch(version, commandKeyspace(command), key);
-    // Only what is surely out of date: a version above ours may be that of a split which stands in the log,
-    // unapplied; apply decides.
+    // Reject only a version that is certainly stale. A newer one may be a split that is logged but not yet applied.
     if (current !== undefined && version <= descriptor.epoch.version)
       return { kind: "epoch_mismatch", current };
     const tooNew = machine.tooNewBecause(command, this.#gate.clusterVersion());
@@ -183,7 +184,7 @@ export class WriteDoor {
     return this.#refusedByNode(command, descriptor) ?? this.#refusedForRoom(command, machine);
   }
 
-  /** R36. What was done before is answered from what is there. */
+  /** Rejects a write that needs space on a full disk (R36). An idempotent replay needs none. */
   #refusedForRoom(command: Uint8Array, machine: ShardStateMachine): WriteResult | undefined {
     const room = this.#host.roomToGrow(machine.group);
     if (room === "enough" || !commandGrows(command) || machine.hasDone(command)) return undefined;
@@ -204,7 +205,7 @@ export class WriteDoor {
   }
 }
 
-/** Why apply must not meet this command; undefined when it may. */
+/** Returns the reason why the command is malformed, if it is. */
 function brokenBecause(command: Uint8Array): string | undefined {
   try {
     checkCommand(command);

@@ -95,12 +95,11 @@ export class ShardLoad {
   }
 }
 
-/** Keys kept. */
 const keptMax = 256;
-/** One request in this many is noted, so that the keys kept cover more time than a burst. */
+/** Only one request in this many is sampled, so that the sample covers more than a burst. */
 const notedOneIn = 8;
 
-/** A sample of the keys lately asked for: where a shard's load lies, for splitting it in the middle. */
+/** A ring buffer of recently requested keys, for splitting a shard by load. */
 export class LoadSample {
   readonly #keys: Uint8Array[] = [];
   #at = 0;
@@ -114,7 +113,7 @@ export class LoadSample {
     this.#at = (this.#at + 1) % keptMax;
   }
 
-  /** In no order. */
+  /** In no particular order. */
   get keys(): readonly Uint8Array[] {
     return this.#keys;
   }

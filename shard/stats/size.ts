@@ -5,24 +5,24 @@ interface Size {
   readonly keys: number;
 }
 
-/** What of a shard's state machine tells its size, and whether that may have changed. */
+/** The parts of a state machine that give its size and show whether that may have changed. */
 interface Measurable {
   readonly descriptor: ShardDescriptor | undefined;
   readonly appliedBytes: number;
   approximateSize(): Size;
 }
 
-/** So many bytes of entries cost far more than a measurement. */
+/** After this many applied bytes the size is measured again; applying them cost far more than measuring. */
 const worthBytes = 64 * 1024;
 /**
- * Of all other shards of a node one is measured in so long. Unchanged ones too: an estimate may lack what was on its way
- * to RocksDB.
+ * Otherwise a node measures one shard per interval. That includes unchanged shards, because an estimate may have missed
+ * rows that had not reached RocksDB.
  */
 const apartMs = 50;
 
 /**
- * A shard's size as last measured. A small one is counted row by row: done for each report, a node with hundreds of them
- * spends more on that than on applying their writes.
+ * Caches a shard's size. A small shard is counted row by row, and doing that for every report would cost a node with
+ * hundreds of shards more than applying their writes.
  */
 export class ShardSize {
   readonly #machine: Measurable;
@@ -32,11 +32,11 @@ export class ShardSize {
     this.#machine = machine;
   }
 
-  /** @param shards - how many this node reports on */
+  /** @param shards - the number of shards that this node reports on */
   get(nowMs: number, shards: number): Size {
     const { descriptor, appliedBytes } = this.#machine;
     const last = this.#last;
-    // A split, a merge and a snapshot bring another descriptor.
+    // A split, a merge or a snapshot replaces the descriptor.
     if (last !== undefined && last.descriptor === descriptor) {
       const newBytes = appliedBytes - last.appliedBytes;
       const mayWait = newBytes < worthBytes && nowMs - last.atMs < shards * apartMs;

@@ -16,17 +16,17 @@ export type SplitSuggestion =
   | { readonly kind: "blocked"; readonly reason: string };
 
 export interface SplitWish {
-  /** Shards there shall be instead of this one, at least 2; fewer are suggested where keys do not do for more. */
+  /** The number of resulting shards, at least 2. Fewer are suggested if there are too few keys. */
   readonly ways: number;
   readonly partition: Partition;
-  /** Of a hash keyspace. */
+  /** The slot count of a hash keyspace. */
   readonly slots: number;
 }
 
-/** Up to so many rows are looked at one by one; beyond, the engine's estimates are exact enough. */
+/** Up to these limits rows are measured exactly. For larger shards the engine's estimates are good enough. */
 const exactRows = 2048;
 const exactBytes = 4 * 1024 * 1024;
-/** Bytes of a key that a search by estimate tells apart behind what its bounds share. */
+/** The binary search resolves this many key bytes after the common prefix of its bounds. */
 const searchedBytes = 6;
 
 /** Boundaries between parts of about equal bytes. */
@@ -76,7 +76,7 @@ function suggestion(
   return boundaries.length === 0 ? { kind: "blocked", reason: otherwise } : { kind: "at", boundaries };
 }
 
-/** Each key's own slot goes to the right, so that what is below it stays together on the left. */
+/** Rounds keys down to slot boundaries, so that a key's slot goes to the right-hand shard. */
 function rounded(
   found: readonly Uint8Array[],
   shard: ShardDescriptor,
@@ -96,12 +96,11 @@ function isInside(key: Uint8Array, { start, end }: ShardDescriptor): boolean {
   return compareBytes(key, start) > 0 && (end.length === 0 || compareBytes(key, end) < 0);
 }
 
-/** Inner bounds of `ways` equal shares of 1. */
+/** The inner boundaries of `ways` equal parts of the interval from 0 to 1. */
 function quantiles(ways: number): number[] {
   return Array.from({ length: Math.max(0, ways - 1) }, (_, i) => (i + 1) / ways);
 }
 
-// ---- By size
 
 function sizeQuantiles(engine: Engine, shard: ShardDescriptor, ways: number): Uint8Array[] {
   const sizes = keySizes(engine, shard, { limit: exactRows, maxBytes: exactBytes });
@@ -121,7 +120,7 @@ function exactQuantiles(sizes: readonly KeySize[], ways: number): Uint8Array[] {
   return found;
 }
 
-/** The key before which about `bytes` of the shard lie: a search between its first and its last key. */
+/** Finds by binary search the key that about `bytes` of the shard precede. */
 function keyAt(engine: Engine, shard: ShardDescriptor, bytes: number): Uint8Array | undefined {
   const first = edgeKey(engine, shard, "first");
   const last = edgeKey(engine, shard, "last");
@@ -139,7 +138,7 @@ function keyAt(engine: Engine, shard: ShardDescriptor, bytes: number): Uint8Arra
   return edgeKey(engine, { ...shard, start: keyOf(first, shared, high) }, "first");
 }
 
-/** The bytes of `key` from `at` on, as a number that sorts like them. */
+/** The bytes of `key` from offset `at`, as a number with the same order. */
 function numberAt(key: Uint8Array, at: number): number {
   let value = 0;
   for (let i = 0; i < searchedBytes; i++) value = value * 256 + (key[at + i] ?? 0);

@@ -11,29 +11,29 @@ import {
 import type { Range } from "#storage";
 
 /**
- * Changes of a shard's keys lie in the family `history` under `shard | revision`, many in one row, a **chunk**. The
- * revision is where the chunk before it ended, or where history begins: all changes behind it, up to the next chunk's, are
- * in this one. Where chunks end differs from replica to replica (R38).
+ * The format of the change log. Changes are stored in the `history` family in chunks, keyed by `shard | revision`. A
+ * chunk holds every change after its revision, up to the next chunk's. Chunk boundaries differ between replicas, so the
+ * state hash omits them (R38).
  * @module
  */
 
-/** A change as it is noted while entries are applied. */
+/** A change as it is recorded during apply. */
 export type Noted =
-  /** `value`: the row that was written, revision included. */
+  /** `value` is the stored row, including its revision. */
   | { readonly kind: "put"; readonly row: Uint8Array; readonly value: Uint8Array }
   | { readonly kind: "delete" | "expire"; readonly row: Uint8Array; readonly revision: number };
 
 const kinds = { put: 1, delete: 2, expire: 3 } as const;
 const format = 1;
 const headBytes = 9;
-/** Of a change, before its key and value. */
+/** Size of a change's header. */
 const changeBytes = 7;
 
 export function historyRange(group: GroupId): Range {
   return { family: "history", start: chunkRow(group, 0), end: chunkRow(group + 1, 0) };
 }
 
-/** @param from - the revision behind which its changes are */
+/** @param from - the chunk holds the changes after this revision */
 export function chunkRow(group: GroupId, from: number): Uint8Array {
   const row = Buffer.allocUnsafe(16);
   writeSorted(row, 0, group);
@@ -50,9 +50,9 @@ export function revisionOf(noted: Noted): number {
 }
 
 /**
- * `u8 format | f64 bytes before`, then for each change `u8 kind | u16, u32 lengths | its key's row in data`, and of a put the
- * value's row, of others `f64 revision`; little-endian.
- * @param bytesBefore - of all chunks before it since the first one ever, so that nobody has to add up what there is
+ * `u8 format | f64 bytes before`, then for each change `u8 kind | u16 key length | u32 value length | row key`,
+ * followed by the value row for a put and `f64 revision` otherwise; little-endian.
+ * @param bytesBefore - the total of all earlier chunks, so that the log's size needs no scan
  */
 export function encodeChunk(bytesBefore: number, changes: readonly Noted[]): Uint8Array {
   const head = Buffer.allocUnsafe(headBytes);
@@ -61,7 +61,9 @@ export function encodeChunk(bytesBefore: number, changes: readonly Noted[]): Uin
   return extendChunk(head, changes);
 }
 
-/** A chunk with more behind what is in it. By hand, into memory of its own: for each write to a shard that is followed. */
+/**
+ * Returns a copy of `chunk` with `changes` appended. Encoded by hand, because every write to a watched shard calls it.
+ */
 export function extendChunk(chunk: Uint8Array, changes: readonly Noted[]): Uint8Array {
   let length = chunk.length;
   for (const noted of changes) length += changeBytes + noted.row.length + valueBytesOf(noted);
@@ -94,7 +96,7 @@ export function bytesBeforeChunk(chunk: Uint8Array): number {
   return readDouble(chunk, 1);
 }
 
-/** By revision. @throws ProtocolError; keys and values are views */
+/** Yields changes in revision order. Keys and values are views. @throws ProtocolError */
 export function* changesOfChunk(chunk: Uint8Array): Generator<Change> {
   const r = new ByteReader(chunk.subarray(headBytes), "change log chunk");
   while (r.left > 0) {

@@ -14,21 +14,21 @@ import { historyRange } from "./change-log.ts";
 import { stateRange } from "./state-rows.ts";
 
 /**
- * Which rows are a shard's. A new kind of row is one line here: snapshots, splits, merges, removal and the state
- * hash follow.
+ * Defines which rows a shard owns. A new kind of row is added here; snapshots, splits, merges, removal and the state
+ * hash then cover it.
  * @module
  */
 
-/** Rows that lie by the data key they belong to: a range of keys is a range of them (R23). */
+/** Rows ordered by user key, so that a range of keys maps to a range of rows (R23). */
 interface KeyedRows {
   readonly family: Family;
-  /** What all rows of a keyspace begin with. */
+  /** The common prefix of a keyspace's rows. */
   readonly prefix: (keyspace: number) => Uint8Array;
-  /** The encoded key as it stands behind that: escaped where more follows it. */
+  /** The key as it follows the prefix; escaped if more bytes follow it. */
   readonly key: (key: Uint8Array) => Uint8Array;
 }
 
-/** Encoded keys of a keyspace: a shard's, or any others. */
+/** A range of encoded keys in a keyspace. */
 export type KeyRange = Pick<ShardDescriptor, "keyspace" | "start" | "end">;
 
 const data: KeyedRows = {
@@ -36,7 +36,7 @@ const data: KeyedRows = {
   prefix: (keyspace) => dataKey(keyspace, noBytes),
   key: (key) => key,
 };
-/** Attempts as older versions kept them; taken over and cleared by `attempts/former-rows.ts`. */
+/** Session records in the legacy format; see `dedup/sessions/legacy-rows.ts`. */
 const formerAttempts: KeyedRows = {
   family: "meta",
   prefix: (keyspace) => keyspaceRow(metaTags.shardDedup, keyspace, noBytes),
@@ -49,7 +49,6 @@ const expiries: KeyedRows = {
   key: escapeKey,
 };
 
-/** What was done under users' ids. */
 const requests: KeyedRows = {
   family: "meta",
   prefix: (keyspace) => keyspaceRow(metaTags.shardIdempotency, keyspace, noBytes),
@@ -57,35 +56,33 @@ const requests: KeyedRows = {
 };
 
 const keyed: readonly KeyedRows[] = [formerAttempts, requests, expiries, data];
-/** Rows under the shard's own id. */
+/** Rows keyed by the shard's id. */
 const named: readonly ((group: GroupId) => Range)[] = [stateRange, historyRange];
 
-/** @param shard - undefined before the first rows have come */
+/** @param shard - undefined before the replica is initialised */
 export function ownedRanges(group: GroupId, shard: ShardDescriptor | undefined): readonly Range[] {
   return shard === undefined ? namedRanges(group) : [...namedRanges(group), ...keyedRanges(shard)];
 }
 
-/** What ends with the shard, and is nobody's when another takes its keys over. */
+/** The rows keyed by shard id. They are deleted when the shard is merged into another. */
 export function namedRanges(group: GroupId): readonly Range[] {
   return named.map((rangeOf) => rangeOf(group));
 }
 
-/** What goes where the keys go, without being touched. */
+/** The rows ordered by user key. They change owner with the keys, in place. */
 export function keyedRanges(shard: ShardDescriptor): readonly Range[] {
   return keyed.map((rows) => rangeOf(rows, shard));
 }
 
-/** The rows of the users' keys. */
+/** The user rows. */
 export function dataRange(keys: KeyRange): Range {
   return rangeOf(data, keys);
 }
 
-/** The rows that say which keys have a TTL. */
 export function expiriesRange(shard: ShardDescriptor): Range {
   return rangeOf(expiries, shard);
 }
 
-/** What was done under users' ids. */
 export function requestsRange(shard: ShardDescriptor): Range {
   return rangeOf(requests, shard);
 }

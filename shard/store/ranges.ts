@@ -4,7 +4,7 @@ import type { Engine, Range } from "#storage";
 const pageRows = 1024;
 const pageBytes = 1 << 20;
 
-/** Every row of `range` with its value, in order, as it is when its page is read. */
+/** Yields every row of `range` in order. It reads page by page, so it is not a snapshot. */
 export function* allRows(
   engine: Pick<Engine, "scan">,
   range: Range,
@@ -20,8 +20,8 @@ export function* allRows(
 }
 
 /**
- * A hash over all rows of `ranges`, keys and values: equal on two replicas when their rows are (R38). Two
- * FNV-1a lanes; guards against mistakes, not against malice. @returns 16 hex digits
+ * Hashes the keys and values of all rows of `ranges`, to compare replicas (R38). It uses two 32-bit lanes and is not
+ * cryptographic. @returns 16 hex digits
  */
 export function hashRows(engine: Engine, ranges: readonly Range[]): string {
   const lanes = { a: 0x811c9dc5, b: 0x9747b28c };
@@ -41,7 +41,7 @@ function mixIn(lanes: { a: number; b: number }, bytes: Uint8Array): void {
     a = Math.imul(a ^ byte, 0x01000193);
     b = Math.imul(b + byte + 1, 0x85ebca6b) ^ (b >>> 15);
   }
-  // The length keeps neighbouring fields apart.
+  // Mixing in the length separates adjacent fields.
   lanes.a = Math.imul(a ^ bytes.length, 0x01000193);
   lanes.b = Math.imul(b ^ bytes.length, 0xc2b2ae35);
 }

@@ -16,18 +16,18 @@ import type { Engine, Range, Rows } from "#storage";
 import { dataRange, type KeyRange } from "./owned-rows.ts";
 
 /**
- * One page of a scan. It is read in one go, so that it is one state of the shard; the limits here keep that to some
- * milliseconds (R13), and whoever asks comes back for the rest.
+ * Reads one page of a scan. A page is read without yielding, so it shows one state of the shard. The limits keep that
+ * to a few milliseconds (R13), and the caller requests the rest.
  * @module
  */
 const rowsMax = 1_000;
 const bytesMax = 1024 * 1024;
-/** Read of the engine, more than is sent: values that are left out, and rows behind the end of the page. */
+/** Limits the bytes read, which include omitted values and rows after the end of the page. */
 const readBytesMax = 4 * 1024 * 1024;
-/** Of ranges that are looked into. */
+/** Limits the engine scans for one page. */
 const seeksMax = 256;
 
-/** Bytes of a row's key in front of the encoded key, and of that in front of the user's in a hash keyspace. */
+/** Offsets in a row key: of the encoded key, and of the user's key in a hash keyspace. */
 const encodedAt = 4;
 const userKeyAt = encodedAt + 2;
 
@@ -86,8 +86,8 @@ function hasKeys(request: ScanRequest): request is ByKeys {
 }
 
 /**
- * The first rows of each slot. One of which all that were read are sent ends the page early.
- * @returns `upTo`: it was too much to look into the slots from there on
+ * Reads the first rows of each slot. The page ends early if it uses up the rows read from one slot.
+ * @returns `upTo`: the first slot that was not read, if a limit was reached
  */
 function readSlots(engine: Engine, request: ByKeys, part: KeyRange): { runs: Rows[]; upTo?: Uint8Array } {
   const { keys, reverse, keysOnly } = request;
@@ -107,7 +107,7 @@ function readSlots(engine: Engine, request: ByKeys, part: KeyRange): { runs: Row
       runs.push(run);
       slot += 1;
     } else if (slot + 1 < end) {
-      // There may be far more slots than keys.
+      // Skip to the next key, because there may be far more slots than keys.
       const { rows } = engine.scan(dataRange({ ...part, start: slotBoundary(slot + 1) }), { limit: 1 });
       seeks += 1;
       slot = rows[0] === undefined ? end : slotAt(encodedKeyOf(rows[0]));
@@ -117,9 +117,9 @@ function readSlots(engine: Engine, request: ByKeys, part: KeyRange): { runs: Row
 }
 
 /**
- * So many rows of each slot that a page of `wanted` rows mostly gets full. Rows fall into slots by chance: one slot has got
- * r of them when about the r-th root of r! · slots^(r - 1) have fallen, as with shared birthdays. That is too many for
- * slots with large shares, which differ little.
+ * The rows to read per slot so that a page of `wanted` rows is usually full. By the birthday problem, some slot has r
+ * rows after about (r! · slots^(r - 1))^(1/r) rows. That overestimates for large shares, which are capped at three
+ * standard deviations above the mean.
  */
 function rowsOfSlot(wanted: number, slots: number): number {
   const share = wanted / slots;
@@ -129,7 +129,7 @@ function rowsOfSlot(wanted: number, slots: number): number {
   return rows;
 }
 
-/** What of a slot is between the bounds. */
+/** The part of a slot that lies within the request's bounds. */
 function slotRange(slot: number, { keyspace, keys }: ByKeys): Range {
   const boundary = slotBoundary(slot);
   const start = Buffer.concat([boundary, keys.start]);
@@ -144,13 +144,13 @@ function slotRange(slot: number, { keyspace, keys }: ByKeys): Range {
 }
 
 interface FoundRow {
-  /** What they are sorted by. */
+  /** The sort key. */
   readonly key: Uint8Array;
   readonly encoded: Uint8Array;
   readonly row: Uint8Array;
 }
 
-/** Rows of the runs in one order, as far as none can be missing between them, and as far as they fit. */
+/** Merges sorted runs into a page. It stops at a limit, or where an unfinished run may have further rows. */
 function pageOf(
   runs: readonly Rows[],
   request: ScanRequest,
@@ -159,7 +159,7 @@ function pageOf(
 ): Omit<Found, "upTo"> {
   const { reverse, keysOnly, strict } = request;
   const compare = reverse ? (a: Uint8Array, b: Uint8Array) => compareBytes(b, a) : compareBytes;
-  // A run that has more may have it right behind its last row.
+  // An unfinished run may continue directly after its last row.
   const ends = runs.flatMap(({ rows, finished }) =>
     finished ? [] : [(rows.at(-2) as Uint8Array).subarray(keyAt)],
   );

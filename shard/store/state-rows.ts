@@ -15,8 +15,8 @@ import {
 import type { Batch, Engine, Range } from "#storage";
 
 /**
- * What a shard keeps of itself lies in `meta` under `shardState | group | part`, and ends with the shard:
- * nothing of it is found by a data key.
+ * The parts of a shard's own state. Each is stored in `meta` under `shardState | group | part`, and deleted with the
+ * shard.
  */
 export const stateParts = {
   descriptor: 0,
@@ -31,10 +31,9 @@ export const stateParts = {
 
 const stateFormat = 1;
 
-/** What writing rows needs of a batch. */
 export type RowWriter = Pick<Batch, "put" | "delete">;
 
-/** Writes the rows of a shard that begins with what another knew. */
+/** Writes state that a split's child inherits. */
 export type RowsCopy = (group: GroupId, tx: RowWriter) => void;
 
 export function stateRow(group: GroupId, part: number): Uint8Array {
@@ -49,7 +48,7 @@ export function stateRange(group: GroupId): Range {
   };
 }
 
-/** The rows of the attempts that were applied: see `attempts/page.ts`. */
+/** The session pages; see `dedup/sessions/page.ts`. */
 export function attemptsRange(group: GroupId): Range {
   const { attempts } = stateParts;
   return { family: "meta", start: stateRow(group, attempts), end: stateRow(group, attempts + 1) };
@@ -60,20 +59,20 @@ export function putDescriptor(tx: RowWriter, descriptor: ShardDescriptor): void 
   tx.put("meta", row, encode([stateFormat, descriptorFields(descriptor)]));
 }
 
-/** Undefined where the shard has no state here yet. @throws ProtocolError */
+/** Returns undefined if the replica is not initialised. @throws ProtocolError */
 export function loadDescriptor(engine: Engine, group: GroupId): ShardDescriptor | undefined {
   const fields = loadPart(engine, group, stateParts.descriptor);
   return fields && readDescriptor(fields.any());
 }
 
-/** @param row - of the clock; given, since it is written often */
+/** @param row - the clock's row key, which the caller caches because it is written often */
 export function putClock(tx: RowWriter, row: Uint8Array, micros: number): void {
   const bytes = Buffer.allocUnsafe(8);
   bytes.writeDoubleBE(micros, 0);
   tx.put("meta", row, bytes);
 }
 
-/** µs; 0 where the shard has no state here yet. @throws ProtocolError */
+/** Returns the clock in µs, or 0 if the replica is not initialised. @throws ProtocolError */
 export function loadClock(engine: Engine, group: GroupId): number {
   const bytes = engine.get("meta", stateRow(group, stateParts.clock));
   if (bytes === undefined) return 0;
@@ -81,7 +80,7 @@ export function loadClock(engine: Engine, group: GroupId): number {
   return Buffer.from(bytes.buffer, bytes.byteOffset, 8).readDoubleBE(0);
 }
 
-/** Frozen from here on, or no more. */
+/** Deletes the row if `frozen` is undefined. */
 export function putFrozen(tx: RowWriter, group: GroupId, frozen: Frozen | undefined): void {
   const row = stateRow(group, stateParts.frozen);
   if (frozen === undefined) tx.delete("meta", row);
@@ -94,7 +93,7 @@ export function loadFrozen(engine: Engine, group: GroupId): Frozen | undefined {
   return fields && readFrozen(fields.any());
 }
 
-/** Shards that have ended in this one, the newest last. */
+/** Stores the ids of the shards merged into this one, newest last. */
 export function putTakenOver(tx: RowWriter, group: GroupId, takenOver: readonly GroupId[]): void {
   tx.put("meta", stateRow(group, stateParts.takenOver), encode([stateFormat, takenOver]));
 }
@@ -117,7 +116,7 @@ export function loadWatermark(engine: Engine, group: GroupId): number {
   return loadPart(engine, group, stateParts.watermark)?.integer() ?? 0;
 }
 
-/** Behind its format; undefined where there is none. @throws ProtocolError */
+/** Returns a reader positioned after the format field, or undefined if the part is absent. @throws ProtocolError */
 export function loadPart(engine: Engine, group: GroupId, part: number): FieldReader | undefined {
   const bytes = engine.get("meta", stateRow(group, part));
   if (bytes === undefined) return undefined;
@@ -126,7 +125,7 @@ export function loadPart(engine: Engine, group: GroupId, part: number): FieldRea
   return fields;
 }
 
-/** The rows a shard begins with: for `ReplicaInit.rows`, from placement's logged order (R5). */
+/** The initial rows of a new shard, for `ReplicaInit.rows` (R5). */
 export function initialRows(descriptor: ShardDescriptor, clockMicros = 0): (tx: RowWriter) => void {
   return (tx) => {
     putDescriptor(tx, descriptor);

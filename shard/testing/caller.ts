@@ -22,7 +22,7 @@ import {
 } from "#proto";
 import type { Asker, RequestHandler, Rpc } from "#transport";
 
-/** A service's doors, asked as a router's process does; `done` runs once for each answer, at once or later. */
+/** Calls a service's handlers as a router would. `done` runs once per response, synchronously or later. */
 export class Doors implements Pick<Rpc, "receive"> {
   readonly #doors = new Map<number, RequestHandler>();
 
@@ -30,7 +30,7 @@ export class Doors implements Pick<Rpc, "receive"> {
     this.#doors.set(method, handler);
   }
 
-  /** @returns brings the very same request again, as a network may */
+  /** @returns a function that delivers the same request again, as the network might */
   write(shard: GroupId, command: KvCommand | Uint8Array, done: (answer: WriteResponse) => void): () => void {
     const request = new ByteWriter();
     if (command instanceof Uint8Array) {
@@ -58,7 +58,7 @@ export class Doors implements Pick<Rpc, "receive"> {
     this.ask(changesMethod, encodeChangesRequest(of), (answer) => done(decodeChangesResult(answer)));
   }
 
-  /** @returns as `write` does */
+  /** @returns a function that delivers the request again */
   ask(method: number, body: Uint8Array, done: (answer: Uint8Array) => void): () => void {
     const answer: Asker["answer"] = (_number, value, append) => {
       const bytes = new ByteWriter();

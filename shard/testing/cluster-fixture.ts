@@ -4,10 +4,10 @@ import { rigCommand } from "./replica-fixture.ts";
 
 const farMicros = 2 ** 52;
 
-/** Four nodes for shards that split and merge: who leads is chosen, writes go to whoever does. */
+/** Four nodes for split and merge tests. The test chooses the leaders, and writes go to the current one. */
 export class Scene {
   readonly cluster: ShardCluster;
-  /** Of the last attempt. */
+  /** The sequence number of the last write. */
   sequence = 0;
 
   constructor(seed: number, compactLogBytes: number, options: Partial<ClusterOptions> = {}) {
@@ -53,7 +53,7 @@ export class Scene {
     });
   }
 
-  /** @param again - the sequence of an earlier attempt that is made once more */
+  /** @param again - the sequence number of an earlier write to retry */
   put(group: GroupId, key: string, value: string, again?: number): WriteResult {
     const { cluster } = this;
     if (again === undefined) this.sequence += 1;

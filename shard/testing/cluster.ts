@@ -30,8 +30,8 @@ import { initialRows } from "../store/state-rows.ts";
 import { Doors } from "./caller.ts";
 
 /**
- * Nodes with hosts and shard services under a virtual clock, for this room's own tests: no placement, no
- * routers; a test gives orders and calls the services itself.
+ * Nodes with Raft hosts and shard services under a virtual clock. There is no placement and no router: tests call the
+ * services directly.
  * @module
  */
 
@@ -49,11 +49,11 @@ export interface ClusterOptions {
   readonly nodes: number;
   readonly limits?: Partial<HostLimits>;
   readonly syncDelayMs?: (random: Random) => number;
-  /** Stands around each machine, to put a bug in. */
+  /** Wraps each state machine, to inject a bug. */
   readonly wrap?: (machine: StateMachine) => StateMachine;
-  /** What a node's build knows, at its start. */
+  /** The log commands that a node's build supports; called when the node starts. */
   readonly commands?: (node: NodeId) => readonly LogCommand[];
-  /** By default that of this build. */
+  /** Defaults to this build's version. */
   readonly clusterVersion?: () => number;
   readonly requestLimits?: RequestLimits;
 }
@@ -67,7 +67,7 @@ export class ShardCluster {
   readonly disks: Map<NodeId, MemoryDisk> = new Map();
   readonly random: Random;
   readonly fatal: Error[] = [];
-  /** How often each line was logged: shows which paths were taken. */
+  /** How often each message was logged, which shows the paths taken. */
   readonly logged: Map<string, number> = new Map();
   readonly #options: ClusterOptions;
   #boots = 0;
@@ -153,7 +153,7 @@ export class ShardCluster {
     service.start(host);
   }
 
-  /** Power is cut. */
+  /** Simulates a power failure. */
   crash(id: NodeId, keep: CrashOptions["keep"] = "random"): void {
     const node = this.node(id);
     node.host.kill();
@@ -174,7 +174,7 @@ export class ShardCluster {
     return this.#nextReplica;
   }
 
-  /** First replicas of a shard, as placement orders them. */
+  /** Creates a shard's initial replicas, as placement would. */
   create(id: GroupId, on: readonly NodeId[], start: Uint8Array, end: Uint8Array): ShardDescriptor {
     const replicas = on.map((nodeId) => ({ replicaId: this.newReplica(), nodeId, role: "voter" as const }));
     const epoch = { version: 1, confVersion: 1 };
@@ -245,7 +245,7 @@ export class ShardCluster {
   }
 }
 
-/** A membership change as placement orders it. */
+/** A membership change as placement would propose it. */
 export function confChange(
   changes: readonly MemberChange[],
   joint: boolean,
@@ -254,7 +254,7 @@ export function confChange(
   return { transition: joint ? "explicit" : "auto", changes, context: encodeConfContext(context) };
 }
 
-/** Where keys are, as a router would believe: healed by what replicas answer. */
+/** A router's route cache, corrected by the responses of replicas. */
 export class TestRoutes {
   readonly #shards: Map<GroupId, ShardDescriptor> = new Map();
 

@@ -19,14 +19,14 @@ interface Merge {
   phase: "freeze" | "merge" | "seal" | "thaw";
   /** Logged before it is sent (R32). */
   merge?: MergeCommand;
-  /** The source's version that a thaw must move on from. */
+  /** The source's version, which a thaw must increase. */
   thawVersion: number;
   ticks: number;
 }
 
 const lateMax = 20;
 
-/** Placement's part in merges: rules that a bug may break. */
+/** The rules that placement follows in a merge. A test disables one to inject a bug. */
 export interface MergeRules {
   readonly waitsForAll: boolean;
   readonly sealsFirst: boolean;
@@ -39,18 +39,18 @@ export const goodRules: MergeRules = {
   keepsSources: true,
 };
 
-/** Orders merges as placement does, from what leaders say; steps are sent again and again, late ones too. */
+/** Drives merges as placement does, from the leaders' state. It repeats steps, and also sends stale ones. */
 export class MergeOrders {
   readonly retired: Map<GroupId, MergedInto> = new Map();
   merged = 0;
   rolledBack = 0;
-  /** Replicas of a source that had to wait for the target's. */
+  /** Counts source replicas that were kept until the local target caught up. */
   kept = 0;
   readonly #cluster: ShardCluster;
   readonly #random: Random;
   readonly #rules: MergeRules;
   readonly #merges: Merge[] = [];
-  /** The last ones sent: each may come again later. */
+  /** The last steps sent; each may be sent again later. */
   readonly #old: { readonly group: GroupId; readonly step: MergeStep }[] = [];
   #operations = 0;
 
@@ -68,14 +68,14 @@ export class MergeOrders {
     return this.#merges.some(({ source, target }) => source === group || target === group);
   }
 
-  /** The newest descriptors of the shards that there still are. */
+  /** The newest descriptors of the shards that still exist. */
   shards(): Map<GroupId, ShardDescriptor> {
     const shards = this.#cluster.descriptors();
     for (const id of this.retired.keys()) shards.delete(id);
     return shards;
   }
 
-  /** Begins one, where two neighbours are on the same nodes. */
+  /** Starts a merge of two neighbours on the same nodes, if there are any. */
   begin(): void {
     const shards = [...this.shards().values()].filter(({ id }) => !this.isBusy(id));
     const pairs = shards.flatMap((source) =>
@@ -97,7 +97,7 @@ export class MergeOrders {
     });
   }
 
-  /** @param patience - ticks after which one that is not through is rolled back */
+  /** @param timeoutTicks - an unfinished merge is rolled back after this many ticks */
   drive(patience: number): void {
     for (const merge of [...this.#merges]) {
       merge.ticks += 1;
@@ -120,7 +120,7 @@ export class MergeOrders {
     return this.#cluster.descriptors().get(group)?.epoch.version ?? 0;
   }
 
-  /** What reports show. */
+  /** Advances the merge according to what the leaders would report. */
   #look(merge: Merge): void {
     const source = this.#led(merge.source);
     const target = this.#led(merge.target)?.shard;
@@ -166,7 +166,7 @@ export class MergeOrders {
     this.#merges.splice(this.#merges.indexOf(merge), 1);
   }
 
-  /** The source's replicas have all of its log, and the target's have had their first state. */
+  /** Whether the source's replicas have its whole log and the target's replicas are initialised. */
   #mayMerge({ source, target }: Merge, node: NodeId, index: number): boolean {
     const leads = this.#cluster.leaderOf(target);
     const rooted = leads !== undefined && this.#isEverywhere(leads, target, firstLogIndex + 1);
@@ -219,7 +219,7 @@ export class MergeOrders {
     if (node !== undefined) this.#cluster.node(node).service.merge(group, step, () => {});
   }
 
-  /** R34: whether this node still needs its replica of a shard that is no more. */
+  /** Whether the node still needs its replica of a merged shard (R34). */
   mustKeep(node: NodeId, group: GroupId): boolean {
     const into = this.retired.get(group);
     if (into === undefined || !this.#rules.keepsSources) return false;

@@ -1,5 +1,5 @@
 /**
- * For the tests of this room: one replica's machine over an in-memory engine, fed entries by hand.
+ * One replica's state machine over an in-memory engine. The test supplies the entries.
  * @module
  */
 import {
@@ -33,7 +33,7 @@ export const rigDescriptor: ShardDescriptor = {
   ],
 };
 
-/** A put of "v" under "k", first of its session, with a deadline far off; `part` differs from that. */
+/** A put of "v" under "k", the first of its session, with a distant deadline. `part` overrides fields. */
 export function rigCommand(
   part: Partial<Omit<KvCommand, "attempt">> & { attempt?: Partial<KvCommand["attempt"]> } = {},
 ): KvCommand {
@@ -60,9 +60,9 @@ export class MachineRig {
   readonly group: GroupId;
   readonly replica: ReplicaId;
   machine: ShardStateMachine;
-  /** Of machines made from here on. */
+  /** Takes effect at the next `reload`. */
   observer: ShardObserver | undefined;
-  /** Changes of all entries. */
+  /** The number of row changes of all entries. */
   rowsWritten = 0;
   #index = 10;
 
@@ -76,7 +76,7 @@ export class MachineRig {
     this.machine = this.reload();
   }
 
-  /** A machine that knows only what the rows say, as after a restart. */
+  /** Replaces the state machine with one loaded from the rows, as after a restart. */
   reload(): ShardStateMachine {
     this.machine = new ShardStateMachine({
       group: this.group,
@@ -89,7 +89,7 @@ export class MachineRig {
     return this.machine;
   }
 
-  /** One entry of these commands, stamped so. */
+  /** Applies one entry with these commands. */
   apply(stampMicros: number, ...commands: readonly (KvCommand | Uint8Array)[]): readonly CommandResult[] {
     return this.applyData(
       encodeEntry({

@@ -9,13 +9,13 @@ import {
 import { invariant, type Random } from "#runtime";
 import { type ShardCluster, type TestRoutes, testKeyspace } from "./cluster.ts";
 
-/** One id, and what was last answered under it. */
+/** An idempotency key and its last response. */
 interface Story {
   readonly id: string;
   told: ProgramAnswer | undefined;
 }
 
-/** One request on its way: as another router would send it, under a session of its own. */
+/** A request in flight. Each has its own session, as if another router had sent it. */
 interface Call {
   readonly story: Story;
   readonly session: string;
@@ -25,8 +25,8 @@ interface Call {
 const storiesMax = 40;
 
 /**
- * Increments its own key under ids, and asks again under earlier ones, some of them while the first request is still on
- * its way. Each id must count once, and be answered alike whoever asks.
+ * Increments its own key with idempotency keys, and retries earlier requests, some while they are still in flight. Each
+ * idempotency key must count once and always get the same response.
  */
 export class Requester {
   readonly key: Uint8Array;
@@ -36,7 +36,7 @@ export class Requester {
   readonly #stories: Story[] = [];
   readonly #calls = new Set<Call>();
   #clockMicros = 0;
-  /** Ids that were done, and those of which nobody can know it any more. */
+  /** Counts of the requests that were applied, that have an unknown outcome, and that were replayed. */
   done = 0;
   unsure = 0;
   replayed = 0;
@@ -68,7 +68,7 @@ export class Requester {
     this.#cluster.clock.after(this.#random.below(150), () => this.start());
   }
 
-  /** @param value - of its key, when all is over */
+  /** @param value - the final value of its key */
   check(value: string): void {
     const count = Number(value);
     const isRight = count >= this.done && count <= this.done + this.unsure;
@@ -93,7 +93,7 @@ export class Requester {
     const shard = this.#routes.lookup(this.key);
     const node = shard && this.#cluster.leaderOf(shard.id);
     const { deadlineMicros } = call;
-    // Now and then an answer is lost.
+    // Some responses are lost.
     const isLost = this.#random.chance(0.2);
     if (shard !== undefined && node !== undefined)
       this.#cluster.write(node, shard.id, this.#command(call, shard), (answer) => {
@@ -138,7 +138,7 @@ export class Requester {
     }
     if (before === undefined) this.done += 1;
     else if (before.kind === "id_refused") {
-      // Refused once, it may only be told what an earlier copy has done.
+      // After a rejection, a response can only be the replay of an earlier duplicate.
       this.unsure -= 1;
       this.done += 1;
     } else {

@@ -36,24 +36,24 @@ export interface SplitReport {
   acked: number;
   mismatches: number;
   deadlines: number;
-  /** Children that a node was not to have (any more) when it applied their split. */
+  /** Children that a node no longer had to host when it applied their split. */
   unwanted: number;
   merged: number;
   rolledBack: number;
-  /** Replicas of merged shards that their node needed still. */
+  /** Replicas of merged shards that their node still needed. */
   kept: number;
-  /** Snapshots refused since another replica's rows lay there, among other reasons. */
+  /** Rejected snapshots, such as those that overlapped another replica. */
   refused: number;
-  /** Done under ids; answered from the records; of which nothing is known. */
+  /** Idempotent requests that were applied, that were replayed, and that have an unknown outcome. */
   requests: number;
   replayed: number;
   forgotten: number;
 }
 
 /**
- * Shards that split, move and are written to while nodes crash, disks are slow and the network loses; then
- * all faults stop, and everything must come together: ranges tile, replicas agree, nothing acknowledged is
- * lost or doubled, and no row lies where no replica owns it.
+ * Splits, moves and writes to shards under crashes, slow disks and packet loss. Then the faults stop and the cluster
+ * must converge: ranges tile, replicas agree, no acknowledged write is lost or applied twice, and every row has an
+ * owner.
  */
 export class SplitFuzz {
   readonly report: SplitReport = {
@@ -77,7 +77,7 @@ export class SplitFuzz {
   };
   readonly cluster: ShardCluster;
   readonly writers: readonly Writer[];
-  /** Done after each event. */
+  /** Runs after each event. */
   beside: () => void = () => {};
   readonly #random: Random;
   readonly #routes = new TestRoutes();
@@ -85,18 +85,18 @@ export class SplitFuzz {
   readonly #merges: MergeOrders;
   readonly #rules: MergeRules | undefined;
   readonly #epochs = new Map<GroupId, ShardDescriptor["epoch"]>();
-  /** The last split of each. */
+  /** The last split of each shard. */
   readonly #splits = new Map<GroupId, SplitCommand>();
-  /** By shard and applied index, as some replica had it. */
+  /** State hashes by shard and applied index. */
   readonly #hashes = new Map<string, string>();
-  /** A child whose replica on a node that lags behind its split is to be moved away. */
+  /** A child to move away from a node that has not yet applied its split. */
   #behind: { readonly child: GroupId; readonly node: NodeId; left: number } | undefined;
   #nextShard = 2;
   #slow = true;
 
   /**
-   * @param rules - shards are merged too, by these
-   * @param requestLimits - there are requests under ids too, remembered so long
+   * @param rules - enables merges
+   * @param requestLimits - enables idempotent requests
    */
   constructor(
     seed: number,
@@ -125,7 +125,7 @@ export class SplitFuzz {
     const slowest = [0, 3, 30][this.#random.below(3)] ?? 0;
     this.#routes.learn([cluster.create(1, [1, 2, 3], none, none)]);
     this.writers = Array.from({ length: 6 }, (_, i) => {
-      // Keys of all writers lie among each other, some the beginning of others.
+      // The writers' keys interleave, and some are prefixes of others.
       const keys = Array.from({ length: 6 }, (_, k) =>
         Buffer.from(`${"abcdef"[k]}${"\0".repeat(i % 3)}${i}`),
       );
@@ -179,7 +179,7 @@ export class SplitFuzz {
     this.#merges.drive(40);
   }
 
-  // ---- What placement would order
+  // Placement's actions
 
   #anyLed(): { readonly group: GroupId; readonly node: NodeId; readonly shard: ShardDescriptor } | undefined {
     const groups = [...this.#merges.shards().keys()].filter((group) => !this.#merges.isBusy(group));
@@ -215,7 +215,7 @@ export class SplitFuzz {
     }
   }
 
-  /** A split that one follower does not hear of, while it hears the other replicas. */
+  /** Splits while one follower is partitioned from the leader, but not from the other replicas. */
   #splitBehind(): void {
     const led = this.#anyLed();
     const node = led?.shard.replicas.find((r) => r.nodeId !== led.node)?.nodeId;
@@ -228,7 +228,7 @@ export class SplitFuzz {
     this.#behind = { child, node, left: 60 };
   }
 
-  /** The child's leader goes where the lagging node hears it; then its replica there is replaced, and removed. */
+  /** Transfers the child's leadership to a node that the lagging node can reach, then replaces the replica there. */
   #moveAwayBehind(behind: { readonly child: GroupId; readonly node: NodeId; left: number }): void {
     behind.left -= 1;
     if (behind.left === 0) this.#behind = undefined;
@@ -315,7 +315,7 @@ export class SplitFuzz {
     }
   }
 
-  /** R34: whoever the newest membership does not name, and which is not on its way in. */
+  /** Destroys replicas that the newest membership does not name and that are not being added (R34). */
   #destroyRemoved(): void {
     const newest = this.cluster.descriptors();
     for (const { id, host } of this.cluster.nodes.values()) {
@@ -324,7 +324,7 @@ export class SplitFuzz {
         const ids = newest.get(group)?.replicas.map((r) => r.replicaId);
         if (replica === undefined) continue;
         if (this.#merges.retired.has(group)) {
-          // Also one that a late message has made, and nobody else has the shard any more.
+          // This includes a replica that a late message created after all others were destroyed.
           if (this.#merges.mustKeep(id, group)) continue;
         } else if (ids === undefined || ids.includes(replica) || replica > Math.max(...ids)) continue;
         host.destroy(group, () => {
@@ -343,7 +343,7 @@ export class SplitFuzz {
     if (to !== undefined) host.transferLeader(led.group, to);
   }
 
-  // ---- Faults
+  // Faults
 
   #crashOrBoot(): void {
     const id = nodeIds[this.#random.below(nodeIds.length)] ?? 1;
@@ -362,7 +362,7 @@ export class SplitFuzz {
     switch (this.#random.below(8)) {
       case 5:
       case 6:
-        // One pair: the leader of a child may be heard where the parent's is not.
+        // Cut one link, so that a node may reach a child's leader but not the parent's.
         return network.partition([`n${id}`], [other]);
       case 0:
         return network.partition([`n${id}`], others);
@@ -386,7 +386,7 @@ export class SplitFuzz {
     for (const id of nodeIds) if (!this.cluster.nodes.has(id)) this.cluster.boot(id);
   }
 
-  // ---- What must hold
+  // Invariants
 
   #observe(): void {
     for (const { id, host, service } of this.cluster.nodes.values()) {
@@ -402,12 +402,12 @@ export class SplitFuzz {
     this.#compareStates();
     for (const [group, { epoch }] of this.cluster.descriptors()) {
       const before = this.#epochs.get(group);
-      // The only one that had applied it may be down.
+      // The only replica that had applied the newest epoch may be down.
       if (before === undefined || isNewerEpoch(epoch, before)) this.#epochs.set(group, epoch);
     }
   }
 
-  /** Of one shard at a time: a walk over all its rows. */
+  /** Compares one shard per call, because hashing reads all its rows. */
   #compareStates(): void {
     const groups = [...this.cluster.descriptors().keys()];
     const group = groups[this.#random.below(Math.max(1, groups.length))] ?? 0;
@@ -498,7 +498,7 @@ export class SplitFuzz {
     }
   }
 
-  /** On each node that has it. */
+  /** The key's value on each replica. */
   #valuesOf(key: Uint8Array): readonly string[] {
     const shard = [...this.#merges.shards().values()].find((s) => inRange(key, s.start, s.end));
     return (shard?.replicas ?? []).map(({ nodeId }) => {
@@ -507,7 +507,7 @@ export class SplitFuzz {
     });
   }
 
-  /** R34: what no replica owns is gone. */
+  /** Checks that every row belongs to a replica (R34). */
   #checkRows(): void {
     const all: ShardDescriptor = {
       id: 0,

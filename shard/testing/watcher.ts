@@ -9,22 +9,22 @@ import {
 } from "#proto";
 import { TestRoutes } from "./cluster.ts";
 
-/** A piece of what is followed, all of one shard as far as is known. */
+/** A part of the watched range that is believed to lie in one shard. */
 interface Part {
   readonly start: Uint8Array;
   readonly end: Uint8Array;
   readonly position: Position | undefined;
-  /** What is told of it before its holder can go on: the last one first. */
+  /** The ancestors whose changes must be read before the current holder's, oldest first. */
   readonly earlier: readonly { readonly group: GroupId; readonly until: number }[];
 }
 
-/** Follows a range as a router does, healed by what replicas answer (`proto/changes.ts`). */
+/** Watches a range as a router does, and corrects its routes from the responses. */
 export class Follower {
-  /** In the order of their telling. */
+  /** In delivery order. */
   readonly told: Change[] = [];
-  /** Where it stands: may be gone on with by another one. */
+  /** The current position, from which another watcher can resume. */
   parts: readonly Part[];
-  /** Something is missing, and was said to be. */
+  /** A replica has reported that changes are missing. */
   compacted = false;
   readonly #routes: TestRoutes = new TestRoutes();
   readonly #shards: () => Iterable<ShardDescriptor>;
@@ -33,8 +33,8 @@ export class Follower {
   readonly #isNaming: boolean;
 
   /**
-   * @param shards - all there are, as placement knows them: asked where no replica has told who holds a key
-   * @param isNaming - whether positions say whose they are: what was told holds of all shards
+   * @param shards - placement's view, used when no replica has named a key's holder
+   * @param isNaming - whether a position names its shard; otherwise it holds for all shards
    */
   constructor(
     shards: () => Iterable<ShardDescriptor>,
@@ -50,7 +50,7 @@ export class Follower {
     this.parts = "start" in from ? [{ ...from, position: undefined, earlier: [] }] : from;
   }
 
-  /** Asks once for each part. @returns whether all that there was has been told */
+  /** Polls once for each part. @returns whether the watcher has caught up */
   step(): boolean {
     let isLevel = true;
     this.parts = this.parts
@@ -72,7 +72,7 @@ export class Follower {
     return holder;
   }
 
-  /** At the end of the shard that its beginning is in. */
+  /** Divides a part at shard boundaries. */
   #cut(part: Part): readonly Part[] {
     const { end } = this.#holder(part.start);
     if (end.length === 0) return [part];
@@ -112,7 +112,7 @@ export class Follower {
         this.compacted = true;
         return [part, true];
       default:
-        // It may have ended, and nobody here knows in what.
+        // The shard may have been merged into one that this node does not know.
         if (result.kind === "no_replica") this.#routes.learn(this.#shards());
         return [part, false];
     }

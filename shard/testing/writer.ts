@@ -6,13 +6,13 @@ interface Pending {
   readonly sequence: number;
   readonly value: string;
   deadlineMicros: number;
-  /** Counts the sendings: a newer one makes the timer of an older one void. */
+  /** Counts the sends. A newer send voids the timer of an older one. */
   tries: number;
 }
 
 /**
- * The only writer of its keys: it puts each next value on the condition that the last one it was told of is
- * still there. So a write that is lost, applied twice, or whose record is lost shows as a failed condition.
+ * The only writer of its keys. Each put is conditional on the last acknowledged revision, so a lost write, a write
+ * applied twice or a lost session record shows as a failed condition.
  */
 export class Writer {
   readonly session: string;
@@ -20,9 +20,9 @@ export class Writer {
   readonly #cluster: ShardCluster;
   readonly #routes: TestRoutes;
   readonly #random: Random;
-  /** By key, as last acknowledged. */
+  /** The last acknowledged write of each key. */
   readonly told: { revision: number; value: string }[];
-  /** By key, all that were acknowledged. */
+  /** All acknowledged values of each key. */
   readonly values: string[][];
   acked = 0;
   deadlines = 0;
@@ -73,7 +73,7 @@ export class Writer {
     if (shard === undefined || pending.tries % 20 === 0)
       this.#routes.learn(this.#cluster.descriptors().values());
     const node = shard && this.#target(shard);
-    // Now and then an answer is lost, or comes after the next try.
+    // Some responses are lost; others arrive after the next attempt.
     const lost = this.#random.chance(0.1);
     if (shard !== undefined && node !== undefined) {
       const { deadlineMicros } = pending;

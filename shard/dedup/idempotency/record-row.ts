@@ -14,16 +14,16 @@ import {
 } from "#proto";
 
 /**
- * What was done under a user's id: `tag | keyspace | escaped key | id` → `u8 format | u64 when, µs of the shard's
- * clock | u32 length and u32 checksum of the request | its answer`. They lie by the key that they belong to, so splits,
- * merges and snapshots take them along without touching any (docs/adr/0009).
+ * The row of an idempotency record: `tag | keyspace | escaped key | idempotency key` → `u8 format | u64 shard clock, µs
+ * | u32 length and u32 checksum of the transaction | response`. Rows are ordered by user key, so splits, merges and
+ * snapshots carry them without rewriting any (ADR 9).
  * @module
  */
 export interface RequestRecord {
   readonly atMicros: number;
-  /** Tells another request under the same id. Of its program's bytes, so these must not change between builds. */
+  /** Detects a different request under the same key. The encoding of a transaction must therefore never change. */
   readonly print: Fingerprint;
-  /** As `encodeProgramAnswer` wrote it. */
+  /** The encoded response of the transaction. */
   readonly answer: Uint8Array;
 }
 
@@ -36,7 +36,7 @@ const format = 1;
 const keyAt = 5;
 const writer = new ByteWriter();
 
-/** The row of what a command's id stands for. */
+/** The row key for a command's idempotency key. */
 export function requestRowOf(command: Uint8Array): Uint8Array {
   const key = escapeKey(commandKey(command));
   return Buffer.concat([
@@ -45,7 +45,7 @@ export function requestRowOf(command: Uint8Array): Uint8Array {
   ]);
 }
 
-/** The id that a row is of. @throws ProtocolError */
+/** The idempotency key in a row key. @throws ProtocolError */
 export function idOfRow(row: Uint8Array): Uint8Array {
   const key = unescapeKey(row.subarray(keyAt));
   if (key === undefined) throw new ProtocolError("idempotency record: unterminated key");
@@ -65,7 +65,7 @@ export function encodeRecord({ atMicros, print, answer }: RequestRecord): Uint8A
   return writer.takeOwn();
 }
 
-/** @throws ProtocolError; the answer is a view */
+/** The returned response is a view. @throws ProtocolError */
 export function decodeRecord(value: Uint8Array): RequestRecord {
   const r = new ByteReader(value, "idempotency record");
   if (r.u8() !== format) throw new ProtocolError("idempotency record: unknown format");
@@ -74,7 +74,7 @@ export function decodeRecord(value: Uint8Array): RequestRecord {
   return { atMicros, print, answer: r.bytes(r.left) };
 }
 
-/** When a UUIDv7, or one with a batch's index behind it, was made, ms since 1970; undefined: it is none. */
+/** The time in a UUIDv7, which may be followed by a batch index, in ms since 1970. Undefined for any other id. */
 export function timeOfId(id: Uint8Array): number | undefined {
   const parts = /^([\da-f]{8})-([\da-f]{4})-7[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}(?: \d+)?$/i.exec(
     latin1Of(id),

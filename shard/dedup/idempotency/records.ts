@@ -15,56 +15,56 @@ import { type RowsCopy, type RowWriter, stateParts, stateRow } from "../../store
 import { decodeRecord, encodeRecord, type Fingerprint, idOfRow, timeOfId } from "./record-row.ts";
 import { type Span, Window } from "./window.ts";
 
-/** A user's request under an id. */
+/** A request with an idempotency key, `id`. */
 export interface Request {
   readonly row: Uint8Array;
   readonly id: Uint8Array;
   readonly print: Fingerprint;
 }
 
-/** The shard's clock, and the leader's wall clock at the entry, µs. */
+/** The shard's clock and the leader's wall clock at an entry, in µs. */
 export interface Moment {
   readonly clockMicros: number;
   readonly wallMicros: number;
 }
 
-/** `done`: it was, and answered so. `refused`: nothing may be done under this id. */
+/** `done`: the request was applied, with this response. `rejected`: the key must not be used. */
 export type KnownRequest =
   | { readonly kind: "done"; readonly answer: Uint8Array }
   | { readonly kind: "refused"; readonly reason: IdRefusal };
 
 const format = 1;
-/** So far ahead of the shard the clock of who made an id may be, ms. */
+/** How far the time in a client's id may be ahead of the shard's clock. */
 const aheadMsMax = 60_000;
-/** A long answer counts as one record for each begun 1,024 bytes: so the bytes kept are bounded, too. */
+/** A record counts once more for every 1,024 bytes of its response, so the count limit also bounds the bytes. */
 const countedBytes = 1_024;
-/** Looked at for each new record: more than one, so that rows that are to go do not pile up. */
+/** Rows swept for each new record. More than one, so that expired rows do not accumulate. */
 const rowsPerRecord = 4;
-/** Looked at in a minute of the shard's clock in which no record came. */
+/** Rows swept for each minute of the shard's clock, even without new records. */
 const rowsPerMinute = 4_096;
-/** Rows and bytes looked at with one entry (R13). */
+/** Limits of the sweep for one entry (R13). */
 const sliceRowsMin = 256;
 const sliceRowsMax = 1_024;
 const sliceBytes = 2 ** 20;
 
 /**
- * What was done under users' ids, and for how long that is known (docs/adr/0009). The records are rows by key; here is
- * which of them count, and up to which time an id without a record may have had one: the floor. All of it follows
- * from the entries applied alone (R38).
+ * A shard's idempotency records (ADR 9). The records themselves are rows. This class tracks which of them have expired,
+ * sweeps those, and keeps a low watermark: an id up to that time may have had a record that is now deleted, so it is
+ * rejected. The state depends only on the applied entries (R38).
  */
 export class Requests {
   readonly #row: Uint8Array;
   readonly #window: Window = new Window();
   #limits: RequestLimits = firstRequestLimits;
-  /** The largest time in an id whose record is gone, ms since 1970. */
+  /** The latest time in the id of a deleted record, in ms since 1970. */
   #floorMs = 0;
-  /** Rows up to this time are gone; but for ids that are ahead of it. */
+  /** Rows up to this time are deleted, except those whose ids carry a later time. */
   #clearedMicros = 0;
-  /** The hand that goes round the rows: the next one; empty between two rounds. */
+  /** The next row to sweep; empty between two passes. */
   #hand: Uint8Array = noBytes;
-  /** What the window had told to go when the round began. */
+  /** The window's cutoff when the current pass started. */
   #roundMicros = 0;
-  /** Rows to look at before the hand rests. */
+  /** The number of rows that the sweep still owes. */
   #dueRows = 0;
   #isChanged = false;
 
@@ -76,14 +76,14 @@ export class Requests {
     return this.#limits;
   }
 
-  /** How far back everything is known, µs; undefined where no request ever came under an id. */
+  /** How far back the records are complete, in µs; undefined if the shard has never had one. */
   keptMicros(clockMicros: number): number | undefined {
     const { cutoffMicros, spans } = this.#window;
     if (cutoffMicros === 0 && spans.length === 0) return undefined;
     return Math.min(this.#limits.keepMs * 1_000, clockMicros - cutoffMicros);
   }
 
-  /** Undefined: it is new, and may be done. */
+  /** Returns undefined if the request is new and may be applied. */
   find(tx: Pick<OverlayBatch, "get">, { row, id, print }: Request, now: Moment): KnownRequest | undefined {
     const value = tx.get("meta", row);
     const record = value && decodeRecord(value);
@@ -94,7 +94,7 @@ export class Requests {
     const madeMs = timeOfId(id);
     if (madeMs === undefined) return undefined;
     if (madeMs * 1_000 > now.clockMicros + aheadMsMax * 1_000) return { kind: "refused", reason: "ahead" };
-    // By the wall clock: the shard's own may have leapt ahead of all who make ids, and stays there (R25).
+    // Use the wall clock: the shard's clock may have jumped ahead of all clients, and never goes back (R25).
     const floorMs = Math.max(this.#floorMs, now.wallMicros / 1_000 - this.#limits.keepMs);
     return record !== undefined || madeMs <= floorMs ? { kind: "refused", reason: "expired" } : undefined;
   }
@@ -111,14 +111,14 @@ export class Requests {
     this.#shrink(clockMicros);
   }
 
-  /** About a minute of the shard's clock has passed: records grow old where no new ones come, too. */
+  /** Called about once a minute of the shard's clock, so that records also expire while no new ones arrive. */
   age(clockMicros: number): void {
     if (this.#window.spans.length === 0 && !this.#hasGoneRows) return;
     this.#dueRows += rowsPerMinute;
     this.#shrink(clockMicros);
   }
 
-  /** Removes rows that no longer count, a slice with each entry, where there may be such. */
+  /** Deletes a slice of the expired rows, if one is due. Called for each entry. */
   clear(tx: OverlayBatch, shard: ShardDescriptor): void {
     if (this.#dueRows < sliceRowsMin) return;
     this.#isChanged = true;
@@ -147,7 +147,7 @@ export class Requests {
     if (this.#hand.length === 0) this.#clearedMicros = this.#roundMicros;
   }
 
-  /** The floor must stay behind the clocks of all who make ids: so an id that is ahead keeps its row for longer. */
+  /** Keeps the row of an id from the future longer, so that the low watermark never overtakes the clients' clocks. */
   #clearIfGone(tx: RowWriter, row: Uint8Array, value: Uint8Array): void {
     const { cutoffMicros } = this.#window;
     const madeMs = timeOfId(idOfRow(row)) ?? 0;
@@ -165,7 +165,7 @@ export class Requests {
     this.#isChanged = true;
   }
 
-  /** Another shard's records are here already; what neither knows any more, both do not. */
+  /** Merges the state of another shard, whose rows are in place. What has expired in either has expired in both. */
   takeOver(other: Requests): void {
     this.#window.takeOver(other.#window);
     this.#floorMs = Math.max(this.#floorMs, other.#floorMs);
@@ -174,14 +174,14 @@ export class Requests {
     this.#isChanged = true;
   }
 
-  /** Writes what has changed since the last call. */
+  /** Writes the state if it has changed. */
   checkpoint(tx: RowWriter): void {
     if (!this.#isChanged) return;
     this.#isChanged = false;
     tx.put("meta", this.#row, this.#encode(this.#hand));
   }
 
-  /** For a shard that begins with some of the records. Until they grow old it counts all of them, and has fewer. */
+  /** Copies the state for a split's child. The child counts all the parent's records until they expire. */
   copy(): RowsCopy {
     const { spans, cutoffMicros } = this.#window;
     if (spans.length === 0 && cutoffMicros === 0) return () => {};

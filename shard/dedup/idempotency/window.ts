@@ -1,23 +1,22 @@
-/** A few successive records: how many, and when the last of them was made, µs of the shard's clock. */
+/** A run of consecutive records: their count, and the shard's clock at the last one, in µs. */
 export interface Span {
   readonly untilMicros: number;
   readonly count: number;
 }
 
-/** Each costs some bytes in a row that is written with every batch of entries that adds a record. */
+/** Each bucket adds bytes to a row that is written with every batch that adds a record. */
 const spansMax = 64;
 
 /**
- * How many records there are of which time, roughly: so the oldest can be told to go without an index by time. The two
- * neighbours that hold least become one where there are too many, so all hold about as much, and few records are
- * counted exactly.
+ * A histogram of the records by time, which lets the oldest expire without an index by time. When there are too many
+ * buckets, the two smallest neighbours merge. Buckets thus stay similar in size, and small counts are exact.
  */
 export class Window {
   #spans: Span[] = [];
   #count = 0;
   #cutoffMicros = 0;
 
-  /** Records up to here have been told to go. It never goes back. */
+  /** Records up to this time have expired. It never decreases. */
   get cutoffMicros(): number {
     return this.#cutoffMicros;
   }
@@ -26,14 +25,14 @@ export class Window {
     return this.#spans;
   }
 
-  /** Later than all before it. */
+  /** `untilMicros` must be later than every earlier bucket. */
   add(untilMicros: number, count: number): void {
     this.#spans.push({ untilMicros, count });
     this.#count += count;
     if (this.#spans.length > spansMax) this.#join();
   }
 
-  /** Tells those to go that were made by `endMicros`, and the oldest beyond `countMax`, but for the last span. */
+  /** Expires buckets that end by `endMicros`, and the oldest ones beyond `countMax`, except the last. */
   shrink(endMicros: number, countMax: number): void {
     let gone = 0;
     for (const { untilMicros, count } of this.#spans) {
@@ -46,7 +45,7 @@ export class Window {
     if (gone > 0) this.#spans.splice(0, gone);
   }
 
-  /** With those of another shard; what either has told to go is gone for both. */
+  /** Merges another shard's histogram, with the later of the two cutoffs. */
   takeOver(other: Window): void {
     this.load([...this.#spans, ...other.#spans], Math.max(this.#cutoffMicros, other.#cutoffMicros));
   }

@@ -1,9 +1,9 @@
 import { ProtocolError, type WriteResult } from "#proto";
 
-/** What an operation answers once an attempt is let through: this is recorded, and a retry gets it again. */
+/** The result of an evaluated write. It is recorded, and a retry receives it again. */
 export type Effect = Extract<WriteResult, { kind: "put" | "deleted" | "precondition_failed" | "ran" }>;
 
-/** Numbers for rows; they are for ever. */
+/** These numbers are stored and must never change. */
 const kinds = { put: 1, deleted: 2, nothingDeleted: 3, preconditionFailed: 4, ran: 5, replayed: 6 } as const;
 
 export function kindOf(effect: Effect): number {
@@ -20,7 +20,7 @@ export function kindOf(effect: Effect): number {
 }
 
 /**
- * @param answer - reads what a program came to, which follows the kinds that have one
+ * @param readResponse - reads a transaction's response; called only for the kinds that have one
  * @throws ProtocolError
  */
 export function effectOf(kind: number, revision: number, answer: () => Uint8Array): Effect {

@@ -5,9 +5,9 @@ import type { Recorded } from "./page.ts";
 import { hashOfKey } from "./page.ts";
 
 /**
- * Attempts were once kept as a row each, named by the data key: `tag | keyspace | escaped key | session | sequence`
- * → `u8 kind | f64 deadline | f64 revision`. Data directories of that time are taken over: what is found is read
- * at the opening, and goes slice by slice while entries are applied.
+ * The legacy format of session records, with one row per write: `tag | keyspace | escaped key | session | sequence` →
+ * `u8 kind | f64 deadline | f64 revision`. Such rows are loaded when a replica opens, and deleted in slices while
+ * entries are applied.
  * @module
  */
 const keyspaceAt = 1;
@@ -15,7 +15,7 @@ const keyAt = 5;
 const sessionBytes = 8;
 const sequenceBytes = 6;
 const valueBytes = 17;
-/** Rows cleared with one batch of entries (R13). */
+/** Rows deleted per batch of entries (R13). */
 const clearedRows = 256;
 
 export interface FormerRow {
@@ -49,7 +49,7 @@ function noAnswer(): never {
   throw new ProtocolError("legacy session record: cannot hold a transaction");
 }
 
-/** One slice. @returns whether more may be left */
+/** Deletes one slice. @returns whether more rows may be left */
 export function clearFormerRows(tx: OverlayBatch, range: Range): boolean {
   const { rows, finished } = tx.scan(range, { limit: clearedRows });
   for (let i = 0; i < rows.length; i += 2) tx.delete("meta", rows[i] as Uint8Array);

@@ -3,35 +3,34 @@ import { invariant } from "#runtime";
 import { stateParts, stateRow } from "../../store/state-rows.ts";
 import { type Effect, effectOf, kindOf } from "./effect.ts";
 
-/** Sequences of one page: so many records at most are written again when one is added. */
+/** Sequence numbers per page. It bounds the records that are rewritten when one is added. */
 export const pageSequences = 128;
 
 export interface Recorded {
   readonly effect: Effect;
-  /** Of the key it was for. */
   readonly keyHash: number;
 }
 
 /**
- * The records of `pageSequences` successive numbers of a session, in one row. It says what was known when it last
- * changed, not when it was last written: so rows are a function of the entries applied (R38).
+ * The records of `pageSequences` consecutive sequence numbers of a session, stored in one row. A page holds the
+ * session's state as of its last change, not its last write, so rows depend only on the applied entries (R38).
  */
 export class Page {
   readonly row: Uint8Array;
-  /** Its first sequence is this times `pageSequences`. */
+  /** The page's first sequence number is `number * pageSequences`. */
   readonly number: number;
-  /** The session's: records below it are answered, and not in the row. */
+  /** The session's low watermark. Records below it are left out of the row. */
   mark = 0;
   /** The session's latest deadline, µs. */
   latestMicros = 0;
   /**
-   * Two numbers for each sequence from the first on: the revision, then kind and hash of the key. Records of this page
-   * stay for as long as it does: as objects they would be what the collector has to copy of most writes.
+   * Two numbers per sequence number: the revision, then the kind and key hash packed together. Records live as long as
+   * the page, so as objects they would dominate the garbage collector's copying.
    */
   readonly #records: number[] = [];
-  /** What programs came to, by sequence. */
+  /** Transaction responses by sequence number. */
   #answers: Map<number, Uint8Array> | undefined;
-  /** Not as its row says. */
+  /** The page differs from its row. */
   isChanged = false;
   isGone = false;
 
@@ -64,7 +63,7 @@ export class Page {
     this.#answers.set(sequence, effect.answer);
   }
 
-  /** The session says this by now. */
+  /** Takes the session's current state, and drops the responses that are no longer needed. */
   renew(mark: number, latestMicros: number): void {
     this.mark = mark;
     this.latestMicros = latestMicros;
@@ -72,7 +71,7 @@ export class Page {
     for (const sequence of this.#answers.keys()) if (sequence < mark) this.#answers.delete(sequence);
   }
 
-  /** The records that may still be asked for, in order. */
+  /** Visits the records at or above the low watermark, in order. */
   forEach(run: (sequence: number, recorded: Recorded) => void): void {
     const first = this.number * pageSequences;
     const end = first + this.#records.length / 2;
@@ -83,12 +82,12 @@ export class Page {
   }
 }
 
-/** So many are there of keys. */
+/** The number of distinct key hashes. */
 const hashes = 2 ** 32;
 const sessionBytes = 8;
 const numberBytes = 6;
 
-/** The shard's rows of attempts are named by session, then by page. */
+/** The row key of a page: shard, session, page number. */
 export function pageRow(group: GroupId, session: string, number: number): Uint8Array {
   const part = stateRow(group, stateParts.attempts);
   const row = Buffer.allocUnsafe(part.length + sessionBytes + numberBytes);
@@ -102,8 +101,8 @@ const format = 1;
 const writer = new ByteWriter();
 
 /**
- * `u8 format | u64 mark | u64 latest deadline`, then for each record `u8 place in the page | u8 kind | u32 hash of
- * the key | u64 revision`, and of a program `u32 length | its answer`.
+ * `u8 format | u64 low watermark | u64 latest deadline`, then for each record `u8 offset in the page | u8 kind | u32
+ * key hash | u64 revision`, followed for a transaction by `u32 length | response`.
  */
 export function encodePage(page: Page): Uint8Array {
   const first = page.number * pageSequences;
@@ -143,7 +142,7 @@ export function decodePage(
   return { session: hexOf(row.subarray(numberAt - sessionBytes, numberAt)), page };
 }
 
-/** Tells keys apart where a session has given one number to two of them, which is a router's mistake. */
+/** FNV-1a hash of a key. It detects a faulty router that uses one sequence number for two keys. */
 export function hashOfKey(keyspace: number, key: Uint8Array): number {
   let hash = 0x811c9dc5 ^ keyspace;
   for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ (key[i] ?? 0), 0x01000193);

@@ -8,23 +8,23 @@ import type { Effect } from "./effect.ts";
 import { clearFormerRows, readFormerRow } from "./legacy-rows.ts";
 import { decodePage, encodePage, Page, pageRow, pageSequences, type Recorded } from "./page.ts";
 
-/** A record that nobody says is answered is kept this long past its deadline: 10 min, in µs (R23, R24). */
+/** An unacknowledged record is kept for 10 min after its deadline, in µs (R23, R24). */
 export const keepMicros = 600_000_000;
 
-/** What one router did here under one session. */
+/** The writes of one router session to this shard. */
 interface Session {
   readonly name: string;
-  /** The highest "lowest unanswered" heard of it: whoever sent anything below has told its caller an outcome. */
+  /** The highest `lowestUnanswered` received. The callers of all lower sequence numbers have an outcome. */
   mark: number;
-  /** No attempt recorded for it had a later deadline, µs. */
+  /** The latest deadline of any recorded write, in µs. */
   latestMicros: number;
-  /** Ascending; never empty. The one that changed last says `mark` and `latestMicros`. */
+  /** Ascending and never empty. The page that changed last stores `lowWatermark` and `latestMicros`. */
   readonly pages: Page[];
 }
 
 /**
- * `applied`: this very attempt was, and this came of it. `answered`: its caller has been told an outcome, so it is
- * a late copy, which must have no effect. `reused`: the session gave this number to another key.
+ * `applied`: a retry of a write that had this effect. `answered`: a late duplicate whose caller already has an outcome;
+ * it must have no effect. `reused`: the session used this sequence number for another key.
  */
 export type Known =
   | { readonly kind: "applied"; readonly effect: Effect }
@@ -35,24 +35,24 @@ const answered: Known = { kind: "answered" };
 const reused: Known = { kind: "reused" };
 
 /**
- * The attempts of routers that were applied (R22, R23), as far as a copy of one may still come: of each session a
- * mark, below which all is answered, and the records from there on. Why that is enough: docs/adr/0007.
+ * Deduplicates the retries of routers (R22, R23; ADR 7). For each session it keeps a low watermark, below which every
+ * write is acknowledged, and the records from there on.
  *
- * They live in memory; `checkpoint` writes the pages that have changed. What is kept follows from the entries
- * applied, never from when rows were written or read (R38).
+ * The state lives in memory, and `checkpoint` writes the changed pages. It depends only on the applied entries, never
+ * on when rows were written or loaded (R38).
  */
 export class Attempts {
   readonly #group: GroupId;
   readonly #sessions: Map<string, Session> = new Map();
   #changed: Page[] = [];
-  /** Rows of the form before this one are still to be cleared. */
+  /** Rows in the legacy format remain to be deleted. */
   #hasFormerRows = false;
 
   constructor(group: GroupId) {
     this.#group = group;
   }
 
-  /** Undefined: it was not applied, or so long ago that its deadline refuses it. */
+  /** Returns undefined if the write was not applied, or so long ago that its deadline now rejects it. */
   find({ session: name, sequence }: Attempt, keyHash: number): Known | undefined {
     const session = this.#sessions.get(name);
     if (session === undefined) return undefined;
@@ -68,7 +68,7 @@ export class Attempts {
     this.#dropAnswered(session);
   }
 
-  /** What another shard knows is true here too: the higher mark, and all records from there on. */
+  /** Merges another shard's sessions: the higher low watermark of each, and all records from there on. */
   takeOver(other: Attempts): void {
     for (const { name, mark, latestMicros, pages } of other.#sessions.values()) {
       const session = this.#hear(name, mark, latestMicros);
@@ -84,8 +84,8 @@ export class Attempts {
   }
 
   /**
-   * Forgets what nobody has added to for 10 min past its deadline. A session's last page to go has its highest
-   * mark and its latest deadline: what is forgotten with it is refused by its deadline.
+   * Drops pages that are unchanged 10 min after their latest deadline. A session's last page has its highest watermark
+   * and latest deadline, so once that is dropped, the deadline check rejects every duplicate.
    */
   forget(clockMicros: number): void {
     const isOld = (page: Page): boolean => page.latestMicros + keepMicros < clockMicros;
@@ -98,7 +98,7 @@ export class Attempts {
     }
   }
 
-  /** Writes the rows of what has changed since the last call. */
+  /** Writes the pages that have changed since the last call. */
   checkpoint(tx: OverlayBatch, shard: ShardDescriptor): void {
     if (this.#hasFormerRows) this.#hasFormerRows = clearFormerRows(tx, formerAttemptsRange(shard));
     if (this.#changed.length === 0) return;
@@ -110,7 +110,7 @@ export class Attempts {
     this.#changed = [];
   }
 
-  /** All that is known now, for shards that begin with it. */
+  /** Copies the current state for the children of a split. */
   copy(): RowsCopy {
     const known = [...this.#sessions.values()].flatMap(({ name, pages }) =>
       pages.map((page) => ({ name, number: page.number, value: encodePage(page) })),
@@ -120,7 +120,7 @@ export class Attempts {
     };
   }
 
-  /** @returns the highest revision on record; 0 where there is none @throws ProtocolError */
+  /** @returns the highest recorded revision, or 0 @throws ProtocolError */
   load(engine: Engine, shard: ShardDescriptor | undefined): number {
     this.#sessions.clear();
     this.#changed = [];
@@ -178,7 +178,7 @@ export class Attempts {
     this.#change(page);
   }
 
-  /** The page with the newest mark stays: it has a record at that mark or above. */
+  /** The page with the newest watermark is kept, because it has a record at or above it. */
   #dropAnswered({ pages, mark }: Session): void {
     let count = 0;
     for (const page of pages) {
