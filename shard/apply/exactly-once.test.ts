@@ -13,13 +13,13 @@ import { MemoryDisk, openMemory } from "#storage/testing";
 import { keepMicros } from "../dedup/sessions/sessions.ts";
 import { MachineRig, rigCommand, rigDescriptor } from "../testing/replica-fixture.ts";
 
-/** One step of a run; numbers pick among what exists when it comes. */
+/** One step of a run. The numbers select among what exists at that time. */
 type Step =
   | { readonly kind: "entry"; readonly moveMicros: number; readonly commands: readonly Pick[] }
   | { readonly kind: "answer"; readonly pick: number }
   | { readonly kind: "reload" }
   | { readonly kind: "copy" };
-/** A new command, or a copy of an earlier attempt, answered or not: networks and logs hold such. */
+/** A new command, or a duplicate of an earlier one, acknowledged or not. */
 type Pick =
   | {
       readonly kind: "new";
@@ -62,14 +62,14 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 const sessions = ["00000000000000a1", "00000000000000b2"];
 const keys = ["b", "b\0", "bb", "c"].map((key) => Buffer.from(key));
 
-/** What a shard should do, said as plainly as can be: nothing is ever forgotten, and no answered copy taken. */
+/** The reference model. It forgets nothing and never applies an acknowledged duplicate. */
 class Model {
   clock = 0;
   readonly present = new Map<string, number>();
   readonly recorded = new Map<string, WriteResult>();
   readonly answered = sessions.map(() => new Set<number>());
   readonly nextSequence = [1, 1];
-  /** Highest "lowest unanswered" that applied commands carried. */
+  /** The highest `lowestUnanswered` of the applied commands. */
   readonly told = [0, 0];
   readonly made: KvCommand[] = [];
 
@@ -79,7 +79,7 @@ class Model {
     return lowest;
   }
 
-  /** @returns all results that are right */
+  /** @returns all acceptable results */
   apply(command: KvCommand, stamp: number): WriteResult[] {
     const { attempt, key, operation, version } = command;
     const session = sessions.indexOf(attempt.session);
@@ -87,7 +87,7 @@ class Model {
     this.clock = Math.max(stamp, this.clock + 1);
     const late = this.clock > attempt.deadlineMicros;
     const before = this.recorded.get(id);
-    // Its caller has been told: whatever this copy is answered, it does nothing.
+    // The caller already has an outcome, so this duplicate has no effect, whatever its response.
     if (attempt.sequence < this.told[session]!)
       return late ? [{ kind: "unknown" }, { kind: "deadline" }] : [{ kind: "unknown" }];
     if (before !== undefined) {
@@ -144,7 +144,7 @@ function commandOf(model: Model, pick: Pick): KvCommand | undefined {
       session: sessions[session]!,
       sequence: model.nextSequence[session]!++,
       lowestUnanswered: model.lowestUnanswered(session),
-      // Rounded, so that many are the same: what goes first among those must not depend on history.
+      // Rounded, so that many are equal: their order must not depend on history.
       deadlineMicros: Math.max(0, Math.round((model.clock + timeMicros) / 100) * 100),
     },
   });
@@ -152,7 +152,7 @@ function commandOf(model: Model, pick: Pick): KvCommand | undefined {
   return command;
 }
 
-/** A replica built from a snapshot: exactly the rows of the ranges, nothing else. */
+/** A replica built from exactly the rows of a snapshot's ranges. */
 function copyOf(rig: MachineRig): MachineRig {
   const copy = new MachineRig(rigDescriptor, openMemory(new MemoryDisk()));
   const tx = new OverlayBatch(copy.engine);
@@ -173,7 +173,7 @@ function expectRows(rig: MachineRig, model: Model): void {
 }
 
 describe("a shard against a model that forgets nothing", () => {
-  it("applies each attempt at most once, on every replica alike, whatever is reloaded when (R22, R23, R38)", () => {
+  it("applies each write at most once, identically on every replica, across any reloads (R22, R23, R38)", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 80, size: "max" }), (steps) => {
         const model = new Model();
@@ -205,7 +205,7 @@ describe("a shard against a model that forgets nothing", () => {
     );
   });
 
-  it("a row, a clock or a record more makes another hash (R38)", () => {
+  it("the state hash covers rows, the clock and session records (R38)", () => {
     const rig = new MachineRig();
     const hashes = new Set([rig.machine.stateHash()]);
     const note = () => hashes.add(rig.machine.stateHash());

@@ -26,7 +26,7 @@ let sequence = 0;
 
 const increment = (key: Uint8Array, by = 1): Step => ({ kind: "increment", key, by });
 
-/** As a router sends it that never heard of the id. */
+/** Sends it from a new router session. */
 function request(id: string, ...steps: readonly Step[]): KvCommand {
   const program = { guards: [], steps, otherwise: [] };
   sequence += 1;
@@ -37,7 +37,7 @@ function request(id: string, ...steps: readonly Step[]): KvCommand {
   });
 }
 
-/** A UUIDv7 of that time; `salt` tells those of one millisecond apart. */
+/** A UUIDv7 for that time. `salt` distinguishes ids of the same millisecond. */
 function uuid7(ms: number, salt = 0): string {
   const time = Math.floor(ms).toString(16).padStart(12, "0");
   return `${time.slice(0, 8)}-${time.slice(8)}-7000-8000-${salt.toString(16).padStart(12, "0")}`;
@@ -67,8 +67,8 @@ const anew = { answer: { kind: "done" }, replayed: false };
 const refused = (reason: string): Told =>
   ({ answer: { kind: "id_refused", reason }, replayed: false }) as Told;
 
-describe("a request under an id", () => {
-  it("is done once; whoever repeats it gets its first answer, over a restart too", () => {
+describe("a request with an idempotency key", () => {
+  it("is applied once, and every retry gets the first response, also after a restart", () => {
     const rig = new MachineRig();
     const first = ask(rig, 10, request("x", increment(k, 5)));
     expect(first).toMatchObject({ answer: { kind: "done", results: [{ value: 5 }] }, replayed: false });
@@ -77,7 +77,7 @@ describe("a request under an id", () => {
     expect(countAt(rig, k)).toBe(5);
   });
 
-  it("sent again by its own router is no replay", () => {
+  it("is not marked as a replay when its own router resends it", () => {
     const rig = new MachineRig();
     const command = request("x", increment(k));
     const first = rig.one(10, command);
@@ -88,7 +88,7 @@ describe("a request under an id", () => {
     expect(rig.one(40, repeated)).toEqual(replay);
   });
 
-  it("is looked up before its conditions, and what could not be done stays so", () => {
+  it("is looked up before its conditions, and a failure is replayed too", () => {
     const rig = new MachineRig();
     const ifAbsent = request("x", {
       kind: "put",
@@ -107,7 +107,7 @@ describe("a request under an id", () => {
     expect(ask(rig, 50, request("y", touch))).toEqual({ ...absent, replayed: true });
   });
 
-  it("belongs to its first key, and to the program that first came under it", () => {
+  it("is bound to its first user key and to the first transaction that used it", () => {
     const rig = new MachineRig();
     ask(rig, 10, request("x", increment(k)));
     expect(ask(rig, 20, request("x", increment(k, 2)))).toEqual(refused("conflict"));
@@ -117,7 +117,7 @@ describe("a request under an id", () => {
     expect([countAt(rig, k), countAt(rig, l)]).toEqual([2, 1]);
   });
 
-  it("whose keys were apart stays refused, where its first key is", () => {
+  it("stays rejected on its first key's shard if it spanned shards", () => {
     const rig = new MachineRig();
     const far = request("x", increment(k), increment(Buffer.from("z")));
     expect(ask(rig, 10, far)).toEqual({ answer: { kind: "cross_shard" }, replayed: false });
@@ -136,14 +136,14 @@ const atJ: SplitCommand = {
   ],
 };
 
-describe("what is known of requests ends", () => {
+describe("idempotency records expire", () => {
   const now = 1_700_000_000 * second;
   const ms = now / 1_000;
 
   it.each([
     ["by time", { keepMs: 1_000, keepPerShard: 9 }, now + second + 1],
-    ["by number", { keepMs: 60_000, keepPerShard: 1 }, now + 3],
-  ])("%s: a UUIDv7 is never done again, and any other id is", (_, limits, later) => {
+    ["by count", { keepMs: 60_000, keepPerShard: 1 }, now + 3],
+  ])("%s: a UUIDv7 is never applied again, but any other id is", (_, limits, later) => {
     const rig = new MachineRig();
     rig.apply(now, encodeRequestLimits(limits));
     const ids = [uuid7(ms - 1), "x"];
@@ -159,13 +159,13 @@ describe("what is known of requests ends", () => {
     [-86_399_999, anew],
     [60_000, anew],
     [60_001, refused("ahead")],
-  ])("a UUIDv7 without a record that was made %d ms from now", (offsetMs, expected) => {
+  ])("a UUIDv7 without a record, created %d ms from now", (offsetMs, expected) => {
     const rig = new MachineRig();
     expect(ask(rig, now, request(uuid7(ms + offsetMs), increment(k)))).toMatchObject(expected);
     expect(ask(rig, now, request(idInBatch(uuid7(ms + offsetMs), 7), increment(k)))).toMatchObject(expected);
   });
 
-  it("a shard's clock that leapt ahead shuts nobody out once the wall clocks are right again", () => {
+  it("a shard clock that jumped ahead rejects no ids once the wall clocks are correct again", () => {
     const rig = new MachineRig();
     ask(rig, now, request(uuid7(ms), increment(k)));
     ask(rig, now + 10 * 86_400 * second, request("x", increment(k)));
@@ -173,7 +173,7 @@ describe("what is known of requests ends", () => {
     expect(ask(rig, now + 5_000, request(uuid7(ms), increment(k)))).toEqual(refused("expired"));
   });
 
-  it("ids that are ahead do not push others out when they go", () => {
+  it("deleting ids from the future does not invalidate other ids", () => {
     const rig = new MachineRig();
     rig.apply(now, encodeRequestLimits({ keepMs: 60_000, keepPerShard: 10 }));
     for (let i = 1; i <= 500; i++) {
@@ -183,7 +183,7 @@ describe("what is known of requests ends", () => {
     }
   });
 
-  it("rows that no longer count are cleared, a slice at a time, on every replica alike", () => {
+  it("expired rows are deleted in slices, identically on every replica", () => {
     const [rig, other] = [new MachineRig(), new MachineRig()];
     for (const each of [rig, other])
       each.apply(now, encodeRequestLimits({ keepMs: 60_000, keepPerShard: 100 }));
@@ -200,7 +200,7 @@ describe("what is known of requests ends", () => {
     }
   });
 
-  it("what a shard has forgotten, those that begin with its keys or take them over know to be gone", () => {
+  it("an expired id stays expired after a split or merge", () => {
     const rig = new MachineRig();
     rig.apply(now, encodeRequestLimits({ keepMs: 60_000, keepPerShard: 10 }));
     for (let i = 0; i < 200; i++) ask(rig, now + i, request(uuid7(ms, i), increment(k)));
@@ -223,7 +223,7 @@ describe("what is known of requests ends", () => {
       );
   });
 
-  it("where no requests come any more, other writes clear what is old", () => {
+  it("other writes delete old records when no idempotent requests arrive", () => {
     const rig = new MachineRig();
     for (let i = 0; i < 300; i++) ask(rig, now + i, request(`id-${i}`, increment(k)));
     const plain = (atMicros: number): unknown =>
@@ -235,7 +235,7 @@ describe("what is known of requests ends", () => {
   });
 });
 
-// ---- Against a model
+// Model-based test
 
 type Act =
   | {
@@ -288,20 +288,20 @@ const act: fc.Arbitrary<Act> = fc.oneof(
   { weight: 1, arbitrary: fc.constant({ kind: "reload" as const }) },
 );
 
-/** One id as its users see it. */
+/** An idempotency key as its clients see it. */
 interface Story {
   readonly id: string;
   readonly key: Uint8Array;
   readonly madeMs: number | undefined;
-  /** What was asked when it was last done, and what came of it. */
+  /** The request that was last applied under it, and the response. */
   by: number;
   first: ProgramAnswer | undefined;
   runs: number;
   atMicros: number;
-  /** The least that was promised since. */
+  /** The shortest retention promised since then. */
   keepMs: number;
   keepPerShard: number;
-  /** Requests done since. */
+  /** The number of requests applied since then. */
   later: number;
 }
 
@@ -320,12 +320,12 @@ class Users {
     }
   }
 
-  /** Is this answer one that the promise allows? Then what it says has happened. */
+  /** Checks that the guarantee allows this response, and applies it to the model. */
   hear(story: Story, by: number, told: Told, clockMicros: number): void {
     const ageMicros = clockMicros - story.atMicros;
     const isKept =
       story.first !== undefined && ageMicros < story.keepMs * 1_000 && story.later < story.keepPerShard;
-    // What is known for longer than promised does no harm.
+    // A record may be kept longer than promised.
     if (isKept || told.replayed || (told.answer.kind === "id_refused" && told.answer.reason === "conflict")) {
       const same = { answer: story.first, replayed: true };
       expect(told).toEqual(by === story.by ? same : refused("conflict"));
@@ -335,12 +335,12 @@ class Users {
       expect(story.madeMs).toBeDefined();
       const isAhead = story.madeMs! * 1_000 > clockMicros + 60 * second;
       expect(told.answer.reason).toBe(isAhead ? "ahead" : "expired");
-      // An id made after all that was done so far is nobody's past.
+      // An id that is newer than every applied request cannot have expired.
       const isFresh = story.madeMs! * 1_000 > Math.max(this.lastDoneMicros, clockMicros - 500_000);
       expect(isAhead || story.runs > 0 || !isFresh).toBe(true);
       return;
     }
-    // Nothing may be done twice under a UUIDv7.
+    // A UUIDv7 must never be applied twice.
     if (story.madeMs !== undefined) expect(story.runs).toBe(0);
     this.#done(story, by, told.answer, clockMicros);
   }
@@ -353,7 +353,7 @@ class Users {
   }
 }
 
-it("once per id whatever is repeated, copied, reloaded and forgotten, on every replica alike (R22, R38)", () => {
+it("each id is applied once across retries, duplicates, reloads and expiry, on every replica (R22, R38)", () => {
   fc.assert(
     fc.property(fc.array(act, { maxLength: 90, size: "max" }), (acts) => {
       const users = new Users();

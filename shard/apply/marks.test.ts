@@ -49,12 +49,12 @@ class Fixture {
     return decodeProgramAnswer(result.answer);
   }
 
-  /** Each step in a program of its own. */
+  /** Runs each op in its own transaction. */
   steps(...steps: readonly Step[]): void {
     for (const step of steps) this.run({ steps: [step] });
   }
 
-  /** @returns a function that evaluates the guard, on a replica that was restarted */
+  /** @returns a function that evaluates the compare on a restarted replica */
   mark(): () => boolean {
     const answer = this.run({ steps: [{ kind: "mark", key }] });
     const [result] = answer.kind === "done" ? answer.results : [];
@@ -78,15 +78,15 @@ class Fixture {
 
 type Case = [name: string, before: readonly Step[], change: (fixture: Fixture) => void];
 
-describe("the guard `unmodified`", () => {
+describe("the `unmodified` compare", () => {
   it.each<Case>([
     ["a plain put", [put], (f) => f.apply(f.command(put))],
     ["a plain put and delete", [], (f) => f.apply(f.command(put), f.command(remove))],
-    ["a put and a delete in one program", [], (f) => f.run({ steps: [put, remove] })],
+    ["a put and a delete in one transaction", [], (f) => f.run({ steps: [put, remove] })],
     ["a delete", [put], (f) => f.steps(remove)],
     ["a new TTL", [put], (f) => f.steps(touch)],
     ["the same TTL again", [putWithTtl], (f) => f.steps(touch)],
-    ["a TTL that is set and removed in one program", [put], (f) => f.run({ steps: [touch, persist] })],
+    ["a TTL that is set and removed in one transaction", [put], (f) => f.run({ steps: [touch, persist] })],
     ["the removal of the TTL", [putWithTtl], (f) => f.steps(persist)],
     ["expiry", [putWithTtl], (f) => f.sweep()],
     ["creation and expiry", [], (f) => [f.steps(putWithTtl), f.sweep()]],
@@ -106,7 +106,7 @@ describe("the guard `unmodified`", () => {
   it.each<Case>([
     ["another client's mark", [putWithTtl], (f) => f.mark()],
     ["a delete of the absent key", [], (f) => [f.apply(f.command(remove)), f.steps(remove)]],
-    ["a program that fails", [put], (f) => f.run({ steps: [remove, touch] })],
+    ["a transaction that fails", [put], (f) => f.run({ steps: [remove, touch] })],
     [
       "changes of another key",
       [],

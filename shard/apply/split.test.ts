@@ -32,7 +32,7 @@ const bytes = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text));
 const childReplicas = (base: number): SplitCommand["children"][number]["replicas"] =>
   rigDescriptor.replicas.map(({ replicaId }, i) => ({ parent: replicaId, child: base + i }));
 
-/** Of [a, t) at "h" and "m": h … m becomes shard 20, m … t shard 30. */
+/** Splits [a, t) at "h" and "m": [h, m) becomes shard 20, and [m, t) shard 30. */
 const threeWays: SplitCommand = {
   expected: rigDescriptor.epoch,
   partition: "range",
@@ -46,7 +46,7 @@ const threeWays: SplitCommand = {
 const splitOf = (result: CommandResult | undefined): SplitResult | undefined =>
   result !== undefined && "split" in result ? result.split : undefined;
 
-/** Applies what a host does with children, without its raft rows. */
+/** Writes a child's initial state as the host does, without the Raft rows. */
 function openChild(rig: MachineRig, child: ChildInit): ShardStateMachine {
   const tx = new OverlayBatch(rig.engine);
   child.rows(tx);
@@ -76,7 +76,7 @@ function applyTo(
 }
 
 describe("a split", () => {
-  it("leaves the parent its first part; all get the same new version and keep the membership's (R6)", () => {
+  it("leaves the parent the first part, gives all shards one new version and keeps the conf version (R6)", () => {
     const rig = new MachineRig();
     const [result] = rig.apply(500, encodeSplit(threeWays));
     const epoch = { version: 4, confVersion: 5 };
@@ -119,19 +119,19 @@ describe("a split", () => {
     expect(openChild(rig, children[0]!).clockMicros).toBe(500);
   });
 
-  it("carries learners along as learners", () => {
+  it("keeps learners as learners", () => {
     const replicas = rigDescriptor.replicas.map((r, i) => (i === 2 ? { ...r, role: "learner" as const } : r));
     const rig = new MachineRig({ ...rigDescriptor, replicas });
     rig.apply(500, encodeSplit(threeWays));
     expect(rig.machine.takeChildren()[0]?.conf).toMatchObject({ voters: [201, 202], learners: [203] });
   });
 
-  it("is no router's to propose", () => {
+  it("cannot be proposed by a router", () => {
     expect(() => decodeCommand(encodeSplit(threeWays))).toThrow("may not propose");
     expect(decodeSplit(encodeSplit(threeWays))).toEqual(threeWays);
   });
 
-  it("of the same order a second time is void: no child is made twice (R6)", () => {
+  it("is void when repeated, so no child is created twice (R6)", () => {
     const rig = new MachineRig();
     const results = rig.apply(500, encodeSplit(threeWays), encodeSplit(threeWays));
     expect(results.map((result) => splitOf(result)?.kind)).toEqual(["split", "void"]);
@@ -155,24 +155,24 @@ describe("a split is void, and changes nothing, when", () => {
     children: [{ id: 20, replicas }, two!],
   });
   it.each<[string, SplitCommand, ShardDescriptor?]>([
-    ["the version is another", { ...threeWays, expected: { version: 2, confVersion: 5 } }],
-    ["the membership is another", { ...threeWays, expected: { version: 3, confVersion: 4 } }],
+    ["the version differs", { ...threeWays, expected: { version: 2, confVersion: 5 } }],
+    ["the conf version differs", { ...threeWays, expected: { version: 3, confVersion: 4 } }],
     ["the configuration is joint", threeWays, joint],
     ["a boundary is the shard's start", at("a", "m")],
     ["a boundary is the shard's end", at("h", "t")],
-    ["a boundary lies beyond", at("h", "z")],
-    ["a boundary lies before", at("A", "h")],
+    ["a boundary is after the range", at("h", "z")],
+    ["a boundary is before the range", at("A", "h")],
     ["boundaries descend", at("m", "h")],
-    ["a boundary is there twice", at("h", "h")],
+    ["a boundary is repeated", at("h", "h")],
     ["a hash keyspace would be cut inside a slot", { ...at("hhh", "m"), partition: "hash" }],
-    ["two children have one id", { ...threeWays, children: [one!, { ...two!, id: 20 }] }],
+    ["two children have the same id", { ...threeWays, children: [one!, { ...two!, id: 20 }] }],
     ["a child has the parent's id", { ...threeWays, children: [one!, { ...two!, id: 7 }] }],
     ["a replica has no child", withReplicas(one!.replicas.slice(1))],
     [
-      "a child's replica is nobody's",
+      "a child's replica has no parent replica",
       withReplicas(one!.replicas.map((r) => ({ ...r, parent: r.parent + 50 }))),
     ],
-    ["two replicas of a child are one", withReplicas(one!.replicas.map((r) => ({ ...r, child: 201 })))],
+    ["two replicas of a child have the same id", withReplicas(one!.replicas.map((r) => ({ ...r, child: 201 })))],
   ])("%s", (_why, command, descriptor = rigDescriptor) => {
     const rig = new MachineRig(descriptor);
     const [result] = rig.apply(500, encodeSplit(command));
@@ -182,18 +182,18 @@ describe("a split is void, and changes nothing, when", () => {
   });
 });
 
-describe("keys that went to a child", () => {
+describe("keys that moved to a child", () => {
   const toChild = (part: Parameters<typeof rigCommand>[0] = {}): KvCommand =>
     rigCommand({ key: Buffer.from("k"), ...part });
 
-  it("are refused by the parent with both descriptors, in the very entry of the split too", () => {
+  it("are rejected by the parent with both descriptors, even in the split's own entry", () => {
     const rig = new MachineRig();
     const [, result] = rig.apply(500, encodeSplit(threeWays), encodeCommand(toChild()));
     const { current } = result!.result as Extract<WriteResult, { kind: "epoch_mismatch" }>;
     expect(current.map((shard) => shard.id)).toEqual([7, 20]);
   });
 
-  it("take the records of their attempts along, and leave them there too (R22, R23)", () => {
+  it("have their session records in both child and parent (R22, R23)", () => {
     const rig = new MachineRig();
     const first = rig.one(100, toChild());
     rig.apply(500, encodeSplit(threeWays));
@@ -204,7 +204,7 @@ describe("keys that went to a child", () => {
     }
   });
 
-  it("never hear `deadline` from the parent: that would deny what the child has on record (R24)", () => {
+  it("never get `deadline` from the parent, which would contradict the child's records (R24)", () => {
     const rig = new MachineRig();
     rig.apply(500, encodeSplit(threeWays));
     const child = openChild(rig, rig.machine.takeChildren()[0]!);
@@ -213,7 +213,7 @@ describe("keys that went to a child", () => {
     expect(rig.one(800, command)).toMatchObject({ kind: "epoch_mismatch" });
   });
 
-  it("stay refused by a deadline that the parent has refused: the clock goes on (R23, R25)", () => {
+  it("stay rejected for a deadline that passed in the parent, because the clock continues (R23, R25)", () => {
     const rig = new MachineRig();
     const command = toChild({ attempt: { deadlineMicros: 200 } });
     expect(rig.one(300, command)).toEqual({ kind: "deadline" });
@@ -222,7 +222,7 @@ describe("keys that went to a child", () => {
     expect(applyTo(rig, child, 0, { ...command, version: 4 }).result).toEqual({ kind: "deadline" });
   });
 
-  it("have records that the parent's routers do not answer for (R23)", () => {
+  it("keep their records when a router acknowledges writes to the parent (R23)", () => {
     const rig = new MachineRig();
     const first = rig.one(100, toChild());
     rig.apply(500, encodeSplit(threeWays));
@@ -235,7 +235,7 @@ describe("keys that went to a child", () => {
   });
 });
 
-it("a split costs the turn no more where much was written lately (R13)", () => {
+it("the cost of a split does not grow with recent writes (R13)", () => {
   const rowsOf = (writes: number): number => {
     const rig = new MachineRig();
     for (let sequence = 1; sequence <= writes; sequence++) {
@@ -244,7 +244,7 @@ it("a split costs the turn no more where much was written lately (R13)", () => {
     }
     rig.apply(writes, encodeSplit(threeWays));
     const born = rig.machine.takeChildren().map((child) => openChild(rig, child));
-    // All but the users' own rows is read at the opening.
+    // Opening a child reads everything except the user rows.
     const read = born.flatMap((child) => ownedRanges(child.group, child.descriptor)).filter(isMeta);
     return read.flatMap((range) => [...allRows(rig.engine, range)]).length;
   };
@@ -252,7 +252,7 @@ it("a split costs the turn no more where much was written lately (R13)", () => {
   expect(rowsOf(3000)).toBe(rowsOf(1));
 });
 
-// ---- Against one shard that is never split
+// Comparison with a shard that is never split
 
 interface Step {
   readonly kind: "put" | "again" | "split" | "reload";
@@ -274,7 +274,7 @@ const step: fc.Arbitrary<Step> = fc.record({
   create: fc.boolean(),
 });
 
-/** All shards that came out of one, on one node. */
+/** All descendants of one shard, on one node. */
 class Family {
   readonly rig = new MachineRig(rigDescriptor, openMemory(new MemoryDisk()));
   machines: ShardStateMachine[] = [this.rig.machine];
@@ -320,8 +320,8 @@ function splitAt(shard: ShardDescriptor, key: Uint8Array, id: number): SplitComm
   };
 }
 
-describe("shards that split again and again", () => {
-  it("answer as one that never does, and tile at every step, whatever is reloaded when (R22, R23, R38)", () => {
+describe("shards that split repeatedly", () => {
+  it("respond like an unsplit shard and tile at every step, across any reloads (R22, R23, R38)", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60, size: "max" }), (steps) => {
         const whole = new MachineRig();

@@ -34,35 +34,35 @@ const attemptRows = (rig: MachineRig): number => countRows(rig, attemptsRange(ri
 const revisionOf = (rig: MachineRig, key: string): number =>
   revisionOfRow(rig.engine.get("data", dataKey(rigDescriptor.keyspace, Buffer.from(key))));
 
-describe("conditions, decided at apply", () => {
+describe("conditions, evaluated at apply", () => {
   const absent = 0;
   const present = 100;
   it.each<{ name: string; before: number; condition: Condition; holds: boolean }>([
-    { name: "If-Match of the present revision", before: present, condition: { match: [100] }, holds: true },
-    { name: "If-Match of another", before: present, condition: { match: [99] }, holds: false },
-    { name: "If-Match of several", before: present, condition: { match: [1, 100] }, holds: true },
-    { name: "If-Match of none", before: present, condition: { match: [] }, holds: false },
-    { name: "If-Match * where it exists", before: present, condition: { match: "any" }, holds: true },
-    { name: "If-Match * where it does not", before: absent, condition: { match: "any" }, holds: false },
-    { name: "revision 0 where it is absent", before: absent, condition: { match: [0] }, holds: true },
-    { name: "revision 0 where it exists", before: present, condition: { match: [0] }, holds: false },
+    { name: "If-Match of the current revision", before: present, condition: { match: [100] }, holds: true },
+    { name: "If-Match of another revision", before: present, condition: { match: [99] }, holds: false },
+    { name: "If-Match of several revisions", before: present, condition: { match: [1, 100] }, holds: true },
+    { name: "If-Match of an empty list", before: present, condition: { match: [] }, holds: false },
+    { name: "If-Match * for an existing key", before: present, condition: { match: "any" }, holds: true },
+    { name: "If-Match * for an absent key", before: absent, condition: { match: "any" }, holds: false },
+    { name: "revision 0 for an absent key", before: absent, condition: { match: [0] }, holds: true },
+    { name: "revision 0 for an existing key", before: present, condition: { match: [0] }, holds: false },
     {
-      name: "If-None-Match * where it is absent",
+      name: "If-None-Match * for an absent key",
       before: absent,
       condition: { noneMatch: "any" },
       holds: true,
     },
     {
-      name: "If-None-Match * where it exists",
+      name: "If-None-Match * for an existing key",
       before: present,
       condition: { noneMatch: "any" },
       holds: false,
     },
-    { name: "If-None-Match of exactly that", before: present, condition: { noneMatch: [100] }, holds: false },
-    { name: "If-None-Match of another", before: present, condition: { noneMatch: [99] }, holds: true },
+    { name: "If-None-Match of the current revision", before: present, condition: { noneMatch: [100] }, holds: false },
+    { name: "If-None-Match of another revision", before: present, condition: { noneMatch: [99] }, holds: true },
     { name: "both hold", before: present, condition: { match: "any", noneMatch: [3] }, holds: true },
     {
-      name: "one of both fails",
+      name: "one of the two fails",
       before: present,
       condition: { match: [100], noneMatch: "any" },
       holds: false,
@@ -77,7 +77,7 @@ describe("conditions, decided at apply", () => {
     }
   });
 
-  it("sees what stands before it in its own entry", () => {
+  it("sees earlier commands of the same entry", () => {
     const rig = new MachineRig();
     const results = rig.apply(
       100,
@@ -94,7 +94,7 @@ describe("conditions, decided at apply", () => {
 });
 
 describe("revisions (R25)", () => {
-  it("are the stamp, lifted above the shard's last, one for each command", () => {
+  it("follow the entry's timestamp and increase with every command", () => {
     const rig = new MachineRig();
     const revisions = (stamp: number, sequences: number[]) =>
       rig
@@ -106,7 +106,7 @@ describe("revisions (R25)", () => {
     expect(rig.reload().clockMicros).toBe(2000);
   });
 
-  it("keep growing over a delete, though no row is left", () => {
+  it("keep growing after a delete, although no row is left", () => {
     const rig = new MachineRig();
     rig.one(1000, rigCommand());
     expect(rig.one(900, rigCommand({ operation: remove(), attempt: { sequence: 2 } }))).toEqual({
@@ -118,7 +118,7 @@ describe("revisions (R25)", () => {
     expect(rig.one(800, rigCommand({ attempt: { sequence: 3 } }))).toEqual({ kind: "put", revision: 1002 });
   });
 
-  it("a stamp above 2^52 changes nothing", () => {
+  it("a timestamp above 2^52 changes nothing", () => {
     const rig = new MachineRig();
     rig.one(1000, rigCommand());
     const hash = rig.machine.stateHash();
@@ -128,13 +128,13 @@ describe("revisions (R25)", () => {
     expect(rig.one(stampMicrosMax, far)).toEqual({ kind: "put", revision: stampMicrosMax });
   });
 
-  it("the leader stamps with its own wall clock", () => {
+  it("the leader takes timestamps from its own wall clock", () => {
     const rig = new MachineRig();
     const data = rig.machine.encodeEntry([encodeFloor()]);
     expect(rig.applyData(data)).toEqual([{ clockMicros: rig.clock.wallMicros() }]);
   });
 
-  it("a floor moves the clock and nothing else (R24)", () => {
+  it("a no-op only advances the clock (R24)", () => {
     const rig = new MachineRig();
     expect(rig.apply(5000, encodeFloor())).toEqual([{ clockMicros: 5000 }]);
     expect(rig.reload().clockMicros).toBe(5000);
@@ -146,13 +146,13 @@ describe("dedup (R22, R23)", () => {
   it.each<{ name: string; operation: KvOperation }>([
     { name: "a put", operation: put("x") },
     {
-      name: "a put that needs absence, for which its own success would be a 412",
+      name: "a create-only put, which would fail against its own write",
       operation: put("x", { noneMatch: "any" }),
     },
-    { name: "a delete that found something", operation: remove({ match: "any" }) },
-    { name: "a delete that found nothing", operation: remove() },
+    { name: "a delete of an existing key", operation: remove({ match: "any" }) },
+    { name: "a delete of an absent key", operation: remove() },
     { name: "a 412", operation: put("x", { match: [77] }) },
-  ])("a retry gets the first answer: $name", ({ name, operation }) => {
+  ])("a retry gets the first response: $name", ({ name, operation }) => {
     const rig = new MachineRig();
     if (name.includes("something")) rig.one(50, rigCommand({ attempt: { sequence: 1 } }));
     const command = rigCommand({ operation, attempt: { sequence: 2 } });
@@ -164,21 +164,21 @@ describe("dedup (R22, R23)", () => {
     expect(rig.engine.scan(dataRange(rigDescriptor), { limit: 10 }).rows).toEqual(rows);
   });
 
-  it("two copies in one entry have one effect", () => {
+  it("two duplicates in one entry have one effect", () => {
     const rig = new MachineRig();
     const [first, second] = rig.apply(100, rigCommand(), rigCommand());
     expect(second?.result).toEqual(first?.result);
     expect(second?.clockMicros).toBe(101);
   });
 
-  it("is looked up before deadline, epoch and condition", () => {
+  it("is checked before deadline, epoch and condition", () => {
     const rig = new MachineRig();
     const command = rigCommand({ attempt: { deadlineMicros: 150 } });
     const first = rig.one(100, command);
     expect(rig.one(1000, { ...command, version: 99 })).toEqual(first);
   });
 
-  it("the deadline comes before the epoch, the epoch before the condition", () => {
+  it("the deadline is checked before the epoch, and the epoch before the condition", () => {
     const rig = new MachineRig();
     const wrong = rigCommand({
       version: 2,
@@ -191,7 +191,7 @@ describe("dedup (R22, R23)", () => {
     expect(rig.one(102, { ...inTime, version: 3 })).toEqual({ kind: "precondition_failed", revision: 0 });
   });
 
-  it("a deadline that is just reached is kept; past it the command stays refused for ever", () => {
+  it("a command is applied exactly at its deadline, and always rejected after it", () => {
     const rig = new MachineRig();
     const late = rigCommand({ attempt: { sequence: 2, deadlineMicros: 99 } });
     expect(rig.one(100, rigCommand({ attempt: { deadlineMicros: 100 } }))).toMatchObject({ kind: "put" });
@@ -202,7 +202,7 @@ describe("dedup (R22, R23)", () => {
     });
   });
 
-  it("refusals by deadline or epoch leave no record", () => {
+  it("rejections for the deadline or epoch leave no record", () => {
     const rig = new MachineRig();
     rig.one(100, rigCommand({ attempt: { deadlineMicros: 50 } }));
     rig.one(100, rigCommand({ attempt: { sequence: 2 }, version: 9 }));
@@ -220,23 +220,23 @@ describe("dedup (R22, R23)", () => {
     expect(results.map((r) => r.result?.kind)).toEqual(["put", "epoch_mismatch"]);
   });
 
-  it("one sequence is one command's: under another key it is refused", () => {
+  it("a sequence number that is reused for another key is rejected", () => {
     const rig = new MachineRig();
     rig.one(100, rigCommand());
     expect(rig.one(200, rigCommand({ key: Buffer.from("l") }))).toMatchObject({ kind: "bad_command" });
   });
 
-  it("a late sequence is applied although higher ones were: the session is a set", () => {
+  it("a lower sequence number is applied after higher ones", () => {
     const rig = new MachineRig();
     rig.one(100, rigCommand({ attempt: { sequence: 9 } }));
     expect(rig.one(200, rigCommand({ attempt: { sequence: 3 } }))).toEqual({ kind: "put", revision: 200 });
   });
 });
 
-describe("attempts that were answered (R23, R24)", () => {
+describe("acknowledged writes (R23, R24)", () => {
   const later = { sequence: 2, lowestUnanswered: 2 };
 
-  it("have no effect a second time, though their deadline is far and their record gone", () => {
+  it("are not applied again, although their deadline is far off and their record is gone", () => {
     const rig = new MachineRig();
     const first = rigCommand({ operation: { kind: "put", value: Buffer.from("old"), contentType: "" } });
     rig.one(100, first);
@@ -244,7 +244,7 @@ describe("attempts that were answered (R23, R24)", () => {
     const hash = rig.machine.stateHash();
     const before = rig.machine.clockMicros;
     for (const version of [3, 4]) {
-      // Nobody waits for this answer; it must not deny what was told before.
+      // This response has no receiver, and must not contradict the earlier outcome.
       expect(rig.one(300, { ...first, version })).toEqual({ kind: "unknown" });
       rig.reload();
     }
@@ -253,14 +253,14 @@ describe("attempts that were answered (R23, R24)", () => {
     expect(revisionOf(rig, "k")).toBe(200);
   });
 
-  it("leave one small row for each session, whatever came before", () => {
+  it("leave one small row per session, however many there were", () => {
     const rig = new MachineRig();
     for (let sequence = 1; sequence <= 1000; sequence++)
       rig.one(sequence, rigCommand({ attempt: { sequence, lowestUnanswered: sequence } }));
     expect(attemptRows(rig)).toBe(1);
   });
 
-  it("are kept while nobody says that they were, till 10 min past their deadline", () => {
+  it("keep their records until acknowledged, or until 10 min after their deadline", () => {
     const rig = new MachineRig();
     const open = rigCommand({ attempt: { deadlineMicros: 1000 } });
     const first = rig.one(100, open);
@@ -272,14 +272,14 @@ describe("attempts that were answered (R23, R24)", () => {
   });
 });
 
-describe("what an entry writes", () => {
+describe("the rows that an entry writes", () => {
   const rowsOf = (rig: MachineRig, ...commands: (KvCommand | Uint8Array)[]): number => {
     const before = rig.rowsWritten;
     rig.apply(0, ...commands);
     return rig.rowsWritten - before;
   };
 
-  it("of a put is its value and one row, of more puts one row more each", () => {
+  it("are one per put and one for the session", () => {
     const rig = new MachineRig();
     const put = (sequence: number, key: string): KvCommand =>
       rigCommand({ key: Buffer.from(key), attempt: { sequence, lowestUnanswered: sequence } });
@@ -289,7 +289,7 @@ describe("what an entry writes", () => {
     expect(rig.reload().clockMicros).toBe(last);
   });
 
-  it("of what leaves no revision is the clock, so that it never goes back (R25)", () => {
+  it("include the clock if no revision is recorded, so that it never goes back (R25)", () => {
     const rig = new MachineRig();
     for (const command of [
       encodeFloor(),
@@ -303,12 +303,12 @@ describe("what an entry writes", () => {
   });
 });
 
-describe("what is committed and cannot be read stops the replica (R11)", () => {
+describe("a committed entry that does not decode stops the replica (R11)", () => {
   it.each([
-    { name: "no MessagePack", data: Buffer.from([0xc1]) },
-    { name: "another format", data: encode([2, 1, []]) },
+    { name: "invalid MessagePack", data: Buffer.from([0xc1]) },
+    { name: "an unknown format", data: encode([2, 1, []]) },
     { name: "an unknown operation", data: encodeEntry({ stampMicros: 1, commands: [encode([63])] }) },
-    { name: "a broken command", data: encodeEntry({ stampMicros: 1, commands: [encode([1, "x"])] }) },
+    { name: "a malformed command", data: encodeEntry({ stampMicros: 1, commands: [encode([1, "x"])] }) },
   ])("$name", ({ data }) => {
     expect(() => new MachineRig().applyData(data)).toThrow(InvariantError);
   });
@@ -368,11 +368,11 @@ describe("configuration changes", () => {
       context: encodeConfContext({ expectedConfVersion: 4, replicas: [{ replicaId: 14, nodeId: 4 }] }),
     },
     {
-      name: "a new replica's node is not said",
+      name: "a new replica's node is missing",
       context: encodeConfContext({ expectedConfVersion: 5, replicas: [] }),
     },
-    { name: "none is expected", context: new Uint8Array() },
-  ])("are void where $name", ({ context }) => {
+    { name: "no epoch is expected", context: new Uint8Array() },
+  ])("are void if $name", ({ context }) => {
     const rig = new MachineRig();
     const before = rig.machine.descriptor;
     expect(change(rig, joint, context)).toBe(false);
@@ -389,7 +389,7 @@ describe("rows", () => {
     expect(decodeValueRow(row)).toEqual({ revision: 100, contentType: "a/ü", value: Buffer.alloc(3, 255) });
   });
 
-  it("of a snapshot are all that were written, and no other shard's", () => {
+  it("of a snapshot are all that the shard wrote, and none of another shard", () => {
     const rig = new MachineRig();
     rig.one(100, rigCommand());
     const rows = rig.machine.snapshotRanges().map((range) => countRows(rig, range));
@@ -403,7 +403,7 @@ describe("rows", () => {
     ]);
   });
 
-  it("of a session are all there after a reload of many", () => {
+  it("of a session with many records survive a reload", () => {
     const rig = new MachineRig();
     for (let sequence = 1; sequence <= 2500; sequence++)
       rig.one(sequence, rigCommand({ attempt: { sequence, session: rigSession } }));

@@ -33,7 +33,7 @@ function programCommand(program: Partial<Program>, attempt: Partial<KvCommand["a
   });
 }
 
-/** As `run`: what the steps came to, at a wall clock of `stampMicros`. */
+/** Like `run`, but returns the results of the ops. */
 function run(rig: MachineRig, stampMicros: number, ...steps: readonly Step[]): ProgramAnswer {
   return answerOf(rig, stampMicros, programCommand({ steps }));
 }
@@ -59,7 +59,7 @@ function textAt(rig: MachineRig, key: Uint8Array): string | undefined {
   return result?.kind === "found" ? Buffer.from(result.stored.value).toString() : undefined;
 }
 
-it("steps see those before them, and each change has a revision of its own", () => {
+it("ops see earlier ops, and each change has its own revision", () => {
   const rig = new MachineRig();
   expect(
     run(
@@ -88,7 +88,7 @@ it("steps see those before them, and each change has a revision of its own", () 
   expect(rig.machine.clockMicros).toBe(1_002);
 });
 
-it("what cannot be done leaves nothing of what came before it", () => {
+it("a failing op rolls back the ops before it", () => {
   const rig = new MachineRig();
   run(rig, 1, put(k, "x"));
   const answer = run(rig, 2, put(l, "new"), { kind: "increment", key: k, by: 1 });
@@ -97,15 +97,15 @@ it("what cannot be done leaves nothing of what came before it", () => {
 });
 
 it.each<[string, Guard, boolean]>([
-  ["a revision that is", { kind: "revision", key: k, revision: 5 }, true],
+  ["the current revision", { kind: "revision", key: k, revision: 5 }, true],
   ["another revision", { kind: "revision", key: k, revision: 6 }, false],
-  ["absent, and it is", { kind: "revision", key: l, revision: 0 }, true],
-  ["its value", { kind: "value", key: k, value: Buffer.from("v") }, true],
+  ["revision 0 for an absent key", { kind: "revision", key: l, revision: 0 }, true],
+  ["the current value", { kind: "value", key: k, value: Buffer.from("v") }, true],
   ["another value", { kind: "value", key: k, value: Buffer.from("w") }, false],
-  ["no value, where none is", { kind: "value", key: l, value: Buffer.from("") }, false],
-  ["that it exists", { kind: "exists", key: k, exists: true }, true],
-  ["that it does not", { kind: "exists", key: k, exists: false }, false],
-])("guards choose what is done: %s", (_, guard, succeeded) => {
+  ["an empty value for an absent key", { kind: "value", key: l, value: Buffer.from("") }, false],
+  ["the key exists", { kind: "exists", key: k, exists: true }, true],
+  ["the key does not exist", { kind: "exists", key: k, exists: false }, false],
+])("compares select the branch: %s", (_, guard, succeeded) => {
   const rig = new MachineRig();
   run(rig, 5, put(k, "v"));
   const command = programCommand({ guards: [guard], steps: [put(l, "yes")], otherwise: [put(l, "no")] });
@@ -123,7 +123,7 @@ it.each([
   ["-0", 1, "not_a_number"],
   ["1 ", 1, "not_a_number"],
   ["", 1, "not_a_number"],
-])("%j and %d make: %s", (text, by, what) => {
+])("incrementing %j by %d gives %s", (text, by, what) => {
   const rig = new MachineRig();
   run(rig, 1, put(k, text));
   const answer = run(rig, 2, { kind: "increment", key: k, by });
@@ -131,7 +131,7 @@ it.each([
   else expect(answer).toMatchObject({ kind: "failed", reason: what });
 });
 
-it("R22: a copy gets the first answer, over a restart too, and does nothing", () => {
+it("R22: a duplicate gets the first response and has no effect, also after a restart", () => {
   const rig = new MachineRig();
   const command = programCommand({ steps: [{ kind: "increment", key: k, by: 5 }] });
   const first = answerOf(rig, 1, command);
@@ -141,7 +141,7 @@ it("R22: a copy gets the first answer, over a restart too, and does nothing", ()
   expect(textAt(rig, k)).toBe("5");
 });
 
-it("the steps of a series are done or not each on its own, one after the other", () => {
+it("independent ops succeed or fail one by one, in order", () => {
   const rig = new MachineRig();
   run(rig, 1, put(k, "x"));
   const count: Step = { kind: "increment", key: k, by: 1 };
@@ -159,20 +159,20 @@ it("the steps of a series are done or not each on its own, one after the other",
   expect(rig.machine.clockMicros).toBe(101);
 });
 
-it("a program whose keys are not all here does nothing", () => {
+it("a transaction with keys of another shard has no effect", () => {
   const rig = new MachineRig();
   expect(run(rig, 1, put(k, "v"), put(Buffer.from("z"), "v"))).toEqual({ kind: "cross_shard" });
   expect(textAt(rig, k)).toBeUndefined();
 });
 
-it("values that one program reads are bounded together", () => {
+it("the total size of the values that a transaction reads is limited", () => {
   const rig = new MachineRig();
   run(rig, 1, put(k, "x".repeat(readBytesMax / 2 + 1)));
   expect(run(rig, 2, get(k))).toMatchObject({ kind: "done" });
   expect(run(rig, 3, get(k), get(k))).toMatchObject({ kind: "failed", step: 1, reason: "request_too_large" });
 });
 
-// ---- TTL
+// TTL
 
 const startMicros = 5_000_000_123;
 const startMs = 5_000_000;
@@ -185,7 +185,7 @@ function notedExpiries(rig: MachineRig): number {
   return [...allRows(rig.engine, expiriesRange(rigDescriptor))].length;
 }
 
-it("R25: a TTL runs from the leader's wall clock, whatever the revision is", () => {
+it("R25: a TTL counts from the leader's wall clock, not from the revision", () => {
   const rig = new MachineRig();
   run(rig, startMicros + 10 ** 9, put(k, "v"));
   const expiresMs = startMs + 30;
@@ -197,7 +197,7 @@ it("R25: a TTL runs from the leader's wall clock, whatever the revision is", () 
   });
 });
 
-it("a touch of what is not there is told as such where its condition holds", () => {
+it("a touch of an absent key reports not_found if its condition holds", () => {
   const rig = new MachineRig();
   const touch = (match: readonly number[]): Step => ({
     kind: "touch",
@@ -209,7 +209,7 @@ it("a touch of what is not there is told as such where its condition holds", () 
   expect(run(rig, 2, touch([1]))).toMatchObject({ kind: "failed", reason: "precondition_failed" });
 });
 
-it("an increment sets a TTL only where it makes the key, and tells when it ends", () => {
+it("an increment sets a TTL only if it creates the key, and returns the expiry", () => {
   const rig = new MachineRig();
   const count: Step = { kind: "increment", key: k, by: 1, ttlMs: 1_000 };
   const expiresMs = startMs + 1_000;
@@ -217,7 +217,7 @@ it("an increment sets a TTL only where it makes the key, and tells when it ends"
   expect(run(rig, startMicros + 500_000, count)).toMatchObject({ results: [{ value: 2, expiresMs }] });
 });
 
-it("R26: an expiry is void for what was written or touched since, and takes the row that a put left behind", () => {
+it("R26: expire is void for a key written or touched since, and deletes a stale index entry", () => {
   const rig = new MachineRig();
   run(rig, startMicros, put(k, "v", { ttlMs: 1 }));
   const first = { key: k, expiresMs: startMs + 1 };
@@ -230,7 +230,7 @@ it("R26: an expiry is void for what was written or touched since, and takes the 
   expect([textAt(rig, k), notedExpiries(rig)]).toEqual(["v", 0]);
 });
 
-it("R26: a key goes at the end of its TTL with all that it left, though it was written since", () => {
+it("R26: a key and its index entry are deleted when its TTL ends, even if it was incremented since", () => {
   const rig = new MachineRig();
   run(rig, startMicros, put(k, "v", { ttlMs: 1 }), put(l, "v", { ttlMs: 1 }));
   const expiresMs = startMs + 1;
@@ -239,7 +239,7 @@ it("R26: a key goes at the end of its TTL with all that it left, though it was w
   expect([textAt(rig, k), textAt(rig, l), notedExpiries(rig)]).toEqual([undefined, undefined, 0]);
 });
 
-it("an old row of a key can be read beside those of programs", () => {
+it("a row written by a compact put is readable next to those of transactions", () => {
   const rig = new MachineRig();
   const row = encodeValueRow({ revision: 3, contentType: "a/b", value: Buffer.from("old") });
   const batch = rig.engine.batch();
@@ -248,7 +248,7 @@ it("an old row of a key can be read beside those of programs", () => {
   expect(run(rig, 9, get(k))).toMatchObject({ results: [{ stored: { revision: 3, contentType: "a/b" } }] });
 });
 
-// ---- What looks at the present value or time
+// Ops that depend on the current value or TTL
 
 function expiryAt(rig: MachineRig, key: Uint8Array): number | undefined {
   const answer = run(rig, 0, get(key));
@@ -270,7 +270,7 @@ it.each<[string, Lifetime, number | undefined]>([
   ["endless", { kind: "endless" }, undefined],
   ["for 70 ms", { kind: "for", ms: 70 }, startMs + 70],
   ["until a time", { kind: "until", ms: startMs + 90 }, startMs + 90],
-])("a replacement's lifetime, and that of an expire: %s", (_, lifetime, expiresMs) => {
+])("the lifetime of a replace or an expire op: %s", (_, lifetime, expiresMs) => {
   const rig = new MachineRig();
   run(rig, startMicros, put(k, "v", { ttlMs: 50 }), replace("w", { lifetime }));
   expect([textAt(rig, k), expiryAt(rig, k)]).toEqual(["w", expiresMs]);
@@ -281,7 +281,7 @@ it.each<[string, Lifetime, number | undefined]>([
   expect([textAt(rig, k), expiryAt(rig, k)]).toEqual(["v", expiresMs]);
 });
 
-it("what is to live until a time that has passed is removed", () => {
+it("a lifetime that has already ended deletes the key", () => {
   const rig = new MachineRig();
   const lifetime = { kind: "until", ms: startMs } as const;
   run(rig, startMicros, put(k, "v"));
@@ -301,14 +301,14 @@ it.each([
   ["a", "b", false, true],
   [undefined, "a", true, false],
   [undefined, "a", false, true],
-])("%j replaced if it and %j being equal is %j: %j", (present, value, equal, isDone) => {
+])("replacing %j if its equality with %j is %j: %j", (present, value, equal, isDone) => {
   const rig = new MachineRig();
   if (present !== undefined) run(rig, 1, put(k, present));
   run(rig, 2, replace("new", { compare: { value: Buffer.from(value), equal } }));
   expect(textAt(rig, k)).toBe(isDone ? "new" : present);
 });
 
-it("an append keeps type and time, and makes nothing longer than allowed", () => {
+it("an append keeps the content type and TTL, and enforces the size limit", () => {
   const rig = new MachineRig();
   const append: Step = {
     kind: "append",
@@ -338,7 +338,7 @@ it.each<[number | undefined, Partial<Extract<Step, { kind: "expire" }>>, boolean
   [undefined, { ifMoved: "sooner" }, true],
   [60, { ifMoved: "sooner" }, false],
   [70, { ifMoved: "sooner" }, true],
-])("a key with a TTL of %j is to go in 60 ms, by condition %j: %j", (ttlMs, condition, isDone) => {
+])("changing a TTL of %j to 60 ms on condition %j: %j", (ttlMs, condition, isDone) => {
   const rig = new MachineRig();
   run(rig, startMicros, put(k, "v", ttlMs === undefined ? {} : { ttlMs }));
   run(rig, startMicros, { kind: "expire", key: k, lifetime: { kind: "for", ms: 60 }, ...condition });
@@ -346,7 +346,7 @@ it.each<[number | undefined, Partial<Extract<Step, { kind: "expire" }>>, boolean
   expect(expiryAt(rig, k)).toBe(isDone ? startMs + 60 : beforeMs);
 });
 
-it("a lenient program does all that can be done, as one change, or nothing where its guards do not hold", () => {
+it("a best-effort transaction commits its successful ops together, or nothing if a compare fails", () => {
   const rig = new MachineRig();
   run(rig, 1, put(k, "x"));
   const steps: Step[] = [{ kind: "increment", key: k, by: 1 }, put(l, "y"), get(l)];
@@ -365,7 +365,7 @@ it("a lenient program does all that can be done, as one change, or nothing where
   expect(textAt(rig, l)).toBe("y");
 });
 
-it("what a lenient program was to read stays where it is too much to be told", () => {
+it("a best-effort transaction that exceeds the read limit changes nothing", () => {
   const rig = new MachineRig();
   run(rig, 1, put(k, "v".repeat(readBytesMax)), put(l, "v"));
   const steps: Step[] = [get(k), { kind: "delete", key: k }, get(l), { kind: "delete", key: l }];

@@ -31,11 +31,11 @@ import { placeOf, readOn } from "./reader.ts";
 const none = new Uint8Array(0);
 const keys = ["a", "b", "c", "d", "e", "f"].map((text) => Uint8Array.from(Buffer.from(text)));
 const keepMs = 1_000;
-/** So that a few make a row of the history. */
+/** Large enough that a few fill a chunk. */
 const large = Buffer.alloc(400);
 const first: ShardDescriptor = { ...rigDescriptor, id: 1, start: none, end: none };
 
-/** One node's replicas of all shards, and entries that they have yet to apply. */
+/** One node's replicas of all shards, and their unapplied entries. */
 class Replicas {
   readonly engine: Engine = openMemory(new MemoryDisk());
   readonly machines: Map<GroupId, ShardStateMachine> = new Map();
@@ -64,7 +64,7 @@ class Replicas {
     this.#waiting.push({ group, data });
   }
 
-  /** All that waits, in one batch for each run of entries of one shard. */
+  /** Applies all pending entries, with one batch for each run of entries of one shard. */
   catchUp(): void {
     while (this.#waiting.length > 0) {
       const group = this.#waiting[0]!.group;
@@ -86,7 +86,7 @@ class Replicas {
     }
   }
 
-  /** Takes the place of what this node has of a shard. */
+  /** Replaces this node's replica of a shard. */
   install(group: GroupId, from: Replicas): void {
     this.#write((tx) => {
       const ranges = this.machines.get(group)!.snapshotRanges();
@@ -99,7 +99,7 @@ class Replicas {
   }
 }
 
-/** Two replicas of each shard, and all that has ever happened to each key. */
+/** Two replicas of each shard, and the complete history of each key. */
 class World {
   nowMicros = 10 ** 9;
   readonly truth: Change[] = [];
@@ -122,7 +122,7 @@ class World {
     return this.shards().find(({ start, end }) => inRange(key, start, end))!;
   }
 
-  /** To both replicas, and at once to the first. */
+  /** Appends to both replicas; the first applies at once. */
   #entry(group: GroupId, ...commands: readonly Uint8Array[]): void {
     const data = encodeEntry({ stampMicros: this.nowMicros, commands });
     for (const replicas of this.replicas) replicas.wait(group, data);
@@ -140,7 +140,7 @@ class World {
     return encodeCommand(rigCommand({ operation, key, version: shard.epoch.version, attempt }));
   }
 
-  /** What has become of all keys between two looks says what has happened. */
+  /** Derives the expected changes by comparing all keys with their previous state. */
   #noting(kind: "delete" | "expire", run: () => void): void {
     const look = () => keys.map((key) => this.replicas[0].engine.get("data", dataKey(1, key)));
     const before = look();
@@ -219,7 +219,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   key.map((k) => ({ kind: "put", key: k, value: Buffer.from("p"), contentType: "" }) as const),
   key.map((k) => ({ kind: "put", key: k, value: Buffer.from("t"), contentType: "", ttlMs: 5 }) as const),
   key.map((k) => ({ kind: "delete", key: k }) as const),
-  // Where there is nothing to touch, the whole program does nothing.
+  // A touch of an absent key aborts the whole transaction.
   key.map((k) => ({ kind: "touch", key: k, ttlMs: 5 }) as const),
 );
 const event = fc.oneof(
@@ -257,20 +257,20 @@ interface Asked {
   readonly isNaming: boolean;
 }
 
-/** Follows a range from some moment on, now and then, and is held to what has happened. */
+/** Polls a range now and then, and checks the delivered changes against the model. */
 class Reader {
   readonly #world: World;
   readonly #follower: Follower;
   readonly #range: { readonly start: Uint8Array; readonly end: Uint8Array };
   #node: 0 | 1 = 0;
-  /** Of the truth, as it began. */
+  /** The position in the model's history at which it started. */
   readonly #since: number;
-  /** When it last knew all. */
+  /** When it last caught up. */
   #levelMicros: number;
 
   constructor(world: World, { start, end, maxBytes, isNaming }: Asked) {
     this.#world = world;
-    // Bounds are drawn in any order.
+    // The bounds are drawn in either order.
     const isForward = end.length === 0 || Buffer.compare(start, end) < 0;
     const range = isForward ? { start, end } : { start: end, end: start };
     this.#range = range;
@@ -318,10 +318,10 @@ class Reader {
 }
 
 it.each([
-  { name: "within the window all of it", keepBytes: 2 ** 30 },
-  { name: "with little room all that there is", keepBytes: 1_500 },
+  { name: "with enough retention", keepBytes: 2 ** 30 },
+  { name: "with a small byte limit", keepBytes: 1_500 },
 ])(
-  "R27: whoever follows a range is told each change once and in order, or that some are missing: $name",
+  "R27: a watcher receives each change once and in order, or learns that some are missing: $name",
   ({ keepBytes }) => {
     const bound = fc.constantFrom(none, ...keys);
     const maxBytes = fc.constantFrom(1, 60, 10_000);

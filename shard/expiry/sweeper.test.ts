@@ -20,13 +20,13 @@ class JumpingClock extends VirtualClock {
   }
 }
 
-/** A shard led here whose log takes a moment. */
+/** A shard led by this node, whose proposals are applied after a delay. */
 class Scene extends MachineRig {
   readonly time = new JumpingClock(10 ** 12);
-  /** Why nothing is proposed now. */
+  /** Makes proposals fail. */
   closed = false;
   readonly commands: ExpireCommand[] = [];
-  /** Rows of the longest scan. */
+  /** The row count of the longest scan. */
   scanned = 0;
   scans = 0;
   readonly sweeper: ExpirySweeper;
@@ -77,14 +77,14 @@ class Scene extends MachineRig {
     this.run({ kind: "put", key: Buffer.from(key), value: Buffer.from("v"), contentType: "", ttlMs });
   }
 
-  /** Keys that there are, and rows of TTLs. */
+  /** Counts the stored keys and the TTL index entries. */
   get left(): readonly [keys: number, ttls: number] {
     const { keys } = this.machine.approximateSize();
     return [keys, [...allRows(this.engine, expiriesRange(rigDescriptor))].length];
   }
 }
 
-it("a key goes at the end of its TTL, within a second, and no sooner", () => {
+it("a key is deleted within a second after its TTL ends, and not before", () => {
   const s = new Scene();
   s.put("k", 5_000);
   s.put("l", 60_000);
@@ -95,7 +95,7 @@ it("a key goes at the end of its TTL, within a second, and no sooner", () => {
   expect(s.sweeper.expired).toBe(1);
 });
 
-it("a shard without a TTL is looked at once, and no timer runs for it", () => {
+it("a shard without a TTL is checked once, and no timer runs for it", () => {
   const s = new Scene();
   s.one(1, rigCommand({ attempt: { sequence: 999 } }));
   s.time.advance(10_000);
@@ -105,7 +105,7 @@ it("a shard without a TTL is looked at once, and no timer runs for it", () => {
   expect([s.left, s.scans, s.time.pending]).toEqual([[0, 0], 1, 0]);
 });
 
-it("a touch on the way is heeded, and what a blind put left behind is cleared", () => {
+it("a touch postpones deletion, and the index entry left by a blind put is deleted", () => {
   const s = new Scene();
   s.put("k", 1_000);
   s.put("l", 1_000);
@@ -119,7 +119,7 @@ it("a touch on the way is heeded, and what a blind put left behind is cleared", 
   expect([s.left, s.sweeper.expired]).toEqual([[1, 0], 1]);
 });
 
-it("a counter that is written all the time goes, too", () => {
+it("a counter that is written continuously still expires", () => {
   const s = new Scene();
   const count: Step = { kind: "increment", key: Buffer.from("k"), by: 1, ttlMs: 1_000 };
   for (let n = 0; n < 2_000 && s.sweeper.expired === 0; n++) {
@@ -129,7 +129,7 @@ it("a counter that is written all the time goes, too", () => {
   expect(s.sweeper.expired).toBe(1);
 });
 
-it("R13: 20,000 keys due at once go in small commands and slices", () => {
+it("R13: 20,000 keys that are due at once are deleted in small commands and slices", () => {
   const s = new Scene();
   s.time.advance(1);
   const keys = Array.from({ length: 20_000 }, (_, i) => Buffer.from(`k${String(i).padStart(5, "0")}`));
@@ -149,11 +149,11 @@ it("R13: 20,000 keys due at once go in small commands and slices", () => {
   expect(s.left).toEqual([0, 0]);
   expect(Math.max(...s.commands.map((command) => command.keys.length))).toBeLessThanOrEqual(256);
   expect(s.scanned).toBeLessThanOrEqual(1_024);
-  // Read once more, not once for each time that memory was used up.
+  // The index is read once more, not once for each time that the cache was full.
   expect(s.scans).toBeLessThan(30);
 });
 
-it("who leads anew learns of TTLs from the rows; who leads no more proposes nothing", () => {
+it("a new leader reads TTLs from the index, and a former leader proposes nothing", () => {
   const s = new Scene();
   s.put("k", 1_000);
   s.sweeper.leadershipChanged(s.machine, follower);
@@ -167,7 +167,7 @@ it("who leads anew learns of TTLs from the rows; who leads no more proposes noth
   expect(s.left).toEqual([0, 0]);
 });
 
-it("R25: nothing goes while the node may not propose, nor by a clock that jumped ahead and is not judged", () => {
+it("R25: nothing is deleted while the node may not propose, or by a clock jump that is not yet judged", () => {
   const s = new Scene();
   s.put("k", 10_000);
   s.put("due", 2_000);
@@ -176,7 +176,7 @@ it("R25: nothing goes while the node may not propose, nor by a clock that jumped
   s.sweeper.beforeWrite(s.group);
   s.sweeper.expireNow(s.group, () => {});
   s.time.advance(2_000);
-  // By the clock as it was before the jump.
+  // Expiry follows the clock from before the jump.
   expect([s.left, s.machine.watermarkMs]).toEqual([[1, 1], 0]);
   s.closed = true;
   s.time.advance(5_000);

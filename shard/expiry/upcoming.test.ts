@@ -10,10 +10,10 @@ const change = fc.oneof(
   fc.record({ kind: fc.constant("read" as const), key, time }),
 );
 
-it("what is not told as due in time, the rows have to be read for", () => {
+it("a due key is either returned or covered by a rescan of the index", () => {
   fc.assert(
     fc.property(fc.array(change, { maxLength: 60 }), (changes) => {
-      // Room for four keys.
+      // Space for four keys.
       const upcoming = new Upcoming(4 * 65);
       const rows = new Map<string, number>();
       for (const { kind, key, time } of changes) {
@@ -36,7 +36,7 @@ it("what is not told as due in time, the rows have to be read for", () => {
   );
 });
 
-it("the next time is exact once what was due is gone", () => {
+it("the next expiry is exact once the due keys are removed", () => {
   const upcoming = new Upcoming();
   upcoming.note("a", 5);
   upcoming.note("b", 9);

@@ -5,7 +5,7 @@ import { type Lane, WriteRoom } from "./admission.ts";
 const mebibyte = 2 ** 20;
 const maxBytes = 64 * mebibyte;
 
-/** As many of 1 MiB as are let in now, decided after a while. @returns how many */
+/** Admits as many 1 MiB writes as possible and completes them after a delay. @returns their number */
 function fill(lane: Lane, clock: VirtualClock, tookMs: number): number {
   const entered: (number | undefined)[] = [];
   while (lane.isOpen(maxBytes)) entered.push(lane.enter(mebibyte));
@@ -14,7 +14,7 @@ function fill(lane: Lane, clock: VirtualClock, tookMs: number): number {
   return entered.length;
 }
 
-/** A lane that has learnt that more than 4 MiB take too long. */
+/** A lane whose limit has fallen to 4 MiB. */
 function narrowed(clock: VirtualClock): Lane {
   const lane = new WriteRoom(clock).laneOf(mebibyte);
   for (let i = 0; i < 8; i++) fill(lane, clock, 3_000);
@@ -26,7 +26,7 @@ interface Turn {
   readonly bytes: number;
 }
 
-/** Lets `turns` wait; who enters stays in. @returns what became of them, in order */
+/** Queues writes; admitted ones stay in flight. @returns their outcomes, in order */
 function queue(lane: Lane, turns: readonly Turn[], patienceMs = 5_000): string[] {
   const told: string[] = [];
   for (const { name, bytes } of turns) {
@@ -40,7 +40,7 @@ function queue(lane: Lane, turns: readonly Turn[], patienceMs = 5_000): string[]
   return told;
 }
 
-it("R42: lets in what is decided in time, and more again once that is quick", () => {
+it("R42: lowers the limit when writes are slow, and raises it when they are fast again", () => {
   const clock = new VirtualClock();
   const lane = new WriteRoom(clock).laneOf(mebibyte);
   expect(fill(lane, clock, 3_000)).toBe(48);
@@ -52,7 +52,7 @@ it("R42: lets in what is decided in time, and more again once that is quick", ()
   expect(most).toBe(48);
 });
 
-it("R42: the largest waits its turn like all others, and none that came later gets in before it", () => {
+it("R42: admits in FIFO order, so later writes do not overtake a large one", () => {
   const lane = narrowed(new VirtualClock());
   for (let i = 0; i < 4; i++) lane.enter(mebibyte);
   expect(lane.isOpen(maxBytes)).toBe(false);
@@ -69,7 +69,7 @@ it("R42: the largest waits its turn like all others, and none that came later ge
   expect(told).toEqual(["largest", "later"]);
 });
 
-it("who waits in vain is told before his caller gives up, and what waits is bounded (R24, R41)", () => {
+it("a queued write times out before its caller does, and the queue is bounded (R24, R41)", () => {
   const clock = new VirtualClock();
   const lane = narrowed(clock);
   for (let i = 0; i < 4; i++) lane.enter(mebibyte);
@@ -84,7 +84,7 @@ it("who waits in vain is told before his caller gives up, and what waits is boun
   expect(clock.pending).toBe(0);
 });
 
-it("small and large writes do not wait for each other, and one alone always gets in", () => {
+it("small and large writes do not delay each other, and a single write is always admitted", () => {
   const room = new WriteRoom(new VirtualClock());
   const [small, large] = [room.laneOf(100), room.laneOf(8 * mebibyte)];
   large.enter(8 * mebibyte);
@@ -94,7 +94,7 @@ it("small and large writes do not wait for each other, and one alone always gets
   expect([large.isOpen(mebibyte), small.isOpen(mebibyte)]).toEqual([true, false]);
 });
 
-it("many who wait and are refused at once do not fill the stack", () => {
+it("many queued writes that fail at once do not overflow the stack", () => {
   const clock = new VirtualClock();
   const lane = new WriteRoom(clock).laneOf(100);
   lane.enter(16 * mebibyte - 1_000_000);

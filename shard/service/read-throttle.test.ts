@@ -4,7 +4,7 @@ import { ReadPace } from "./read-throttle.ts";
 
 const largeBytes = 6 * 1024 * 1024;
 
-it("R13: between two polls one large value is read, and the latest question and the oldest go in turns", () => {
+it("R13: one large value is read per event loop iteration, alternating between the newest and oldest request", () => {
   const clock = new VirtualClock();
   const pace = new ReadPace(clock);
   const read: string[] = [];

@@ -26,7 +26,7 @@ import { Doors } from "../testing/caller.ts";
 import { rigCommand, rigDescriptor } from "../testing/replica-fixture.ts";
 import { ShardService } from "./service.ts";
 
-/** A host of one replica that commits at once, unless told to hold or refuse. */
+/** A host of one replica that commits at once, unless set to hold or reject proposals. */
 class FakeHost {
   machine: StateMachine | undefined;
   readonly engine: Engine;
@@ -120,7 +120,7 @@ beforeEach(() => {
   clock.advance(0);
 });
 
-/** The answer, where it came at once; never a second one. */
+/** The response if it was synchronous. There is never a second one. */
 function told<T>(ask: (done: (answer: T) => void) => void): T | undefined {
   let told: T | undefined;
   ask((answer) => {
@@ -153,7 +153,7 @@ function read(part: Partial<ReadRequest> = {}): ReadResponse | undefined {
 }
 
 describe("writes", () => {
-  it("are applied and answered with revision and clock", () => {
+  it("are applied, and return the revision and clock", () => {
     const response = write(command());
     expect(response).toEqual({
       clockMicros: clock.wallMicros(),
@@ -161,21 +161,21 @@ describe("writes", () => {
     });
   });
 
-  it("to a shard that is not here", () => {
+  it("to a shard that is not on this node", () => {
     expect(write(command(), 99)).toEqual({ clockMicros: 0, result: { kind: "no_replica" } });
-    // It has gone into the one that has the key here.
+    // The shard was merged into the local one that holds the key.
     expect(write(command({ version: 2 }), 99)?.result).toMatchObject({
       kind: "epoch_mismatch",
       current: [{ id: 7 }],
     });
   });
 
-  it("to one whose replica has nothing yet", () => {
+  it("to an uninitialised replica", () => {
     service.make(8, 21);
     expect(write(command(), 8)?.result).toEqual({ kind: "no_replica" });
   });
 
-  it("to a follower name the leader's node, with the clock", () => {
+  it("to a follower return the leader's node and the clock", () => {
     lead("follower", 3);
     expect(write(command())).toEqual({ clockMicros: 1000, result: { kind: "not_leader", leader: 3 } });
     lead("follower");
@@ -183,26 +183,26 @@ describe("writes", () => {
   });
 
   it.each([
-    { name: "no MessagePack", bytes: Buffer.from([0xc1]) },
-    { name: "a shard's own command", bytes: encodeFloor() },
+    { name: "invalid MessagePack", bytes: Buffer.from([0xc1]) },
+    { name: "an internal command", bytes: encodeFloor() },
     { name: "an empty key", bytes: encodeCommand(rigCommand({ key: new Uint8Array() })) },
-    { name: "an answered sequence", bytes: encodeCommand(rigCommand({ attempt: { lowestUnanswered: 5 } })) },
+    { name: "an acknowledged sequence number", bytes: encodeCommand(rigCommand({ attempt: { lowestUnanswered: 5 } })) },
     {
       name: "a value beyond the limit",
       bytes: encodeCommand(
         rigCommand({ operation: { kind: "put", value: Buffer.alloc(1025), contentType: "" } }),
       ),
     },
-  ])("that apply must not meet stop at the door (R12): $name", ({ bytes }) => {
+  ])("that are invalid are rejected before the log (R12): $name", ({ bytes }) => {
     expect(write(bytes)?.result.kind).toBe("bad_command");
   });
 
-  it("that cannot be read at all are thrown back", () => {
+  it("that do not decode throw", () => {
     for (const method of Object.values(kvMethods))
       expect(() => doors.ask(method, Buffer.from([1, 2, 3]), () => {})).toThrow(ProtocolError);
   });
 
-  it("with an older epoch are refused with the descriptor, unproposed", () => {
+  it("with an older epoch are rejected with the descriptor, and not proposed", () => {
     host.holding = true;
     expect(write(command({ version: 2 }))?.result).toEqual({
       kind: "epoch_mismatch",
@@ -212,13 +212,13 @@ describe("writes", () => {
     expect(host.held).toHaveLength(0);
   });
 
-  it("with a newer epoch are decided at apply: the split may stand in the log", () => {
+  it("with a newer epoch are checked at apply, because the split may be in the log", () => {
     host.holding = true;
     expect(write(command({ version: 4 }))).toBeUndefined();
     expect(host.held).toHaveLength(1);
   });
 
-  it("but deletes are refused where there is no room, or go to who leads next (R36, R39)", () => {
+  it("other than deletes are rejected on a full disk, or left to the next leader (R36, R39)", () => {
     host.room = "none";
     expect(write(command())?.result.kind).toBe("storage_full");
     expect(write(command({ operation: { kind: "delete" } }))?.result.kind).toBe("deleted");
@@ -228,7 +228,7 @@ describe("writes", () => {
     expect(write(command())?.result.kind).toBe("put");
   });
 
-  it("that were refused are not done after all when their packet comes again (R24)", () => {
+  it("that were rejected are not applied when their packet is duplicated (R24)", () => {
     const answers: string[] = [];
     host.room = "none";
     const again = doors.write(group, command(), ({ result }) => answers.push(result.kind));
@@ -244,14 +244,14 @@ describe("writes", () => {
     return command({ operation: { kind: "program", program, id } });
   };
 
-  it("done before under their id are answered on a full disk too (R36)", () => {
+  it("with a known idempotency key are replayed even on a full disk (R36)", () => {
     expect(write(once("x"))?.result).toMatchObject({ kind: "ran", replayed: false });
     host.room = "none";
     expect(write(once("y"))?.result.kind).toBe("storage_full");
     expect(write(once("x"))?.result).toMatchObject({ kind: "ran", replayed: true });
   });
 
-  it("under ids tell the shard first how long those are to be known, once for each change (R38)", () => {
+  it("with an idempotency key are preceded by changed limits, once per change (R38)", () => {
     const told = () => service.machineOf(group)?.requests.limits;
     const proposed: number[] = [];
     const propose = host.propose.bind(host);
@@ -273,7 +273,7 @@ describe("writes", () => {
     expect(service.requestsKeptMs).toBe(5_000);
   });
 
-  it("beyond max_inflight_bytes are too_busy until others are decided; one alone always goes", () => {
+  it("beyond max_inflight_bytes are too_busy until others complete; a single one is always admitted", () => {
     const big = () => command({ operation: { kind: "put", value: Buffer.alloc(1000), contentType: "" } });
     host.holding = true;
     service.configure({ maxInflightBytes: 10 });
@@ -283,21 +283,21 @@ describe("writes", () => {
     expect(write(big())?.result.kind).toBe("put");
   });
 
-  it("far ahead of one without an answer wait, so that their records do not fill memory (R13, R41)", () => {
+  it("far ahead of an unacknowledged one are too_busy, so that their records do not fill memory (R13, R41)", () => {
     const ahead = (lowestUnanswered: number) =>
       write(command({ attempt: { sequence: 2 ** 18 + 5, lowestUnanswered } }))?.result.kind;
     expect(ahead(4)).toBe("too_busy");
     expect(ahead(5)).toBe("put");
   });
 
-  it("are refused while this node's clock is off (R25)", () => {
+  it("are rejected while this node's clock is skewed (R25)", () => {
     service.setClockBad(true);
     expect(write(command())?.result.kind).toBe("not_now");
     service.setClockBad(false);
     expect(write(command())?.result.kind).toBe("put");
   });
 
-  it("are refused while draining, but not where nobody else could lead (R35)", () => {
+  it("are rejected while draining, unless no other replica could lead (R35)", () => {
     service.setDraining(true);
     expect(write(command())?.result.kind).toBe("not_now");
     const tx = new OverlayBatch(engine);
@@ -331,7 +331,7 @@ describe("writes", () => {
       outcome: { kind: "refused", reason: "uncommitted_limit" },
       want: { kind: "too_busy" },
     },
-  ])("tell the host's outcome: $name", ({ outcome, want }) => {
+  ])("report the host's outcome: $name", ({ outcome, want }) => {
     host.proposeRefusal = outcome;
     expect(write(command())?.result).toMatchObject(want);
     host.proposeRefusal = undefined;
@@ -343,7 +343,7 @@ describe("writes", () => {
 describe("reads", () => {
   const found = { kind: "found", stored: { contentType: "text/plain", value: Uint8Array.of(0x76) } };
 
-  it("find what was written, under each consistency", () => {
+  it("return what was written, at each consistency level", () => {
     write(command());
     expect(read()?.result).toMatchObject(found);
     expect(read({ consistency: "leader" })?.result).toMatchObject(found);
@@ -351,7 +351,7 @@ describe("reads", () => {
     expect(host.reads).toEqual([false, true]);
   });
 
-  it("of nothing are absent", () => {
+  it("of a missing key return absent", () => {
     expect(read()).toEqual({ clockMicros: 1000, result: { kind: "absent" } });
     expect(read({ shard: 99 })).toEqual({ clockMicros: 0, result: { kind: "no_replica" } });
     expect(read({ shard: 99, version: 2 })?.result).toMatchObject({
@@ -360,7 +360,7 @@ describe("reads", () => {
     });
   });
 
-  it("linearizable ones are served on followers, lease ones are not", () => {
+  it("are served on followers if linearizable, but not under a lease", () => {
     lead("follower", 2);
     expect(read()?.result).toEqual({ kind: "absent" });
     expect(read({ consistency: "leader" })?.result).toEqual({ kind: "not_leader", leader: 2 });
@@ -390,13 +390,13 @@ describe("reads", () => {
     expect(answers[1]?.result.kind).toBe("epoch_mismatch");
   });
 
-  it("with an older epoch are refused at once", () => {
+  it("with an older epoch are rejected at once", () => {
     host.holding = true;
     expect(read({ version: 2 })?.result).toEqual({ kind: "epoch_mismatch", current: [rigDescriptor] });
     expect(read({ version: 2, consistency: "stale" })?.result.kind).toBe("epoch_mismatch");
   });
 
-  it("stale ones keep to their bounds", () => {
+  it("respect their staleness bounds", () => {
     expect(read({ consistency: "stale", maxStalenessMs: 29 })?.result.kind).toBe("too_stale");
     expect(read({ consistency: "stale", maxStalenessMs: 30 })?.result).toEqual({
       kind: "absent",
@@ -407,7 +407,7 @@ describe("reads", () => {
     expect(host.reads).toEqual([]);
   });
 
-  it("stale ones of unknown staleness go by ReadIndex, staleness 0 (R19)", () => {
+  it("use ReadIndex and report staleness 0 while the staleness is unknown (R19)", () => {
     host.staleness = undefined;
     expect(read({ consistency: "stale", maxStalenessMs: 0 })?.result).toEqual({
       kind: "absent",
@@ -422,7 +422,7 @@ describe("reads", () => {
     { reason: "no_leader", want: { kind: "not_leader", leader: 2 } },
     { reason: "read_not_ready", want: { kind: "not_leader", leader: 2 } },
     { reason: "stopped", want: { kind: "not_leader", leader: 2 } },
-  ])("tell the host's refusal: $reason", ({ reason, want }) => {
+  ])("report the host's rejection: $reason", ({ reason, want }) => {
     host.readRefusal = { kind: "refused", reason, leaderNode: 2 };
     expect(read()?.result).toEqual(want);
   });
@@ -448,7 +448,7 @@ describe("scans", () => {
   const scan = (part: Partial<ScanRequest> = {}): ScanResponse | undefined =>
     told((done) => doors.scan(request(part), done));
 
-  it("tell what the range holds at the clock they tell, up to the shard's end", () => {
+  it("return the range as of the reported clock, up to the shard's end", () => {
     for (const key of ["a", "c", "s"]) write(command({ key: Buffer.from(key) }));
     const { clockMicros } = service.machineOf(group)!;
     expect(scan()).toMatchObject({
@@ -464,14 +464,14 @@ describe("scans", () => {
     });
   });
 
-  it("are read a few at a time: others wait for the thread, too (R13)", () => {
+  it("are throttled, so that other work gets the thread (R13)", () => {
     write(command({ key: Buffer.from("c") }));
     const answers: string[] = [];
     const ask = (request: ScanRequest): void =>
       doors.scan(request, ({ result }) => answers.push(result.kind));
     for (let i = 0; i < 40; i++) ask(request({ timeoutMs: i < 30 ? 1_000 : 0 }));
     expect(answers).toHaveLength(16);
-    // What each new poll finds there comes behind them.
+    // A request that arrives in a later iteration queues after them.
     const counts: number[] = [];
     clock.soon(() => counts.push(answers.length));
     clock.advance(0);
@@ -479,7 +479,7 @@ describe("scans", () => {
     expect(new Set(answers)).toEqual(new Set(["page"]));
   });
 
-  it("go by the same rules as reads (R17, R18, R19)", () => {
+  it("follow the same rules as reads (R17, R18, R19)", () => {
     expect(scan({ consistency: "stale" })?.result).toMatchObject({ kind: "page", stalenessMs: 30 });
     expect(scan({ consistency: "stale", maxStalenessMs: 29 })?.result.kind).toBe("too_stale");
     expect(scan({ version: 2 })?.result).toEqual({ kind: "epoch_mismatch", current: [rigDescriptor] });
@@ -492,7 +492,7 @@ describe("scans", () => {
 });
 
 describe("for placement", () => {
-  it("reports what is led here, with rates, sizes and clock", () => {
+  it("reports the shards that it leads, with rates, sizes and clock", () => {
     expect(service.ledShards()).toEqual([group]);
     for (let i = 0; i < 100; i++) write(command({ key: Buffer.from(`k${i}`) }));
     for (let i = 0; i < 50; i++) read();
@@ -509,7 +509,7 @@ describe("for placement", () => {
     expect(service.ledShards()).toEqual([]);
   });
 
-  it("forgets a replica that left, but not its successor", () => {
+  it("forgets a closed replica, but not its successor", () => {
     const old = host.machine!;
     const next = service.make(group, 11)!;
     next.load();
@@ -520,17 +520,17 @@ describe("for placement", () => {
     expect(service.reportOf(group)).toBeUndefined();
   });
 
-  it("makes no machine of placement's group", () => {
+  it("creates no state machine for placement's group", () => {
     expect(service.make(0, 1)).toBeUndefined();
   });
 
-  it("moves an idle shard's clock (R24)", () => {
+  it("advances an idle shard's clock (R24)", () => {
     let at: number | undefined;
     service.floor(group, (micros) => (at = micros));
     expect(at).toBe(clock.wallMicros());
   });
 
-  it("leaves no timer behind", () => {
+  it("leaves no timer running", () => {
     service.close();
     expect(clock.pending).toBe(0);
   });

@@ -29,13 +29,13 @@ const slotKey = (slot: number, rest: string): Uint8Array =>
 const letters = Array.from("abcdefghijkl", (letter) => Buffer.from(letter));
 
 describe("splits by size", () => {
-  it("fall where the bytes are halved, or quartered", () => {
+  it("halve or quarter the bytes", () => {
     const engine = filled(letters);
     expect(text(splitBySize(engine, whole, range(2)))).toEqual(["g"]);
     expect(text(splitBySize(engine, whole, range(4)))).toEqual(["d", "g", "j"]);
   });
 
-  it("stay inside the shard and name fewer parts where keys are few", () => {
+  it("stay inside the shard, and yield fewer parts if keys are few", () => {
     const shard = { ...whole, start: Buffer.from("a"), end: Buffer.from("d") };
     const suggested = splitBySize(filled(letters), shard, range(8));
     expect(text(suggested)).toEqual(["b", "c"]);
@@ -44,7 +44,7 @@ describe("splits by size", () => {
     ]);
   });
 
-  it("of many keys go by the engine's estimate, within a few percent", () => {
+  it("of many keys use the engine's estimate, within a few percent", () => {
     const keys = Array.from({ length: 20_000 }, (_, i) =>
       Buffer.from(`user/${i.toString().padStart(6, "0")}`),
     );
@@ -63,7 +63,7 @@ describe("splits by size", () => {
     expect(splitBySize(filled(keys), whole, hash(2))).toEqual({ kind: "at", boundaries: [slotBoundary(12)] });
   });
 
-  it("are blocked where one slot is all there is", () => {
+  it("are blocked if the shard has one slot", () => {
     const shard = { ...whole, start: slotBoundary(7), end: slotBoundary(8) };
     expect(splitBySize(filled([]), shard, hash(2))).toEqual({
       kind: "blocked",
@@ -80,7 +80,7 @@ describe("splits by load", () => {
     expect(text(splitByLoad(asked, whole, range(2)))).toEqual(["g"]);
   });
 
-  it("are blocked where one key has the load, or there is none", () => {
+  it("are blocked if there is no load, or all of it is on one key", () => {
     const shard = { ...whole, start: Buffer.from("b") };
     const hot = Array<Uint8Array>(9).fill(Buffer.from("b"));
     expect(text(splitByLoad(hot, shard, range(2)))).toEqual(["the shard has no load, or all of it is on one key"]);
@@ -88,13 +88,13 @@ describe("splits by load", () => {
     expect(splitByLoad([], whole, hash(2)).kind).toBe("blocked");
   });
 
-  it("part hot slots of a hash keyspace", () => {
+  it("separate the hot slots of a hash keyspace", () => {
     const asked = [3, 3, 3, 9, 9, 9, 9].map((slot, i) => slotKey(slot, `k${i}`));
     expect(splitByLoad(asked, whole, hash(2))).toEqual({ kind: "at", boundaries: [slotBoundary(9)] });
   });
 });
 
-it("any suggestion can be carried out: ascending, inside, between slots", () => {
+it("every suggestion is valid: ascending, inside the shard, between slots", () => {
   for (let first = 0; first < 12; first++) {
     const shard = { ...whole, start: slotBoundary(first), end: slotBoundary(first + 5) };
     const keys = Array.from({ length: 30 }, (_, i) => slotKey(first + ((i * i) % 5), `k${i}`));

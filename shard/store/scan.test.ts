@@ -40,13 +40,13 @@ function engineWith(keys: Iterable<Uint8Array>, valueBytes: (key: Uint8Array) =>
   const row = (key: Uint8Array): Uint8Array =>
     encodeValueRow({ revision: 1, contentType: "x/y", value: Buffer.alloc(valueBytes(key)) });
   for (const key of keys) batch.put("data", dataKey(1, key), row(key));
-  // Of other keyspaces, on both sides.
+  // Rows of other keyspaces, on both sides.
   for (const other of [0, 2]) batch.put("data", dataKey(other, Uint8Array.of(1)), row(noBytes));
   engine.write(batch, { sync: false }, () => {});
   return engine;
 }
 
-/** All pages one after the other, as a router asks for them. Parts that were not looked at come last. */
+/** Reads all pages as a router does. Parts that a page skipped come last. */
 function pages(engine: Engine, request: ScanRequest, shard: ShardDescriptor, most = 10_000): Uint8Array[][] {
   const found: Uint8Array[][] = [];
   const open = [request];
@@ -80,7 +80,7 @@ const how = fc.record({
   keysOnly: fc.boolean(),
 });
 
-it("pages by encoded key are the range, in order, whatever their size", () => {
+it("pages by encoded key cover the range in order, at any page size", () => {
   fc.assert(
     fc.property(keys, bounds, how, bounds, (present, { start, end }, wish, shard) => {
       const engine = engineWith(present, (k) => (k[0] ?? 0) % 90);
@@ -95,7 +95,7 @@ it("pages by encoded key are the range, in order, whatever their size", () => {
   );
 });
 
-it("pages by users' keys merge the slots, whatever their number", () => {
+it("pages by user key merge any number of slots", () => {
   const part = fc.tuple(fc.nat(), fc.nat());
   fc.assert(
     fc.property(
@@ -122,7 +122,7 @@ it("pages by users' keys merge the slots, whatever their number", () => {
   );
 });
 
-it("a shard's end is told where more was asked for", () => {
+it("a page reports the shard's end if the request goes beyond it", () => {
   const engine = engineWith([Buffer.from("a"), Buffer.from("m"), Buffer.from("z")], () => 1);
   const shard = { ...whole, end: Buffer.from("m") };
   const { rows, rest, upTo } = readPage(engine, plain, shard);
@@ -130,7 +130,7 @@ it("a shard's end is told where more was asked for", () => {
   expect(readPage(engine, { ...plain, end: Buffer.from("c") }, shard).upTo).toBeUndefined();
 });
 
-it("a large first row comes all the same, or is only named", () => {
+it("an oversized first row is returned, or only named if the limit is strict", () => {
   const engine = engineWith([Buffer.from("a"), Buffer.from("b")], () => 1_000);
   const small = { ...plain, maxBytes: 10 };
   expect(readPage(engine, small, whole).rows).toHaveLength(2);
@@ -140,7 +140,7 @@ it("a large first row comes all the same, or is only named", () => {
   expect([last.rows, last.rest && plainly(last.rest)]).toEqual([[], "6200"]);
 });
 
-it("a page looks into some hundred slots at most, and says how far it came (R13)", () => {
+it("a page reads a bounded number of slots, and reports how far it got (R13)", () => {
   const slots = 65_536;
   const present = Array.from({ length: 3_000 }, (_, i) => encodeKey(Buffer.from(`k${i}`), "hash", slots));
   const engine = engineWith(present, () => 1);
@@ -163,7 +163,7 @@ it("a page looks into some hundred slots at most, and says how far it came (R13)
 
 const plainly = (bytes: Uint8Array): string => Buffer.from(bytes).toString("hex");
 
-it("a page is mostly full, though little more is read than is sent", () => {
+it("a page is usually full, although little more is read than is sent", () => {
   for (const { slots, limit } of [
     { slots: 16, limit: 14 },
     { slots: 256, limit: 100 },
@@ -191,7 +191,7 @@ it("a page is mostly full, though little more is read than is sent", () => {
 });
 
 it.each([false, true])(
-  "R26: a page passes hundreds of hidden rows of a hash keyspace at once (reverse: %s)",
+  "R26: a page skips hundreds of hidden rows of a hash keyspace at once (reverse: %s)",
   (reverse) => {
     const engine = openMemory(new MemoryDisk());
     const batch = engine.batch();

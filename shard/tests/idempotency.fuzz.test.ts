@@ -6,14 +6,14 @@ import { SplitFuzz } from "../testing/split-fuzz.ts";
 const only = process.env["SEED"];
 const seeds = only === undefined ? [1, 2] : [Number(only)];
 
-describe("requests under ids, repeated while shards split, merge and move and nodes crash (R22, R23, R38)", () => {
-  it.each(seeds)("count once each, and are answered alike: SEED=%i", (seed) => {
+describe("idempotent requests, retried while shards split, merge and move and nodes crash (R22, R23, R38)", () => {
+  it.each(seeds)("are applied once and get the same response: SEED=%i", (seed) => {
     const report = new SplitFuzz(seed, undefined, goodRules, firstRequestLimits).run(150);
     expect(report.replayed).toBeGreaterThan(0);
     expect(report.forgotten).toBe(0);
   });
 
-  it.each(seeds)("do so too where little is remembered: SEED=%i", (seed) => {
+  it.each(seeds)("are also safe with small retention limits: SEED=%i", (seed) => {
     const limits = { keepMs: 2_000, keepPerShard: 20 };
     const report = new SplitFuzz(seed, undefined, goodRules, limits).run(150);
     expect(report.requests).toBeGreaterThan(0);

@@ -6,7 +6,7 @@ const only = process.env["SEED"];
 const seeds = only === undefined ? Array.from({ length: 5 }, (_, i) => i + 1) : [Number(only)];
 
 describe("shards that split and merge while nodes crash, replicas move and clients retry (R4, R5, R6, R23, R34)", () => {
-  it.each(seeds)("tile, agree, lose and double nothing: SEED=%i", (seed) => {
+  it.each(seeds)("tile, agree, and neither lose nor repeat a write: SEED=%i", (seed) => {
     const report = new SplitFuzz(seed, undefined, goodRules).run(300);
     expect(report.splits).toBeGreaterThan(0);
   });

@@ -24,12 +24,12 @@ const operation = 7;
 const bytes = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text));
 const shard = (change: Partial<ShardDescriptor>): ShardDescriptor => ({ ...rigDescriptor, ...change });
 
-describe("which shards may be one", () => {
+describe("which shards can merge", () => {
   const [first] = rigDescriptor.replicas;
   it.each<{ what: string; other: Partial<ShardDescriptor>; want: RegExp | undefined }>([
-    { what: "the one behind", other: { start: bytes("t"), end: none }, want: undefined },
-    { what: "the one before", other: { start: none, end: bytes("a") }, want: undefined },
-    { what: "one further on", other: { start: bytes("u"), end: none }, want: /not its neighbour/ },
+    { what: "the next shard", other: { start: bytes("t"), end: none }, want: undefined },
+    { what: "the previous shard", other: { start: none, end: bytes("a") }, want: undefined },
+    { what: "a shard that is not adjacent", other: { start: bytes("u"), end: none }, want: /not its neighbour/ },
     { what: "of another keyspace", other: { start: bytes("t"), keyspace: 2 }, want: /not its neighbour/ },
     { what: "itself", other: { id: 7, start: bytes("t") }, want: /not its neighbour/ },
     {
@@ -51,7 +51,7 @@ describe("which shards may be one", () => {
     else expect(problem).toMatch(want);
   });
 
-  it("the one that stays has both ranges and is newer than both", () => {
+  it("the merged shard has both ranges and a higher version than either", () => {
     const ended = shard({ id: 8, start: bytes("t"), end: none, epoch: { version: 9, confVersion: 1 } });
     const { start, end, epoch } = mergedDescriptor(ended, rigDescriptor);
     expect([Buffer.from(start).toString(), end.length, epoch]).toEqual([
@@ -62,7 +62,7 @@ describe("which shards may be one", () => {
   });
 });
 
-describe("a step of a merge is void unless what it expects is so (R6)", () => {
+describe("a merge step is void unless the shard is in the expected state (R6)", () => {
   const { epoch } = rigDescriptor;
   const older = { ...epoch, version: epoch.version - 1 };
   const otherConf = { ...epoch, confVersion: epoch.confVersion + 1 };
@@ -86,9 +86,9 @@ describe("a step of a merge is void unless what it expects is so (R6)", () => {
     { what: "a merge", step: merge(epoch), want: undefined },
     { what: "a merge into an older version", step: merge(older), want: /epoch/ },
     { what: "a merge into another membership", step: merge(otherConf), want: /epoch/ },
-    { what: "a merge into what is to be merged itself", step: merge(epoch), isFrozen: true, want: /frozen/ },
+    { what: "a merge into a frozen target", step: merge(epoch), isFrozen: true, want: /frozen/ },
     { what: "a seal", step: { kind: "seal", operation, version: epoch.version }, want: undefined },
-    { what: "a seal of what has moved on", step: { kind: "seal", operation, version: 1 }, want: /version/ },
+    { what: "a seal of a shard with a newer version", step: { kind: "seal", operation, version: 1 }, want: /version/ },
     {
       what: "a thaw",
       step: { kind: "thaw", operation, version: epoch.version },
@@ -102,11 +102,11 @@ describe("a step of a merge is void unless what it expects is so (R6)", () => {
       want: /frozen by/,
     },
     {
-      what: "a thaw before the freeze has come",
+      what: "a thaw before the freeze",
       step: { kind: "thaw", operation, version: epoch.version },
       want: undefined,
     },
-    { what: "a thaw of what has moved on", step: { kind: "thaw", operation, version: 1 }, want: /version/ },
+    { what: "a thaw of a shard with a newer version", step: { kind: "thaw", operation, version: 1 }, want: /version/ },
   ])("$what", ({ step, isFrozen, want }) => {
     const problem = mergeProblem(step, rigDescriptor, isFrozen === true ? frozen : undefined);
     if (want === undefined) expect(problem).toBeUndefined();
@@ -114,7 +114,7 @@ describe("a step of a merge is void unless what it expects is so (R6)", () => {
   });
 });
 
-/** Nodes 1 to 3 with two neighbours, [.., m) and [m, ..), written to. */
+/** Nodes 1 to 3 with two adjacent shards, [.., m) and [m, ..), both with data. */
 class MergeScene extends Scene {
   merge: Extract<MergeStep, { kind: "merge" }> | undefined;
 
@@ -160,7 +160,7 @@ class MergeScene extends Scene {
     return this.order(source, { kind: "freeze", operation, target, expected: this.shard(source).epoch });
   }
 
-  /** The merge as placement writes it down, once every replica has acknowledged the freeze. */
+  /** The merge step that placement logs once every replica has acknowledged the freeze. */
   decide(into: GroupId = target): Extract<MergeStep, { kind: "merge" }> {
     const { cluster } = this;
     let made: Extract<MergeStep, { kind: "merge" }> | undefined;
@@ -187,7 +187,7 @@ class MergeScene extends Scene {
     expect(this.order(target, this.merge).kind).toBe("done");
   }
 
-  /** The source is nowhere, the target everywhere the same, with all rows. */
+  /** Checks that the source is gone and that every replica of the target has all rows. */
   expectMerged(values: Readonly<Record<string, string>>): void {
     const { cluster } = this;
     cluster.until("the merge is applied everywhere", () =>
@@ -209,14 +209,14 @@ class MergeScene extends Scene {
 const all = { a: "a", b: "b", n: "n", o: "o" };
 
 describe("a merge", () => {
-  it("gives the target all the source had: rows, attempts, clock (R23, R25)", () => {
+  it("gives the target the source's rows, sessions and clock (R23, R25)", () => {
     const s = new MergeScene();
     const attempt = s.sequence;
     const first = s.put(source, "p", "p");
     const last = first.kind === "put" ? first.revision : 0;
     s.merged();
     s.expectMerged({ ...all, p: "p" });
-    // The attempt's record lies where it lay; its index came along, on replicas that load it anew too.
+    // The session record was merged too, and survives a reload.
     expect(s.put(target, "p", "other", attempt + 1)).toEqual(first);
     const next = s.put(target, "p", "q");
     expect(next.kind === "put" && next.revision > last).toBe(true);
@@ -227,7 +227,7 @@ describe("a merge", () => {
     s.expectMerged({ ...all, p: "q" });
   });
 
-  it("works over a source that lies before the target, and can be split again", () => {
+  it("works with a source that precedes the target, and can be split again", () => {
     const s = new MergeScene();
     expect(
       s.order(target, { kind: "freeze", operation, target: source, expected: s.shard(target).epoch }).kind,
@@ -250,7 +250,7 @@ describe("a merge", () => {
     expect(s.put(source, "a", "a2").kind).toBe("put");
   });
 
-  it("who asks the source afterwards is told who has its keys", () => {
+  it("a later request to the source is redirected to the target", () => {
     const s = new MergeScene();
     s.merged();
     s.expectMerged(all);
@@ -263,7 +263,7 @@ describe("a merge", () => {
 });
 
 describe("a frozen source", () => {
-  it("does nothing and answers nothing, until it is thawed", () => {
+  it("applies no write and serves no read until it is thawed", () => {
     const s = new MergeScene();
     const before = s.shard(source);
     const recorded = s.put(source, "p", "p");
@@ -288,7 +288,7 @@ describe("a frozen source", () => {
     });
     s.cluster.until("the change", () => changed !== undefined);
     expect(changed).toBe(false);
-    // A repeat of what was applied gets its answer; nothing else moves, the clock neither.
+    // A retry of an applied write gets its response. Nothing else changes, not even the clock.
     expect(s.put(source, "p", "p", attempt).kind).toBe("epoch_mismatch");
     expect(hashes()).toEqual(frozen);
     expect(s.order(source, { kind: "thaw", operation, version: before.epoch.version }).kind).toBe("done");
@@ -297,7 +297,7 @@ describe("a frozen source", () => {
     expect(s.put(source, "n", "x").kind).toBe("put");
   });
 
-  it("late steps of a merge that was taken back are void (R6)", () => {
+  it("late steps of a rolled-back merge are void (R6)", () => {
     const s = new MergeScene();
     const freeze = { kind: "freeze", operation, target, expected: s.shard(source).epoch } as const;
     expect(s.order(source, freeze).kind).toBe("done");
@@ -318,11 +318,11 @@ describe("a frozen source", () => {
 });
 
 describe("a node that lags behind a merge", () => {
-  it("has the source's log whatever it forgot, and applies it first (R38)", () => {
+  it("still has the source's log, and applies it first (R38)", () => {
     const s = new MergeScene();
     expect(s.freeze().kind).toBe("done");
     s.merge = s.decide();
-    // Commit and what was applied are not synced: it comes back behind the freeze.
+    // The commit and applied indexes are not synced, so the node restarts before the freeze.
     s.cluster.crash(3, "none");
     expect(s.order(target, s.merge).kind).toBe("done");
     s.cluster.run(1_000);
@@ -330,7 +330,7 @@ describe("a node that lags behind a merge", () => {
     s.expectMerged(all);
   });
 
-  it("takes a snapshot of the target over its own source (R4, R5)", () => {
+  it("installs a snapshot of the target over its replica of the source (R4, R5)", () => {
     const s = new MergeScene(1, 300);
     s.merged();
     s.cluster.crash(3, "none");
@@ -339,7 +339,7 @@ describe("a node that lags behind a merge", () => {
     s.expectMerged({ ...all, n: "v59" });
   });
 
-  it("without the source's log it does not go on", () => {
+  it("stops if it lacks the source's log", () => {
     const s = new MergeScene();
     s.cluster.network.partition(["n3"], ["n1", "n2"]);
     expect(s.freeze().kind).toBe("done");
@@ -358,17 +358,17 @@ describe("a node that lags behind a merge", () => {
     } as const;
     expect(s.order(target, step).kind).toBe("done");
     s.cluster.network.heal();
-    // The source has gone from the others: nobody can give it the rest.
+    // The other nodes have deleted the source, so none can supply the missing entries.
     expect(() => s.cluster.until("never", () => false, 3_000)).toThrow(/entry \d+ is missing/);
   });
 });
 
-it("a target that is not on all its nodes for good must not take over: one would be born behind the merge (R5)", () => {
+it("a target must be initialised on all its nodes, or a replica would be created after the merge (R5)", () => {
   const s = new MergeScene();
   const { cluster } = s;
   const { epoch, replicas } = s.shard(target);
   const child: GroupId = 3;
-  // Node 3 does not hear of the split that makes the child, but hears the child's leader.
+  // Node 3 misses the split that creates the child, but reaches the child's leader.
   cluster.network.partition(["n1"], ["n3"]);
   const split = {
     expected: epoch,
@@ -385,7 +385,7 @@ it("a target that is not on all its nodes for good must not take over: one would
     s.order(source, { kind: "freeze", operation, target: child, expected: s.shard(source).epoch }).kind,
   ).toBe("done");
   expect(s.order(child, s.decide(child)).kind).toBe("done");
-  // Placement has the source destroyed where there is no state of its heir.
+  // Placement destroys the source on a node that has no state of the target.
   expect(cluster.machine(3, child)?.descriptor).toBeUndefined();
   cluster.node(3).host.destroy(source, () => {});
   cluster.run(50);
@@ -395,10 +395,10 @@ it("a target that is not on all its nodes for good must not take over: one would
   );
 });
 
-/** Crashes of each node at each moment of a merge, with what was not synced lost, kept, or some of it. */
-describe("a crash in the middle", () => {
+/** Crashes each node at each moment of a merge. Unsynced writes are lost, kept, or partly kept. */
+describe("a crash during a merge", () => {
   const keeps = ["none", "random", "all"] as const;
-  it.each(Array.from({ length: 18 }, (_, i) => i))("leaves a whole state (%i ms in)", (afterMs) => {
+  it.each(Array.from({ length: 18 }, (_, i) => i))("leaves a consistent state (after %i ms)", (afterMs) => {
     for (const node of [1, 2, 3]) {
       const s = new MergeScene(afterMs * 3 + node);
       expect(s.freeze().kind).toBe("done");
@@ -409,7 +409,7 @@ describe("a crash in the middle", () => {
       s.cluster.run(50);
       s.cluster.boot(node);
       s.cluster.until("somebody leads", () => s.cluster.leaderOf(target) !== undefined);
-      // As placement does until it is reported; the same entry twice is void.
+      // Placement repeats the step until it is reported. A repeated entry is void.
       s.cluster.until("it is merged", () => {
         const leader = s.cluster.leaderOf(target);
         if (leader !== undefined && s.merge !== undefined)
@@ -417,7 +417,7 @@ describe("a crash in the middle", () => {
         s.cluster.run(50);
         return s.shard(target).end.length === 0;
       });
-      // What the source knew of its attempts is there too: this one was made already.
+      // The source's session records were merged too, so this write is a duplicate.
       expect(s.put(target, "n", "double", 3).kind).toBe("put");
       s.expectMerged(all);
       for (const id of [1, 2, 3]) {

@@ -6,7 +6,7 @@ import { rigCommand } from "../testing/replica-fixture.ts";
 
 const none = new Uint8Array(0);
 
-it("clearing a dead replica spares what a snapshot is putting there (R4, R34)", () => {
+it("deleting a dead replica spares the rows that a snapshot is installing (R4, R34)", () => {
   const cluster = new ShardCluster({ seed: 1, nodes: 4, limits: { sliceRows: 2, snapshotChunkBytes: 300 } });
   const shard = cluster.create(1, [1, 2, 3], none, none);
   cluster.until("a leader", () => cluster.leaderOf(1) !== undefined);
@@ -35,7 +35,7 @@ it("clearing a dead replica spares what a snapshot is putting there (R4, R34)", 
   const installing = () => (host.view(1) as unknown as { installing: boolean } | undefined)?.installing;
   cluster.until("half an install", () => installing() === true && rows() > 10);
 
-  // An order that was long on its way makes, over the same keys, the first replica of a shard that is no more.
+  // A delayed command creates, over the same keys, the first replica of a shard that no longer exists.
   let done = false;
   const replicas = [50, 51, 52].map((id, i) => ({
     replicaId: id,

@@ -10,7 +10,7 @@ const none = new Uint8Array(0);
 const parent: GroupId = 1;
 const child: GroupId = 2;
 
-/** Three nodes with one shard, "a" and "n" written; a fourth is free. */
+/** Three nodes with one shard that holds "a" and "n", and a spare fourth node. */
 class SplitScene extends Scene {
   constructor(seed = 1, compactLogBytes = 1_000_000) {
     super(seed, compactLogBytes);
@@ -41,7 +41,7 @@ class SplitScene extends Scene {
     return outcome!;
   }
 
-  /** Another replica in place of the one on `from`: learner, joint change, leave, as placement orders it. */
+  /** Replaces the replica on `from` as placement does: add a learner, enter a joint configuration, leave it. */
   move(group: GroupId, from: NodeId, to: NodeId): void {
     const replicaId = this.addLearner(group, to);
     const leaver = this.shard(group).replicas.find((r) => r.nodeId === from)?.replicaId ?? 0;
@@ -83,7 +83,7 @@ class SplitScene extends Scene {
     });
   }
 
-  /** Rows of users' keys on `node`. */
+  /** The user rows on `node`. */
   rows(node: NodeId, ...keys: string[]): boolean[] {
     const { engine } = this.cluster.node(node);
     return keys.map((key) => engine.get("data", dataKey(testKeyspace, Buffer.from(key))) !== undefined);
@@ -99,7 +99,7 @@ class SplitScene extends Scene {
     }
   }
 
-  /** Cuts node 3 off from node 1, which leads the parent; node 2 is still heard. The child is led by 2. */
+  /** Partitions node 3 from node 1, the parent's leader. It still reaches node 2, the child's leader. */
   splitBehindNode3(): void {
     this.cluster.network.partition(["n1"], ["n3"]);
     expect(this.split().kind).toBe("split");
@@ -113,7 +113,7 @@ class SplitScene extends Scene {
     expect(this.cluster.machine(3, child)?.descriptor).toBeUndefined();
   }
 
-  /** Lets time pass; the parent is kept awake, so that its leader stays where it is. */
+  /** Advances time, keeping the parent active so that its leader does not change. */
   busy(ms: number): void {
     for (let passedMs = 0; passedMs < ms; passedMs += 100) {
       expect(this.put(parent, "a", "busy").kind).toBe("put");
@@ -128,7 +128,7 @@ class SplitScene extends Scene {
 }
 
 describe("a split on three nodes", () => {
-  it("gives the child the parent's leader at once, and writes hardly notice", () => {
+  it("gives the child the parent's leader at once, with hardly any delay for writes", () => {
     const scene = new SplitScene();
     const { clock } = scene.cluster;
     expect(scene.split().kind).toBe("split");
@@ -146,7 +146,7 @@ describe("a split on three nodes", () => {
     scene.expectAgreement();
   });
 
-  it("ordered twice happens once", () => {
+  it("takes effect once if requested twice", () => {
     const scene = new SplitScene();
     const order = scene.order();
     const kinds: string[] = [];
@@ -158,7 +158,7 @@ describe("a split on three nodes", () => {
     expect(kinds[2]).toBe("void");
   });
 
-  it("is refused by a node that does not lead or has no replica", () => {
+  it("is rejected by a node that is not the leader or has no replica", () => {
     const scene = new SplitScene();
     const order = scene.order();
     const outcomes: SplitOutcome[] = [];
@@ -166,7 +166,7 @@ describe("a split on three nodes", () => {
     expect(outcomes.map((o) => o.kind)).toEqual(["refused", "refused"]);
   });
 
-  it("a follower that was away applies it from the log, and is level in both", () => {
+  it("a follower that was down applies it from the log, and catches up in both shards", () => {
     const scene = new SplitScene();
     scene.cluster.network.partition(["n3"], ["n1", "n2"]);
     scene.split();
@@ -177,7 +177,7 @@ describe("a split on three nodes", () => {
     scene.expectAgreement();
   });
 
-  it("a follower whose log was cut meanwhile gets two snapshots, the parent's first (R5)", () => {
+  it("a follower behind the compacted log gets two snapshots, the parent's first (R5)", () => {
     const scene = new SplitScene(1, 1_000);
     scene.cluster.network.partition(["n3"], ["n1", "n2"]);
     scene.split();
@@ -191,7 +191,7 @@ describe("a split on three nodes", () => {
     scene.expectAgreement();
   });
 
-  it("keeps the term of a child that a leader's message had met (R5)", () => {
+  it("keeps the term of a child replica that a leader's message had created (R5)", () => {
     const scene = new SplitScene();
     scene.splitBehindNode3();
     const term = scene.cluster.node(3).host.view(child)?.term ?? 0;
@@ -204,7 +204,7 @@ describe("a split on three nodes", () => {
     scene.expectAgreement();
   });
 
-  it("leaves a tombstone alone: the child's rows go, the parent's stay (R5, R34)", () => {
+  it("respects a tombstone: the child's rows are deleted and the parent's stay (R5, R34)", () => {
     const scene = new SplitScene();
     scene.splitBehindNode3();
     scene.move(child, 3, 4);
@@ -218,7 +218,7 @@ describe("a split on three nodes", () => {
     scene.expectAgreement();
   });
 
-  it("leaves a newer replica alone, which gets its snapshot once the rows left behind are gone (R5)", () => {
+  it("spares a newer replica, which gets its snapshot once the leftover rows are deleted (R5)", () => {
     const scene = new SplitScene();
     scene.splitBehindNode3();
     scene.move(child, 3, 4);
@@ -234,7 +234,7 @@ describe("a split on three nodes", () => {
     scene.expectAgreement();
   });
 
-  it("rows left behind go over a crash too (R34)", () => {
+  it("leftover rows are deleted even after a crash (R34)", () => {
     const scene = new SplitScene();
     scene.splitBehindNode3();
     scene.move(child, 3, 4);
@@ -256,7 +256,7 @@ describe("a split on three nodes", () => {
 
 describe("when all nodes lose power around a split", () => {
   const offsetsMs = Array.from({ length: 24 }, (_, i) => i * 0.25);
-  it.each(["none", "random", "all"] as const)("either all of it or nothing is there, keeping %s", (keep) => {
+  it.each(["none", "random", "all"] as const)("the split is atomic, keeping %s", (keep) => {
     for (const offsetMs of offsetsMs) {
       const scene = new SplitScene(7 + offsetMs * 4);
       const { cluster } = scene;
@@ -275,7 +275,7 @@ describe("when all nodes lose power around a split", () => {
       cluster.until("leaders", () =>
         [...cluster.descriptors().keys()].every((g) => cluster.leaderOf(g) !== undefined),
       );
-      // The split may stand in the log and be committed only now: then versions change once more.
+      // The split may be in the log and commit only now, which changes the versions again.
       const holder = (): GroupId => (cluster.descriptors().has(child) ? child : parent);
       cluster.until("a can be written", () => scene.put(parent, "a", "after").kind === "put");
       cluster.until("n can be written", () => scene.put(holder(), "n", "after").kind === "put");

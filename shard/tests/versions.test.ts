@@ -8,11 +8,11 @@ import { ShardCluster } from "../testing/cluster.ts";
 const none = new Uint8Array(0);
 const shard: GroupId = 1;
 
-/** Builds before and after the one that learned to split. */
+/** The command tables of a build without splits and of one with them. */
 const older = logCommands.filter(({ name }) => name !== "split");
 const newer: readonly LogCommand[] = logCommands.map((c) => (c.name === "split" ? { ...c, since: 2 } : c));
 
-/** Three nodes of which the third has the older build till it starts again, and what placement says of them. */
+/** Three nodes and their cluster version. The third runs the older build until it restarts. */
 class Upgrade {
   version = 1;
   readonly builds: Map<NodeId, readonly LogCommand[]> = new Map([[3, older]]);
@@ -44,7 +44,7 @@ class Upgrade {
     });
   }
 
-  /** @param restMs - for all replicas to apply it */
+  /** @param settleMs - the time for all replicas to apply it */
   split(restMs = 1_000): SplitOutcome {
     const { cluster } = this;
     const { epoch, replicas } = cluster.descriptors().get(shard)!;
@@ -66,12 +66,12 @@ class Upgrade {
   }
 }
 
-it("R11: each tag is one operation's, and this build says that it knows all of them", () => {
+it("R11: each tag belongs to one command, and this build's version covers all of them", () => {
   expect(new Set(logCommands.map(({ tag }) => tag)).size).toBe(logCommands.length);
   expect(Math.max(...logCommands.map(({ since }) => since))).toBeLessThanOrEqual(supportedClusterVersion);
 });
 
-it("R11: an operation that one node does not know yet is refused before the log, until the cluster's version says so", () => {
+it("R11: a command that a node does not support is rejected before the log until the cluster version allows it", () => {
   const upgrade = new Upgrade();
   expect(upgrade.split()).toMatchObject({
     kind: "refused",
@@ -85,7 +85,7 @@ it("R11: an operation that one node does not know yet is refused before the log,
   for (const node of [1, 2, 3]) expect(upgrade.cluster.machine(node, 2)?.descriptor).toBeDefined();
 });
 
-it("R11, R40: were it proposed all the same, the older replica would not take it, and go on without it", () => {
+it("R11, R40: if it is proposed anyway, the older replica rejects the entry and keeps running", () => {
   const upgrade = new Upgrade();
   upgrade.version = 2;
   expect(upgrade.split().kind).toBe("split");
@@ -96,14 +96,14 @@ it("R11, R40: were it proposed all the same, the older replica would not take it
   );
 });
 
-it("R11: with it in the log already, an older replica stops, and does not skip it", () => {
+it("R11: if it is already in the log, an older replica stops rather than skipping it", () => {
   const upgrade = new Upgrade();
   upgrade.cluster.crash(3, "all");
   upgrade.builds.delete(3);
   upgrade.cluster.boot(3);
   upgrade.version = 2;
   upgrade.split(0);
-  // Its log is synced, what it has made of it is not.
+  // The log is synced, but the applied state is not.
   upgrade.cluster.crash(3, "none");
   upgrade.builds.set(3, older);
   upgrade.cluster.boot(3);

@@ -8,10 +8,10 @@ import { Follower } from "../testing/watcher.ts";
 const none = new Uint8Array(0);
 const only = process.env["SEED"];
 const seeds = only === undefined ? [1, 2, 4] : [Number(only)];
-/** Who has not answered by then is taken for lost. */
+/** A request without a response by then counts as lost. */
 const patienceMs = 40;
 
-/** Follows all keys from before the first write on, asking any replica. */
+/** Watches all keys from before the first write, polling any replica. */
 class FollowedFuzz {
   readonly fuzz: SplitFuzz;
   readonly follower: Follower;
@@ -57,7 +57,7 @@ class FollowedFuzz {
     for (let i = 0; i < 50 && !follower.step(); i++);
   }
 
-  /** What was told of each key, beside what its one writer was told. */
+  /** The changes delivered for each key, and the writes acknowledged to its writer. */
   compare(): void {
     for (const { keys, values } of this.fuzz.writers) {
       for (const [i, key] of keys.entries()) {
@@ -68,15 +68,15 @@ class FollowedFuzz {
   }
 }
 
-describe("who follows all keys from the first write on (R27)", () => {
-  it.each(seeds)("is told each change once and in order: SEED=%i", (seed) => {
+describe("a watcher of all keys from the first write (R27)", () => {
+  it.each(seeds)("receives each change once and in order: SEED=%i", (seed) => {
     const followed = new FollowedFuzz(seed);
     followed.run();
     expect(followed.follower.compacted).toBe(false);
     followed.compare();
   });
 
-  it("goes on over merges, unless a shard ends before it could tell all: then it hears so", () => {
+  it("continues across merges, or learns that a merged shard's changes are missing", () => {
     const isWhole = seeds.some((seed) => {
       const followed = new FollowedFuzz(seed, goodRules);
       followed.run();

@@ -37,7 +37,7 @@ function ask(node: NodeId, part: Partial<ChangesRequest> = {}): ChangesResult {
   return result!;
 }
 
-/** What is told once something is, or time is over; `told()` before that is undefined. */
+/** Starts a long poll. The returned function gives its response, or undefined while it waits. */
 function wait(node: NodeId, part: Partial<ChangesRequest>): () => ChangesResult | undefined {
   let result: ChangesResult | undefined;
   scene.cluster.node(node).doors.changes(question(part), (said) => {
@@ -47,7 +47,7 @@ function wait(node: NodeId, part: Partial<ChangesRequest>): () => ChangesResult 
   return () => result;
 }
 
-/** Behind all that has been written. */
+/** The position after all writes so far. */
 function now(node: NodeId = 1): Position {
   const result = ask(node);
   if (result.kind !== "changes") throw new Error(result.kind);
@@ -78,7 +78,7 @@ beforeEach(() => {
   scene.lead(group, 1);
 });
 
-it("tells what comes behind a position, on any replica", () => {
+it("returns the changes after a position, on any replica", () => {
   scene.put(group, "a", "before");
   const begin = ask(1);
   expect(begin).toMatchObject({ kind: "changes", changes: [], more: false });
@@ -92,7 +92,7 @@ it("tells what comes behind a position, on any replica", () => {
   }
 });
 
-it("tells every change of a series, and one a key of what is done as one", () => {
+it("returns every change of independent ops, and one change per key of an atomic transaction", () => {
   const key = Buffer.from("a");
   const put = (value: string): Step => ({ kind: "put", key, value: Buffer.from(value), contentType: "" });
   const touch: Step = { kind: "touch", key, ttlMs: 60_000 };
@@ -120,7 +120,7 @@ it("tells every change of a series, and one a key of what is done as one", () =>
   expect(changesOf({})).toBe(1);
 });
 
-it("a question waits for a change, on any replica, and is answered when its time is over", () => {
+it("a poll waits for a change on any replica, and gets a response at its deadline", () => {
   const after = now();
   scene.cluster.run(100);
   for (const node of [1, 2, 3]) {
@@ -144,7 +144,7 @@ it("a question waits for a change, on any replica, and is answered when its time
   }
 });
 
-it("a change elsewhere in the shard answers nobody", () => {
+it("a change outside the watched range wakes no poll", () => {
   const after = now();
   const told = wait(2, { after, start: Buffer.from("b"), end: none });
   scene.put(group, "a", "1");
@@ -155,14 +155,14 @@ it("a change elsewhere in the shard answers nobody", () => {
   expect(told()).toMatchObject({ kind: "changes", changes: [{ kind: "put" }] });
 });
 
-it("only its leader has a shard begin; the others send there", () => {
+it("only the leader starts retention; other replicas redirect to it", () => {
   expect(ask(2)).toMatchObject({ kind: "not_now", leader: 1 });
   expect(ask(1, { after: { revision: 1 } })).toMatchObject({ kind: "compacted" });
   scene.cluster.run(100);
   expect(ask(2)).toMatchObject({ kind: "changes", changes: [] });
 });
 
-it("R27: an idle shard's revisions stand still until its leader is asked to move them on", () => {
+it("R27: an idle shard's revision advances only when its leader is asked for a no-op", () => {
   const after = now();
   scene.cluster.run(5_000);
   expect(now()).toEqual(after);
@@ -171,7 +171,7 @@ it("R27: an idle shard's revisions stand still until its leader is asked to move
   expect(moved.upTo - after.revision).toBeGreaterThan(4_900_000);
 });
 
-it("who waits hears at once that a shard gives keys away, and goes on with who has them", () => {
+it("a waiting poll learns of a split at once, and continues on the child", () => {
   const after = now();
   const told = wait(2, { after });
   split("m", 2);
@@ -191,7 +191,7 @@ it("who waits hears at once that a shard gives keys away, and goes on with who h
   expect(ask(leader, { ...child, after })).toEqual({ kind: "before", group, at: given.upTo });
 });
 
-it("a replica that hears late of a split does not go on with keys that are given away (R27)", () => {
+it("a replica that applies a split late does not serve the keys that moved (R27)", () => {
   const after = now();
   const { version } = scene.shard(group).epoch;
   const whole = { version, start: none, end: none };
@@ -207,7 +207,7 @@ it("a replica that hears late of a split does not go on with keys that are given
   expect(told()).toMatchObject({ kind: "epoch_mismatch", current: [{ id: group }, { id: 2 }] });
 });
 
-it("a replica that is cut off does not say that nothing happens", () => {
+it("a partitioned replica does not claim that nothing has changed", () => {
   const after = now();
   scene.cluster.network.partition(["n3"], ["n1", "n2", "n4"]);
   scene.put(group, "a", "1");
@@ -216,7 +216,7 @@ it("a replica that is cut off does not say that nothing happens", () => {
   expect(ask(2, { after })).toMatchObject({ kind: "changes", changes: [{ kind: "put" }] });
 });
 
-it("a replica that leaves its node says so to who waits", () => {
+it("removing a replica ends its waiting polls", () => {
   const told = wait(3, { after: now() });
   scene.cluster.node(3).host.destroy(group, () => {});
   scene.cluster.run(100);
@@ -229,7 +229,7 @@ describe("with a window of a second", () => {
       service.configure({ watch: { keepMs: 1_000, keepBytes: 2 ** 20 } });
   });
 
-  it("what is older is not told, though it may still be there", () => {
+  it("older changes are not returned, even if they are still stored", () => {
     const after = now();
     scene.put(group, "a", "1");
     expect(ask(1, { after })).toMatchObject({ kind: "changes", changes: [{ kind: "put" }] });
@@ -237,7 +237,7 @@ describe("with a window of a second", () => {
     expect(ask(1, { after })).toMatchObject({ kind: "compacted" });
   });
 
-  it("nothing is kept while nobody asks, and what was goes from an idle shard too", () => {
+  it("nothing is retained without watchers, and even an idle shard deletes its history", () => {
     scene.put(group, "a", "1");
     expect(historyRows(1)).toBe(0);
     now();
@@ -247,7 +247,7 @@ describe("with a window of a second", () => {
     expect([1, 2, 3].map(historyRows)).toEqual([0, 0, 0]);
   });
 
-  it("who asks now and then is told all for ever", () => {
+  it("an occasional poll keeps the history alive indefinitely", () => {
     const after = now();
     for (let i = 0; i < 8; i++) {
       scene.cluster.run(50_000);

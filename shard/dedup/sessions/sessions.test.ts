@@ -15,7 +15,7 @@ const sessions = ["00000000000000a1", "00000000000000b2"] as const;
 const group = rigDescriptor.id;
 const keyHash = 77;
 
-/** Attempts over an engine of their own. */
+/** A session table over its own engine. */
 class Replica {
   readonly engine: Engine = openMemory(new MemoryDisk());
   attempts: Attempts = new Attempts(group);
@@ -51,8 +51,8 @@ const attempt = (part: Partial<Attempt> = {}): Attempt => ({
 });
 const put = (revision: number): Effect => ({ kind: "put", revision });
 
-describe("what is known of an attempt", () => {
-  it("is its effect, until the session says that it was answered: then it is refused for good (R23)", () => {
+describe("a session record", () => {
+  it("holds the effect until the write is acknowledged; then duplicates are always rejected (R23)", () => {
     const { attempts } = new Replica();
     attempts.record(attempt({ sequence: 5 }), keyHash, put(50));
     attempts.record(attempt({ sequence: 6, lowestUnanswered: 5 }), keyHash, put(60));
@@ -63,7 +63,7 @@ describe("what is known of an attempt", () => {
     expect(attempts.find(attempt({ session: sessions[1], sequence: 4 }), keyHash)).toBeUndefined();
   });
 
-  it("is what a program came to, over a restart and into another shard too (R23)", () => {
+  it("keeps a transaction's response across a restart and a copy to another shard (R23)", () => {
     const r = new Replica();
     const effects = [1, 2, 3].map((sequence): Effect => {
       const answer = new TextEncoder().encode(`answer ${sequence}`);
@@ -84,7 +84,7 @@ describe("what is known of an attempt", () => {
     }
   });
 
-  it("costs one row while its callers are answered, whatever was written before", () => {
+  it("costs one row while writes are acknowledged, however many there were", () => {
     const r = new Replica();
     for (let sequence = 1; sequence <= 10_000; sequence++)
       r.attempts.record(attempt({ sequence, lowestUnanswered: sequence - 3 }), keyHash, put(sequence));
@@ -93,7 +93,7 @@ describe("what is known of an attempt", () => {
     expect(r.rows()[0]?.length).toBeLessThan(300);
   });
 
-  it("a session with very many unanswered attempts is not written whole for each (R13)", () => {
+  it("a session with many unacknowledged writes is not rewritten completely for each (R13)", () => {
     const r = new Replica();
     for (let sequence = 0; sequence < 50_000; sequence++)
       r.attempts.record(attempt({ sequence }), keyHash, put(sequence));
@@ -111,7 +111,7 @@ describe("what is known of an attempt", () => {
     expect(r.rows()).toHaveLength(1);
   });
 
-  it("is forgotten 10 min past the latest deadline of its session, not before (R23, R24)", () => {
+  it("is dropped 10 min after its session's latest deadline, and not before (R23, R24)", () => {
     const { attempts } = new Replica();
     attempts.record(attempt({ deadlineMicros: 5000 }), keyHash, put(1));
     attempts.record(attempt({ sequence: 900, deadlineMicros: 2000 }), keyHash, put(2));
@@ -123,8 +123,8 @@ describe("what is known of an attempt", () => {
   });
 });
 
-describe("two shards that become one", () => {
-  it("know the same after a restart as before it, though nothing but a deadline came along (R38)", () => {
+describe("two merged shards", () => {
+  it("have the same state after a restart, even if the merge changed only a deadline (R38)", () => {
     const rows = [false, true].map((restarts) => {
       const r = new Replica();
       const source = new Attempts(group + 1);
@@ -149,7 +149,7 @@ describe("two shards that become one", () => {
   });
 });
 
-// ---- Against what is plain: nothing is let go
+// Comparison with a model that drops nothing
 
 type Step =
   | {
@@ -158,7 +158,7 @@ type Step =
       readonly ahead: number;
       readonly answers: number;
       readonly timeMicros: number;
-      /** In the neighbour's part of the keys. */
+      /** In the neighbour's key range. */
       readonly isNext: boolean;
     }
   | { readonly kind: "forget" | "checkpoint" | "reload"; readonly moveMicros: number }
@@ -170,7 +170,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
     arbitrary: fc.record({
       kind: fc.constant("record" as const),
       session: fc.nat({ max: 1 }),
-      // Pages are left out, and come late.
+      // Skips pages, which arrive late.
       ahead: fc.oneof(fc.nat({ max: 3 }), fc.nat({ max: 3 * pageSequences })),
       answers: fc.oneof(fc.constant(0), fc.nat({ max: 2 * pageSequences })),
       timeMicros: fc.nat({ max: 60 }),
@@ -187,7 +187,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 1, arbitrary: fc.constant({ kind: "exchange" as const }) },
 );
 
-it("rows follow from the entries alone, and a copy is never taken for news (R22, R23, R38)", () => {
+it("rows depend only on the entries, and a duplicate is never applied (R22, R23, R38)", () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 60, size: "max" }), (steps) => {
       const steady = new Replica();
@@ -201,7 +201,7 @@ it("rows follow from the entries alone, and a copy is never taken for news (R22,
         if (now.kind === "record") {
           const { session } = now;
           const sequence = next[session]! + now.ahead;
-          // Some come late: what was skipped may still be sent.
+          // A skipped sequence number may be sent late.
           next[session] = now.ahead % 2 === 0 ? sequence + 1 : next[session]! + 1;
           marks[session] = Math.max(marks[session]!, Math.min(marks[session]! + now.answers, sequence));
           const made = attempt({
@@ -217,7 +217,7 @@ it("rows follow from the entries alone, and a copy is never taken for news (R22,
           applied.set(`${made.session}/${sequence}`, { attempt: made, effect });
           for (const attempts of holders) attempts.record(made, keyHash, effect);
         } else if (now.kind === "exchange") {
-          // Splits give all that is known away; merges bring it back, with what has come since.
+          // A split copies all sessions; a merge brings them back with their later records.
           for (const { attempts } of [steady, other]) attempts.takeOver(neighbour);
           neighbour.takeOver(steady.attempts);
         } else {
@@ -257,7 +257,7 @@ it("rows follow from the entries alone, and a copy is never taken for news (R22,
   );
 });
 
-describe("rows of the form before this one", () => {
+describe("legacy session rows", () => {
   const formerRow = (key: string, session: string, sequence: number): Uint8Array => {
     const rest = Buffer.alloc(14);
     rest.write(session, 0, "hex");
@@ -276,7 +276,7 @@ describe("rows of the form before this one", () => {
     return value;
   };
 
-  it("are taken over, and cleared slice by slice, over restarts too (R13, R23)", () => {
+  it("are loaded, and deleted in slices across restarts (R13, R23)", () => {
     const r = new Replica();
     const effects: Effect[] = [
       put(4),
