@@ -21,7 +21,7 @@ import {
   splitTag,
   watermarkTag,
 } from "#proto";
-import type { FloorResult, LogCommand } from "./command.ts";
+import type { ClockResult, LogCommand } from "./command.ts";
 import { applyExpire, applyWatermark } from "./expiry.ts";
 import { applyMergeStep } from "./merge.ts";
 import type { ShardState } from "./shard-state.ts";
@@ -35,8 +35,8 @@ const mergeStep = { read: decodeMergeStep, apply: applyMergeStep } satisfies Par
 export const watermarkSince = 5;
 
 /** Has no effect on a frozen shard. */
-function limitRequests(shard: ShardState, limits: RequestLimits): FloorResult {
-  if (shard.frozen === undefined) shard.requests.limit(limits, shard.clockMicros);
+function applyIdempotencyLimits(shard: ShardState, limits: RequestLimits): ClockResult {
+  if (shard.frozen === undefined) shard.requests.setLimits(limits, shard.clockMicros);
   return { clockMicros: shard.clockMicros };
 }
 
@@ -68,7 +68,7 @@ export const logCommands: readonly LogCommand[] = [
     name: "idempotency limits",
     since: 2,
     read: decodeRequestLimits,
-    apply: limitRequests,
+    apply: applyIdempotencyLimits,
   },
   {
     tag: floorTag,
@@ -82,8 +82,8 @@ export const logCommands: readonly LogCommand[] = [
     name: "keep history",
     since: 2,
     read: decodeKeepHistory,
-    apply: (shard, how: KeepHistory, { tx }) => {
-      shard.keepHistory(how, tx);
+    apply: (shard, retention: KeepHistory, { tx }) => {
+      shard.keepHistory(retention, tx);
       return { clockMicros: shard.clockMicros };
     },
   },

@@ -19,11 +19,11 @@ export interface LogCommand<Content = unknown> {
   /** @throws ProtocolError */
   read(bytes: Uint8Array): Content;
   /** Must not throw for any user input (R12), and must depend only on the shard, content and entry (R38). */
-  apply(shard: ShardState, content: Content, at: Applying): CommandResult;
+  apply(shard: ShardState, content: Content, at: ApplyContext): CommandResult;
 }
 
 /** The entry being applied, and the node's facilities for applying it. */
-export interface Applying {
+export interface ApplyContext {
   readonly entry: Entry;
   /** The leader's wall clock when it built the entry, in µs. */
   readonly stampMicros: number;
@@ -39,20 +39,20 @@ export interface Applying {
 }
 
 /** The result of applying one command. */
-export type CommandResult = WriteResponse | FloorResult | ExpireApplied | SplitApplied | MergeApplied;
+export type CommandResult = WriteResponse | ClockResult | ExpireApplied | SplitApplied | MergeApplied;
 
 /** The shard's clock after an internal command. */
-export interface FloorResult {
+export interface ClockResult {
   readonly clockMicros: number;
   readonly result?: undefined;
 }
 
-export interface ExpireApplied extends FloorResult {
+export interface ExpireApplied extends ClockResult {
   /** Number of deleted keys. */
   readonly expired: number;
 }
 
-export interface SplitApplied extends FloorResult {
+export interface SplitApplied extends ClockResult {
   readonly split: SplitResult;
 }
 
@@ -61,7 +61,7 @@ export type SplitResult =
   | { readonly kind: "split"; readonly shards: readonly ShardDescriptor[] }
   | { readonly kind: "void"; readonly reason: string; readonly current: ShardDescriptor };
 
-export interface MergeApplied extends FloorResult {
+export interface MergeApplied extends ClockResult {
   readonly merge: MergeResult;
 }
 

@@ -11,10 +11,10 @@ export interface ShardEntry {
 
 /** `u8 format | u64 timestamp`, then for each command `u32 length | bytes`; little-endian. */
 const format = 2;
-const headBytes = 9;
+const headerBytes = 9;
 const lengthBytes = 4;
 /** The first byte of a legacy entry, which is a MessagePack array of three elements. */
-const formerFormat = 0x93;
+const legacyFormat = 0x93;
 
 const writer = new ByteWriter();
 
@@ -31,12 +31,12 @@ export function encodeEntry({ stampMicros, commands }: ShardEntry): Uint8Array {
 
 /** The returned commands are views into `data`. @throws ProtocolError */
 export function decodeEntry(data: Uint8Array): ShardEntry {
-  if (data[0] === formerFormat) return decodeFormerEntry(data);
+  if (data[0] === legacyFormat) return decodeLegacyEntry(data);
   const stampMicros = readU64(data, 1);
-  if (data[0] !== format || data.length < headBytes || !Number.isSafeInteger(stampMicros))
+  if (data[0] !== format || data.length < headerBytes || !Number.isSafeInteger(stampMicros))
     throw new ProtocolError("shard entry: unknown format");
   const commands: Uint8Array[] = [];
-  for (let at = headBytes; at < data.length; ) {
+  for (let at = headerBytes; at < data.length; ) {
     const start = at + lengthBytes;
     at = start + readU32(data, at);
     if (at > data.length) throw new ProtocolError("shard entry: truncated");
@@ -45,7 +45,7 @@ export function decodeEntry(data: Uint8Array): ShardEntry {
   return { stampMicros, commands };
 }
 
-function decodeFormerEntry(data: Uint8Array): ShardEntry {
+function decodeLegacyEntry(data: Uint8Array): ShardEntry {
   const f = FieldReader.of(data, "shard entry");
   f.choice([1]);
   return {

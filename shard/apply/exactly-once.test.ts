@@ -11,7 +11,7 @@ import {
 import { OverlayBatch } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
 import { keepMicros } from "../dedup/sessions/sessions.ts";
-import { MachineRig, rigCommand, rigDescriptor } from "../testing/replica-fixture.ts";
+import { ReplicaFixture, testCommand, testDescriptor } from "../testing/replica-fixture.ts";
 
 /** One step of a run. The numbers select among what exists at that time. */
 type Step =
@@ -95,8 +95,8 @@ class Model {
       return forgettable ? [before, { kind: "deadline" }] : [before];
     }
     if (late) return [{ kind: "deadline" }];
-    if (version !== rigDescriptor.epoch.version)
-      return [{ kind: "epoch_mismatch", current: [rigDescriptor] }];
+    if (version !== testDescriptor.epoch.version)
+      return [{ kind: "epoch_mismatch", current: [testDescriptor] }];
     const result = this.#effect(key.toString(), operation as PlainOperation);
     this.recorded.set(id, result);
     this.told[session] = Math.max(this.told[session]!, attempt.lowestUnanswered);
@@ -136,7 +136,7 @@ function operationOf(choice: number, present: number): PlainOperation {
 function commandOf(model: Model, pick: Pick): KvCommand | undefined {
   if (pick.kind === "again") return model.made[pick.pick % model.made.length];
   const { session, key, timeMicros, staleVersion } = pick;
-  const command = rigCommand({
+  const command = testCommand({
     key: keys[key]!,
     version: staleVersion ? 2 : 3,
     operation: operationOf(pick.operation, model.present.get(keys[key]!.toString()) ?? 0),
@@ -153,11 +153,11 @@ function commandOf(model: Model, pick: Pick): KvCommand | undefined {
 }
 
 /** A replica built from exactly the rows of a snapshot's ranges. */
-function copyOf(rig: MachineRig): MachineRig {
-  const copy = new MachineRig(rigDescriptor, openMemory(new MemoryDisk()));
+function copyOf(replica: ReplicaFixture): ReplicaFixture {
+  const copy = new ReplicaFixture(testDescriptor, openMemory(new MemoryDisk()));
   const tx = new OverlayBatch(copy.engine);
-  for (const range of rig.machine.snapshotRanges()) {
-    const { rows } = rig.engine.scan(range, { limit: 100_000 });
+  for (const range of replica.machine.snapshotRanges()) {
+    const { rows } = replica.engine.scan(range, { limit: 100_000 });
     for (let i = 0; i < rows.length; i += 2) tx.put(range.family, rows[i]!, rows[i + 1]!);
   }
   copy.engine.write(tx.batch, { sync: false }, () => {});
@@ -165,9 +165,9 @@ function copyOf(rig: MachineRig): MachineRig {
   return copy;
 }
 
-function expectRows(rig: MachineRig, model: Model): void {
+function expectRows(replica: ReplicaFixture, model: Model): void {
   for (const key of keys) {
-    const row = rig.engine.get("data", dataKey(rigDescriptor.keyspace, key));
+    const row = replica.engine.get("data", dataKey(testDescriptor.keyspace, key));
     expect(revisionOfRow(row)).toBe(model.present.get(key.toString()) ?? 0);
   }
 }
@@ -177,8 +177,8 @@ describe("a shard against a model that forgets nothing", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 80, size: "max" }), (steps) => {
         const model = new Model();
-        const steady = new MachineRig();
-        let other = new MachineRig();
+        const steady = new ReplicaFixture();
+        let other = new ReplicaFixture();
         let wall = 1000;
         for (const now of steps) {
           if (now.kind === "reload") other.reload();
@@ -206,14 +206,14 @@ describe("a shard against a model that forgets nothing", () => {
   });
 
   it("the state hash covers rows, the clock and session records (R38)", () => {
-    const rig = new MachineRig();
-    const hashes = new Set([rig.machine.stateHash()]);
-    const note = () => hashes.add(rig.machine.stateHash());
-    rig.apply(10, encodeFloor());
+    const replica = new ReplicaFixture();
+    const hashes = new Set([replica.machine.stateHash()]);
+    const note = () => hashes.add(replica.machine.stateHash());
+    replica.apply(10, encodeFloor());
     note();
-    rig.apply(20, rigCommand());
+    replica.apply(20, testCommand());
     note();
-    rig.apply(30, rigCommand({ operation: { kind: "delete" }, attempt: { sequence: 2 } }));
+    replica.apply(30, testCommand({ operation: { kind: "delete" }, attempt: { sequence: 2 } }));
     note();
     expect(hashes.size).toBe(4);
   });

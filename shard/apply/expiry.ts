@@ -1,5 +1,5 @@
 import type { ExpireCommand, WatermarkCommand } from "#proto";
-import type { Applying, ExpireApplied, FloorResult } from "./command.ts";
+import type { ApplyContext, ClockResult, ExpireApplied } from "./command.ts";
 import type { ShardState } from "./shard-state.ts";
 import { TxnEvaluator } from "./txn.ts";
 
@@ -7,7 +7,7 @@ import { TxnEvaluator } from "./txn.ts";
 export function applyExpire(
   shard: ShardState,
   { keyspace, keys }: ExpireCommand,
-  { tx, stampMicros }: Applying,
+  { tx, stampMicros }: ApplyContext,
 ): ExpireApplied {
   const held = shard.frozen === undefined ? keys.filter(({ key }) => shard.holds(keyspace, key)) : [];
   const expired = new TxnEvaluator(shard, keyspace, tx, stampMicros).deleteExpired(held);
@@ -21,10 +21,15 @@ export function applyExpire(
  * The leader clears the watermark after it has deleted every hidden row. That command is void if a later raise or a merge
  * may have hidden more rows since.
  */
-export function applyWatermark(shard: ShardState, command: WatermarkCommand, { tx }: Applying): FloorResult {
-  const { watermarkMs, frozen, present, clockMicros } = shard;
+export function applyWatermark(
+  shard: ShardState,
+  command: WatermarkCommand,
+  { tx }: ApplyContext,
+): ClockResult {
+  const { watermarkMs, frozen, currentDescriptor, clockMicros } = shard;
   if (frozen !== undefined) return { clockMicros };
   if (command.kind === "raise") shard.raiseWatermark(command.ms, tx);
-  else if (command.ms === watermarkMs && command.version === present.epoch.version) shard.clearWatermark(tx);
+  else if (command.ms === watermarkMs && command.version === currentDescriptor.epoch.version)
+    shard.clearWatermark(tx);
   return { clockMicros };
 }

@@ -11,10 +11,10 @@ import {
   type ProgramAnswer,
   type Step,
 } from "#proto";
-import { expiriesRange } from "../store/owned-rows.ts";
+import { ttlIndexRange } from "../store/owned-rows.ts";
 import { allRows } from "../store/ranges.ts";
 import { readExpiryRow } from "../store/ttl-index.ts";
-import { MachineRig, rigCommand, rigDescriptor } from "../testing/replica-fixture.ts";
+import { ReplicaFixture, testCommand, testDescriptor } from "../testing/replica-fixture.ts";
 
 const key = Buffer.from("k");
 const put = { kind: "put", key, value: Buffer.from("v"), contentType: "text/plain" } as const;
@@ -25,13 +25,13 @@ const persist = { kind: "expire", key, lifetime: { kind: "endless" }, ifEnding: 
 
 /** One replica, with a wall clock that the test moves. */
 class Fixture {
-  readonly rig = new MachineRig();
+  readonly replica = new ReplicaFixture();
   nowMs = 1_000;
   #sequence = 0;
 
   command(operation: KvCommand["operation"], first: Uint8Array = key): KvCommand {
     this.#sequence += 1;
-    return rigCommand({ key: first, operation, attempt: { sequence: this.#sequence } });
+    return testCommand({ key: first, operation, attempt: { sequence: this.#sequence } });
   }
 
   program(parts: Partial<Program>): KvCommand {
@@ -40,11 +40,11 @@ class Fixture {
   }
 
   apply(...commands: readonly (KvCommand | Uint8Array)[]): void {
-    this.rig.apply(this.nowMs * 1_000, ...commands);
+    this.replica.apply(this.nowMs * 1_000, ...commands);
   }
 
   run(parts: Partial<Program>): ProgramAnswer {
-    const result = this.rig.one(this.nowMs * 1_000, this.program(parts));
+    const result = this.replica.one(this.nowMs * 1_000, this.program(parts));
     if (result?.kind !== "ran") throw new Error(`the program was not run: ${result?.kind}`);
     return decodeProgramAnswer(result.answer);
   }
@@ -60,14 +60,16 @@ class Fixture {
     const [result] = answer.kind === "done" ? answer.results : [];
     if (result?.kind !== "touched") throw new Error("the key was not marked");
     return () => {
-      this.rig.reload();
+      this.replica.reload();
       const guarded = this.run({ guards: [{ kind: "unmodified", key, revision: result.revision }] });
       return guarded.kind === "done" && guarded.succeeded;
     };
   }
 
   get expiries(): readonly { readonly key: Uint8Array; readonly expiresMs: number }[] {
-    return [...allRows(this.rig.engine, expiriesRange(rigDescriptor))].map((row) => readExpiryRow(...row));
+    return [...allRows(this.replica.engine, ttlIndexRange(testDescriptor))].map((row) =>
+      readExpiryRow(...row),
+    );
   }
 
   /** Does what the sweeper does when the expiry rows are due. */
@@ -140,6 +142,6 @@ it.each<Partial<Program>>([
 ])("R11: marks are not proposed before cluster version 5", (parts) => {
   const fixture = new Fixture();
   const command = encodeCommand(fixture.program(parts));
-  expect(fixture.rig.machine.tooNewBecause(command, 4)).toContain("needs cluster version 5");
-  expect(fixture.rig.machine.tooNewBecause(command, 5)).toBeUndefined();
+  expect(fixture.replica.machine.checkClusterVersion(command, 4)).toContain("needs cluster version 5");
+  expect(fixture.replica.machine.checkClusterVersion(command, 5)).toBeUndefined();
 });

@@ -9,7 +9,7 @@ import {
 } from "#proto";
 import { invariant } from "#runtime";
 import { namedRanges } from "../store/owned-rows.ts";
-import type { Applying, MergeApplied, MergeResult } from "./command.ts";
+import type { ApplyContext, MergeApplied, MergeResult } from "./command.ts";
 import type { ShardState } from "./shard-state.ts";
 
 type StepOf<K extends MergeStep["kind"]> = Extract<MergeStep, { kind: K }>;
@@ -18,7 +18,7 @@ type StepOf<K extends MergeStep["kind"]> = Extract<MergeStep, { kind: K }>;
  * Returns the reason why a merge step is void, or undefined if it takes effect. The result depends only on the
  * arguments, so it is the same on every replica (R6).
  */
-export function mergeProblem(
+export function validateMergeStep(
   step: MergeStep,
   shard: ShardDescriptor,
   frozen: Frozen | undefined,
@@ -26,10 +26,10 @@ export function mergeProblem(
   switch (step.kind) {
     case "freeze":
       if (frozen !== undefined) return `it is already frozen by operation ${frozen.operation}`;
-      return epochProblem(step, shard) ?? membersProblem(shard);
+      return validateEpoch(step, shard) ?? validateMembers(shard);
     case "merge":
       if (frozen !== undefined) return `the target is frozen by operation ${frozen.operation}`;
-      return epochProblem(step, shard) ?? membersProblem(shard) ?? neighbourProblem(step.source, shard);
+      return validateEpoch(step, shard) ?? validateMembers(shard) ?? validateNeighbours(step.source, shard);
     case "seal":
       return shard.epoch.version > step.version ? `it is at version ${shard.epoch.version}` : undefined;
     default:
@@ -39,7 +39,7 @@ export function mergeProblem(
   }
 }
 
-function epochProblem(
+function validateEpoch(
   { expected }: StepOf<"freeze" | "merge">,
   { epoch }: ShardDescriptor,
 ): string | undefined {
@@ -49,27 +49,27 @@ function epochProblem(
 }
 
 /** A non-voter may lack entries that the freeze waits for. */
-function membersProblem({ replicas }: ShardDescriptor): string | undefined {
+function validateMembers({ replicas }: ShardDescriptor): string | undefined {
   return replicas.every(({ role }) => role === "voter") ? undefined : "its membership is changing";
 }
 
 /** Two shards can merge only if they are adjacent in one keyspace and on the same nodes. */
-export function neighbourProblem(source: ShardDescriptor, target: ShardDescriptor): string | undefined {
+export function validateNeighbours(source: ShardDescriptor, target: ShardDescriptor): string | undefined {
   if (!areNeighbours(source, target)) return `shard ${source.id} is not its neighbour`;
-  if (membersProblem(source) !== undefined || !areOnSameNodes(source, target))
+  if (validateMembers(source) !== undefined || !areOnSameNodes(source, target))
     return `shard ${source.id} is not on the same nodes`;
   return undefined;
 }
 
 /** Applies one step of a merge (R6). */
-export function applyMergeStep(shard: ShardState, step: MergeStep, at: Applying): MergeApplied {
-  const merge = stepOf(shard, step, at);
+export function applyMergeStep(shard: ShardState, step: MergeStep, at: ApplyContext): MergeApplied {
+  const merge = applyStep(shard, step, at);
   // Read the clock afterwards, because a merge advances it.
   return { clockMicros: shard.clockMicros, merge };
 }
 
-function stepOf(shard: ShardState, step: MergeStep, at: Applying): MergeResult {
-  const reason = mergeProblem(step, shard.present, shard.frozen);
+function applyStep(shard: ShardState, step: MergeStep, at: ApplyContext): MergeResult {
+  const reason = validateMergeStep(step, shard.currentDescriptor, shard.frozen);
   if (reason !== undefined) return { kind: "void", reason };
   if (step.kind === "merge") return mergeSource(shard, step, at);
   if (step.kind === "freeze") {
@@ -77,12 +77,12 @@ function stepOf(shard: ShardState, step: MergeStep, at: Applying): MergeResult {
     const { index, term } = at.entry;
     shard.setFrozen({ operation, target, index, term, clockMicros: shard.clockMicros }, at.tx);
   } else if (step.kind === "thaw") shard.setFrozen(undefined, at.tx);
-  shard.become(movedOn(shard.present), at.tx);
-  return { kind: "done", shard: shard.present };
+  shard.setDescriptor(withNextVersion(shard.currentDescriptor), at.tx);
+  return { kind: "done", shard: shard.currentDescriptor };
 }
 
 /** Increments the version, which voids every command that expects an earlier one. */
-function movedOn(shard: ShardDescriptor): ShardDescriptor {
+function withNextVersion(shard: ShardDescriptor): ShardDescriptor {
   return { ...shard, epoch: { ...shard.epoch, version: shard.epoch.version + 1 } };
 }
 
@@ -90,13 +90,16 @@ function movedOn(shard: ShardDescriptor): ShardDescriptor {
 function mergeSource(
   shard: ShardState,
   step: StepOf<"merge">,
-  { tx, takeOver, sibling }: Applying,
+  { tx, takeOver, sibling }: ApplyContext,
 ): MergeResult {
   const { source, index, term } = step;
   invariant(takeOver !== undefined, `shard ${shard.group}: merge applied without a host`);
   takeOver(source.id, { index, term }, namedRanges(source.id));
-  const taken = sibling(source.id);
-  invariant(taken?.frozen?.index === index, `shard ${shard.group}: shard ${source.id} is not frozen here`);
-  shard.takeOver(taken, mergedDescriptor(source, shard.present), tx);
-  return { kind: "done", shard: shard.present };
+  const sourceState = sibling(source.id);
+  invariant(
+    sourceState?.frozen?.index === index,
+    `shard ${shard.group}: shard ${source.id} is not frozen here`,
+  );
+  shard.absorb(sourceState, mergedDescriptor(source, shard.currentDescriptor), tx);
+  return { kind: "done", shard: shard.currentDescriptor };
 }

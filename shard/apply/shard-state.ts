@@ -8,9 +8,9 @@ import {
 } from "#proto";
 import { invariant } from "#runtime";
 import type { Engine, OverlayBatch } from "#storage";
-import { Requests } from "../dedup/idempotency/records.ts";
+import { IdempotencyRecords } from "../dedup/idempotency/records.ts";
 import type { Effect } from "../dedup/sessions/effect.ts";
-import { Attempts } from "../dedup/sessions/sessions.ts";
+import { SessionTable } from "../dedup/sessions/sessions.ts";
 import { History } from "../history/history.ts";
 import {
   loadClock,
@@ -29,9 +29,9 @@ import {
 } from "../store/state-rows.ts";
 
 /** How many ids of merged shards are kept. A snapshot may overwrite a leftover replica of one of them. */
-const takenOverMax = 1_024;
+const mergedIdsMax = 1_024;
 /** How often old deduplication records are pruned: about a minute of the shard's clock, in µs. */
-const forgetEveryMicros = 2 ** 26;
+const pruneEveryMicros = 2 ** 26;
 
 /** Finds the local shard that holds a key, so that a rejection can name it. */
 export type Locate = (keyspace: number, key: Uint8Array) => ShardDescriptor | undefined;
@@ -41,7 +41,7 @@ export interface TtlObserver {
   /** A key's TTL now ends at `expiresMs`, wall clock in ms since 1970. */
   ttlSet(group: GroupId, key: Uint8Array, expiresMs: number): void;
   /** A merge has added keys, which may have TTLs. */
-  keysCame(group: GroupId): void;
+  keysMerged(group: GroupId): void;
   /** The watermark may hide rows that are still to be deleted. */
   watermarkRaised(group: GroupId): void;
 }
@@ -52,8 +52,8 @@ export interface TtlObserver {
  */
 export class ShardState {
   readonly group: GroupId;
-  readonly attempts: Attempts;
-  readonly requests: Requests;
+  readonly attempts: SessionTable;
+  readonly requests: IdempotencyRecords;
   readonly ttls: TtlObserver | undefined;
   readonly history: History;
   readonly #engine: Engine;
@@ -70,7 +70,7 @@ export class ShardState {
    * Whether the clock equals a revision in a session record. On load the clock is the maximum of those revisions and
    * the clock row, so the row is written only when the clock has moved without such a record.
    */
-  #isClockOnRecord = true;
+  #isClockRecorded = true;
   #unrecordedMicros = 0;
   #writtenMicros = 0;
 
@@ -82,9 +82,9 @@ export class ShardState {
   ) {
     this.group = group;
     this.ttls = ttls;
-    this.attempts = new Attempts(group);
+    this.attempts = new SessionTable(group);
     this.history = new History(group, engine);
-    this.requests = new Requests(group);
+    this.requests = new IdempotencyRecords(group);
     this.#engine = engine;
     this.#locate = locate;
     this.#clockRow = stateRow(group, stateParts.clock);
@@ -96,7 +96,7 @@ export class ShardState {
   }
 
   /** The descriptor of a replica that is known to be initialised. */
-  get present(): ShardDescriptor {
+  get currentDescriptor(): ShardDescriptor {
     invariant(this.#descriptor !== undefined, "a shard is initialised before it applies an entry");
     return this.#descriptor;
   }
@@ -135,13 +135,13 @@ export class ShardState {
   }
 
   holds(keyspace: number, key: Uint8Array): boolean {
-    const shard = this.present;
+    const shard = this.currentDescriptor;
     return keyspace === shard.keyspace && inRange(key, shard.start, shard.end);
   }
 
   /** Returns undefined if this shard serves the key at `version`; otherwise the descriptors that the caller needs. */
   mismatch(version: number, keyspace: number, key: Uint8Array): readonly ShardDescriptor[] | undefined {
-    const shard = this.present;
+    const shard = this.currentDescriptor;
     if (!this.holds(keyspace, key)) return [shard, ...this.#holderOf(keyspace, key)];
     // A frozen shard cannot know whether the merge has happened, so the caller must retry.
     if (this.#frozen !== undefined) return [shard];
@@ -160,17 +160,17 @@ export class ShardState {
    * Advances the clock strictly, to at least the entry's timestamp (R25). Every command does so, even a rejected one. A
    * frozen shard's clock stops, because the merge target continues from it.
    */
-  drawStamp(entryMicros: number): void {
-    if (this.#frozen === undefined) this.#moveClock(Math.max(entryMicros, this.#clockMicros + 1));
+  nextTimestamp(entryMicros: number): void {
+    if (this.#frozen === undefined) this.#advanceClock(Math.max(entryMicros, this.#clockMicros + 1));
   }
 
   /** Records the result of an evaluated write, for retries (R22). */
   record(attempt: Attempt, keyHash: number, effect: Effect): void {
     this.attempts.record(attempt, keyHash, effect);
-    this.#isClockOnRecord = effect.revision === this.#clockMicros;
+    this.#isClockRecorded = effect.revision === this.#clockMicros;
   }
 
-  become(descriptor: ShardDescriptor, tx: RowWriter): void {
+  setDescriptor(descriptor: ShardDescriptor, tx: RowWriter): void {
     putDescriptor(tx, descriptor);
     this.#descriptor = descriptor;
   }
@@ -179,39 +179,40 @@ export class ShardState {
    * Shrinks this shard to `parent`. The rows of the other keys stay in place and now belong to `children` (R23).
    * @returns a function that writes a child's initial history state
    */
-  part(
+  split(
     parent: ShardDescriptor,
     children: readonly ShardDescriptor[],
     tx: RowWriter,
   ): (child: ShardDescriptor, tx: RowWriter) => void {
-    this.become(parent, tx);
+    this.setDescriptor(parent, tx);
     this.#children = children;
     return this.history.part(parent, this.#clockMicros, tx);
   }
 
   /** Starts or extends the change log for watchers. Has no effect on a frozen shard. */
-  keepHistory(how: KeepHistory, tx: RowWriter): void {
-    if (this.#frozen === undefined) this.history.keep(how, this.present, this.#clockMicros, tx);
+  keepHistory(retention: KeepHistory, tx: RowWriter): void {
+    if (this.#frozen === undefined)
+      this.history.keep(retention, this.currentDescriptor, this.#clockMicros, tx);
   }
 
   /** Freezes the shard, or thaws it if `frozen` is undefined. */
   setFrozen(frozen: Frozen | undefined, tx: RowWriter): void {
     putFrozen(tx, this.group, frozen);
     this.#frozen = frozen;
-    this.history.callAttention();
+    this.history.wakeWatchers();
   }
 
   /** Becomes `merged` and takes over the state of `source`, whose user rows are already in place (R23, R25). */
-  takeOver(source: ShardState, merged: ShardDescriptor, tx: RowWriter): void {
-    this.become(merged, tx);
+  absorb(source: ShardState, merged: ShardDescriptor, tx: RowWriter): void {
+    this.setDescriptor(merged, tx);
     this.attempts.takeOver(source.attempts);
-    this.requests.takeOver(source.requests);
-    this.#moveClock(Math.max(this.#clockMicros, source.#clockMicros));
-    this.#takenOver = [...this.#takenOver, ...source.#takenOver, source.group].slice(-takenOverMax);
+    this.requests.absorb(source.requests);
+    this.#advanceClock(Math.max(this.#clockMicros, source.#clockMicros));
+    this.#takenOver = [...this.#takenOver, ...source.#takenOver, source.group].slice(-mergedIdsMax);
     putTakenOver(tx, this.group, this.#takenOver);
     this.raiseWatermark(source.#watermarkMs, tx);
-    this.ttls?.keysCame(this.group);
-    this.history.join(source.history, source.#clockMicros, merged, this.#clockMicros, tx);
+    this.ttls?.keysMerged(this.group);
+    this.history.merge(source.history, source.#clockMicros, merged, this.#clockMicros, tx);
   }
 
   checkpoint(tx: OverlayBatch): void {
@@ -237,22 +238,22 @@ export class ShardState {
     this.#writtenMicros = loadClock(engine, group);
     this.#unrecordedMicros = this.#writtenMicros;
     this.#clockMicros = Math.max(this.#writtenMicros, this.attempts.load(engine, this.#descriptor));
-    this.#isClockOnRecord = true;
+    this.#isClockRecorded = true;
     this.history.load(this.#clockMicros);
     this.requests.load(engine);
   }
 
-  #moveClock(micros: number): void {
+  #advanceClock(micros: number): void {
     this.#noteUnrecorded();
-    if (Math.floor(micros / forgetEveryMicros) > Math.floor(this.#clockMicros / forgetEveryMicros)) {
+    if (Math.floor(micros / pruneEveryMicros) > Math.floor(this.#clockMicros / pruneEveryMicros)) {
       this.attempts.forget(micros);
       this.requests.age(micros);
     }
     this.#clockMicros = micros;
-    this.#isClockOnRecord = false;
+    this.#isClockRecorded = false;
   }
 
   #noteUnrecorded(): void {
-    if (!this.#isClockOnRecord) this.#unrecordedMicros = this.#clockMicros;
+    if (!this.#isClockRecorded) this.#unrecordedMicros = this.#clockMicros;
   }
 }

@@ -22,19 +22,19 @@ import { OverlayBatch } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
 import { ownedRanges } from "../store/owned-rows.ts";
 import { allRows } from "../store/ranges.ts";
-import { MachineRig, rigCommand, rigDescriptor } from "../testing/replica-fixture.ts";
+import { ReplicaFixture, testCommand, testDescriptor } from "../testing/replica-fixture.ts";
 import type { CommandResult, SplitResult } from "./command.ts";
 import { encodeEntry } from "./entry.ts";
-import { splitProblem } from "./split.ts";
+import { validateSplit } from "./split.ts";
 import { ShardStateMachine } from "./state-machine.ts";
 
 const bytes = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text));
 const childReplicas = (base: number): SplitCommand["children"][number]["replicas"] =>
-  rigDescriptor.replicas.map(({ replicaId }, i) => ({ parent: replicaId, child: base + i }));
+  testDescriptor.replicas.map(({ replicaId }, i) => ({ parent: replicaId, child: base + i }));
 
 /** Splits [a, t) at "h" and "m": [h, m) becomes shard 20, and [m, t) shard 30. */
 const threeWays: SplitCommand = {
-  expected: rigDescriptor.epoch,
+  expected: testDescriptor.epoch,
   partition: "range",
   boundaries: [bytes("h"), bytes("m")],
   children: [
@@ -47,58 +47,58 @@ const splitOf = (result: CommandResult | undefined): SplitResult | undefined =>
   result !== undefined && "split" in result ? result.split : undefined;
 
 /** Writes a child's initial state as the host does, without the Raft rows. */
-function openChild(rig: MachineRig, child: ChildInit): ShardStateMachine {
-  const tx = new OverlayBatch(rig.engine);
+function openChild(replica: ReplicaFixture, child: ChildInit): ShardStateMachine {
+  const tx = new OverlayBatch(replica.engine);
   child.rows(tx);
-  rig.engine.write(tx.batch, { sync: false }, () => {});
+  replica.engine.write(tx.batch, { sync: false }, () => {});
   const machine = new ShardStateMachine({
     group: child.group,
     replica: child.replica ?? 0,
-    engine: rig.engine,
-    clock: rig.clock,
+    engine: replica.engine,
+    clock: replica.clock,
   });
   machine.load();
   return machine;
 }
 
 function applyTo(
-  rig: MachineRig,
+  replica: ReplicaFixture,
   machine: ShardStateMachine,
   stampMicros: number,
   command: KvCommand,
 ): CommandResult {
-  const tx = new OverlayBatch(rig.engine);
+  const tx = new OverlayBatch(replica.engine);
   const data = encodeEntry({ stampMicros, commands: [encodeCommand(command)] });
   const [result] = machine.apply({ index: 99, term: 1, kind: "normal", data }, tx);
   machine.checkpoint(tx);
-  rig.engine.write(tx.batch, { sync: false }, () => {});
+  replica.engine.write(tx.batch, { sync: false }, () => {});
   return result!;
 }
 
 describe("a split", () => {
   it("leaves the parent the first part, gives all shards one new version and keeps the conf version (R6)", () => {
-    const rig = new MachineRig();
-    const [result] = rig.apply(500, encodeSplit(threeWays));
+    const replica = new ReplicaFixture();
+    const [result] = replica.apply(500, encodeSplit(threeWays));
     const epoch = { version: 4, confVersion: 5 };
     const split = splitOf(result);
     expect(split?.kind).toBe("split");
     const [parent, first, second] = split?.kind === "split" ? split.shards : [];
-    expect(parent).toEqual({ ...rigDescriptor, end: bytes("h"), epoch });
+    expect(parent).toEqual({ ...testDescriptor, end: bytes("h"), epoch });
     expect(first).toMatchObject({ id: 20, keyspace: 1, start: bytes("h"), end: bytes("m"), epoch });
-    expect(second).toMatchObject({ id: 30, start: bytes("m"), end: rigDescriptor.end, epoch });
+    expect(second).toMatchObject({ id: 30, start: bytes("m"), end: testDescriptor.end, epoch });
     expect(first?.replicas).toEqual([
       { replicaId: 201, nodeId: 1, role: "voter" },
       { replicaId: 202, nodeId: 2, role: "voter" },
       { replicaId: 203, nodeId: 3, role: "voter" },
     ]);
-    expect(rig.machine.descriptor).toEqual(parent);
-    expect(rig.reload().descriptor).toEqual(parent);
+    expect(replica.machine.descriptor).toEqual(parent);
+    expect(replica.reload().descriptor).toEqual(parent);
   });
 
   it("announces each child once: this node's replica, the fixed first state, the parent's clock (R5, R25)", () => {
-    const rig = new MachineRig();
-    rig.apply(500, encodeSplit(threeWays));
-    const children = rig.machine.takeChildren();
+    const replica = new ReplicaFixture();
+    replica.apply(500, encodeSplit(threeWays));
+    const children = replica.machine.takeChildren();
     expect(children).toMatchObject([
       {
         group: 20,
@@ -115,15 +115,17 @@ describe("a split", () => {
         conf: { voters: [301, 302, 303] },
       },
     ]);
-    expect(rig.machine.takeChildren()).toEqual([]);
-    expect(openChild(rig, children[0]!).clockMicros).toBe(500);
+    expect(replica.machine.takeChildren()).toEqual([]);
+    expect(openChild(replica, children[0]!).clockMicros).toBe(500);
   });
 
   it("keeps learners as learners", () => {
-    const replicas = rigDescriptor.replicas.map((r, i) => (i === 2 ? { ...r, role: "learner" as const } : r));
-    const rig = new MachineRig({ ...rigDescriptor, replicas });
-    rig.apply(500, encodeSplit(threeWays));
-    expect(rig.machine.takeChildren()[0]?.conf).toMatchObject({ voters: [201, 202], learners: [203] });
+    const replicas = testDescriptor.replicas.map((r, i) =>
+      i === 2 ? { ...r, role: "learner" as const } : r,
+    );
+    const replica = new ReplicaFixture({ ...testDescriptor, replicas });
+    replica.apply(500, encodeSplit(threeWays));
+    expect(replica.machine.takeChildren()[0]?.conf).toMatchObject({ voters: [201, 202], learners: [203] });
   });
 
   it("cannot be proposed by a router", () => {
@@ -132,17 +134,17 @@ describe("a split", () => {
   });
 
   it("is void when repeated, so no child is created twice (R6)", () => {
-    const rig = new MachineRig();
-    const results = rig.apply(500, encodeSplit(threeWays), encodeSplit(threeWays));
+    const replica = new ReplicaFixture();
+    const results = replica.apply(500, encodeSplit(threeWays), encodeSplit(threeWays));
     expect(results.map((result) => splitOf(result)?.kind)).toEqual(["split", "void"]);
-    expect(rig.machine.takeChildren()).toHaveLength(2);
+    expect(replica.machine.takeChildren()).toHaveLength(2);
   });
 });
 
 describe("a split is void, and changes nothing, when", () => {
   const joint: ShardDescriptor = {
-    ...rigDescriptor,
-    replicas: rigDescriptor.replicas.map((r, i) => (i === 0 ? { ...r, role: "outgoing" } : r)),
+    ...testDescriptor,
+    replicas: testDescriptor.replicas.map((r, i) => (i === 0 ? { ...r, role: "outgoing" } : r)),
   };
   const [one, two] = threeWays.children;
   const at = (...boundaries: string[]): SplitCommand => ({
@@ -172,81 +174,84 @@ describe("a split is void, and changes nothing, when", () => {
       "a child's replica has no parent replica",
       withReplicas(one!.replicas.map((r) => ({ ...r, parent: r.parent + 50 }))),
     ],
-    ["two replicas of a child have the same id", withReplicas(one!.replicas.map((r) => ({ ...r, child: 201 })))],
-  ])("%s", (_why, command, descriptor = rigDescriptor) => {
-    const rig = new MachineRig(descriptor);
-    const [result] = rig.apply(500, encodeSplit(command));
+    [
+      "two replicas of a child have the same id",
+      withReplicas(one!.replicas.map((r) => ({ ...r, child: 201 }))),
+    ],
+  ])("%s", (_why, command, descriptor = testDescriptor) => {
+    const replica = new ReplicaFixture(descriptor);
+    const [result] = replica.apply(500, encodeSplit(command));
     expect(splitOf(result)).toMatchObject({ kind: "void", current: descriptor });
-    expect(rig.machine.descriptor).toEqual(descriptor);
-    expect(rig.machine.takeChildren()).toEqual([]);
+    expect(replica.machine.descriptor).toEqual(descriptor);
+    expect(replica.machine.takeChildren()).toEqual([]);
   });
 });
 
 describe("keys that moved to a child", () => {
-  const toChild = (part: Parameters<typeof rigCommand>[0] = {}): KvCommand =>
-    rigCommand({ key: Buffer.from("k"), ...part });
+  const toChild = (part: Parameters<typeof testCommand>[0] = {}): KvCommand =>
+    testCommand({ key: Buffer.from("k"), ...part });
 
   it("are rejected by the parent with both descriptors, even in the split's own entry", () => {
-    const rig = new MachineRig();
-    const [, result] = rig.apply(500, encodeSplit(threeWays), encodeCommand(toChild()));
+    const replica = new ReplicaFixture();
+    const [, result] = replica.apply(500, encodeSplit(threeWays), encodeCommand(toChild()));
     const { current } = result!.result as Extract<WriteResult, { kind: "epoch_mismatch" }>;
     expect(current.map((shard) => shard.id)).toEqual([7, 20]);
   });
 
   it("have their session records in both child and parent (R22, R23)", () => {
-    const rig = new MachineRig();
-    const first = rig.one(100, toChild());
-    rig.apply(500, encodeSplit(threeWays));
-    const child = openChild(rig, rig.machine.takeChildren()[0]!);
+    const replica = new ReplicaFixture();
+    const first = replica.one(100, toChild());
+    replica.apply(500, encodeSplit(threeWays));
+    const child = openChild(replica, replica.machine.takeChildren()[0]!);
     for (const version of [3, 4]) {
-      expect(rig.one(600, toChild({ version }))).toEqual(first);
-      expect(applyTo(rig, child, 700, toChild({ version })).result).toEqual(first);
+      expect(replica.one(600, toChild({ version }))).toEqual(first);
+      expect(applyTo(replica, child, 700, toChild({ version })).result).toEqual(first);
     }
   });
 
   it("never get `deadline` from the parent, which would contradict the child's records (R24)", () => {
-    const rig = new MachineRig();
-    rig.apply(500, encodeSplit(threeWays));
-    const child = openChild(rig, rig.machine.takeChildren()[0]!);
+    const replica = new ReplicaFixture();
+    replica.apply(500, encodeSplit(threeWays));
+    const child = openChild(replica, replica.machine.takeChildren()[0]!);
     const command = toChild({ version: 4, attempt: { deadlineMicros: 700 } });
-    expect(applyTo(rig, child, 600, command).result).toEqual({ kind: "put", revision: 600 });
-    expect(rig.one(800, command)).toMatchObject({ kind: "epoch_mismatch" });
+    expect(applyTo(replica, child, 600, command).result).toEqual({ kind: "put", revision: 600 });
+    expect(replica.one(800, command)).toMatchObject({ kind: "epoch_mismatch" });
   });
 
   it("stay rejected for a deadline that passed in the parent, because the clock continues (R23, R25)", () => {
-    const rig = new MachineRig();
+    const replica = new ReplicaFixture();
     const command = toChild({ attempt: { deadlineMicros: 200 } });
-    expect(rig.one(300, command)).toEqual({ kind: "deadline" });
-    rig.apply(0, encodeSplit(threeWays));
-    const child = openChild(rig, rig.machine.takeChildren()[0]!);
-    expect(applyTo(rig, child, 0, { ...command, version: 4 }).result).toEqual({ kind: "deadline" });
+    expect(replica.one(300, command)).toEqual({ kind: "deadline" });
+    replica.apply(0, encodeSplit(threeWays));
+    const child = openChild(replica, replica.machine.takeChildren()[0]!);
+    expect(applyTo(replica, child, 0, { ...command, version: 4 }).result).toEqual({ kind: "deadline" });
   });
 
   it("keep their records when a router acknowledges writes to the parent (R23)", () => {
-    const rig = new MachineRig();
-    const first = rig.one(100, toChild());
-    rig.apply(500, encodeSplit(threeWays));
-    const child = openChild(rig, rig.machine.takeChildren()[0]!);
+    const replica = new ReplicaFixture();
+    const first = replica.one(100, toChild());
+    replica.apply(500, encodeSplit(threeWays));
+    const child = openChild(replica, replica.machine.takeChildren()[0]!);
     const next = { sequence: 9, lowestUnanswered: 9 };
-    rig.one(600, rigCommand({ version: 4, key: Buffer.from("b"), attempt: next }));
-    expect(applyTo(rig, child, 700, toChild({ version: 4 })).result).toEqual(first);
-    applyTo(rig, child, 800, toChild({ version: 4, attempt: next }));
-    expect(applyTo(rig, child, 900, toChild({ version: 4 })).result).toEqual({ kind: "unknown" });
+    replica.one(600, testCommand({ version: 4, key: Buffer.from("b"), attempt: next }));
+    expect(applyTo(replica, child, 700, toChild({ version: 4 })).result).toEqual(first);
+    applyTo(replica, child, 800, toChild({ version: 4, attempt: next }));
+    expect(applyTo(replica, child, 900, toChild({ version: 4 })).result).toEqual({ kind: "unknown" });
   });
 });
 
 it("the cost of a split does not grow with recent writes (R13)", () => {
   const rowsOf = (writes: number): number => {
-    const rig = new MachineRig();
+    const replica = new ReplicaFixture();
     for (let sequence = 1; sequence <= writes; sequence++) {
       const key = Buffer.from(`k${sequence % 7}`);
-      rig.one(sequence, rigCommand({ key, attempt: { sequence, lowestUnanswered: sequence } }));
+      replica.one(sequence, testCommand({ key, attempt: { sequence, lowestUnanswered: sequence } }));
     }
-    rig.apply(writes, encodeSplit(threeWays));
-    const born = rig.machine.takeChildren().map((child) => openChild(rig, child));
+    replica.apply(writes, encodeSplit(threeWays));
+    const born = replica.machine.takeChildren().map((child) => openChild(replica, child));
     // Opening a child reads everything except the user rows.
     const read = born.flatMap((child) => ownedRanges(child.group, child.descriptor)).filter(isMeta);
-    return read.flatMap((range) => [...allRows(rig.engine, range)]).length;
+    return read.flatMap((range) => [...allRows(replica.engine, range)]).length;
   };
   const isMeta = ({ family }: { family: string }): boolean => family === "meta";
   expect(rowsOf(3000)).toBe(rowsOf(1));
@@ -276,8 +281,8 @@ const step: fc.Arbitrary<Step> = fc.record({
 
 /** All descendants of one shard, on one node. */
 class Family {
-  readonly rig = new MachineRig(rigDescriptor, openMemory(new MemoryDisk()));
-  machines: ShardStateMachine[] = [this.rig.machine];
+  readonly replica = new ReplicaFixture(testDescriptor, openMemory(new MemoryDisk()));
+  machines: ShardStateMachine[] = [this.replica.machine];
   #index = 100;
 
   holder(key: Uint8Array): ShardStateMachine {
@@ -287,13 +292,13 @@ class Family {
   }
 
   apply(machine: ShardStateMachine, stampMicros: number, command: Uint8Array): CommandResult {
-    const tx = new OverlayBatch(this.rig.engine);
+    const tx = new OverlayBatch(this.replica.engine);
     const data = encodeEntry({ stampMicros, commands: [command] });
     const [result] = machine.apply({ index: this.#index++, term: 1, kind: "normal", data }, tx);
     const children = machine.takeChildren();
     for (const child of children) child.rows(tx);
     machine.checkpoint(tx);
-    this.rig.engine.write(tx.batch, { sync: false }, () => {});
+    this.replica.engine.write(tx.batch, { sync: false }, () => {});
     for (const child of children) this.machines.push(this.#open(child.group, child.replica!));
     return result!;
   }
@@ -305,7 +310,12 @@ class Family {
   }
 
   #open(group: number, replica: number): ShardStateMachine {
-    const machine = new ShardStateMachine({ group, replica, engine: this.rig.engine, clock: this.rig.clock });
+    const machine = new ShardStateMachine({
+      group,
+      replica,
+      engine: this.replica.engine,
+      clock: this.replica.clock,
+    });
     machine.load();
     return machine;
   }
@@ -324,7 +334,7 @@ describe("shards that split repeatedly", () => {
   it("respond like an unsplit shard and tile at every step, across any reloads (R22, R23, R38)", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60, size: "max" }), (steps) => {
-        const whole = new MachineRig();
+        const whole = new ReplicaFixture();
         const one = new Family();
         const other = new Family();
         const made: KvCommand[] = [];
@@ -340,7 +350,7 @@ describe("shards that split repeatedly", () => {
           if (now.kind === "split") {
             const { descriptor } = one.holder(key);
             const command = splitAt(descriptor!, key, nextShard++);
-            const problem = splitProblem(command, descriptor!);
+            const problem = validateSplit(command, descriptor!);
             const results = [one, other].map((family) =>
               splitOf(family.apply(family.holder(key), stamp, encodeSplit(command))),
             );
@@ -371,10 +381,10 @@ describe("shards that split repeatedly", () => {
         }));
         expect(tiles(open)).toBe(true);
         for (const key of keys) {
-          const row = (rig: MachineRig) => rig.engine.get("data", dataKey(1, key));
-          expect(revisionOfRow(row(one.rig))).toBe(revisionOfRow(row(whole)));
+          const row = (replica: ReplicaFixture) => replica.engine.get("data", dataKey(1, key));
+          expect(revisionOfRow(row(one.replica))).toBe(revisionOfRow(row(whole)));
           if (row(whole) !== undefined)
-            expect(decodeValueRow(row(one.rig)!)).toEqual(decodeValueRow(row(whole)!));
+            expect(decodeValueRow(row(one.replica)!)).toEqual(decodeValueRow(row(whole)!));
         }
         for (const machine of one.machines) {
           const same = other.machines.find(({ group }) => group === machine.group);
@@ -386,9 +396,9 @@ describe("shards that split repeatedly", () => {
   });
 });
 
-function putOf(whole: MachineRig, key: Uint8Array, sequence: number, create: boolean): KvCommand {
+function putOf(whole: ReplicaFixture, key: Uint8Array, sequence: number, create: boolean): KvCommand {
   const revision = revisionOfRow(whole.engine.get("data", dataKey(1, key)));
-  return rigCommand({
+  return testCommand({
     key: Buffer.from(key),
     operation: {
       kind: "put",

@@ -14,7 +14,7 @@ import type { ConfState } from "#raft/core";
 import type { ChildInit } from "#raft/host";
 import { keyedRanges } from "../store/owned-rows.ts";
 import { initialRows, putWatermark, type RowsCopy, type RowWriter } from "../store/state-rows.ts";
-import type { Applying, SplitApplied, SplitResult } from "./command.ts";
+import type { ApplyContext, SplitApplied, SplitResult } from "./command.ts";
 import type { ShardState } from "./shard-state.ts";
 
 /** Length of a boundary in a hash keyspace. */
@@ -26,7 +26,7 @@ const childrenMax = 64;
  * Returns the reason why the split is void, or undefined if it is valid. Called before proposing and again at apply.
  * The result depends only on the arguments, so it is the same on every replica (R6).
  */
-export function splitProblem(command: SplitCommand, parent: ShardDescriptor): string | undefined {
+export function validateSplit(command: SplitCommand, parent: ShardDescriptor): string | undefined {
   const { expected, boundaries, children } = command;
   const { version, confVersion } = parent.epoch;
   if (!isSameEpoch(expected, parent.epoch))
@@ -36,10 +36,10 @@ export function splitProblem(command: SplitCommand, parent: ShardDescriptor): st
     return "the shard's membership is changing";
   if (children.length === 0 || children.length > childrenMax || children.length !== boundaries.length)
     return `${children.length} children for ${boundaries.length} boundaries`;
-  return boundaryProblem(command, parent) ?? idProblem(children, parent);
+  return validateBoundaries(command, parent) ?? validateChildIds(children, parent);
 }
 
-function boundaryProblem(
+function validateBoundaries(
   { boundaries, partition }: SplitCommand,
   parent: ShardDescriptor,
 ): string | undefined {
@@ -54,7 +54,7 @@ function boundaryProblem(
   return undefined;
 }
 
-function idProblem(children: readonly SplitChild[], parent: ShardDescriptor): string | undefined {
+function validateChildIds(children: readonly SplitChild[], parent: ShardDescriptor): string | undefined {
   const ids = new Set([parent.id, ...children.map((child) => child.id)]);
   if (ids.size !== children.length + 1) return "duplicate child id";
   const members = new Set(parent.replicas.map((r) => r.replicaId));
@@ -69,29 +69,33 @@ function idProblem(children: readonly SplitChild[], parent: ShardDescriptor): st
 }
 
 /** Splits the shard. User rows stay in place and only change their owner (R5, R6). */
-export function applySplit(shard: ShardState, command: SplitCommand, at: Applying): SplitApplied {
+export function applySplit(shard: ShardState, command: SplitCommand, at: ApplyContext): SplitApplied {
   return { clockMicros: shard.clockMicros, split: split(shard, command, at) };
 }
 
-function split(shard: ShardState, command: SplitCommand, { tx, replica, childInits }: Applying): SplitResult {
-  const current = shard.present;
-  const reason = shard.frozen === undefined ? splitProblem(command, current) : "the shard is being merged";
+function split(
+  shard: ShardState,
+  command: SplitCommand,
+  { tx, replica, childInits }: ApplyContext,
+): SplitResult {
+  const current = shard.currentDescriptor;
+  const reason = shard.frozen === undefined ? validateSplit(command, current) : "the shard is being merged";
   if (reason !== undefined) return { kind: "void", reason, current };
   const { parent, children } = splitDescriptors(command, current);
-  const history = shard.part(parent, children, tx);
-  const known = [shard.attempts.copy(), shard.requests.copy()];
+  const history = shard.split(parent, children, tx);
+  const copies = [shard.attempts.copy(), shard.requests.copy()];
   const { watermarkMs } = shard;
   // The children take over hidden rows, which must stay hidden (R26).
-  if (watermarkMs > 0) known.push((group, rows) => putWatermark(rows, group, watermarkMs));
+  if (watermarkMs > 0) copies.push((group, rows) => putWatermark(rows, group, watermarkMs));
   for (const [i, child] of children.entries()) {
-    const here = replicaHere(command.children[i], replica);
-    childInits.push(initOf(child, here, shard.clockMicros, { known, history }));
+    const localReplica = localReplicaOf(command.children[i], replica);
+    childInits.push(childInitOf(child, localReplica, shard.clockMicros, { copies, history }));
   }
   return { kind: "split", shards: [parent, ...children] };
 }
 
-function replicaHere(child: SplitChild | undefined, here: ReplicaId): ReplicaId | undefined {
-  return child?.replicas.find((r) => r.parent === here)?.child;
+function localReplicaOf(child: SplitChild | undefined, localReplica: ReplicaId): ReplicaId | undefined {
+  return child?.replicas.find((r) => r.parent === localReplica)?.child;
 }
 
 /**
@@ -99,12 +103,12 @@ function replicaHere(child: SplitChild | undefined, here: ReplicaId): ReplicaId 
  * the parent's, so revisions and deadlines never go back (R25). It inherits all of the parent's deduplication state,
  * which is not kept by key (R23).
  */
-function initOf(
+function childInitOf(
   child: ShardDescriptor,
   replica: ReplicaId | undefined,
   clockMicros: number,
   inherited: {
-    readonly known: readonly RowsCopy[];
+    readonly copies: readonly RowsCopy[];
     readonly history: (child: ShardDescriptor, tx: RowWriter) => void;
   },
 ): ChildInit {
@@ -117,7 +121,7 @@ function initOf(
     term: firstLogTerm,
     rows: (tx) => {
       state(tx);
-      for (const copy of inherited.known) copy(child.id, tx);
+      for (const copy of inherited.copies) copy(child.id, tx);
       inherited.history(child, tx);
     },
     ranges: keyedRanges(child),

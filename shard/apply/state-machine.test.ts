@@ -16,7 +16,7 @@ import { OverlayBatch, type Range } from "#storage";
 import { dataRange } from "../store/owned-rows.ts";
 import { allRows } from "../store/ranges.ts";
 import { attemptsRange } from "../store/state-rows.ts";
-import { MachineRig, rigCommand, rigDescriptor, rigSession } from "../testing/replica-fixture.ts";
+import { ReplicaFixture, testCommand, testDescriptor, testSession } from "../testing/replica-fixture.ts";
 import { encodeEntry, stampMicrosMax } from "./entry.ts";
 
 const put = (value: string, condition?: Condition): KvOperation => ({
@@ -29,10 +29,11 @@ const remove = (condition?: Condition): KvOperation => ({
   kind: "delete",
   ...(condition === undefined ? {} : { condition }),
 });
-const countRows = (rig: MachineRig, range: Range): number => [...allRows(rig.engine, range)].length;
-const attemptRows = (rig: MachineRig): number => countRows(rig, attemptsRange(rigDescriptor.id));
-const revisionOf = (rig: MachineRig, key: string): number =>
-  revisionOfRow(rig.engine.get("data", dataKey(rigDescriptor.keyspace, Buffer.from(key))));
+const countRows = (replica: ReplicaFixture, range: Range): number =>
+  [...allRows(replica.engine, range)].length;
+const attemptRows = (replica: ReplicaFixture): number => countRows(replica, attemptsRange(testDescriptor.id));
+const revisionOf = (replica: ReplicaFixture, key: string): number =>
+  revisionOfRow(replica.engine.get("data", dataKey(testDescriptor.keyspace, Buffer.from(key))));
 
 describe("conditions, evaluated at apply", () => {
   const absent = 0;
@@ -58,8 +59,18 @@ describe("conditions, evaluated at apply", () => {
       condition: { noneMatch: "any" },
       holds: false,
     },
-    { name: "If-None-Match of the current revision", before: present, condition: { noneMatch: [100] }, holds: false },
-    { name: "If-None-Match of another revision", before: present, condition: { noneMatch: [99] }, holds: true },
+    {
+      name: "If-None-Match of the current revision",
+      before: present,
+      condition: { noneMatch: [100] },
+      holds: false,
+    },
+    {
+      name: "If-None-Match of another revision",
+      before: present,
+      condition: { noneMatch: [99] },
+      holds: true,
+    },
     { name: "both hold", before: present, condition: { match: "any", noneMatch: [3] }, holds: true },
     {
       name: "one of the two fails",
@@ -69,21 +80,21 @@ describe("conditions, evaluated at apply", () => {
     },
   ])("$name: $holds", ({ before, condition, holds }) => {
     for (const operation of [put("new", condition), remove(condition)]) {
-      const rig = new MachineRig();
-      if (before === present) rig.one(100, rigCommand());
-      const result = rig.one(200, rigCommand({ operation, attempt: { sequence: 2 } }));
+      const replica = new ReplicaFixture();
+      if (before === present) replica.one(100, testCommand());
+      const result = replica.one(200, testCommand({ operation, attempt: { sequence: 2 } }));
       if (!holds) expect(result).toEqual({ kind: "precondition_failed", revision: before });
       else expect(result).toMatchObject({ revision: 200 });
     }
   });
 
   it("sees earlier commands of the same entry", () => {
-    const rig = new MachineRig();
-    const results = rig.apply(
+    const replica = new ReplicaFixture();
+    const results = replica.apply(
       100,
-      rigCommand({ operation: put("a", { noneMatch: "any" }) }),
-      rigCommand({ operation: put("b", { noneMatch: "any" }), attempt: { sequence: 2 } }),
-      rigCommand({ operation: put("c", { match: [100] }), attempt: { sequence: 3 } }),
+      testCommand({ operation: put("a", { noneMatch: "any" }) }),
+      testCommand({ operation: put("b", { noneMatch: "any" }), attempt: { sequence: 2 } }),
+      testCommand({ operation: put("c", { match: [100] }), attempt: { sequence: 3 } }),
     );
     expect(results.map((r) => r.result)).toEqual([
       { kind: "put", revision: 100 },
@@ -95,50 +106,53 @@ describe("conditions, evaluated at apply", () => {
 
 describe("revisions (R25)", () => {
   it("follow the entry's timestamp and increase with every command", () => {
-    const rig = new MachineRig();
+    const replica = new ReplicaFixture();
     const revisions = (stamp: number, sequences: number[]) =>
-      rig
-        .apply(stamp, ...sequences.map((sequence) => rigCommand({ attempt: { sequence } })))
+      replica
+        .apply(stamp, ...sequences.map((sequence) => testCommand({ attempt: { sequence } })))
         .map((r) => r.clockMicros);
     expect(revisions(1000, [1, 2])).toEqual([1000, 1001]);
     expect(revisions(500, [3])).toEqual([1002]);
     expect(revisions(2000, [4])).toEqual([2000]);
-    expect(rig.reload().clockMicros).toBe(2000);
+    expect(replica.reload().clockMicros).toBe(2000);
   });
 
   it("keep growing after a delete, although no row is left", () => {
-    const rig = new MachineRig();
-    rig.one(1000, rigCommand());
-    expect(rig.one(900, rigCommand({ operation: remove(), attempt: { sequence: 2 } }))).toEqual({
+    const replica = new ReplicaFixture();
+    replica.one(1000, testCommand());
+    expect(replica.one(900, testCommand({ operation: remove(), attempt: { sequence: 2 } }))).toEqual({
       kind: "deleted",
       deleted: true,
       revision: 1001,
     });
-    expect(countRows(rig, dataRange(rigDescriptor))).toBe(0);
-    expect(rig.one(800, rigCommand({ attempt: { sequence: 3 } }))).toEqual({ kind: "put", revision: 1002 });
+    expect(countRows(replica, dataRange(testDescriptor))).toBe(0);
+    expect(replica.one(800, testCommand({ attempt: { sequence: 3 } }))).toEqual({
+      kind: "put",
+      revision: 1002,
+    });
   });
 
   it("a timestamp above 2^52 changes nothing", () => {
-    const rig = new MachineRig();
-    rig.one(1000, rigCommand());
-    const hash = rig.machine.stateHash();
-    const far = rigCommand({ attempt: { sequence: 2, deadlineMicros: Number.MAX_SAFE_INTEGER } });
-    expect(rig.one(stampMicrosMax + 1, far)).toMatchObject({ kind: "not_now" });
-    expect(rig.machine.stateHash()).toBe(hash);
-    expect(rig.one(stampMicrosMax, far)).toEqual({ kind: "put", revision: stampMicrosMax });
+    const replica = new ReplicaFixture();
+    replica.one(1000, testCommand());
+    const hash = replica.machine.stateHash();
+    const far = testCommand({ attempt: { sequence: 2, deadlineMicros: Number.MAX_SAFE_INTEGER } });
+    expect(replica.one(stampMicrosMax + 1, far)).toMatchObject({ kind: "not_now" });
+    expect(replica.machine.stateHash()).toBe(hash);
+    expect(replica.one(stampMicrosMax, far)).toEqual({ kind: "put", revision: stampMicrosMax });
   });
 
   it("the leader takes timestamps from its own wall clock", () => {
-    const rig = new MachineRig();
-    const data = rig.machine.encodeEntry([encodeFloor()]);
-    expect(rig.applyData(data)).toEqual([{ clockMicros: rig.clock.wallMicros() }]);
+    const replica = new ReplicaFixture();
+    const data = replica.machine.encodeEntry([encodeFloor()]);
+    expect(replica.applyData(data)).toEqual([{ clockMicros: replica.clock.wallMicros() }]);
   });
 
   it("a no-op only advances the clock (R24)", () => {
-    const rig = new MachineRig();
-    expect(rig.apply(5000, encodeFloor())).toEqual([{ clockMicros: 5000 }]);
-    expect(rig.reload().clockMicros).toBe(5000);
-    expect(countRows(rig, dataRange(rigDescriptor)) + attemptRows(rig)).toBe(0);
+    const replica = new ReplicaFixture();
+    expect(replica.apply(5000, encodeFloor())).toEqual([{ clockMicros: 5000 }]);
+    expect(replica.reload().clockMicros).toBe(5000);
+    expect(countRows(replica, dataRange(testDescriptor)) + attemptRows(replica)).toBe(0);
   });
 });
 
@@ -153,60 +167,62 @@ describe("dedup (R22, R23)", () => {
     { name: "a delete of an absent key", operation: remove() },
     { name: "a 412", operation: put("x", { match: [77] }) },
   ])("a retry gets the first response: $name", ({ name, operation }) => {
-    const rig = new MachineRig();
-    if (name.includes("something")) rig.one(50, rigCommand({ attempt: { sequence: 1 } }));
-    const command = rigCommand({ operation, attempt: { sequence: 2 } });
-    const first = rig.one(100, command);
-    const rows = rig.engine.scan(dataRange(rigDescriptor), { limit: 10 }).rows;
-    expect(rig.one(200, command)).toEqual(first);
-    rig.reload();
-    expect(rig.one(300, command)).toEqual(first);
-    expect(rig.engine.scan(dataRange(rigDescriptor), { limit: 10 }).rows).toEqual(rows);
+    const replica = new ReplicaFixture();
+    if (name.includes("something")) replica.one(50, testCommand({ attempt: { sequence: 1 } }));
+    const command = testCommand({ operation, attempt: { sequence: 2 } });
+    const first = replica.one(100, command);
+    const rows = replica.engine.scan(dataRange(testDescriptor), { limit: 10 }).rows;
+    expect(replica.one(200, command)).toEqual(first);
+    replica.reload();
+    expect(replica.one(300, command)).toEqual(first);
+    expect(replica.engine.scan(dataRange(testDescriptor), { limit: 10 }).rows).toEqual(rows);
   });
 
   it("two duplicates in one entry have one effect", () => {
-    const rig = new MachineRig();
-    const [first, second] = rig.apply(100, rigCommand(), rigCommand());
+    const replica = new ReplicaFixture();
+    const [first, second] = replica.apply(100, testCommand(), testCommand());
     expect(second?.result).toEqual(first?.result);
     expect(second?.clockMicros).toBe(101);
   });
 
   it("is checked before deadline, epoch and condition", () => {
-    const rig = new MachineRig();
-    const command = rigCommand({ attempt: { deadlineMicros: 150 } });
-    const first = rig.one(100, command);
-    expect(rig.one(1000, { ...command, version: 99 })).toEqual(first);
+    const replica = new ReplicaFixture();
+    const command = testCommand({ attempt: { deadlineMicros: 150 } });
+    const first = replica.one(100, command);
+    expect(replica.one(1000, { ...command, version: 99 })).toEqual(first);
   });
 
   it("the deadline is checked before the epoch, and the epoch before the condition", () => {
-    const rig = new MachineRig();
-    const wrong = rigCommand({
+    const replica = new ReplicaFixture();
+    const wrong = testCommand({
       version: 2,
       operation: put("x", { match: [5] }),
       attempt: { deadlineMicros: 50 },
     });
-    expect(rig.one(100, wrong)).toEqual({ kind: "deadline" });
+    expect(replica.one(100, wrong)).toEqual({ kind: "deadline" });
     const inTime = { ...wrong, attempt: { ...wrong.attempt, deadlineMicros: 500 } };
-    expect(rig.one(101, inTime)).toEqual({ kind: "epoch_mismatch", current: [rigDescriptor] });
-    expect(rig.one(102, { ...inTime, version: 3 })).toEqual({ kind: "precondition_failed", revision: 0 });
+    expect(replica.one(101, inTime)).toEqual({ kind: "epoch_mismatch", current: [testDescriptor] });
+    expect(replica.one(102, { ...inTime, version: 3 })).toEqual({ kind: "precondition_failed", revision: 0 });
   });
 
   it("a command is applied exactly at its deadline, and always rejected after it", () => {
-    const rig = new MachineRig();
-    const late = rigCommand({ attempt: { sequence: 2, deadlineMicros: 99 } });
-    expect(rig.one(100, rigCommand({ attempt: { deadlineMicros: 100 } }))).toMatchObject({ kind: "put" });
-    expect(rig.one(100, late)).toEqual({ kind: "deadline" });
-    expect(rig.one(0, late)).toEqual({ kind: "deadline" });
-    expect(rig.one(0, rigCommand({ attempt: { sequence: 2, deadlineMicros: 500 } }))).toMatchObject({
+    const replica = new ReplicaFixture();
+    const late = testCommand({ attempt: { sequence: 2, deadlineMicros: 99 } });
+    expect(replica.one(100, testCommand({ attempt: { deadlineMicros: 100 } }))).toMatchObject({
+      kind: "put",
+    });
+    expect(replica.one(100, late)).toEqual({ kind: "deadline" });
+    expect(replica.one(0, late)).toEqual({ kind: "deadline" });
+    expect(replica.one(0, testCommand({ attempt: { sequence: 2, deadlineMicros: 500 } }))).toMatchObject({
       kind: "put",
     });
   });
 
   it("rejections for the deadline or epoch leave no record", () => {
-    const rig = new MachineRig();
-    rig.one(100, rigCommand({ attempt: { deadlineMicros: 50 } }));
-    rig.one(100, rigCommand({ attempt: { sequence: 2 }, version: 9 }));
-    expect(attemptRows(rig)).toBe(0);
+    const replica = new ReplicaFixture();
+    replica.one(100, testCommand({ attempt: { deadlineMicros: 50 } }));
+    replica.one(100, testCommand({ attempt: { sequence: 2 }, version: 9 }));
+    expect(attemptRows(replica)).toBe(0);
   });
 
   it.each([
@@ -215,21 +231,24 @@ describe("dedup (R22, R23)", () => {
     { name: "a key before the range", part: { key: Buffer.from("A") } },
     { name: "the end of the range", part: { key: Buffer.from("t") } },
   ])("the epoch is checked for each command of a shared entry: $name", ({ part }) => {
-    const rig = new MachineRig();
-    const results = rig.apply(100, rigCommand(), rigCommand({ attempt: { sequence: 2 }, ...part }));
+    const replica = new ReplicaFixture();
+    const results = replica.apply(100, testCommand(), testCommand({ attempt: { sequence: 2 }, ...part }));
     expect(results.map((r) => r.result?.kind)).toEqual(["put", "epoch_mismatch"]);
   });
 
   it("a sequence number that is reused for another key is rejected", () => {
-    const rig = new MachineRig();
-    rig.one(100, rigCommand());
-    expect(rig.one(200, rigCommand({ key: Buffer.from("l") }))).toMatchObject({ kind: "bad_command" });
+    const replica = new ReplicaFixture();
+    replica.one(100, testCommand());
+    expect(replica.one(200, testCommand({ key: Buffer.from("l") }))).toMatchObject({ kind: "bad_command" });
   });
 
   it("a lower sequence number is applied after higher ones", () => {
-    const rig = new MachineRig();
-    rig.one(100, rigCommand({ attempt: { sequence: 9 } }));
-    expect(rig.one(200, rigCommand({ attempt: { sequence: 3 } }))).toEqual({ kind: "put", revision: 200 });
+    const replica = new ReplicaFixture();
+    replica.one(100, testCommand({ attempt: { sequence: 9 } }));
+    expect(replica.one(200, testCommand({ attempt: { sequence: 3 } }))).toEqual({
+      kind: "put",
+      revision: 200,
+    });
   });
 });
 
@@ -237,68 +256,68 @@ describe("acknowledged writes (R23, R24)", () => {
   const later = { sequence: 2, lowestUnanswered: 2 };
 
   it("are not applied again, although their deadline is far off and their record is gone", () => {
-    const rig = new MachineRig();
-    const first = rigCommand({ operation: { kind: "put", value: Buffer.from("old"), contentType: "" } });
-    rig.one(100, first);
-    rig.one(200, rigCommand({ attempt: later }));
-    const hash = rig.machine.stateHash();
-    const before = rig.machine.clockMicros;
+    const replica = new ReplicaFixture();
+    const first = testCommand({ operation: { kind: "put", value: Buffer.from("old"), contentType: "" } });
+    replica.one(100, first);
+    replica.one(200, testCommand({ attempt: later }));
+    const hash = replica.machine.stateHash();
+    const before = replica.machine.clockMicros;
     for (const version of [3, 4]) {
       // This response has no receiver, and must not contradict the earlier outcome.
-      expect(rig.one(300, { ...first, version })).toEqual({ kind: "unknown" });
-      rig.reload();
+      expect(replica.one(300, { ...first, version })).toEqual({ kind: "unknown" });
+      replica.reload();
     }
-    expect(rig.machine.clockMicros).toBeGreaterThan(before);
-    expect(rig.machine.stateHash()).not.toBe(hash);
-    expect(revisionOf(rig, "k")).toBe(200);
+    expect(replica.machine.clockMicros).toBeGreaterThan(before);
+    expect(replica.machine.stateHash()).not.toBe(hash);
+    expect(revisionOf(replica, "k")).toBe(200);
   });
 
   it("leave one small row per session, however many there were", () => {
-    const rig = new MachineRig();
+    const replica = new ReplicaFixture();
     for (let sequence = 1; sequence <= 1000; sequence++)
-      rig.one(sequence, rigCommand({ attempt: { sequence, lowestUnanswered: sequence } }));
-    expect(attemptRows(rig)).toBe(1);
+      replica.one(sequence, testCommand({ attempt: { sequence, lowestUnanswered: sequence } }));
+    expect(attemptRows(replica)).toBe(1);
   });
 
   it("keep their records until acknowledged, or until 10 min after their deadline", () => {
-    const rig = new MachineRig();
-    const open = rigCommand({ attempt: { deadlineMicros: 1000 } });
-    const first = rig.one(100, open);
-    rig.apply(600_001_000, encodeFloor());
-    expect(rig.one(0, open)).toEqual(first);
-    rig.apply(700_000_000, encodeFloor());
-    expect(attemptRows(rig)).toBe(0);
-    expect(rig.one(0, open)).toEqual({ kind: "deadline" });
+    const replica = new ReplicaFixture();
+    const open = testCommand({ attempt: { deadlineMicros: 1000 } });
+    const first = replica.one(100, open);
+    replica.apply(600_001_000, encodeFloor());
+    expect(replica.one(0, open)).toEqual(first);
+    replica.apply(700_000_000, encodeFloor());
+    expect(attemptRows(replica)).toBe(0);
+    expect(replica.one(0, open)).toEqual({ kind: "deadline" });
   });
 });
 
 describe("the rows that an entry writes", () => {
-  const rowsOf = (rig: MachineRig, ...commands: (KvCommand | Uint8Array)[]): number => {
-    const before = rig.rowsWritten;
-    rig.apply(0, ...commands);
-    return rig.rowsWritten - before;
+  const rowsOf = (replica: ReplicaFixture, ...commands: (KvCommand | Uint8Array)[]): number => {
+    const before = replica.rowsWritten;
+    replica.apply(0, ...commands);
+    return replica.rowsWritten - before;
   };
 
   it("are one per put and one for the session", () => {
-    const rig = new MachineRig();
+    const replica = new ReplicaFixture();
     const put = (sequence: number, key: string): KvCommand =>
-      rigCommand({ key: Buffer.from(key), attempt: { sequence, lowestUnanswered: sequence } });
-    expect(rowsOf(rig, put(1, "b"))).toBe(2);
-    expect(rowsOf(rig, put(2, "c"), put(3, "d"), put(4, "e"))).toBe(4);
-    const last = rig.machine.clockMicros;
-    expect(rig.reload().clockMicros).toBe(last);
+      testCommand({ key: Buffer.from(key), attempt: { sequence, lowestUnanswered: sequence } });
+    expect(rowsOf(replica, put(1, "b"))).toBe(2);
+    expect(rowsOf(replica, put(2, "c"), put(3, "d"), put(4, "e"))).toBe(4);
+    const last = replica.machine.clockMicros;
+    expect(replica.reload().clockMicros).toBe(last);
   });
 
   it("include the clock if no revision is recorded, so that it never goes back (R25)", () => {
-    const rig = new MachineRig();
+    const replica = new ReplicaFixture();
     for (const command of [
       encodeFloor(),
-      rigCommand({ version: 9 }),
-      rigCommand({ operation: put("x", { match: [5] }) }),
+      testCommand({ version: 9 }),
+      testCommand({ operation: put("x", { match: [5] }) }),
     ]) {
-      rig.apply(0, rigCommand({ attempt: { sequence: 100 + rig.machine.clockMicros } }), command);
-      const last = rig.machine.clockMicros;
-      expect(rig.reload().clockMicros).toBe(last);
+      replica.apply(0, testCommand({ attempt: { sequence: 100 + replica.machine.clockMicros } }), command);
+      const last = replica.machine.clockMicros;
+      expect(replica.reload().clockMicros).toBe(last);
     }
   });
 });
@@ -310,7 +329,7 @@ describe("a committed entry that does not decode stops the replica (R11)", () =>
     { name: "an unknown operation", data: encodeEntry({ stampMicros: 1, commands: [encode([63])] }) },
     { name: "a malformed command", data: encodeEntry({ stampMicros: 1, commands: [encode([1, "x"])] }) },
   ])("$name", ({ data }) => {
-    expect(() => new MachineRig().applyData(data)).toThrow(InvariantError);
+    expect(() => new ReplicaFixture().applyData(data)).toThrow(InvariantError);
   });
 });
 
@@ -323,9 +342,9 @@ describe("configuration changes", () => {
     autoLeave: false,
     ...part,
   });
-  const change = (rig: MachineRig, next: ConfState, context: Uint8Array, changes = 1): boolean => {
-    const tx = new OverlayBatch(rig.engine);
-    const accepted = rig.machine.applyConfChange(
+  const change = (replica: ReplicaFixture, next: ConfState, context: Uint8Array, changes = 1): boolean => {
+    const tx = new OverlayBatch(replica.engine);
+    const accepted = replica.machine.applyConfChange(
       { index: 50, term: 1, kind: "conf", data: new Uint8Array() },
       {
         transition: "explicit",
@@ -335,16 +354,16 @@ describe("configuration changes", () => {
       next,
       tx,
     );
-    rig.engine.write(tx.batch, { sync: false }, () => {});
+    replica.engine.write(tx.batch, { sync: false }, () => {});
     return accepted;
   };
   const joint = conf({ voters: [11, 12, 14], outgoing: [11, 12, 13], learnersNext: [13] });
 
   it("enter and leave a joint state, with nodes and roles in the descriptor", () => {
-    const rig = new MachineRig();
+    const replica = new ReplicaFixture();
     const context = encodeConfContext({ expectedConfVersion: 5, replicas: [{ replicaId: 14, nodeId: 4 }] });
-    expect(change(rig, joint, context)).toBe(true);
-    expect(rig.reload().descriptor).toMatchObject({
+    expect(change(replica, joint, context)).toBe(true);
+    expect(replica.reload().descriptor).toMatchObject({
       epoch: { version: 3, confVersion: 6 },
       replicas: [
         { replicaId: 11, nodeId: 1, role: "voter" },
@@ -353,11 +372,11 @@ describe("configuration changes", () => {
         { replicaId: 14, nodeId: 4, role: "incoming" },
       ],
     });
-    const machine = rig.machine;
-    expect(change(rig, conf({ voters: [11, 12, 14], learners: [13] }), new Uint8Array(), 0)).toBe(true);
+    const machine = replica.machine;
+    expect(change(replica, conf({ voters: [11, 12, 14], learners: [13] }), new Uint8Array(), 0)).toBe(true);
     expect(machine.descriptor?.replicas.map((r) => r.role)).toEqual(["voter", "voter", "learner", "voter"]);
     const next = encodeConfContext({ expectedConfVersion: 7, replicas: [] });
-    expect(change(rig, conf({ voters: [11, 12, 14] }), next)).toBe(true);
+    expect(change(replica, conf({ voters: [11, 12, 14] }), next)).toBe(true);
     expect(machine.descriptor?.epoch.confVersion).toBe(8);
     expect([machine.nodeOf(14), machine.nodeOf(13), machine.nodeOf(99)]).toEqual([4, 3, undefined]);
   });
@@ -373,30 +392,33 @@ describe("configuration changes", () => {
     },
     { name: "no epoch is expected", context: new Uint8Array() },
   ])("are void if $name", ({ context }) => {
-    const rig = new MachineRig();
-    const before = rig.machine.descriptor;
-    expect(change(rig, joint, context)).toBe(false);
-    expect(rig.machine.descriptor).toEqual(before);
-    expect(rig.reload().descriptor).toEqual(before);
+    const replica = new ReplicaFixture();
+    const before = replica.machine.descriptor;
+    expect(change(replica, joint, context)).toBe(false);
+    expect(replica.machine.descriptor).toEqual(before);
+    expect(replica.reload().descriptor).toEqual(before);
   });
 });
 
 describe("rows", () => {
   it("keep value, content type and revision", () => {
-    const rig = new MachineRig();
-    rig.one(100, rigCommand({ operation: { kind: "put", value: Buffer.alloc(3, 255), contentType: "a/ü" } }));
-    const row = rig.engine.scan(dataRange(rigDescriptor), { limit: 1 }).rows[1] as Uint8Array;
+    const replica = new ReplicaFixture();
+    replica.one(
+      100,
+      testCommand({ operation: { kind: "put", value: Buffer.alloc(3, 255), contentType: "a/ü" } }),
+    );
+    const row = replica.engine.scan(dataRange(testDescriptor), { limit: 1 }).rows[1] as Uint8Array;
     expect(decodeValueRow(row)).toEqual({ revision: 100, contentType: "a/ü", value: Buffer.alloc(3, 255) });
   });
 
   it("of a snapshot are all that the shard wrote, and none of another shard", () => {
-    const rig = new MachineRig();
-    rig.one(100, rigCommand());
-    const rows = rig.machine.snapshotRanges().map((range) => countRows(rig, range));
+    const replica = new ReplicaFixture();
+    replica.one(100, testCommand());
+    const rows = replica.machine.snapshotRanges().map((range) => countRows(replica, range));
     expect(rows.reduce((sum, count) => sum + count, 0)).toBe(4);
-    const other = new MachineRig(
-      { ...rigDescriptor, id: 8, start: Buffer.from("t"), end: Buffer.from("z") },
-      rig.engine,
+    const other = new ReplicaFixture(
+      { ...testDescriptor, id: 8, start: Buffer.from("t"), end: Buffer.from("z") },
+      replica.engine,
     );
     expect(other.machine.snapshotRanges().map((range) => countRows(other, range))).toEqual([
       2, 0, 0, 0, 0, 0,
@@ -404,12 +426,12 @@ describe("rows", () => {
   });
 
   it("of a session with many records survive a reload", () => {
-    const rig = new MachineRig();
+    const replica = new ReplicaFixture();
     for (let sequence = 1; sequence <= 2500; sequence++)
-      rig.one(sequence, rigCommand({ attempt: { sequence, session: rigSession } }));
-    rig.reload();
+      replica.one(sequence, testCommand({ attempt: { sequence, session: testSession } }));
+    replica.reload();
     for (const sequence of [1, 1024, 1025, 2048, 2500])
-      expect(rig.one(9000, rigCommand({ attempt: { sequence } }))).toEqual({
+      expect(replica.one(9000, testCommand({ attempt: { sequence } }))).toEqual({
         kind: "put",
         revision: sequence,
       });

@@ -12,11 +12,11 @@ import type { ConfChange, ConfState, Entry } from "#raft/core";
 import type { ChildInit, GroupView, StateMachine, TakeOver } from "#raft/host";
 import { type Clock, InvariantError, pushed } from "#runtime";
 import type { Engine, OverlayBatch, Range } from "#storage";
-import { requestRowOf } from "../dedup/idempotency/record-row.ts";
+import { idempotencyRowOf } from "../dedup/idempotency/record-row.ts";
 import { ownedRanges } from "../store/owned-rows.ts";
 import { hashRows } from "../store/ranges.ts";
 import { estimateSize } from "../store/user-rows.ts";
-import type { Applying, CommandResult, LogCommand } from "./command.ts";
+import type { ApplyContext, CommandResult, LogCommand } from "./command.ts";
 import { logCommands } from "./command-table.ts";
 import { decodeEntry, encodeEntry, stampMicrosMax } from "./entry.ts";
 import { withConfiguration } from "./membership.ts";
@@ -28,26 +28,26 @@ const noChildren: readonly ChildInit[] = [];
 /** Limits the cache of entries that are decoded but not yet applied. Further entries are decoded again. */
 const unappliedMax = 64;
 
-interface ReadCommand {
+interface DecodedCommand {
   readonly command: LogCommand;
   readonly content: unknown;
 }
 
-interface ReadEntry {
+interface DecodedEntry {
   readonly data: Uint8Array;
   readonly stampMicros: number;
-  readonly commands: readonly ReadCommand[];
+  readonly commands: readonly DecodedCommand[];
 }
 
 /** Log commands, indexed by tag. */
 export type CommandTable = readonly (LogCommand | undefined)[];
-const knownCommands: CommandTable = byTag(logCommands);
+const knownCommands: CommandTable = commandsByTag(logCommands);
 
 /** Receives a state machine's events on behalf of the node. */
 export interface ShardObserver extends TtlObserver {
   leadershipChanged(machine: ShardStateMachine, view: GroupView): void;
   /** The shard has something to report to watchers after this turn. */
-  hasNews?(machine: ShardStateMachine): void;
+  changesReady?(machine: ShardStateMachine): void;
   closed(machine: ShardStateMachine): void;
 }
 
@@ -87,7 +87,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
   #childInits: ChildInit[] = [];
   #appliedBytes = 0;
   /** Entries that were decoded on receipt, in order, so that `apply` need not decode them again. */
-  #unapplied: ReadEntry[] = [];
+  #unapplied: DecodedEntry[] = [];
   /** The nodes of removed replicas, which must still be notified of their removal (R10). */
   readonly #formerNodes: Map<ReplicaId, NodeId> = new Map();
 
@@ -118,9 +118,9 @@ export class ShardStateMachine extends ShardState implements StateMachine {
   apply(entry: Entry, tx: OverlayBatch, takeOver?: TakeOver): readonly CommandResult[] {
     this.#appliedBytes += entry.data.length;
     try {
-      const { stampMicros, commands } = this.#takeUnapplied(entry.data) ?? this.#readEntry(entry.data);
-      if (stampMicros > stampMicrosMax) return commands.map(() => this.#refusedForClock());
-      const at: Applying = {
+      const { stampMicros, commands } = this.#takeUnapplied(entry.data) ?? this.#decodeEntry(entry.data);
+      if (stampMicros > stampMicrosMax) return commands.map(() => this.#rejectForClock());
+      const at: ApplyContext = {
         entry,
         stampMicros,
         tx,
@@ -130,10 +130,10 @@ export class ShardStateMachine extends ShardState implements StateMachine {
         childInits: this.#childInits,
       };
       const results = commands.map(({ command, content }) => {
-        this.drawStamp(stampMicros);
+        this.nextTimestamp(stampMicros);
         return command.apply(this, content, at);
       });
-      if (this.frozen === undefined) this.requests.clear(tx, this.present);
+      if (this.frozen === undefined) this.requests.sweep(tx, this.currentDescriptor);
       return results;
     } catch (cause) {
       if (!(cause instanceof ProtocolError)) throw cause;
@@ -144,7 +144,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
   reads(data: Uint8Array): boolean {
     try {
       if (this.#unapplied.length >= unappliedMax) this.#unapplied = [];
-      this.#unapplied = pushed(this.#unapplied, this.#readEntry(data));
+      this.#unapplied = pushed(this.#unapplied, this.#decodeEntry(data));
       return true;
     } catch (error) {
       if (error instanceof ProtocolError) return false;
@@ -153,12 +153,12 @@ export class ShardStateMachine extends ShardState implements StateMachine {
   }
 
   /** Whether the command's idempotency key has a record. Replaying it needs no disk space. */
-  hasDone(command: Uint8Array): boolean {
-    return commandId(command).length > 0 && this.#engine.get("meta", requestRowOf(command)) !== undefined;
+  hasIdempotencyRecord(command: Uint8Array): boolean {
+    return commandId(command).length > 0 && this.#engine.get("meta", idempotencyRowOf(command)) !== undefined;
   }
 
   /** Returns the reason why `command` must not be proposed at this cluster version, if any (R11). */
-  tooNewBecause(command: Uint8Array, clusterVersion: number): string | undefined {
+  checkClusterVersion(command: Uint8Array, clusterVersion: number): string | undefined {
     const known = this.#commands[commandTag(command)];
     const isLatest = clusterVersion >= supportedClusterVersion;
     const since = (isLatest ? undefined : known?.sinceOf?.(command)) ?? known?.since;
@@ -168,43 +168,43 @@ export class ShardStateMachine extends ShardState implements StateMachine {
   }
 
   /** Also drops earlier cached entries, which were duplicates or have been overwritten. */
-  #takeUnapplied(data: Uint8Array): ReadEntry | undefined {
-    let taken: ReadEntry | undefined;
+  #takeUnapplied(data: Uint8Array): DecodedEntry | undefined {
+    let taken: DecodedEntry | undefined;
     for (let at = this.#unapplied.findIndex((read) => read.data === data); at >= 0; at--)
       taken = this.#unapplied.shift();
     return taken;
   }
 
   /** @throws ProtocolError */
-  #readEntry(data: Uint8Array): ReadEntry {
+  #decodeEntry(data: Uint8Array): DecodedEntry {
     const { stampMicros, commands } = decodeEntry(data);
-    return { data, stampMicros, commands: commands.map((bytes) => this.#readCommand(bytes)) };
+    return { data, stampMicros, commands: commands.map((bytes) => this.#decodeCommand(bytes)) };
   }
 
-  #readCommand(bytes: Uint8Array): ReadCommand {
+  #decodeCommand(bytes: Uint8Array): DecodedCommand {
     const tag = commandTag(bytes);
     const command = this.#commands[tag];
     if (command === undefined) throw new ProtocolError(`unknown operation ${tag}`);
     return { command, content: command.read(bytes) };
   }
 
-  #refusedForClock(): CommandResult {
+  #rejectForClock(): CommandResult {
     const detail = "the leader's clock is beyond the year 2112";
     return { clockMicros: this.clockMicros, result: { kind: "not_now", detail } };
   }
 
   override checkpoint(tx: OverlayBatch): void {
     super.checkpoint(tx);
-    this.#tellNews();
+    this.#notifyWatchers();
   }
 
   override load(): void {
     super.load();
-    this.#tellNews();
+    this.#notifyWatchers();
   }
 
-  #tellNews(): void {
-    if (this.history.takeNews()) this.#observer?.hasNews?.(this);
+  #notifyWatchers(): void {
+    if (this.history.takeUpdates()) this.#observer?.changesReady?.(this);
   }
 
   takeChildren(): readonly ChildInit[] {
@@ -215,13 +215,13 @@ export class ShardStateMachine extends ShardState implements StateMachine {
   }
 
   applyConfChange(_entry: Entry, change: ConfChange, conf: ConfState, tx: OverlayBatch): boolean {
-    const before = this.present;
+    const before = this.currentDescriptor;
     // The merge waits for exactly these replicas, so the membership must not change.
     if (this.frozen !== undefined) return false;
     const after = withConfiguration(before, change, conf);
     if (after === undefined) return false;
     this.#rememberNodes(before, after);
-    this.become(after, tx);
+    this.setDescriptor(after, tx);
     return true;
   }
 
@@ -272,7 +272,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
   }
 }
 
-export function byTag(commands: readonly LogCommand[]): CommandTable {
+export function commandsByTag(commands: readonly LogCommand[]): CommandTable {
   const found: (LogCommand | undefined)[] = [];
   for (const command of commands) found[command.tag] = command;
   return found;

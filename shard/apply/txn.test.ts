@@ -14,19 +14,19 @@ import {
   programKeys,
   type Step,
 } from "#proto";
-import { expiriesRange } from "../store/owned-rows.ts";
+import { ttlIndexRange } from "../store/owned-rows.ts";
 import { allRows } from "../store/ranges.ts";
-import { MachineRig, rigCommand, rigDescriptor } from "../testing/replica-fixture.ts";
+import { ReplicaFixture, testCommand, testDescriptor } from "../testing/replica-fixture.ts";
 import { readBytesMax } from "./txn.ts";
 
 const k = Buffer.from("k");
 const l = Buffer.from("l");
 let sequence = 0;
 
-function programCommand(program: Partial<Program>, attempt: Partial<KvCommand["attempt"]> = {}): KvCommand {
+function txnCommand(program: Partial<Program>, attempt: Partial<KvCommand["attempt"]> = {}): KvCommand {
   const whole = { guards: [], steps: [], otherwise: [], ...program };
   sequence += 1;
-  return rigCommand({
+  return testCommand({
     key: programKeys(whole)[0]!,
     attempt: { sequence, lowestUnanswered: 0, ...attempt },
     operation: { kind: "program", program: encodeProgram(whole, (key) => key) },
@@ -34,12 +34,12 @@ function programCommand(program: Partial<Program>, attempt: Partial<KvCommand["a
 }
 
 /** Like `run`, but returns the results of the ops. */
-function run(rig: MachineRig, stampMicros: number, ...steps: readonly Step[]): ProgramAnswer {
-  return answerOf(rig, stampMicros, programCommand({ steps }));
+function run(replica: ReplicaFixture, stampMicros: number, ...steps: readonly Step[]): ProgramAnswer {
+  return answerOf(replica, stampMicros, txnCommand({ steps }));
 }
 
-function answerOf(rig: MachineRig, stampMicros: number, command: KvCommand): ProgramAnswer {
-  const result = rig.one(stampMicros, command);
+function answerOf(replica: ReplicaFixture, stampMicros: number, command: KvCommand): ProgramAnswer {
+  const result = replica.one(stampMicros, command);
   if (result?.kind !== "ran") throw new Error(`it was not run: ${result?.kind}`);
   return decodeProgramAnswer(result.answer);
 }
@@ -53,17 +53,17 @@ const put = (key: Uint8Array, value: string, more: Partial<Extract<Step, { kind:
 });
 const get = (key: Uint8Array): Step => ({ kind: "get", key });
 
-function textAt(rig: MachineRig, key: Uint8Array): string | undefined {
-  const answer = run(rig, 0, get(key));
+function textAt(replica: ReplicaFixture, key: Uint8Array): string | undefined {
+  const answer = run(replica, 0, get(key));
   const [result] = answer.kind === "done" ? answer.results : [];
   return result?.kind === "found" ? Buffer.from(result.stored.value).toString() : undefined;
 }
 
 it("ops see earlier ops, and each change has its own revision", () => {
-  const rig = new MachineRig();
+  const replica = new ReplicaFixture();
   expect(
     run(
-      rig,
+      replica,
       1_000,
       put(k, "1"),
       get(k),
@@ -85,15 +85,15 @@ it("ops see earlier ops, and each change has its own revision", () => {
       { kind: "absent" },
     ],
   });
-  expect(rig.machine.clockMicros).toBe(1_002);
+  expect(replica.machine.clockMicros).toBe(1_002);
 });
 
 it("a failing op rolls back the ops before it", () => {
-  const rig = new MachineRig();
-  run(rig, 1, put(k, "x"));
-  const answer = run(rig, 2, put(l, "new"), { kind: "increment", key: k, by: 1 });
+  const replica = new ReplicaFixture();
+  run(replica, 1, put(k, "x"));
+  const answer = run(replica, 2, put(l, "new"), { kind: "increment", key: k, by: 1 });
   expect(answer).toEqual({ kind: "failed", succeeded: true, step: 1, reason: "not_a_number", revision: 1 });
-  expect(textAt(rig, l)).toBeUndefined();
+  expect(textAt(replica, l)).toBeUndefined();
 });
 
 it.each<[string, Guard, boolean]>([
@@ -106,11 +106,11 @@ it.each<[string, Guard, boolean]>([
   ["the key exists", { kind: "exists", key: k, exists: true }, true],
   ["the key does not exist", { kind: "exists", key: k, exists: false }, false],
 ])("compares select the branch: %s", (_, guard, succeeded) => {
-  const rig = new MachineRig();
-  run(rig, 5, put(k, "v"));
-  const command = programCommand({ guards: [guard], steps: [put(l, "yes")], otherwise: [put(l, "no")] });
-  expect(answerOf(rig, 9, command)).toMatchObject({ kind: "done", succeeded });
-  expect(textAt(rig, l)).toBe(succeeded ? "yes" : "no");
+  const replica = new ReplicaFixture();
+  run(replica, 5, put(k, "v"));
+  const command = txnCommand({ guards: [guard], steps: [put(l, "yes")], otherwise: [put(l, "no")] });
+  expect(answerOf(replica, 9, command)).toMatchObject({ kind: "done", succeeded });
+  expect(textAt(replica, l)).toBe(succeeded ? "yes" : "no");
 });
 
 it.each([
@@ -124,29 +124,29 @@ it.each([
   ["1 ", 1, "not_a_number"],
   ["", 1, "not_a_number"],
 ])("incrementing %j by %d gives %s", (text, by, what) => {
-  const rig = new MachineRig();
-  run(rig, 1, put(k, text));
-  const answer = run(rig, 2, { kind: "increment", key: k, by });
+  const replica = new ReplicaFixture();
+  run(replica, 1, put(k, text));
+  const answer = run(replica, 2, { kind: "increment", key: k, by });
   if (what === "counted") expect(answer).toMatchObject({ results: [{ value: Number(text) + by }] });
   else expect(answer).toMatchObject({ kind: "failed", reason: what });
 });
 
 it("R22: a duplicate gets the first response and has no effect, also after a restart", () => {
-  const rig = new MachineRig();
-  const command = programCommand({ steps: [{ kind: "increment", key: k, by: 5 }] });
-  const first = answerOf(rig, 1, command);
-  expect(answerOf(rig, 2, command)).toEqual(first);
-  rig.reload();
-  expect(answerOf(rig, 3, command)).toEqual(first);
-  expect(textAt(rig, k)).toBe("5");
+  const replica = new ReplicaFixture();
+  const command = txnCommand({ steps: [{ kind: "increment", key: k, by: 5 }] });
+  const first = answerOf(replica, 1, command);
+  expect(answerOf(replica, 2, command)).toEqual(first);
+  replica.reload();
+  expect(answerOf(replica, 3, command)).toEqual(first);
+  expect(textAt(replica, k)).toBe("5");
 });
 
 it("independent ops succeed or fail one by one, in order", () => {
-  const rig = new MachineRig();
-  run(rig, 1, put(k, "x"));
+  const replica = new ReplicaFixture();
+  run(replica, 1, put(k, "x"));
   const count: Step = { kind: "increment", key: k, by: 1 };
   const steps = [count, put(k, "7"), count, put(k, "8", { condition: { match: [1] } }), get(k)];
-  expect(answerOf(rig, 100, programCommand({ steps, isSeries: true }))).toMatchObject({
+  expect(answerOf(replica, 100, txnCommand({ steps, isSeries: true }))).toMatchObject({
     kind: "series",
     results: [
       { kind: "refused", reason: "not_a_number", revision: 1 },
@@ -156,20 +156,24 @@ it("independent ops succeed or fail one by one, in order", () => {
       { kind: "found", stored: { revision: 101 } },
     ],
   });
-  expect(rig.machine.clockMicros).toBe(101);
+  expect(replica.machine.clockMicros).toBe(101);
 });
 
 it("a transaction with keys of another shard has no effect", () => {
-  const rig = new MachineRig();
-  expect(run(rig, 1, put(k, "v"), put(Buffer.from("z"), "v"))).toEqual({ kind: "cross_shard" });
-  expect(textAt(rig, k)).toBeUndefined();
+  const replica = new ReplicaFixture();
+  expect(run(replica, 1, put(k, "v"), put(Buffer.from("z"), "v"))).toEqual({ kind: "cross_shard" });
+  expect(textAt(replica, k)).toBeUndefined();
 });
 
 it("the total size of the values that a transaction reads is limited", () => {
-  const rig = new MachineRig();
-  run(rig, 1, put(k, "x".repeat(readBytesMax / 2 + 1)));
-  expect(run(rig, 2, get(k))).toMatchObject({ kind: "done" });
-  expect(run(rig, 3, get(k), get(k))).toMatchObject({ kind: "failed", step: 1, reason: "request_too_large" });
+  const replica = new ReplicaFixture();
+  run(replica, 1, put(k, "x".repeat(readBytesMax / 2 + 1)));
+  expect(run(replica, 2, get(k))).toMatchObject({ kind: "done" });
+  expect(run(replica, 3, get(k), get(k))).toMatchObject({
+    kind: "failed",
+    step: 1,
+    reason: "request_too_large",
+  });
 });
 
 // TTL
@@ -177,81 +181,83 @@ it("the total size of the values that a transaction reads is limited", () => {
 const startMicros = 5_000_000_123;
 const startMs = 5_000_000;
 
-function expire(rig: MachineRig, ...keys: readonly Expired[]): unknown {
-  return rig.apply(startMicros, encodeExpire({ keyspace: 1, keys }))[0];
+function expire(replica: ReplicaFixture, ...keys: readonly Expired[]): unknown {
+  return replica.apply(startMicros, encodeExpire({ keyspace: 1, keys }))[0];
 }
 
-function notedExpiries(rig: MachineRig): number {
-  return [...allRows(rig.engine, expiriesRange(rigDescriptor))].length;
+function notedExpiries(replica: ReplicaFixture): number {
+  return [...allRows(replica.engine, ttlIndexRange(testDescriptor))].length;
 }
 
 it("R25: a TTL counts from the leader's wall clock, not from the revision", () => {
-  const rig = new MachineRig();
-  run(rig, startMicros + 10 ** 9, put(k, "v"));
+  const replica = new ReplicaFixture();
+  run(replica, startMicros + 10 ** 9, put(k, "v"));
   const expiresMs = startMs + 30;
-  expect(run(rig, startMicros, put(k, "v", { ttlMs: 30 }), get(k))).toMatchObject({
+  expect(run(replica, startMicros, put(k, "v", { ttlMs: 30 }), get(k))).toMatchObject({
     results: [{ revision: startMicros + 10 ** 9 + 1 }, { stored: { expiresMs } }],
   });
-  expect(run(rig, startMicros, { kind: "touch", key: k, ttlMs: 40 })).toMatchObject({
+  expect(run(replica, startMicros, { kind: "touch", key: k, ttlMs: 40 })).toMatchObject({
     results: [{ revision: startMicros + 10 ** 9 + 1, expiresMs: expiresMs + 10 }],
   });
 });
 
 it("a touch of an absent key reports not_found if its condition holds", () => {
-  const rig = new MachineRig();
+  const replica = new ReplicaFixture();
   const touch = (match: readonly number[]): Step => ({
     kind: "touch",
     key: k,
     ttlMs: 1,
     condition: { match },
   });
-  expect(run(rig, 1, touch([0]))).toMatchObject({ kind: "failed", reason: "not_found" });
-  expect(run(rig, 2, touch([1]))).toMatchObject({ kind: "failed", reason: "precondition_failed" });
+  expect(run(replica, 1, touch([0]))).toMatchObject({ kind: "failed", reason: "not_found" });
+  expect(run(replica, 2, touch([1]))).toMatchObject({ kind: "failed", reason: "precondition_failed" });
 });
 
 it("an increment sets a TTL only if it creates the key, and returns the expiry", () => {
-  const rig = new MachineRig();
+  const replica = new ReplicaFixture();
   const count: Step = { kind: "increment", key: k, by: 1, ttlMs: 1_000 };
   const expiresMs = startMs + 1_000;
-  expect(run(rig, startMicros, count)).toMatchObject({ results: [{ value: 1, expiresMs }] });
-  expect(run(rig, startMicros + 500_000, count)).toMatchObject({ results: [{ value: 2, expiresMs }] });
+  expect(run(replica, startMicros, count)).toMatchObject({ results: [{ value: 1, expiresMs }] });
+  expect(run(replica, startMicros + 500_000, count)).toMatchObject({ results: [{ value: 2, expiresMs }] });
 });
 
 it("R26: expire is void for a key written or touched since, and deletes a stale index entry", () => {
-  const rig = new MachineRig();
-  run(rig, startMicros, put(k, "v", { ttlMs: 1 }));
+  const replica = new ReplicaFixture();
+  run(replica, startMicros, put(k, "v", { ttlMs: 1 }));
   const first = { key: k, expiresMs: startMs + 1 };
-  run(rig, startMicros, { kind: "touch", key: k, ttlMs: 2 });
-  expect(expire(rig, first)).toMatchObject({ expired: 0 });
-  expect(notedExpiries(rig)).toBe(1);
+  run(replica, startMicros, { kind: "touch", key: k, ttlMs: 2 });
+  expect(expire(replica, first)).toMatchObject({ expired: 0 });
+  expect(notedExpiries(replica)).toBe(1);
   const touched = { ...first, expiresMs: startMs + 2 };
-  rig.one(startMicros, rigCommand({ attempt: { sequence: 9_999, lowestUnanswered: 0 } }));
-  expect(expire(rig, touched)).toMatchObject({ expired: 0 });
-  expect([textAt(rig, k), notedExpiries(rig)]).toEqual(["v", 0]);
+  replica.one(startMicros, testCommand({ attempt: { sequence: 9_999, lowestUnanswered: 0 } }));
+  expect(expire(replica, touched)).toMatchObject({ expired: 0 });
+  expect([textAt(replica, k), notedExpiries(replica)]).toEqual(["v", 0]);
 });
 
 it("R26: a key and its index entry are deleted when its TTL ends, even if it was incremented since", () => {
-  const rig = new MachineRig();
-  run(rig, startMicros, put(k, "v", { ttlMs: 1 }), put(l, "v", { ttlMs: 1 }));
+  const replica = new ReplicaFixture();
+  run(replica, startMicros, put(k, "v", { ttlMs: 1 }), put(l, "v", { ttlMs: 1 }));
   const expiresMs = startMs + 1;
-  run(rig, startMicros, put(k, "1", { ttlMs: 1 }), { kind: "increment", key: k, by: 1 });
-  expect(expire(rig, { key: k, expiresMs }, { key: l, expiresMs })).toMatchObject({ expired: 2 });
-  expect([textAt(rig, k), textAt(rig, l), notedExpiries(rig)]).toEqual([undefined, undefined, 0]);
+  run(replica, startMicros, put(k, "1", { ttlMs: 1 }), { kind: "increment", key: k, by: 1 });
+  expect(expire(replica, { key: k, expiresMs }, { key: l, expiresMs })).toMatchObject({ expired: 2 });
+  expect([textAt(replica, k), textAt(replica, l), notedExpiries(replica)]).toEqual([undefined, undefined, 0]);
 });
 
-it("a row written by a compact put is readable next to those of transactions", () => {
-  const rig = new MachineRig();
+it("a transaction reads a row that an older build has stored", () => {
+  const replica = new ReplicaFixture();
   const row = encodeValueRow({ revision: 3, contentType: "a/b", value: Buffer.from("old") });
-  const batch = rig.engine.batch();
+  const batch = replica.engine.batch();
   batch.put("data", dataKey(1, k), row);
-  rig.engine.write(batch, { sync: false }, () => {});
-  expect(run(rig, 9, get(k))).toMatchObject({ results: [{ stored: { revision: 3, contentType: "a/b" } }] });
+  replica.engine.write(batch, { sync: false }, () => {});
+  expect(run(replica, 9, get(k))).toMatchObject({
+    results: [{ stored: { revision: 3, contentType: "a/b" } }],
+  });
 });
 
 // Ops that depend on the current value or TTL
 
-function expiryAt(rig: MachineRig, key: Uint8Array): number | undefined {
-  const answer = run(rig, 0, get(key));
+function expiryAt(replica: ReplicaFixture, key: Uint8Array): number | undefined {
+  const answer = run(replica, 0, get(key));
   const [result] = answer.kind === "done" ? answer.results : [];
   return result?.kind === "found" ? result.stored.expiresMs : undefined;
 }
@@ -271,27 +277,27 @@ it.each<[string, Lifetime, number | undefined]>([
   ["for 70 ms", { kind: "for", ms: 70 }, startMs + 70],
   ["until a time", { kind: "until", ms: startMs + 90 }, startMs + 90],
 ])("the lifetime of a replace or an expire op: %s", (_, lifetime, expiresMs) => {
-  const rig = new MachineRig();
-  run(rig, startMicros, put(k, "v", { ttlMs: 50 }), replace("w", { lifetime }));
-  expect([textAt(rig, k), expiryAt(rig, k)]).toEqual(["w", expiresMs]);
-  const answer = run(rig, startMicros, put(k, "v", { ttlMs: 50 }), { kind: "expire", key: k, lifetime });
+  const replica = new ReplicaFixture();
+  run(replica, startMicros, put(k, "v", { ttlMs: 50 }), replace("w", { lifetime }));
+  expect([textAt(replica, k), expiryAt(replica, k)]).toEqual(["w", expiresMs]);
+  const answer = run(replica, startMicros, put(k, "v", { ttlMs: 50 }), { kind: "expire", key: k, lifetime });
   const revision = expect.any(Number);
   const touched = { kind: "touched", revision, ...(expiresMs === undefined ? {} : { expiresMs }) };
   expect(answer).toEqual({ kind: "done", succeeded: true, results: [{ kind: "put", revision }, touched] });
-  expect([textAt(rig, k), expiryAt(rig, k)]).toEqual(["v", expiresMs]);
+  expect([textAt(replica, k), expiryAt(replica, k)]).toEqual(["v", expiresMs]);
 });
 
 it("a lifetime that has already ended deletes the key", () => {
-  const rig = new MachineRig();
+  const replica = new ReplicaFixture();
   const lifetime = { kind: "until", ms: startMs } as const;
-  run(rig, startMicros, put(k, "v"));
-  expect(run(rig, startMicros, { kind: "expire", key: k, lifetime })).toMatchObject({
+  run(replica, startMicros, put(k, "v"));
+  expect(run(replica, startMicros, { kind: "expire", key: k, lifetime })).toMatchObject({
     results: [{ kind: "deleted", deleted: true }],
   });
-  expect(run(rig, startMicros, replace("v", { lifetime }))).toMatchObject({
+  expect(run(replica, startMicros, replace("v", { lifetime }))).toMatchObject({
     results: [{ kind: "deleted", deleted: false }],
   });
-  expect(textAt(rig, k)).toBeUndefined();
+  expect(textAt(replica, k)).toBeUndefined();
 });
 
 it.each([
@@ -302,14 +308,14 @@ it.each([
   [undefined, "a", true, false],
   [undefined, "a", false, true],
 ])("replacing %j if its equality with %j is %j: %j", (present, value, equal, isDone) => {
-  const rig = new MachineRig();
-  if (present !== undefined) run(rig, 1, put(k, present));
-  run(rig, 2, replace("new", { compare: { value: Buffer.from(value), equal } }));
-  expect(textAt(rig, k)).toBe(isDone ? "new" : present);
+  const replica = new ReplicaFixture();
+  if (present !== undefined) run(replica, 1, put(k, present));
+  run(replica, 2, replace("new", { compare: { value: Buffer.from(value), equal } }));
+  expect(textAt(replica, k)).toBe(isDone ? "new" : present);
 });
 
 it("an append keeps the content type and TTL, and enforces the size limit", () => {
-  const rig = new MachineRig();
+  const replica = new ReplicaFixture();
   const append: Step = {
     kind: "append",
     key: k,
@@ -317,14 +323,14 @@ it("an append keeps the content type and TTL, and enforces the size limit", () =
     contentType: "a/b",
     valueBytesMax: 3,
   };
-  expect(run(rig, startMicros, append)).toMatchObject({ results: [{ kind: "counted", value: 2 }] });
-  run(rig, startMicros, put(k, "a", { ttlMs: 9 }));
+  expect(run(replica, startMicros, append)).toMatchObject({ results: [{ kind: "counted", value: 2 }] });
+  run(replica, startMicros, put(k, "a", { ttlMs: 9 }));
   const expiresMs = startMs + 9;
-  expect(run(rig, startMicros, append, get(k))).toMatchObject({
+  expect(run(replica, startMicros, append, get(k))).toMatchObject({
     results: [{ value: 3, expiresMs }, { stored: { contentType: "text/plain", expiresMs } }],
   });
-  expect(textAt(rig, k)).toBe("abc");
-  expect(run(rig, startMicros, append)).toMatchObject({ kind: "failed", reason: "value_too_large" });
+  expect(textAt(replica, k)).toBe("abc");
+  expect(run(replica, startMicros, append)).toMatchObject({ kind: "failed", reason: "value_too_large" });
 });
 
 it.each<[number | undefined, Partial<Extract<Step, { kind: "expire" }>>, boolean]>([
@@ -339,41 +345,41 @@ it.each<[number | undefined, Partial<Extract<Step, { kind: "expire" }>>, boolean
   [60, { ifMoved: "sooner" }, false],
   [70, { ifMoved: "sooner" }, true],
 ])("changing a TTL of %j to 60 ms on condition %j: %j", (ttlMs, condition, isDone) => {
-  const rig = new MachineRig();
-  run(rig, startMicros, put(k, "v", ttlMs === undefined ? {} : { ttlMs }));
-  run(rig, startMicros, { kind: "expire", key: k, lifetime: { kind: "for", ms: 60 }, ...condition });
+  const replica = new ReplicaFixture();
+  run(replica, startMicros, put(k, "v", ttlMs === undefined ? {} : { ttlMs }));
+  run(replica, startMicros, { kind: "expire", key: k, lifetime: { kind: "for", ms: 60 }, ...condition });
   const beforeMs = ttlMs === undefined ? undefined : startMs + ttlMs;
-  expect(expiryAt(rig, k)).toBe(isDone ? startMs + 60 : beforeMs);
+  expect(expiryAt(replica, k)).toBe(isDone ? startMs + 60 : beforeMs);
 });
 
 it("a best-effort transaction commits its successful ops together, or nothing if a compare fails", () => {
-  const rig = new MachineRig();
-  run(rig, 1, put(k, "x"));
+  const replica = new ReplicaFixture();
+  run(replica, 1, put(k, "x"));
   const steps: Step[] = [{ kind: "increment", key: k, by: 1 }, put(l, "y"), get(l)];
   const lenient = (revision: number): ProgramAnswer =>
     answerOf(
-      rig,
+      replica,
       2,
-      programCommand({ guards: [{ kind: "revision", key: k, revision }], steps, isLenient: true }),
+      txnCommand({ guards: [{ kind: "revision", key: k, revision }], steps, isLenient: true }),
     );
   expect(lenient(7)).toEqual({ kind: "done", succeeded: false, results: [] });
-  expect(textAt(rig, l)).toBeUndefined();
+  expect(textAt(replica, l)).toBeUndefined();
   expect(lenient(1)).toMatchObject({
     kind: "series",
     results: [{ reason: "not_a_number" }, { kind: "put" }, { kind: "found" }],
   });
-  expect(textAt(rig, l)).toBe("y");
+  expect(textAt(replica, l)).toBe("y");
 });
 
 it("a best-effort transaction that exceeds the read limit changes nothing", () => {
-  const rig = new MachineRig();
-  run(rig, 1, put(k, "v".repeat(readBytesMax)), put(l, "v"));
+  const replica = new ReplicaFixture();
+  run(replica, 1, put(k, "v".repeat(readBytesMax)), put(l, "v"));
   const steps: Step[] = [get(k), { kind: "delete", key: k }, get(l), { kind: "delete", key: l }];
-  expect(answerOf(rig, 2, programCommand({ steps, isLenient: true }))).toMatchObject({
+  expect(answerOf(replica, 2, txnCommand({ steps, isLenient: true }))).toMatchObject({
     kind: "failed",
     step: 2,
     reason: "request_too_large",
   });
-  expect(textAt(rig, l)).toBe("v");
-  expect(textAt(rig, k)).toHaveLength(readBytesMax);
+  expect(textAt(replica, l)).toBe("v");
+  expect(textAt(replica, k)).toHaveLength(readBytesMax);
 });

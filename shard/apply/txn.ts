@@ -112,7 +112,7 @@ export class TxnEvaluator {
       hasDeleted = true;
     }
     // The deletions have used the command's timestamp, so the write needs a new one.
-    if (hasDeleted) shard.drawStamp(0);
+    if (hasDeleted) shard.nextTimestamp(0);
   }
 
   #deleteAsExpired(key: Uint8Array): void {

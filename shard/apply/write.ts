@@ -14,11 +14,11 @@ import {
   type WriteResult,
 } from "#proto";
 import type { OverlayBatch } from "#storage";
-import { fingerprintOf, requestRowOf } from "../dedup/idempotency/record-row.ts";
+import { fingerprintOf, idempotencyRowOf } from "../dedup/idempotency/record-row.ts";
 import type { Effect } from "../dedup/sessions/effect.ts";
 import { hashOfKey } from "../dedup/sessions/page.ts";
-import type { Known } from "../dedup/sessions/sessions.ts";
-import type { Applying } from "./command.ts";
+import type { KnownWrite } from "../dedup/sessions/sessions.ts";
+import type { ApplyContext } from "./command.ts";
 import type { ShardState } from "./shard-state.ts";
 import { TxnEvaluator } from "./txn.ts";
 
@@ -30,7 +30,7 @@ const reusedSequence: WriteResult = {
 const lateDuplicate: WriteResult = { kind: "unknown" };
 
 /** Applies a router's write: a compact put, a compact delete or a transaction. */
-export function applyWrite(shard: ShardState, command: Uint8Array, at: Applying): WriteResponse {
+export function applyWrite(shard: ShardState, command: Uint8Array, at: ApplyContext): WriteResponse {
   const result = checkAndEvaluate(shard, command, at);
   return { clockMicros: shard.clockMicros, result };
 }
@@ -39,7 +39,7 @@ export function applyWrite(shard: ShardState, command: Uint8Array, at: Applying)
 function checkAndEvaluate(
   shard: ShardState,
   command: Uint8Array,
-  { tx, stampMicros }: Applying,
+  { tx, stampMicros }: ApplyContext,
 ): WriteResult {
   const attempt = commandAttempt(command);
   const keyspace = commandKeyspace(command);
@@ -47,7 +47,7 @@ function checkAndEvaluate(
   const keyHash = hashOfKey(keyspace, key);
   const known = shard.attempts.find(attempt, keyHash);
   if (known !== undefined) return resultOfDuplicate(known);
-  if (shard.frozen !== undefined) return { kind: "epoch_mismatch", current: [shard.present] };
+  if (shard.frozen !== undefined) return { kind: "epoch_mismatch", current: [shard.currentDescriptor] };
   const current = shard.mismatch(commandVersion(command), keyspace, key);
   // `deadline` promises that no duplicate was or will be applied (R24). For a key that has moved, only the shard that
   // now holds its session records can promise that.
@@ -70,7 +70,7 @@ function checkAndEvaluate(
   return effect;
 }
 
-function resultOfDuplicate(known: Known): WriteResult {
+function resultOfDuplicate(known: KnownWrite): WriteResult {
   switch (known.kind) {
     case "applied":
       return known.effect;
@@ -88,9 +88,10 @@ function resultOfDuplicate(known: Known): WriteResult {
 function evaluateOnce(shard: ShardState, command: Uint8Array, tx: OverlayBatch, wallMicros: number): Effect {
   const id = commandId(command);
   const txn = commandProgram(command);
-  const request = id.length === 0 ? undefined : { row: requestRowOf(command), id, print: fingerprintOf(txn) };
+  const request =
+    id.length === 0 ? undefined : { row: idempotencyRowOf(command), id, fingerprint: fingerprintOf(txn) };
   const known = request && shard.requests.find(tx, request, { clockMicros: shard.clockMicros, wallMicros });
-  if (known?.kind === "done") return txnEffect(shard, known.answer, true);
+  if (known?.kind === "done") return txnEffect(shard, known.response, true);
   if (known !== undefined)
     return txnEffect(shard, encodeProgramAnswer({ kind: "id_refused", reason: known.reason }), false);
   const evaluator = new TxnEvaluator(shard, commandKeyspace(command), tx, wallMicros);

@@ -5,26 +5,26 @@ import type { Cancel, Clock } from "#runtime";
 export interface Waiter {
   readonly group: GroupId;
   /** The deadline, in monotonic ms. */
-  readonly endMs: number;
+  readonly deadlineMs: number;
   /** The memory that it holds. */
   readonly bytes: number;
 }
 
 /** The minimum timer delay, so that nearby deadlines share one firing. */
-const leastRestMs = 20;
+const timerDelayMsMin = 20;
 
 /** The long polls that wait on this node, by shard. One timer serves all their deadlines. */
-export class Waiting<W extends Waiter> {
+export class LongPolls<W extends Waiter> {
   readonly #clock: Clock;
-  readonly #end: (waiter: W) => void;
+  readonly #onDeadline: (waiter: W) => void;
   readonly #groups: Map<GroupId, Set<W>> = new Map();
   #bytes = 0;
   #timer: { readonly atMs: number; readonly cancel: Cancel } | undefined;
 
   /** @param onDeadline - receives a poll that was removed at its deadline */
-  constructor(clock: Clock, end: (waiter: W) => void) {
+  constructor(clock: Clock, onDeadline: (waiter: W) => void) {
     this.#clock = clock;
-    this.#end = end;
+    this.#onDeadline = onDeadline;
   }
 
   get bytes(): number {
@@ -40,7 +40,7 @@ export class Waiting<W extends Waiter> {
     if (known === undefined) this.#groups.set(waiter.group, new Set([waiter]));
     else known.add(waiter);
     this.#bytes += waiter.bytes;
-    this.#wakeAt(waiter.endMs);
+    this.#wakeAt(waiter.deadlineMs);
   }
 
   /** Removes and returns all polls of a shard. */
@@ -56,22 +56,22 @@ export class Waiting<W extends Waiter> {
     this.#groups.clear();
   }
 
-  #wakeAt(endMs: number): void {
-    const atMs = Math.max(endMs, this.#clock.nowMs() + leastRestMs);
+  #wakeAt(deadlineMs: number): void {
+    const atMs = Math.max(deadlineMs, this.#clock.nowMs() + timerDelayMsMin);
     if (this.#timer !== undefined && this.#timer.atMs <= atMs) return;
     this.#timer?.cancel();
-    this.#timer = { atMs, cancel: this.#clock.after(atMs - this.#clock.nowMs(), () => this.#look()) };
+    this.#timer = { atMs, cancel: this.#clock.after(atMs - this.#clock.nowMs(), () => this.#expireDue()) };
   }
 
-  #look(): void {
+  #expireDue(): void {
     this.#timer = undefined;
     const nowMs = this.#clock.nowMs();
     const due: W[] = [];
     let nextMs = Number.POSITIVE_INFINITY;
     for (const [group, waiters] of this.#groups) {
       for (const waiter of waiters) {
-        if (waiter.endMs > nowMs) {
-          nextMs = Math.min(nextMs, waiter.endMs);
+        if (waiter.deadlineMs > nowMs) {
+          nextMs = Math.min(nextMs, waiter.deadlineMs);
           continue;
         }
         waiters.delete(waiter);
@@ -81,6 +81,6 @@ export class Waiting<W extends Waiter> {
       if (waiters.size === 0) this.#groups.delete(group);
     }
     if (nextMs < Number.POSITIVE_INFINITY) this.#wakeAt(nextMs);
-    for (const waiter of due) this.#end(waiter);
+    for (const waiter of due) this.#onDeadline(waiter);
   }
 }

@@ -24,16 +24,16 @@ import { encodeEntry } from "../apply/entry.ts";
 import { ShardStateMachine } from "../apply/state-machine.ts";
 import { allRows } from "../store/ranges.ts";
 import { initialRows } from "../store/state-rows.ts";
-import { rigCommand, rigDescriptor } from "../testing/replica-fixture.ts";
-import { Follower } from "../testing/watcher.ts";
-import { placeOf, readOn } from "./reader.ts";
+import { testCommand, testDescriptor } from "../testing/replica-fixture.ts";
+import { TestWatcher } from "../testing/watcher.ts";
+import { readChanges, resolvePosition } from "./reader.ts";
 
 const none = new Uint8Array(0);
 const keys = ["a", "b", "c", "d", "e", "f"].map((text) => Uint8Array.from(Buffer.from(text)));
 const keepMs = 1_000;
 /** Large enough that a few fill a chunk. */
 const large = Buffer.alloc(400);
-const first: ShardDescriptor = { ...rigDescriptor, id: 1, start: none, end: none };
+const first: ShardDescriptor = { ...testDescriptor, id: 1, start: none, end: none };
 
 /** One node's replicas of all shards, and their unapplied entries. */
 class Replicas {
@@ -137,7 +137,7 @@ class World {
   #command(operation: KvOperation, key: Uint8Array, shard: ShardDescriptor): Uint8Array {
     this.#sequence += 1;
     const attempt = { sequence: this.#sequence, deadlineMicros: 10 ** 15 };
-    return encodeCommand(rigCommand({ operation, key, version: shard.epoch.version, attempt }));
+    return encodeCommand(testCommand({ operation, key, version: shard.epoch.version, attempt }));
   }
 
   /** Derives the expected changes by comparing all keys with their previous state. */
@@ -203,10 +203,10 @@ class World {
     const [descriptor, terms] = [shard?.descriptor, shard?.history.terms];
     if (shard === undefined || descriptor === undefined) return { kind: "no_replica" };
     if (terms === undefined || terms.untilMicros < shard.clockMicros) return { kind: "not_now", detail: "" };
-    const kept = { shard, descriptor, terms };
-    const place = placeOf(kept, request, request.after ?? { revision: shard.clockMicros });
+    const kept = { shard, descriptor, retention: terms };
+    const place = resolvePosition(kept, request, request.after ?? { revision: shard.clockMicros });
     if (typeof place !== "number") return place;
-    const reading = readOn(kept, request, place, this.nowMicros);
+    const reading = readChanges(kept, request, place, this.nowMicros);
     if ("kind" in reading) return reading;
     const { changes, upTo, more } = reading;
     const news = descriptor.epoch.version === request.version ? {} : { shard: descriptor };
@@ -260,7 +260,7 @@ interface Asked {
 /** Polls a range now and then, and checks the delivered changes against the model. */
 class Reader {
   readonly #world: World;
-  readonly #follower: Follower;
+  readonly #follower: TestWatcher;
   readonly #range: { readonly start: Uint8Array; readonly end: Uint8Array };
   #node: 0 | 1 = 0;
   /** The position in the model's history at which it started. */
@@ -274,7 +274,7 @@ class Reader {
     const isForward = end.length === 0 || Buffer.compare(start, end) < 0;
     const range = isForward ? { start, end } : { start: end, end: start };
     this.#range = range;
-    this.#follower = new Follower(
+    this.#follower = new TestWatcher(
       () => world.shards(),
       (request) => world.ask(request, this.#node),
       range,
@@ -298,7 +298,7 @@ class Reader {
   }
 
   #check(isWhole: boolean): void {
-    const { compacted, told } = this.#follower;
+    const { compacted, delivered: told } = this.#follower;
     const { truth, nowMicros, keepBytes } = this.#world;
     if (compacted) {
       const isOld = nowMicros - this.#levelMicros > 1000 * keepMs;

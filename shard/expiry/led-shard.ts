@@ -1,9 +1,9 @@
 import { type ExpireCommand, type Expired, type GroupId, latin1Of, type WatermarkCommand } from "#proto";
 import type { Engine, Range } from "#storage";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
-import { expiriesRange } from "../store/owned-rows.ts";
+import { ttlIndexRange } from "../store/owned-rows.ts";
 import { indexedExpiryMs, scanTtlIndex } from "../store/ttl-index.ts";
-import { Upcoming } from "./upcoming.ts";
+import { UpcomingExpiries } from "./upcoming.ts";
 
 /** Keys per `expire` command. Applying them takes a few ms, so no turn stalls (R13). */
 const keysMax = 256;
@@ -24,7 +24,7 @@ export interface ExpiryLog {
 }
 
 /** The work that remains: `more` now, some `later`, or `nothing` until a TTL is set. */
-export type Left = "more" | "later" | "nothing";
+export type WorkLeft = "more" | "later" | "nothing";
 
 interface Raise {
   readonly ms: number;
@@ -36,15 +36,15 @@ interface Raise {
  * Expires the keys of a shard led here (R26). Deletes the keys that are due, raises the watermark while deletion lags,
  * and clears it after deletion has caught up. All times are wall clock in ms since 1970.
  */
-export class LedShard {
+export class ShardExpiry {
   readonly #machine: ShardStateMachine;
   readonly #engine: Pick<Engine, "get" | "scan">;
   readonly #log: ExpiryLog;
-  readonly #upcoming = new Upcoming();
+  readonly #upcoming = new UpcomingExpiries();
   /** The unread part of the TTL index, which may have expiries that `#upcoming` lacks. */
   #unread: Range | undefined;
   #unreadSinceMs: number | undefined;
-  #isUnderWay = false;
+  #isInFlight = false;
   #lastRaise: Raise | undefined;
   /** Entries of earlier leaders were not applied at the election. They may set TTLs that have ended already. */
   #hasInheritedEntries: boolean;
@@ -59,26 +59,26 @@ export class LedShard {
     this.#engine = engine;
     this.#log = log;
     this.#hasInheritedEntries = hasInheritedEntries;
-    this.readAgain();
+    this.rescan();
   }
 
   /** False if the shard is known to have no TTL. */
   get mayHaveTtls(): boolean {
-    return this.#isUninformed || this.#upcoming.nextMs < Number.POSITIVE_INFINITY;
+    return this.#mayLackTtls || this.#upcoming.nextMs < Number.POSITIVE_INFINITY;
   }
 
-  get #isUninformed(): boolean {
+  get #mayLackTtls(): boolean {
     return this.#hasInheritedEntries || this.#unread !== undefined;
   }
 
   /** Restarts the scan of the TTL index. */
-  readAgain(): void {
-    this.#upcoming.beginAnew();
-    this.#unread = expiriesRange(this.#machine.present);
+  rescan(): void {
+    this.#upcoming.startRescan();
+    this.#unread = ttlIndexRange(this.#machine.currentDescriptor);
   }
 
   ttlSet(key: Uint8Array, expiresMs: number): void {
-    this.#upcoming.note(latin1Of(key), expiresMs);
+    this.#upcoming.set(latin1Of(key), expiresMs);
   }
 
   /** Raises the watermark if deletion lags, or if reading the rows takes so long that it might. */
@@ -89,7 +89,7 @@ export class LedShard {
 
   /** Raises the watermark ahead of a write, unless the write is certain to meet no overdue key. */
   beforeWrite(nowMs: number): void {
-    if (this.#isUninformed || this.#upcoming.nextMs <= nowMs - lagMsMax) this.raise(nowMs);
+    if (this.#mayLackTtls || this.#upcoming.nextMs <= nowMs - lagMsMax) this.raise(nowMs);
   }
 
   /** Proposes a watermark of `nowMs`, or joins a recent proposal. */
@@ -116,24 +116,24 @@ export class LedShard {
    * Does one unit of work: proposes the deletion of due keys, or reads a slice of the TTL index.
    * @param done - receives the number of deleted keys, or undefined if the command may not have been applied
    */
-  work(nowMs: number, done: (expired: number | undefined) => void): Left {
-    const { group, frozen, present, watermarkMs } = this.#machine;
+  work(nowMs: number, done: (expired: number | undefined) => void): WorkLeft {
+    const { group, frozen, currentDescriptor, watermarkMs } = this.#machine;
     // A frozen shard applies nothing until it thaws or is merged.
-    if (this.#isUnderWay || frozen !== undefined) return "later";
+    if (this.#isInFlight || frozen !== undefined) return "later";
     // An earlier leader's clock may have been ahead of this one.
     const dueMs = Math.max(nowMs, watermarkMs);
     const names = this.#upcoming.due(dueMs, keysMax);
     if (names.length > 0) {
-      const keys = this.#stillDue(names, present.keyspace, dueMs);
+      const keys = this.#stillDue(names, currentDescriptor.keyspace, dueMs);
       if (keys.length === 0) return "more";
-      this.#isUnderWay = true;
-      this.#log.expire(group, { keyspace: present.keyspace, keys }, (expired) => {
-        this.#isUnderWay = false;
+      this.#isInFlight = true;
+      this.#log.expire(group, { keyspace: currentDescriptor.keyspace, keys }, (expired) => {
+        this.#isInFlight = false;
         done(expired);
       });
       return "later";
     }
-    if (this.#unread === undefined && this.#upcoming.beyondMs <= dueMs) this.readAgain();
+    if (this.#unread === undefined && this.#upcoming.evictedFromMs <= dueMs) this.rescan();
     if (this.#unread !== undefined) {
       this.#readSlice(this.#unread);
       return "more";
@@ -142,10 +142,14 @@ export class LedShard {
     if (nextMs <= dueMs) return "more";
     if (watermarkMs === 0) return nextMs === Number.POSITIVE_INFINITY ? "nothing" : "later";
     // Every row was read and none is due, so the watermark hides nothing.
-    this.#isUnderWay = true;
-    this.#log.watermark(group, { kind: "clear", ms: watermarkMs, version: present.epoch.version }, () => {
-      this.#isUnderWay = false;
-    });
+    this.#isInFlight = true;
+    this.#log.watermark(
+      group,
+      { kind: "clear", ms: watermarkMs, version: currentDescriptor.epoch.version },
+      () => {
+        this.#isInFlight = false;
+      },
+    );
     return "later";
   }
 
@@ -159,9 +163,9 @@ export class LedShard {
       const key = Buffer.from(name, "latin1");
       const isHeld = this.#machine.holds(keyspace, key);
       const expiresMs = isHeld ? indexedExpiryMs(this.#engine, keyspace, key) : undefined;
-      if (expiresMs === undefined) this.#upcoming.forget(name);
+      if (expiresMs === undefined) this.#upcoming.delete(name);
       else if (expiresMs <= nowMs) due.push({ key, expiresMs });
-      else this.#upcoming.note(name, expiresMs);
+      else this.#upcoming.set(name, expiresMs);
     }
     return due;
   }

@@ -4,9 +4,9 @@ import type { GroupView } from "#raft/host";
 import { VirtualClock } from "#runtime";
 import type { Engine } from "#storage";
 import type { ExpireApplied } from "../apply/command.ts";
-import { expiriesRange } from "../store/owned-rows.ts";
+import { ttlIndexRange } from "../store/owned-rows.ts";
 import { allRows } from "../store/ranges.ts";
-import { MachineRig, rigCommand, rigDescriptor } from "../testing/replica-fixture.ts";
+import { ReplicaFixture, testCommand, testDescriptor } from "../testing/replica-fixture.ts";
 import { ExpirySweeper } from "./sweeper.ts";
 
 const leader = { role: "leader" } as GroupView;
@@ -21,7 +21,7 @@ class JumpingClock extends VirtualClock {
 }
 
 /** A shard led by this node, whose proposals are applied after a delay. */
-class Scene extends MachineRig {
+class Scene extends ReplicaFixture {
   readonly time = new JumpingClock(10 ** 12);
   /** Makes proposals fail. */
   closed = false;
@@ -69,7 +69,7 @@ class Scene extends MachineRig {
     const attempt = { sequence: this.#sequence, lowestUnanswered: this.#sequence, deadlineMicros: 2 ** 52 };
     this.one(
       this.time.wallMicros(),
-      rigCommand({ key: steps[0]!.key, attempt, operation: { kind: "program", program } }),
+      testCommand({ key: steps[0]!.key, attempt, operation: { kind: "program", program } }),
     );
   }
 
@@ -80,7 +80,7 @@ class Scene extends MachineRig {
   /** Counts the stored keys and the TTL index entries. */
   get left(): readonly [keys: number, ttls: number] {
     const { keys } = this.machine.approximateSize();
-    return [keys, [...allRows(this.engine, expiriesRange(rigDescriptor))].length];
+    return [keys, [...allRows(this.engine, ttlIndexRange(testDescriptor))].length];
   }
 }
 
@@ -97,7 +97,7 @@ it("a key is deleted within a second after its TTL ends, and not before", () => 
 
 it("a shard without a TTL is checked once, and no timer runs for it", () => {
   const s = new Scene();
-  s.one(1, rigCommand({ attempt: { sequence: 999 } }));
+  s.one(1, testCommand({ attempt: { sequence: 999 } }));
   s.time.advance(10_000);
   expect([s.scans, s.time.pending]).toEqual([1, 0]);
   s.put("k", 100);
@@ -112,7 +112,7 @@ it("a touch postpones deletion, and the index entry left by a blind put is delet
   s.time.step(s.time.nowMs() + 10_000);
   while (s.commands.length === 0) s.time.step();
   s.run({ kind: "touch", key: Buffer.from("k"), ttlMs: 5_000 });
-  s.one(2, rigCommand({ key: Buffer.from("l"), attempt: { sequence: 999, deadlineMicros: 2 ** 52 } }));
+  s.one(2, testCommand({ key: Buffer.from("l"), attempt: { sequence: 999, deadlineMicros: 2 ** 52 } }));
   s.time.advance(2_000);
   expect([s.left, s.sweeper.expired]).toEqual([[2, 1], 0]);
   s.time.advance(5_000);

@@ -3,17 +3,17 @@ import type { GroupView } from "#raft/host";
 import type { Cancel, Clock } from "#runtime";
 import type { Engine } from "#storage";
 import type { ShardObserver, ShardStateMachine } from "../apply/state-machine.ts";
-import { type ExpiryLog, LedShard } from "./led-shard.ts";
+import { type ExpiryLog, ShardExpiry } from "./led-shard.ts";
 
 /** The polling period. It bounds how late a deletion starts, and how long a clock jump goes unnoticed. */
-const lookEveryMs = 250;
+const pollEveryMs = 250;
 /** Length of one work slice (R13). Three times as much idle time follows, so expiry uses a quarter of the thread. */
 const sliceMs = 2;
-const restsPerWork = 3;
+const idleRatio = 3;
 /** The wall clock has jumped if it gains this much on the monotonic clock between two readings. */
 const jumpMs = 500;
 /** The time that placement needs to decide whether a clock that jumped is correct (R25). */
-const doubtMs = 3_000;
+const jumpIgnoredMs = 3_000;
 
 /**
  * Proposes the deletion of expired keys for all shards that this node leads (R26). It uses one timer, and none while no
@@ -23,14 +23,14 @@ export class ExpirySweeper implements ShardObserver {
   readonly #engine: Pick<Engine, "get" | "scan">;
   readonly #clock: Clock;
   readonly #log: ExpiryLog;
-  readonly #led: Map<GroupId, LedShard> = new Map();
+  readonly #led: Map<GroupId, ShardExpiry> = new Map();
   /** The shards that may have a TTL, in round-robin order. */
-  readonly #active: Set<LedShard> = new Set();
+  readonly #active: Set<ShardExpiry> = new Set();
   #timer: { readonly atMs: number; readonly cancel: Cancel } | undefined;
   #closed = false;
   /** The wall clock minus the monotonic clock at the last reading. */
   #aheadMs: number | undefined;
-  #doubtedUntilMs = 0;
+  #ignoreJumpUntilMs = 0;
   /** The size of the forward jump that is being ignored. */
   #ignoredMs = 0;
   #expired = 0;
@@ -55,7 +55,7 @@ export class ExpirySweeper implements ShardObserver {
     this.closed(machine);
     if (role !== "leader") return;
     // The last entry is the new leader's own no-op.
-    const shard = new LedShard(machine, this.#engine, this.#log, applied < lastIndex - 1);
+    const shard = new ShardExpiry(machine, this.#engine, this.#log, applied < lastIndex - 1);
     this.#led.set(machine.group, shard);
     this.#activate(shard);
   }
@@ -74,10 +74,10 @@ export class ExpirySweeper implements ShardObserver {
     this.#activate(shard);
   }
 
-  keysCame(group: GroupId): void {
+  keysMerged(group: GroupId): void {
     const shard = this.#led.get(group);
     if (shard === undefined) return;
-    shard.readAgain();
+    shard.rescan();
     this.#activate(shard);
   }
 
@@ -102,25 +102,25 @@ export class ExpirySweeper implements ShardObserver {
     else shard.raise(this.#trustedWallMs(), done);
   }
 
-  #activate(shard: LedShard): void {
+  #activate(shard: ShardExpiry): void {
     if (this.#active.has(shard)) return;
     this.#active.add(shard);
-    this.#workIn(0);
+    this.#schedule(0);
   }
 
-  #workIn(delayMs: number): void {
+  #schedule(delayMs: number): void {
     const atMs = this.#clock.nowMs() + delayMs;
     if (this.#closed || (this.#timer !== undefined && this.#timer.atMs <= atMs)) return;
     this.#timer?.cancel();
-    this.#timer = { atMs, cancel: this.#clock.after(delayMs, () => this.#look()) };
+    this.#timer = { atMs, cancel: this.#clock.after(delayMs, () => this.#poll()) };
   }
 
-  #look(): void {
+  #poll(): void {
     this.#timer = undefined;
     const startMs = this.#clock.nowMs();
     const isMoreLeft = this.#work(startMs, this.#trustedWallMs());
     const tookMs = this.#clock.nowMs() - startMs;
-    if (this.#active.size > 0) this.#workIn(isMoreLeft ? Math.max(1, tookMs * restsPerWork) : lookEveryMs);
+    if (this.#active.size > 0) this.#schedule(isMoreLeft ? Math.max(1, tookMs * idleRatio) : pollEveryMs);
   }
 
   /** Works for one slice. @returns whether more work is due now */
@@ -129,7 +129,7 @@ export class ExpirySweeper implements ShardObserver {
     for (const shard of this.#active) shard.coverLag(wallMs);
     let isMoreLeft = false;
     for (const shard of [...this.#active]) {
-      const left = shard.work(wallMs, (expired) => this.#decided(expired));
+      const left = shard.work(wallMs, (expired) => this.#onExpired(expired));
       this.#active.delete(shard);
       if (left !== "nothing") this.#active.add(shard);
       isMoreLeft ||= left === "more";
@@ -138,11 +138,11 @@ export class ExpirySweeper implements ShardObserver {
     return isMoreLeft;
   }
 
-  #decided(expired: number | undefined): void {
+  #onExpired(expired: number | undefined): void {
     // A failed proposal is retried at the next poll.
     if (expired === undefined) return;
     this.#expired += expired;
-    this.#workIn(0);
+    this.#schedule(0);
   }
 
   /**
@@ -153,8 +153,8 @@ export class ExpirySweeper implements ShardObserver {
     const wallMs = Math.floor(this.#clock.wallMicros() / 1000);
     const jumpedMs = wallMs - nowMs - (this.#aheadMs ?? wallMs - nowMs);
     this.#aheadMs = wallMs - nowMs;
-    if (nowMs >= this.#doubtedUntilMs) this.#ignoredMs = 0;
-    if (jumpedMs > jumpMs) this.#doubtedUntilMs = nowMs + doubtMs;
+    if (nowMs >= this.#ignoreJumpUntilMs) this.#ignoredMs = 0;
+    if (jumpedMs > jumpMs) this.#ignoreJumpUntilMs = nowMs + jumpIgnoredMs;
     if (Math.abs(jumpedMs) > jumpMs) this.#ignoredMs = Math.max(0, this.#ignoredMs + Math.round(jumpedMs));
     return wallMs - this.#ignoredMs;
   }

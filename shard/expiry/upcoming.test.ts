@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { Upcoming } from "./upcoming.ts";
+import { UpcomingExpiries } from "./upcoming.ts";
 
 const key = fc.constantFrom(..."abcdefghij");
 const time = fc.integer({ min: 1, max: 30 });
@@ -14,20 +14,20 @@ it("a due key is either returned or covered by a rescan of the index", () => {
   fc.assert(
     fc.property(fc.array(change, { maxLength: 60 }), (changes) => {
       // Space for four keys.
-      const upcoming = new Upcoming(4 * 65);
+      const upcoming = new UpcomingExpiries(4 * 65);
       const rows = new Map<string, number>();
       for (const { kind, key, time } of changes) {
         if (kind === "set") rows.set(key, time);
-        if (kind === "set") upcoming.note(key, time);
+        if (kind === "set") upcoming.set(key, time);
         if (kind === "drop") rows.delete(key);
-        if (kind === "drop") upcoming.forget(key);
+        if (kind === "drop") upcoming.delete(key);
         if (kind === "read") {
-          upcoming.beginAnew();
-          for (const [name, expiresMs] of rows) upcoming.note(name, expiresMs);
+          upcoming.startRescan();
+          for (const [name, expiresMs] of rows) upcoming.set(name, expiresMs);
         }
         const due = upcoming.due(time, 100);
         const missing = [...rows].filter(([name, expiresMs]) => expiresMs <= time && !due.includes(name));
-        for (const [, expiresMs] of missing) expect(upcoming.beyondMs).toBeLessThanOrEqual(expiresMs);
+        for (const [, expiresMs] of missing) expect(upcoming.evictedFromMs).toBeLessThanOrEqual(expiresMs);
         for (const name of due) expect(rows.get(name)).toBeLessThanOrEqual(time);
         expect(due.length).toBeLessThanOrEqual(4);
         expect(upcoming.nextMs).toBeLessThanOrEqual(Math.min(...rows.values()));
@@ -37,14 +37,14 @@ it("a due key is either returned or covered by a rescan of the index", () => {
 });
 
 it("the next expiry is exact once the due keys are removed", () => {
-  const upcoming = new Upcoming();
-  upcoming.note("a", 5);
-  upcoming.note("b", 9);
+  const upcoming = new UpcomingExpiries();
+  upcoming.set("a", 5);
+  upcoming.set("b", 9);
   expect(upcoming.due(5, 10)).toEqual(["a"]);
-  upcoming.forget("a");
+  upcoming.delete("a");
   upcoming.due(5, 10);
   expect(upcoming.nextMs).toBe(9);
-  upcoming.forget("b");
+  upcoming.delete("b");
   upcoming.due(9, 10);
   expect(upcoming.nextMs).toBe(Number.POSITIVE_INFINITY);
 });

@@ -7,13 +7,13 @@ const entryBytes = 64;
  * A bounded cache of a shard's earliest expiries. For evicted keys it keeps only the earliest time, at which the TTL
  * index must be read again. Times are wall clock in ms since 1970.
  */
-export class Upcoming {
+export class UpcomingExpiries {
   /** Keys are latin1 strings, which retain no larger buffer. */
-  readonly #known: Map<string, number> = new Map();
+  readonly #cached: Map<string, number> = new Map();
   readonly #bytesMax: number;
   #bytes = 0;
   #earliestMs = Number.POSITIVE_INFINITY;
-  #beyondMs = Number.POSITIVE_INFINITY;
+  #evictedFromMs = Number.POSITIVE_INFINITY;
 
   constructor(max: number = bytesMax) {
     this.#bytesMax = max;
@@ -21,30 +21,30 @@ export class Upcoming {
 
   /** Nothing expires before this. */
   get nextMs(): number {
-    return Math.min(this.#earliestMs, this.#beyondMs);
+    return Math.min(this.#earliestMs, this.#evictedFromMs);
   }
 
   /** From this time on, keys that are not cached may expire. */
-  get beyondMs(): number {
-    return this.#beyondMs;
+  get evictedFromMs(): number {
+    return this.#evictedFromMs;
   }
 
   /** Call before reading the whole TTL index into `set`. */
-  beginAnew(): void {
-    this.#beyondMs = Number.POSITIVE_INFINITY;
+  startRescan(): void {
+    this.#evictedFromMs = Number.POSITIVE_INFINITY;
   }
 
-  note(key: string, expiresMs: number): void {
-    this.forget(key);
-    if (expiresMs >= this.#beyondMs) return;
-    this.#known.set(key, expiresMs);
+  set(key: string, expiresMs: number): void {
+    this.delete(key);
+    if (expiresMs >= this.#evictedFromMs) return;
+    this.#cached.set(key, expiresMs);
     this.#bytes += key.length + entryBytes;
     this.#earliestMs = Math.min(this.#earliestMs, expiresMs);
-    if (this.#bytes > this.#bytesMax) this.#letGo();
+    if (this.#bytes > this.#bytesMax) this.#evict();
   }
 
-  forget(key: string): void {
-    if (this.#known.delete(key)) this.#bytes -= key.length + entryBytes;
+  delete(key: string): void {
+    if (this.#cached.delete(key)) this.#bytes -= key.length + entryBytes;
   }
 
   /** Returns up to `limit` cached keys that expire by `nowMs`. */
@@ -52,7 +52,7 @@ export class Upcoming {
     if (this.#earliestMs > nowMs) return [];
     const due: string[] = [];
     let earliestMs = Number.POSITIVE_INFINITY;
-    for (const [key, expiresMs] of this.#known) {
+    for (const [key, expiresMs] of this.#cached) {
       if (expiresMs <= nowMs && due.push(key) === limit) return due;
       earliestMs = Math.min(earliestMs, expiresMs);
     }
@@ -61,11 +61,11 @@ export class Upcoming {
   }
 
   /** Evicts the later half. */
-  #letGo(): void {
-    const byTime = [...this.#known].sort(([, a], [, b]) => a - b);
+  #evict(): void {
+    const byTime = [...this.#cached].sort(([, a], [, b]) => a - b);
     for (const [key, expiresMs] of byTime.slice(byTime.length >> 1)) {
-      this.#beyondMs = Math.min(this.#beyondMs, expiresMs);
-      this.forget(key);
+      this.#evictedFromMs = Math.min(this.#evictedFromMs, expiresMs);
+      this.delete(key);
     }
   }
 }

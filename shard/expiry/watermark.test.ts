@@ -27,8 +27,8 @@ import type { LogCommand } from "../apply/command.ts";
 import { logCommands } from "../apply/command-table.ts";
 import type { MergeOutcome, SplitOutcome } from "../service/proposer.ts";
 import { testKeyspace } from "../testing/cluster.ts";
-import { Scene } from "../testing/cluster-fixture.ts";
-import { MachineRig, rigCommand, rigDescriptor } from "../testing/replica-fixture.ts";
+import { ClusterFixture } from "../testing/cluster-fixture.ts";
+import { ReplicaFixture, testCommand, testDescriptor } from "../testing/replica-fixture.ts";
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 const text = (key: Uint8Array): string => Buffer.from(key).toString();
@@ -43,7 +43,7 @@ const putFor = (key: string, ttlMs: number): Step => ({
 function programOf(steps: readonly Step[], sequence: number, version: number): KvCommand {
   const program = encodeProgram({ guards: [], steps, otherwise: [] }, (key) => key);
   const attempt = { sequence, deadlineMicros: 2 ** 52 };
-  return rigCommand({ key: steps[0]!.key, version, attempt, operation: { kind: "program", program } });
+  return testCommand({ key: steps[0]!.key, version, attempt, operation: { kind: "program", program } });
 }
 
 function resultsOf({ result }: Pick<WriteResponse, "result">): unknown {
@@ -70,7 +70,7 @@ function stalledFor(stallMs: number, zeroMicros: () => number): readonly LogComm
 }
 
 /** Shard 1 on nodes 1 to 3, led by node 1. All its keys but `stays` expire at `expiresMs`. */
-class Backlog extends Scene {
+class Backlog extends ClusterFixture {
   readonly expiresMs: number;
 
   constructor(clusterVersion = supportedClusterVersion) {
@@ -133,13 +133,13 @@ class Backlog extends Scene {
       strict: false,
       keysOnly: true,
     };
-    const { result } = this.await<ScanResponse>((done) => this.cluster.node(node).doors.scan(request, done));
+    const { result } = this.await<ScanResponse>((done) => this.cluster.node(node).caller.scan(request, done));
     return result.kind === "page" ? result.rows.map(({ key }) => text(key)) : result.kind;
   }
 
   backUp(node: NodeId): readonly string[] {
     const ask = (method: number, body: Uint8Array): Uint8Array =>
-      this.await((done) => this.cluster.node(node).doors.ask(method, body, done));
+      this.await((done) => this.cluster.node(node).caller.call(method, body, done));
     const request = new ByteWriter();
     appendReadRequest(request, { ...this.#terms(1, "linearizable"), key: Uint8Array.of(0) });
     const opened = ask(viewMethods.open, request.take());
@@ -201,7 +201,7 @@ describe("R26: while deletion lags", () => {
           done,
         ),
       );
-    const { doors } = s.cluster.node(1);
+    const { caller: doors } = s.cluster.node(1);
     const { upTo } = changes() as { upTo: number };
     s.pass(1_000);
     const ifAbsent = { ...putFor("lock", 60_000), condition: { noneMatch: "any" } } as Step;
@@ -282,28 +282,35 @@ describe("R26: if the sweeper's timer does not run", () => {
 describe("R26: the watermark", () => {
   const raise = (ms: number): Uint8Array => encodeWatermark({ kind: "raise", ms });
   const clear = (ms: number, version: number): Uint8Array => encodeWatermark({ kind: "clear", ms, version });
-  const { version } = rigDescriptor.epoch;
+  const { version } = testDescriptor.epoch;
 
   it("is lowered neither by a slower clock, nor by a clear that a raise or a merge has overtaken", () => {
-    const rig = new MachineRig();
-    rig.apply(1, raise(5_000), raise(6_000), raise(4_000), clear(5_000, version), clear(6_000, version - 1));
-    expect(rig.reload().watermarkMs).toBe(6_000);
-    rig.apply(2, clear(6_000, version));
-    expect(rig.reload().watermarkMs).toBe(0);
+    const replica = new ReplicaFixture();
+    replica.apply(
+      1,
+      raise(5_000),
+      raise(6_000),
+      raise(4_000),
+      clear(5_000, version),
+      clear(6_000, version - 1),
+    );
+    expect(replica.reload().watermarkMs).toBe(6_000);
+    replica.apply(2, clear(6_000, version));
+    expect(replica.reload().watermarkMs).toBe(0);
   });
 
   it("does not hide a key that a leader with a slower clock writes later", () => {
-    const rig = new MachineRig();
-    rig.apply(5_400_000, raise(5_400));
-    rig.one(5_000_000, programOf([putFor("k", 100)], 1, version));
-    const result = rig.one(5_000_000, programOf([{ kind: "get", key: bytes("k") }], 2, version))!;
+    const replica = new ReplicaFixture();
+    replica.apply(5_400_000, raise(5_400));
+    replica.one(5_000_000, programOf([putFor("k", 100)], 1, version));
+    const result = replica.one(5_000_000, programOf([{ kind: "get", key: bytes("k") }], 2, version))!;
     expect(resultsOf({ result })).toMatchObject([{ kind: "found", stored: { expiresMs: 5_501 } }]);
   });
 
   it("of a merged shard is the higher of the two", () => {
-    const [target, source] = [new MachineRig(), new MachineRig({ ...rigDescriptor, id: 8 })];
+    const [target, source] = [new ReplicaFixture(), new ReplicaFixture({ ...testDescriptor, id: 8 })];
     source.apply(1, raise(6_000));
-    target.machine.takeOver(source.machine, rigDescriptor, target.engine.batch());
+    target.machine.absorb(source.machine, testDescriptor, target.engine.batch());
     expect(target.machine.watermarkMs).toBe(6_000);
   });
 });

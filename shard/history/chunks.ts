@@ -4,11 +4,11 @@ import {
   bytesBeforeChunk,
   changesOfChunk,
   chunkRow,
+  chunkStartOf,
   encodeChunk,
   extendChunk,
-  fromOfChunk,
   historyRange,
-  type Noted,
+  type LoggedChange,
   revisionOf,
 } from "../store/change-log.ts";
 import { allRows } from "../store/ranges.ts";
@@ -27,7 +27,7 @@ const sliceRows = 256;
 const sliceBytes = 2 ** 20;
 
 /** A chunk's starting revision, and the bytes of all earlier chunks. */
-interface Place {
+interface ChunkStart {
   readonly from: number;
   readonly bytesBefore: number;
 }
@@ -45,11 +45,11 @@ export class Chunks {
   /** The starting revisions of the newest chunks, without gaps. */
   #recent: number[] = [];
   /** The oldest chunks scanned so far, and the value of `#bytes` at the last scan. */
-  #oldest: Place[] = [];
-  #bytesLooked = 0;
+  #oldest: ChunkStart[] = [];
+  #bytesAtLastScan = 0;
   /** The starting revisions of the newest chunk, the last scanned one and the last deleted one. */
   #newest = 0;
-  #looked = 0;
+  #scanned = 0;
   #cleared = 0;
 
   constructor(group: GroupId, engine: Engine) {
@@ -67,20 +67,20 @@ export class Chunks {
     const last = chunk === undefined ? undefined : [...changesOfChunk(chunk)].at(-1);
     this.#last = last?.revision ?? 0;
     this.#bytes = chunk === undefined ? 0 : bytesBeforeChunk(chunk) + chunk.length;
-    this.#newest = row === undefined ? 0 : fromOfChunk(row);
+    this.#newest = row === undefined ? 0 : chunkStartOf(row);
     this.#open = undefined;
     this.#recent = [];
     this.#oldest = [];
-    this.#bytesLooked = this.#bytes;
-    this.#looked = 0;
+    this.#bytesAtLastScan = this.#bytes;
+    this.#scanned = 0;
     this.#cleared = 0;
   }
 
   /** @param since - the start of the history; no change is missing between it and `changes` */
-  add(changes: readonly Noted[], since: number, tx: OverlayBatch): void {
+  add(changes: readonly LoggedChange[], since: number, tx: OverlayBatch): void {
     let [from, bytes] = [0, 0];
     for (let at = 0; at < changes.length; at++) {
-      const change = changes[at] as Noted;
+      const change = changes[at] as LoggedChange;
       if (change.kind === "put") bytes += change.value.length;
       if (bytes < chunkBytes && at < changes.length - 1) continue;
       const isAll = from === 0 && at === changes.length - 1;
@@ -90,16 +90,16 @@ export class Chunks {
     }
   }
 
-  #write(changes: readonly Noted[], since: number, tx: OverlayBatch): void {
+  #write(changes: readonly LoggedChange[], since: number, tx: OverlayBatch): void {
     const open = this.#open;
-    const row = open?.row ?? this.#begin(Math.max(this.#last, since));
+    const row = open?.row ?? this.#startChunk(Math.max(this.#last, since));
     const chunk = open === undefined ? encodeChunk(this.#bytes, changes) : extendChunk(open.chunk, changes);
     tx.put("history", row, chunk);
     this.#bytes += chunk.length - (open?.chunk.length ?? 0);
     this.#open = chunk.length < openBytes ? { row, chunk } : undefined;
   }
 
-  #begin(from: number): Uint8Array {
+  #startChunk(from: number): Uint8Array {
     this.#newest = from;
     this.#recent.push(from);
     if (this.#recent.length > recentMax) this.#recent.splice(0, recentMax / 2);
@@ -124,33 +124,33 @@ export class Chunks {
     this.#clear(() => true, tx);
   }
 
-  #clear(mayGo: (old: Place, next: Place | undefined) => boolean, tx: OverlayBatch): void {
-    if (this.#oldest.length < 2 && this.#looked < this.#newest) this.#look();
-    let gone = 0;
+  #clear(mayDelete: (old: ChunkStart, next: ChunkStart | undefined) => boolean, tx: OverlayBatch): void {
+    if (this.#oldest.length < 2 && this.#scanned < this.#newest) this.#scanOldest();
+    let deleted = 0;
     for (const old of this.#oldest) {
-      if (!mayGo(old, this.#oldest[gone + 1])) break;
+      if (!mayDelete(old, this.#oldest[deleted + 1])) break;
       tx.delete("history", chunkRow(this.#group, old.from));
       this.#cleared = old.from;
-      gone += 1;
+      deleted += 1;
     }
-    if (gone > 0) this.#oldest.splice(0, gone);
+    if (deleted > 0) this.#oldest.splice(0, deleted);
   }
 
   /** Chunks written in this turn are not visible yet, and are not needed. */
-  #look(): void {
-    const rest = { ...historyRange(this.#group), start: chunkRow(this.#group, this.#looked + 1) };
-    const maxBytes = sliceBytes + 2 * (this.#bytes - this.#bytesLooked);
-    this.#bytesLooked = this.#bytes;
+  #scanOldest(): void {
+    const rest = { ...historyRange(this.#group), start: chunkRow(this.#group, this.#scanned + 1) };
+    const maxBytes = sliceBytes + 2 * (this.#bytes - this.#bytesAtLastScan);
+    this.#bytesAtLastScan = this.#bytes;
     const { rows } = this.#engine.scan(rest, { limit: sliceRows, maxBytes });
     for (let i = 0; i < rows.length; i += 2) {
       const [row, chunk] = [rows[i] as Uint8Array, rows[i + 1] as Uint8Array];
-      this.#looked = fromOfChunk(row);
-      this.#oldest.push({ from: this.#looked, bytesBefore: bytesBeforeChunk(chunk) });
+      this.#scanned = chunkStartOf(row);
+      this.#oldest.push({ from: this.#scanned, bytesBefore: bytesBeforeChunk(chunk) });
     }
   }
 
   /** Yields, in order, the chunks that hold changes after `revision`. Call only between turns. */
-  *behind(revision: number): Generator<{ readonly from: number; readonly chunk: Uint8Array }> {
+  *after(revision: number): Generator<{ readonly from: number; readonly chunk: Uint8Array }> {
     if (revision >= this.#last) return;
     const first = this.#recent.findLastIndex((from) => from <= revision);
     if (first < 0) {
@@ -158,7 +158,7 @@ export class Chunks {
       const before = { ...range, end: chunkRow(this.#group, revision + 1) };
       const [start = range.start] = this.#engine.scan(before, { limit: 1, reverse: true }).rows;
       for (const [row, chunk] of allRows(this.#engine, { ...range, start }))
-        yield { from: fromOfChunk(row), chunk };
+        yield { from: chunkStartOf(row), chunk };
       return;
     }
     for (const from of this.#recent.slice(first)) {

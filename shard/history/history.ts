@@ -1,17 +1,17 @@
 import type { GroupId, KeepHistory, ShardDescriptor } from "#proto";
 import type { Engine, OverlayBatch } from "#storage";
-import type { Noted } from "../store/change-log.ts";
+import type { LoggedChange } from "../store/change-log.ts";
 import type { RowWriter } from "../store/state-rows.ts";
 import { Chunks } from "./chunks.ts";
 import {
-  childTerms,
-  joinedTerms,
+  childRetention,
+  extended,
   type KeyRange,
-  keptOn,
-  loadTerms,
-  putTerms,
-  respanned,
-  type Terms,
+  loadRetention,
+  mergedRetention,
+  putRetention,
+  type Retention,
+  withRange,
 } from "./retention.ts";
 
 /**
@@ -22,10 +22,10 @@ export class History {
   readonly #group: GroupId;
   readonly #engine: Engine;
   readonly chunks: Chunks;
-  #terms: Terms | undefined;
-  #isKept = false;
-  #noted: Noted[] = [];
-  #hasNews = false;
+  #retention: Retention | undefined;
+  #isRecording = false;
+  #pending: LoggedChange[] = [];
+  #hasUpdates = false;
 
   constructor(group: GroupId, engine: Engine) {
     this.#group = group;
@@ -34,32 +34,34 @@ export class History {
   }
 
   /** The replicated retention state, which may have lapsed. */
-  get terms(): Terms | undefined {
-    return this.#terms;
+  get terms(): Retention | undefined {
+    return this.#retention;
   }
 
   /** Whether retention has lapsed while chunks remain. */
-  isLeft(nowMicros: number): boolean {
-    return this.#terms !== undefined && this.#termsAt(nowMicros) === undefined && !this.chunks.isEmpty;
+  hasLapsedChunks(nowMicros: number): boolean {
+    return (
+      this.#retention !== undefined && this.#retentionAt(nowMicros) === undefined && !this.chunks.isEmpty
+    );
   }
 
   /** Records a put. `row` and `value` are the key and value of the stored row. */
   put(row: Uint8Array, value: Uint8Array): void {
-    if (this.#isKept) this.#noted.push({ kind: "put", row, value });
+    if (this.#isRecording) this.#pending.push({ kind: "put", row, value });
   }
 
   /** Records the removal of an existing key. */
-  gone(kind: "delete" | "expire", row: Uint8Array, revision: number): void {
-    if (this.#isKept) this.#noted.push({ kind, row, revision });
+  recordRemoval(kind: "delete" | "expire", row: Uint8Array, revision: number): void {
+    if (this.#isRecording) this.#pending.push({ kind, row, revision });
   }
 
   // Replicated state
 
   /** Starts or extends retention. */
-  keep(how: KeepHistory, range: KeyRange, clockMicros: number, tx: RowWriter): void {
-    const before = this.#termsAt(clockMicros);
-    if (before === undefined) this.#noted = [];
-    this.#become(keptOn(before, how, range, clockMicros), tx);
+  keep(limits: KeepHistory, range: KeyRange, clockMicros: number, tx: RowWriter): void {
+    const before = this.#retentionAt(clockMicros);
+    if (before === undefined) this.#pending = [];
+    this.#setRetention(extended(before, limits, range, clockMicros), tx);
   }
 
   /** Narrows the history to `parent`. @returns a function that writes a child's initial retention state */
@@ -68,69 +70,72 @@ export class History {
     clockMicros: number,
     tx: RowWriter,
   ): (child: ShardDescriptor, tx: RowWriter) => void {
-    const terms = this.#termsAt(clockMicros);
-    if (terms === undefined) return () => {};
-    this.#become(respanned(terms, parent, clockMicros), tx);
-    return (child, rows) => putTerms(rows, child.id, childTerms(terms, this.#group, child, clockMicros));
+    const retention = this.#retentionAt(clockMicros);
+    if (retention === undefined) return () => {};
+    this.#setRetention(withRange(retention, parent, clockMicros), tx);
+    return (child, rows) =>
+      putRetention(rows, child.id, childRetention(retention, this.#group, child, clockMicros));
   }
 
   /** Merges `source`, whose last change is at or before `last`. */
-  join(source: History, last: number, merged: KeyRange, clockMicros: number, tx: RowWriter): void {
-    const before = this.#termsAt(clockMicros);
-    const other = { group: source.#group, terms: source.#termsAt(last), last };
-    const terms = joinedTerms(before, other, merged, clockMicros);
-    if (before === undefined) this.#noted = [];
-    if (terms !== undefined) this.#become(terms, tx);
+  merge(source: History, last: number, merged: KeyRange, clockMicros: number, tx: RowWriter): void {
+    const before = this.#retentionAt(clockMicros);
+    const other = { group: source.#group, retention: source.#retentionAt(last), last };
+    const retention = mergedRetention(before, other, merged, clockMicros);
+    if (before === undefined) this.#pending = [];
+    if (retention !== undefined) this.#setRetention(retention, tx);
   }
 
-  #termsAt(clockMicros: number): Terms | undefined {
-    return this.#terms !== undefined && clockMicros <= this.#terms.untilMicros ? this.#terms : undefined;
+  #retentionAt(clockMicros: number): Retention | undefined {
+    return this.#retention !== undefined && clockMicros <= this.#retention.untilMicros
+      ? this.#retention
+      : undefined;
   }
 
-  #become(terms: Terms, tx: RowWriter): void {
-    putTerms(tx, this.#group, terms);
-    this.#terms = terms;
-    this.#isKept = true;
-    this.#hasNews = true;
+  #setRetention(retention: Retention, tx: RowWriter): void {
+    putRetention(tx, this.#group, retention);
+    this.#retention = retention;
+    this.#isRecording = true;
+    this.#hasUpdates = true;
   }
 
   // Local state
 
   checkpoint(clockMicros: number, tx: OverlayBatch): void {
-    if (this.#terms === undefined) return;
-    const terms = this.#termsAt(clockMicros);
-    if (terms === undefined) {
-      this.#isKept = false;
-      this.#noted = [];
+    if (this.#retention === undefined) return;
+    const retention = this.#retentionAt(clockMicros);
+    if (retention === undefined) {
+      this.#isRecording = false;
+      this.#pending = [];
       this.chunks.clear(tx);
       return;
     }
-    if (this.#noted.length > 0) {
-      this.chunks.add(this.#noted, terms.spans[0]?.from ?? 0, tx);
-      this.#noted = [];
-      this.#hasNews = true;
+    if (this.#pending.length > 0) {
+      this.chunks.add(this.#pending, retention.spans[0]?.from ?? 0, tx);
+      this.#pending = [];
+      this.#hasUpdates = true;
     }
-    this.chunks.trim(clockMicros - terms.keepMicros, terms.keepBytes, tx);
+    this.chunks.trim(clockMicros - retention.keepMicros, retention.keepBytes, tx);
   }
 
   /** Wakes watchers although no key has changed. */
-  callAttention(): void {
-    this.#hasNews = true;
+  wakeWatchers(): void {
+    this.#hasUpdates = true;
   }
 
   /** Whether watchers have something new since the last call. */
-  takeNews(): boolean {
-    const had = this.#hasNews;
-    this.#hasNews = false;
+  takeUpdates(): boolean {
+    const had = this.#hasUpdates;
+    this.#hasUpdates = false;
     return had;
   }
 
   /** @throws ProtocolError */
   load(clockMicros: number): void {
-    this.#terms = loadTerms(this.#engine, this.#group);
-    this.#noted = [];
-    this.#isKept = this.#termsAt(clockMicros) !== undefined;
-    this.#hasNews = true;
-    if (this.#terms !== undefined) this.chunks.load();
+    this.#retention = loadRetention(this.#engine, this.#group);
+    this.#pending = [];
+    this.#isRecording = this.#retentionAt(clockMicros) !== undefined;
+    this.#hasUpdates = true;
+    if (this.#retention !== undefined) this.chunks.load();
   }
 }

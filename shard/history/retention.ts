@@ -14,14 +14,14 @@ export interface Span extends KeyRange {
 }
 
 /** A shard that was merged into this one. A watcher that has all its changes, up to `last`, continues after `at`. */
-export interface Joined {
+export interface MergedSource {
   readonly group: GroupId;
   readonly last: number;
   readonly at: number;
 }
 
 /** The replicated state of a shard's history (R38). Times and revisions are in µs of the shard's clock. */
-export interface Terms {
+export interface Retention {
   /** Retention lapses when the clock passes this time. */
   readonly untilMicros: number;
   readonly keepMicros: number;
@@ -30,7 +30,7 @@ export interface Terms {
   readonly spans: readonly Span[];
   /** The parent shard, which has the history up to the split at `at`. */
   readonly origin?: { readonly group: GroupId; readonly at: number };
-  readonly joined: readonly Joined[];
+  readonly joined: readonly MergedSource[];
 }
 
 /** The longest time that a long poll waits. */
@@ -44,19 +44,23 @@ const joinedMax = 64;
  * Whether retention must be started or extended. A position that is returned now, or after a long poll, must stay valid
  * for the whole retention time.
  */
-export function isKeepingDue(terms: Terms | undefined, wanted: KeepHistory, nowMicros: number): boolean {
-  if (terms === undefined) return true;
-  const isOther = terms.keepMicros !== 1000 * wanted.keepMs || terms.keepBytes !== wanted.keepBytes;
-  return isOther || terms.untilMicros < nowMicros + terms.keepMicros + 1000 * waitMsMax;
+export function isExtensionDue(
+  retention: Retention | undefined,
+  wanted: KeepHistory,
+  nowMicros: number,
+): boolean {
+  if (retention === undefined) return true;
+  const isOther = retention.keepMicros !== 1000 * wanted.keepMs || retention.keepBytes !== wanted.keepBytes;
+  return isOther || retention.untilMicros < nowMicros + retention.keepMicros + 1000 * waitMsMax;
 }
 
 /** Starts or extends retention. @param before - undefined if nothing is retained */
-export function keptOn(
-  before: Terms | undefined,
+export function extended(
+  before: Retention | undefined,
   { keepMs, keepBytes }: KeepHistory,
   { start, end }: KeyRange,
   clockMicros: number,
-): Terms {
+): Retention {
   const keepMicros = 1000 * keepMs;
   const times = { untilMicros: clockMicros + 2 * keepMicros + spareMicros, keepMicros, keepBytes };
   if (before === undefined) return { ...times, spans: [{ from: clockMicros, start, end }], joined: [] };
@@ -64,42 +68,45 @@ export function keptOn(
 }
 
 /** Records that the shard has a new range after `clockMicros`. */
-export function respanned(terms: Terms, { start, end }: KeyRange, clockMicros: number): Terms {
-  return pruned({ ...terms, spans: [...terms.spans, { from: clockMicros, start, end }] }, clockMicros);
+export function withRange(retention: Retention, { start, end }: KeyRange, clockMicros: number): Retention {
+  return pruned(
+    { ...retention, spans: [...retention.spans, { from: clockMicros, start, end }] },
+    clockMicros,
+  );
 }
 
 /** The state of a split's child, whose history continues its parent's. */
-export function childTerms(
-  { untilMicros, keepMicros, keepBytes }: Terms,
+export function childRetention(
+  { untilMicros, keepMicros, keepBytes }: Retention,
   parent: GroupId,
   { start, end }: KeyRange,
   clockMicros: number,
-): Terms {
+): Retention {
   const spans = [{ from: clockMicros, start, end }];
   const origin = { group: parent, at: clockMicros };
   return { untilMicros, keepMicros, keepBytes, spans, origin, joined: [] };
 }
 
 /** The state after a merge at `clockMicros`. The changes of `source` end at `last`. */
-export function joinedTerms(
-  target: Terms | undefined,
-  source: { readonly group: GroupId; readonly terms: Terms | undefined; readonly last: number },
+export function mergedRetention(
+  target: Retention | undefined,
+  source: { readonly group: GroupId; readonly retention: Retention | undefined; readonly last: number },
   range: KeyRange,
   clockMicros: number,
-): Terms | undefined {
-  const { group, terms, last } = source;
-  if (terms === undefined) return target && respanned(target, range, clockMicros);
-  const { untilMicros, keepMicros, keepBytes } = terms;
+): Retention | undefined {
+  const { group, retention, last } = source;
+  if (retention === undefined) return target && withRange(target, range, clockMicros);
+  const { untilMicros, keepMicros, keepBytes } = retention;
   const known = target ?? { untilMicros, keepMicros, keepBytes, spans: [], joined: [] };
   const joined = [...known.joined, { group, last, at: clockMicros }];
   const longest = Math.max(known.untilMicros, untilMicros);
-  return respanned({ ...known, untilMicros: longest, joined }, range, clockMicros);
+  return withRange({ ...known, untilMicros: longest, joined }, range, clockMicros);
 }
 
 /** Drops what no valid position can refer to. */
-function pruned(terms: Terms, clockMicros: number): Terms {
-  const oldest = clockMicros - terms.keepMicros;
-  const { spans, joined, origin, ...rest } = terms;
+function pruned(retention: Retention, clockMicros: number): Retention {
+  const oldest = clockMicros - retention.keepMicros;
+  const { spans, joined, origin, ...rest } = retention;
   const firstAt = Math.max(
     spans.findLastIndex(({ from }) => from <= oldest),
     spans.length - spansMax,
@@ -117,8 +124,8 @@ function pruned(terms: Terms, clockMicros: number): Terms {
  * Translates a watcher's position into the revision of this shard after which it continues. Returns undefined if the
  * watcher lacks changes that this shard does not have.
  */
-export function placeIn(
-  { joined, origin }: Terms,
+export function revisionAt(
+  { joined, origin }: Retention,
   group: GroupId,
   { revision, of }: Position,
 ): number | undefined {
@@ -139,7 +146,7 @@ export function covers(range: KeyRange, part: KeyRange): boolean {
 
 const format = 1;
 
-export function putTerms(tx: RowWriter, group: GroupId, t: Terms): void {
+export function putRetention(tx: RowWriter, group: GroupId, t: Retention): void {
   const value = encode([
     format,
     t.untilMicros,
@@ -153,7 +160,7 @@ export function putTerms(tx: RowWriter, group: GroupId, t: Terms): void {
 }
 
 /** @throws ProtocolError */
-export function loadTerms(engine: Engine, group: GroupId): Terms | undefined {
+export function loadRetention(engine: Engine, group: GroupId): Retention | undefined {
   const f = loadPart(engine, group, stateParts.history);
   if (f === undefined) return undefined;
   const times = { untilMicros: f.integer(), keepMicros: f.integer(), keepBytes: f.integer() };

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { VirtualClock } from "#runtime";
-import { type Lane, WriteRoom } from "./admission.ts";
+import { type Lane, WriteAdmission } from "./admission.ts";
 
 const mebibyte = 2 ** 20;
 const maxBytes = 64 * mebibyte;
@@ -16,7 +16,7 @@ function fill(lane: Lane, clock: VirtualClock, tookMs: number): number {
 
 /** A lane whose limit has fallen to 4 MiB. */
 function narrowed(clock: VirtualClock): Lane {
-  const lane = new WriteRoom(clock).laneOf(mebibyte);
+  const lane = new WriteAdmission(clock).laneOf(mebibyte);
   for (let i = 0; i < 8; i++) fill(lane, clock, 3_000);
   return lane;
 }
@@ -27,14 +27,14 @@ interface Turn {
 }
 
 /** Queues writes; admitted ones stay in flight. @returns their outcomes, in order */
-function queue(lane: Lane, turns: readonly Turn[], patienceMs = 5_000): string[] {
+function queue(lane: Lane, turns: readonly Turn[], timeoutMs = 5_000): string[] {
   const told: string[] = [];
   for (const { name, bytes } of turns) {
     const enter = (): void => {
       lane.enter(bytes);
       told.push(name);
     };
-    if (!lane.wait({ bytes, enter, giveUp: () => told.push(`${name} gave up`) }, maxBytes, patienceMs))
+    if (!lane.wait({ bytes, enter, timeOut: () => told.push(`${name} gave up`) }, maxBytes, timeoutMs))
       told.push(`${name} refused`);
   }
   return told;
@@ -42,7 +42,7 @@ function queue(lane: Lane, turns: readonly Turn[], patienceMs = 5_000): string[]
 
 it("R42: lowers the limit when writes are slow, and raises it when they are fast again", () => {
   const clock = new VirtualClock();
-  const lane = new WriteRoom(clock).laneOf(mebibyte);
+  const lane = new WriteAdmission(clock).laneOf(mebibyte);
   expect(fill(lane, clock, 3_000)).toBe(48);
   expect(fill(lane, clock, 3_000)).toBe(23);
   for (let i = 0; i < 5; i++) fill(lane, clock, 3_000);
@@ -85,8 +85,8 @@ it("a queued write times out before its caller does, and the queue is bounded (R
 });
 
 it("small and large writes do not delay each other, and a single write is always admitted", () => {
-  const room = new WriteRoom(new VirtualClock());
-  const [small, large] = [room.laneOf(100), room.laneOf(8 * mebibyte)];
+  const admission = new WriteAdmission(new VirtualClock());
+  const [small, large] = [admission.laneOf(100), admission.laneOf(8 * mebibyte)];
   large.enter(8 * mebibyte);
   expect([large.isOpen(mebibyte), small.isOpen(mebibyte)]).toEqual([false, true]);
   for (let i = 0; i < 5; i++) small.enter(60_000);
@@ -96,7 +96,7 @@ it("small and large writes do not delay each other, and a single write is always
 
 it("many queued writes that fail at once do not overflow the stack", () => {
   const clock = new VirtualClock();
-  const lane = new WriteRoom(clock).laneOf(100);
+  const lane = new WriteAdmission(clock).laneOf(100);
   lane.enter(16 * mebibyte - 1_000_000);
   lane.enter(999_999);
   let refused = 0;
@@ -107,7 +107,7 @@ it("many queued writes that fail at once do not overflow the stack", () => {
   lane.enter(1);
   expect(lane.isOpen(maxBytes)).toBe(false);
   lane.leave(1, undefined);
-  for (let i = 0; i < 20_000; i++) lane.wait({ bytes: 0, enter: refuse, giveUp: refuse }, maxBytes, 1_000);
+  for (let i = 0; i < 20_000; i++) lane.wait({ bytes: 0, enter: refuse, timeOut: refuse }, maxBytes, 1_000);
   lane.leave(999_999, undefined);
   expect(refused).toBe(20_000);
 });

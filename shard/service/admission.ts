@@ -2,24 +2,24 @@ import type { Cancel, Clock } from "#runtime";
 
 const mebibyte = 2 ** 20;
 /** The limit never falls below this: with fewer bytes in flight, slow writes have another cause. */
-const roomBytesMin = 4 * mebibyte;
+const limitBytesMin = 4 * mebibyte;
 /** The latency target, well below the callers' timeouts. */
-const decidedMsMax = 1_000;
+const latencyMsMax = 1_000;
 const largeBytesMin = 64 * 1024;
 /** The share of the configured limit for large writes; the rest is for small ones. */
 const largeShare = 3 / 4;
 
 /** A queued write. Exactly one of its methods is called, once. */
-export interface Waiting {
+export interface QueuedWrite {
   readonly bytes: number;
   /** The write is admitted. It may still be rejected. */
   enter(): void;
   /** The write was not admitted in time. */
-  giveUp(): void;
+  timeOut(): void;
 }
 
 /** Admission control for a node's writes. Large and small writes have separate lanes, so neither delays the other. */
-export class WriteRoom {
+export class WriteAdmission {
   readonly #small: Lane;
   readonly #large: Lane;
 
@@ -43,12 +43,12 @@ export class WriteRoom {
 export class Lane {
   readonly #clock: Clock;
   readonly #share: number;
-  readonly #waiting = new Map<Waiting, Cancel>();
-  #waitingBytes = 0;
+  readonly #queue = new Map<QueuedWrite, Cancel>();
+  #queuedBytes = 0;
   #proposedBytes = 0;
   #limitBytes = Number.POSITIVE_INFINITY;
   #loweredAtMs = Number.NEGATIVE_INFINITY;
-  #isCalling = false;
+  #isAdmitting = false;
 
   /** @param share - the lane's fraction of the configured limit */
   constructor(clock: Clock, share: number) {
@@ -57,66 +57,64 @@ export class Lane {
   }
 
   get bytes(): number {
-    return this.#proposedBytes + this.#waitingBytes;
+    return this.#proposedBytes + this.#queuedBytes;
   }
 
   /** Whether a write may be proposed now. @param maxBytes - the configured limit for all lanes */
   isOpen(maxBytes: number): boolean {
-    return (
-      this.#waiting.size === 0 && this.#proposedBytes < Math.min(maxBytes * this.#share, this.#limitBytes)
-    );
+    return this.#queue.size === 0 && this.#proposedBytes < Math.min(maxBytes * this.#share, this.#limitBytes);
   }
 
   /** Queues a write. @returns false if the queue is full or the write has no time left */
-  wait(waiting: Waiting, maxBytes: number, patienceMs: number): boolean {
-    if (this.bytes >= maxBytes * this.#share || patienceMs <= 0) return false;
-    const cancel = this.#clock.after(patienceMs, () => {
-      this.#forget(waiting);
-      waiting.giveUp();
+  wait(queued: QueuedWrite, maxBytes: number, timeoutMs: number): boolean {
+    if (this.bytes >= maxBytes * this.#share || timeoutMs <= 0) return false;
+    const cancel = this.#clock.after(timeoutMs, () => {
+      this.#dequeue(queued);
+      queued.timeOut();
     });
-    this.#waiting.set(waiting, cancel);
-    this.#waitingBytes += waiting.bytes;
+    this.#queue.set(queued, cancel);
+    this.#queuedBytes += queued.bytes;
     return true;
   }
 
   /** Counts a proposed write. @returns the time to pass to `leave`; undefined if the lane is too empty to measure */
   enter(bytes: number): number | undefined {
     this.#proposedBytes += bytes;
-    return this.#proposedBytes > roomBytesMin / 2 ? this.#clock.nowMs() : undefined;
+    return this.#proposedBytes > limitBytesMin / 2 ? this.#clock.nowMs() : undefined;
   }
 
   /** Releases a write that has an outcome. */
   leave(bytes: number, enteredAtMs: number | undefined): void {
-    if (enteredAtMs !== undefined) this.#learn(bytes, enteredAtMs);
+    if (enteredAtMs !== undefined) this.#adjustLimit(bytes, enteredAtMs);
     this.#proposedBytes -= bytes;
-    if (this.#waiting.size > 0) this.#callNext();
+    if (this.#queue.size > 0) this.#admitQueued();
   }
 
-  #learn(bytes: number, enteredAtMs: number): void {
+  #adjustLimit(bytes: number, enteredAtMs: number): void {
     const nowMs = this.#clock.nowMs();
     const tookMs = nowMs - enteredAtMs;
-    if (tookMs <= decidedMsMax / 2) this.#limitBytes += bytes / 4;
+    if (tookMs <= latencyMsMax / 2) this.#limitBytes += bytes / 4;
     // Writes admitted before the last decrease do not lower the limit again.
-    if (tookMs <= decidedMsMax || enteredAtMs <= this.#loweredAtMs) return;
-    this.#limitBytes = Math.max(roomBytesMin, Math.min(this.#limitBytes, this.#proposedBytes) / 2);
+    if (tookMs <= latencyMsMax || enteredAtMs <= this.#loweredAtMs) return;
+    this.#limitBytes = Math.max(limitBytesMin, Math.min(this.#limitBytes, this.#proposedBytes) / 2);
     this.#loweredAtMs = nowMs;
   }
 
-  #callNext(): void {
+  #admitQueued(): void {
     // An admitted write that fails at once re-enters through `leave`.
-    if (this.#isCalling) return;
-    this.#isCalling = true;
-    for (const waiting of this.#waiting.keys()) {
+    if (this.#isAdmitting) return;
+    this.#isAdmitting = true;
+    for (const queued of this.#queue.keys()) {
       if (this.#proposedBytes >= this.#limitBytes) break;
-      this.#forget(waiting);
-      waiting.enter();
+      this.#dequeue(queued);
+      queued.enter();
     }
-    this.#isCalling = false;
+    this.#isAdmitting = false;
   }
 
-  #forget(waiting: Waiting): void {
-    this.#waiting.get(waiting)?.();
-    this.#waiting.delete(waiting);
-    this.#waitingBytes -= waiting.bytes;
+  #dequeue(queued: QueuedWrite): void {
+    this.#queue.get(queued)?.();
+    this.#queue.delete(queued);
+    this.#queuedBytes -= queued.bytes;
   }
 }

@@ -1,12 +1,12 @@
 import { appendFoundRow, type ReadRequest, readReadRequest, type ShardDescriptor } from "#proto";
 import { readKey } from "../store/user-rows.ts";
-import { type Question, ReadingDoor } from "./read-handler.ts";
+import { type PendingRead, ReadHandler } from "./read-handler.ts";
 
 /** Smaller rows are too cheap to count against the throttle. */
 const largeBytesMin = 64 * 1024;
 
 /** Serves reads of one key. */
-export class ReadDoor extends ReadingDoor<ReadRequest> {
+export class GetHandler extends ReadHandler<ReadRequest> {
   protected override parse(message: Uint8Array, start: number, end: number): ReadRequest {
     return readReadRequest(message, start, end);
   }
@@ -15,19 +15,19 @@ export class ReadDoor extends ReadingDoor<ReadRequest> {
     return key;
   }
 
-  protected override answer(
-    question: Question<ReadRequest>,
+  protected override serve(
+    read: PendingRead<ReadRequest>,
     _descriptor: ShardDescriptor,
     stalenessMs: number | undefined,
   ): void {
-    const { request, shard, asker, number } = question;
+    const { request, shard, responder, number } = read;
     const { keyspace, key } = request;
     const { row, expiresMs, bytesRead } = readKey(this.engine, keyspace, key, shard.machine.watermarkMs);
-    if (bytesRead > largeBytesMin) this.pace.spend(bytesRead);
-    if (this.divertsForExpiry(question, expiresMs, stalenessMs)) return;
+    if (bytesRead > largeBytesMin) this.throttle.spend(bytesRead);
+    if (this.divertsForExpiry(read, expiresMs, stalenessMs)) return;
     shard.load.addRead();
-    shard.load.sample.note(key);
+    shard.load.sample.add(key);
     const found = { clockMicros: shard.machine.clockMicros, stalenessMs, row };
-    asker.answer(number, found, appendFoundRow, row?.length);
+    responder.answer(number, found, appendFoundRow, row?.length);
   }
 }

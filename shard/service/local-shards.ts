@@ -4,7 +4,12 @@ import type { Clock } from "#runtime";
 import type { Engine } from "#storage";
 import type { LogCommand } from "../apply/command.ts";
 import { logCommands } from "../apply/command-table.ts";
-import { byTag, type CommandTable, type ShardObserver, ShardStateMachine } from "../apply/state-machine.ts";
+import {
+  type CommandTable,
+  commandsByTag,
+  type ShardObserver,
+  ShardStateMachine,
+} from "../apply/state-machine.ts";
 import { ShardLoad } from "../stats/load.ts";
 import { ShardSize } from "../stats/size.ts";
 
@@ -38,7 +43,7 @@ export class LocalShards implements StateMachineFactory {
   readonly #shards: Map<GroupId, LocalShard> = new Map();
   readonly #led: Set<GroupId> = new Set();
   /** Called when a shard has something new for watchers, or is closed. */
-  onNews: (group: GroupId) => void = () => {};
+  onChanges: (group: GroupId) => void = () => {};
 
   /**
    * @param expiry - receives the events of all state machines
@@ -53,7 +58,7 @@ export class LocalShards implements StateMachineFactory {
     this.#engine = engine;
     this.#clock = clock;
     this.#expiry = expiry;
-    this.#commands = byTag(commands);
+    this.#commands = commandsByTag(commands);
   }
 
   make(group: GroupId, replica: ReplicaId): StateMachine {
@@ -66,9 +71,9 @@ export class LocalShards implements StateMachineFactory {
         leadershipChanged: (changed, view) => this.#leadershipChanged(changed, view),
         closed: (gone) => this.#closed(gone),
         ttlSet: (changed, key, expiresMs) => this.#expiry.ttlSet(changed, key, expiresMs),
-        keysCame: (changed) => this.#expiry.keysCame(changed),
+        keysMerged: (changed) => this.#expiry.keysMerged(changed),
         watermarkRaised: (changed) => this.#expiry.watermarkRaised(changed),
-        hasNews: (changed) => this.onNews(changed.group),
+        changesReady: (changed) => this.onChanges(changed.group),
       },
       locate: (keyspace, key) => this.locate(keyspace, key),
       sibling: (other) => this.#shards.get(other)?.machine,
@@ -124,11 +129,11 @@ export class LocalShards implements StateMachineFactory {
   }
 
   /** The shortest idempotency window of any local shard, at most `keepMs`. */
-  requestsKeptMs(keepMs: number): number {
+  idempotencyWindowMs(keepMs: number): number {
     let leastMs = keepMs;
     for (const { machine } of this.#shards.values()) {
-      const keptMicros = machine.requests.keptMicros(machine.clockMicros);
-      if (keptMicros !== undefined) leastMs = Math.min(leastMs, keptMicros / 1_000);
+      const retainedMicros = machine.requests.retainedMicros(machine.clockMicros);
+      if (retainedMicros !== undefined) leastMs = Math.min(leastMs, retainedMicros / 1_000);
     }
     return leastMs;
   }
@@ -157,6 +162,6 @@ export class LocalShards implements StateMachineFactory {
     this.#shards.delete(machine.group);
     this.#led.delete(machine.group);
     this.#expiry.closed(machine);
-    this.onNews(machine.group);
+    this.onChanges(machine.group);
   }
 }

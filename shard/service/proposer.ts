@@ -14,15 +14,15 @@ import {
 } from "#proto";
 import type { GroupHost, ProposeOutcome } from "#raft/host";
 import type {
+  ClockResult,
   ExpireApplied,
-  FloorResult,
   MergeApplied,
   MergeResult,
   SplitApplied,
   SplitResult,
 } from "../apply/command.ts";
-import { mergeProblem } from "../apply/merge.ts";
-import { splitProblem } from "../apply/split.ts";
+import { validateMergeStep } from "../apply/merge.ts";
+import { validateSplit } from "../apply/split.ts";
 import type { LocalShards, ReadyShard } from "./local-shards.ts";
 
 /** `refused`: the command is in no log. `unknown`: it may still be applied, and a retry is safe. */
@@ -32,18 +32,18 @@ export type SplitOutcome = SplitResult | Undecided;
 export type MergeOutcome = MergeResult | Undecided;
 
 /** A log command that the node proposes itself, not on behalf of a router. */
-export interface ShardOrder<Result> {
+export interface Proposal<Result> {
   /** Returns the result if the command is already known to be void. */
-  readonly voidIn: (shard: ReadyShard) => Result | undefined;
+  readonly resultIfVoid: (shard: ReadyShard) => Result | undefined;
   readonly encode: () => Uint8Array;
   /** Extracts the result from the return value of `apply`. */
   readonly resultOf: (applied: unknown) => Result;
 }
 
-export function splitOrder(request: SplitCommand): ShardOrder<SplitResult> {
+export function splitProposal(request: SplitCommand): Proposal<SplitResult> {
   return {
-    voidIn: ({ descriptor }) => {
-      const reason = splitProblem(request, descriptor);
+    resultIfVoid: ({ descriptor }) => {
+      const reason = validateSplit(request, descriptor);
       return reason === undefined ? undefined : { kind: "void", reason, current: descriptor };
     },
     encode: () => encodeSplit(request),
@@ -51,10 +51,10 @@ export function splitOrder(request: SplitCommand): ShardOrder<SplitResult> {
   };
 }
 
-export function mergeOrder(step: MergeStep): ShardOrder<MergeResult> {
+export function mergeProposal(step: MergeStep): Proposal<MergeResult> {
   return {
-    voidIn: ({ descriptor, machine }) => {
-      const reason = mergeProblem(step, descriptor, machine.frozen);
+    resultIfVoid: ({ descriptor, machine }) => {
+      const reason = validateMergeStep(step, descriptor, machine.frozen);
       return reason === undefined ? undefined : { kind: "void", reason };
     },
     encode: () => encodeMergeStep(step),
@@ -63,33 +63,33 @@ export function mergeOrder(step: MergeStep): ShardOrder<MergeResult> {
 }
 
 /** Advances an idle shard's clock (R24). The result is the clock. */
-export const floorOrder: ShardOrder<number> = {
-  voidIn: () => undefined,
+export const noopProposal: Proposal<number> = {
+  resultIfVoid: () => undefined,
   encode: encodeFloor,
-  resultOf: (applied) => (applied as FloorResult).clockMicros,
+  resultOf: (applied) => (applied as ClockResult).clockMicros,
 };
 
 /** Deletes expired keys (R26). The result is their number. */
-export function expireOrder(command: ExpireCommand): ShardOrder<number> {
+export function expireProposal(command: ExpireCommand): Proposal<number> {
   return {
-    voidIn: () => undefined,
+    resultIfVoid: () => undefined,
     encode: () => encodeExpire(command),
     resultOf: (applied) => (applied as ExpireApplied).expired,
   };
 }
 
 /** Moves a shard's expiry watermark (R26). The result is the shard's clock. */
-export function watermarkOrder(command: WatermarkCommand): ShardOrder<number> {
-  return { ...floorOrder, encode: () => encodeWatermark(command) };
+export function watermarkProposal(command: WatermarkCommand): Proposal<number> {
+  return { ...noopProposal, encode: () => encodeWatermark(command) };
 }
 
 /** Starts or extends the change log. The result is the shard's clock. */
-export function keepOrder(how: KeepHistory): ShardOrder<number> {
-  return { ...floorOrder, encode: () => encodeKeepHistory(how) };
+export function retentionProposal(retention: KeepHistory): Proposal<number> {
+  return { ...noopProposal, encode: () => encodeKeepHistory(retention) };
 }
 
 /** Validates and proposes internal commands on the leader (R12). */
-export class OrderDoor {
+export class Proposer {
   readonly #host: GroupHost;
   readonly #shards: LocalShards;
   readonly #clusterVersion: () => number;
@@ -100,22 +100,22 @@ export class OrderDoor {
     this.#clusterVersion = clusterVersion;
   }
 
-  carryOut<Result>(
+  propose<Result>(
     group: GroupId,
-    order: ShardOrder<Result>,
+    proposal: Proposal<Result>,
     done: (outcome: Result | Undecided) => void,
   ): void {
-    const refuse = (reason: string): void => done({ kind: "refused", reason });
+    const reject = (reason: string): void => done({ kind: "refused", reason });
     const shard = this.#shards.get(group);
-    if (shard === undefined) return refuse("this node has no replica of the shard");
-    if (!shard.machine.leadership.isLeader) return refuse("this node is not the shard's leader");
-    const nothing = order.voidIn(shard);
-    if (nothing !== undefined) return done(nothing);
-    const command = order.encode();
-    const tooNew = shard.machine.tooNewBecause(command, this.#clusterVersion());
-    if (tooNew !== undefined) return refuse(tooNew);
+    if (shard === undefined) return reject("this node has no replica of the shard");
+    if (!shard.machine.leadership.isLeader) return reject("this node is not the shard's leader");
+    const voidResult = proposal.resultIfVoid(shard);
+    if (voidResult !== undefined) return done(voidResult);
+    const command = proposal.encode();
+    const tooNew = shard.machine.checkClusterVersion(command, this.#clusterVersion());
+    if (tooNew !== undefined) return reject(tooNew);
     this.#host.propose(group, command, (outcome) =>
-      done(outcome.kind === "applied" ? order.resultOf(outcome.result) : undecided(outcome)),
+      done(outcome.kind === "applied" ? proposal.resultOf(outcome.result) : undecided(outcome)),
     );
   }
 }

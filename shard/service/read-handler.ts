@@ -4,13 +4,13 @@ import type { Engine } from "#storage";
 import type { Asker } from "#transport";
 import type { OverdueReads } from "../expiry/overdue-reads.ts";
 import type { LocalShard, LocalShards } from "./local-shards.ts";
-import type { ReadPace } from "./read-throttle.ts";
+import type { ReadThrottle } from "./read-throttle.ts";
 
 /** A read request and the destination of its response. */
-export interface Question<Request> {
+export interface PendingRead<Request> {
   readonly request: Request;
   readonly shard: LocalShard;
-  readonly asker: Asker;
+  readonly responder: Asker;
   readonly number: number;
   /** The leader has expired what was due when the request arrived. */
   readonly hasExpired?: true;
@@ -23,17 +23,23 @@ export interface Question<Request> {
  * - `leader`: the leader's lease.
  * - `stale`: no wait; the response carries an upper bound on staleness.
  */
-export abstract class ReadingDoor<Request extends ReadTerms> {
+export abstract class ReadHandler<Request extends ReadTerms> {
   protected readonly engine: Engine;
-  protected readonly pace: ReadPace;
+  protected readonly throttle: ReadThrottle;
   readonly #host: GroupHost;
   readonly #shards: LocalShards;
   readonly #overdue: OverdueReads;
 
-  constructor(host: GroupHost, engine: Engine, shards: LocalShards, pace: ReadPace, overdue: OverdueReads) {
+  constructor(
+    host: GroupHost,
+    engine: Engine,
+    shards: LocalShards,
+    throttle: ReadThrottle,
+    overdue: OverdueReads,
+  ) {
     this.#host = host;
     this.engine = engine;
-    this.pace = pace;
+    this.throttle = throttle;
     this.#shards = shards;
     this.#overdue = overdue;
   }
@@ -43,14 +49,14 @@ export abstract class ReadingDoor<Request extends ReadTerms> {
   /** The encoded key that the shard must hold. */
   protected abstract keyOf(request: Request): Uint8Array;
   /** Reads the data and responds. The shard holds the key, at the router's version. */
-  protected abstract answer(
-    question: Question<Request>,
+  protected abstract serve(
+    read: PendingRead<Request>,
     shard: ShardDescriptor,
     stalenessMs: number | undefined,
   ): void;
 
   /** @throws ProtocolError if the request does not decode; no response is sent */
-  handle(asker: Asker, number: number, message: Uint8Array, start: number, end: number): void {
+  handle(responder: Asker, number: number, message: Uint8Array, start: number, end: number): void {
     const request = this.parse(message, start, end);
     const shard = this.#shards.find(request.shard);
     const descriptor = shard?.machine.descriptor;
@@ -60,13 +66,13 @@ export abstract class ReadingDoor<Request extends ReadTerms> {
       const holder = this.#shards.newHolderOf({ version, keyspace, key: this.keyOf(request) });
       const result: ReadRefusal =
         holder === undefined ? { kind: "no_replica" } : { kind: "epoch_mismatch", current: [holder] };
-      asker.answer(number, { clockMicros: 0, result }, appendReadRefusal);
+      responder.answer(number, { clockMicros: 0, result }, appendReadRefusal);
       return;
     }
-    const question = { request, shard, asker, number };
+    const read = { request, shard, responder, number };
     const stale = request.consistency === "stale" ? this.#host.stalenessMs(request.shard) : undefined;
-    if (stale === undefined) this.#readConfirmed(question, descriptor);
-    else this.#read(question, stale);
+    if (stale === undefined) this.#readConfirmed(read, descriptor);
+    else this.#read(read, stale);
   }
 
   /**
@@ -76,60 +82,60 @@ export abstract class ReadingDoor<Request extends ReadTerms> {
    * @returns true if the request was taken over, and the caller must not respond
    */
   protected divertsForExpiry(
-    question: Question<Request>,
+    read: PendingRead<Request>,
     expiresMs: number,
     stalenessMs: number | undefined,
   ): boolean {
-    if (expiresMs === Number.POSITIVE_INFINITY || question.hasExpired === true) return false;
+    if (expiresMs === Number.POSITIVE_INFINITY || read.hasExpired === true) return false;
     if (stalenessMs !== undefined) {
       if (!this.#overdue.mayBeExpired(expiresMs)) return false;
-      refuse(question, { kind: "too_stale" });
+      reject(read, { kind: "too_stale" });
       return true;
     }
     if (!this.#overdue.isOverdue(expiresMs)) return false;
-    const { machine } = question.shard;
+    const { machine } = read.shard;
     this.#overdue.expire(machine.group, (mayRead) => {
-      if (mayRead) this.#read({ ...question, hasExpired: true }, undefined);
-      else refuse(question, notLeader(machine.leadership.leaderNode));
+      if (mayRead) this.#read({ ...read, hasExpired: true }, undefined);
+      else reject(read, notLeader(machine.leadership.leaderNode));
     });
     return true;
   }
 
   /** Also serves a stale read, with staleness 0, while the replica's staleness is unknown (R19). */
-  #readConfirmed(question: Question<Request>, descriptor: ShardDescriptor): void {
-    const { shard: group, consistency, timeoutMs, version } = question.request;
-    const { isLeader, leaderNode } = question.shard.machine.leadership;
+  #readConfirmed(read: PendingRead<Request>, descriptor: ShardDescriptor): void {
+    const { shard: group, consistency, timeoutMs, version } = read.request;
+    const { isLeader, leaderNode } = read.shard.machine.leadership;
     if (consistency === "leader" && !isLeader) {
-      refuse(question, notLeader(leaderNode));
+      reject(read, notLeader(leaderNode));
       return;
     }
     // Reject an older version without waiting. A newer one may be a split that is applied during the wait.
     if (version < descriptor.epoch.version) {
-      this.#read(question, undefined);
+      this.#read(read, undefined);
       return;
     }
     this.#host.read(group, { lease: consistency === "leader", timeoutMs }, (outcome) => {
-      if (outcome.kind === "refused") refuse(question, resultOf(outcome));
-      else this.#read(question, consistency === "stale" ? 0 : undefined);
+      if (outcome.kind === "refused") reject(read, resultOf(outcome));
+      else this.#read(read, consistency === "stale" ? 0 : undefined);
     });
   }
 
   /** Checks the range against the applied state, after the wait (R18). */
-  #read(question: Question<Request>, stalenessMs: number | undefined): void {
-    const { request, shard } = question;
+  #read(read: PendingRead<Request>, stalenessMs: number | undefined): void {
+    const { request, shard } = read;
     if (stalenessMs !== undefined && isTooStale(request, stalenessMs, shard)) {
-      return refuse(question, { kind: "too_stale" });
+      return reject(read, { kind: "too_stale" });
     }
-    if (this.pace.isSpent) {
-      return this.pace.later(request.timeoutMs, (waitedMs) =>
-        this.#read(question, stalenessMs === undefined ? undefined : stalenessMs + waitedMs),
+    if (this.throttle.isSpent) {
+      return this.throttle.enqueue(request.timeoutMs, (waitedMs) =>
+        this.#read(read, stalenessMs === undefined ? undefined : stalenessMs + waitedMs),
       );
     }
     const { descriptor } = shard.machine;
-    if (descriptor === undefined) return refuse(question, { kind: "no_replica" });
+    if (descriptor === undefined) return reject(read, { kind: "no_replica" });
     const current = shard.machine.mismatch(request.version, request.keyspace, this.keyOf(request));
-    if (current !== undefined) return refuse(question, { kind: "epoch_mismatch", current });
-    this.answer(question, descriptor, stalenessMs);
+    if (current !== undefined) return reject(read, { kind: "epoch_mismatch", current });
+    this.serve(read, descriptor, stalenessMs);
   }
 }
 
@@ -139,8 +145,8 @@ function isTooStale(request: ReadTerms, stalenessMs: number, { machine }: LocalS
   return minRevision > machine.clockMicros;
 }
 
-function refuse({ asker, number, shard }: Question<unknown>, result: ReadRefusal): void {
-  asker.answer(number, { clockMicros: shard.machine.clockMicros, result }, appendReadRefusal);
+function reject({ responder, number, shard }: PendingRead<unknown>, result: ReadRefusal): void {
+  responder.answer(number, { clockMicros: shard.machine.clockMicros, result }, appendReadRefusal);
 }
 
 function resultOf(outcome: Exclude<ReadOutcome, { kind: "ready" }>): ReadRefusal {

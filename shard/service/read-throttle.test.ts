@@ -1,17 +1,17 @@
 import { expect, it } from "vitest";
 import { VirtualClock } from "#runtime";
-import { ReadPace } from "./read-throttle.ts";
+import { ReadThrottle } from "./read-throttle.ts";
 
 const largeBytes = 6 * 1024 * 1024;
 
 it("R13: one large value is read per event loop iteration, alternating between the newest and oldest request", () => {
   const clock = new VirtualClock();
-  const pace = new ReadPace(clock);
+  const throttle = new ReadThrottle(clock);
   const read: string[] = [];
   const ask = (what: string, bytes: number, timeoutMs = 1_000): void => {
-    if (pace.isSpent) return pace.later(timeoutMs, () => ask(what, bytes));
+    if (throttle.isSpent) return throttle.enqueue(timeoutMs, () => ask(what, bytes));
     read.push(what);
-    if (bytes > 0) pace.spend(bytes);
+    if (bytes > 0) throttle.spend(bytes);
   };
   const perPoll: number[] = [];
   for (let i = 0; i < 5; i++) ask(`large ${i}`, largeBytes);

@@ -7,19 +7,19 @@ const numbersMax = 256;
  * Remembers writes that were rejected before the log. The network may duplicate a request, and a write reported as not
  * applied must not be applied by its duplicate (R24). Sessions deduplicate the writes that were applied (R23).
  */
-export class RefusedWrites {
+export class RejectedWrites {
   readonly #numbers = new WeakMap<Asker, Uint32Array>();
 
-  add(asker: Asker, number: number): void {
-    let numbers = this.#numbers.get(asker);
+  add(responder: Asker, number: number): void {
+    let numbers = this.#numbers.get(responder);
     if (numbers === undefined) {
       numbers = new Uint32Array(numbersMax);
-      this.#numbers.set(asker, numbers);
+      this.#numbers.set(responder, numbers);
     }
     numbers[number & (numbersMax - 1)] = number;
   }
 
-  has(asker: Asker, number: number): boolean {
-    return this.#numbers.get(asker)?.[number & (numbersMax - 1)] === number;
+  has(responder: Asker, number: number): boolean {
+    return this.#numbers.get(responder)?.[number & (numbersMax - 1)] === number;
   }
 }

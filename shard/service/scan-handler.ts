@@ -1,12 +1,12 @@
 import { appendScanPage, decodeScanRequest, type ScanRequest, type ShardDescriptor } from "#proto";
 import { earliestExpiryMs, readPage } from "../store/scan.ts";
-import { type Question, ReadingDoor } from "./read-handler.ts";
+import { type PendingRead, ReadHandler } from "./read-handler.ts";
 
 /** The fixed cost of a page, in bytes of the throttle's budget. */
 const pageCostBytes = 64 * 1024;
 
 /** Serves scans, one page per request. */
-export class ScanDoor extends ReadingDoor<ScanRequest> {
+export class ScanHandler extends ReadHandler<ScanRequest> {
   protected override parse(message: Uint8Array, start: number, end: number): ScanRequest {
     return decodeScanRequest(message.subarray(start, end));
   }
@@ -15,20 +15,20 @@ export class ScanDoor extends ReadingDoor<ScanRequest> {
     return start;
   }
 
-  protected override answer(
-    question: Question<ScanRequest>,
+  protected override serve(
+    read: PendingRead<ScanRequest>,
     descriptor: ShardDescriptor,
     stalenessMs: number | undefined,
   ): void {
-    const { request, shard, asker, number } = question;
+    const { request, shard, responder, number } = read;
     const page = readPage(this.engine, request, descriptor, shard.machine.watermarkMs);
     const bytes = page.rows.reduce((sum, { length }) => sum + length, 0);
-    this.pace.spend(bytes + pageCostBytes);
-    if (this.divertsForExpiry(question, earliestExpiryMs(page.rows), stalenessMs)) return;
+    this.throttle.spend(bytes + pageCostBytes);
+    if (this.divertsForExpiry(read, earliestExpiryMs(page.rows), stalenessMs)) return;
     const [first] = page.rows;
-    if (first !== undefined) shard.load.sample.note(first);
+    if (first !== undefined) shard.load.sample.add(first);
     shard.load.addRead();
     const { clockMicros } = shard.machine;
-    asker.answer(number, { ...page, clockMicros, stalenessMs }, appendScanPage, bytes);
+    responder.answer(number, { ...page, clockMicros, stalenessMs }, appendScanPage, bytes);
   }
 }

@@ -22,8 +22,8 @@ import { silentLogger, VirtualClock } from "#runtime";
 import { type Engine, OverlayBatch } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
 import { initialRows } from "../store/state-rows.ts";
-import { Doors } from "../testing/caller.ts";
-import { rigCommand, rigDescriptor } from "../testing/replica-fixture.ts";
+import { ServiceCaller } from "../testing/caller.ts";
+import { testCommand, testDescriptor } from "../testing/replica-fixture.ts";
 import { ShardService } from "./service.ts";
 
 /** A host of one replica that commits at once, unless set to hold or reject proposals. */
@@ -84,13 +84,13 @@ class FakeHost {
   }
 }
 
-const group = rigDescriptor.id;
+const group = testDescriptor.id;
 let clock: VirtualClock;
 let disk: MemoryDisk;
 let engine: Engine;
 let host: FakeHost;
 let service: ShardService;
-let doors: Doors;
+let doors: ServiceCaller;
 
 const lead = (role: GroupView["role"], leaderNode?: number): void =>
   host.machine!.leadershipChanged({ role, term: 2, leaderNode } as GroupView);
@@ -99,7 +99,7 @@ beforeEach(() => {
   clock = new VirtualClock();
   disk = new MemoryDisk(2 ** 40);
   engine = openMemory(disk);
-  doors = new Doors();
+  doors = new ServiceCaller();
   service = new ShardService({
     engine,
     clock,
@@ -112,7 +112,7 @@ beforeEach(() => {
   service.start(host as unknown as GroupHost);
   host.machine = service.make(group, 11)!;
   const tx = new OverlayBatch(engine);
-  initialRows(rigDescriptor, 1000)(tx);
+  initialRows(testDescriptor, 1000)(tx);
   engine.write(tx.batch, { sync: true }, () => {});
   host.machine.load();
   lead("leader", 1);
@@ -132,8 +132,8 @@ function told<T>(ask: (done: (answer: T) => void) => void): T | undefined {
 
 const far = { deadlineMicros: 2 ** 52 };
 let sequence = 0;
-const command = (part: Parameters<typeof rigCommand>[0] = {}): KvCommand =>
-  rigCommand({ ...part, attempt: { sequence: ++sequence, ...far, ...part.attempt } });
+const command = (part: Parameters<typeof testCommand>[0] = {}): KvCommand =>
+  testCommand({ ...part, attempt: { sequence: ++sequence, ...far, ...part.attempt } });
 
 const write = (command: KvCommand | Uint8Array, shard = group): WriteResponse | undefined =>
   told((done) => doors.write(shard, command, done));
@@ -185,12 +185,15 @@ describe("writes", () => {
   it.each([
     { name: "invalid MessagePack", bytes: Buffer.from([0xc1]) },
     { name: "an internal command", bytes: encodeFloor() },
-    { name: "an empty key", bytes: encodeCommand(rigCommand({ key: new Uint8Array() })) },
-    { name: "an acknowledged sequence number", bytes: encodeCommand(rigCommand({ attempt: { lowestUnanswered: 5 } })) },
+    { name: "an empty key", bytes: encodeCommand(testCommand({ key: new Uint8Array() })) },
+    {
+      name: "an acknowledged sequence number",
+      bytes: encodeCommand(testCommand({ attempt: { lowestUnanswered: 5 } })),
+    },
     {
       name: "a value beyond the limit",
       bytes: encodeCommand(
-        rigCommand({ operation: { kind: "put", value: Buffer.alloc(1025), contentType: "" } }),
+        testCommand({ operation: { kind: "put", value: Buffer.alloc(1025), contentType: "" } }),
       ),
     },
   ])("that are invalid are rejected before the log (R12): $name", ({ bytes }) => {
@@ -199,14 +202,14 @@ describe("writes", () => {
 
   it("that do not decode throw", () => {
     for (const method of Object.values(kvMethods))
-      expect(() => doors.ask(method, Buffer.from([1, 2, 3]), () => {})).toThrow(ProtocolError);
+      expect(() => doors.call(method, Buffer.from([1, 2, 3]), () => {})).toThrow(ProtocolError);
   });
 
   it("with an older epoch are rejected with the descriptor, and not proposed", () => {
     host.holding = true;
     expect(write(command({ version: 2 }))?.result).toEqual({
       kind: "epoch_mismatch",
-      current: [rigDescriptor],
+      current: [testDescriptor],
     });
     expect(write(command({ key: Buffer.from("z") }))?.result.kind).toBe("epoch_mismatch");
     expect(host.held).toHaveLength(0);
@@ -301,7 +304,7 @@ describe("writes", () => {
     service.setDraining(true);
     expect(write(command())?.result.kind).toBe("not_now");
     const tx = new OverlayBatch(engine);
-    initialRows({ ...rigDescriptor, replicas: rigDescriptor.replicas.slice(0, 1) })(tx);
+    initialRows({ ...testDescriptor, replicas: testDescriptor.replicas.slice(0, 1) })(tx);
     engine.write(tx.batch, { sync: true }, () => {});
     host.machine!.load();
     expect(write(command())?.result.kind).toBe("put");
@@ -392,7 +395,7 @@ describe("reads", () => {
 
   it("with an older epoch are rejected at once", () => {
     host.holding = true;
-    expect(read({ version: 2 })?.result).toEqual({ kind: "epoch_mismatch", current: [rigDescriptor] });
+    expect(read({ version: 2 })?.result).toEqual({ kind: "epoch_mismatch", current: [testDescriptor] });
     expect(read({ version: 2, consistency: "stale" })?.result.kind).toBe("epoch_mismatch");
   });
 
@@ -456,7 +459,7 @@ describe("scans", () => {
       result: {
         kind: "page",
         rows: [{ stored: { contentType: "text/plain" } }, {}],
-        upTo: rigDescriptor.end,
+        upTo: testDescriptor.end,
       },
     });
     expect(scan({ limit: 1, keysOnly: true })?.result).toMatchObject({
@@ -482,7 +485,7 @@ describe("scans", () => {
   it("follow the same rules as reads (R17, R18, R19)", () => {
     expect(scan({ consistency: "stale" })?.result).toMatchObject({ kind: "page", stalenessMs: 30 });
     expect(scan({ consistency: "stale", maxStalenessMs: 29 })?.result.kind).toBe("too_stale");
-    expect(scan({ version: 2 })?.result).toEqual({ kind: "epoch_mismatch", current: [rigDescriptor] });
+    expect(scan({ version: 2 })?.result).toEqual({ kind: "epoch_mismatch", current: [testDescriptor] });
     expect(scan({ start: Buffer.from("z") })?.result.kind).toBe("epoch_mismatch");
     expect(scan({ shard: 99 })?.result.kind).toBe("no_replica");
     lead("follower", 2);
@@ -498,7 +501,7 @@ describe("for placement", () => {
     for (let i = 0; i < 50; i++) read();
     clock.advance(10_000);
     expect(service.reportOf(group)).toMatchObject({
-      descriptor: rigDescriptor,
+      descriptor: testDescriptor,
       clockMicros: service.machineOf(group)!.clockMicros,
       keys: 100,
     });
@@ -526,7 +529,7 @@ describe("for placement", () => {
 
   it("advances an idle shard's clock (R24)", () => {
     let at: number | undefined;
-    service.floor(group, (micros) => (at = micros));
+    service.proposeNoop(group, (micros) => (at = micros));
     expect(at).toBe(clock.wallMicros());
   });
 

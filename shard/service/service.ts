@@ -20,26 +20,26 @@ import { watermarkSince } from "../apply/command-table.ts";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
 import { OverdueReads } from "../expiry/overdue-reads.ts";
 import { ExpirySweeper } from "../expiry/sweeper.ts";
-import { type SplitSuggestion, type SplitWish, splitByLoad, splitBySize } from "../stats/split-keys.ts";
-import { ChangesDoor } from "./changes-handler.ts";
-import { ReadDoor } from "./get-handler.ts";
+import { type SplitSpec, type SplitSuggestion, splitByLoad, splitBySize } from "../stats/split-keys.ts";
+import { ChangesHandler } from "./changes-handler.ts";
+import { GetHandler } from "./get-handler.ts";
 import { LocalShards, type ShardReport } from "./local-shards.ts";
 import {
-  expireOrder,
-  floorOrder,
+  expireProposal,
   type MergeOutcome,
-  mergeOrder,
-  OrderDoor,
-  type ShardOrder,
+  mergeProposal,
+  noopProposal,
+  type Proposal,
+  Proposer,
   type SplitOutcome,
-  splitOrder,
+  splitProposal,
   type Undecided,
-  watermarkOrder,
+  watermarkProposal,
 } from "./proposer.ts";
-import { ReadPace } from "./read-throttle.ts";
-import { ScanDoor } from "./scan-handler.ts";
-import { ViewDoor } from "./snapshot-handler.ts";
-import { type ShardSettings, WriteDoor, type WriteGate } from "./write-handler.ts";
+import { ReadThrottle } from "./read-throttle.ts";
+import { ScanHandler } from "./scan-handler.ts";
+import { SnapshotHandler } from "./snapshot-handler.ts";
+import { type ShardSettings, type WriteGate, WriteHandler } from "./write-handler.ts";
 
 export interface ShardServiceOptions {
   readonly engine: Engine;
@@ -62,9 +62,9 @@ export class ShardService implements StateMachineFactory {
   readonly #shards: LocalShards;
   readonly #expiry: ExpirySweeper;
   #settings: ShardSettings;
-  #orders: OrderDoor | undefined;
-  #changes: ChangesDoor | undefined;
-  #views: ViewDoor | undefined;
+  #proposer: Proposer | undefined;
+  #changes: ChangesHandler | undefined;
+  #snapshots: SnapshotHandler | undefined;
   #clockBad = false;
   #draining = false;
 
@@ -73,8 +73,8 @@ export class ShardService implements StateMachineFactory {
     this.#settings = options.settings;
     const { engine, clock, commands } = options;
     this.#expiry = new ExpirySweeper(engine, clock, {
-      expire: (group, command, done) => this.#propose(group, expireOrder(command), done),
-      watermark: (group, command, done) => this.#propose(group, watermarkOrder(command), done),
+      expire: (group, command, done) => this.#proposeMaintenance(group, expireProposal(command), done),
+      watermark: (group, command, done) => this.#proposeMaintenance(group, watermarkProposal(command), done),
     });
     this.#shards = new LocalShards(engine, clock, this.#expiry, commands);
   }
@@ -82,40 +82,40 @@ export class ShardService implements StateMachineFactory {
   /** Registers the handlers. It is separate from the constructor because the host needs this object as its factory. */
   start(host: GroupHost): void {
     const { rpc, engine, clock, clusterVersion = () => 1 } = this.#options;
-    const orders = new OrderDoor(host, this.#shards, clusterVersion);
-    this.#orders = orders;
+    const proposer = new Proposer(host, this.#shards, clusterVersion);
+    this.#proposer = proposer;
     const gate: WriteGate = {
       settings: () => this.#settings,
-      closedBecause: (shard) => this.#closedBecause(shard),
+      closedReason: (shard) => this.#closedReason(shard),
       clusterVersion,
       beforeWrite: (group) => this.#expiry.beforeWrite(group),
     };
-    const writes = new WriteDoor(host, this.#shards, gate, clock);
-    const readPace = new ReadPace(clock);
+    const writes = new WriteHandler(host, this.#shards, gate, clock);
+    const readThrottle = new ReadThrottle(clock);
     const overdue = new OverdueReads(clock, this.#expiry, () => clusterVersion() >= watermarkSince);
-    const reads = new ReadDoor(host, engine, this.#shards, readPace, overdue);
-    const scans = new ScanDoor(host, engine, this.#shards, new ReadPace(clock), overdue);
-    const views = new ViewDoor(host, engine, this.#shards, readPace, overdue, clock);
-    this.#views = views;
-    const changes = new ChangesDoor(host, this.#shards, orders, {
+    const reads = new GetHandler(host, engine, this.#shards, readThrottle, overdue);
+    const scans = new ScanHandler(host, engine, this.#shards, new ReadThrottle(clock), overdue);
+    const snapshots = new SnapshotHandler(host, engine, this.#shards, readThrottle, overdue, clock);
+    this.#snapshots = snapshots;
+    const changes = new ChangesHandler(host, this.#shards, proposer, {
       clock,
-      keeping: () => this.#settings.watch,
+      retention: () => this.#settings.watch,
       clockBad: () => this.#clockBad,
     });
     this.#changes = changes;
-    this.#shards.onNews = (group) => changes.hasNews(group);
+    this.#shards.onChanges = (group) => changes.changesReady(group);
     rpc.receive(kvMethods.write, (...request) => writes.handle(...request));
     rpc.receive(kvMethods.read, (...request) => reads.handle(...request));
     rpc.receive(kvMethods.scan, (...request) => scans.handle(...request));
     rpc.receive(changesMethod, (...request) => changes.handle(...request));
-    rpc.receive(viewMethods.open, (...request) => views.handle(...request));
-    rpc.receive(viewMethods.next, (...request) => views.next(...request));
+    rpc.receive(viewMethods.open, (...request) => snapshots.handle(...request));
+    rpc.receive(viewMethods.next, (...request) => snapshots.next(...request));
   }
 
   close(): void {
     this.#expiry.close();
     this.#changes?.close();
-    this.#views?.close();
+    this.#snapshots?.close();
   }
 
   make(group: GroupId, replica: ReplicaId): StateMachine | undefined {
@@ -144,7 +144,7 @@ export class ShardService implements StateMachineFactory {
 
   /** How far back idempotency records are complete, in ms; the minimum over all local shards. */
   get requestsKeptMs(): number {
-    return this.#shards.requestsKeptMs((this.#settings.requestLimits ?? firstRequestLimits).keepMs);
+    return this.#shards.idempotencyWindowMs((this.#settings.requestLimits ?? firstRequestLimits).keepMs);
   }
 
   machineOf(group: GroupId): ShardStateMachine | undefined {
@@ -167,8 +167,8 @@ export class ShardService implements StateMachineFactory {
   }
 
   /** Advances an idle shard's clock (R24). `done` receives the clock, or undefined on failure. */
-  floor(group: GroupId, done: (clockMicros: number | undefined) => void): void {
-    this.#propose(group, floorOrder, done);
+  proposeNoop(group: GroupId, done: (clockMicros: number | undefined) => void): void {
+    this.#proposeMaintenance(group, noopProposal, done);
   }
 
   /**
@@ -176,41 +176,45 @@ export class ShardService implements StateMachineFactory {
    * expects (R6).
    */
   split(group: GroupId, request: SplitCommand, done: (outcome: SplitOutcome) => void): void {
-    this.#carryOut(group, splitOrder(request), done);
+    this.#propose(group, splitProposal(request), done);
   }
 
   /** Proposes a merge step in a shard that this node leads. A retry is safe. */
   merge(group: GroupId, step: MergeStep, done: (outcome: MergeOutcome) => void): void {
-    this.#carryOut(group, mergeOrder(step), done);
+    this.#propose(group, mergeProposal(step), done);
   }
 
   /** Proposes a maintenance command. `done` receives undefined if it may not have been applied. */
-  #propose(group: GroupId, order: ShardOrder<number>, done: (result: number | undefined) => void): void {
+  #proposeMaintenance(
+    group: GroupId,
+    proposal: Proposal<number>,
+    done: (result: number | undefined) => void,
+  ): void {
     const descriptor = this.#shards.get(group)?.descriptor;
-    if (descriptor === undefined || this.#closedBecause(descriptor) !== undefined) return done(undefined);
-    this.#carryOut(group, order, (outcome) => done(typeof outcome === "number" ? outcome : undefined));
+    if (descriptor === undefined || this.#closedReason(descriptor) !== undefined) return done(undefined);
+    this.#propose(group, proposal, (outcome) => done(typeof outcome === "number" ? outcome : undefined));
   }
 
-  #carryOut<Result>(
+  #propose<Result>(
     group: GroupId,
-    order: ShardOrder<Result>,
+    proposal: Proposal<Result>,
     done: (outcome: Result | Undecided) => void,
   ): void {
-    if (this.#orders === undefined) done({ kind: "refused", reason: "the node is starting" });
-    else this.#orders.carryOut(group, order, done);
+    if (this.#proposer === undefined) done({ kind: "refused", reason: "the node is starting" });
+    else this.#proposer.propose(group, proposal, done);
   }
 
   /** Suggests boundaries that divide a local shard evenly, by bytes or by recent requests. */
-  suggestSplit(group: GroupId, wish: SplitWish & { readonly by: "size" | "load" }): SplitSuggestion {
+  suggestSplit(group: GroupId, spec: SplitSpec & { readonly by: "size" | "load" }): SplitSuggestion {
     const shard = this.#shards.get(group);
     if (shard === undefined) return { kind: "blocked", reason: "this node has no replica of the shard" };
     const { descriptor, load } = shard;
-    return wish.by === "size"
-      ? splitBySize(this.#options.engine, descriptor, wish)
-      : splitByLoad(load.sample.keys, descriptor, wish);
+    return spec.by === "size"
+      ? splitBySize(this.#options.engine, descriptor, spec)
+      : splitByLoad(load.sample.keys, descriptor, spec);
   }
 
-  #closedBecause(shard: ShardDescriptor): string | undefined {
+  #closedReason(shard: ShardDescriptor): string | undefined {
     if (this.#clockBad) return "this node's clock is skewed";
     const isAlone = shard.replicas.filter((replica) => replica.role !== "learner").length <= 1;
     return this.#draining && !isAlone ? "this node is draining" : undefined;

@@ -17,16 +17,16 @@ import type { Asker } from "#transport";
 import type { OverdueReads } from "../expiry/overdue-reads.ts";
 import { SnapshotCursor } from "../store/user-rows.ts";
 import type { LocalShards } from "./local-shards.ts";
-import { type Question, ReadingDoor } from "./read-handler.ts";
-import type { ReadPace } from "./read-throttle.ts";
+import { type PendingRead, ReadHandler } from "./read-handler.ts";
+import type { ReadThrottle } from "./read-throttle.ts";
 
 /** An open snapshot pins files that compaction has replaced. */
-const viewsMax = 8;
+const snapshotsMax = 8;
 /** Limits of a page, which is read without yielding (R13). */
 const pageRows = 1_000;
 const pageBytes = 256 * 1024;
 
-interface View {
+interface OpenSnapshot {
   readonly cursor: SnapshotCursor;
   readonly clockMicros: number;
   /** The number of the page in `last`; -1 before the first. */
@@ -36,40 +36,40 @@ interface View {
 }
 
 /** Serves point-in-time snapshots of a shard's keys, page by page, for backups. */
-export class ViewDoor extends ReadingDoor<ReadRequest> {
+export class SnapshotHandler extends ReadHandler<ReadRequest> {
   readonly #clock: Clock;
-  readonly #views = new Map<number, View>();
+  readonly #snapshots = new Map<number, OpenSnapshot>();
   #opened = 0;
 
   constructor(
     host: GroupHost,
     engine: Engine,
     shards: LocalShards,
-    pace: ReadPace,
+    throttle: ReadThrottle,
     overdue: OverdueReads,
     clock: Clock,
   ) {
-    super(host, engine, shards, pace, overdue);
+    super(host, engine, shards, throttle, overdue);
     this.#clock = clock;
   }
 
   /** Serves a page of an open snapshot. @throws ProtocolError */
-  next(asker: Asker, number: number, message: Uint8Array, start: number, end: number): void {
+  next(responder: Asker, number: number, message: Uint8Array, start: number, end: number): void {
     const { view: id, page } = decodeViewPageRequest(message.subarray(start, end));
-    const view = this.#views.get(id);
-    const found = view === undefined || page === undefined ? undefined : pageOf(view, page);
-    if (view === undefined || found === undefined) {
-      this.#end(id);
-      asker.answer(number, { clockMicros: 0, result: { kind: "no_replica" } }, appendReadRefusal);
+    const snapshot = this.#snapshots.get(id);
+    const found = snapshot === undefined || page === undefined ? undefined : pageOf(snapshot, page);
+    if (snapshot === undefined || found === undefined) {
+      this.#release(id);
+      responder.answer(number, { clockMicros: 0, result: { kind: "no_replica" } }, appendReadRefusal);
       return;
     }
-    this.#keep(id, view);
+    this.#resetIdleTimer(id, snapshot);
     const bytes = found.rows.reduce((sum, { length }) => sum + length, 0);
-    asker.answer(number, found, appendScanPage, bytes);
+    responder.answer(number, found, appendScanPage, bytes);
   }
 
   close(): void {
-    for (const id of [...this.#views.keys()]) this.#end(id);
+    for (const id of [...this.#snapshots.keys()]) this.#release(id);
   }
 
   protected override parse(message: Uint8Array, start: number, end: number): ReadRequest {
@@ -80,51 +80,51 @@ export class ViewDoor extends ReadingDoor<ReadRequest> {
     return key;
   }
 
-  protected override answer(
-    { request, shard, asker, number }: Question<ReadRequest>,
+  protected override serve(
+    { request, shard, responder, number }: PendingRead<ReadRequest>,
     { end }: ShardDescriptor,
   ): void {
     const { clockMicros, watermarkMs } = shard.machine;
-    if (this.#views.size >= viewsMax) {
+    if (this.#snapshots.size >= snapshotsMax) {
       const result = {
         kind: "too_busy",
-        detail: `${viewsMax} shard snapshots are already open on this node`,
+        detail: `${snapshotsMax} shard snapshots are already open on this node`,
       } as const;
-      asker.answer(number, { clockMicros, result }, appendReadRefusal);
+      responder.answer(number, { clockMicros, result }, appendReadRefusal);
       return;
     }
     const { keyspace, key: start } = request;
     const cursor = new SnapshotCursor(this.engine, { keyspace, start, end }, watermarkMs);
     this.#opened += 1;
     const id = this.#opened;
-    const view: View = { cursor, clockMicros, page: -1, last: undefined, cancel: () => {} };
-    this.#views.set(id, view);
-    this.#keep(id, view);
-    asker.answer(number, { clockMicros, view: id, end }, appendOpenedView);
+    const snapshot: OpenSnapshot = { cursor, clockMicros, page: -1, last: undefined, cancel: () => {} };
+    this.#snapshots.set(id, snapshot);
+    this.#resetIdleTimer(id, snapshot);
+    responder.answer(number, { clockMicros, view: id, end }, appendOpenedView);
   }
 
-  #keep(id: number, view: View): void {
-    view.cancel();
-    view.cancel = this.#clock.after(viewIdleMs, () => this.#end(id));
+  #resetIdleTimer(id: number, snapshot: OpenSnapshot): void {
+    snapshot.cancel();
+    snapshot.cancel = this.#clock.after(viewIdleMs, () => this.#release(id));
   }
 
-  #end(id: number): void {
-    const view = this.#views.get(id);
-    if (view === undefined) return;
-    this.#views.delete(id);
-    view.cancel();
-    view.cursor.close();
+  #release(id: number): void {
+    const snapshot = this.#snapshots.get(id);
+    if (snapshot === undefined) return;
+    this.#snapshots.delete(id);
+    snapshot.cancel();
+    snapshot.cursor.close();
   }
 }
 
 /** Returns the next page, or the last one again for a retry; undefined for any other. */
-function pageOf(view: View, page: number): RawPage | undefined {
-  if (page === view.page) return view.last;
-  if (page !== view.page + 1) return undefined;
-  const found = view.cursor.next(pageRows, pageBytes);
+function pageOf(snapshot: OpenSnapshot, page: number): RawPage | undefined {
+  if (page === snapshot.page) return snapshot.last;
+  if (page !== snapshot.page + 1) return undefined;
+  const found = snapshot.cursor.next(pageRows, pageBytes);
   const rows = found ?? [];
   const rest = found === undefined ? undefined : noBytes;
-  view.page = page;
-  view.last = { clockMicros: view.clockMicros, stalenessMs: undefined, rows, rest, upTo: undefined };
-  return view.last;
+  snapshot.page = page;
+  snapshot.last = { clockMicros: snapshot.clockMicros, stalenessMs: undefined, rows, rest, upTo: undefined };
+  return snapshot.last;
 }

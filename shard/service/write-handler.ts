@@ -24,9 +24,9 @@ import type { GroupHost, ProposeOutcome } from "#raft/host";
 import type { Clock } from "#runtime";
 import type { Asker } from "#transport";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
-import { WriteRoom } from "./admission.ts";
+import { WriteAdmission } from "./admission.ts";
 import type { LocalShard, LocalShards } from "./local-shards.ts";
-import { RefusedWrites } from "./rejected-writes.ts";
+import { RejectedWrites } from "./rejected-writes.ts";
 
 /** The live settings that the service uses. */
 export interface ShardSettings {
@@ -45,15 +45,15 @@ export interface ShardSettings {
  */
 const windowMax = 2 ** 18;
 /** The time allowed for a rejection to reach the router. */
-const lastWordMs = 100;
+const rejectionMarginMs = 100;
 /** The longest timeout of any caller. */
-const patienceMsMax = 60_000;
+const queueTimeoutMsMax = 60_000;
 
 /** The node state that decides whether writes are accepted. */
 export interface WriteGate {
   settings(): ShardSettings;
   /** Returns the reason why this node must not propose in `shard` now, if any (R25, R35). */
-  closedBecause(shard: ShardDescriptor): string | undefined;
+  closedReason(shard: ShardDescriptor): string | undefined;
   /** The version that all nodes support (R11). */
   clusterVersion(): number;
   /** May propose commands that must precede the write in the log (R26). */
@@ -61,89 +61,89 @@ export interface WriteGate {
 }
 
 /** Validates, admits and proposes routers' writes on the leader (R12). `apply/write.ts` applies them once committed. */
-export class WriteDoor {
+export class WriteHandler {
   readonly #host: GroupHost;
   readonly #shards: LocalShards;
   readonly #gate: WriteGate;
   readonly #clock: Clock;
-  readonly #room: WriteRoom;
-  readonly #refused: RefusedWrites = new RefusedWrites();
+  readonly #admission: WriteAdmission;
+  readonly #rejected: RejectedWrites = new RejectedWrites();
 
   constructor(host: GroupHost, shards: LocalShards, gate: WriteGate, clock: Clock) {
     this.#clock = clock;
-    this.#room = new WriteRoom(clock);
+    this.#admission = new WriteAdmission(clock);
     this.#host = host;
     this.#shards = shards;
     this.#gate = gate;
   }
 
   /** @throws ProtocolError if the request does not decode; no response is sent */
-  handle(asker: Asker, number: number, message: Uint8Array, start: number, end: number): void {
+  handle(responder: Asker, number: number, message: Uint8Array, start: number, end: number): void {
     if (end - start <= requestHeadBytes) throw new ProtocolError("write request: too short");
-    if (this.#refused.has(asker, number)) return;
+    if (this.#rejected.has(responder, number)) return;
     const group = requestedShard(message, start);
     const command = message.subarray(start + requestHeadBytes, end);
     const shard = this.#shards.find(group);
     const descriptor = shard?.machine.descriptor;
     if (shard === undefined || descriptor === undefined) {
-      this.#refuse(undefined, asker, number, this.#elsewhere(command));
+      this.#reject(undefined, responder, number, this.#redirect(command));
       return;
     }
-    const result = this.#refusal(command, shard, descriptor);
-    if (result !== undefined) this.#refuse(shard, asker, number, result);
-    else if (this.#room.laneOf(command.length).isOpen(this.#gate.settings().maxInflightBytes))
-      this.#propose(group, command, shard, asker, number);
-    else this.#wait(group, command, shard, asker, number);
+    const result = this.#validate(command, shard, descriptor);
+    if (result !== undefined) this.#reject(shard, responder, number, result);
+    else if (this.#admission.laneOf(command.length).isOpen(this.#gate.settings().maxInflightBytes))
+      this.#propose(group, command, shard, responder, number);
+    else this.#enqueue(group, command, shard, responder, number);
   }
 
   /** Queues the write, within the configured limit, so that the router need not send it again. */
-  #wait(group: GroupId, command: Uint8Array, shard: LocalShard, asker: Asker, number: number): void {
-    const giveUp = (): void =>
-      this.#refuse(shard, asker, number, {
+  #enqueue(group: GroupId, command: Uint8Array, shard: LocalShard, responder: Asker, number: number): void {
+    const timeOut = (): void =>
+      this.#reject(shard, responder, number, {
         kind: "too_busy",
         detail: "too many bytes of writes are in flight on this node",
       });
     const enter = (): void => {
-      if (this.#refused.has(asker, number)) return;
+      if (this.#rejected.has(responder, number)) return;
       // Validate again: the state may have changed during the wait.
       const descriptor = shard.machine.descriptor;
       const result =
         descriptor === undefined
           ? ({ kind: "no_replica" } as const)
-          : this.#refusal(command, shard, descriptor);
-      if (result === undefined) this.#propose(group, command, shard, asker, number);
-      else this.#refuse(shard, asker, number, result);
+          : this.#validate(command, shard, descriptor);
+      if (result === undefined) this.#propose(group, command, shard, responder, number);
+      else this.#reject(shard, responder, number, result);
     };
-    const waiting = { bytes: command.length, enter, giveUp };
-    const lane = this.#room.laneOf(command.length);
-    if (!lane.wait(waiting, this.#gate.settings().maxInflightBytes, this.#patienceMs(command, shard)))
-      giveUp();
+    const queued = { bytes: command.length, enter, timeOut };
+    const lane = this.#admission.laneOf(command.length);
+    if (!lane.wait(queued, this.#gate.settings().maxInflightBytes, this.#queueTimeoutMs(command, shard)))
+      timeOut();
   }
 
   /** Ends shortly before the caller's deadline, so that the caller learns that the write was not applied (R24). */
-  #patienceMs(command: Uint8Array, { machine }: LocalShard): number {
+  #queueTimeoutMs(command: Uint8Array, { machine }: LocalShard): number {
     const nowMicros = Math.max(machine.clockMicros, this.#clock.wallMicros());
-    return Math.min((commandDeadline(command) - nowMicros) / 1000 - lastWordMs, patienceMsMax);
+    return Math.min((commandDeadline(command) - nowMicros) / 1000 - rejectionMarginMs, queueTimeoutMsMax);
   }
 
   /**
    * Replicas must retain the same records, so changed limits go through the log, ahead of the write that needs them.
    */
-  #tellLimits(group: GroupId, { machine }: LocalShard): void {
+  #proposeLimits(group: GroupId, { machine }: LocalShard): void {
     const { limits } = machine.requests;
     const { keepMs, keepPerShard } = this.#gate.settings().requestLimits ?? limits;
     if (keepMs === limits.keepMs && keepPerShard === limits.keepPerShard) return;
     this.#host.propose(group, encodeRequestLimits({ keepMs, keepPerShard }), () => {});
   }
 
-  #refuse(shard: LocalShard | undefined, asker: Asker, number: number, result: WriteResult): void {
-    this.#refused.add(asker, number);
-    asker.answer(number, { clockMicros: shard?.machine.clockMicros ?? 0, result }, appendWriteResponse);
+  #reject(shard: LocalShard | undefined, responder: Asker, number: number, result: WriteResult): void {
+    this.#rejected.add(responder, number);
+    responder.answer(number, { clockMicros: shard?.machine.clockMicros ?? 0, result }, appendWriteResponse);
   }
 
   /** Names the shard that now holds the key. A merge target is on the same nodes as its source. */
-  #elsewhere(command: Uint8Array): WriteResult {
-    const version = brokenBecause(command) === undefined ? commandVersion(command) : undefined;
+  #redirect(command: Uint8Array): WriteResult {
+    const version = malformedReason(command) === undefined ? commandVersion(command) : undefined;
     if (version === undefined) return { kind: "no_replica" };
     const [keyspace, key] = [commandKeyspace(command), commandKey(command)];
     const holder = this.#shards.newHolderOf({ version, keyspace, key });
@@ -151,51 +151,55 @@ export class WriteDoor {
   }
 
   /** Proposes the command's bytes unchanged. */
-  #propose(group: GroupId, command: Uint8Array, shard: LocalShard, asker: Asker, number: number): void {
-    if (commandId(command).length > 0) this.#tellLimits(group, shard);
+  #propose(group: GroupId, command: Uint8Array, shard: LocalShard, responder: Asker, number: number): void {
+    if (commandId(command).length > 0) this.#proposeLimits(group, shard);
     this.#gate.beforeWrite(group);
-    const lane = this.#room.laneOf(command.length);
+    const lane = this.#admission.laneOf(command.length);
     const enteredAtMs = lane.enter(command.length);
     this.#host.propose(group, command, (outcome) => {
       lane.leave(command.length, enteredAtMs);
       if (outcome.kind === "applied") {
         shard.load.addWrite();
-        const answer = outcome.result as WriteResponse;
-        const bytes = answer.result.kind === "ran" ? answer.result.answer.length : 0;
-        asker.answer(number, answer, appendWriteResponse, bytes);
-      } else this.#refuse(shard, asker, number, answerTo(outcome));
+        const response = outcome.result as WriteResponse;
+        const bytes = response.result.kind === "ran" ? response.result.answer.length : 0;
+        responder.answer(number, response, appendWriteResponse, bytes);
+      } else this.#reject(shard, responder, number, resultOf(outcome));
     });
   }
 
-  #refusal(command: Uint8Array, shard: LocalShard, descriptor: ShardDescriptor): WriteResult | undefined {
+  #validate(command: Uint8Array, shard: LocalShard, descriptor: ShardDescriptor): WriteResult | undefined {
     const { machine } = shard;
     if (!machine.leadership.isLeader) return notLeader(machine.leadership.leaderNode);
-    const broken = brokenBecause(command);
-    if (broken !== undefined) return { kind: "bad_command", detail: broken };
+    const malformed = malformedReason(command);
+    if (malformed !== undefined) return { kind: "bad_command", detail: malformed };
     const key = commandKey(command);
-    shard.load.sample.note(key);
+    shard.load.sample.add(key);
     const version = commandVersion(command);
     const current = machine.mismatch(version, commandKeyspace(command), key);
     // Reject only a version that is certainly stale. A newer one may be a split that is logged but not yet applied.
     if (current !== undefined && version <= descriptor.epoch.version)
       return { kind: "epoch_mismatch", current };
-    const tooNew = machine.tooNewBecause(command, this.#gate.clusterVersion());
+    const tooNew = machine.checkClusterVersion(command, this.#gate.clusterVersion());
     if (tooNew !== undefined) return { kind: "not_now", detail: tooNew };
-    return this.#refusedByNode(command, descriptor) ?? this.#refusedForRoom(command, machine);
+    return this.#checkNodeLimits(command, descriptor) ?? this.#checkDiskSpace(command, machine);
   }
 
   /** Rejects a write that needs space on a full disk (R36). An idempotent replay needs none. */
-  #refusedForRoom(command: Uint8Array, machine: ShardStateMachine): WriteResult | undefined {
-    const room = this.#host.roomToGrow(machine.group);
-    if (room === "enough" || !commandGrows(command) || machine.hasDone(command)) return undefined;
-    return room === "none"
+  #checkDiskSpace(command: Uint8Array, machine: ShardStateMachine): WriteResult | undefined {
+    const space = this.#host.roomToGrow(machine.group);
+    if (space === "enough" || !commandGrows(command) || machine.hasIdempotencyRecord(command))
+      return undefined;
+    return space === "none"
       ? { kind: "storage_full" }
-      : { kind: "not_now", detail: "this node's disk is nearly full; leadership is moving to another replica" };
+      : {
+          kind: "not_now",
+          detail: "this node's disk is nearly full; leadership is moving to another replica",
+        };
   }
 
-  #refusedByNode(command: Uint8Array, descriptor: ShardDescriptor): WriteResult | undefined {
-    const closedBecause = this.#gate.closedBecause(descriptor);
-    if (closedBecause !== undefined) return { kind: "not_now", detail: closedBecause };
+  #checkNodeLimits(command: Uint8Array, descriptor: ShardDescriptor): WriteResult | undefined {
+    const closedReason = this.#gate.closedReason(descriptor);
+    if (closedReason !== undefined) return { kind: "not_now", detail: closedReason };
     const { maxValueBytes } = this.#gate.settings();
     if (commandValueBytes(command) > maxValueBytes)
       return { kind: "bad_command", detail: `value is larger than ${maxValueBytes} bytes` };
@@ -206,7 +210,7 @@ export class WriteDoor {
 }
 
 /** Returns the reason why the command is malformed, if it is. */
-function brokenBecause(command: Uint8Array): string | undefined {
+function malformedReason(command: Uint8Array): string | undefined {
   try {
     checkCommand(command);
     return undefined;
@@ -216,7 +220,7 @@ function brokenBecause(command: Uint8Array): string | undefined {
   }
 }
 
-function answerTo(outcome: Exclude<ProposeOutcome, { kind: "applied" }>): WriteResult {
+function resultOf(outcome: Exclude<ProposeOutcome, { kind: "applied" }>): WriteResult {
   if (outcome.kind !== "refused") return { kind: outcome.kind };
   switch (outcome.reason) {
     case "no_replica":

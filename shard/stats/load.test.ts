@@ -1,22 +1,22 @@
 import { expect, it } from "vitest";
 import { VirtualClock } from "#runtime";
-import { rigDescriptor } from "../testing/replica-fixture.ts";
+import { testDescriptor } from "../testing/replica-fixture.ts";
 import { ShardLoad } from "./load.ts";
 
 function setUp(): { load: ShardLoad; split(): void; serve(seconds: number, perSecond: number): void } {
   const clock = new VirtualClock();
-  const shard = { descriptor: rigDescriptor };
+  const shard = { descriptor: testDescriptor };
   const load = new ShardLoad(clock, shard);
   return {
     load,
     split: () => {
-      shard.descriptor = { ...rigDescriptor, epoch: { version: 4, confVersion: 5 } };
+      shard.descriptor = { ...testDescriptor, epoch: { version: 4, confVersion: 5 } };
     },
     serve: (seconds, perSecond) => {
       for (let second = 0; second < seconds; second++) {
         for (let i = 0; i < perSecond; i++) {
           load.addRead();
-          load.sample.note(Uint8Array.of(i));
+          load.sample.add(Uint8Array.of(i));
         }
         clock.advance(1_000);
       }

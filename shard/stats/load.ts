@@ -36,11 +36,11 @@ export class ShardLoad {
   }
 
   addWrite(): void {
-    this.#present().writes += 1;
+    this.#currentSecond().writes += 1;
   }
 
   addRead(): void {
-    this.#present().reads += 1;
+    this.#currentSecond().reads += 1;
   }
 
   /** Undefined while there is no load. */
@@ -48,8 +48,8 @@ export class ShardLoad {
     this.#followRange();
     if (this.#seconds.size === 0) return undefined;
     const now = this.#clock.nowMs() / 1000;
-    const present = Math.floor(now);
-    this.#forgetBefore(present - averagedSeconds);
+    const current = Math.floor(now);
+    this.#forgetBefore(current - averagedSeconds);
     let [writes, reads] = [0, 0];
     const periods = new Array<number>(sustainedPeriods).fill(0);
     for (const [second, counts] of this.#seconds) {
@@ -57,7 +57,7 @@ export class ShardLoad {
       const weight = Math.min(1, second + averagedSeconds + 1 - now);
       writes += counts.writes * weight;
       reads += counts.reads * weight;
-      const period = Math.floor((present - 1 - second) / periodSeconds);
+      const period = Math.floor((current - 1 - second) / periodSeconds);
       const before = periods[period];
       if (before !== undefined) periods[period] = before + counts.writes + counts.reads;
     }
@@ -70,7 +70,7 @@ export class ShardLoad {
     };
   }
 
-  #present(): Second {
+  #currentSecond(): Second {
     this.#followRange();
     const second = Math.floor(this.#clock.nowMs() / 1000);
     let counts = this.#seconds.get(second);
@@ -95,9 +95,9 @@ export class ShardLoad {
   }
 }
 
-const keptMax = 256;
+const sampleKeysMax = 256;
 /** Only one request in this many is sampled, so that the sample covers more than a burst. */
-const notedOneIn = 8;
+const sampleOneIn = 8;
 
 /** A ring buffer of recently requested keys, for splitting a shard by load. */
 export class LoadSample {
@@ -106,11 +106,11 @@ export class LoadSample {
   #requests = 0;
 
   /** @param key - encoded; may be a view */
-  note(key: Uint8Array): void {
+  add(key: Uint8Array): void {
     this.#requests += 1;
-    if (this.#requests % notedOneIn !== 0) return;
+    if (this.#requests % sampleOneIn !== 0) return;
     this.#keys[this.#at] = Uint8Array.from(key);
-    this.#at = (this.#at + 1) % keptMax;
+    this.#at = (this.#at + 1) % sampleKeysMax;
   }
 
   /** In no particular order. */

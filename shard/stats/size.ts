@@ -13,12 +13,12 @@ interface Measurable {
 }
 
 /** After this many applied bytes the size is measured again; applying them cost far more than measuring. */
-const worthBytes = 64 * 1024;
+const remeasureBytes = 64 * 1024;
 /**
  * Otherwise a node measures one shard per interval. That includes unchanged shards, because an estimate may have missed
  * rows that had not reached RocksDB.
  */
-const apartMs = 50;
+const intervalMs = 50;
 
 /**
  * Caches a shard's size. A small shard is counted row by row, and doing that for every report would cost a node with
@@ -39,7 +39,7 @@ export class ShardSize {
     // A split, a merge or a snapshot replaces the descriptor.
     if (last !== undefined && last.descriptor === descriptor) {
       const newBytes = appliedBytes - last.appliedBytes;
-      const mayWait = newBytes < worthBytes && nowMs - last.atMs < shards * apartMs;
+      const mayWait = newBytes < remeasureBytes && nowMs - last.atMs < shards * intervalMs;
       if (mayWait) return last.size;
     }
     const size = this.#machine.approximateSize();

@@ -3,12 +3,12 @@ import { compareBytes, dataKey, inRange, type ShardDescriptor, slotBoundary } fr
 import { VirtualClock } from "#runtime";
 import type { Engine } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
-import { rigDescriptor } from "../testing/replica-fixture.ts";
+import { testDescriptor } from "../testing/replica-fixture.ts";
 import { LoadSample } from "./load.ts";
 import { type SplitSuggestion, splitByLoad, splitBySize } from "./split-keys.ts";
 
 const none = new Uint8Array(0);
-const whole: ShardDescriptor = { ...rigDescriptor, start: none, end: none };
+const whole: ShardDescriptor = { ...testDescriptor, start: none, end: none };
 const range = (ways: number) => ({ ways, partition: "range", slots: 0 }) as const;
 const hash = (ways: number, slots = 256) => ({ ways, partition: "hash", slots }) as const;
 const text = (suggested: SplitSuggestion): string[] =>
@@ -83,7 +83,9 @@ describe("splits by load", () => {
   it("are blocked if there is no load, or all of it is on one key", () => {
     const shard = { ...whole, start: Buffer.from("b") };
     const hot = Array<Uint8Array>(9).fill(Buffer.from("b"));
-    expect(text(splitByLoad(hot, shard, range(2)))).toEqual(["the shard has no load, or all of it is on one key"]);
+    expect(text(splitByLoad(hot, shard, range(2)))).toEqual([
+      "the shard has no load, or all of it is on one key",
+    ]);
     expect(splitByLoad([], shard, range(2)).kind).toBe("blocked");
     expect(splitByLoad([], whole, hash(2)).kind).toBe("blocked");
   });
@@ -113,7 +115,7 @@ it("every suggestion is valid: ascending, inside the shard, between slots", () =
 
 it("a sample holds the latest keys, and no more than a fixed number", () => {
   const sample = new LoadSample();
-  for (let i = 0; i < 10_000; i++) sample.note(Buffer.from(`k${i}`));
+  for (let i = 0; i < 10_000; i++) sample.add(Buffer.from(`k${i}`));
   expect(sample.keys).toHaveLength(256);
   expect(sample.keys.every((key) => Number(Buffer.from(key).toString().slice(1)) > 7_900)).toBe(true);
 });

@@ -15,7 +15,7 @@ export type SplitSuggestion =
   | { readonly kind: "at"; readonly boundaries: readonly Uint8Array[] }
   | { readonly kind: "blocked"; readonly reason: string };
 
-export interface SplitWish {
+export interface SplitSpec {
   /** The number of resulting shards, at least 2. Fewer are suggested if there are too few keys. */
   readonly ways: number;
   readonly partition: Partition;
@@ -30,12 +30,12 @@ const exactBytes = 4 * 1024 * 1024;
 const searchedBytes = 6;
 
 /** Boundaries between parts of about equal bytes. */
-export function splitBySize(engine: Engine, shard: ShardDescriptor, wish: SplitWish): SplitSuggestion {
-  const blocked = blockedBecause(shard, wish);
+export function splitBySize(engine: Engine, shard: ShardDescriptor, spec: SplitSpec): SplitSuggestion {
+  const blocked = checkSplittable(shard, spec);
   if (blocked !== undefined) return blocked;
-  const found = sizeQuantiles(engine, shard, wish.ways);
-  if (wish.partition === "hash")
-    return found.length === 0 ? evenSlots(shard, wish) : rounded(found, shard, wish);
+  const found = sizeQuantiles(engine, shard, spec.ways);
+  if (spec.partition === "hash")
+    return found.length === 0 ? evenSlots(shard, spec) : rounded(found, shard, spec);
   return suggestion(found, shard, "the shard has too few keys to split");
 }
 
@@ -43,20 +43,20 @@ export function splitBySize(engine: Engine, shard: ShardDescriptor, wish: SplitW
 export function splitByLoad(
   sampled: readonly Uint8Array[],
   shard: ShardDescriptor,
-  wish: SplitWish,
+  spec: SplitSpec,
 ): SplitSuggestion {
-  const blocked = blockedBecause(shard, wish);
+  const blocked = checkSplittable(shard, spec);
   if (blocked !== undefined) return blocked;
   const keys = sampled.filter((key) => isInside(key, shard)).sort(compareBytes);
-  const found = quantiles(wish.ways).flatMap((share) => keys[Math.floor(share * keys.length)] ?? []);
-  return wish.partition === "hash"
-    ? rounded(found, shard, wish)
+  const found = quantiles(spec.ways).flatMap((share) => keys[Math.floor(share * keys.length)] ?? []);
+  return spec.partition === "hash"
+    ? rounded(found, shard, spec)
     : suggestion(found, shard, "the shard has no load, or all of it is on one key");
 }
 
-function blockedBecause(
+function checkSplittable(
   shard: ShardDescriptor,
-  { partition, slots }: SplitWish,
+  { partition, slots }: SplitSpec,
 ): SplitSuggestion | undefined {
   if (partition === "range") return undefined;
   const { first, end } = slotsOf(shard, slots);
@@ -66,27 +66,27 @@ function blockedBecause(
 function suggestion(
   found: readonly Uint8Array[],
   shard: ShardDescriptor,
-  otherwise: string,
+  blockedReason: string,
 ): SplitSuggestion {
   const boundaries: Uint8Array[] = [];
   for (const key of found) {
     const last = boundaries.at(-1) ?? shard.start;
     if (compareBytes(key, last) > 0 && isInside(key, shard)) boundaries.push(key);
   }
-  return boundaries.length === 0 ? { kind: "blocked", reason: otherwise } : { kind: "at", boundaries };
+  return boundaries.length === 0 ? { kind: "blocked", reason: blockedReason } : { kind: "at", boundaries };
 }
 
 /** Rounds keys down to slot boundaries, so that a key's slot goes to the right-hand shard. */
 function rounded(
   found: readonly Uint8Array[],
   shard: ShardDescriptor,
-  { slots }: SplitWish,
+  { slots }: SplitSpec,
 ): SplitSuggestion {
   const boundaries = found.flatMap((key) => boundaryNear(slotAt(key), shard, slots) ?? []);
   return suggestion(boundaries, shard, "the shard has no load, or all of it is in one slot");
 }
 
-function evenSlots(shard: ShardDescriptor, { ways, slots }: SplitWish): SplitSuggestion {
+function evenSlots(shard: ShardDescriptor, { ways, slots }: SplitSpec): SplitSuggestion {
   const { first, end } = slotsOf(shard, slots);
   const boundaries = quantiles(ways).map((share) => slotBoundary(first + Math.round(share * (end - first))));
   return suggestion(boundaries, shard, "the shard has too few slots");
@@ -100,7 +100,6 @@ function isInside(key: Uint8Array, { start, end }: ShardDescriptor): boolean {
 function quantiles(ways: number): number[] {
   return Array.from({ length: Math.max(0, ways - 1) }, (_, i) => (i + 1) / ways);
 }
-
 
 function sizeQuantiles(engine: Engine, shard: ShardDescriptor, ways: number): Uint8Array[] {
   const sizes = keySizes(engine, shard, { limit: exactRows, maxBytes: exactBytes });

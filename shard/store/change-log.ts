@@ -18,14 +18,14 @@ import type { Range } from "#storage";
  */
 
 /** A change as it is recorded during apply. */
-export type Noted =
+export type LoggedChange =
   /** `value` is the stored row, including its revision. */
   | { readonly kind: "put"; readonly row: Uint8Array; readonly value: Uint8Array }
   | { readonly kind: "delete" | "expire"; readonly row: Uint8Array; readonly revision: number };
 
 const kinds = { put: 1, delete: 2, expire: 3 } as const;
 const format = 1;
-const headBytes = 9;
+const headerBytes = 9;
 /** Size of a change's header. */
 const changeBytes = 7;
 
@@ -41,12 +41,12 @@ export function chunkRow(group: GroupId, from: number): Uint8Array {
   return row;
 }
 
-export function fromOfChunk(row: Uint8Array): number {
+export function chunkStartOf(row: Uint8Array): number {
   return Number(Buffer.from(row.buffer, row.byteOffset, row.length).readBigUInt64BE(8));
 }
 
-export function revisionOf(noted: Noted): number {
-  return noted.kind === "put" ? revisionOfRow(noted.value) : noted.revision;
+export function revisionOf(change: LoggedChange): number {
+  return change.kind === "put" ? revisionOfRow(change.value) : change.revision;
 }
 
 /**
@@ -54,8 +54,8 @@ export function revisionOf(noted: Noted): number {
  * followed by the value row for a put and `f64 revision` otherwise; little-endian.
  * @param bytesBefore - the total of all earlier chunks, so that the log's size needs no scan
  */
-export function encodeChunk(bytesBefore: number, changes: readonly Noted[]): Uint8Array {
-  const head = Buffer.allocUnsafe(headBytes);
+export function encodeChunk(bytesBefore: number, changes: readonly LoggedChange[]): Uint8Array {
+  const head = Buffer.allocUnsafe(headerBytes);
   head[0] = format;
   head.writeDoubleLE(bytesBefore, 1);
   return extendChunk(head, changes);
@@ -64,41 +64,41 @@ export function encodeChunk(bytesBefore: number, changes: readonly Noted[]): Uin
 /**
  * Returns a copy of `chunk` with `changes` appended. Encoded by hand, because every write to a watched shard calls it.
  */
-export function extendChunk(chunk: Uint8Array, changes: readonly Noted[]): Uint8Array {
+export function extendChunk(chunk: Uint8Array, changes: readonly LoggedChange[]): Uint8Array {
   let length = chunk.length;
-  for (const noted of changes) length += changeBytes + noted.row.length + valueBytesOf(noted);
+  for (const change of changes) length += changeBytes + change.row.length + valueBytesOf(change);
   const extended = Buffer.allocUnsafe(length);
   extended.set(chunk, 0);
   let at = chunk.length;
-  for (const noted of changes) {
-    const { kind, row } = noted;
+  for (const change of changes) {
+    const { kind, row } = change;
     extended[at] = kinds[kind];
     extended.writeUInt16LE(row.length, at + 1);
-    extended.writeUInt32LE(valueBytesOf(noted), at + 3);
+    extended.writeUInt32LE(valueBytesOf(change), at + 3);
     at += changeBytes;
     extended.set(row, at);
     at += row.length;
-    if (noted.kind === "put") extended.set(noted.value, at);
-    else extended.writeDoubleLE(noted.revision, at);
-    at += valueBytesOf(noted);
+    if (change.kind === "put") extended.set(change.value, at);
+    else extended.writeDoubleLE(change.revision, at);
+    at += valueBytesOf(change);
   }
   return extended;
 }
 
-function valueBytesOf(noted: Noted): number {
-  return noted.kind === "put" ? noted.value.length : 8;
+function valueBytesOf(change: LoggedChange): number {
+  return change.kind === "put" ? change.value.length : 8;
 }
 
 /** @throws ProtocolError */
 export function bytesBeforeChunk(chunk: Uint8Array): number {
-  if (chunk.length < headBytes || chunk[0] !== format)
+  if (chunk.length < headerBytes || chunk[0] !== format)
     throw new ProtocolError("change log chunk: unknown format");
   return readDouble(chunk, 1);
 }
 
 /** Yields changes in revision order. Keys and values are views. @throws ProtocolError */
 export function* changesOfChunk(chunk: Uint8Array): Generator<Change> {
-  const r = new ByteReader(chunk.subarray(headBytes), "change log chunk");
+  const r = new ByteReader(chunk.subarray(headerBytes), "change log chunk");
   while (r.left > 0) {
     const kind = r.u8();
     const [rowBytes, valueBytes] = [r.u16(), r.u32()];

@@ -37,25 +37,25 @@ const data: KeyedRows = {
   key: (key) => key,
 };
 /** Session records in the legacy format; see `dedup/sessions/legacy-rows.ts`. */
-const formerAttempts: KeyedRows = {
+const legacySessions: KeyedRows = {
   family: "meta",
   prefix: (keyspace) => keyspaceRow(metaTags.shardDedup, keyspace, noBytes),
   key: escapeKey,
 };
 
-const expiries: KeyedRows = {
+const ttlIndex: KeyedRows = {
   family: "meta",
   prefix: (keyspace) => keyspaceRow(metaTags.shardExpiry, keyspace, noBytes),
   key: escapeKey,
 };
 
-const requests: KeyedRows = {
+const idempotencyRecords: KeyedRows = {
   family: "meta",
   prefix: (keyspace) => keyspaceRow(metaTags.shardIdempotency, keyspace, noBytes),
   key: escapeKey,
 };
 
-const keyed: readonly KeyedRows[] = [formerAttempts, requests, expiries, data];
+const keyed: readonly KeyedRows[] = [legacySessions, idempotencyRecords, ttlIndex, data];
 /** Rows keyed by the shard's id. */
 const named: readonly ((group: GroupId) => Range)[] = [stateRange, historyRange];
 
@@ -79,16 +79,16 @@ export function dataRange(keys: KeyRange): Range {
   return rangeOf(data, keys);
 }
 
-export function expiriesRange(shard: ShardDescriptor): Range {
-  return rangeOf(expiries, shard);
+export function ttlIndexRange(shard: ShardDescriptor): Range {
+  return rangeOf(ttlIndex, shard);
 }
 
-export function requestsRange(shard: ShardDescriptor): Range {
-  return rangeOf(requests, shard);
+export function idempotencyRange(shard: ShardDescriptor): Range {
+  return rangeOf(idempotencyRecords, shard);
 }
 
-export function formerAttemptsRange(shard: ShardDescriptor): Range {
-  return rangeOf(formerAttempts, shard);
+export function legacySessionsRange(shard: ShardDescriptor): Range {
+  return rangeOf(legacySessions, shard);
 }
 
 function rangeOf({ family, prefix, key }: KeyedRows, { keyspace, start, end }: KeyRange): Range {

@@ -14,10 +14,10 @@ import {
 } from "#proto";
 import type { Engine } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
-import { rigDescriptor } from "../testing/replica-fixture.ts";
+import { testDescriptor } from "../testing/replica-fixture.ts";
 import { readPage } from "./scan.ts";
 
-const whole: ShardDescriptor = { ...rigDescriptor, start: noBytes, end: noBytes };
+const whole: ShardDescriptor = { ...testDescriptor, start: noBytes, end: noBytes };
 const plain: ScanRequest = {
   shard: 7,
   version: 3,

@@ -23,8 +23,8 @@ export const stateParts = {
   clock: 1,
   frozen: 2,
   takenOver: 3,
-  attempts: 4,
-  requests: 5,
+  sessions: 4,
+  idempotency: 5,
   history: 6,
   watermark: 7,
 } as const;
@@ -50,8 +50,8 @@ export function stateRange(group: GroupId): Range {
 
 /** The session pages; see `dedup/sessions/page.ts`. */
 export function attemptsRange(group: GroupId): Range {
-  const { attempts } = stateParts;
-  return { family: "meta", start: stateRow(group, attempts), end: stateRow(group, attempts + 1) };
+  const { sessions } = stateParts;
+  return { family: "meta", start: stateRow(group, sessions), end: stateRow(group, sessions + 1) };
 }
 
 export function putDescriptor(tx: RowWriter, descriptor: ShardDescriptor): void {

@@ -18,11 +18,11 @@ export interface WriteTarget {
   readonly group: GroupId;
   readonly clockMicros: number;
   /** Advances the clock to `entryMicros`, and by at least 1 µs. */
-  drawStamp(entryMicros: number): void;
+  nextTimestamp(entryMicros: number): void;
   /** The change log. Both methods take the key of the row in `data`. */
   readonly history: {
     put(row: Uint8Array, value: Uint8Array): void;
-    gone(kind: "delete" | "expire", row: Uint8Array, revision: number): void;
+    recordRemoval(kind: "delete" | "expire", row: Uint8Array, revision: number): void;
   };
   readonly ttls: { ttlSet(group: GroupId, key: Uint8Array, expiresMs: number): void } | undefined;
 }
@@ -69,7 +69,7 @@ export class WriteSet {
 
   /** Returns the command's own timestamp first and a new one on each later call, so no revision is issued twice. */
   nextRevision(): number {
-    if (this.#hasIssuedRevision) this.#shard.drawStamp(0);
+    if (this.#hasIssuedRevision) this.#shard.nextTimestamp(0);
     this.#hasIssuedRevision = true;
     return this.#shard.clockMicros;
   }
@@ -155,7 +155,7 @@ export class WriteSet {
       // A key that was created and deleted in one transaction is never reported to watchers.
       if (change.kind === "delete" && !change.isStored && this.#batch.get("data", row) === undefined) return;
       this.#batch.delete("data", row);
-      this.#shard.history.gone(change.kind, row, revision);
+      this.#shard.history.recordRemoval(change.kind, row, revision);
       return;
     }
     const value = change.kind === "put" ? encodeValueRow(change.stored) : change.value;

@@ -23,11 +23,11 @@ import {
 import type { Asker, RequestHandler, Rpc } from "#transport";
 
 /** Calls a service's handlers as a router would. `done` runs once per response, synchronously or later. */
-export class Doors implements Pick<Rpc, "receive"> {
-  readonly #doors = new Map<number, RequestHandler>();
+export class ServiceCaller implements Pick<Rpc, "receive"> {
+  readonly #handlers = new Map<number, RequestHandler>();
 
   receive(method: number, handler: RequestHandler): void {
-    this.#doors.set(method, handler);
+    this.#handlers.set(method, handler);
   }
 
   /** @returns a function that delivers the same request again, as the network might */
@@ -37,7 +37,7 @@ export class Doors implements Pick<Rpc, "receive"> {
       request.u64(shard);
       request.bytes(command);
     } else appendWriteRequest(request, shard, command);
-    return this.ask(kvMethods.write, request.take(), (answer) =>
+    return this.call(kvMethods.write, request.take(), (answer) =>
       done(readWriteResponse(answer, 0, answer.length)),
     );
   }
@@ -45,29 +45,30 @@ export class Doors implements Pick<Rpc, "receive"> {
   read(of: ReadRequest, done: (answer: ReadResponse) => void): void {
     const request = new ByteWriter();
     appendReadRequest(request, of);
-    this.ask(kvMethods.read, request.take(), (answer) => done(readReadResponse(answer, 0, answer.length)));
+    this.call(kvMethods.read, request.take(), (answer) => done(readReadResponse(answer, 0, answer.length)));
   }
 
   scan(of: ScanRequest, done: (answer: ScanResponse) => void): void {
-    this.ask(kvMethods.scan, encodeScanRequest(of), (answer) =>
+    this.call(kvMethods.scan, encodeScanRequest(of), (answer) =>
       done(readScanResponse(answer, 0, answer.length)),
     );
   }
 
   changes(of: ChangesRequest, done: (answer: ChangesResult) => void): void {
-    this.ask(changesMethod, encodeChangesRequest(of), (answer) => done(decodeChangesResult(answer)));
+    this.call(changesMethod, encodeChangesRequest(of), (answer) => done(decodeChangesResult(answer)));
   }
 
   /** @returns a function that delivers the request again */
-  ask(method: number, body: Uint8Array, done: (answer: Uint8Array) => void): () => void {
+  call(method: number, body: Uint8Array, done: (answer: Uint8Array) => void): () => void {
     const answer: Asker["answer"] = (_number, value, append) => {
       const bytes = new ByteWriter();
       append(bytes, value);
       done(new Uint8Array(bytes.take()));
     };
-    const asker: Asker = { address: "9", boot: "b", answer };
-    const come = (): void => this.#doors.get(method)?.(asker, 1, new Uint8Array(body), 0, body.length);
-    come();
-    return come;
+    const responder: Asker = { address: "9", boot: "b", answer };
+    const deliver = (): void =>
+      this.#handlers.get(method)?.(responder, 1, new Uint8Array(body), 0, body.length);
+    deliver();
+    return deliver;
   }
 }

@@ -1,11 +1,11 @@
 import type { GroupId, KvCommand, NodeId, ShardDescriptor, WriteResult } from "#proto";
 import { type ClusterOptions, ShardCluster } from "./cluster.ts";
-import { rigCommand } from "./replica-fixture.ts";
+import { testCommand } from "./replica-fixture.ts";
 
 const farMicros = 2 ** 52;
 
 /** Four nodes for split and merge tests. The test chooses the leaders, and writes go to the current one. */
-export class Scene {
+export class ClusterFixture {
   readonly cluster: ShardCluster;
   /** The sequence number of the last write. */
   sequence = 0;
@@ -45,7 +45,7 @@ export class Scene {
   }
 
   command(key: string, value: string, sequence: number, version: number): KvCommand {
-    return rigCommand({
+    return testCommand({
       key: Buffer.from(key),
       version,
       operation: { kind: "put", value: Buffer.from(value), contentType: "" },

@@ -27,7 +27,7 @@ import type { LogCommand } from "../apply/command.ts";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
 import { ShardService } from "../service/service.ts";
 import { initialRows } from "../store/state-rows.ts";
-import { Doors } from "./caller.ts";
+import { ServiceCaller } from "./caller.ts";
 
 /**
  * Nodes with Raft hosts and shard services under a virtual clock. There is no placement and no router: tests call the
@@ -41,7 +41,7 @@ export interface TestNode {
   readonly engine: Engine;
   readonly service: ShardService;
   readonly mesh: Mesh;
-  readonly doors: Doors;
+  readonly caller: ServiceCaller;
 }
 
 export interface ClusterOptions {
@@ -104,13 +104,13 @@ export class ShardCluster {
     const boot = `boot${this.#boots}`;
     const { clock } = this;
     const engine = openMemory(disk, { clock });
-    const doors = new Doors();
+    const caller = new ServiceCaller();
     const { commands, clusterVersion = () => supportedClusterVersion, requestLimits } = this.#options;
     const service = new ShardService({
       engine,
       clock,
       logger: silentLogger,
-      rpc: doors,
+      rpc: caller,
       settings: {
         maxValueBytes: 2 ** 20,
         maxInflightBytes: 2 ** 26,
@@ -148,7 +148,7 @@ export class ShardCluster {
       },
       onFatal: (error) => this.fatal.push(error),
     });
-    this.nodes.set(id, { id, host, engine, service, mesh, doors });
+    this.nodes.set(id, { id, host, engine, service, mesh, caller });
     host.start();
     service.start(host);
   }
@@ -221,11 +221,11 @@ export class ShardCluster {
   }
 
   write(id: NodeId, shard: GroupId, command: KvCommand, done: (answer: WriteResponse) => void): void {
-    this.nodes.get(id)?.doors.write(shard, command, done);
+    this.nodes.get(id)?.caller.write(shard, command, done);
   }
 
   read(id: NodeId, request: ReadRequest, done: (answer: ReadResponse) => void): void {
-    this.nodes.get(id)?.doors.read(request, done);
+    this.nodes.get(id)?.caller.read(request, done);
   }
 
   run(ms: number): void {

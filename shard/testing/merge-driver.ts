@@ -7,7 +7,7 @@ import {
   type ShardDescriptor,
 } from "#proto";
 import { invariant, type Random } from "#runtime";
-import { neighbourProblem } from "../apply/merge.ts";
+import { validateNeighbours } from "../apply/merge.ts";
 import type { ShardCluster } from "./cluster.ts";
 
 type MergeCommand = Extract<MergeStep, { kind: "merge" }>;
@@ -40,7 +40,7 @@ export const goodRules: MergeRules = {
 };
 
 /** Drives merges as placement does, from the leaders' state. It repeats steps, and also sends stale ones. */
-export class MergeOrders {
+export class MergeDriver {
   readonly retired: Map<GroupId, MergedInto> = new Map();
   merged = 0;
   rolledBack = 0;
@@ -76,11 +76,11 @@ export class MergeOrders {
   }
 
   /** Starts a merge of two neighbours on the same nodes, if there are any. */
-  begin(): void {
+  start(): void {
     const shards = [...this.shards().values()].filter(({ id }) => !this.isBusy(id));
     const pairs = shards.flatMap((source) =>
       shards.flatMap((target) =>
-        neighbourProblem(source, target) === undefined ? [{ source, target }] : [],
+        validateNeighbours(source, target) === undefined ? [{ source, target }] : [],
       ),
     );
     const pair = pairs[this.#random.below(Math.max(1, pairs.length))];
@@ -98,16 +98,16 @@ export class MergeOrders {
   }
 
   /** @param timeoutTicks - an unfinished merge is rolled back after this many ticks */
-  drive(patience: number): void {
+  drive(timeoutTicks: number): void {
     for (const merge of [...this.#merges]) {
       merge.ticks += 1;
       const givenUp = this.#random.chance(merge.phase === "merge" ? 0.1 : 0.002);
-      if (givenUp || merge.ticks > patience) this.#rollBack(merge);
-      this.#look(merge);
+      if (givenUp || merge.ticks > timeoutTicks) this.#rollBack(merge);
+      this.#advance(merge);
       if (this.#random.chance(0.7)) this.#send(merge);
     }
     const late = this.#old[this.#random.below(lateMax)];
-    if (late !== undefined && this.#random.chance(0.1)) this.#order(late.group, late.step);
+    if (late !== undefined && this.#random.chance(0.1)) this.#propose(late.group, late.step);
   }
 
   #rollBack(merge: Merge): void {
@@ -121,7 +121,7 @@ export class MergeOrders {
   }
 
   /** Advances the merge according to what the leaders would report. */
-  #look(merge: Merge): void {
+  #advance(merge: Merge): void {
     const source = this.#led(merge.source);
     const target = this.#led(merge.target)?.shard;
     const expected = merge.merge?.expected;
@@ -196,23 +196,23 @@ export class MergeOrders {
       case "freeze": {
         const expected = this.#led(merge.source)?.shard.epoch;
         if (expected !== undefined)
-          this.#order(merge.source, { kind: "freeze", operation, target, expected }, true);
+          this.#propose(merge.source, { kind: "freeze", operation, target, expected }, true);
         return;
       }
       case "merge":
-        if (merge.merge !== undefined) this.#order(target, merge.merge, true);
+        if (merge.merge !== undefined) this.#propose(target, merge.merge, true);
         return;
       case "seal": {
         const version = merge.merge?.expected.version ?? 0;
-        this.#order(target, { kind: "seal", operation, version }, true);
+        this.#propose(target, { kind: "seal", operation, version }, true);
         return;
       }
       default:
-        this.#order(merge.source, { kind: "thaw", operation, version: merge.thawVersion }, true);
+        this.#propose(merge.source, { kind: "thaw", operation, version: merge.thawVersion }, true);
     }
   }
 
-  #order(group: GroupId, step: MergeStep, keep = false): void {
+  #propose(group: GroupId, step: MergeStep, keep = false): void {
     if (keep) this.#old.push({ group, step });
     if (this.#old.length > lateMax) this.#old.shift();
     const node = this.#cluster.leaderOf(group);

@@ -18,9 +18,9 @@ import { encodeEntry } from "../apply/entry.ts";
 import { type ShardObserver, ShardStateMachine } from "../apply/state-machine.ts";
 import { initialRows } from "../store/state-rows.ts";
 
-export const rigSession = "00000000000000a1";
+export const testSession = "00000000000000a1";
 
-export const rigDescriptor: ShardDescriptor = {
+export const testDescriptor: ShardDescriptor = {
   id: 7,
   keyspace: 1,
   start: Uint8Array.of(0x61),
@@ -34,7 +34,7 @@ export const rigDescriptor: ShardDescriptor = {
 };
 
 /** A put of "v" under "k", the first of its session, with a distant deadline. `part` overrides fields. */
-export function rigCommand(
+export function testCommand(
   part: Partial<Omit<KvCommand, "attempt">> & { attempt?: Partial<KvCommand["attempt"]> } = {},
 ): KvCommand {
   const sequence = part.attempt?.sequence ?? 1;
@@ -45,7 +45,7 @@ export function rigCommand(
     operation: { kind: "put", value: Buffer.from("v"), contentType: "text/plain" },
     ...part,
     attempt: {
-      session: rigSession,
+      session: testSession,
       sequence,
       lowestUnanswered: Math.min(sequence, 1),
       deadlineMicros: 10 ** 12,
@@ -54,7 +54,7 @@ export function rigCommand(
   };
 }
 
-export class MachineRig {
+export class ReplicaFixture {
   readonly engine: Engine;
   readonly clock: Clock = new VirtualClock();
   readonly group: GroupId;
@@ -66,7 +66,7 @@ export class MachineRig {
   rowsWritten = 0;
   #index = 10;
 
-  constructor(descriptor: ShardDescriptor = rigDescriptor, engine: Engine = openMemory(new MemoryDisk())) {
+  constructor(descriptor: ShardDescriptor = testDescriptor, engine: Engine = openMemory(new MemoryDisk())) {
     this.engine = engine;
     this.group = descriptor.id;
     this.replica = descriptor.replicas[0]?.replicaId ?? 1;

@@ -10,19 +10,19 @@ import { invariant, type Random } from "#runtime";
 import { type ShardCluster, type TestRoutes, testKeyspace } from "./cluster.ts";
 
 /** An idempotency key and its last response. */
-interface Story {
+interface KeyState {
   readonly id: string;
-  told: ProgramAnswer | undefined;
+  lastResponse: ProgramAnswer | undefined;
 }
 
 /** A request in flight. Each has its own session, as if another router had sent it. */
 interface Call {
-  readonly story: Story;
+  readonly state: KeyState;
   readonly session: string;
   deadlineMicros: number;
 }
 
-const storiesMax = 40;
+const statesMax = 40;
 
 /**
  * Increments its own key with idempotency keys, and retries earlier requests, some while they are still in flight. Each
@@ -33,7 +33,7 @@ export class Requester {
   readonly #cluster: ShardCluster;
   readonly #routes: TestRoutes;
   readonly #random: Random;
-  readonly #stories: Story[] = [];
+  readonly #states: KeyState[] = [];
   readonly #calls = new Set<Call>();
   #clockMicros = 0;
   /** Counts of the requests that were applied, that have an unknown outcome, and that were replayed. */
@@ -55,12 +55,12 @@ export class Requester {
 
   start(): void {
     if (this.stopped) return;
-    const known = this.#stories[this.#random.below(2 * this.#stories.length)];
-    const story = known ?? { id: this.#newId(), told: undefined };
-    if (known === undefined) this.#stories.push(story);
-    if (this.#stories.length > storiesMax) this.#stories.shift();
+    const known = this.#states[this.#random.below(2 * this.#states.length)];
+    const state = known ?? { id: this.#newId(), lastResponse: undefined };
+    if (known === undefined) this.#states.push(state);
+    if (this.#states.length > statesMax) this.#states.shift();
     for (let copies = 1 + this.#random.below(2); copies > 0; copies--) {
-      const call = { story, session: this.#random.hex(8), deadlineMicros: 0 };
+      const call = { state, session: this.#random.hex(8), deadlineMicros: 0 };
       this.#calls.add(call);
       this.#renew(call);
       this.#send(call);
@@ -96,14 +96,14 @@ export class Requester {
     // Some responses are lost.
     const isLost = this.#random.chance(0.2);
     if (shard !== undefined && node !== undefined)
-      this.#cluster.write(node, shard.id, this.#command(call, shard), (answer) => {
-        if (!isLost && this.#calls.has(call)) this.#answered(call, deadlineMicros, answer);
+      this.#cluster.write(node, shard.id, this.#command(call, shard), (response) => {
+        if (!isLost && this.#calls.has(call)) this.#onResponse(call, deadlineMicros, response);
       });
     else this.#routes.learn(this.#cluster.descriptors().values());
     this.#cluster.clock.after(60 + this.#random.below(300), () => this.#send(call));
   }
 
-  #command({ story, session, deadlineMicros }: Call, shard: ShardDescriptor): KvCommand {
+  #command({ state, session, deadlineMicros }: Call, shard: ShardDescriptor): KvCommand {
     const steps = [{ kind: "increment", key: this.key, by: 1 } as const];
     return {
       attempt: { session, sequence: 1, lowestUnanswered: 1, deadlineMicros },
@@ -113,27 +113,27 @@ export class Requester {
       operation: {
         kind: "program",
         program: encodeProgram({ guards: [], steps, otherwise: [] }, (key) => key),
-        id: story.id,
+        id: state.id,
       },
     };
   }
 
-  #answered(call: Call, deadlineMicros: number, { result, clockMicros }: WriteResponse): void {
+  #onResponse(call: Call, deadlineMicros: number, { result, clockMicros }: WriteResponse): void {
     this.#clockMicros = Math.max(this.#clockMicros, clockMicros);
     if (result.kind === "epoch_mismatch") this.#routes.learn(result.current);
     if (result.kind === "deadline" && deadlineMicros === call.deadlineMicros) this.#renew(call);
     if (result.kind !== "ran") return;
     this.#calls.delete(call);
     if (result.replayed) this.replayed += 1;
-    this.#hear(call.story, decodeProgramAnswer(result.answer));
+    this.#record(call.state, decodeProgramAnswer(result.answer));
   }
 
-  #hear(story: Story, answer: ProgramAnswer): void {
-    const before = story.told;
-    if (answer.kind === "id_refused") {
-      invariant(answer.reason === "expired", `id ${story.id}: ${answer.reason}`);
+  #record(state: KeyState, response: ProgramAnswer): void {
+    const before = state.lastResponse;
+    if (response.kind === "id_refused") {
+      invariant(response.reason === "expired", `id ${state.id}: ${response.reason}`);
       if (before === undefined) this.unsure += 1;
-      story.told ??= answer;
+      state.lastResponse ??= response;
       return;
     }
     if (before === undefined) this.done += 1;
@@ -142,9 +142,9 @@ export class Requester {
       this.unsure -= 1;
       this.done += 1;
     } else {
-      const [then, now] = [JSON.stringify(before), JSON.stringify(answer)];
-      invariant(then === now, `id ${story.id} was answered ${then}, then ${now}`);
+      const [then, now] = [JSON.stringify(before), JSON.stringify(response)];
+      invariant(then === now, `id ${state.id} was answered ${then}, then ${now}`);
     }
-    story.told = answer;
+    state.lastResponse = response;
   }
 }

@@ -18,7 +18,7 @@ import type { Range } from "#storage";
 import { keyedRanges } from "../store/owned-rows.ts";
 import { stateRange } from "../store/state-rows.ts";
 import { confChange, ShardCluster, TestRoutes, testKeyspace } from "./cluster.ts";
-import { goodRules, MergeOrders, type MergeRules } from "./merge-driver.ts";
+import { goodRules, MergeDriver, type MergeRules } from "./merge-driver.ts";
 import { Requester } from "./requester.ts";
 import { Writer } from "./writer.ts";
 
@@ -78,11 +78,11 @@ export class SplitFuzz {
   readonly cluster: ShardCluster;
   readonly writers: readonly Writer[];
   /** Runs after each event. */
-  beside: () => void = () => {};
+  afterEvent: () => void = () => {};
   readonly #random: Random;
   readonly #routes = new TestRoutes();
   readonly #requesters: Requester[] = [];
-  readonly #merges: MergeOrders;
+  readonly #merges: MergeDriver;
   readonly #rules: MergeRules | undefined;
   readonly #epochs = new Map<GroupId, ShardDescriptor["epoch"]>();
   /** The last split of each shard. */
@@ -121,7 +121,7 @@ export class SplitFuzz {
     this.cluster = cluster;
     this.#random = cluster.random.fork("events");
     this.#rules = rules;
-    this.#merges = new MergeOrders(cluster, cluster.random.fork("merges"), rules ?? goodRules);
+    this.#merges = new MergeDriver(cluster, cluster.random.fork("merges"), rules ?? goodRules);
     const slowest = [0, 3, 30][this.#random.below(3)] ?? 0;
     this.#routes.learn([cluster.create(1, [1, 2, 3], none, none)]);
     this.writers = Array.from({ length: 6 }, (_, i) => {
@@ -139,12 +139,12 @@ export class SplitFuzz {
     const { cluster } = this;
     cluster.until("the first leader", () => cluster.leaderOf(1) !== undefined);
     for (const client of [...this.writers, ...this.#requesters]) client.start();
-    const wild = [0, 5, 20, 60][this.#random.below(4)] ?? 0;
+    const faultRate = [0, 5, 20, 60][this.#random.below(4)] ?? 0;
     for (let i = 0; i < steps; i++) {
-      this.#event(wild);
+      this.#event(faultRate);
       if (this.#rules !== undefined) this.#driveMerges();
       cluster.run(this.#random.below(60_000) / 1000);
-      this.beside();
+      this.afterEvent();
       this.#observe();
     }
     this.#heal();
@@ -162,20 +162,20 @@ export class SplitFuzz {
     return this.report;
   }
 
-  #event(wild: number): void {
+  #event(faultRate: number): void {
     const pick = this.#random.below(1000);
-    if (pick < wild) this.#crashOrBoot();
-    else if (pick < 2 * wild) this.#disturb();
-    else if (pick < 2 * wild + 100) this.#split();
-    else if (pick < 2 * wild + 200) this.#move();
-    else if (pick < 2 * wild + 300) this.#destroyRemoved();
-    else if (pick < 2 * wild + 330) this.#transfer();
-    else if (wild > 0 && pick < 2 * wild + 340) this.#splitBehind();
+    if (pick < faultRate) this.#crashOrBoot();
+    else if (pick < 2 * faultRate) this.#disturb();
+    else if (pick < 2 * faultRate + 100) this.#split();
+    else if (pick < 2 * faultRate + 200) this.#move();
+    else if (pick < 2 * faultRate + 300) this.#destroyRemoved();
+    else if (pick < 2 * faultRate + 330) this.#transfer();
+    else if (faultRate > 0 && pick < 2 * faultRate + 340) this.#splitBehind();
     else if (this.#behind !== undefined) this.#moveAwayBehind(this.#behind);
   }
 
   #driveMerges(): void {
-    if (this.#random.chance(0.15)) this.#merges.begin();
+    if (this.#random.chance(0.15)) this.#merges.start();
     this.#merges.drive(40);
   }
 
@@ -486,7 +486,7 @@ export class SplitFuzz {
   }
 
   #checkKeys(): void {
-    for (const { keys, told } of this.writers)
+    for (const { keys, acknowledged: told } of this.writers)
       for (const [i, key] of keys.entries())
         for (const value of this.#valuesOf(key))
           invariant(value === told[i]?.value, `key ${key}: ${value} on a node, not ${told[i]?.value}`);

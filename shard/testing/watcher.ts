@@ -19,16 +19,16 @@ interface Part {
 }
 
 /** Watches a range as a router does, and corrects its routes from the responses. */
-export class Follower {
+export class TestWatcher {
   /** In delivery order. */
-  readonly told: Change[] = [];
+  readonly delivered: Change[] = [];
   /** The current position, from which another watcher can resume. */
   parts: readonly Part[];
   /** A replica has reported that changes are missing. */
   compacted = false;
   readonly #routes: TestRoutes = new TestRoutes();
   readonly #shards: () => Iterable<ShardDescriptor>;
-  readonly #ask: (request: ChangesRequest) => ChangesResult;
+  readonly #send: (request: ChangesRequest) => ChangesResult;
   readonly #part: Partial<ChangesRequest>;
   readonly #isNaming: boolean;
 
@@ -38,29 +38,29 @@ export class Follower {
    */
   constructor(
     shards: () => Iterable<ShardDescriptor>,
-    ask: (request: ChangesRequest) => ChangesResult,
+    send: (request: ChangesRequest) => ChangesResult,
     from: { readonly start: Uint8Array; readonly end: Uint8Array } | readonly Part[],
     part: Partial<ChangesRequest> = {},
     isNaming = true,
   ) {
     this.#isNaming = isNaming;
     this.#shards = shards;
-    this.#ask = ask;
+    this.#send = send;
     this.#part = part;
     this.parts = "start" in from ? [{ ...from, position: undefined, earlier: [] }] : from;
   }
 
   /** Polls once for each part. @returns whether the watcher has caught up */
   step(): boolean {
-    let isLevel = true;
+    let isCaughtUp = true;
     this.parts = this.parts
       .flatMap((part) => this.#cut(part))
       .map((part) => {
-        const [next, level] = this.#follow(part);
-        isLevel &&= level;
+        const [next, level] = this.#poll(part);
+        isCaughtUp &&= level;
         return next;
       });
-    return isLevel;
+    return isCaughtUp;
   }
 
   #holder(key: Uint8Array): ShardDescriptor {
@@ -80,12 +80,12 @@ export class Follower {
     return [{ ...part, end }, ...this.#cut({ ...part, start: end })];
   }
 
-  #follow(part: Part): readonly [Part, boolean] {
+  #poll(part: Part): readonly [Part, boolean] {
     const { start, end, position, earlier } = part;
     const holder = this.#holder(start);
     const [before] = earlier;
     const shard = before?.group ?? holder.id;
-    const result = this.#ask({
+    const result = this.#send({
       ...{ shard, version: holder.epoch.version, keyspace: 1, start, end },
       ...(position === undefined ? {} : { after: position }),
       ...(before === undefined ? {} : { until: before.until }),
@@ -95,12 +95,12 @@ export class Follower {
     switch (result.kind) {
       case "changes": {
         this.#routes.learn(result.shard === undefined ? [] : [result.shard]);
-        this.told.push(...result.changes);
+        this.delivered.push(...result.changes);
         const isPast = before !== undefined && result.upTo >= before.until;
         const { upTo: revision } = result;
         const next = { ...part, position: this.#isNaming ? { revision, of: shard } : { revision } };
-        const isLevel = !result.more && before === undefined && result.shard === undefined;
-        return [isPast ? { ...next, earlier: earlier.slice(1) } : next, isLevel];
+        const isCaughtUp = !result.more && before === undefined && result.shard === undefined;
+        return [isPast ? { ...next, earlier: earlier.slice(1) } : next, isCaughtUp];
       }
       case "before":
         if (![...this.#shards()].some(({ id }) => id === result.group)) this.compacted = true;

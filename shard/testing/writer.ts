@@ -21,7 +21,7 @@ export class Writer {
   readonly #routes: TestRoutes;
   readonly #random: Random;
   /** The last acknowledged write of each key. */
-  readonly told: { revision: number; value: string }[];
+  readonly acknowledged: { revision: number; value: string }[];
   /** All acknowledged values of each key. */
   readonly values: string[][];
   acked = 0;
@@ -39,7 +39,7 @@ export class Writer {
     this.#random = cluster.random.fork(`writer${index}`);
     this.session = index.toString(16).padStart(16, "0");
     this.keys = keys;
-    this.told = keys.map(() => ({ revision: 0, value: "" }));
+    this.acknowledged = keys.map(() => ({ revision: 0, value: "" }));
     this.values = keys.map(() => []);
   }
 
@@ -79,7 +79,7 @@ export class Writer {
       const { deadlineMicros } = pending;
       this.#cluster.write(node, shard.id, this.#command(pending, shard, key), (answer) => {
         if (this.#pending !== pending || lost) return;
-        this.#answered(pending, mine, deadlineMicros, answer);
+        this.#onResponse(pending, mine, deadlineMicros, answer);
       });
       if (this.#pending !== pending) return;
     }
@@ -88,7 +88,7 @@ export class Writer {
 
   #command(pending: Pending, shard: ShardDescriptor, key: Uint8Array): KvCommand {
     const { sequence, deadlineMicros, value } = pending;
-    const { revision } = this.told[this.#at] ?? { revision: 0 };
+    const { revision } = this.acknowledged[this.#at] ?? { revision: 0 };
     return {
       attempt: { session: this.session, sequence, lowestUnanswered: sequence, deadlineMicros },
       version: shard.epoch.version,
@@ -115,12 +115,12 @@ export class Writer {
     });
   }
 
-  #answered(pending: Pending, mine: number, deadlineMicros: number, response: WriteResponse): void {
+  #onResponse(pending: Pending, mine: number, deadlineMicros: number, response: WriteResponse): void {
     const { result, clockMicros } = response;
     this.#clockMicros = Math.max(this.#clockMicros, clockMicros);
     switch (result.kind) {
       case "put":
-        this.told[this.#at] = { revision: result.revision, value: pending.value };
+        this.acknowledged[this.#at] = { revision: result.revision, value: pending.value };
         this.values[this.#at]?.push(pending.value);
         this.acked += 1;
         this.#pending = undefined;
@@ -138,7 +138,7 @@ export class Writer {
       case "precondition_failed":
         invariant(
           false,
-          `writer ${this.session} ${pending.value} of key ${this.keys[this.#at]?.toString()}: told ${JSON.stringify(this.told[this.#at])}, there is ${result.revision}`,
+          `writer ${this.session} ${pending.value} of key ${this.keys[this.#at]?.toString()}: told ${JSON.stringify(this.acknowledged[this.#at])}, there is ${result.revision}`,
         );
         break;
       default:

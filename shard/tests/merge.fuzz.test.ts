@@ -17,13 +17,17 @@ describe("shards that split and merge while nodes crash, replicas move and clien
       about: "a shard is merged before every replica has its log",
       among: [49, 19, 27, 31, 48],
     },
-    { rule: "sealsFirst", about: "a source goes on although its merge may still come", among: [10, 11, 16] },
+    {
+      rule: "sealsFirst",
+      about: "a source is thawed although its merge may still be applied",
+      among: [10, 11, 16],
+    },
     {
       rule: "keepsSources",
-      about: "a source is destroyed which a lagging target needs",
+      about: "a source that a lagging target needs is destroyed",
       among: [36, 10, 13, 19],
     },
-  ])("show that $about", ({ rule, among }) => {
+  ])("detect that $about", ({ rule, among }) => {
     const rules = { ...goodRules, [rule]: false };
     const shows = (seed: number): boolean => {
       try {

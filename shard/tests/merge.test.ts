@@ -10,11 +10,11 @@ import {
   type ShardDescriptor,
   type WriteResult,
 } from "#proto";
-import { mergeProblem, neighbourProblem } from "../apply/merge.ts";
+import { validateMergeStep, validateNeighbours } from "../apply/merge.ts";
 import type { MergeOutcome } from "../service/proposer.ts";
 import { confChange, testKeyspace } from "../testing/cluster.ts";
-import { Scene } from "../testing/cluster-fixture.ts";
-import { rigDescriptor } from "../testing/replica-fixture.ts";
+import { ClusterFixture } from "../testing/cluster-fixture.ts";
+import { testDescriptor } from "../testing/replica-fixture.ts";
 
 const none = new Uint8Array(0);
 const target: GroupId = 1;
@@ -22,14 +22,18 @@ const source: GroupId = 2;
 const operation = 7;
 
 const bytes = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text));
-const shard = (change: Partial<ShardDescriptor>): ShardDescriptor => ({ ...rigDescriptor, ...change });
+const shard = (change: Partial<ShardDescriptor>): ShardDescriptor => ({ ...testDescriptor, ...change });
 
 describe("which shards can merge", () => {
-  const [first] = rigDescriptor.replicas;
+  const [first] = testDescriptor.replicas;
   it.each<{ what: string; other: Partial<ShardDescriptor>; want: RegExp | undefined }>([
     { what: "the next shard", other: { start: bytes("t"), end: none }, want: undefined },
     { what: "the previous shard", other: { start: none, end: bytes("a") }, want: undefined },
-    { what: "a shard that is not adjacent", other: { start: bytes("u"), end: none }, want: /not its neighbour/ },
+    {
+      what: "a shard that is not adjacent",
+      other: { start: bytes("u"), end: none },
+      want: /not its neighbour/,
+    },
     { what: "of another keyspace", other: { start: bytes("t"), keyspace: 2 }, want: /not its neighbour/ },
     { what: "itself", other: { id: 7, start: bytes("t") }, want: /not its neighbour/ },
     {
@@ -41,29 +45,29 @@ describe("which shards can merge", () => {
       what: "with a learner",
       other: {
         start: bytes("t"),
-        replicas: rigDescriptor.replicas.map((r) => (r === first ? { ...r, role: "learner" as const } : r)),
+        replicas: testDescriptor.replicas.map((r) => (r === first ? { ...r, role: "learner" as const } : r)),
       },
       want: /same nodes/,
     },
   ])("$what", ({ other, want }) => {
-    const problem = neighbourProblem(shard({ id: 8, end: none, ...other }), rigDescriptor);
+    const problem = validateNeighbours(shard({ id: 8, end: none, ...other }), testDescriptor);
     if (want === undefined) expect(problem).toBeUndefined();
     else expect(problem).toMatch(want);
   });
 
   it("the merged shard has both ranges and a higher version than either", () => {
     const ended = shard({ id: 8, start: bytes("t"), end: none, epoch: { version: 9, confVersion: 1 } });
-    const { start, end, epoch } = mergedDescriptor(ended, rigDescriptor);
+    const { start, end, epoch } = mergedDescriptor(ended, testDescriptor);
     expect([Buffer.from(start).toString(), end.length, epoch]).toEqual([
       "a",
       0,
-      { version: 10, confVersion: rigDescriptor.epoch.confVersion },
+      { version: 10, confVersion: testDescriptor.epoch.confVersion },
     ]);
   });
 });
 
 describe("a merge step is void unless the shard is in the expected state (R6)", () => {
-  const { epoch } = rigDescriptor;
+  const { epoch } = testDescriptor;
   const older = { ...epoch, version: epoch.version - 1 };
   const otherConf = { ...epoch, confVersion: epoch.confVersion + 1 };
   const frozen = { operation, target: 8, index: 20, term: 6, clockMicros: 5 };
@@ -88,7 +92,11 @@ describe("a merge step is void unless the shard is in the expected state (R6)", 
     { what: "a merge into another membership", step: merge(otherConf), want: /epoch/ },
     { what: "a merge into a frozen target", step: merge(epoch), isFrozen: true, want: /frozen/ },
     { what: "a seal", step: { kind: "seal", operation, version: epoch.version }, want: undefined },
-    { what: "a seal of a shard with a newer version", step: { kind: "seal", operation, version: 1 }, want: /version/ },
+    {
+      what: "a seal of a shard with a newer version",
+      step: { kind: "seal", operation, version: 1 },
+      want: /version/,
+    },
     {
       what: "a thaw",
       step: { kind: "thaw", operation, version: epoch.version },
@@ -106,16 +114,20 @@ describe("a merge step is void unless the shard is in the expected state (R6)", 
       step: { kind: "thaw", operation, version: epoch.version },
       want: undefined,
     },
-    { what: "a thaw of a shard with a newer version", step: { kind: "thaw", operation, version: 1 }, want: /version/ },
+    {
+      what: "a thaw of a shard with a newer version",
+      step: { kind: "thaw", operation, version: 1 },
+      want: /version/,
+    },
   ])("$what", ({ step, isFrozen, want }) => {
-    const problem = mergeProblem(step, rigDescriptor, isFrozen === true ? frozen : undefined);
+    const problem = validateMergeStep(step, testDescriptor, isFrozen === true ? frozen : undefined);
     if (want === undefined) expect(problem).toBeUndefined();
     else expect(problem).toMatch(want);
   });
 });
 
 /** Nodes 1 to 3 with two adjacent shards, [.., m) and [m, ..), both with data. */
-class MergeScene extends Scene {
+class MergeFixture extends ClusterFixture {
   merge: Extract<MergeStep, { kind: "merge" }> | undefined;
 
   constructor(seed = 1, compactLogBytes = 1_000_000) {
@@ -210,7 +222,7 @@ const all = { a: "a", b: "b", n: "n", o: "o" };
 
 describe("a merge", () => {
   it("gives the target the source's rows, sessions and clock (R23, R25)", () => {
-    const s = new MergeScene();
+    const s = new MergeFixture();
     const attempt = s.sequence;
     const first = s.put(source, "p", "p");
     const last = first.kind === "put" ? first.revision : 0;
@@ -228,7 +240,7 @@ describe("a merge", () => {
   });
 
   it("works with a source that precedes the target, and can be split again", () => {
-    const s = new MergeScene();
+    const s = new MergeFixture();
     expect(
       s.order(target, { kind: "freeze", operation, target: source, expected: s.shard(target).epoch }).kind,
     ).toBe("done");
@@ -251,7 +263,7 @@ describe("a merge", () => {
   });
 
   it("a later request to the source is redirected to the target", () => {
-    const s = new MergeScene();
+    const s = new MergeFixture();
     s.merged();
     s.expectMerged(all);
     let result: WriteResult | undefined;
@@ -264,7 +276,7 @@ describe("a merge", () => {
 
 describe("a frozen source", () => {
   it("applies no write and serves no read until it is thawed", () => {
-    const s = new MergeScene();
+    const s = new MergeFixture();
     const before = s.shard(source);
     const recorded = s.put(source, "p", "p");
     const attempt = s.sequence;
@@ -298,7 +310,7 @@ describe("a frozen source", () => {
   });
 
   it("late steps of a rolled-back merge are void (R6)", () => {
-    const s = new MergeScene();
+    const s = new MergeFixture();
     const freeze = { kind: "freeze", operation, target, expected: s.shard(source).epoch } as const;
     expect(s.order(source, freeze).kind).toBe("done");
     const merge = s.decide();
@@ -319,7 +331,7 @@ describe("a frozen source", () => {
 
 describe("a node that lags behind a merge", () => {
   it("still has the source's log, and applies it first (R38)", () => {
-    const s = new MergeScene();
+    const s = new MergeFixture();
     expect(s.freeze().kind).toBe("done");
     s.merge = s.decide();
     // The commit and applied indexes are not synced, so the node restarts before the freeze.
@@ -331,7 +343,7 @@ describe("a node that lags behind a merge", () => {
   });
 
   it("installs a snapshot of the target over its replica of the source (R4, R5)", () => {
-    const s = new MergeScene(1, 300);
+    const s = new MergeFixture(1, 300);
     s.merged();
     s.cluster.crash(3, "none");
     for (let i = 0; i < 60; i++) s.put(target, "n", `v${i}`);
@@ -340,7 +352,7 @@ describe("a node that lags behind a merge", () => {
   });
 
   it("stops if it lacks the source's log", () => {
-    const s = new MergeScene();
+    const s = new MergeFixture();
     s.cluster.network.partition(["n3"], ["n1", "n2"]);
     expect(s.freeze().kind).toBe("done");
     const node = s.cluster.leaderOf(source) ?? 0;
@@ -364,7 +376,7 @@ describe("a node that lags behind a merge", () => {
 });
 
 it("a target must be initialised on all its nodes, or a replica would be created after the merge (R5)", () => {
-  const s = new MergeScene();
+  const s = new MergeFixture();
   const { cluster } = s;
   const { epoch, replicas } = s.shard(target);
   const child: GroupId = 3;
@@ -400,7 +412,7 @@ describe("a crash during a merge", () => {
   const keeps = ["none", "random", "all"] as const;
   it.each(Array.from({ length: 18 }, (_, i) => i))("leaves a consistent state (after %i ms)", (afterMs) => {
     for (const node of [1, 2, 3]) {
-      const s = new MergeScene(afterMs * 3 + node);
+      const s = new MergeFixture(afterMs * 3 + node);
       expect(s.freeze().kind).toBe("done");
       s.merge = s.decide();
       s.cluster.node(1).service.merge(target, s.merge, () => {});

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { noBytes, type ReadResult, type WriteResult } from "#proto";
 import { ShardCluster, testKeyspace } from "../testing/cluster.ts";
-import { rigCommand } from "../testing/replica-fixture.ts";
+import { testCommand } from "../testing/replica-fixture.ts";
 
 it.each([
   { consistency: "linearizable", at: "leader" },
@@ -18,7 +18,7 @@ it.each([
 
   syncMs = 200;
   const told: (WriteResult | ReadResult)["kind"][] = [];
-  const command = rigCommand({ version, attempt: { deadlineMicros: 2 ** 52 } });
+  const command = testCommand({ version, attempt: { deadlineMicros: 2 ** 52 } });
   cluster.write(leader, 1, command, ({ result }) => told.push(result.kind));
   const isAppended = (id: number): boolean => {
     const view = cluster.node(id).host.view(1);

@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { firstLogIndex, firstLogTerm } from "#proto";
 import { initialRows } from "../store/state-rows.ts";
 import { confChange, ShardCluster } from "../testing/cluster.ts";
-import { rigCommand } from "../testing/replica-fixture.ts";
+import { testCommand } from "../testing/replica-fixture.ts";
 
 const none = new Uint8Array(0);
 
@@ -14,7 +14,7 @@ it("deleting a dead replica spares the rows that a snapshot is installing (R4, R
   const leader = cluster.node(cluster.leaderOf(1) ?? 0);
   let answers = 0;
   for (let i = 0; i < 120; i++) {
-    const command = rigCommand({
+    const command = testCommand({
       key: Buffer.from(`p${i}`),
       version: shard.epoch.version,
       attempt: { sequence: i + 1, lowestUnanswered: 1, deadlineMicros: 2 ** 52 },

@@ -4,14 +4,14 @@ import type { MemberChange } from "#raft/core";
 import type { SplitOutcome } from "../service/proposer.ts";
 import { ownedRanges } from "../store/owned-rows.ts";
 import { confChange, testKeyspace } from "../testing/cluster.ts";
-import { Scene } from "../testing/cluster-fixture.ts";
+import { ClusterFixture } from "../testing/cluster-fixture.ts";
 
 const none = new Uint8Array(0);
 const parent: GroupId = 1;
 const child: GroupId = 2;
 
 /** Three nodes with one shard that holds "a" and "n", and a spare fourth node. */
-class SplitScene extends Scene {
+class SplitFixture extends ClusterFixture {
   constructor(seed = 1, compactLogBytes = 1_000_000) {
     super(seed, compactLogBytes);
     this.cluster.create(parent, [1, 2, 3], none, none);
@@ -129,127 +129,131 @@ class SplitScene extends Scene {
 
 describe("a split on three nodes", () => {
   it("gives the child the parent's leader at once, with hardly any delay for writes", () => {
-    const scene = new SplitScene();
-    const { clock } = scene.cluster;
-    expect(scene.split().kind).toBe("split");
+    const fixture = new SplitFixture();
+    const { clock } = fixture.cluster;
+    expect(fixture.split().kind).toBe("split");
     const beganMs = clock.nowMs();
-    scene.cluster.until("the child's leader", () => scene.cluster.leaderOf(child) !== undefined);
-    expect(scene.cluster.leaderOf(child)).toBe(1);
+    fixture.cluster.until("the child's leader", () => fixture.cluster.leaderOf(child) !== undefined);
+    expect(fixture.cluster.leaderOf(child)).toBe(1);
     expect(clock.nowMs() - beganMs).toBeLessThan(30);
-    expect(scene.put(child, "n", "again").kind).toBe("put");
-    expect(scene.put(parent, "a", "again").kind).toBe("put");
-    expect(scene.put(parent, "n", "again")).toMatchObject({
+    expect(fixture.put(child, "n", "again").kind).toBe("put");
+    expect(fixture.put(parent, "a", "again").kind).toBe("put");
+    expect(fixture.put(parent, "n", "again")).toMatchObject({
       kind: "epoch_mismatch",
       current: [{ id: 1 }, { id: 2 }],
     });
-    scene.cluster.run(500);
-    scene.expectAgreement();
+    fixture.cluster.run(500);
+    fixture.expectAgreement();
   });
 
   it("takes effect once if requested twice", () => {
-    const scene = new SplitScene();
-    const order = scene.order();
+    const fixture = new SplitFixture();
+    const order = fixture.order();
     const kinds: string[] = [];
-    const { service } = scene.cluster.node(1);
+    const { service } = fixture.cluster.node(1);
     for (let i = 0; i < 2; i++) service.split(parent, order, ({ kind }) => kinds.push(kind));
-    scene.cluster.until("both are answered", () => kinds.length === 2);
+    fixture.cluster.until("both are answered", () => kinds.length === 2);
     expect(kinds).toEqual(["split", "void"]);
     service.split(parent, order, ({ kind }) => kinds.push(kind));
     expect(kinds[2]).toBe("void");
   });
 
   it("is rejected by a node that is not the leader or has no replica", () => {
-    const scene = new SplitScene();
-    const order = scene.order();
+    const fixture = new SplitFixture();
+    const order = fixture.order();
     const outcomes: SplitOutcome[] = [];
-    for (const node of [2, 4]) scene.cluster.node(node).service.split(parent, order, (o) => outcomes.push(o));
+    for (const node of [2, 4])
+      fixture.cluster.node(node).service.split(parent, order, (o) => outcomes.push(o));
     expect(outcomes.map((o) => o.kind)).toEqual(["refused", "refused"]);
   });
 
   it("a follower that was down applies it from the log, and catches up in both shards", () => {
-    const scene = new SplitScene();
-    scene.cluster.network.partition(["n3"], ["n1", "n2"]);
-    scene.split();
-    scene.cluster.until("the child's leader", () => scene.cluster.leaderOf(child) !== undefined);
-    scene.put(child, "n", "new");
-    scene.heal();
-    expect(scene.cluster.node(3).host.stats.snapshotsInstalled).toBe(0);
-    scene.expectAgreement();
+    const fixture = new SplitFixture();
+    fixture.cluster.network.partition(["n3"], ["n1", "n2"]);
+    fixture.split();
+    fixture.cluster.until("the child's leader", () => fixture.cluster.leaderOf(child) !== undefined);
+    fixture.put(child, "n", "new");
+    fixture.heal();
+    expect(fixture.cluster.node(3).host.stats.snapshotsInstalled).toBe(0);
+    fixture.expectAgreement();
   });
 
   it("a follower behind the compacted log gets two snapshots, the parent's first (R5)", () => {
-    const scene = new SplitScene(1, 1_000);
-    scene.cluster.network.partition(["n3"], ["n1", "n2"]);
-    scene.split();
-    scene.cluster.until("the child's leader", () => scene.cluster.leaderOf(child) !== undefined);
+    const fixture = new SplitFixture(1, 1_000);
+    fixture.cluster.network.partition(["n3"], ["n1", "n2"]);
+    fixture.split();
+    fixture.cluster.until("the child's leader", () => fixture.cluster.leaderOf(child) !== undefined);
     for (let i = 0; i < 40; i++) {
-      expect(scene.put(parent, "a", "x".repeat(200)).kind).toBe("put");
-      expect(scene.put(child, "n", "x".repeat(200)).kind).toBe("put");
+      expect(fixture.put(parent, "a", "x".repeat(200)).kind).toBe("put");
+      expect(fixture.put(child, "n", "x".repeat(200)).kind).toBe("put");
     }
-    scene.heal();
-    expect(scene.cluster.node(3).host.stats.snapshotsInstalled).toBe(2);
-    scene.expectAgreement();
+    fixture.heal();
+    expect(fixture.cluster.node(3).host.stats.snapshotsInstalled).toBe(2);
+    fixture.expectAgreement();
   });
 
   it("keeps the term of a child replica that a leader's message had created (R5)", () => {
-    const scene = new SplitScene();
-    scene.splitBehindNode3();
-    const term = scene.cluster.node(3).host.view(child)?.term ?? 0;
+    const fixture = new SplitFixture();
+    fixture.splitBehindNode3();
+    const term = fixture.cluster.node(3).host.view(child)?.term ?? 0;
     expect(term).toBeGreaterThan(5);
-    scene.cluster.network.heal();
-    scene.cluster.until("node 3 applies it", () => scene.cluster.machine(3, child)?.descriptor !== undefined);
-    expect(scene.cluster.node(3).host.view(child)?.term).toBeGreaterThanOrEqual(term);
-    scene.cluster.run(2_000);
-    expect(scene.cluster.node(3).host.stats.snapshotsInstalled).toBe(0);
-    scene.expectAgreement();
+    fixture.cluster.network.heal();
+    fixture.cluster.until(
+      "node 3 applies it",
+      () => fixture.cluster.machine(3, child)?.descriptor !== undefined,
+    );
+    expect(fixture.cluster.node(3).host.view(child)?.term).toBeGreaterThanOrEqual(term);
+    fixture.cluster.run(2_000);
+    expect(fixture.cluster.node(3).host.stats.snapshotsInstalled).toBe(0);
+    fixture.expectAgreement();
   });
 
   it("respects a tombstone: the child's rows are deleted and the parent's stay (R5, R34)", () => {
-    const scene = new SplitScene();
-    scene.splitBehindNode3();
-    scene.move(child, 3, 4);
-    scene.cluster.node(3).host.destroy(child, () => {});
-    scene.busy(1_000);
-    expect(scene.rows(3, "a", "n")).toEqual([true, true]);
-    scene.heal();
-    expect(scene.cluster.machine(3, parent)?.descriptor?.end).toEqual(Uint8Array.of(0x6d));
-    expect(scene.cluster.node(3).host.view(child)).toBeUndefined();
-    expect(scene.rows(3, "a", "b", "n", "o")).toEqual([true, true, false, false]);
-    scene.expectAgreement();
+    const fixture = new SplitFixture();
+    fixture.splitBehindNode3();
+    fixture.move(child, 3, 4);
+    fixture.cluster.node(3).host.destroy(child, () => {});
+    fixture.busy(1_000);
+    expect(fixture.rows(3, "a", "n")).toEqual([true, true]);
+    fixture.heal();
+    expect(fixture.cluster.machine(3, parent)?.descriptor?.end).toEqual(Uint8Array.of(0x6d));
+    expect(fixture.cluster.node(3).host.view(child)).toBeUndefined();
+    expect(fixture.rows(3, "a", "b", "n", "o")).toEqual([true, true, false, false]);
+    fixture.expectAgreement();
   });
 
   it("spares a newer replica, which gets its snapshot once the leftover rows are deleted (R5)", () => {
-    const scene = new SplitScene();
-    scene.splitBehindNode3();
-    scene.move(child, 3, 4);
-    scene.cluster.node(3).host.destroy(child, () => {});
-    scene.busy(1_000);
-    const learner = scene.addLearner(child, 3);
-    scene.busy(1_000);
-    expect(scene.cluster.node(3).host.view(child)?.replica).toBe(learner);
-    expect(scene.cluster.machine(3, child)?.descriptor).toBeUndefined();
-    scene.heal();
-    expect(scene.cluster.node(3).host.view(child)?.replica).toBe(learner);
-    expect(scene.cluster.node(3).host.stats.snapshotsInstalled).toBe(1);
-    scene.expectAgreement();
+    const fixture = new SplitFixture();
+    fixture.splitBehindNode3();
+    fixture.move(child, 3, 4);
+    fixture.cluster.node(3).host.destroy(child, () => {});
+    fixture.busy(1_000);
+    const learner = fixture.addLearner(child, 3);
+    fixture.busy(1_000);
+    expect(fixture.cluster.node(3).host.view(child)?.replica).toBe(learner);
+    expect(fixture.cluster.machine(3, child)?.descriptor).toBeUndefined();
+    fixture.heal();
+    expect(fixture.cluster.node(3).host.view(child)?.replica).toBe(learner);
+    expect(fixture.cluster.node(3).host.stats.snapshotsInstalled).toBe(1);
+    fixture.expectAgreement();
   });
 
   it("leftover rows are deleted even after a crash (R34)", () => {
-    const scene = new SplitScene();
-    scene.splitBehindNode3();
-    scene.move(child, 3, 4);
-    scene.cluster.node(3).host.destroy(child, () => {});
-    scene.busy(1_000);
-    scene.cluster.network.heal();
-    const shrunk = (): boolean => (scene.cluster.machine(3, parent)?.descriptor?.end.length ?? 0) > 0;
-    scene.cluster.until("node 3 applies the split", shrunk);
-    scene.cluster.crash(3, "all");
-    scene.cluster.boot(3);
-    expect(scene.rows(3, "n", "o")).toContain(true);
-    scene.cluster.run(1_000);
-    expect(scene.rows(3, "a", "b", "n", "o")).toEqual([true, true, false, false]);
-    const { engine } = scene.cluster.node(3);
-    for (const range of ownedRanges(child, scene.shard(child)))
+    const fixture = new SplitFixture();
+    fixture.splitBehindNode3();
+    fixture.move(child, 3, 4);
+    fixture.cluster.node(3).host.destroy(child, () => {});
+    fixture.busy(1_000);
+    fixture.cluster.network.heal();
+    const shrunk = (): boolean => (fixture.cluster.machine(3, parent)?.descriptor?.end.length ?? 0) > 0;
+    fixture.cluster.until("node 3 applies the split", shrunk);
+    fixture.cluster.crash(3, "all");
+    fixture.cluster.boot(3);
+    expect(fixture.rows(3, "n", "o")).toContain(true);
+    fixture.cluster.run(1_000);
+    expect(fixture.rows(3, "a", "b", "n", "o")).toEqual([true, true, false, false]);
+    const { engine } = fixture.cluster.node(3);
+    for (const range of ownedRanges(child, fixture.shard(child)))
       expect(engine.scan(range, { limit: 9 }).rows).toEqual([]);
   });
 });
@@ -258,10 +262,10 @@ describe("when all nodes lose power around a split", () => {
   const offsetsMs = Array.from({ length: 24 }, (_, i) => i * 0.25);
   it.each(["none", "random", "all"] as const)("the split is atomic, keeping %s", (keep) => {
     for (const offsetMs of offsetsMs) {
-      const scene = new SplitScene(7 + offsetMs * 4);
-      const { cluster } = scene;
+      const fixture = new SplitFixture(7 + offsetMs * 4);
+      const { cluster } = fixture;
       let outcome: SplitOutcome | undefined;
-      cluster.node(1).service.split(parent, scene.order(), (done) => {
+      cluster.node(1).service.split(parent, fixture.order(), (done) => {
         outcome = done;
       });
       cluster.run(offsetMs);
@@ -277,11 +281,11 @@ describe("when all nodes lose power around a split", () => {
       );
       // The split may be in the log and commit only now, which changes the versions again.
       const holder = (): GroupId => (cluster.descriptors().has(child) ? child : parent);
-      cluster.until("a can be written", () => scene.put(parent, "a", "after").kind === "put");
-      cluster.until("n can be written", () => scene.put(holder(), "n", "after").kind === "put");
+      cluster.until("a can be written", () => fixture.put(parent, "a", "after").kind === "put");
+      cluster.until("n can be written", () => fixture.put(holder(), "n", "after").kind === "put");
       cluster.run(2_000);
       if (outcome?.kind === "split") expect(holder()).toBe(child);
-      if (holder() === child) scene.expectAgreement();
+      if (holder() === child) fixture.expectAgreement();
     }
   });
 });

@@ -91,8 +91,8 @@ it("R11, R40: if it is proposed anyway, the older replica rejects the entry and 
   expect(upgrade.split().kind).toBe("split");
   const { cluster } = upgrade;
   expect(cluster.node(3).host.stats.messagesRefused).toBeGreaterThan(0);
-  expect(cluster.machine(3, shard)?.present.epoch.version).toBeLessThan(
-    cluster.machine(1, shard)!.present.epoch.version,
+  expect(cluster.machine(3, shard)?.currentDescriptor.epoch.version).toBeLessThan(
+    cluster.machine(1, shard)!.currentDescriptor.epoch.version,
   );
 });
 

@@ -3,7 +3,7 @@ import type { ChangesRequest, ChangesResult } from "#proto";
 import { seededRandom } from "#runtime";
 import { goodRules, type MergeRules } from "../testing/merge-driver.ts";
 import { SplitFuzz } from "../testing/split-fuzz.ts";
-import { Follower } from "../testing/watcher.ts";
+import { TestWatcher } from "../testing/watcher.ts";
 
 const none = new Uint8Array(0);
 const only = process.env["SEED"];
@@ -12,16 +12,16 @@ const seeds = only === undefined ? [1, 2, 4] : [Number(only)];
 const patienceMs = 40;
 
 /** Watches all keys from before the first write, polling any replica. */
-class FollowedFuzz {
+class WatchedFuzz {
   readonly fuzz: SplitFuzz;
-  readonly follower: Follower;
+  readonly follower: TestWatcher;
   readonly #random;
 
   constructor(seed: number, rules?: MergeRules) {
     this.#random = seededRandom(`follower/${seed}`);
     this.fuzz = new SplitFuzz(seed, undefined, rules);
     const shards = () => this.fuzz.cluster.descriptors().values();
-    this.follower = new Follower(shards, (request) => this.#ask(request), { start: none, end: none });
+    this.follower = new TestWatcher(shards, (request) => this.#ask(request), { start: none, end: none });
   }
 
   #ask(request: ChangesRequest): ChangesResult {
@@ -34,7 +34,7 @@ class FollowedFuzz {
     if (node === undefined) return lost;
     let told: ChangesResult | undefined;
     const waitMs = this.#random.below(patienceMs);
-    node.doors.changes({ ...request, waitMs }, (result) => {
+    node.caller.changes({ ...request, waitMs }, (result) => {
       told ??= result;
     });
     const endMs = cluster.clock.nowMs() + patienceMs;
@@ -52,7 +52,7 @@ class FollowedFuzz {
       follower.step();
       return follower.parts[0]?.position !== undefined;
     });
-    fuzz.beside = () => follower.step();
+    fuzz.afterEvent = () => follower.step();
     fuzz.run(200);
     for (let i = 0; i < 50 && !follower.step(); i++);
   }
@@ -61,7 +61,7 @@ class FollowedFuzz {
   compare(): void {
     for (const { keys, values } of this.fuzz.writers) {
       for (const [i, key] of keys.entries()) {
-        const told = this.follower.told.filter((change) => Buffer.compare(change.key, key) === 0);
+        const told = this.follower.delivered.filter((change) => Buffer.compare(change.key, key) === 0);
         expect(told.map(({ value }) => Buffer.from(value ?? none).toString())).toEqual(values[i]);
       }
     }
@@ -70,7 +70,7 @@ class FollowedFuzz {
 
 describe("a watcher of all keys from the first write (R27)", () => {
   it.each(seeds)("receives each change once and in order: SEED=%i", (seed) => {
-    const followed = new FollowedFuzz(seed);
+    const followed = new WatchedFuzz(seed);
     followed.run();
     expect(followed.follower.compacted).toBe(false);
     followed.compare();
@@ -78,7 +78,7 @@ describe("a watcher of all keys from the first write (R27)", () => {
 
   it("continues across merges, or learns that a merged shard's changes are missing", () => {
     const isWhole = seeds.some((seed) => {
-      const followed = new FollowedFuzz(seed, goodRules);
+      const followed = new WatchedFuzz(seed, goodRules);
       followed.run();
       if (!followed.follower.compacted) followed.compare();
       return !followed.follower.compacted;

@@ -19,12 +19,12 @@ import {
  * snapshots carry them without rewriting any (ADR 9).
  * @module
  */
-export interface RequestRecord {
+export interface IdempotencyRecord {
   readonly atMicros: number;
   /** Detects a different request under the same key. The encoding of a transaction must therefore never change. */
-  readonly print: Fingerprint;
+  readonly fingerprint: Fingerprint;
   /** The encoded response of the transaction. */
-  readonly answer: Uint8Array;
+  readonly response: Uint8Array;
 }
 
 export interface Fingerprint {
@@ -37,7 +37,7 @@ const keyAt = 5;
 const writer = new ByteWriter();
 
 /** The row key for a command's idempotency key. */
-export function requestRowOf(command: Uint8Array): Uint8Array {
+export function idempotencyRowOf(command: Uint8Array): Uint8Array {
   const key = escapeKey(commandKey(command));
   return Buffer.concat([
     keyspaceRow(metaTags.shardIdempotency, commandKeyspace(command), key),
@@ -52,26 +52,26 @@ export function idOfRow(row: Uint8Array): Uint8Array {
   return row.subarray(keyAt + key.length);
 }
 
-export function fingerprintOf(program: Uint8Array): Fingerprint {
-  return { length: program.length, checksum: crc32(program) };
+export function fingerprintOf(txn: Uint8Array): Fingerprint {
+  return { length: txn.length, checksum: crc32(txn) };
 }
 
-export function encodeRecord({ atMicros, print, answer }: RequestRecord): Uint8Array {
+export function encodeRecord({ atMicros, fingerprint, response: answer }: IdempotencyRecord): Uint8Array {
   writer.u8(format);
   writer.u64(atMicros);
-  writer.u32(print.length);
-  writer.u32(print.checksum);
+  writer.u32(fingerprint.length);
+  writer.u32(fingerprint.checksum);
   writer.bytes(answer);
   return writer.takeOwn();
 }
 
 /** The returned response is a view. @throws ProtocolError */
-export function decodeRecord(value: Uint8Array): RequestRecord {
+export function decodeRecord(value: Uint8Array): IdempotencyRecord {
   const r = new ByteReader(value, "idempotency record");
   if (r.u8() !== format) throw new ProtocolError("idempotency record: unknown format");
   const atMicros = r.u64();
-  const print = { length: r.u32(), checksum: r.u32() };
-  return { atMicros, print, answer: r.bytes(r.left) };
+  const fingerprint = { length: r.u32(), checksum: r.u32() };
+  return { atMicros, fingerprint, response: r.bytes(r.left) };
 }
 
 /** The time in a UUIDv7, which may be followed by a batch index, in ms since 1970. Undefined for any other id. */

@@ -10,28 +10,28 @@ import {
   type ShardDescriptor,
 } from "#proto";
 import type { Engine, OverlayBatch } from "#storage";
-import { requestsRange } from "../../store/owned-rows.ts";
+import { idempotencyRange } from "../../store/owned-rows.ts";
 import { type RowsCopy, type RowWriter, stateParts, stateRow } from "../../store/state-rows.ts";
 import { decodeRecord, encodeRecord, type Fingerprint, idOfRow, timeOfId } from "./record-row.ts";
-import { type Span, Window } from "./window.ts";
+import { type Bucket, RecordWindow } from "./window.ts";
 
 /** A request with an idempotency key, `id`. */
-export interface Request {
+export interface IdempotentRequest {
   readonly row: Uint8Array;
   readonly id: Uint8Array;
-  readonly print: Fingerprint;
+  readonly fingerprint: Fingerprint;
 }
 
 /** The shard's clock and the leader's wall clock at an entry, in µs. */
-export interface Moment {
+export interface Clocks {
   readonly clockMicros: number;
   readonly wallMicros: number;
 }
 
 /** `done`: the request was applied, with this response. `rejected`: the key must not be used. */
-export type KnownRequest =
-  | { readonly kind: "done"; readonly answer: Uint8Array }
-  | { readonly kind: "refused"; readonly reason: IdRefusal };
+export type KnownKey =
+  | { readonly kind: "done"; readonly response: Uint8Array }
+  | { readonly kind: "rejected"; readonly reason: IdRefusal };
 
 const format = 1;
 /** How far the time in a client's id may be ahead of the shard's clock. */
@@ -52,24 +52,24 @@ const sliceBytes = 2 ** 20;
  * sweeps those, and keeps a low watermark: an id up to that time may have had a record that is now deleted, so it is
  * rejected. The state depends only on the applied entries (R38).
  */
-export class Requests {
+export class IdempotencyRecords {
   readonly #row: Uint8Array;
-  readonly #window: Window = new Window();
+  readonly #window: RecordWindow = new RecordWindow();
   #limits: RequestLimits = firstRequestLimits;
   /** The latest time in the id of a deleted record, in ms since 1970. */
-  #floorMs = 0;
+  #lowWatermarkMs = 0;
   /** Rows up to this time are deleted, except those whose ids carry a later time. */
-  #clearedMicros = 0;
+  #sweptMicros = 0;
   /** The next row to sweep; empty between two passes. */
-  #hand: Uint8Array = noBytes;
+  #sweepRow: Uint8Array = noBytes;
   /** The window's cutoff when the current pass started. */
-  #roundMicros = 0;
+  #passCutoffMicros = 0;
   /** The number of rows that the sweep still owes. */
   #dueRows = 0;
-  #isChanged = false;
+  #isDirty = false;
 
   constructor(group: GroupId) {
-    this.#row = stateRow(group, stateParts.requests);
+    this.#row = stateRow(group, stateParts.idempotency);
   }
 
   get limits(): RequestLimits {
@@ -77,132 +77,146 @@ export class Requests {
   }
 
   /** How far back the records are complete, in µs; undefined if the shard has never had one. */
-  keptMicros(clockMicros: number): number | undefined {
-    const { cutoffMicros, spans } = this.#window;
-    if (cutoffMicros === 0 && spans.length === 0) return undefined;
+  retainedMicros(clockMicros: number): number | undefined {
+    const { cutoffMicros, buckets } = this.#window;
+    if (cutoffMicros === 0 && buckets.length === 0) return undefined;
     return Math.min(this.#limits.keepMs * 1_000, clockMicros - cutoffMicros);
   }
 
   /** Returns undefined if the request is new and may be applied. */
-  find(tx: Pick<OverlayBatch, "get">, { row, id, print }: Request, now: Moment): KnownRequest | undefined {
+  find(
+    tx: Pick<OverlayBatch, "get">,
+    { row, id, fingerprint }: IdempotentRequest,
+    now: Clocks,
+  ): KnownKey | undefined {
     const value = tx.get("meta", row);
     const record = value && decodeRecord(value);
-    if (record !== undefined && record.atMicros > this.#goneMicros(now.clockMicros)) {
-      const isSame = record.print.length === print.length && record.print.checksum === print.checksum;
-      return isSame ? { kind: "done", answer: record.answer } : { kind: "refused", reason: "conflict" };
+    if (record !== undefined && record.atMicros > this.#expiredMicros(now.clockMicros)) {
+      const isSame =
+        record.fingerprint.length === fingerprint.length &&
+        record.fingerprint.checksum === fingerprint.checksum;
+      return isSame ? { kind: "done", response: record.response } : { kind: "rejected", reason: "conflict" };
     }
-    const madeMs = timeOfId(id);
-    if (madeMs === undefined) return undefined;
-    if (madeMs * 1_000 > now.clockMicros + aheadMsMax * 1_000) return { kind: "refused", reason: "ahead" };
+    const createdMs = timeOfId(id);
+    if (createdMs === undefined) return undefined;
+    if (createdMs * 1_000 > now.clockMicros + aheadMsMax * 1_000)
+      return { kind: "rejected", reason: "ahead" };
     // Use the wall clock: the shard's clock may have jumped ahead of all clients, and never goes back (R25).
-    const floorMs = Math.max(this.#floorMs, now.wallMicros / 1_000 - this.#limits.keepMs);
-    return record !== undefined || madeMs <= floorMs ? { kind: "refused", reason: "expired" } : undefined;
+    const lowWatermarkMs = Math.max(this.#lowWatermarkMs, now.wallMicros / 1_000 - this.#limits.keepMs);
+    return record !== undefined || createdMs <= lowWatermarkMs
+      ? { kind: "rejected", reason: "expired" }
+      : undefined;
   }
 
-  record(tx: RowWriter, { row, print }: Request, answer: Uint8Array, clockMicros: number): void {
-    tx.put("meta", row, encodeRecord({ atMicros: clockMicros, print, answer }));
-    this.#window.add(clockMicros, 1 + Math.floor(answer.length / countedBytes));
+  record(
+    tx: RowWriter,
+    { row, fingerprint }: IdempotentRequest,
+    response: Uint8Array,
+    clockMicros: number,
+  ): void {
+    tx.put("meta", row, encodeRecord({ atMicros: clockMicros, fingerprint, response }));
+    this.#window.add(clockMicros, 1 + Math.floor(response.length / countedBytes));
     this.#dueRows += rowsPerRecord;
     this.#shrink(clockMicros);
   }
 
-  limit(limits: RequestLimits, clockMicros: number): void {
+  setLimits(limits: RequestLimits, clockMicros: number): void {
     this.#limits = limits;
     this.#shrink(clockMicros);
   }
 
   /** Called about once a minute of the shard's clock, so that records also expire while no new ones arrive. */
   age(clockMicros: number): void {
-    if (this.#window.spans.length === 0 && !this.#hasGoneRows) return;
+    if (this.#window.buckets.length === 0 && !this.#hasExpiredRows) return;
     this.#dueRows += rowsPerMinute;
     this.#shrink(clockMicros);
   }
 
   /** Deletes a slice of the expired rows, if one is due. Called for each entry. */
-  clear(tx: OverlayBatch, shard: ShardDescriptor): void {
+  sweep(tx: OverlayBatch, shard: ShardDescriptor): void {
     if (this.#dueRows < sliceRowsMin) return;
-    this.#isChanged = true;
-    if (!this.#hasGoneRows) {
+    this.#isDirty = true;
+    if (!this.#hasExpiredRows) {
       this.#dueRows = 0;
       return;
     }
     const limit = Math.min(this.#dueRows, sliceRowsMax);
     this.#dueRows -= limit;
-    if (this.#hand.length === 0) this.#roundMicros = this.#window.cutoffMicros;
-    this.#clearFrom(tx, shard, limit);
+    if (this.#sweepRow.length === 0) this.#passCutoffMicros = this.#window.cutoffMicros;
+    this.#sweepSlice(tx, shard, limit);
   }
 
-  get #hasGoneRows(): boolean {
-    return this.#window.cutoffMicros > this.#clearedMicros;
+  get #hasExpiredRows(): boolean {
+    return this.#window.cutoffMicros > this.#sweptMicros;
   }
 
-  #clearFrom(tx: OverlayBatch, shard: ShardDescriptor, limit: number): void {
-    const range = requestsRange(shard);
-    const start = this.#hand.length === 0 ? range.start : this.#hand;
+  #sweepSlice(tx: OverlayBatch, shard: ShardDescriptor, limit: number): void {
+    const range = idempotencyRange(shard);
+    const start = this.#sweepRow.length === 0 ? range.start : this.#sweepRow;
     const { rows, finished } = tx.scan({ ...range, start }, { limit, maxBytes: sliceBytes });
     for (let i = 0; i < rows.length; i += 2)
-      this.#clearIfGone(tx, rows[i] ?? noBytes, rows[i + 1] ?? noBytes);
+      this.#deleteIfExpired(tx, rows[i] ?? noBytes, rows[i + 1] ?? noBytes);
     const last = rows.at(-2);
-    this.#hand = finished || last === undefined ? noBytes : keyBehind(last);
-    if (this.#hand.length === 0) this.#clearedMicros = this.#roundMicros;
+    this.#sweepRow = finished || last === undefined ? noBytes : keyBehind(last);
+    if (this.#sweepRow.length === 0) this.#sweptMicros = this.#passCutoffMicros;
   }
 
   /** Keeps the row of an id from the future longer, so that the low watermark never overtakes the clients' clocks. */
-  #clearIfGone(tx: RowWriter, row: Uint8Array, value: Uint8Array): void {
+  #deleteIfExpired(tx: RowWriter, row: Uint8Array, value: Uint8Array): void {
     const { cutoffMicros } = this.#window;
-    const madeMs = timeOfId(idOfRow(row)) ?? 0;
-    if (decodeRecord(value).atMicros > cutoffMicros || madeMs * 1_000 > cutoffMicros) return;
+    const createdMs = timeOfId(idOfRow(row)) ?? 0;
+    if (decodeRecord(value).atMicros > cutoffMicros || createdMs * 1_000 > cutoffMicros) return;
     tx.delete("meta", row);
-    this.#floorMs = Math.max(this.#floorMs, madeMs);
+    this.#lowWatermarkMs = Math.max(this.#lowWatermarkMs, createdMs);
   }
 
-  #goneMicros(clockMicros: number): number {
+  #expiredMicros(clockMicros: number): number {
     return Math.max(this.#window.cutoffMicros, clockMicros - this.#limits.keepMs * 1_000);
   }
 
   #shrink(clockMicros: number): void {
     this.#window.shrink(clockMicros - this.#limits.keepMs * 1_000, this.#limits.keepPerShard);
-    this.#isChanged = true;
+    this.#isDirty = true;
   }
 
   /** Merges the state of another shard, whose rows are in place. What has expired in either has expired in both. */
-  takeOver(other: Requests): void {
-    this.#window.takeOver(other.#window);
-    this.#floorMs = Math.max(this.#floorMs, other.#floorMs);
-    this.#clearedMicros = Math.min(this.#clearedMicros, other.#clearedMicros);
-    this.#hand = noBytes;
-    this.#isChanged = true;
+  absorb(other: IdempotencyRecords): void {
+    this.#window.absorb(other.#window);
+    this.#lowWatermarkMs = Math.max(this.#lowWatermarkMs, other.#lowWatermarkMs);
+    this.#sweptMicros = Math.min(this.#sweptMicros, other.#sweptMicros);
+    this.#sweepRow = noBytes;
+    this.#isDirty = true;
   }
 
   /** Writes the state if it has changed. */
   checkpoint(tx: RowWriter): void {
-    if (!this.#isChanged) return;
-    this.#isChanged = false;
-    tx.put("meta", this.#row, this.#encode(this.#hand));
+    if (!this.#isDirty) return;
+    this.#isDirty = false;
+    tx.put("meta", this.#row, this.#encode(this.#sweepRow));
   }
 
   /** Copies the state for a split's child. The child counts all the parent's records until they expire. */
   copy(): RowsCopy {
-    const { spans, cutoffMicros } = this.#window;
-    if (spans.length === 0 && cutoffMicros === 0) return () => {};
+    const { buckets, cutoffMicros } = this.#window;
+    if (buckets.length === 0 && cutoffMicros === 0) return () => {};
     const value = this.#encode(noBytes);
-    return (group, tx) => tx.put("meta", stateRow(group, stateParts.requests), value);
+    return (group, tx) => tx.put("meta", stateRow(group, stateParts.idempotency), value);
   }
 
-  #encode(hand: Uint8Array): Uint8Array {
+  #encode(sweepRow: Uint8Array): Uint8Array {
     const { keepMs, keepPerShard } = this.#limits;
-    const { cutoffMicros, spans } = this.#window;
+    const { cutoffMicros, buckets } = this.#window;
     return encode([
       format,
       keepMs,
       keepPerShard,
-      this.#floorMs,
-      this.#clearedMicros,
-      hand,
-      this.#roundMicros,
+      this.#lowWatermarkMs,
+      this.#sweptMicros,
+      sweepRow,
+      this.#passCutoffMicros,
       this.#dueRows,
       cutoffMicros,
-      spans.flatMap(({ untilMicros, count }) => [untilMicros, count]),
+      buckets.flatMap(({ untilMicros, count }) => [untilMicros, count]),
     ]);
   }
 
@@ -213,23 +227,23 @@ export class Requests {
     f?.choice([format]);
     this.#limits =
       f === undefined ? firstRequestLimits : { keepMs: f.integer(1), keepPerShard: f.integer(1) };
-    this.#floorMs = f?.integer() ?? 0;
-    this.#clearedMicros = f?.integer() ?? 0;
-    this.#hand = f?.bytes() ?? noBytes;
-    this.#roundMicros = f?.integer() ?? 0;
+    this.#lowWatermarkMs = f?.integer() ?? 0;
+    this.#sweptMicros = f?.integer() ?? 0;
+    this.#sweepRow = f?.bytes() ?? noBytes;
+    this.#passCutoffMicros = f?.integer() ?? 0;
     this.#dueRows = f?.integer() ?? 0;
     const cutoffMicros = f?.integer() ?? 0;
     this.#window.load(
-      spansOf(f?.list((n) => new FieldReader([n], "idempotency state").integer()) ?? []),
+      bucketsOf(f?.list((n) => new FieldReader([n], "idempotency state").integer()) ?? []),
       cutoffMicros,
     );
-    this.#isChanged = false;
+    this.#isDirty = false;
   }
 }
 
-function spansOf(numbers: readonly number[]): readonly Span[] {
-  const spans: Span[] = [];
+function bucketsOf(numbers: readonly number[]): readonly Bucket[] {
+  const buckets: Bucket[] = [];
   for (let i = 0; i + 1 < numbers.length; i += 2)
-    spans.push({ untilMicros: numbers[i] ?? 0, count: numbers[i + 1] ?? 0 });
-  return spans;
+    buckets.push({ untilMicros: numbers[i] ?? 0, count: numbers[i + 1] ?? 0 });
+  return buckets;
 }

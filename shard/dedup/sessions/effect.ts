@@ -23,7 +23,7 @@ export function kindOf(effect: Effect): number {
  * @param readResponse - reads a transaction's response; called only for the kinds that have one
  * @throws ProtocolError
  */
-export function effectOf(kind: number, revision: number, answer: () => Uint8Array): Effect {
+export function effectOf(kind: number, revision: number, readResponse: () => Uint8Array): Effect {
   switch (kind) {
     case kinds.put:
       return { kind: "put", revision };
@@ -34,7 +34,7 @@ export function effectOf(kind: number, revision: number, answer: () => Uint8Arra
       return { kind: "precondition_failed", revision };
     case kinds.ran:
     case kinds.replayed:
-      return { kind: "ran", revision, answer: answer(), replayed: kind === kinds.replayed };
+      return { kind: "ran", revision, answer: readResponse(), replayed: kind === kinds.replayed };
     default:
       throw new ProtocolError(`session record: unknown kind ${kind}`);
   }

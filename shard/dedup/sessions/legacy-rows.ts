@@ -1,7 +1,7 @@
 import { ProtocolError, unescapeKey } from "#proto";
 import type { OverlayBatch, Range } from "#storage";
 import { effectOf } from "./effect.ts";
-import type { Recorded } from "./page.ts";
+import type { SessionRecord } from "./page.ts";
 import { hashOfKey } from "./page.ts";
 
 /**
@@ -18,15 +18,15 @@ const valueBytes = 17;
 /** Rows deleted per batch of entries (R13). */
 const clearedRows = 256;
 
-export interface FormerRow {
+export interface LegacyRow {
   readonly session: string;
   readonly sequence: number;
   readonly deadlineMicros: number;
-  readonly recorded: Recorded;
+  readonly recorded: SessionRecord;
 }
 
 /** @throws ProtocolError */
-export function readFormerRow(row: Uint8Array, value: Uint8Array): FormerRow {
+export function readLegacyRow(row: Uint8Array, value: Uint8Array): LegacyRow {
   const name = Buffer.from(row.buffer, row.byteOffset, row.length);
   const unescaped = unescapeKey(name.subarray(keyAt));
   const sessionAt = keyAt + (unescaped?.length ?? 0);
@@ -39,18 +39,18 @@ export function readFormerRow(row: Uint8Array, value: Uint8Array): FormerRow {
     sequence: name.readUIntBE(sequenceAt, sequenceBytes),
     deadlineMicros: fields.readDoubleBE(1),
     recorded: {
-      effect: effectOf(fields.readUInt8(0), fields.readDoubleBE(9), noAnswer),
+      effect: effectOf(fields.readUInt8(0), fields.readDoubleBE(9), noResponse),
       keyHash: hashOfKey(name.readUInt32BE(keyspaceAt), unescaped.key),
     },
   };
 }
 
-function noAnswer(): never {
+function noResponse(): never {
   throw new ProtocolError("legacy session record: cannot hold a transaction");
 }
 
 /** Deletes one slice. @returns whether more rows may be left */
-export function clearFormerRows(tx: OverlayBatch, range: Range): boolean {
+export function clearLegacyRows(tx: OverlayBatch, range: Range): boolean {
   const { rows, finished } = tx.scan(range, { limit: clearedRows });
   for (let i = 0; i < rows.length; i += 2) tx.delete("meta", rows[i] as Uint8Array);
   return !finished;

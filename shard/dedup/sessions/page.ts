@@ -6,7 +6,7 @@ import { type Effect, effectOf, kindOf } from "./effect.ts";
 /** Sequence numbers per page. It bounds the records that are rewritten when one is added. */
 export const pageSequences = 128;
 
-export interface Recorded {
+export interface SessionRecord {
   readonly effect: Effect;
   readonly keyHash: number;
 }
@@ -20,7 +20,7 @@ export class Page {
   /** The page's first sequence number is `number * pageSequences`. */
   readonly number: number;
   /** The session's low watermark. Records below it are left out of the row. */
-  mark = 0;
+  lowWatermark = 0;
   /** The session's latest deadline, µs. */
   latestMicros = 0;
   /**
@@ -29,53 +29,54 @@ export class Page {
    */
   readonly #records: number[] = [];
   /** Transaction responses by sequence number. */
-  #answers: Map<number, Uint8Array> | undefined;
+  #responses: Map<number, Uint8Array> | undefined;
   /** The page differs from its row. */
-  isChanged = false;
-  isGone = false;
+  isDirty = false;
+  isDeleted = false;
 
   constructor(row: Uint8Array, number: number) {
     this.row = row;
     this.number = number;
   }
 
-  get(sequence: number): Recorded | undefined {
+  get(sequence: number): SessionRecord | undefined {
     const at = 2 * (sequence - this.number * pageSequences);
     const revision = this.#records[at];
     const packed = this.#records[at + 1];
     if (revision === undefined || packed === undefined) return undefined;
-    const effect = effectOf(Math.floor(packed / hashes), revision, () => this.#answerOf(sequence));
+    const effect = effectOf(Math.floor(packed / hashes), revision, () => this.#responseOf(sequence));
     return { effect, keyHash: packed % hashes };
   }
 
-  #answerOf(sequence: number): Uint8Array {
-    const answer = this.#answers?.get(sequence);
-    invariant(answer !== undefined, "a transaction's response is kept while a retry may need it");
-    return answer;
+  #responseOf(sequence: number): Uint8Array {
+    const response = this.#responses?.get(sequence);
+    invariant(response !== undefined, "a transaction's response is kept while a retry may need it");
+    return response;
   }
 
-  set(sequence: number, { effect, keyHash }: Recorded): void {
+  set(sequence: number, { effect, keyHash }: SessionRecord): void {
     const at = 2 * (sequence - this.number * pageSequences);
     this.#records[at] = effect.revision;
     this.#records[at + 1] = kindOf(effect) * hashes + keyHash;
     if (effect.kind !== "ran") return;
-    this.#answers ??= new Map();
-    this.#answers.set(sequence, effect.answer);
+    this.#responses ??= new Map();
+    this.#responses.set(sequence, effect.answer);
   }
 
   /** Takes the session's current state, and drops the responses that are no longer needed. */
-  renew(mark: number, latestMicros: number): void {
-    this.mark = mark;
+  update(lowWatermark: number, latestMicros: number): void {
+    this.lowWatermark = lowWatermark;
     this.latestMicros = latestMicros;
-    if (this.#answers === undefined) return;
-    for (const sequence of this.#answers.keys()) if (sequence < mark) this.#answers.delete(sequence);
+    if (this.#responses === undefined) return;
+    for (const sequence of this.#responses.keys())
+      if (sequence < lowWatermark) this.#responses.delete(sequence);
   }
 
   /** Visits the records at or above the low watermark, in order. */
-  forEach(run: (sequence: number, recorded: Recorded) => void): void {
+  forEach(run: (sequence: number, recorded: SessionRecord) => void): void {
     const first = this.number * pageSequences;
     const end = first + this.#records.length / 2;
-    for (let sequence = Math.max(first, this.mark); sequence < end; sequence++) {
+    for (let sequence = Math.max(first, this.lowWatermark); sequence < end; sequence++) {
       const recorded = this.get(sequence);
       if (recorded !== undefined) run(sequence, recorded);
     }
@@ -89,7 +90,7 @@ const numberBytes = 6;
 
 /** The row key of a page: shard, session, page number. */
 export function pageRow(group: GroupId, session: string, number: number): Uint8Array {
-  const part = stateRow(group, stateParts.attempts);
+  const part = stateRow(group, stateParts.sessions);
   const row = Buffer.allocUnsafe(part.length + sessionBytes + numberBytes);
   row.set(part, 0);
   row.set(bytesOfHex(session) ?? noBytes, part.length);
@@ -107,7 +108,7 @@ const writer = new ByteWriter();
 export function encodePage(page: Page): Uint8Array {
   const first = page.number * pageSequences;
   writer.u8(format);
-  writer.u64(page.mark);
+  writer.u64(page.lowWatermark);
   writer.u64(page.latestMicros);
   page.forEach((sequence, { effect, keyHash }) => {
     writer.u8(sequence - first);
@@ -131,7 +132,7 @@ export function decodePage(
   const page = new Page(row, number);
   const r = new ByteReader(value, "session page");
   if (r.u8() !== format) throw new ProtocolError("session page: unknown format");
-  page.mark = r.u64();
+  page.lowWatermark = r.u64();
   page.latestMicros = r.u64();
   while (r.left > 0) {
     const sequence = number * pageSequences + r.u8();

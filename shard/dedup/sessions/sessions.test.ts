@@ -3,22 +3,22 @@ import { describe, expect, it } from "vitest";
 import { type Attempt, escapeKey, keyspaceRow, metaTags } from "#proto";
 import { type Engine, OverlayBatch } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
-import { formerAttemptsRange } from "../../store/owned-rows.ts";
+import { legacySessionsRange } from "../../store/owned-rows.ts";
 import { allRows } from "../../store/ranges.ts";
 import { attemptsRange } from "../../store/state-rows.ts";
-import { rigDescriptor } from "../../testing/replica-fixture.ts";
+import { testDescriptor } from "../../testing/replica-fixture.ts";
 import type { Effect } from "./effect.ts";
 import { hashOfKey, pageSequences } from "./page.ts";
-import { Attempts, keepMicros } from "./sessions.ts";
+import { keepMicros, SessionTable } from "./sessions.ts";
 
 const sessions = ["00000000000000a1", "00000000000000b2"] as const;
-const group = rigDescriptor.id;
+const group = testDescriptor.id;
 const keyHash = 77;
 
 /** A session table over its own engine. */
 class Replica {
   readonly engine: Engine = openMemory(new MemoryDisk());
-  attempts: Attempts = new Attempts(group);
+  attempts: SessionTable = new SessionTable(group);
 
   write(run: (tx: OverlayBatch) => void): void {
     const tx = new OverlayBatch(this.engine);
@@ -27,12 +27,12 @@ class Replica {
   }
 
   checkpoint(): void {
-    this.write((tx) => this.attempts.checkpoint(tx, rigDescriptor));
+    this.write((tx) => this.attempts.checkpoint(tx, testDescriptor));
   }
 
   reload(): void {
-    this.attempts = new Attempts(group);
-    this.attempts.load(this.engine, rigDescriptor);
+    this.attempts = new SessionTable(group);
+    this.attempts.load(this.engine, testDescriptor);
   }
 
   rows(): string[] {
@@ -73,7 +73,7 @@ describe("a session record", () => {
       r.attempts.record(attempt({ sequence: i + 1, lowestUnanswered: i }), keyHash, effect);
     r.checkpoint();
     r.reload();
-    const other = new Attempts(group + 1);
+    const other = new SessionTable(group + 1);
     other.takeOver(r.attempts);
     for (const attempts of [r.attempts, other]) {
       expect(attempts.find(attempt({ sequence: 1 }), keyHash)).toEqual({ kind: "answered" });
@@ -102,7 +102,7 @@ describe("a session record", () => {
     let bytes = 0;
     r.write((tx) => {
       r.attempts.record(attempt({ sequence: 50_001 }), keyHash, put(50_001));
-      r.attempts.checkpoint(tx, rigDescriptor);
+      r.attempts.checkpoint(tx, testDescriptor);
       bytes = tx.bytes;
     });
     expect(bytes).toBeLessThan(2_000);
@@ -127,7 +127,7 @@ describe("two merged shards", () => {
   it("have the same state after a restart, even if the merge changed only a deadline (R38)", () => {
     const rows = [false, true].map((restarts) => {
       const r = new Replica();
-      const source = new Attempts(group + 1);
+      const source = new SessionTable(group + 1);
       source.record(attempt({ sequence: 5, deadlineMicros: 500 }), keyHash, put(1));
       r.attempts.record(
         attempt({ sequence: 10, lowestUnanswered: 10, deadlineMicros: 100 }),
@@ -192,7 +192,7 @@ it("rows depend only on the entries, and a duplicate is never applied (R22, R23,
     fc.property(fc.array(step, { maxLength: 60, size: "max" }), (steps) => {
       const steady = new Replica();
       const other = new Replica();
-      const neighbour = new Attempts(group + 1);
+      const neighbour = new SessionTable(group + 1);
       const applied = new Map<string, { readonly attempt: Attempt; readonly effect: Effect }>();
       const marks = [0, 0];
       const next = [1, 1];
@@ -264,7 +264,7 @@ describe("legacy session rows", () => {
     rest.writeUIntBE(sequence, 8, 6);
     return keyspaceRow(
       metaTags.shardDedup,
-      rigDescriptor.keyspace,
+      testDescriptor.keyspace,
       Buffer.concat([escapeKey(Buffer.from(key)), rest]),
     );
   };
@@ -296,12 +296,12 @@ describe("legacy session rows", () => {
         );
       }
     });
-    const former = (): number => [...allRows(r.engine, formerAttemptsRange(rigDescriptor))].length;
+    const former = (): number => [...allRows(r.engine, legacySessionsRange(testDescriptor))].length;
     for (let rounds = 0; former() > 0; rounds++) {
       expect(rounds).toBeLessThan(10);
       r.reload();
       for (let i = 0; i < count; i++) {
-        const hash = hashOfKey(rigDescriptor.keyspace, Buffer.from(keyOf(i)));
+        const hash = hashOfKey(testDescriptor.keyspace, Buffer.from(keyOf(i)));
         const known = r.attempts.find(attempt({ session: sessions[i % 2]!, sequence: 40 * i }), hash);
         expect(known).toEqual({ kind: "applied", effect: effects[i % 4] });
       }

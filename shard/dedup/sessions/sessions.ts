@@ -1,12 +1,12 @@
 import type { Attempt, GroupId, ShardDescriptor } from "#proto";
 import { pushed } from "#runtime";
 import type { Engine, OverlayBatch } from "#storage";
-import { formerAttemptsRange } from "../../store/owned-rows.ts";
+import { legacySessionsRange } from "../../store/owned-rows.ts";
 import { allRows } from "../../store/ranges.ts";
 import { attemptsRange, type RowsCopy } from "../../store/state-rows.ts";
 import type { Effect } from "./effect.ts";
-import { clearFormerRows, readFormerRow } from "./legacy-rows.ts";
-import { decodePage, encodePage, Page, pageRow, pageSequences, type Recorded } from "./page.ts";
+import { clearLegacyRows, readLegacyRow } from "./legacy-rows.ts";
+import { decodePage, encodePage, Page, pageRow, pageSequences, type SessionRecord } from "./page.ts";
 
 /** An unacknowledged record is kept for 10 min after its deadline, in µs (R23, R24). */
 export const keepMicros = 600_000_000;
@@ -15,7 +15,7 @@ export const keepMicros = 600_000_000;
 interface Session {
   readonly name: string;
   /** The highest `lowestUnanswered` received. The callers of all lower sequence numbers have an outcome. */
-  mark: number;
+  lowWatermark: number;
   /** The latest deadline of any recorded write, in µs. */
   latestMicros: number;
   /** Ascending and never empty. The page that changed last stores `lowWatermark` and `latestMicros`. */
@@ -26,13 +26,13 @@ interface Session {
  * `applied`: a retry of a write that had this effect. `answered`: a late duplicate whose caller already has an outcome;
  * it must have no effect. `reused`: the session used this sequence number for another key.
  */
-export type Known =
+export type KnownWrite =
   | { readonly kind: "applied"; readonly effect: Effect }
   | { readonly kind: "answered" }
   | { readonly kind: "reused" };
 
-const answered: Known = { kind: "answered" };
-const reused: Known = { kind: "reused" };
+const answered: KnownWrite = { kind: "answered" };
+const reused: KnownWrite = { kind: "reused" };
 
 /**
  * Deduplicates the retries of routers (R22, R23; ADR 7). For each session it keeps a low watermark, below which every
@@ -41,46 +41,46 @@ const reused: Known = { kind: "reused" };
  * The state lives in memory, and `checkpoint` writes the changed pages. It depends only on the applied entries, never
  * on when rows were written or loaded (R38).
  */
-export class Attempts {
+export class SessionTable {
   readonly #group: GroupId;
   readonly #sessions: Map<string, Session> = new Map();
-  #changed: Page[] = [];
+  #dirty: Page[] = [];
   /** Rows in the legacy format remain to be deleted. */
-  #hasFormerRows = false;
+  #hasLegacyRows = false;
 
   constructor(group: GroupId) {
     this.#group = group;
   }
 
   /** Returns undefined if the write was not applied, or so long ago that its deadline now rejects it. */
-  find({ session: name, sequence }: Attempt, keyHash: number): Known | undefined {
+  find({ session: name, sequence }: Attempt, keyHash: number): KnownWrite | undefined {
     const session = this.#sessions.get(name);
     if (session === undefined) return undefined;
-    if (sequence < session.mark) return answered;
+    if (sequence < session.lowWatermark) return answered;
     const recorded = pageOf(session, sequence)?.get(sequence);
     if (recorded === undefined) return undefined;
     return recorded.keyHash === keyHash ? { kind: "applied", effect: recorded.effect } : reused;
   }
 
   record(attempt: Attempt, keyHash: number, effect: Effect): void {
-    const session = this.#hear(attempt.session, attempt.lowestUnanswered, attempt.deadlineMicros);
-    this.#keep(session, attempt.sequence, { effect, keyHash });
-    this.#dropAnswered(session);
+    const session = this.#upsertSession(attempt.session, attempt.lowestUnanswered, attempt.deadlineMicros);
+    this.#store(session, attempt.sequence, { effect, keyHash });
+    this.#dropAcknowledged(session);
   }
 
   /** Merges another shard's sessions: the higher low watermark of each, and all records from there on. */
-  takeOver(other: Attempts): void {
-    for (const { name, mark, latestMicros, pages } of other.#sessions.values()) {
-      const session = this.#hear(name, mark, latestMicros);
+  takeOver(other: SessionTable): void {
+    for (const { name, lowWatermark, latestMicros, pages } of other.#sessions.values()) {
+      const session = this.#upsertSession(name, lowWatermark, latestMicros);
       for (const page of pages)
         page.forEach((sequence, recorded) => {
-          this.#keep(session, sequence, recorded);
+          this.#store(session, sequence, recorded);
         });
       const newest = session.pages.at(-1);
-      if (newest !== undefined) this.#renew(session, newest);
-      this.#dropAnswered(session);
+      if (newest !== undefined) this.#update(session, newest);
+      this.#dropAcknowledged(session);
     }
-    this.#hasFormerRows ||= other.#hasFormerRows;
+    this.#hasLegacyRows ||= other.#hasLegacyRows;
   }
 
   /**
@@ -92,7 +92,7 @@ export class Attempts {
     for (const { name, pages } of this.#sessions.values()) {
       if (!pages.some(isOld)) continue;
       for (const page of pages) if (isOld(page)) this.#drop(page);
-      const left = pages.filter((page) => !page.isGone);
+      const left = pages.filter((page) => !page.isDeleted);
       pages.splice(0, pages.length, ...left);
       if (left.length === 0) this.#sessions.delete(name);
     }
@@ -100,14 +100,14 @@ export class Attempts {
 
   /** Writes the pages that have changed since the last call. */
   checkpoint(tx: OverlayBatch, shard: ShardDescriptor): void {
-    if (this.#hasFormerRows) this.#hasFormerRows = clearFormerRows(tx, formerAttemptsRange(shard));
-    if (this.#changed.length === 0) return;
-    for (const page of this.#changed) {
-      page.isChanged = false;
-      if (page.isGone) tx.delete("meta", page.row);
+    if (this.#hasLegacyRows) this.#hasLegacyRows = clearLegacyRows(tx, legacySessionsRange(shard));
+    if (this.#dirty.length === 0) return;
+    for (const page of this.#dirty) {
+      page.isDirty = false;
+      if (page.isDeleted) tx.delete("meta", page.row);
       else tx.put("meta", page.row, encodePage(page));
     }
-    this.#changed = [];
+    this.#dirty = [];
   }
 
   /** Copies the current state for the children of a split. */
@@ -123,46 +123,46 @@ export class Attempts {
   /** @returns the highest recorded revision, or 0 @throws ProtocolError */
   load(engine: Engine, shard: ShardDescriptor | undefined): number {
     this.#sessions.clear();
-    this.#changed = [];
+    this.#dirty = [];
     let highest = 0;
     for (const [row, value] of allRows(engine, attemptsRange(this.#group))) {
       const { session: name, page } = decodePage(row, value);
-      const session = this.#hear(name, page.mark, page.latestMicros);
+      const session = this.#upsertSession(name, page.lowWatermark, page.latestMicros);
       session.pages.push(page);
       page.forEach((_, { effect }) => {
         highest = Math.max(highest, effect.revision);
       });
     }
-    this.#hasFormerRows = false;
-    if (shard !== undefined) this.#loadFormer(engine, shard);
+    this.#hasLegacyRows = false;
+    if (shard !== undefined) this.#loadLegacy(engine, shard);
     return highest;
   }
 
-  #loadFormer(engine: Engine, shard: ShardDescriptor): void {
-    for (const [row, value] of allRows(engine, formerAttemptsRange(shard))) {
-      const { session, sequence, deadlineMicros, recorded } = readFormerRow(row, value);
-      this.#keep(this.#hear(session, 0, deadlineMicros), sequence, recorded);
-      this.#hasFormerRows = true;
+  #loadLegacy(engine: Engine, shard: ShardDescriptor): void {
+    for (const [row, value] of allRows(engine, legacySessionsRange(shard))) {
+      const { session, sequence, deadlineMicros, recorded } = readLegacyRow(row, value);
+      this.#store(this.#upsertSession(session, 0, deadlineMicros), sequence, recorded);
+      this.#hasLegacyRows = true;
     }
   }
 
-  #hear(name: string, mark: number, latestMicros: number): Session {
+  #upsertSession(name: string, lowWatermark: number, latestMicros: number): Session {
     const known = this.#sessions.get(name);
     if (known === undefined) {
-      const session = { name, mark, latestMicros, pages: [] };
+      const session = { name, lowWatermark, latestMicros, pages: [] };
       this.#sessions.set(name, session);
       return session;
     }
-    if (mark > known.mark) known.mark = mark;
+    if (lowWatermark > known.lowWatermark) known.lowWatermark = lowWatermark;
     if (latestMicros > known.latestMicros) known.latestMicros = latestMicros;
     return known;
   }
 
-  #keep(session: Session, sequence: number, recorded: Recorded): void {
-    if (sequence < session.mark) return;
+  #store(session: Session, sequence: number, recorded: SessionRecord): void {
+    if (sequence < session.lowWatermark) return;
     const page = pageOf(session, sequence) ?? this.#addPage(session, Math.floor(sequence / pageSequences));
     page.set(sequence, recorded);
-    this.#renew(session, page);
+    this.#update(session, page);
   }
 
   #addPage({ name, pages }: Session, number: number): Page {
@@ -173,16 +173,16 @@ export class Attempts {
     return page;
   }
 
-  #renew(session: Session, page: Page): void {
-    page.renew(session.mark, session.latestMicros);
-    this.#change(page);
+  #update(session: Session, page: Page): void {
+    page.update(session.lowWatermark, session.latestMicros);
+    this.#markDirty(page);
   }
 
   /** The page with the newest watermark is kept, because it has a record at or above it. */
-  #dropAnswered({ pages, mark }: Session): void {
+  #dropAcknowledged({ pages, lowWatermark }: Session): void {
     let count = 0;
     for (const page of pages) {
-      if ((page.number + 1) * pageSequences > mark) break;
+      if ((page.number + 1) * pageSequences > lowWatermark) break;
       this.#drop(page);
       count += 1;
     }
@@ -190,14 +190,14 @@ export class Attempts {
   }
 
   #drop(page: Page): void {
-    page.isGone = true;
-    this.#change(page);
+    page.isDeleted = true;
+    this.#markDirty(page);
   }
 
-  #change(page: Page): void {
-    if (page.isChanged) return;
-    page.isChanged = true;
-    this.#changed = pushed(this.#changed, page);
+  #markDirty(page: Page): void {
+    if (page.isDirty) return;
+    page.isDirty = true;
+    this.#dirty = pushed(this.#dirty, page);
   }
 }
 
