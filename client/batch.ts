@@ -78,20 +78,19 @@ async function send(
     return await caller.open(request, options, async (answer) => {
       const { results } = (await answer.json()) as { results: readonly OperationResult[] };
       last = results;
-      const failed = results.find(({ error }) => error?.retryable === true);
-      if (failed?.error !== undefined && keys.size === operations.length) throw new Unfinished(failed.error);
+      const failed = results.find(({ error }) => error?.retryable);
+      if (failed?.error && keys.size === operations.length) throw new Unfinished(failed.error);
       return results;
     });
   } catch (error) {
     if (last === undefined || !KvorumError.is(error)) throw error;
     // What was sent again since then may have been done after all.
-    const { outcome } = error;
-    return outcome === "unknown" ? last.map((result) => withOutcome(result, outcome)) : last;
+    return error.outcome === "unknown" ? last.map(inDoubt) : last;
   }
 }
 
-function withOutcome(result: OperationResult, outcome: "unknown"): OperationResult {
-  return result.error?.retryable === true ? { ...result, error: { ...result.error, outcome } } : result;
+function inDoubt(result: OperationResult): OperationResult {
+  return result.error?.retryable ? { ...result, error: { ...result.error, outcome: "unknown" } } : result;
 }
 
 /** Lost conditions are answers. */

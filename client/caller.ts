@@ -56,7 +56,7 @@ export interface HttpInit {
 
 export interface CallerOptions<R> {
   readonly urls: readonly string[];
-  readonly token: (() => string | undefined | Promise<string | undefined>) | undefined;
+  readonly token: () => string | undefined | Promise<string | undefined>;
   readonly timeoutMs: number;
   readonly retry: boolean;
   readonly seams: Omit<Seams, "fetch">;
@@ -155,19 +155,19 @@ export class Caller<R extends HttpResponse = Response> {
   ): Promise<{ readonly answer: T } | Failure> {
     const { method, path, query, body = null, accepts } = request;
     const headers = this.#options.newHeaders(request.headers);
-    if (id !== "") headers.set("idempotency-key", id);
+    if (id) headers.set("idempotency-key", id);
     if (trace !== undefined) headers.set("kvorum-trace", "1");
     const timeout = `${Math.max(1, Math.floor(Math.min(serverMsMax, ms - Math.min(answerMsMax, ms / 10))))}ms`;
     const target = `${url}${path}${path.includes("?") ? "&" : "?"}${queryText({ ...query, timeout })}`;
     try {
       return await within(this.seams, ms, signal, async (ended) => {
-        const token = await this.#options.token?.();
+        const token = await this.#options.token();
         if (token !== undefined) headers.set("authorization", `Bearer ${token}`);
         const answer = await this.#options.fetch(target, { method, headers, body, signal: ended });
         this.#ids.follow(answer.headers.get("date"));
         trace?.(answer.headers.get("server-timing") ?? "");
         const code = answer.headers.get("kvorum-code") as Code;
-        if (answer.ok || accepts?.includes(code) === true) return { answer: await read(answer) };
+        if (answer.ok || accepts?.includes(code)) return { answer: await read(answer) };
         return failureOfAnswer(answer.status, await answer.text());
       });
     } catch (error) {
@@ -186,11 +186,12 @@ class Trial {
   /** It may have been applied, as far as earlier attempts tell. */
   #inDoubt = false;
   /** No attempt so far has had any effect, so the ID may still be replaced. */
-  #isIdUnused = true;
+  #isIdUnused: boolean;
 
   constructor(request: Request, id = "") {
     this.request = request;
     this.id = id;
+    this.#isIdUnused = id !== "";
   }
 
   note(failure: Failure, attempt: Attempt): void {
@@ -202,7 +203,7 @@ class Trial {
 
   /** A server refuses the id itself, and no other has taken it. */
   refusesId({ code }: Failure): boolean {
-    return this.id !== "" && this.#isIdUnused && (code === "bad_parameter" || code === "idempotency_expired");
+    return this.#isIdUnused && (code === "bad_parameter" || code === "idempotency_expired");
   }
 
   failure(last: Failure): KvorumError {
@@ -210,7 +211,7 @@ class Trial {
     // Under its id a write has one answer, whichever attempt hears it. Other refusals tell of their attempt alone.
     const isSettled = last.status === 409 || last.status === 412;
     const outcome = this.#inDoubt && !isSettled ? "unknown" : last.outcome;
-    const isWrite = once === true || (method !== "GET" && method !== "POST");
+    const isWrite = once || (method !== "GET" && method !== "POST");
     return new KvorumError(last.code, `${method} ${path}: ${last.detail}${this.#tale()}`, {
       ...last,
       attempts: this.#attempts,

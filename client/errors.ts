@@ -53,9 +53,7 @@ export class KvorumError<C extends Code = Code> extends Error {
     // A subclass inherits this method, and must keep the ordinary test.
     Object.defineProperty(KvorumError, Symbol.hasInstance, {
       value(this: unknown, error: unknown): boolean {
-        return this === KvorumError
-          ? brand in Object(error)
-          : Function.prototype[Symbol.hasInstance].call(this, error);
+        return this === KvorumError ? brand in Object(error) : Error[Symbol.hasInstance].call(this, error);
       },
     });
   }
@@ -74,9 +72,8 @@ export class KvorumError<C extends Code = Code> extends Error {
 
   /** Also true for errors of another copy of this package. */
   static is<C extends Code = Code>(error: unknown, ...codes: readonly C[]): error is KvorumError<C> {
-    const isNamed = error instanceof Error && error.name === "KvorumError";
-    if (!isNamed && !(error instanceof KvorumError)) return false;
-    return codes.length === 0 || codes.includes((error as KvorumError<C>).code);
+    const isOurs = error instanceof KvorumError || (error instanceof Error && error.name === "KvorumError");
+    return isOurs && (codes.length === 0 || codes.includes((error as KvorumError<C>).code));
   }
 }
 

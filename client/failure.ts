@@ -39,7 +39,11 @@ const unconnected = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH
 
 /** @param body - of an answer that is none of success */
 export function failureOfAnswer(status: number, body: string): Failure {
-  return failureOfProblem(status, problemIn(body));
+  try {
+    return failureOfProblem(status, { ...JSON.parse(body) });
+  } catch {
+    return failureOfProblem(status, {});
+  }
 }
 
 function failureOfProblem(status: number, problem: Problem): Failure {
@@ -91,12 +95,4 @@ export function failureOfError(error: unknown): Failure {
 export function errorOfProblem(problem: Problem): KvorumError {
   const failure = failureOfProblem(problem.status ?? 500, problem);
   return new KvorumError(failure.code, failure.detail, { ...failure, outcome: problem.outcome });
-}
-
-function problemIn(body: string): Problem {
-  try {
-    return { ...JSON.parse(body) };
-  } catch {
-    return {};
-  }
 }

@@ -31,7 +31,8 @@ export class WriteIds {
 
   /** Whether its time is another than what is now known to be the right one. */
   isOff(id: string): boolean {
-    const timeMs = Number.parseInt(id.replace("-", "").slice(0, 12), 16);
+    // The time ends at the second dash, where `parseInt` stops.
+    const timeMs = Number.parseInt(id.replace("-", ""), 16);
     return Math.abs(timeMs - this.nowMs) > offMsMax;
   }
 

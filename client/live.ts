@@ -34,7 +34,7 @@ export async function openLive<T>(
 }
 
 class LiveMap<T> extends Map<string, Entry<T>> implements Live<T> {
-  readonly lost: AbortSignal;
+  declare readonly lost: AbortSignal;
   readonly #control = new AbortController();
   readonly #listeners = new Set<Listener<T>>();
 

@@ -1,6 +1,6 @@
 import type { Caller } from "./caller.ts";
 import { msOf } from "./duration.ts";
-import { KvorumError } from "./errors.ts";
+import { badParameter, KvorumError } from "./errors.ts";
 import type { Call, Key, Keys, Lock, LockOptions, Value } from "./types.ts";
 import { atMost, rest } from "./within.ts";
 
@@ -19,7 +19,7 @@ export async function acquireLock(
   const { nowMs } = caller.seams;
   const ttlMs = msOf(ttl);
   if (ttlMs < 3 * skewMs) {
-    throw new KvorumError("bad_parameter", "the ttl of a lock is 3 s or more", { outcome: "not_applied" });
+    throw badParameter("the ttl of a lock is 3 s or more");
   }
   const timeout = Math.min(ttlMs, caller.timeoutMs(call));
   const endMs = nowMs() + (typeof wait === "string" ? msOf(wait) : (wait ?? caller.timeoutMs(call)));
@@ -30,28 +30,13 @@ export async function acquireLock(
     if (nowMs() >= endMs) {
       throw conflict(`the lock is held by others, since revision ${taken.current}`);
     }
-    await atMost(caller.seams, endMs - nowMs(), call.signal, (signal) =>
-      untilFree(caller, keys, key, call, signal),
-    );
-  }
-}
-
-/** Watches the key, and also polls it: after a mass expiry its `expire` event comes seconds after it is absent. */
-async function untilFree(
-  caller: Caller,
-  keys: Keys<Value>,
-  key: Key,
-  call: Call,
-  outer: AbortSignal,
-): Promise<void> {
-  const control = new AbortController();
-  const stop = (): void => control.abort();
-  outer.addEventListener("abort", stop);
-  const options = { ...call, signal: control.signal };
-  try {
-    await Promise.race([untilRemoved(keys, key, options), untilAbsent(caller, keys, key, options)]);
-  } finally {
-    stop();
+    // Polls as well as watches: after a mass expiry, the key's `expire` event comes seconds after it is absent.
+    await atMost(caller.seams, endMs - nowMs(), call.signal, (signal) => {
+      const done = new AbortController();
+      const options = { ...call, signal: AbortSignal.any([signal, done.signal]) };
+      const waits = [untilRemoved(keys, key, options), untilAbsent(caller, keys, key, options)];
+      return Promise.race(waits).finally(() => done.abort());
+    });
   }
 }
 
@@ -72,8 +57,7 @@ async function untilRemoved(keys: Keys<Value>, key: Key, options: Call): Promise
 }
 
 class HeldLock implements Lock {
-  readonly fence: number;
-  readonly #caller: Caller;
+  declare readonly fence: number;
   readonly #keys: Keys<Value>;
   readonly #key: Key;
   readonly #ttlMs: number;
@@ -81,12 +65,11 @@ class HeldLock implements Lock {
 
   /** @param startMs - when it was asked for, as its TTL began at some moment after that */
   constructor(caller: Caller, keys: Keys<Value>, key: Key, fence: number, ttlMs: number, startMs: number) {
-    this.#caller = caller;
     this.#keys = keys;
     this.#key = key;
     this.fence = fence;
     this.#ttlMs = ttlMs;
-    this.#keep(startMs).catch((reason: unknown) => this.#control.abort(reason));
+    this.#keep(caller, startMs).catch((reason: unknown) => this.#control.abort(reason));
   }
 
   get lost(): AbortSignal {
@@ -104,8 +87,7 @@ class HeldLock implements Lock {
   }
 
   /** Renews it for as long as that can be. @throws why it is lost */
-  async #keep(startMs: number): Promise<never> {
-    const { seams } = this.#caller;
+  async #keep({ seams }: Caller, startMs: number): Promise<never> {
     const ttlMs = this.#ttlMs;
     for (let renewedMs = startMs; ; ) {
       const endMs = renewedMs + ttlMs - skewMs;

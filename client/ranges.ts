@@ -4,7 +4,7 @@ import type { Key, Range } from "./types.ts";
 
 /** Keys of a keyspace that begin with a text, and are told without it. */
 export class KeyPrefix {
-  readonly text: string;
+  declare readonly text: string;
   readonly #escaped: string;
 
   /** @throws KvorumError `bad_parameter` unless the prefix has a UTF-8 form, on which `ownKey` and `#end` rely */

@@ -28,7 +28,7 @@ export interface Reading<T> {
 
 /** A watch over as many connections as it takes: each goes on behind the last event that was heard. */
 export class KeyWatch<T> implements Watch<T> {
-  token: string | undefined;
+  declare token: string | undefined;
   readonly #space: Space;
   readonly #selector: string;
   readonly #options: WatchOptions;

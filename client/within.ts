@@ -26,7 +26,7 @@ export function within<T>(
       cancel();
       outer?.removeEventListener("abort", stop);
     };
-    if (outer?.aborted === true) return stop();
+    if (outer?.aborted) return stop();
     outer?.addEventListener("abort", stop);
     work(control.signal).then(resolve, reject).finally(finish);
   });
