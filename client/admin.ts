@@ -126,7 +126,10 @@ export function adminOf(caller: Caller): Admin {
         if (state === "done") return operation;
         if (state !== "running") throw new KvorumError("blocked", `operation ${id} ${state}: ${detail}`);
         if (seams.nowMs() + lookEveryMs > endMs)
-          throw new KvorumError("timeout", `operation ${id} still runs`, { status: 504, retryable: true });
+          throw new KvorumError("timeout", `operation ${id} is still running`, {
+            status: 504,
+            retryable: true,
+          });
         await pause(seams, lookEveryMs, options.signal);
       }
     },

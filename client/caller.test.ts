@@ -71,7 +71,7 @@ describe("a call", () => {
     bench.answer = () => ({ fails: "ECONNREFUSED" });
     const error = await failureOf(bench, bench.kv.put("a", "x"));
     expect(error).toMatchObject({ code: "unavailable", outcome: "not_applied" });
-    expect(error.message).toContain("does a node run there?");
+    expect(error.message).toContain("is a node running there?");
   });
 
   it("obeys retry_after_ms, but asks others meanwhile", async () => {

@@ -75,10 +75,10 @@ export function json<S extends StandardSchemaV1>(schema: S): Codec<InferOutput<S
     contentType: jsonType,
     async encode(value) {
       const encoded = stringify(value);
-      await check(encoded, "the value to write is not what the schema wants");
+      await check(encoded, "the value to write does not match the schema");
       return encoded;
     },
-    decode: (value) => check(textIn(value), "the value read is not what the schema wants"),
+    decode: (value) => check(textIn(value), "the value read does not match the schema"),
   };
 }
 
@@ -135,9 +135,9 @@ function stringify(value: unknown): string {
           (ArrayBuffer.isView(field) || /^(Map|Set|ArrayBuffer)$/.test(classOf(field)));
     if (!isLost) return field;
     const what = typeof field === "number" ? field : classOf(field);
-    return reject(`${what}${name === "" ? "" : ` in the field "${name}"`} has no form in JSON`);
+    return reject(`${what}${name === "" ? "" : ` in the field "${name}"`} cannot be represented in JSON`);
   });
-  return encoded ?? reject(`${typeof value} has no form in JSON`);
+  return encoded ?? reject(`${typeof value} cannot be represented in JSON`);
 }
 
 function parse(encoded: string): unknown {
@@ -145,7 +145,7 @@ function parse(encoded: string): unknown {
     // RFC 8259 lets a parser ignore a byte order mark.
     return JSON.parse(encoded.replace(/^\ufeff/, ""));
   } catch (cause) {
-    return reject("the value read is no JSON", { cause });
+    return reject("the value read is not valid JSON", { cause });
   }
 }
 

@@ -6,7 +6,7 @@ import type { Duration } from "./types.ts";
 export function msOf(duration: Duration): number {
   const ms = parseDuration(`${duration}`);
   if (ms > 0) return ms;
-  throw badParameter(`${duration} is no duration: say 500 (ms) or "30s"`);
+  throw badParameter(`invalid duration ${duration}: expected 500 (ms) or "30s"`);
 }
 
 /** As servers read it. */

@@ -51,7 +51,7 @@ function failureOfProblem(status: number, problem: Problem): Failure {
   const code = (problem.code ?? (isServers ? "unavailable" : "bad_request")) as Code;
   return {
     code,
-    detail: problem.detail ?? "the answer is no problem document: is this a Kvorum node?",
+    detail: problem.detail ?? "the response is not a problem document: is this a Kvorum node?",
     label: problem.code ?? `HTTP ${status}`,
     status,
     retryable: problem.retryable ?? isServers,
@@ -72,7 +72,7 @@ export function failureOfError(error: unknown): Failure {
       ...common,
       code: "timeout",
       label: "timeout",
-      detail: "no answer in time",
+      detail: "the request timed out",
       status: 504,
       outcome: "unknown",
     };
@@ -84,7 +84,7 @@ export function failureOfError(error: unknown): Failure {
   return {
     ...common,
     code: "unavailable",
-    detail: isUnsent ? `${detail}: does a node run there?` : detail,
+    detail: isUnsent ? `${detail}: is a node running there?` : detail,
     label,
     status: 503,
     outcome: isUnsent ? "not_applied" : "unknown",

@@ -26,7 +26,7 @@ export async function openLive<T>(
   } catch (error) {
     const isLate = error === timedOut;
     const reason = isLate
-      ? new KvorumError("timeout", "live: not all keys have come in time", { status: 504, retryable: true })
+      ? new KvorumError("timeout", "live: timed out loading the keys", { status: 504, retryable: true })
       : error;
     map.close(reason);
     throw reason;

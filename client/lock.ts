@@ -19,7 +19,7 @@ export async function acquireLock(
   const { nowMs } = caller.seams;
   const ttlMs = msOf(ttl);
   if (ttlMs < 3 * skewMs) {
-    throw badParameter("the ttl of a lock is 3 s or more");
+    throw badParameter("the ttl of a lock must be at least 3 s");
   }
   const timeout = Math.min(ttlMs, caller.timeoutMs(call));
   const endMs = nowMs() + (typeof wait === "string" ? msOf(wait) : (wait ?? caller.timeoutMs(call)));
@@ -28,7 +28,7 @@ export async function acquireLock(
     const taken = await keys.put(key, value, { ...call, timeout, ttl: ttlMs, ifAbsent: true });
     if (taken.ok) return new HeldLock(caller, keys, key, taken.revision, ttlMs, startMs);
     if (nowMs() >= endMs) {
-      throw conflict(`the lock is held by others, since revision ${taken.current}`);
+      throw conflict(`the lock has been held since revision ${taken.current}`);
     }
     // Polls as well as watches: after a mass expiry, the key's `expire` event comes seconds after it is absent.
     await atMost(caller.seams, endMs - nowMs(), call.signal, (signal) => {
@@ -77,7 +77,7 @@ class HeldLock implements Lock {
   }
 
   async release(): Promise<void> {
-    this.#control.abort(conflict("the lock is released"));
+    this.#control.abort(conflict("the lock was released"));
     const options = { ifRevision: this.fence, timeout: this.#ttlMs };
     await this.#keys.delete(this.#key, options).catch(() => {});
   }
@@ -96,7 +96,7 @@ class HeldLock implements Lock {
       const timeout = Math.max(1, endMs - renewedMs);
       const options = { ifRevision: this.fence, timeout, signal: this.lost };
       const { ok } = await this.#keys.touch(this.#key, ttlMs, options);
-      if (!ok) throw conflict("the lock is lost: its TTL was over, or somebody has removed it");
+      if (!ok) throw conflict("the lock was lost: it expired or was deleted");
     }
   }
 }

@@ -40,7 +40,7 @@ export async function update<T>(
       }
     }
     if (nowMs() + pauseMs >= endMs) {
-      const why = "update: others have changed the key each time, until the time was over";
+      const why = "update: timed out, every attempt conflicted with another write";
       throw new KvorumError("timeout", why, { status: 504, retryable: true, outcome: "not_applied" });
     }
     await pause(caller.seams, caller.jittered(pauseMs), options.signal);
