@@ -52,7 +52,7 @@ async function serve(app: Express): Promise<Ask> {
   };
 }
 
-it("an adapter takes a client or addresses in the place of its options", async () => {
+it("an adapter takes a client or addresses instead of options", async () => {
   await new KeyvKvorum(kv).set("a", "1");
   expect(await keysThere()).toEqual(["keyv/a"]);
   const fetched = vi.spyOn(globalThis, "fetch").mockImplementation(cluster.fetch);
@@ -64,7 +64,7 @@ it("an adapter takes a client or addresses in the place of its options", async (
 });
 
 describe("Keyv", () => {
-  it("keeps a value for its time", async () => {
+  it("keeps a value until its TTL ends", async () => {
     const cache = new Keyv(new KeyvKvorum({ client: kv }));
 
     await cache.set("greeting", { text: "hello" }, 60_000);
@@ -83,7 +83,7 @@ describe("Keyv", () => {
     expect(await keysThere()).toEqual(["keyv/b:x", "keyvault"]);
   });
 
-  it("takes more than fits into one request", async () => {
+  it("handles more items than fit in one request", async () => {
     const cache = new Keyv({ store: new KeyvKvorum({ client: kv }), useKeyPrefix: false });
     const keys = Array.from({ length: 1_001 }, (_, i) => `${i}`);
     await cache.setMany(keys.map((key) => ({ key, value: key })));
@@ -121,7 +121,7 @@ describe("Keyv", () => {
     expect((await kv.get("keyv/keyv:endless"))?.expires).toBeUndefined();
   });
 
-  it("goes through what is there", async () => {
+  it("iterates over its items", async () => {
     const cache = new Keyv(new KeyvKvorum({ client: kv }));
     await cache.set("a", 1);
     const found: unknown[] = [];
@@ -129,7 +129,7 @@ describe("Keyv", () => {
     expect(found).toEqual([["a", 1]]);
   });
 
-  it("says which of many failed", async () => {
+  it("reports which item of several failed", async () => {
     const items = [{ key: "a", value: "x".repeat(2 ** 20 + 1) }];
     await expect(new KeyvKvorum({ client: kv }).setMany(items)).rejects.toMatchObject({
       code: "value_too_large",
@@ -138,7 +138,7 @@ describe("Keyv", () => {
 });
 
 describe("unstorage", () => {
-  it("tells who watches what happens to items, whoever changes them", async () => {
+  it("notifies watchers of changes by any client", async () => {
     const storage = createStorage({ driver: kvorumDriver({ client: kv }) });
 
     const changes: string[] = [];
@@ -183,7 +183,7 @@ describe("unstorage", () => {
     expect(await storage.getItem("raw")).toEqual(Uint8Array.of(0x80, 0xff));
   });
 
-  it("keeps bytes as they are", async () => {
+  it("stores bytes unchanged", async () => {
     const storage = createStorage({ driver: kvorumDriver({ client: kv, ttl: 60 }) });
     const raw = Uint8Array.of(0, 255, 10);
     await storage.setItemRaw("icon", raw);
@@ -256,7 +256,7 @@ describe("express-session", () => {
     return serve(app);
   };
 
-  it("knows a visitor at every server, until the cookie ends", async () => {
+  it("shares a session between servers until the cookie expires", async () => {
     const [one, other] = [await counting(), await counting()];
     const first = await one("/");
     const cookie = first.headers.get("set-cookie")?.split(";")[0] ?? "";
@@ -265,7 +265,7 @@ describe("express-session", () => {
     expect((await one("/", cookie)).text).toBe("1");
   });
 
-  it("forgets who leaves", async () => {
+  it("deletes a destroyed session", async () => {
     const visit = await counting();
     const cookie = (await visit("/")).headers.get("set-cookie")?.split(";")[0];
     expect(await keysThere()).toHaveLength(1);
@@ -297,7 +297,7 @@ describe("express-session", () => {
     }
   });
 
-  it("lists, counts and clears sessions; a touch brings none back", async () => {
+  it("lists, counts and clears sessions; a touch does not restore one", async () => {
     const store = new KvorumSessionStore({ client: kv, prefix: "s/" });
     const data = { cookie: { originalMaxAge: null }, user: "ada" } as unknown as SessionData;
     const ask = <T>(call: (done: (error: unknown, result?: T) => void) => void): Promise<T | undefined> =>

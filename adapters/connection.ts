@@ -1,24 +1,24 @@
 import { type Addresses, Kvorum, KvorumError, type Operation } from "#client";
 
-/** Operations that one request takes. */
+/** The server's limit for one request. */
 const batchMax = 1_000;
 
 /** The longest TTL that servers accept: 3,650 days. */
 const ttlMsMax = 315_360_000_000;
 
 export interface AdapterOptions {
-  /** The program's own client. Without it one is made of `urls`, as `new Kvorum` does. */
+  /** An existing client. Without one, the adapter creates a client from `urls`, as `new Kvorum` does. */
   readonly client?: Kvorum | undefined;
   readonly urls?: Addresses | undefined;
   /** Another name for `urls`. */
   readonly url?: Addresses | undefined;
-  /** The client's unless said. */
+  /** Default: the client's keyspace. */
   readonly keyspace?: string | undefined;
-  /** Before all keys. What has another one is never read, changed or cleared. */
+  /** The prefix of all keys. The adapter never reads, changes or clears a key outside it. */
   readonly prefix?: string | undefined;
 }
 
-/** What an adapter's constructor takes: its options, or the client or the addresses alone. */
+/** The argument of an adapter's constructor: its options, a client, or addresses. */
 export type AdapterArgument<Options = AdapterOptions> = Options | Kvorum | Addresses;
 
 /** Without this, an address in the place of the options would silently select the default address. */
@@ -46,7 +46,9 @@ export function connect({ client, urls, url, keyspace }: AdapterOptions): Kvorum
   return keyspace === undefined ? client : client.keyspace(keyspace);
 }
 
-/** @throws KvorumError of the first that failed; the others of its request may have been done */
+/**
+ * Runs operations in batches. @throws KvorumError of the first that failed; others in its batch may have been applied
+ */
 export async function doAll<R>(kv: Kvorum, operations: readonly Operation<R>[]): Promise<readonly R[]> {
   const all: R[] = [];
   for (let at = 0; at < operations.length; at += batchMax) {

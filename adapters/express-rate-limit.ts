@@ -9,8 +9,8 @@ import { type AdapterArgument, boundedTtl, connect, optionsOf } from "./connecti
 export type { AdapterOptions } from "./connection.ts";
 
 /**
- * Counts hits of all servers together, each once, also where an answer was lost and the hit was sent again. Limiters that
- * are to count apart need a `prefix` each; it is `rate-limit/` unless said.
+ * Counts hits across all servers. Each hit counts once, even if it is retried after a lost response. Give independent
+ * limiters different prefixes; the default `prefix` is `rate-limit/`.
  */
 export class KvorumRateLimitStore implements Store {
   readonly localKeys = false;
@@ -33,7 +33,7 @@ export class KvorumRateLimitStore implements Store {
     return entry === null ? undefined : { totalHits: Number(entry.value), resetTime: entry.expires };
   }
 
-  /** The first hit begins a window, which ends with the key. */
+  /** The first hit starts a window, which ends when the key expires. */
   async increment(key: string): Promise<ClientRateLimitInfo> {
     const { value, expires } = await this.#kv.increment(this.prefix + key, 1, { ttl: this.#windowMs });
     return { totalHits: value, resetTime: expires };
@@ -42,8 +42,8 @@ export class KvorumRateLimitStore implements Store {
   /** Takes one hit back. Does nothing if the window is over or the count is zero. */
   async decrement(key: string): Promise<void> {
     const name = this.prefix + key;
-    // Transactions have no "greater than" condition. The last two steps cancel out, but leave the range of counters, and
-    // so abort the transaction, exactly if the new count is negative. Unlike compare-and-swap, this needs no retries.
+    // Transactions have no "greater than" condition. The last two operations cancel out, but they overflow, and so
+    // abort the transaction, exactly if the new count is negative. Unlike compare-and-swap, this needs no retries.
     const steps = [-1, Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER].map((by) => op.increment(name, by));
     try {
       await this.#kv.txn({ if: [when.exists(name)], then: steps });

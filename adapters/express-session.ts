@@ -1,6 +1,5 @@
 /**
- * A store for express-session, which `@fastify/session` takes, too:
- * `import { KvorumSessionStore } from "kvorum/express-session"`.
+ * A store for express-session and `@fastify/session`: `import { KvorumSessionStore } from "kvorum/express-session"`.
  * @module
  */
 import { type SessionData, Store } from "express-session";
@@ -12,7 +11,7 @@ export type { AdapterOptions } from "./connection.ts";
 type Callback = (error?: unknown) => void;
 type ResultCallback<T> = (error: unknown, result?: T) => void;
 
-/** Of sessions whose cookie ends with the browser. */
+/** The TTL of a session whose cookie has no expiry. */
 const dayMs = 86_400_000;
 
 const sessionCodec: Codec<SessionData> = {
@@ -21,7 +20,7 @@ const sessionCodec: Codec<SessionData> = {
   decode: async (bytes, contentType) => JSON.parse(await text.decode(bytes, contentType)),
 };
 
-/** A session is JSON at `prefix`, `sessions/` unless said, and its id. It goes when its cookie ends. */
+/** Stores each session as JSON under `prefix` (default `sessions/`) plus its id. A session expires with its cookie. */
 export class KvorumSessionStore extends Store {
   readonly #sessions: Keys<SessionData>;
 
@@ -32,27 +31,27 @@ export class KvorumSessionStore extends Store {
   }
 
   override get(id: string, done: ResultCallback<SessionData | null>): void {
-    tell(
+    callBack(
       this.#sessions.get(id).then((entry) => entry?.value ?? null),
       done,
     );
   }
 
   override set(id: string, data: SessionData, done?: Callback): void {
-    const ttl = lifeMs(data);
-    if (ttl > 0) tell(this.#sessions.put(id, data, { ttl }), done);
+    const ttl = ttlMsOf(data);
+    if (ttl > 0) callBack(this.#sessions.put(id, data, { ttl }), done);
     else this.destroy(id, done);
   }
 
-  /** Of a session that is gone nothing comes back. */
+  /** Renews the TTL. Does not restore a session that has expired or was destroyed. */
   override touch(id: string, data: SessionData, done?: Callback): void {
-    const ttl = lifeMs(data);
-    if (ttl > 0) tell(this.#sessions.touch(id, ttl), done);
+    const ttl = ttlMsOf(data);
+    if (ttl > 0) callBack(this.#sessions.touch(id, ttl), done);
     else this.destroy(id, done);
   }
 
   override destroy(id: string, done?: Callback): void {
-    tell(this.#sessions.delete(id), done);
+    callBack(this.#sessions.delete(id), done);
   }
 
   override all(done: ResultCallback<{ [id: string]: SessionData }>): void {
@@ -61,7 +60,7 @@ export class KvorumSessionStore extends Store {
       for await (const { key, value } of this.#sessions.scan({})) sessions[key] = value;
       return sessions;
     };
-    tell(all(), done);
+    callBack(all(), done);
   }
 
   override length(done: ResultCallback<number>): void {
@@ -72,11 +71,11 @@ export class KvorumSessionStore extends Store {
       }
       return sessions;
     };
-    tell(count(), done);
+    callBack(count(), done);
   }
 
   override clear(done?: Callback): void {
-    tell(this.#sessions.deleteRange({ prefix: "" }), done);
+    callBack(this.#sessions.deleteRange({ prefix: "" }), done);
   }
 }
 
@@ -84,13 +83,13 @@ export class KvorumSessionStore extends Store {
  * The time until the session's cookie expires, in ms. A session that `get` returned is plain JSON: its cookie has
  * `expires` as a string, and no `maxAge`. `expires` is null or false for a cookie that ends with the browser.
  */
-function lifeMs({ cookie }: SessionData): number {
+function ttlMsOf({ cookie }: SessionData): number {
   const ms = cookie.expires ? new Date(cookie.expires).getTime() - Date.now() : cookie.maxAge;
   return typeof ms === "number" && !Number.isNaN(ms) ? boundedTtl(ms) : dayMs;
 }
 
-/** What comes of `work`, in the way of callbacks. What these throw is not ours to catch. */
-function tell<T>(work: Promise<T>, done: ResultCallback<T> | undefined): void {
+/** Passes a promise's result to a Node-style callback. An error that the callback throws is not caught. */
+function callBack<T>(work: Promise<T>, done: ResultCallback<T> | undefined): void {
   work.then(
     (result) => done?.(null, result),
     (error: unknown) => done?.(error),

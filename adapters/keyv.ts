@@ -1,5 +1,5 @@
 /**
- * Keyv's storage, and through it that of cacheable, cache-manager and NestJS: `import { KeyvKvorum } from "kvorum/keyv"`.
+ * A store for Keyv, and thus for cacheable, cache-manager and NestJS: `import { KeyvKvorum } from "kvorum/keyv"`.
  * @module
  */
 import { EventEmitter } from "node:events";
@@ -15,11 +15,11 @@ interface Item {
   readonly ttl?: number;
 }
 
-/** Keys are `prefix`, `keyv/` unless said, then the namespace and `:`, then Keyv's own. */
+/** Stores each item under `prefix` (default `keyv/`), the namespace, `:`, and Keyv's key. */
 export class KeyvKvorum extends EventEmitter implements KeyvStoreAdapter {
   /** Set by Keyv. */
   namespace: string | undefined;
-  /** Keyv 5 iterates over what it knows by name alone. */
+  /** Keyv 5 enables iteration only for the dialects that it knows by name. */
   readonly opts = { dialect: "etcd", url: "" };
   readonly #kv: Kvorum;
   readonly #prefix: string;
@@ -85,7 +85,7 @@ export class KeyvKvorum extends EventEmitter implements KeyvStoreAdapter {
     return (await this.#kv.get(this.#name(key))) !== null;
   }
 
-  /** Of the namespace, where there is one. */
+  /** Deletes all items, or only those of the namespace if there is one. */
   async clear(): Promise<void> {
     await this.#kv.deleteRange({ prefix: this.#name("") });
   }
@@ -96,7 +96,7 @@ export class KeyvKvorum extends EventEmitter implements KeyvStoreAdapter {
     }
   }
 
-  /** Keyv 5 puts the namespace before keys by itself, unless it is told not to; Keyv 6 always does. */
+  /** Adds the namespace if it is missing. Keyv 5 adds it unless configured not to; Keyv 6 always does. */
   #name(key: string): string {
     const space = this.namespace === undefined ? "" : `${this.namespace}:`;
     return this.#prefix + (key.startsWith(space) ? key : space + key);

@@ -16,16 +16,16 @@ import {
 export type { AdapterOptions } from "./connection.ts";
 
 export interface KvorumDriverOptions extends AdapterOptions {
-  /** Seconds, for all items that are set without a `ttl` of their own. */
+  /** The default TTL in seconds, for items that are set without their own. */
   readonly ttl?: number | undefined;
 }
 
-interface Lasting {
+interface TtlOptions {
   readonly ttl?: number;
 }
 
-/** Before a watch that was refused is tried again: tokens may just be changing. */
-const refusedMs = 5_000;
+/** Delay before a rejected watch is retried. The rejection may be temporary, as during token rotation. */
+const retryDelayMs = 5_000;
 
 /** `getItem` may meet an item of `setItemRaw`, as `snapshot` does. Bytes that are not UTF-8 stay bytes. */
 const itemCodec: Codec<string | Uint8Array> = {
@@ -40,7 +40,7 @@ const itemCodec: Codec<string | Uint8Array> = {
   },
 };
 
-/** Items are at `prefix`, `unstorage/` unless said, and their key. */
+/** Stores each item under `prefix` (default `unstorage/`) plus its key. */
 export function kvorumDriver(
   argument: AdapterArgument<KvorumDriverOptions> = {},
 ): Driver<KvorumDriverOptions, Kvorum> {
@@ -50,7 +50,7 @@ export function kvorumDriver(
   const texts = kv.at(prefix, itemCodec);
   const raw = kv.at(prefix, bytes);
   const watches = new Set<AbortController>();
-  const lasting = (own: Lasting = {}, common: Lasting = {}): Lasting =>
+  const ttlOf = (own: TtlOptions = {}, common: TtlOptions = {}): TtlOptions =>
     cacheTtl((own.ttl ?? common.ttl ?? options.ttl ?? 0) * 1_000);
 
   return {
@@ -65,16 +65,16 @@ export function kvorumDriver(
       return items.map(({ key }, i) => ({ key, value: entries[i]?.value ?? null }));
     },
     async setItem(key, value, own) {
-      await kv.put(prefix + key, value, lasting(own));
+      await kv.put(prefix + key, value, ttlOf(own));
     },
     async setItems(items, common) {
       await doAll(
         kv,
-        items.map(({ key, value, options: own }) => op.put(prefix + key, value, lasting(own, common))),
+        items.map(({ key, value, options: own }) => op.put(prefix + key, value, ttlOf(own, common))),
       );
     },
     async setItemRaw(key, value, own) {
-      await kv.put(prefix + key, value, lasting(own));
+      await kv.put(prefix + key, value, ttlOf(own));
     },
     async removeItem(key) {
       await raw.delete(key);
@@ -88,19 +88,19 @@ export function kvorumDriver(
       await raw.deleteRange({ prefix: base });
     },
     async watch(callback) {
-      const ending = new AbortController();
-      const watch = raw.watch({}, { signal: ending.signal });
-      // The first word is that nothing is missed from now on.
+      const controller = new AbortController();
+      const watch = raw.watch({}, { signal: controller.signal });
+      // Wait for `ready`, after which no change is missed.
       for await (const _ of watch) break;
-      watches.add(ending);
-      void follow(watch, ending.signal, callback);
+      watches.add(controller);
+      void follow(watch, controller.signal, callback);
       return () => {
-        watches.delete(ending);
-        ending.abort();
+        watches.delete(controller);
+        controller.abort();
       };
     },
     dispose() {
-      for (const ending of watches) ending.abort();
+      for (const controller of watches) controller.abort();
     },
   };
 }
@@ -108,17 +108,17 @@ export function kvorumDriver(
 // biome-ignore lint/style/noDefaultExport: Nitro and Nuxt take a driver by its module's name
 export default kvorumDriver;
 
-async function follow(watch: Watch<Uint8Array>, signal: AbortSignal, tell: WatchCallback): Promise<void> {
+async function follow(watch: Watch<Uint8Array>, signal: AbortSignal, notify: WatchCallback): Promise<void> {
   while (!signal.aborted) {
     try {
       for await (const change of watch) {
-        if (change.type === "put") tell("update", change.entry.key);
-        else if (change.type === "delete" || change.type === "expire") tell("remove", change.key);
+        if (change.type === "put") notify("update", change.entry.key);
+        else if (change.type === "delete" || change.type === "expire") notify("remove", change.key);
       }
     } catch (error) {
       if (signal.aborted) return;
       if (!KvorumError.is(error)) throw error;
-      await new Promise((resolve) => setTimeout(resolve, refusedMs));
+      await new Promise((resolve) => setTimeout(resolve, retryDelayMs));
     }
   }
 }

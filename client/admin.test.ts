@@ -1,35 +1,37 @@
 import { expect, it } from "vitest";
-import { type Answer, ClientBench, problem } from "./fixture.ts";
+import { ClientFixture, problem, type ScriptedResponse } from "./fixture.ts";
 
 const running = { id: "12", kind: "drain", state: "running", reason: "asked for" };
 
-it("changes of the cluster send their fields, under an id", async () => {
-  const bench = new ClientBench();
-  bench.answer = () => ({ status: 202, body: { operation: "12" } });
-  expect(await bench.settle(bench.kv.admin.drainNode("n1", { for: "30m" }))).toEqual({ operation: "12" });
-  await bench.settle(bench.kv.admin.rebalance({ dry_run: true }));
-  await bench.settle(bench.kv.admin.removeNode("n1", { force: true }));
-  expect(bench.asked.map(({ what, body, headers }) => [what, body, headers.has("idempotency-key")])).toEqual([
+it("mutations send their fields with an idempotency key", async () => {
+  const fixture = new ClientFixture();
+  fixture.answer = () => ({ status: 202, body: { operation: "12" } });
+  expect(await fixture.settle(fixture.kv.admin.drainNode("n1", { for: "30m" }))).toEqual({ operation: "12" });
+  await fixture.settle(fixture.kv.admin.rebalance({ dry_run: true }));
+  await fixture.settle(fixture.kv.admin.removeNode("n1", { force: true }));
+  expect(
+    fixture.received.map(({ what, body, headers }) => [what, body, headers.has("idempotency-key")]),
+  ).toEqual([
     ["POST /v1/admin/nodes/n1/drain", '{"for":"30m"}', true],
     ["POST /v1/admin/rebalance?dry_run=true", "{}", true],
     ["DELETE /v1/admin/nodes/n1?force=true", "", false],
   ]);
 });
 
-it("a list comes with all its pages", async () => {
-  const bench = new ClientBench();
-  bench.answer = ({ what }) =>
+it("a list includes all its pages", async () => {
+  const fixture = new ClientFixture();
+  fixture.answer = ({ what }) =>
     what.includes("cursor=c1")
       ? { body: { items: [{ id: 2 }], cursor: null } }
       : { body: { items: [{ id: 1 }], cursor: "c1" } };
-  expect(await bench.settle(bench.kv.admin.listShards({ node: "n1" }))).toEqual([{ id: 1 }, { id: 2 }]);
-  expect(bench.trail).toEqual([
+  expect(await fixture.settle(fixture.kv.admin.listShards({ node: "n1" }))).toEqual([{ id: 1 }, { id: 2 }]);
+  expect(fixture.trail).toEqual([
     "n1 GET /v1/admin/shards?node=n1",
     "n1 GET /v1/admin/shards?node=n1&cursor=c1",
   ]);
 });
 
-it.each<{ name: string; last: Answer; comesTo: object }>([
+it.each<{ name: string; last: ScriptedResponse; comesTo: object }>([
   { name: "is done", last: { body: { ...running, state: "done" } }, comesTo: { state: "done" } },
   {
     name: "has failed",
@@ -38,9 +40,9 @@ it.each<{ name: string; last: Answer; comesTo: object }>([
   },
   { name: "is not known", last: problem(404, "not_found"), comesTo: { code: "not_found" } },
   { name: "takes too long", last: { body: running }, comesTo: { code: "timeout" } },
-])("who waits for an operation hears that it $name", async ({ last, comesTo }) => {
-  const bench = new ClientBench({ timeout: "3s" });
-  bench.answer = () => (bench.nowMs < 1_000 ? { body: running } : last);
-  expect(await bench.settle(bench.kv.admin.waitForOperation("12"))).toMatchObject(comesTo);
-  expect(bench.nowMs).toBeLessThanOrEqual(3_000);
+])("waitForOperation reports that the operation $name", async ({ last, comesTo }) => {
+  const fixture = new ClientFixture({ timeout: "3s" });
+  fixture.answer = () => (fixture.nowMs < 1_000 ? { body: running } : last);
+  expect(await fixture.settle(fixture.kv.admin.waitForOperation("12"))).toMatchObject(comesTo);
+  expect(fixture.nowMs).toBeLessThanOrEqual(3_000);
 });

@@ -5,63 +5,68 @@ import { jsonOf } from "./space.ts";
 import type { Call } from "./types.ts";
 import { pause } from "./within.ts";
 
-type Answer<Name extends SchemaName> = Promise<ApiType<Name>>;
+type Returns<Name extends SchemaName> = Promise<ApiType<Name>>;
 type List<Name extends SchemaName> = Promise<readonly ApiType<Name>[]>;
 type Fields<Name extends SchemaName> = ApiType<Name>;
 type None = Readonly<Record<string, never>>;
 
-/** A dry run plans, and changes nothing; `plan` carries out what one has shown, or nothing. */
+/** `dry_run` returns a plan and changes nothing. `plan` runs exactly the plan that a dry run returned, or fails. */
 export interface PlanOptions {
   readonly dry_run?: boolean;
   readonly plan?: string;
 }
 
 /**
- * The cluster itself: its nodes, shards, keyspaces and settings. Methods, fields and answers are named as in the HTTP API,
- * which `/docs` of each node explains. What takes long answers with the id of an operation: see `waitForOperation`.
+ * The admin API: nodes, shards, keyspaces and settings. Methods, fields and responses have the names of the HTTP API,
+ * which every node documents at `/docs`. A long-running change returns an operation id: see `waitForOperation`.
  */
 export interface Admin {
-  getCluster(fields?: None, options?: Call): Answer<"Cluster">;
+  getCluster(fields?: None, options?: Call): Returns<"Cluster">;
   listNodes(fields?: None, options?: Call): List<"Node">;
-  getNode(node: string, fields?: None, options?: Call): Answer<"Node">;
-  changeNode(node: string, fields: Fields<"NodeChange">, options?: Call): Answer<"Begun">;
-  removeNode(node: string, fields?: { readonly force?: boolean }, options?: Call): Answer<"RemovedNode">;
-  drainNode(node: string, fields?: Fields<"Drain">, options?: Call): Answer<"Begun">;
-  undrainNode(node: string, fields?: None, options?: Call): Answer<"Begun">;
-  decommissionNode(node: string, fields?: PlanOptions, options?: Call): Answer<"Plan">;
-  recommissionNode(node: string, fields?: None, options?: Call): Answer<"Begun">;
+  getNode(node: string, fields?: None, options?: Call): Returns<"Node">;
+  changeNode(node: string, fields: Fields<"NodeChange">, options?: Call): Returns<"Begun">;
+  removeNode(node: string, fields?: { readonly force?: boolean }, options?: Call): Returns<"RemovedNode">;
+  drainNode(node: string, fields?: Fields<"Drain">, options?: Call): Returns<"Begun">;
+  undrainNode(node: string, fields?: None, options?: Call): Returns<"Begun">;
+  decommissionNode(node: string, fields?: PlanOptions, options?: Call): Returns<"Plan">;
+  recommissionNode(node: string, fields?: None, options?: Call): Returns<"Begun">;
   listShards(
     fields?: { readonly node?: string; readonly keyspace?: string; readonly state?: string },
     options?: Call,
   ): List<"Shard">;
-  getShard(shard: number, fields?: None, options?: Call): Answer<"Shard">;
-  splitShard(shard: number, fields?: Fields<"Split">, options?: Call): Answer<"Begun">;
-  mergeShards(shard: number, fields: Fields<"Merge">, options?: Call): Answer<"Begun">;
-  transferLeader(shard: number, fields: Fields<"LeaderTransfer">, options?: Call): Answer<"Begun">;
-  moveReplica(shard: number, fields: Fields<"Move">, options?: Call): Answer<"Begun">;
-  scatterShard(shard: number, fields?: None, options?: Call): Answer<"Begun">;
-  locateKey(fields: { readonly key: string; readonly keyspace?: string }, options?: Call): Answer<"Location">;
-  explainKey(fields: { readonly key: string; readonly keyspace?: string }, options?: Call): Answer<"Why">;
-  rebalance(fields?: PlanOptions, options?: Call): Answer<"Plan">;
+  getShard(shard: number, fields?: None, options?: Call): Returns<"Shard">;
+  splitShard(shard: number, fields?: Fields<"Split">, options?: Call): Returns<"Begun">;
+  mergeShards(shard: number, fields: Fields<"Merge">, options?: Call): Returns<"Begun">;
+  transferLeader(shard: number, fields: Fields<"LeaderTransfer">, options?: Call): Returns<"Begun">;
+  moveReplica(shard: number, fields: Fields<"Move">, options?: Call): Returns<"Begun">;
+  scatterShard(shard: number, fields?: None, options?: Call): Returns<"Begun">;
+  locateKey(
+    fields: { readonly key: string; readonly keyspace?: string },
+    options?: Call,
+  ): Returns<"Location">;
+  explainKey(fields: { readonly key: string; readonly keyspace?: string }, options?: Call): Returns<"Why">;
+  rebalance(fields?: PlanOptions, options?: Call): Returns<"Plan">;
   listOperations(fields?: { readonly state?: string }, options?: Call): List<"Operation">;
-  getOperation(operation: string, fields?: None, options?: Call): Answer<"Operation">;
-  cancelOperation(operation: string, fields?: None, options?: Call): Answer<"Operation">;
-  getSettings(fields?: None, options?: Call): Answer<"Settings">;
-  changeSettings(fields: Fields<"Settings">, options?: Call): Answer<"Settings">;
+  getOperation(operation: string, fields?: None, options?: Call): Returns<"Operation">;
+  cancelOperation(operation: string, fields?: None, options?: Call): Returns<"Operation">;
+  getSettings(fields?: None, options?: Call): Returns<"Settings">;
+  changeSettings(fields: Fields<"Settings">, options?: Call): Returns<"Settings">;
   listKeyspaces(fields?: None, options?: Call): List<"Keyspace">;
-  createKeyspace(fields: Fields<"NewKeyspace">, options?: Call): Answer<"Keyspace">;
-  removeKeyspace(keyspace: string, fields?: None, options?: Call): Answer<"Begun">;
-  compactLogs(fields?: { readonly shard?: number }, options?: Call): Answer<"Snapshots">;
+  createKeyspace(fields: Fields<"NewKeyspace">, options?: Call): Returns<"Keyspace">;
+  removeKeyspace(keyspace: string, fields?: None, options?: Call): Returns<"Begun">;
+  compactLogs(fields?: { readonly shard?: number }, options?: Call): Returns<"Snapshots">;
   listEvents(fields?: { readonly since?: number }, options?: Call): List<"Event">;
   listShardEvents(shard: number, fields?: { readonly since?: number }, options?: Call): List<"Event">;
   /**
-   * Until it is done, within the call's `timeout`: moves can take minutes.
-   * @throws KvorumError `blocked` where it failed or was cancelled
+   * Waits until an operation is done, within the call's `timeout`. A replica move can take minutes.
+   * @throws KvorumError `blocked` if the operation failed or was cancelled, `timeout` if it is still running
    */
-  waitForOperation(operation: string, options?: Call): Answer<"Operation">;
+  waitForOperation(operation: string, options?: Call): Returns<"Operation">;
 }
 
-/** Method and path; `*` is the first argument. Behind `?` what goes into the query though the request has a body. */
+/**
+ * Method and path. `*` stands for the first argument. A field named after `?` goes in the query instead of the body.
+ */
 const routes: Readonly<Record<Exclude<keyof Admin, "waitForOperation">, string>> = {
   getCluster: "GET cluster",
   listNodes: "GET nodes",
@@ -95,24 +100,23 @@ const routes: Readonly<Record<Exclude<keyof Admin, "waitForOperation">, string>>
   listShardEvents: "GET shards/*/events",
 };
 
-/** Between looks at an operation, ms. */
-const lookEveryMs = 500;
+const pollIntervalMs = 500;
 
 export function adminOf(caller: Caller): Admin {
   const methods = Object.entries(routes).map(([name, route]) => {
     const [method = "", path = "", inQuery = ""] = route.split(/[ ?]/);
-    const ask = (subject: string | number, fields: Query = {}, options?: Call): Promise<unknown> => {
-      const { [inQuery]: apart, ...rest } = fields;
+    const send = (subject: string | number, fields: Query = {}, options?: Call): Promise<unknown> => {
+      const { [inQuery]: queryValue, ...rest } = fields;
       const hasBody = method[0] === "P";
       return request(caller, options, {
         method: method as Request["method"],
         path: `/v1/admin/${path.replace("*", encodeURIComponent(subject))}`,
-        query: hasBody ? { [inQuery]: apart } : rest,
+        query: hasBody ? { [inQuery]: queryValue } : rest,
         headers: { accept: "application/json", "content-type": "application/json" },
         ...(hasBody ? { body: JSON.stringify(rest), once: method === "POST" } : {}),
       });
     };
-    return [name, path.includes("*") ? ask : ask.bind(null, "")];
+    return [name, path.includes("*") ? send : send.bind(null, "")];
   });
   const admin: Admin = {
     ...Object.fromEntries(methods),
@@ -125,29 +129,29 @@ export function adminOf(caller: Caller): Admin {
         const { state, detail = operation.reason } = operation;
         if (state === "done") return operation;
         if (state !== "running") throw new KvorumError("blocked", `operation ${id} ${state}: ${detail}`);
-        if (seams.nowMs() + lookEveryMs > endMs)
+        if (seams.nowMs() + pollIntervalMs > endMs)
           throw new KvorumError("timeout", `operation ${id} is still running`, {
             status: 504,
             retryable: true,
           });
-        await pause(seams, lookEveryMs, options.signal);
+        await pause(seams, pollIntervalMs, options.signal);
       }
     },
   };
   return admin;
 }
 
-/** A list comes with all its pages. */
+/** Sends a request. If the response is a list, fetches all its pages. */
 async function request(caller: Caller, options: Call | undefined, request: Request): Promise<unknown> {
   const items: unknown[] = [];
   for (let cursor: string | undefined; ; ) {
     const query = { ...request.query, cursor };
-    const answer = jsonOf<{ items?: unknown[]; cursor?: string }>(
+    const result = jsonOf<{ items?: unknown[]; cursor?: string }>(
       await caller.call({ ...request, query }, options),
     );
-    if (!Array.isArray(answer.items)) return answer;
-    items.push(...answer.items);
-    if (!answer.cursor) return items;
-    cursor = answer.cursor;
+    if (!Array.isArray(result.items)) return result;
+    items.push(...result.items);
+    if (!result.cursor) return items;
+    cursor = result.cursor;
   }
 }

@@ -8,25 +8,25 @@ import { bodiesOf, getOperation, type Operation, type OperationResult } from "./
 import { freshness, type Space } from "./space.ts";
 import type { Entry, Key, Read, Write } from "./types.ts";
 
-/** Servers take no more in one request. */
+/** The server's limit for one request. */
 const operationsMax = 1_000;
 
-/** What comes of each operation; one that fails does not keep the others from being done. */
+/** The result or error of each operation. A failed operation does not affect the others. */
 export type BatchResults<Ops extends readonly Operation<unknown>[]> = {
   -readonly [I in keyof Ops]: Ops[I] extends Operation<infer R> ? Result<R> : never;
 };
 
-/** Has operations done, each on its own. */
+/** Runs independent operations in one request. */
 export async function runBatch<const Ops extends readonly Operation<unknown>[]>(
   space: Space,
   operations: Ops,
   options: Omit<Write, "ttl"> & Read = {},
 ): Promise<BatchResults<Ops>> {
-  const answers = await send(space, operations, options);
-  const results = answers.map(async (answer, i) => {
-    if (answer.error !== undefined && !isCondition(answer.error.code)) return errorOfProblem(answer.error);
+  const items = await send(space, operations, options);
+  const results = items.map(async (item, i) => {
+    if (item.error !== undefined && !isCondition(item.error.code)) return errorOfProblem(item.error);
     try {
-      return await operations[i]?.read(answer);
+      return await operations[i]?.read(item);
     } catch (error) {
       // One invalid value must not hide the results of the other operations, which may be writes.
       if (KvorumError.is(error, "invalid_value")) return error;
@@ -36,7 +36,7 @@ export async function runBatch<const Ops extends readonly Operation<unknown>[]>(
   return (await Promise.all(results)) as BatchResults<Ops>;
 }
 
-/** @param prefix - which the keys of the entries lack */
+/** @param keys - `own` is the key without the prefix, as its entry has it; `whole` includes the prefix */
 export async function getMany<T>(
   space: Space,
   keys: readonly { readonly own: Key; readonly whole: Key }[],
@@ -56,8 +56,8 @@ export async function getMany<T>(
 }
 
 /**
- * Operations that failed for the moment are sent again, with all others and under the same id, so that nothing is done
- * twice. Not where several are on one key: a repeat would upset their order.
+ * If an operation fails with a retryable error, the whole batch is resent with the same idempotency key, so nothing is
+ * applied twice. A batch with several operations on one key is not resent, because that could reorder them.
  */
 async function send(
   { caller, path }: Space,
@@ -75,8 +75,8 @@ async function send(
   };
   let last: readonly OperationResult[] | undefined;
   try {
-    return await caller.open(request, options, async (answer) => {
-      const { results } = (await answer.json()) as { results: readonly OperationResult[] };
+    return await caller.open(request, options, async (response) => {
+      const { results } = (await response.json()) as { results: readonly OperationResult[] };
       last = results;
       const failed = results.find(({ error }) => error?.retryable);
       if (failed?.error && keys.size === operations.length) throw new Unfinished(failed.error);
@@ -84,7 +84,7 @@ async function send(
     });
   } catch (error) {
     if (last === undefined || !KvorumError.is(error)) throw error;
-    // What was sent again since then may have been done after all.
+    // A later attempt may have applied the operations that failed in the last response.
     return error.outcome === "unknown" ? last.map(inDoubt) : last;
   }
 }
@@ -93,7 +93,7 @@ function inDoubt(result: OperationResult): OperationResult {
   return result.error?.retryable ? { ...result, error: { ...result.error, outcome: "unknown" } } : result;
 }
 
-/** Lost conditions are answers. */
+/** An unmet condition is a result, not an error. */
 function isCondition(code: string | undefined): boolean {
   return code === "precondition_failed" || code === "not_found";
 }

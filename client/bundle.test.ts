@@ -3,7 +3,7 @@ import { gzipSync } from "node:zlib";
 import { build, type Rollup } from "vite";
 import { expect, it } from "vitest";
 
-/** What a page gets that imports the client. */
+/** The client as a web page would bundle it. */
 async function bundle(): Promise<Rollup.OutputChunk> {
   const input = fileURLToPath(new URL("mod.ts", import.meta.url));
   const built = await build({
@@ -18,7 +18,7 @@ async function bundle(): Promise<Rollup.OutputChunk> {
   return chunk;
 }
 
-it("the client takes nothing of the server with it, no package, and less than 10 KB of a page", async () => {
+it("the client bundle has no server code and no dependency, and is under 10 KB gzipped", async () => {
   const { code, imports, moduleIds } = await bundle();
   expect([imports, moduleIds.filter((id) => !/\/client\/[\w-]+\.ts$/.test(id))]).toEqual([[], []]);
   expect(code).toContain("KvorumError");

@@ -8,7 +8,7 @@ const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 /** In the string form of a key, a byte that is not part of valid UTF-8 is this code unit plus the byte (as in PEP 383). */
 const escapeBase = 0xdc00;
 
-/** Bytes as JSON has them. */
+/** The JSON representation of bytes. */
 export type JsonBytes = string | { readonly base64: string };
 
 /** Whether the string has a UTF-8 form. An unpaired surrogate has none: `TextEncoder` and `fetch` replace it silently. */
@@ -54,7 +54,7 @@ export function toBytes(key: Key): Uint8Array {
   throw badParameter(`the key ${JSON.stringify(key)} has an unpaired surrogate`);
 }
 
-/** Percent-encodes a key. Joined escapes are the escape of the joined keys. @throws KvorumError `bad_parameter` */
+/** Percent-encodes a key. Encoded parts can be concatenated. @throws KvorumError `bad_parameter` */
 export function escapeKey(key: Key): string {
   if (typeof key === "string" && isWellFormed(key)) return encodeURIComponent(key);
   return Array.from(toBytes(key), (byte) => `%${byte.toString(16).padStart(2, "0")}`).join("");

@@ -1,6 +1,6 @@
 import { msOf } from "./duration.ts";
 import { type Attempt, type Code, KvorumError } from "./errors.ts";
-import { type Failure, failureOfAnswer, failureOfError } from "./failure.ts";
+import { type Failure, failureOfError, failureOfResponse } from "./failure.ts";
 import { WriteIds } from "./ids.ts";
 import type { Seams } from "./seams.ts";
 import type { Call, Write } from "./types.ts";
@@ -8,26 +8,28 @@ import { pause, within } from "./within.ts";
 
 export type { Failure };
 
-/** Before all addresses are asked again, ms: doubled each time. */
+/** Bounds of the exponential backoff between rounds through all addresses. */
 const pauseMsMin = 50;
 const pauseMsMax = 1_000;
-/** Servers take no longer deadline, ms. */
+/** The longest timeout that servers accept. */
 const serverMsMax = 60_000;
-/** So much at most a server's deadline lies before ours: it knows what became of a write. */
-const answerMsMax = 500;
+/**
+ * The server's timeout is shorter than the client's by up to this much, so that it can still report a write's outcome.
+ */
+const responseMarginMsMax = 500;
 
 export type Query = Readonly<Record<string, string | number | boolean | undefined>>;
 
 export interface Request {
   readonly method: "GET" | "PUT" | "POST" | "DELETE" | "PATCH";
-  /** From `/v1` on, escaped; it may have a query. */
+  /** The escaped path, starting with `/v1`. It may include a query. */
   readonly path: string;
   readonly query?: Query | undefined;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array;
-  /** To be done once: it goes out under an id. All others can be repeated without one. */
+  /** The request needs an idempotency key. All other requests are safe to repeat without one. */
   readonly once?: boolean;
-  /** Codes that are answers here, and no failures. */
+  /** Error codes that are returned as responses instead of thrown. */
   readonly accepts?: readonly Code[];
 }
 
@@ -69,14 +71,13 @@ export interface CallerOptions<R> {
   readonly goesOn?: (failure: Failure, url: string) => boolean;
 }
 
-/** What is given to a call, besides the request. */
 export interface CallOptions extends Call {
   readonly idempotencyKey?: string | undefined;
 }
 
 /**
- * Asks the cluster: one address after the other, and all of them again, until somebody answers or the time is over. Calls
- * begin with the address that answered last.
+ * Sends requests with failover: tries the addresses in turn, with backoff between rounds, until one succeeds or the
+ * call times out. A call starts with the address that last succeeded.
  */
 export class Caller<R extends HttpResponse = Response> {
   declare readonly seams: Omit<Seams, "fetch">;
@@ -91,84 +92,87 @@ export class Caller<R extends HttpResponse = Response> {
     this.#first = options.first ?? Number.parseInt(options.seams.hex(3), 16) % options.urls.length;
   }
 
-  /** @returns the whole answer @throws KvorumError, or the reason of the signal */
+  /** @returns the complete response @throws KvorumError, or the signal's reason */
   call(request: Request, options: CallOptions = {}): Promise<Reply> {
     return this.open(request, options, replyOf);
   }
 
-  /** @param read - what it takes of the answer is part of the call, and repeated with it */
-  async open<T>(request: Request, options: CallOptions, read: (answer: R) => Promise<T>): Promise<T> {
+  /** @param read - consumes the response. It is part of the attempt, so it is timed and retried with it. */
+  async open<T>(request: Request, options: CallOptions, read: (response: R) => Promise<T>): Promise<T> {
     const { urls, retry, seams, goesOn } = this.#options;
     const { nowMs } = seams;
     const endMs = nowMs() + this.timeoutMs(options);
-    const trial = new Trial(request, options.idempotencyKey ?? (request.once ? this.#ids.next() : undefined));
+    const state = new CallState(
+      request,
+      options.idempotencyKey ?? (request.once ? this.#ids.next() : undefined),
+    );
     const first = this.#first;
-    const restsUntilMs: number[] = [];
+    const retryAtMs: number[] = [];
     for (let turn = 0, pauseMs = pauseMsMin; ; turn++) {
       const at = (first + turn) % urls.length;
       const url = urls[at] ?? "";
       const startMs = nowMs();
-      // Those behind it get their turn, too.
+      // Leave time for the remaining addresses of this round.
       const shareMs = (endMs - startMs) / (retry ? urls.length - (turn % urls.length) : 1);
-      const tried = await this.#attempt(url, shareMs, trial, options, read);
-      if ("answer" in tried) {
+      const tried = await this.#attempt(url, shareMs, state, options, read);
+      if ("result" in tried) {
         this.#first = at;
-        return tried.answer;
+        return tried.result;
       }
-      const isIdOff =
-        options.idempotencyKey === undefined && trial.refusesId(tried) && this.#ids.isOff(trial.id);
-      trial.note(tried, { url, code: tried.label, ms: Math.round(nowMs() - startMs) });
-      if (isIdOff) trial.id = this.#ids.next();
-      else if (!(goesOn?.(tried, url) ?? (retry && tried.retryable))) throw trial.failure(tried);
-      restsUntilMs[at] = nowMs() + tried.retryAfterMs;
+      const isIdSkewed =
+        options.idempotencyKey === undefined && state.rejectsId(tried) && this.#ids.isSkewed(state.id);
+      state.note(tried, { url, code: tried.label, ms: Math.round(nowMs() - startMs) });
+      if (isIdSkewed) state.id = this.#ids.next();
+      else if (!(goesOn?.(tried, url) ?? (retry && tried.retryable))) throw state.failure(tried);
+      retryAtMs[at] = nowMs() + tried.retryAfterMs;
       const isRound = (turn + 1) % urls.length === 0;
-      const restMs = (restsUntilMs[(at + 1) % urls.length] ?? 0) - nowMs();
-      const waitMs = Math.max(restMs, isRound && !isIdOff ? this.jittered(pauseMs) : 0);
+      const retryInMs = (retryAtMs[(at + 1) % urls.length] ?? 0) - nowMs();
+      const waitMs = Math.max(retryInMs, isRound && !isIdSkewed ? this.jittered(pauseMs) : 0);
       if (isRound) pauseMs = Math.min(2 * pauseMs, pauseMsMax);
-      if (nowMs() + waitMs >= endMs) throw trial.failure(tried);
+      if (nowMs() + waitMs >= endMs) throw state.failure(tried);
       if (waitMs > 0) await pause(seams, waitMs, options.signal);
     }
   }
 
-  /** For a whole call. */
+  /** The time limit of a whole call. */
   timeoutMs({ timeout }: Call): number {
     return timeout === undefined ? this.#options.timeoutMs : msOf(timeout);
   }
 
-  /** When a TTL that is set now will end, by the servers' clock. */
+  /** When a TTL that is set now expires, by the servers' clock. */
   expiryOf({ ttl }: Pick<Write, "ttl">): Date | undefined {
     return ttl === undefined ? undefined : new Date(this.#ids.nowMs + msOf(ttl));
   }
 
-  /** Half of it to all of it: clients that failed together are not to come back together. */
+  /** Returns 50 to 100 % of `ms`, so that clients that failed together do not retry together. */
   jittered(ms: number): number {
     return (ms * (256 + Number.parseInt(this.seams.hex(1), 16))) / 512;
   }
 
-  /** Asks one address. @throws the reason of the caller's signal */
+  /** Makes one attempt at one address. @throws the reason of the caller's signal */
   async #attempt<T>(
     url: string,
     ms: number,
-    { request, id }: Trial,
+    { request, id }: CallState,
     { signal, trace }: CallOptions,
-    read: (answer: R) => Promise<T>,
-  ): Promise<{ readonly answer: T } | Failure> {
+    read: (response: R) => Promise<T>,
+  ): Promise<{ readonly result: T } | Failure> {
     const { method, path, query, body = null, accepts } = request;
     const headers = this.#options.newHeaders(request.headers);
     if (id) headers.set("idempotency-key", id);
     if (trace !== undefined) headers.set("kvorum-trace", "1");
-    const timeout = `${Math.max(1, Math.floor(Math.min(serverMsMax, ms - Math.min(answerMsMax, ms / 10))))}ms`;
+    const timeout = `${Math.max(1, Math.floor(Math.min(serverMsMax, ms - Math.min(responseMarginMsMax, ms / 10))))}ms`;
     const target = `${url}${path}${path.includes("?") ? "&" : "?"}${queryText({ ...query, timeout })}`;
     try {
       return await within(this.seams, ms, signal, async (ended) => {
         const token = await this.#options.token();
         if (token !== undefined) headers.set("authorization", `Bearer ${token}`);
-        const answer = await this.#options.fetch(target, { method, headers, body, signal: ended });
-        this.#ids.follow(answer.headers.get("date"));
-        trace?.(answer.headers.get("server-timing") ?? "");
-        const code = answer.headers.get("kvorum-code") as Code;
-        if (answer.ok || accepts?.includes(code)) return { answer: await read(answer) };
-        return failureOfAnswer(answer.status, await answer.text());
+        const response = await this.#options.fetch(target, { method, headers, body, signal: ended });
+        this.#ids.follow(response.headers.get("date"));
+        trace?.(response.headers.get("server-timing") ?? "");
+        const code = response.headers.get("kvorum-code") as Code;
+        if (response.ok || accepts?.includes(code)) return { result: await read(response) };
+        return failureOfResponse(response.status, await response.text());
       });
     } catch (error) {
       signal?.throwIfAborted();
@@ -177,13 +181,13 @@ export class Caller<R extends HttpResponse = Response> {
   }
 }
 
-/** One request and what has come of it so far. */
-class Trial {
+/** One request and the history of its attempts. */
+class CallState {
   declare readonly request: Request;
-  /** Empty: it needs none. */
+  /** The idempotency key; empty if none is needed. */
   declare id: string;
   readonly #attempts: Attempt[] = [];
-  /** It may have been applied, as far as earlier attempts tell. */
+  /** An earlier attempt may have been applied. */
   #inDoubt = false;
   /** No attempt so far has had any effect, so the ID may still be replaced. */
   #isIdUnused: boolean;
@@ -198,29 +202,29 @@ class Trial {
     this.#attempts.push(attempt);
     if (failure.outcome === "unknown") this.#inDoubt = true;
     // An ID is replaced at most once.
-    if (this.#inDoubt || failure.isPartial || this.refusesId(failure)) this.#isIdUnused = false;
+    if (this.#inDoubt || failure.isPartial || this.rejectsId(failure)) this.#isIdUnused = false;
   }
 
-  /** A server refuses the id itself, and no other has taken it. */
-  refusesId({ code }: Failure): boolean {
+  /** Whether the failure may be a rejection of the idempotency key, which no attempt has used yet. */
+  rejectsId({ code }: Failure): boolean {
     return this.#isIdUnused && (code === "bad_parameter" || code === "idempotency_expired");
   }
 
   failure(last: Failure): KvorumError {
     const { method, path, once } = this.request;
-    // Under its id a write has one answer, whichever attempt hears it. Other refusals tell of their attempt alone.
+    // A 409 or 412 is the recorded result for the idempotency key, so it covers all attempts. Other errors do not.
     const isSettled = last.status === 409 || last.status === 412;
     const outcome = this.#inDoubt && !isSettled ? "unknown" : last.outcome;
     const isWrite = once || (method !== "GET" && method !== "POST");
-    return new KvorumError(last.code, `${method} ${path}: ${last.detail}${this.#tale()}`, {
+    return new KvorumError(last.code, `${method} ${path}: ${last.detail}${this.#attemptSummary()}`, {
       ...last,
       attempts: this.#attempts,
       outcome: isWrite ? outcome : undefined,
     });
   }
 
-  /** What was tried, the same together. */
-  #tale(): string {
+  /** Lists the attempts, grouping identical ones. */
+  #attemptSummary(): string {
     const counts = new Map<string, number>();
     for (const { url, code } of this.#attempts) {
       const what = `${url} ${code}`;

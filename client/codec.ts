@@ -2,16 +2,16 @@ import { isWellFormed, utf8Of } from "./bytes.ts";
 import { type ErrorFacts, type Issue, KvorumError } from "./errors.ts";
 import type { Json, Value } from "./types.ts";
 
-/** How values of one type are kept. What it throws reaches the caller as it is. */
+/** Converts values of type `T` to and from their stored form. Errors that it throws reach the caller unchanged. */
 export interface Codec<T> {
-  /** Kept with each value. */
+  /** Stored with each value. */
   readonly contentType: string;
   encode(value: T): string | Uint8Array | Promise<string | Uint8Array>;
-  /** @param contentType - what the value was written with, by whomever */
+  /** @param contentType - the content type that the value was stored with, possibly by another client */
   decode(bytes: Uint8Array, contentType: string): T | Promise<T>;
 }
 
-/** What all schema libraries have in common: https://standardschema.dev */
+/** The interface that schema libraries share: https://standardschema.dev */
 export interface StandardSchemaV1<Input = unknown, Output = Input> {
   readonly "~standard": {
     readonly version: 1;
@@ -31,7 +31,7 @@ const textType = "text/plain; charset=utf-8";
 const bytesType = "application/octet-stream";
 const jsonType = "application/json";
 
-/** UTF-8 text. @throws KvorumError `invalid_value` for a string or bytes that would not come back exactly */
+/** UTF-8 text. @throws KvorumError `invalid_value` for a string or bytes that would not round-trip exactly */
 export const text: Codec<string> = {
   contentType: textType,
   encode: (value) => (isWellFormed(value) ? value : reject("the text to write has an unpaired surrogate")),
@@ -54,6 +54,7 @@ export const counter: Codec<number> = {
   },
 };
 
+/** Raw bytes, unchanged. */
 export const bytes: Codec<Uint8Array> = {
   contentType: bytesType,
   encode: (value) => value,
@@ -61,8 +62,8 @@ export const bytes: Codec<Uint8Array> = {
 };
 
 /**
- * Values that a schema of zod, valibot, arktype or any other with Standard Schema describes. It is asked what it makes of
- * a value when that is read, and before it is written whether it could be read again.
+ * JSON values validated by a Standard Schema (zod, valibot, arktype and others). A read returns the schema's output. A
+ * write first checks that the encoded value could be read back.
  * @throws KvorumError `invalid_value` with the schema's `issues`
  */
 export function json<S extends StandardSchemaV1>(schema: S): Codec<InferOutput<S>> {
@@ -83,8 +84,8 @@ export function json<S extends StandardSchemaV1>(schema: S): Codec<InferOutput<S
 }
 
 /**
- * For values of all kinds, which their content type tells apart. A string that has no UTF-8 form is stored as JSON, and
- * stored text that is not UTF-8 is read as bytes, so that neither changes.
+ * The default codec, which distinguishes text, bytes and JSON by content type. A string that has no UTF-8 form is
+ * stored as JSON, and stored text that is not UTF-8 is read as bytes, so that neither changes.
  */
 export const anyValue: Codec<Value> = {
   contentType: "",

@@ -1,9 +1,9 @@
 import type { Seams } from "./seams.ts";
 
-/** Timers with longer ones would ring at once: 24.8 days. */
+/** 24.8 days. A timer with a longer delay would fire immediately. */
 const delayMsMax = 2 ** 31 - 1;
 
-/** What the client works with unless it is told otherwise: the real clock, chance and network, of Node or a browser. */
+/** The real clock, randomness and network, in Node or a browser. */
 export const defaultSeams: Seams = {
   // Looked up for each call, as tests and instrumentation replace it.
   fetch: (url, init) => globalThis.fetch(url, init),
@@ -19,17 +19,17 @@ export const defaultSeams: Seams = {
     ).join(""),
 };
 
-/** Where `kvorum dev -- CMD` says that the cluster is; in a page, where the page came from. */
+/** `KVORUM_URL`, which `kvorum dev -- CMD` sets; in a browser, the page's origin. */
 export function defaultUrls(): string {
-  const { location, process } = globalThis as Surroundings;
+  const { location, process } = globalThis as Globals;
   return process?.env?.["KVORUM_URL"] ?? location?.origin ?? "http://127.0.0.1:7401";
 }
 
 export function defaultToken(): string | undefined {
-  return (globalThis as Surroundings).process?.env?.["KVORUM_TOKEN"];
+  return (globalThis as Globals).process?.env?.["KVORUM_TOKEN"];
 }
 
-interface Surroundings {
+interface Globals {
   readonly location?: { readonly origin: string };
   readonly process?: { readonly env?: Readonly<Record<string, string | undefined>> };
 }

@@ -9,7 +9,7 @@ export function msOf(duration: Duration): number {
   throw badParameter(`invalid duration ${duration}: expected 500 (ms) or "30s"`);
 }
 
-/** As servers read it. */
+/** Formats a duration for a request. */
 export function spanOf(duration: Duration): string {
   return `${Math.ceil(msOf(duration))}ms`;
 }

@@ -3,9 +3,9 @@ import { type Codec, contentTypeOf } from "./codec.ts";
 import { KvorumError } from "./errors.ts";
 import type { Counted, Entry, Key, OnInvalid } from "./types.ts";
 
-/** A value as answers in JSON hold it. */
+/** A value and its metadata in a JSON response. */
 export interface Item {
-  /** A number: of a counter. */
+  /** A number for a counter. */
   readonly value?: JsonBytes | number | null;
   readonly revision: number;
   readonly content_type?: string;
@@ -35,7 +35,7 @@ class KeyEntry<T> implements Entry<T> {
     this.#key = key;
   }
 
-  /** Made when wanted, and not shown among the fields. */
+  /** Computed on demand, and not enumerable. */
   get keyBytes(): Uint8Array {
     return toBytes(this.#key);
   }
@@ -44,7 +44,7 @@ class KeyEntry<T> implements Entry<T> {
 /** How the values of one read are decoded. */
 export interface Decoding<T> extends OnInvalid {
   readonly codec: Codec<T>;
-  /** What the entries' keys lack. Messages name the complete key. */
+  /** The prefix that the entries' keys omit. Error messages name the complete key. */
   readonly prefix: string;
 }
 
@@ -90,12 +90,12 @@ export function storedOf({ value, revision, content_type, expires }: Item): Stor
   };
 }
 
-/** Without its value. */
+/** An entry without its value. */
 export function bareEntry(key: Key, { revision, content_type = "", expires }: Item): Entry<undefined> {
   return new KeyEntry(key, undefined, revision, content_type, expires);
 }
 
-/** As it has just been written. */
+/** The entry that a successful write created. */
 export function writtenEntry<T>(
   key: Key,
   value: T,

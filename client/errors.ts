@@ -1,16 +1,17 @@
 import type { Outcome, Code as ServerCode } from "#proto";
 
-/** What servers answer with (docs/errors.md), and `invalid_value`: a codec rejects the value. */
+/** A server's error code (docs/errors.md), or `invalid_value` if a codec rejects a value. */
 export type Code = ServerCode | "invalid_value";
 
+/** One failed HTTP request of a call. */
 export interface Attempt {
   readonly url: string;
-  /** The server's code, or what the connection failed with. */
+  /** The server's error code, or the connection's. */
   readonly code: string;
   readonly ms: number;
 }
 
-/** What a schema has against a value. */
+/** A validation problem that a schema reported. */
 export interface Issue {
   readonly message: string;
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
@@ -30,22 +31,22 @@ export interface ErrorFacts {
 /** Marks the errors of every copy of this module: ESM and CommonJS, `kvorum` and `kvorum-client`. */
 const brand = Symbol.for("kvorum.KvorumError");
 
-/** Why a call failed. Recognise it by `code`, never by its text. */
+/** The error of a failed call. Match on `code`, never on the message. */
 export class KvorumError<C extends Code = Code> extends Error {
   override readonly name = "KvorumError";
   declare readonly code: C;
-  /** Of HTTP; 0: no server was asked. */
+  /** The HTTP status, or 0 if no request was sent. */
   declare readonly status: number;
   /** Whether the same call may succeed later. */
   declare readonly retryable: boolean;
-  /** Of a write: `not_applied` only if it was not and never will be. */
+  /** For writes: `not_applied` if the write was not and never will be applied, otherwise `unknown`. */
   declare readonly outcome: Outcome | undefined;
-  /** Under which the server's log has it. */
+  /** Identifies the request in the server's log. */
   declare readonly requestId: string | undefined;
   declare readonly attempts: readonly Attempt[];
-  /** `invalid_value`: what the schema says. */
+  /** For `invalid_value`: the problems that the schema reported. */
   declare readonly issues: readonly Issue[];
-  /** `invalid_value` of a read: the key of the value, as its entry would have it. */
+  /** For `invalid_value` on a read: the key of the value, in the form of `Entry.key`. */
   declare readonly key: string | undefined;
 
   static {
@@ -70,14 +71,14 @@ export class KvorumError<C extends Code = Code> extends Error {
     this.key = facts.key;
   }
 
-  /** Also true for errors of another copy of this package. */
+  /** Whether `error` is a `KvorumError` with one of `codes`, if any are given. Works across copies of this package. */
   static is<C extends Code = Code>(error: unknown, ...codes: readonly C[]): error is KvorumError<C> {
     const isOurs = error instanceof KvorumError || (error instanceof Error && error.name === "KvorumError");
     return isOurs && (codes.length === 0 || codes.includes((error as KvorumError<C>).code));
   }
 }
 
-/** What came of one operation of several. */
+/** The result of one operation of a batch, or its error. */
 export type Result<R> = R | KvorumError;
 
 /** An argument was rejected before anything was sent. */

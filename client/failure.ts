@@ -2,16 +2,16 @@ import type { ApiType, Outcome } from "#proto";
 import { type Code, KvorumError } from "./errors.ts";
 import { timedOut } from "./within.ts";
 
-/** Why one attempt came to nothing. */
+/** Why one attempt failed. */
 export interface Failure {
   readonly code: Code;
-  /** For people. */
+  /** A human-readable message. */
   readonly detail: string;
-  /** What `Attempt` names it. */
+  /** The value for `Attempt.code`. */
   readonly label: string;
   readonly status: number;
   readonly retryable: boolean;
-  /** Of this attempt, as if it had been a write. */
+  /** The outcome of this attempt, assuming that it was a write. */
   readonly outcome: Outcome;
   readonly retryAfterMs: number;
   readonly requestId?: string | undefined;
@@ -24,7 +24,7 @@ export interface Failure {
 
 export type Problem = Partial<ApiType<"Problem">>;
 
-/** An answer has come, but parts of what was asked for failed, and are worth another attempt. */
+/** Thrown when a response arrived, but some of its operations failed with a retryable error. */
 export class Unfinished extends Error {
   declare readonly problem: Problem;
 
@@ -34,11 +34,11 @@ export class Unfinished extends Error {
   }
 }
 
-/** Nothing was sent where a connection failed with one of these. */
+/** Connection errors that prove that nothing was sent. */
 const unconnected = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|UND_ERR_CONNECT_TIMEOUT)$/;
 
-/** @param body - of an answer that is none of success */
-export function failureOfAnswer(status: number, body: string): Failure {
+/** @param body - the body of an error response */
+export function failureOfResponse(status: number, body: string): Failure {
   try {
     return failureOfProblem(status, { ...JSON.parse(body) });
   } catch {
@@ -47,22 +47,22 @@ export function failureOfAnswer(status: number, body: string): Failure {
 }
 
 function failureOfProblem(status: number, problem: Problem): Failure {
-  const isServers = status >= 500;
-  const code = (problem.code ?? (isServers ? "unavailable" : "bad_request")) as Code;
+  const isServerError = status >= 500;
+  const code = (problem.code ?? (isServerError ? "unavailable" : "bad_request")) as Code;
   return {
     code,
     detail: problem.detail ?? "the response is not a problem document: is this a Kvorum node?",
     label: problem.code ?? `HTTP ${status}`,
     status,
-    retryable: problem.retryable ?? isServers,
-    outcome: problem.outcome ?? (isServers ? "unknown" : "not_applied"),
+    retryable: problem.retryable ?? isServerError,
+    outcome: problem.outcome ?? (isServerError ? "unknown" : "not_applied"),
     retryAfterMs: problem.retry_after_ms ?? 0,
     requestId: problem.request_id,
     problem,
   };
 }
 
-/** @param error - what `fetch` threw, or the time was over */
+/** @param error - what `fetch` threw, or `timedOut` */
 export function failureOfError(error: unknown): Failure {
   if (error instanceof Unfinished)
     return { ...failureOfProblem(error.problem.status ?? 503, error.problem), isPartial: true };
@@ -91,7 +91,7 @@ export function failureOfError(error: unknown): Failure {
   };
 }
 
-/** Of one operation of many. */
+/** The error of one operation of a batch, or of a watch stream. */
 export function errorOfProblem(problem: Problem): KvorumError {
   const failure = failureOfProblem(problem.status ?? 500, problem);
   return new KvorumError(failure.code, failure.detail, { ...failure, outcome: problem.outcome });

@@ -1,7 +1,7 @@
 import { Kvorum, type KvorumOptions } from "./kvorum.ts";
 
-/** A request as a server gets it. */
-export interface Asked {
+/** A request as the server receives it. */
+export interface ReceivedRequest {
   readonly server: string;
   /** Method and target, without `timeout`. */
   readonly what: string;
@@ -11,31 +11,28 @@ export interface Asked {
   readonly atMs: number;
 }
 
-export interface Answer {
+export interface ScriptedResponse {
   readonly status?: number;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: unknown;
-  /** How long it takes. */
+  /** The server's latency. */
   readonly afterMs?: number;
-  /** In the place of `body`: it comes in these pieces, and then breaks off, or the connection stays without a word. */
+  /** Replaces `body`: the response arrives in these chunks, after which the connection breaks or stays idle. */
   readonly pieces?: readonly (string | Uint8Array | Promise<string>)[];
   readonly stays?: boolean;
 }
 
-/** What a server does: an answer, none at all, or the connection fails with an error of this code. */
-export type Behaviour = Answer | "silence" | { readonly fails: string };
+/** A server's behaviour: a response, no response, or a connection error with this code. */
+export type Behaviour = ScriptedResponse | "silence" | { readonly fails: string };
 
-/**
- * For the tests of this room: a client over servers that answer as told, under a clock that jumps to the next timer
- * whenever nothing else is to be done.
- */
-export class ClientBench {
-  readonly asked: Asked[] = [];
-  answer: (asked: Asked) => Behaviour = () => ({ body: { revision: 1 } });
-  /** The servers' clock to the client's. */
+/** A client over scripted servers. Its clock jumps to the next timer whenever nothing else can run. */
+export class ClientFixture {
+  readonly received: ReceivedRequest[] = [];
+  answer: (received: ReceivedRequest) => Behaviour = () => ({ body: { revision: 1 } });
+  /** The servers' clock minus the client's. */
   serverOffMs = 0;
   nowMs = 0;
-  /** Streams that somebody still reads. */
+  /** Streams that are still being read. */
   open = 0;
   readonly kv: Kvorum;
   readonly #timers = new Set<{ readonly atMs: number; readonly run: () => void }>();
@@ -50,7 +47,7 @@ export class ClientBench {
         nowMs: () => this.nowMs,
         wallMs: () => this.#startMs + this.nowMs,
         after: (delayMs, run) => this.after(delayMs, run),
-        // The first one says where the client begins: at n1.
+        // The first random value selects the client's first address: n1.
         hex: (bytes) => (this.#drawn++).toString(16).padStart(2 * bytes, "0"),
       },
       ...options,
@@ -63,7 +60,7 @@ export class ClientBench {
     return () => this.#timers.delete(timer);
   }
 
-  /** Lets time pass until `work` is over. @returns what it came to, an error too */
+  /** Advances time until `work` settles. @returns its result or its error */
   async settle<T>(work: Promise<T>): Promise<T | Error> {
     let result: { readonly is: T | Error } | undefined;
     work.then(
@@ -81,9 +78,9 @@ export class ClientBench {
     return result.is;
   }
 
-  /** What was asked of whom, in order. */
+  /** The requests and their addresses, in order. */
   get trail(): readonly string[] {
-    return this.asked.map(({ server, what }) => `${server} ${what}`);
+    return this.received.map(({ server, what }) => `${server} ${what}`);
   }
 
   #jump(): void {
@@ -97,7 +94,7 @@ export class ClientBench {
   async #fetch(target: string, { method = "GET", headers, body, signal }: RequestInit): Promise<Response> {
     const url = new URL(target);
     const timeoutMs = Number.parseInt(url.searchParams.get("timeout") ?? "", 10);
-    const asked = {
+    const received = {
       server: url.hostname,
       what: `${method} ${target.slice(url.origin.length).replace(/[?&]timeout=\d+ms$/, "")}`,
       timeoutMs,
@@ -105,8 +102,8 @@ export class ClientBench {
       body: typeof body === "string" ? body : "",
       atMs: this.nowMs,
     };
-    this.asked.push(asked);
-    const behaviour = this.answer(asked);
+    this.received.push(received);
+    const behaviour = this.answer(received);
     if (behaviour === "silence") return new Promise((_, reject) => onAbort(signal, reject));
     if ("fails" in behaviour) {
       const cause = Object.assign(new Error(`connect ${behaviour.fails}`), { code: behaviour.fails });
@@ -115,7 +112,7 @@ export class ClientBench {
     return await this.#respond(behaviour);
   }
 
-  async #respond(answer: Answer): Promise<Response> {
+  async #respond(answer: ScriptedResponse): Promise<Response> {
     const { status = 200, body = "", headers = {}, afterMs = 0 } = answer;
     if (afterMs > 0) await new Promise<void>((resolve) => this.after(afterMs, resolve));
     const text = typeof body === "string" ? body : JSON.stringify(body);
@@ -124,7 +121,7 @@ export class ClientBench {
     return new Response(content, { status, headers: { date, ...headers } });
   }
 
-  #stream({ pieces = [], stays = false }: Answer): ReadableStream<Uint8Array> {
+  #stream({ pieces = [], stays = false }: ScriptedResponse): ReadableStream<Uint8Array> {
     const left = [...pieces];
     this.open += 1;
     return new ReadableStream<Uint8Array>({
@@ -144,8 +141,8 @@ export class ClientBench {
   }
 }
 
-/** A refusal as servers word it. */
-export function problem(status: number, code: string, more: object = {}): Answer {
+/** An error response in the server's format. */
+export function problem(status: number, code: string, more: object = {}): ScriptedResponse {
   const body = { code, status, detail: `it is ${code}`, retryable: status >= 500 || status === 429, ...more };
   return { status, body, headers: { "kvorum-code": code } };
 }

@@ -1,16 +1,16 @@
 import type { Seams } from "./seams.ts";
 
-/** Ids made by a clock further off than this are made anew when a server refuses them, ms. */
-const offMsMax = 5_000;
+/** A rejected key is replaced if its timestamp is further than this from the servers' time. */
+const skewMsMax = 5_000;
 
 /**
- * Ids under which writes are done once: UUIDv7s, whose time tells servers whether they may have forgotten them. So it
- * follows the servers' time, not this machine's.
+ * Generates idempotency keys. They are UUIDv7s, whose timestamp tells a server whether the key's record may have
+ * expired. The timestamp therefore follows the servers' clock, not the local one.
  */
 export class WriteIds {
   readonly #seams: Pick<Seams, "wallMs" | "hex">;
-  /** What the own clock lacks to the servers'. */
-  #offMs = 0;
+  /** The servers' clock minus the local clock. */
+  #offsetMs = 0;
 
   constructor(seams: Pick<Seams, "wallMs" | "hex">) {
     this.#seams = seams;
@@ -18,26 +18,26 @@ export class WriteIds {
 
   next(): string {
     const time = Math.floor(this.nowMs).toString(16).padStart(12, "0");
-    const chance = this.#seams.hex(9);
-    return `${time.slice(0, 8)}-${time.slice(8)}-7${chance.slice(0, 3)}-8${chance.slice(3, 6)}-${chance.slice(6)}`;
+    const random = this.#seams.hex(9);
+    return `${time.slice(0, 8)}-${time.slice(8)}-7${random.slice(0, 3)}-8${random.slice(3, 6)}-${random.slice(6)}`;
   }
 
-  /** @param date - the header of an answer that has just come: its second has begun, and is not over by much */
+  /** Corrects the offset. @param date - the `Date` header of a fresh response, which is accurate to one second */
   follow(date: string | null): void {
     const fromMs = Date.parse(date ?? "") - this.#seams.wallMs();
     if (Number.isNaN(fromMs)) return;
-    this.#offMs = Math.min(Math.max(this.#offMs, fromMs), fromMs + 1_000);
+    this.#offsetMs = Math.min(Math.max(this.#offsetMs, fromMs), fromMs + 1_000);
   }
 
-  /** Whether its time is another than what is now known to be the right one. */
-  isOff(id: string): boolean {
+  /** Whether the key's timestamp is far from the servers' time as it is now known. */
+  isSkewed(id: string): boolean {
     // The time ends at the second dash, where `parseInt` stops.
     const timeMs = Number.parseInt(id.replace("-", ""), 16);
-    return Math.abs(timeMs - this.nowMs) > offMsMax;
+    return Math.abs(timeMs - this.nowMs) > skewMsMax;
   }
 
-  /** The servers' time, as far as it is known. */
+  /** The estimated time on the servers. */
   get nowMs(): number {
-    return this.#seams.wallMs() + this.#offMs;
+    return this.#seams.wallMs() + this.#offsetMs;
   }
 }

@@ -11,14 +11,14 @@ it.each<[Addresses | KvorumOptions, string[]]>([
   [{ urls: [new URL("http://a:1")] }, ["http://a:1"]],
   [{ url: "HTTP://a:1" }, ["http://a:1"]],
 ])("the addresses %j are used, and not the default", async (argument, origins) => {
-  const asked: string[] = [];
+  const received: string[] = [];
   const fetched = vi.spyOn(globalThis, "fetch").mockImplementation((url) => {
-    asked.push(new URL(String(url)).origin);
-    return Promise.resolve(new Response("{}", { status: asked.length < origins.length ? 503 : 200 }));
+    received.push(new URL(String(url)).origin);
+    return Promise.resolve(new Response("{}", { status: received.length < origins.length ? 503 : 200 }));
   });
   onTestFinished(() => fetched.mockRestore());
   await new Kvorum(argument).get("a");
-  expect(asked.sort()).toEqual(origins);
+  expect(received.sort()).toEqual(origins);
 });
 
 it.each<[unknown]>([[[]], [7401], [[7401]], [{ urls: [] }]])("%j is rejected as an address", (argument) => {

@@ -20,33 +20,33 @@ export type Addresses = Address | readonly Address[];
 
 export interface KvorumOptions {
   /**
-   * Of any nodes or routers of one cluster, in a list or with commas between. Without it `KVORUM_URL`, in a page where the
-   * page came from, else `http://127.0.0.1:7401`.
+   * Addresses of any nodes or routers of one cluster, as an array or separated by commas. Default: `KVORUM_URL`, then
+   * the page's origin in a browser, then `http://127.0.0.1:7401`.
    */
   readonly urls?: Addresses | undefined;
   /** Another name for `urls`. */
   readonly url?: Addresses | undefined;
-  /** `default` unless said. */
+  /** Default: `default`. */
   readonly keyspace?: string | undefined;
-  /** Where the cluster asks for one: the token, or what is asked for it before each request. `KVORUM_TOKEN` unless said. */
+  /** The bearer token, or a function that is called for it before each request. Default: `KVORUM_TOKEN`. */
   readonly token?: string | (() => string | Promise<string>) | undefined;
-  /** For a call with all its attempts, unless that says otherwise; 10 s. */
+  /** The default time limit for a call, including retries. Default: 10 s. */
   readonly timeout?: Duration | undefined;
-  /** false: each call is one attempt at one address. */
+  /** If false, each call makes one attempt at one address. Default: true. */
   readonly retry?: boolean | undefined;
   readonly fetch?: Fetch | undefined;
-  /** Time and chance, where they are not real: `kvorum/testing` hands them in. */
+  /** Replaces the clock, timers and randomness. `kvorum/testing` uses this. */
   readonly seams?: Partial<Seams> | undefined;
 }
 
-/** Who asks, for clients that were made from another. */
+/** Lets a client made by `keyspace` share its parent's `Caller`. */
 const callers = new WeakMap<KvorumOptions, Caller>();
 
 /**
- * A client of a Kvorum cluster, for Node and browsers. It opens nothing: the first call does.
+ * A client of a Kvorum cluster, for Node and browsers. It connects on the first call.
  *
- * Every call ends by its timeout; until then it goes from address to address. Writes go out under an id, so that they are
- * done once, however often they had to be sent.
+ * A call fails over between addresses until it succeeds or times out. Writes carry an idempotency key, so a retried
+ * write is applied at most once.
  */
 export class Kvorum extends TypedKeys<Value> {
   readonly #options: KvorumOptions;
@@ -54,7 +54,7 @@ export class Kvorum extends TypedKeys<Value> {
   #admin: Admin | undefined;
 
   /**
-   * @param options - or the addresses alone
+   * @param options - the options, or just the addresses
    * @throws TypeError if an address is invalid, or the list is empty
    */
   constructor(options: Addresses | KvorumOptions = {}) {
@@ -68,13 +68,13 @@ export class Kvorum extends TypedKeys<Value> {
     this.#space = space;
   }
 
-  /** Nodes, shards, keyspaces and settings of the cluster. */
+  /** The admin API: nodes, shards, keyspaces and cluster settings. */
   get admin(): Admin {
     this.#admin ??= adminOf(this.#space.caller);
     return this.#admin;
   }
 
-  /** The same cluster, another keyspace. */
+  /** Returns a client for another keyspace of the same cluster. */
   keyspace(name: string): Kvorum {
     const options = { ...this.#options, keyspace: name };
     callers.set(options, this.#space.caller);
@@ -82,8 +82,8 @@ export class Kvorum extends TypedKeys<Value> {
   }
 
   /**
-   * The keys that begin with `prefix`, which is left out of them. With a codec their values are of one type:
-   * `kv.at("users/", json(User))`.
+   * Returns a view of the keys that start with `prefix`. Keys are passed and returned without the prefix. A codec gives
+   * the values a type: `kv.at("users/", json(User))`.
    */
   at(prefix: string): Keys<Value>;
   at<T>(prefix: string, codec: Codec<T>): Keys<T>;
@@ -92,8 +92,8 @@ export class Kvorum extends TypedKeys<Value> {
   }
 
   /**
-   * Up to 1,000 operations in one request, each on its own: results are in their place, or the `KvorumError` that one
-   * failed with.
+   * Runs up to 1,000 independent operations in one request. Returns, in order, each operation's result or its
+   * `KvorumError`.
    */
   batch<const Ops extends readonly Operation<unknown>[]>(
     operations: Ops,
@@ -103,8 +103,8 @@ export class Kvorum extends TypedKeys<Value> {
   }
 
   /**
-   * Does `then` where all conditions hold, else `else`: as one, or not at all.
-   * @throws KvorumError `cross_shard` where the keys are not in one shard: give them the same `{tag}`
+   * Runs a transaction atomically: `then` if all conditions are met, otherwise `else`.
+   * @throws KvorumError `cross_shard` if the keys are not in one shard; give them the same `{tag}`
    */
   txn<
     const Then extends readonly Operation<unknown>[] = [],
@@ -117,9 +117,9 @@ export class Kvorum extends TypedKeys<Value> {
   }
 
   /**
-   * What one process at a time may have: `await using lock = await kv.lock("jobs/nightly", { ttl: "10s" })`. Whoever waits
-   * takes it as soon as it is free, in no order.
-   * @throws KvorumError `conflict` where others have it for longer than `wait`
+   * Acquires a distributed lock: `await using lock = await kv.lock("jobs/nightly", { ttl: "10s" })`. The lock is not
+   * fair: when it is released, any waiter may get it.
+   * @throws KvorumError `conflict` if the lock is still held after `wait`
    */
   lock(key: Key, options: LockOptions): Promise<Lock> {
     return acquireLock(this.#space.caller, this, key, options);

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { KvorumError } from "./errors.ts";
-import { type Answer, ClientBench, problem } from "./fixture.ts";
+import { ClientFixture, problem, type ScriptedResponse } from "./fixture.ts";
 import type { Live, Value } from "./types.ts";
 
 function line(type: string, token: string, more: object = {}): string {
@@ -14,10 +14,10 @@ function put(token: string, key: string, revision: number): string {
 const begun = line("progress", "t0");
 const ready = line("progress", "t5", { ready: true });
 
-/** A map over a server that answers so, one connection after the other. */
-async function open(bench: ClientBench, ...answers: Answer[]): Promise<Live<Value>> {
-  bench.answer = () => answers.shift() ?? problem(403, "forbidden");
-  const live = await bench.settle(bench.kv.live({ prefix: "a/" }));
+/** A live map over a server that gives these responses, one per connection. */
+async function open(fixture: ClientFixture, ...answers: ScriptedResponse[]): Promise<Live<Value>> {
+  fixture.answer = () => answers.shift() ?? problem(403, "forbidden");
+  const live = await fixture.settle(fixture.kv.live({ prefix: "a/" }));
   if (live instanceof Error) throw live;
   return live;
 }
@@ -33,10 +33,10 @@ function lostOf(live: Live<Value>): Promise<unknown> {
   });
 }
 
-it("a live map comes with all keys, and tells what changes until nothing more will come", async () => {
-  const bench = new ClientBench();
+it("a live map starts with all keys, and reports changes until it is lost", async () => {
+  const fixture = new ClientFixture();
   const live = await open(
-    bench,
+    fixture,
     { pieces: [begun, put("t1", "a/1", 1), put("t2", "a/2", 2), ready] },
     { pieces: [put("t6", "a/2", 3), line("expire", "t7", { key: "a/1", revision: 4 })] },
   );
@@ -45,7 +45,7 @@ it("a live map comes with all keys, and tells what changes until nothing more wi
   const end = live.onChange(() => told.push("no longer asked for"));
   end();
   expect(contentOf(live)).toEqual(["a/1=v1", "a/2=v2"]);
-  expect(await bench.settle(lostOf(live))).toMatchObject({ code: "forbidden" });
+  expect(await fixture.settle(lostOf(live))).toMatchObject({ code: "forbidden" });
   expect(told).toEqual([
     ["a/2", "v3"],
     ["a/1", undefined],
@@ -53,42 +53,42 @@ it("a live map comes with all keys, and tells what changes until nothing more wi
   expect(contentOf(live)).toEqual(["a/2=v3"]);
 });
 
-it("where changes are no longer kept, a live map finds out what it has missed, and is never empty", async () => {
-  const bench = new ClientBench();
+it("after compaction, a live map recovers what it missed, and is never empty", async () => {
+  const fixture = new ClientFixture();
   const live = await open(
-    bench,
+    fixture,
     { pieces: [begun, put("t1", "a/1", 1), put("t2", "a/2", 2), put("t3", "a/3", 3), ready] },
     problem(410, "compacted"),
     { pieces: [put("t8", "a/2", 2), put("t9", "a/3", 9), ready] },
   );
   const told: unknown[] = [];
   live.onChange((key, entry) => told.push([key, entry?.value, live.size]));
-  await bench.settle(lostOf(live));
+  await fixture.settle(lostOf(live));
   expect(told).toEqual([
     ["a/3", "v9", 3],
     ["a/1", undefined, 2],
   ]);
 });
 
-it("a live map that cannot begin says why, and that by its timeout", async () => {
-  const bench = new ClientBench({ timeout: "2s" });
-  bench.answer = () => ({ fails: "ECONNREFUSED" });
-  expect(await bench.settle(bench.kv.live({}))).toMatchObject({ code: "unavailable" });
-  bench.answer = () => ({ pieces: [begun, put("t1", "a/1", 1)], stays: true });
-  const startMs = bench.nowMs;
-  const error = await bench.settle(bench.kv.live({}));
+it("a live map that cannot start reports why, within its timeout", async () => {
+  const fixture = new ClientFixture({ timeout: "2s" });
+  fixture.answer = () => ({ fails: "ECONNREFUSED" });
+  expect(await fixture.settle(fixture.kv.live({}))).toMatchObject({ code: "unavailable" });
+  fixture.answer = () => ({ pieces: [begun, put("t1", "a/1", 1)], stays: true });
+  const startMs = fixture.nowMs;
+  const error = await fixture.settle(fixture.kv.live({}));
   expect(KvorumError.is(error, "timeout")).toBe(true);
-  expect(bench.nowMs - startMs).toBe(2_000);
-  expect(await bench.settle(bench.kv.live({}, { signal: AbortSignal.abort(new Error("enough")) }))).toEqual(
-    new Error("enough"),
-  );
+  expect(fixture.nowMs - startMs).toBe(2_000);
+  expect(
+    await fixture.settle(fixture.kv.live({}, { signal: AbortSignal.abort(new Error("enough")) })),
+  ).toEqual(new Error("enough"));
 });
 
-it("a live map that is closed lets go of its connection", async () => {
-  const bench = new ClientBench();
-  const live = await open(bench, { pieces: [begun, ready], stays: true });
-  expect(bench.open).toBe(1);
+it("closing a live map releases its connection", async () => {
+  const fixture = new ClientFixture();
+  const live = await open(fixture, { pieces: [begun, ready], stays: true });
+  expect(fixture.open).toBe(1);
   live.close();
-  await bench.settle(lostOf(live));
-  expect(bench.open).toBe(0);
+  await fixture.settle(lostOf(live));
+  expect(fixture.open).toBe(0);
 });

@@ -3,12 +3,12 @@ import { KvorumError } from "./errors.ts";
 import type { Call, Entry, Keys, Live, OnInvalid, Range, Watch } from "./types.ts";
 import { timedOut, within } from "./within.ts";
 
-/** What is left of the time for the keys themselves, once somebody has answered. */
-const shareOfBeginning = 0.9;
+/** The watch must be established within this share of the timeout. The rest is left for loading the keys. */
+const connectShare = 0.9;
 
 type Listener<T> = Parameters<Live<T>["onChange"]>[0];
 
-/** @throws KvorumError, or the reason of the signal */
+/** @throws KvorumError, or the signal's reason */
 export async function openLive<T>(
   caller: Caller,
   keys: Keys<T>,
@@ -17,7 +17,7 @@ export async function openLive<T>(
 ): Promise<Live<T>> {
   const timeoutMs = caller.timeoutMs(options);
   const map = new LiveMap<T>(options.signal);
-  const timeout = timeoutMs * shareOfBeginning;
+  const timeout = timeoutMs * connectShare;
   const onInvalid = map.removingInvalid(options);
   const watch = keys.watch(range, { ...options, timeout, initial: true, signal: map.lost, onInvalid });
   try {
@@ -61,12 +61,12 @@ class LiveMap<T> extends Map<string, Entry<T>> implements Live<T> {
   removingInvalid({ onInvalid }: OnInvalid): OnInvalid["onInvalid"] {
     if (onInvalid !== "skip" && typeof onInvalid !== "function") return onInvalid;
     return (error) => {
-      this.#note(error.key ?? "", undefined);
+      this.#apply(error.key ?? "", undefined);
       if (onInvalid !== "skip") onInvalid(error);
     };
   }
 
-  /** @returns once it has all keys; it goes on behind that */
+  /** Resolves when the map holds all current keys, and keeps applying changes afterwards. */
   follow(watch: Watch<T>): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#read(watch, resolve).catch((error: unknown) => {
@@ -77,23 +77,23 @@ class LiveMap<T> extends Map<string, Entry<T>> implements Live<T> {
   }
 
   async #read(watch: Watch<T>, ready: () => void): Promise<void> {
-    /** Keys from before a reset, of which nothing has been heard since. */
-    let unheard: Set<string> | undefined;
+    /** Keys from before a reset that have not been sent again yet. */
+    let unconfirmed: Set<string> | undefined;
     for await (const change of watch) {
       if (change.type === "put") {
-        unheard?.delete(change.entry.key);
-        this.#note(change.entry.key, change.entry);
-      } else if (change.type === "reset") unheard = new Set(this.keys());
+        unconfirmed?.delete(change.entry.key);
+        this.#apply(change.entry.key, change.entry);
+      } else if (change.type === "reset") unconfirmed = new Set(this.keys());
       else if (change.type === "ready") {
-        for (const key of unheard ?? []) this.#note(key, undefined);
-        unheard = undefined;
+        for (const key of unconfirmed ?? []) this.#apply(key, undefined);
+        unconfirmed = undefined;
         ready();
-      } else this.#note(change.key, undefined);
+      } else this.#apply(change.key, undefined);
     }
   }
 
-  #note(key: string, entry: Entry<T> | undefined): void {
-    // After a reset all come again.
+  #apply(key: string, entry: Entry<T> | undefined): void {
+    // After a reset, unchanged keys are sent again.
     if (this.get(key)?.revision === entry?.revision) return;
     if (entry === undefined) this.delete(key);
     else this.set(key, entry);
@@ -101,7 +101,7 @@ class LiveMap<T> extends Map<string, Entry<T>> implements Live<T> {
       try {
         listener(key, entry);
       } catch (error) {
-        // Its own mistake, to be heard of as such: the map and the others go on.
+        // Report a listener's error as an unhandled rejection. The map and the other listeners continue.
         void Promise.reject(error);
       }
     }

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { type Asked, type Behaviour, ClientBench, problem } from "./fixture.ts";
+import { type Behaviour, ClientFixture, problem, type ReceivedRequest } from "./fixture.ts";
 import type { Lock } from "./types.ts";
 
 /** One key on a server, with its TTL; `now` is the servers' time. */
@@ -8,15 +8,15 @@ class LockServer {
   isAway = false;
   /** How long after the expiry a watch receives its event. */
   eventLagMs = 0;
-  readonly #bench: ClientBench;
+  readonly #bench: ClientFixture;
   #revision = 0;
 
-  constructor(bench: ClientBench) {
-    this.#bench = bench;
-    bench.answer = (asked) => (this.isAway ? { fails: "ECONNREFUSED" } : this.#answer(asked));
+  constructor(fixture: ClientFixture) {
+    this.#bench = fixture;
+    fixture.answer = (received) => (this.isAway ? { fails: "ECONNREFUSED" } : this.#answer(received));
   }
 
-  #answer({ what, headers }: Asked): Behaviour {
+  #answer({ what, headers }: ReceivedRequest): Behaviour {
     const { nowMs } = this.#bench;
     if (this.holder !== undefined && this.holder.endMs <= nowMs) this.holder = undefined;
     if (what.includes("/watch")) return this.#tell();
@@ -38,7 +38,7 @@ class LockServer {
     return { body: { revision: this.#revision } };
   }
 
-  /** The key as it is, and its end if that comes. */
+  /** Streams the key's current state, and its removal if that happens. */
   #tell(): Behaviour {
     const ready = `${JSON.stringify({ type: "progress", token: "t", ready: true })}\n`;
     if (this.holder === undefined) return { pieces: [ready], stays: true };
@@ -52,106 +52,106 @@ class LockServer {
   }
 }
 
-async function take(bench: ClientBench, options: object = {}): Promise<Lock> {
-  const lock = await bench.settle(bench.kv.lock("job", { ttl: "9s", ...options }));
+async function take(fixture: ClientFixture, options: object = {}): Promise<Lock> {
+  const lock = await fixture.settle(fixture.kv.lock("job", { ttl: "9s", ...options }));
   if (lock instanceof Error) throw lock;
   return lock;
 }
 
-/** When it was lost, on the bench's clock. */
-function loss({ lost }: Lock, bench: ClientBench): Promise<number> {
-  return new Promise((resolve) => lost.addEventListener("abort", () => resolve(bench.nowMs)));
+/** When the lock was lost, on the fixture's clock. */
+function loss({ lost }: Lock, fixture: ClientFixture): Promise<number> {
+  return new Promise((resolve) => lost.addEventListener("abort", () => resolve(fixture.nowMs)));
 }
 
 describe("a lock", () => {
   it("is renewed for as long as it is held, and free at once when it is released", async () => {
-    const bench = new ClientBench();
-    const server = new LockServer(bench);
-    const lock = await take(bench, { value: "me" });
-    expect(bench.asked[0]).toMatchObject({ what: "PUT /v1/kv/job?ttl=9000ms", body: "me" });
-    await bench.settle(new Promise<void>((resolve) => bench.after(60_000, resolve)));
+    const fixture = new ClientFixture();
+    const server = new LockServer(fixture);
+    const lock = await take(fixture, { value: "me" });
+    expect(fixture.received[0]).toMatchObject({ what: "PUT /v1/kv/job?ttl=9000ms", body: "me" });
+    await fixture.settle(new Promise<void>((resolve) => fixture.after(60_000, resolve)));
     expect([lock.lost.aborted, server.holder?.revision]).toEqual([false, lock.fence]);
-    await bench.settle(lock.release());
+    await fixture.settle(lock.release());
     expect([lock.lost.aborted, server.holder]).toEqual([true, undefined]);
-    expect((await take(bench)).fence).toBeGreaterThan(lock.fence);
+    expect((await take(fixture)).fence).toBeGreaterThan(lock.fence);
   });
 
-  it("is lost before anybody else can have it, where no server is to be reached", async () => {
-    const bench = new ClientBench();
-    const server = new LockServer(bench);
-    const lock = await take(bench);
+  it("is lost before another process can acquire it, if no server is reachable", async () => {
+    const fixture = new ClientFixture();
+    const server = new LockServer(fixture);
+    const lock = await take(fixture);
     server.isAway = true;
-    const lostMs = await bench.settle(loss(lock, bench));
+    const lostMs = await fixture.settle(loss(lock, fixture));
     expect(lostMs).toBeLessThanOrEqual((server.holder?.endMs ?? 0) - 1_000);
     expect(lostMs).toBeGreaterThan(7_000);
     expect(lock.lost.reason).toMatchObject({ code: "unavailable" });
   });
 
-  it("is lost as soon as it is heard of that somebody has removed it", async () => {
-    const bench = new ClientBench();
-    const server = new LockServer(bench);
-    const lock = await take(bench);
+  it("is lost as soon as a renewal finds it deleted", async () => {
+    const fixture = new ClientFixture();
+    const server = new LockServer(fixture);
+    const lock = await take(fixture);
     server.holder = { revision: 99, endMs: 1e9 };
-    expect(await bench.settle(loss(lock, bench))).toBe(3_000);
+    expect(await fixture.settle(loss(lock, fixture))).toBe(3_000);
     expect(lock.lost.reason).toMatchObject({ code: "conflict" });
-    await bench.settle(lock.release());
+    await fixture.settle(lock.release());
     expect(server.holder.revision).toBe(99);
   });
 
-  it("counts its time from when it was asked for: the answer may have come late", async () => {
-    const bench = new ClientBench({ urls: "http://n1" });
-    const server = new LockServer(bench);
-    const answer = bench.answer;
-    bench.answer = (asked) => ({ ...(answer(asked) as object), afterMs: 4_000 });
-    const lock = await take(bench, { ttl: "6s" });
+  it("counts its TTL from the request, because the response may be late", async () => {
+    const fixture = new ClientFixture({ urls: "http://n1" });
+    const server = new LockServer(fixture);
+    const answer = fixture.answer;
+    fixture.answer = (received) => ({ ...(answer(received) as object), afterMs: 4_000 });
+    const lock = await take(fixture, { ttl: "6s" });
     server.isAway = true;
-    expect(await bench.settle(loss(lock, bench))).toBeLessThanOrEqual(5_000);
+    expect(await fixture.settle(loss(lock, fixture))).toBeLessThanOrEqual(5_000);
   });
 });
 
-it("a lock whose TTL is no longer than a failover is refused", async () => {
-  const bench = new ClientBench();
-  await expect(take(bench, { ttl: "2s" })).rejects.toMatchObject({ code: "bad_parameter" });
-  expect(bench.asked).toEqual([]);
+it("a lock whose TTL is no longer than a failover is rejected", async () => {
+  const fixture = new ClientFixture();
+  await expect(take(fixture, { ttl: "2s" })).rejects.toMatchObject({ code: "bad_parameter" });
+  expect(fixture.received).toEqual([]);
 });
 
-describe("who waits for a lock", () => {
-  it("has it as soon as it is free", async () => {
-    const bench = new ClientBench();
-    const server = new LockServer(bench);
+describe("waiting for a lock", () => {
+  it("acquires it as soon as it is free", async () => {
+    const fixture = new ClientFixture();
+    const server = new LockServer(fixture);
     server.holder = { revision: 5, endMs: 4_000 };
-    await take(bench);
-    expect(bench.nowMs).toBe(4_000);
-    expect(bench.open).toBe(0);
+    await take(fixture);
+    expect(fixture.nowMs).toBe(4_000);
+    expect(fixture.open).toBe(0);
   });
 
-  it("R26: has it within a second of its expiry, even if the event lags", async () => {
-    const bench = new ClientBench();
-    const server = new LockServer(bench);
+  it("R26: acquires it within a second of its expiry, even if the event lags", async () => {
+    const fixture = new ClientFixture();
+    const server = new LockServer(fixture);
     server.holder = { revision: 5, endMs: 3_500 };
     server.eventLagMs = 5_000;
-    await take(bench);
-    expect([bench.nowMs, bench.open]).toEqual([4_000, 0]);
+    await take(fixture);
+    expect([fixture.nowMs, fixture.open]).toEqual([4_000, 0]);
   });
 
   it.each([
     { wait: 0, tellsAtMs: 0 },
     { wait: "3s", tellsAtMs: 3_000 },
     { wait: undefined, tellsAtMs: 10_000 },
-  ])("does so for as long as it said: $wait", async ({ wait, tellsAtMs }) => {
-    const bench = new ClientBench();
-    new LockServer(bench).holder = { revision: 5, endMs: 1e9 };
-    await expect(take(bench, { wait })).rejects.toMatchObject({ code: "conflict", outcome: "not_applied" });
-    expect(bench.nowMs).toBe(tellsAtMs);
-    expect(bench.open).toBe(0);
+  ])("lasts as long as requested: $wait", async ({ wait, tellsAtMs }) => {
+    const fixture = new ClientFixture();
+    new LockServer(fixture).holder = { revision: 5, endMs: 1e9 };
+    await expect(take(fixture, { wait })).rejects.toMatchObject({ code: "conflict", outcome: "not_applied" });
+    expect(fixture.nowMs).toBe(tellsAtMs);
+    expect(fixture.open).toBe(0);
   });
 
-  it("for ever, ends with the signal", async () => {
-    const bench = new ClientBench();
-    new LockServer(bench).holder = { revision: 5, endMs: 1e9 };
+  it("without a limit is aborted by the signal", async () => {
+    const fixture = new ClientFixture();
+    new LockServer(fixture).holder = { revision: 5, endMs: 1e9 };
     const control = new AbortController();
-    bench.after(120_000, () => control.abort(new Error("enough")));
-    const waiting = take(bench, { wait: Number.POSITIVE_INFINITY, signal: control.signal });
+    fixture.after(120_000, () => control.abort(new Error("enough")));
+    const waiting = take(fixture, { wait: Number.POSITIVE_INFINITY, signal: control.signal });
     await expect(waiting).rejects.toThrow("enough");
   });
 });

@@ -2,14 +2,16 @@ import type { Caller } from "./caller.ts";
 import { msOf } from "./duration.ts";
 import { badParameter, KvorumError } from "./errors.ts";
 import type { Call, Key, Keys, Lock, LockOptions, Value } from "./types.ts";
-import { atMost, rest } from "./within.ts";
+import { atMost, sleep } from "./within.ts";
 
-/** TTLs end by the leader's clock, and the next leader's may be so far ahead: each is within 500 ms of some third one. */
+/**
+ * A TTL expires by the leader's clock. The next leader's can be this far ahead: each is within 500 ms of a third clock.
+ */
 const skewMs = 1_000;
 /** How often a waiting caller reads the lock. */
 const pollMs = 1_000;
 
-/** @throws KvorumError `conflict` where others have it for too long */
+/** @throws KvorumError `conflict` if the lock is still held after `wait` */
 export async function acquireLock(
   caller: Caller,
   keys: Keys<Value>,
@@ -42,7 +44,7 @@ export async function acquireLock(
 
 async function untilAbsent({ seams }: Caller, keys: Keys<Value>, key: Key, options: Call): Promise<void> {
   for (;;) {
-    await rest(seams, pollMs, options.signal);
+    await sleep(seams, pollMs, options.signal);
     // A failed poll counts as "held". The watch reports errors that last.
     if ((await keys.get(key, options).catch(() => "held")) === null) return;
   }
@@ -63,7 +65,7 @@ class HeldLock implements Lock {
   readonly #ttlMs: number;
   readonly #control = new AbortController();
 
-  /** @param startMs - when it was asked for, as its TTL began at some moment after that */
+  /** @param startMs - when the lock was requested; its TTL started no earlier */
   constructor(caller: Caller, keys: Keys<Value>, key: Key, fence: number, ttlMs: number, startMs: number) {
     this.#keys = keys;
     this.#key = key;
@@ -86,12 +88,12 @@ class HeldLock implements Lock {
     return this.release();
   }
 
-  /** Renews it for as long as that can be. @throws why it is lost */
+  /** Renews the lock until that fails. @throws the reason why the lock was lost */
   async #keep({ seams }: Caller, startMs: number): Promise<never> {
     const ttlMs = this.#ttlMs;
     for (let renewedMs = startMs; ; ) {
       const endMs = renewedMs + ttlMs - skewMs;
-      await rest(seams, renewedMs + ttlMs / 3 - seams.nowMs(), this.lost);
+      await sleep(seams, renewedMs + ttlMs / 3 - seams.nowMs(), this.lost);
       renewedMs = seams.nowMs();
       const timeout = Math.max(1, endMs - renewedMs);
       const options = { ifRevision: this.fence, timeout, signal: this.lost };

@@ -1,6 +1,6 @@
 /**
- * The client that TypeScript and JavaScript programs use, in Node and in browsers: `import { Kvorum } from "kvorum"`.
- * Speaks HTTP through `fetch`, and needs no other package.
+ * The Kvorum client for Node and browsers: `import { Kvorum } from "kvorum"`. It uses the HTTP API through `fetch`, and
+ * has no dependencies.
  * @module
  */
 export type { Admin, PlanOptions } from "./admin.ts";

@@ -5,16 +5,16 @@ import type { Problem } from "./failure.ts";
 import { expectedRevision, ttlOf } from "./space.ts";
 import type { Counted, Done, Duration, Entry, If, Key, Refused, Value } from "./types.ts";
 
-/** A step of a batch or a transaction, made by `op`. `R` is what comes of it. */
+/** An operation of a batch or transaction, created with `op`. `R` is its result. */
 export interface Operation<R> {
   readonly key: Key;
   readonly writes: boolean;
-  /** As requests have it. */
+  /** Builds the JSON form for the request. */
   readonly body: () => Promise<object>;
   readonly read: (result: OperationResult) => R | Promise<R>;
 }
 
-/** What an answer says of an operation. */
+/** One operation's result in a response. */
 export interface OperationResult extends Item {
   readonly deleted?: boolean;
   readonly error?: Problem;
@@ -22,7 +22,7 @@ export interface OperationResult extends Item {
 
 export interface PutOperationOptions<T> {
   readonly ttl?: Duration;
-  /** How the value is kept; without it as `Kvorum.put` does. */
+  /** Encodes the value. By default it is encoded as by `Kvorum.put`. */
   readonly codec?: Codec<T>;
 }
 
@@ -36,7 +36,7 @@ export interface Operations {
   touch(key: Key, ttl: Duration): Operation<Done | Refused>;
 }
 
-/** What `batch` and `txn` are to do. */
+/** Creates operations for `batch` and `txn`. */
 export const op: Operations = {
   put: <T>(key: Key, value: T, options: PutOperationOptions<T> & Partial<If> = {}): Operation<Done> => ({
     key,
@@ -51,7 +51,7 @@ export const op: Operations = {
         put: { key: toJson(key), ...fields, ttl: ttlOf(options), if_revision: expectedRevision(options) },
       };
     },
-    // Without a condition it is never refused.
+    // A put without a condition is never `Refused`.
     read: writtenOf as () => Done,
   }),
   get: <T>(key: Key, codec = anyValue as unknown as Codec<T>) => getOperation(key, { codec, prefix: "" }),
@@ -66,7 +66,7 @@ export const op: Operations = {
   touch: (key, ttl) => ({ ...writing("touch", key, { ttl: ttlOf({ ttl }) }), read: writtenOf }),
 };
 
-/** @param whole - the key as the keyspace has it, where the entry is to have another */
+/** @param whole - the key including its prefix, if the entry's key omits one */
 export function getOperation<T>(
   key: Key,
   decoding: Decoding<T>,
@@ -80,20 +80,21 @@ export function getOperation<T>(
   };
 }
 
+/** A condition of a transaction, created with `when`. */
 export interface Condition {
-  /** As requests have it. */
+  /** Builds the JSON form for the request. */
   readonly body: () => Promise<object>;
 }
 
 export interface Conditions {
-  /** It is at this very revision. */
+  /** The key is at exactly this revision. */
   revision(key: Key, revision: number): Condition;
   value<T = Value>(key: Key, value: T, codec?: Codec<T>): Condition;
   exists(key: Key): Condition;
   absent(key: Key): Condition;
 }
 
-/** On what `txn` decides. */
+/** Creates conditions for `txn`. */
 export const when: Conditions = {
   revision: (key, revision) => condition(key, { revision }),
   value: <T>(key: Key, value: T, codec = anyValue as unknown as Codec<T>) => ({

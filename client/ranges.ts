@@ -2,7 +2,7 @@ import { escapeKey, fromJson, isWellFormed, type JsonBytes, toBytes } from "./by
 import { badParameter } from "./errors.ts";
 import type { Key, Range } from "./types.ts";
 
-/** Keys of a keyspace that begin with a text, and are told without it. */
+/** Adds a prefix to the keys in requests, and strips it from the keys in responses. */
 export class KeyPrefix {
   declare readonly text: string;
   readonly #escaped: string;
@@ -20,13 +20,13 @@ export class KeyPrefix {
     return this.#escaped + escapeKey(key);
   }
 
-  /** Where a key is asked for. URL libraries rewrite paths that end in dots. */
+  /** The path of a key. URL parsers rewrite `.` and `..` segments, so those keys go in the query. */
   pathOf(key: Key): string {
     const escaped = this.escape(key);
     return /^\.{0,2}$/.test(escaped) ? `/kv?key=${escaped}` : `/kv/${escaped}`;
   }
 
-  /** As operations of a batch name it. */
+  /** The key with the prefix, for a batch. */
   wholeKey(key: Key): Key {
     if (typeof key === "string") return this.text + key;
     const start = toBytes(this.text);
@@ -36,14 +36,14 @@ export class KeyPrefix {
     return whole;
   }
 
-  /** A key of ours, as an answer has it. */
+  /** Strips the prefix from a key in a response. */
   ownKey(key: JsonBytes): Key {
     return typeof key === "string"
       ? key.slice(this.text.length)
       : fromJson(key).subarray(toBytes(this.text).length);
   }
 
-  /** What selects it in a query. */
+  /** The query parameters that select a range. */
   query(range: Range): string {
     if ("key" in range) return `key=${this.escape(range.key)}`;
     if ("prefix" in range) return `prefix=${this.escape(range.prefix)}`;
@@ -55,7 +55,7 @@ export class KeyPrefix {
     );
   }
 
-  /** The same where a single key has no name of its own. */
+  /** Like `query`, for scans, which have no `key` parameter. */
   scanQuery(range: Range): string {
     if (!("key" in range)) return this.query(range);
     const key = this.escape(range.key);
@@ -66,7 +66,7 @@ export class KeyPrefix {
     return end === "" ? `start=${start}` : `start=${start}&end=${end}`;
   }
 
-  /** The first key behind all of ours: text has no byte 0xff, so the last one can be raised. */
+  /** The first key after all keys with the prefix. UTF-8 never contains 0xff, so the last byte can be incremented. */
   #end(): string {
     const end = toBytes(this.text).slice();
     const last = end.length - 1;

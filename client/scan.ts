@@ -3,7 +3,7 @@ import type { Item } from "./entry.ts";
 import { callJson, freshness, type Space } from "./space.ts";
 import type { Entry, Page, Scan, ScanOptions } from "./types.ts";
 
-/** Of a page that is asked for by itself. */
+/** The most entries that one request asks for. */
 const pageLimit = 1_000;
 
 export interface ScannedItem extends Item {
@@ -13,7 +13,7 @@ export interface ScannedItem extends Item {
 /** @returns null for an item that is skipped */
 type Reader<T> = (item: ScannedItem) => Entry<T> | Promise<Entry<T> | null>;
 
-/** A scan that goes on from page to page; each is asked for anew, of whoever answers. */
+/** A paginated scan. Each page is a separate call, which any node can serve. */
 export class Pages<T> implements Scan<T> {
   readonly #space: Space;
   readonly #selector: string;

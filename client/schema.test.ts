@@ -2,7 +2,7 @@ import * as v from "valibot";
 import { describe, expect, expectTypeOf, it } from "vitest";
 import * as z from "zod";
 import { KvorumError } from "./errors.ts";
-import { ClientBench } from "./fixture.ts";
+import { ClientFixture } from "./fixture.ts";
 import { type Entry, type Json, json } from "./mod.ts";
 
 interface User {
@@ -15,39 +15,42 @@ const libraries = [
   { library: "valibot", codec: json(v.object({ name: v.string(), age: v.number() })) },
 ];
 
-describe.each(libraries)("values as a schema of $library has them", ({ codec }) => {
+describe.each(libraries)("values with a $library schema", ({ codec }) => {
   it("are typed, and read back as they were written", async () => {
-    const bench = new ClientBench();
-    const users = bench.kv.at("users/", codec);
-    await bench.settle(users.put("ada", { name: "Ada", age: 36 }));
-    expect(bench.asked[0]).toMatchObject({ what: "PUT /v1/kv/users%2Fada", body: '{"name":"Ada","age":36}' });
-    bench.answer = () => ({ body: bench.asked[0]?.body, headers: { etag: '"7"' } });
-    const ada = await bench.settle(users.get("ada"));
+    const fixture = new ClientFixture();
+    const users = fixture.kv.at("users/", codec);
+    await fixture.settle(users.put("ada", { name: "Ada", age: 36 }));
+    expect(fixture.received[0]).toMatchObject({
+      what: "PUT /v1/kv/users%2Fada",
+      body: '{"name":"Ada","age":36}',
+    });
+    fixture.answer = () => ({ body: fixture.received[0]?.body, headers: { etag: '"7"' } });
+    const ada = await fixture.settle(users.get("ada"));
     expect(ada).toMatchObject({ key: "ada", value: { name: "Ada", age: 36 }, revision: 7 });
     expectTypeOf<Exclude<typeof ada, Error>>().toEqualTypeOf<Entry<User> | null>();
   });
 
-  it("are not sent, and not believed, where they are wrong: the error says in which field", async () => {
-    const bench = new ClientBench();
-    const users = bench.kv.at("users/", codec);
-    // @ts-expect-error: the compiler knows it, too
-    const refused = await bench.settle(users.put("ada", { name: "Ada", age: "old" }));
+  it("are rejected on write and on read if invalid, and the error names the field", async () => {
+    const fixture = new ClientFixture();
+    const users = fixture.kv.at("users/", codec);
+    // @ts-expect-error: the compiler rejects it too
+    const refused = await fixture.settle(users.put("ada", { name: "Ada", age: "old" }));
     expect(KvorumError.is(refused, "invalid_value") && refused.issues[0]?.path).toBeDefined();
     expect(refused).toMatchObject({ outcome: "not_applied", message: expect.stringContaining("age: ") });
-    expect(bench.asked).toEqual([]);
-    bench.answer = () => ({ body: '{"name":"Ada"}', headers: { etag: '"7"' } });
-    expect(await bench.settle(users.get("ada"))).toMatchObject({ code: "invalid_value" });
+    expect(fixture.received).toEqual([]);
+    fixture.answer = () => ({ body: '{"name":"Ada"}', headers: { etag: '"7"' } });
+    expect(await fixture.settle(users.get("ada"))).toMatchObject({ code: "invalid_value" });
   });
 });
 
 it("a schema may fill in what older values lack", async () => {
-  const bench = new ClientBench();
-  bench.answer = () => ({ body: "{}", headers: { etag: '"7"' } });
-  const flags = bench.kv.at("flags/", json(z.object({ isOn: z.boolean().default(false) })));
-  expect(await bench.settle(flags.get("dark"))).toMatchObject({ value: { isOn: false } });
+  const fixture = new ClientFixture();
+  fixture.answer = () => ({ body: "{}", headers: { etag: '"7"' } });
+  const flags = fixture.kv.at("flags/", json(z.object({ isOn: z.boolean().default(false) })));
+  expect(await fixture.settle(flags.get("dark"))).toMatchObject({ value: { isOn: false } });
 });
 
-it("types of one's own are JSON without a schema, also with optional fields", () => {
+it("type aliases are JSON without a schema, even with optional fields", () => {
   type Note = { title: string; tags?: string[] | undefined };
   expectTypeOf<Note>().toExtend<Json>();
   expectTypeOf<{ at: Date }>().not.toExtend<Json>();
@@ -62,15 +65,17 @@ describe("an interface is JSON without a schema", () => {
   const note: Note = { title: "a", answers: [{ title: "b", answers: [] }] };
 
   it("is written as it is", async () => {
-    const bench = new ClientBench();
-    bench.answer = () => ({ body: '{"revision":7}' });
-    expect(await bench.settle(bench.kv.put("notes/1", note))).toEqual({ ok: true, revision: 7 });
-    expect(await bench.settle(bench.kv.put("notes", [note], { ifAbsent: true }))).toMatchObject({ ok: true });
-    expect(await bench.settle(bench.kv.at("notes/").put("2", note))).toMatchObject({ ok: true });
+    const fixture = new ClientFixture();
+    fixture.answer = () => ({ body: '{"revision":7}' });
+    expect(await fixture.settle(fixture.kv.put("notes/1", note))).toEqual({ ok: true, revision: 7 });
+    expect(await fixture.settle(fixture.kv.put("notes", [note], { ifAbsent: true }))).toMatchObject({
+      ok: true,
+    });
+    expect(await fixture.settle(fixture.kv.at("notes/").put("2", note))).toMatchObject({ ok: true });
   });
 
-  it("but nothing that JSON has no words for, however deep", () => {
-    const { kv } = new ClientBench();
+  it("unless it contains something that JSON cannot represent, at any depth", () => {
+    const { kv } = new ClientFixture();
     const notes = kv.at("notes/", json(z.object({ title: z.string() })));
     const refused = (): unknown[] => [
       // @ts-expect-error a date would come back as text

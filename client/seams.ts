@@ -1,17 +1,17 @@
 import type { Cancel } from "#runtime";
 
-/** As much of `fetch` as the client uses. */
+/** The part of `fetch` that the client uses. */
 export type Fetch = (url: string, init: RequestInit) => Promise<Response>;
 
-/** Time, chance and the network, as the client uses them. A simulation hands in its own. */
+/** The client's injected dependencies: network, clock, timers and randomness. A simulation supplies its own. */
 export interface Seams {
   readonly fetch: Fetch;
   /** Monotonic milliseconds. */
   readonly nowMs: () => number;
   /** Milliseconds since 1970. */
   readonly wallMs: () => number;
-  /** @param isAwaited - the client waits for this alone: a simulation has to let the time pass */
+  /** Sets a timer. @param isAwaited - the client waits only for this timer, so a simulation must advance the clock */
   readonly after: (delayMs: number, run: () => void, isAwaited?: boolean) => Cancel;
-  /** So many random bytes as hexadecimal digits. */
+  /** Returns that many random bytes as hexadecimal digits. */
   readonly hex: (bytes: number) => string;
 }

@@ -4,10 +4,10 @@ import type { Consistency, If, Write } from "./types.ts";
 
 const decoder = new TextDecoder();
 
-/** One keyspace, and who asks for it. */
+/** A keyspace, and the `Caller` that sends its requests. */
 export interface Space {
   readonly caller: Caller;
-  /** Before `/kv/…`. */
+  /** The path prefix of `/kv/…`. */
   readonly path: string;
 }
 
@@ -26,7 +26,7 @@ export function freshness(consistency: Consistency | undefined): Query {
     : { max_staleness: spanOf(consistency.maxStaleness) };
 }
 
-/** The revision that a write expects; 0: the key is absent. */
+/** The revision that a write expects; 0 means that the key must be absent. */
 export function expectedRevision(
   options: Partial<{ ifRevision: number; ifAbsent: true }>,
 ): number | undefined {

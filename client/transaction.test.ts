@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { KvorumError } from "./errors.ts";
-import { ClientBench, problem } from "./fixture.ts";
+import { ClientFixture, problem } from "./fixture.ts";
 import { op, when } from "./operations.ts";
 
 const transfer = {
@@ -9,10 +9,12 @@ const transfer = {
   else: [op.get("{1}a")],
 } as const;
 
-it("a transaction goes out as one request, under an id", async () => {
-  const bench = new ClientBench();
-  bench.answer = () => ({ body: { succeeded: true, results: [{ value: 3, revision: 8 }, { revision: 9 }] } });
-  const result = await bench.settle(bench.kv.keyspace("bank").txn(transfer));
+it("a transaction is one request with an idempotency key", async () => {
+  const fixture = new ClientFixture();
+  fixture.answer = () => ({
+    body: { succeeded: true, results: [{ value: 3, revision: 8 }, { revision: 9 }] },
+  });
+  const result = await fixture.settle(fixture.kv.keyspace("bank").txn(transfer));
   expect(result).toEqual({
     succeeded: true,
     results: [
@@ -20,9 +22,9 @@ it("a transaction goes out as one request, under an id", async () => {
       { ok: true, revision: 9 },
     ],
   });
-  expect(bench.trail).toEqual(["n1 POST /v1/ks/bank/txn"]);
-  expect(bench.asked[0]?.headers.has("idempotency-key")).toBe(true);
-  expect(JSON.parse(bench.asked[0]?.body ?? "")).toEqual({
+  expect(fixture.trail).toEqual(["n1 POST /v1/ks/bank/txn"]);
+  expect(fixture.received[0]?.headers.has("idempotency-key")).toBe(true);
+  expect(JSON.parse(fixture.received[0]?.body ?? "")).toEqual({
     if: [
       { key: "{1}a", revision: 5 },
       { key: "{1}b", value: '{"n":1}' },
@@ -37,17 +39,17 @@ it("a transaction goes out as one request, under an id", async () => {
   });
 });
 
-it("results are read by the branch that was done", async () => {
-  const bench = new ClientBench();
+it("results are decoded by the branch that ran", async () => {
+  const fixture = new ClientFixture();
   const item = { value: "x", revision: 5, content_type: "text/plain" };
-  bench.answer = () => ({ body: { succeeded: false, results: [item] } });
-  const result = await bench.settle(bench.kv.txn(transfer));
+  fixture.answer = () => ({ body: { succeeded: false, results: [item] } });
+  const result = await fixture.settle(fixture.kv.txn(transfer));
   expect(result).toMatchObject({ succeeded: false, results: [{ key: "{1}a", value: "x" }] });
 });
 
-it("a transaction over shards is refused, and not tried again", async () => {
-  const bench = new ClientBench();
-  bench.answer = () => problem(409, "cross_shard", { outcome: "not_applied" });
-  const error = await bench.settle(bench.kv.txn(transfer));
+it("a cross-shard transaction is rejected and not retried", async () => {
+  const fixture = new ClientFixture();
+  fixture.answer = () => problem(409, "cross_shard", { outcome: "not_applied" });
+  const error = await fixture.settle(fixture.kv.txn(transfer));
   expect(KvorumError.is(error, "cross_shard") && error.attempts.length).toBe(1);
 });

@@ -3,19 +3,19 @@ import { bodiesOf, type Condition, type Operation, type OperationResult } from "
 import { callJson, type Space } from "./space.ts";
 import type { Write } from "./types.ts";
 
-/** All keys in one shard: those with the same `{tag}` in them are. */
+/** All keys of a transaction must be in one shard. Keys that contain the same `{tag}` always are. */
 export interface Transaction<
   Then extends readonly Operation<unknown>[],
   Else extends readonly Operation<unknown>[],
 > {
-  /** Made by `when`. All must hold; none: it always does `then`. */
+  /** Created with `when`. `then` runs if all are met, or if there are none. */
   readonly if?: readonly Condition[];
-  /** Made by `op`. */
+  /** Created with `op`. */
   readonly then?: Then;
   readonly else?: Else;
 }
 
-/** What was done, as one, and what came of each step. */
+/** Which branch ran, and the result of each of its operations. */
 export type TransactionResult<
   Then extends readonly Operation<unknown>[],
   Else extends readonly Operation<unknown>[],
@@ -28,8 +28,8 @@ type StepResults<Steps extends readonly Operation<unknown>[]> = {
 };
 
 /**
- * @throws KvorumError `cross_shard`, or what a step of it failed with: then none was done. `invalid_value` with the
- *   outcome `unknown`: the transaction was applied, but a codec rejects a value that it read.
+ * @throws KvorumError `cross_shard`, or the error of a failed operation; nothing was applied then. `invalid_value` with
+ * the outcome `unknown` means that the transaction was applied, but a codec rejects a value that it read.
  */
 export async function runTransaction<
   const Then extends readonly Operation<unknown>[],

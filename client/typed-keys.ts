@@ -36,7 +36,7 @@ interface Changed extends Item {
   readonly deleted?: boolean;
 }
 
-/** The keys of a keyspace that begin with a prefix, and their values as a codec has them. */
+/** Implements `Keys` for the keys under a prefix, with a codec for their values. */
 export class TypedKeys<T> implements Keys<T> {
   readonly #space: Space;
   readonly #codec: Codec<T>;
@@ -153,7 +153,7 @@ export class TypedKeys<T> implements Keys<T> {
   async deleteRange(range: Range, options: Call = {}): Promise<{ readonly deleted: number }> {
     const { caller, path } = this.#space;
     const selector = `${path}/scan?${this.#prefix.scanQuery(range)}`;
-    // An empty prefix means everything, where somebody has written it down.
+    // An explicit prefix, even an empty one, confirms that the caller may mean all keys.
     const all = "prefix" in range ? true : undefined;
     const endMs = caller.seams.nowMs() + caller.timeoutMs(options);
     let deleted = 0;
@@ -182,13 +182,13 @@ export class TypedKeys<T> implements Keys<T> {
   async #change<R>(
     request: Request,
     options: Write,
-    done: (answer: Changed) => R,
+    done: (result: Changed) => R,
     absent: readonly Code[] = [],
   ): Promise<R | Refused> {
     const accepts: readonly Code[] = ["precondition_failed", ...absent];
     const reply = await this.#space.caller.call({ ...request, once: true, accepts }, options);
-    const answer = jsonOf<Changed>(reply);
-    return reply.status < 400 ? done(answer) : { ok: false, current: answer.revision ?? 0 };
+    const result = jsonOf<Changed>(reply);
+    return reply.status < 400 ? done(result) : { ok: false, current: result.revision ?? 0 };
   }
 
   #pathOf(key: Key): string {

@@ -2,10 +2,10 @@
 
 import type { KvorumError } from "./errors.ts";
 
-/** 1 to 4,096 bytes. A string stands for its UTF-8, or is the `key` of an entry. */
+/** A key of 1 to 4,096 bytes. A string is encoded as UTF-8; the `key` of an entry is always accepted. */
 export type Key = string | Uint8Array;
 
-/** A field that is undefined is left out. */
+/** A JSON value. Fields that are undefined are omitted. */
 export type Json =
   | null
   | boolean
@@ -14,16 +14,18 @@ export type Json =
   | readonly Json[]
   | { readonly [name: string]: Json | undefined };
 
-/** Text is kept as text, bytes as bytes, all else as JSON, and so it is read back. */
+/**
+ * A string is stored as text, a `Uint8Array` as bytes, and anything else as JSON. Each is read back as the same type.
+ */
 export type Value = Json | Uint8Array;
 
 /**
- * What may be written where values are of type `T`. TypeScript never takes an `interface` for `Json`, since others could add
- * fields to it: where all of JSON may be written, each field of such a value is looked at.
+ * The values that can be written to keys of type `T`. TypeScript never considers an `interface` assignable to `Json`,
+ * because it can be augmented. So if `T` allows any JSON, the fields of `V` are checked one by one.
  */
 export type Writable<T, V> = T | (Value extends T ? V & Plain<V> : never);
 
-/** `V` where JSON has words for all of it. Functions, dates, maps and the like are `never`. */
+/** `V` if JSON can represent all of it. Functions, dates, maps and the like become `never`. */
 type Plain<V> = V extends Json
   ? V
   : V extends (...args: never[]) => unknown
@@ -32,12 +34,15 @@ type Plain<V> = V extends Json
       ? { [Name in keyof V]: Plain<V[Name]> | Extract<V[Name], undefined> }
       : never;
 
-/** A number is milliseconds. */
+/** A number of milliseconds, or a string with a unit, such as `"30s"`. */
 export type Duration = number | `${number}${"ms" | "s" | "m" | "h" | "d"}`;
 
 /**
- * How fresh what is read must be. `linearizable`: all that was acknowledged before. `leader`: the same while clocks run
- * alike, without asking a quorum. `stale`: the nearest replica; with a bound, one that keeps it.
+ * The consistency level of a read.
+ * - `linearizable`, the default: sees every write that was acknowledged before the read started.
+ * - `leader`: the same without a quorum round trip, provided that the nodes' clocks run at about the same rate.
+ * - `stale`: served by the nearest replica, which may lag.
+ * - `{ maxStaleness }`, `{ minRevision }`: a stale read that satisfies the given bound.
  */
 export type Consistency =
   | "linearizable"
@@ -46,28 +51,34 @@ export type Consistency =
   | { readonly maxStaleness: Duration }
   | { readonly minRevision: number };
 
+/** Options that every call accepts. */
 export interface Call {
-  /** Ends the call; it throws the signal's reason. */
+  /** Aborts the call, which then throws the signal's reason. */
   readonly signal?: AbortSignal | undefined;
-  /** For the whole call, with all its attempts. The client's own unless said. */
+  /** Time limit for the whole call, including retries. Default: the client's `timeout`. */
   readonly timeout?: Duration | undefined;
-  /** Is told where the server's time went: the answer's `Server-Timing`. */
+  /** Receives the response's `Server-Timing` header, which shows where the server spent its time. */
   readonly trace?: ((serverTiming: string) => void) | undefined;
 }
 
+/** Options of a read. */
 export interface Read extends Call {
   readonly consistency?: Consistency | undefined;
 }
 
+/** Options of a write. */
 export interface Write extends Call {
-  /** After which the key goes. Without one it stays, whatever it had before. */
+  /** The key expires after this time. Without it, a put removes any TTL that the key had. */
   readonly ttl?: Duration | undefined;
-  /** 1 to 128 visible ASCII characters. One is made for each call; give one to repeat a call of an earlier process. */
+  /**
+   * 1 to 128 visible ASCII characters. Generated for each call by default. Pass one to retry a call safely after a
+   * restart.
+   */
   readonly idempotencyKey?: string | undefined;
 }
 
 export interface KeepTtl {
-  /** The key keeps its expiry time, or its lack of one. */
+  /** Keeps the key's current expiry time, or its lack of one. */
   readonly keepTtl?: boolean | undefined;
 }
 
@@ -79,9 +90,10 @@ export interface OnInvalid {
   readonly onInvalid?: "throw" | "skip" | ((error: KvorumError<"invalid_value">) => void) | undefined;
 }
 
-/** Decided where the write is applied: of two writers that expect the same, one wins. */
+/** The condition of a write. It is checked atomically: of two writers that expect the same state, only one succeeds. */
 export type If = { readonly ifRevision: number } | { readonly ifAbsent: true };
 
+/** A key with its value and metadata. */
 export interface Entry<T> {
   /**
    * Identifies the key exactly, in any call. A byte that is not part of valid UTF-8 appears as the unpaired surrogate
@@ -90,32 +102,34 @@ export interface Entry<T> {
   readonly key: string;
   readonly keyBytes: Uint8Array;
   readonly value: T;
-  /** Grows with every change of the key, over deletes and re-creations too. */
+  /** Increases with every change of the key, even across deletion and re-creation. */
   readonly revision: number;
   readonly contentType: string;
-  /** When its TTL ends. */
+  /** When the key expires. Absent if it has no TTL. */
   readonly expires?: Date;
 }
 
+/** The write was applied at `revision`. */
 export interface Done {
   readonly ok: true;
   readonly revision: number;
 }
 
-/** The condition did not hold, and nothing was done. */
+/** The write's condition was not met, and nothing was written. */
 export interface Refused {
   readonly ok: false;
-  /** The present revision; 0: the key is absent. */
+  /** The key's current revision, or 0 if the key is absent. */
   readonly current: number;
 }
 
+/** The state of a counter after `increment`. */
 export interface Counted {
   readonly value: number;
   readonly revision: number;
   readonly expires?: Date;
 }
 
-/** `end` is the first key behind it. `{}` is everything. */
+/** A prefix, a single key, or the keys from `start` (inclusive) to `end` (exclusive). `{}` selects all keys. */
 export type Range =
   | { readonly prefix: Key }
   | { readonly key: Key }
@@ -123,46 +137,48 @@ export type Range =
 
 export interface ScanOptions extends Read, OnInvalid {
   readonly reverse?: boolean | undefined;
-  /** So many entries at most, over all pages. */
+  /** The maximum number of entries, across all pages. */
   readonly limit?: number | undefined;
-  /** Of an earlier page. */
+  /** Continues after the page that returned this cursor. */
   readonly cursor?: string | undefined;
-  /** Entries come without their values. */
+  /** Returns entries without their values. */
   readonly keysOnly?: boolean | undefined;
 }
 
 export interface Page<T> {
   readonly entries: readonly Entry<T>[];
-  /** Where to go on, also days later; null: there is no more. */
+  /** The position of the next page, or null after the last. A cursor does not expire. */
   readonly cursor: string | null;
 }
 
-/** Entries in the order of their keys, asked for as they are wanted. Each page has the call's timeout. */
+/** Entries in key order, fetched lazily. The call's timeout applies to each page. */
 export interface Scan<T> extends AsyncIterable<Entry<T>> {
   pages(): AsyncIterable<Page<T>>;
 }
 
 export interface WatchOptions extends Call, OnInvalid {
-  /** Of an earlier watch of the same keys: goes on behind it. Wins over `initial`. */
+  /** Resumes after this token, which must come from a watch on the same keys. Takes precedence over `initial`. */
   readonly from?: string | undefined;
-  /** First the keys as they are, as `put`s, then `ready`. */
+  /** Starts with a `put` for each existing key, followed by `ready`. */
   readonly initial?: boolean | undefined;
   /**
-   * What is to be done where changes since the last one are no longer kept. `reset`, unless said: a change of this type,
-   * behind it the keys as they are, then `ready`. `throw`: the watch ends with `compacted`.
+   * What happens if the server no longer retains the changes since the last one received.
+   * - `reset`, the default: the watch yields `reset`, a `put` for each existing key, and `ready`.
+   * - `throw`: the watch fails with `compacted`.
    */
   readonly onCompacted?: "reset" | "throw" | undefined;
 }
 
+/** An event of a watch. */
 export type Change<T> = {
-  /** Goes on behind this change: `watch(range, { from: token })`, in another process, too. */
+  /** Resumes after this change, in any process: `watch(range, { from: token })`. */
   readonly token: string;
 } & (
   | { readonly type: "put"; readonly entry: Entry<T> }
   | (Gone & ({ readonly type: "delete" } | { readonly type: "expire" }))
-  /** Of all that is written from now on, nothing is missed. */
+  /** The watch is established: no later write will be missed. */
   | { readonly type: "ready" }
-  /** Forget what you know; all of it comes anew. */
+  /** Changes were missed. Discard any cached state; the current values follow. */
   | { readonly type: "reset" }
 );
 
@@ -173,80 +189,87 @@ interface Gone {
 }
 
 /**
- * Each change once, in the order of its key. It survives cut connections, dead nodes and restarts of the cluster, and
- * ends with its signal, or by leaving the loop. `timeout` is for its beginning.
+ * A stream that yields each change once, in order per key. It survives dropped connections, node failures and cluster
+ * restarts. It ends when its signal aborts or the loop exits. `timeout` limits only the time to establish it.
  */
 export interface Watch<T> extends AsyncIterable<Change<T>> {
-  /** Of the last change, or behind it where nothing has happened for long. */
+  /** The latest resume token: that of the last change, or a later one after an idle period. */
   readonly token: string | undefined;
 }
 
 /**
- * The keys of a range as they are now: a watch keeps the map current. It stays as it was while no server is to be reached,
- * and then catches up. It keeps its connection, and with it the process, until it is closed.
+ * A map of the keys in a range that a watch keeps current. While no server is reachable, it keeps its last state, and
+ * it catches up afterwards. Its connection keeps the process alive until the map is closed.
  */
 export interface Live<T> extends ReadonlyMap<string, Entry<T>>, Disposable {
-  /** Aborted where the map is no longer kept current, for the reason why: it was closed, or no repeat helps. */
+  /** Aborted when the map stops being updated: it was closed, or it met an error that retries cannot fix. */
   readonly lost: AbortSignal;
   /**
-   * @param listener - is told of each change, with undefined for a key that is gone
-   * @returns what ends that
+   * @param listener - called for each change; `entry` is undefined if the key was deleted or expired
+   * @returns a function that removes the listener
    */
   onChange(listener: (key: string, entry: Entry<T> | undefined) => void): () => void;
   close(): void;
 }
 
 export interface LockOptions extends Call {
-  /** So long at most it outlives a holder that is gone; it is renewed until then. 3 s or more. */
+  /** How long the lock outlives a crashed holder; at least 3 s. The client renews it while it is held. */
   readonly ttl: Duration;
-  /** For others to release it; 0: not at all; `Infinity`: for ever. As long as a call takes unless said. */
+  /** How long to wait for the lock: 0 not to wait, `Infinity` for no limit. Default: the call's timeout. */
   readonly wait?: Duration | undefined;
-  /** What the key says meanwhile: who holds it. */
+  /** The value of the key while the lock is held, such as the holder's name. */
   readonly value?: Value | undefined;
 }
 
-/** Nobody else has it until `lost` is aborted. It keeps the process until it is released. */
+/** A lock that is held exclusively until `lost` is aborted. It keeps the process alive until it is released. */
 export interface Lock extends AsyncDisposable {
   /**
-   * Each holder has a larger one. What the lock is for should refuse a number below the largest it has seen: a process that
-   * was stopped for long does not know yet that it has lost the lock.
+   * Fencing token, which increases with each holder. The protected resource should reject a token below the highest
+   * that it has seen, because a paused process may not know yet that it has lost the lock.
    */
   readonly fence: number;
-  /** Aborted when somebody else may have it from now on, for the reason why. */
+  /** Aborted as soon as another process may hold the lock. The reason says why. */
   readonly lost: AbortSignal;
-  /** Where no server answers, its TTL ends it. */
+  /** Releases the lock. Never throws: if no server responds, the lock expires with its TTL. */
   release(): Promise<void>;
 }
 
-/** Keys whose values are of one type. */
+/** Operations on keys whose values have type `T`. Failed calls throw a `KvorumError`. */
 export interface Keys<T> {
-  /** @returns null for an absent key */
+  /** Reads a key. @returns null if the key is absent */
   get(key: Key, options?: Read): Promise<Entry<T> | null>;
-  /** In as few requests as possible. No snapshot: each is read on its own. A skipped entry is null. */
+  /**
+   * Reads several keys in as few requests as possible. The result is not a snapshot: each key is read independently. An
+   * absent or skipped entry is null.
+   */
   getMany<const K extends readonly Key[]>(
     keys: K,
     options?: Read & OnInvalid,
   ): Promise<{ [I in keyof K]: Entry<T> | null }>;
+  /** Writes a key if the condition is met. An unmet condition is returned as `Refused`, not thrown. */
   put<V>(key: Key, value: Writable<T, V>, options: Write & KeepTtl & If): Promise<Done | Refused>;
+  /** Writes a key. */
   put<V>(key: Key, value: Writable<T, V>, options?: Write & KeepTtl): Promise<Done>;
+  /** Deletes a key if it is at `ifRevision`. */
   delete(key: Key, options: Write & { readonly ifRevision: number }): Promise<Done | Refused>;
+  /** Deletes a key. `deleted` says whether it existed. */
   delete(key: Key, options?: Write): Promise<{ readonly deleted: boolean }>;
   /**
-   * Counts, in one step. An absent key counts as 0, and only then `ttl` is set.
+   * Atomically adds `by` (default 1) to a counter. An absent key counts as 0, and `ttl` applies only in that case.
    * @throws KvorumError `not_a_number`, `out_of_range`
    */
   increment(key: Key, by?: number, options?: Write): Promise<Counted>;
-  /** A new TTL; value and revision stay, and watchers hear nothing. */
+  /** Sets a new TTL. The value and revision stay the same, and watches see no event. An absent key gives `Refused`. */
   touch(
     key: Key,
     ttl: Duration,
     options?: Omit<Write, "ttl"> & { readonly ifRevision?: number },
   ): Promise<Done | Refused>;
   /**
-   * Puts what `change` makes of the present value, which is null for an absent key; null deletes. Where somebody else
-   * writes in between, `change` is asked again. Without `ttl` or `keepTtl` the key no longer expires. With both,
-   * `ttl` applies only if the update creates the key.
-   * @returns what is there now
+   * Read-modify-write with optimistic concurrency. `change` receives the current value, or null if the key is absent,
+   * and returns the new value, or null to delete the key. It is called again if another write intervenes. Without `ttl`
+   * or `keepTtl` the key no longer expires. With both, `ttl` applies only if the update creates the key.
+   * @returns the new entry, or null if the key is now absent
    */
   update(
     key: Key,
@@ -254,11 +277,12 @@ export interface Keys<T> {
     options?: Omit<Write, "idempotencyKey"> & KeepTtl,
   ): Promise<Entry<T> | null>;
   scan(range: Range, options: ScanOptions & { readonly keysOnly: true }): Scan<undefined>;
+  /** Iterates over a range in key order. */
   scan(range: Range, options?: ScanOptions): Scan<T>;
-  /** Removes what is there; not one step: what is written meanwhile may go or stay. */
+  /** Deletes all keys in a range. This is not atomic: a key that is written meanwhile may or may not survive. */
   deleteRange(range: Range, options?: Call): Promise<{ readonly deleted: number }>;
-  /** Of up to 16 keys and prefixes, or of one range between two keys. */
+  /** Watches up to 16 keys and prefixes, or one range between two keys. */
   watch(range: Range | readonly Range[], options?: WatchOptions): Watch<T>;
-  /** Comes with all keys as they are. A key whose value is skipped as invalid is absent from the map. */
+  /** Returns a live map once it holds all current keys. A key whose value is skipped as invalid is absent from it. */
   live(range: Range | readonly Range[], options?: Call & OnInvalid): Promise<Live<T>>;
 }

@@ -1,9 +1,9 @@
 import { expect, it } from "vitest";
 import { KvorumError } from "./errors.ts";
-import { type Answer, type Asked, ClientBench, problem } from "./fixture.ts";
+import { ClientFixture, problem, type ReceivedRequest, type ScriptedResponse } from "./fixture.ts";
 
-/** A server with one counter, which somebody else raises before each of the first `rivals` writes. */
-function counter(rivals: number): (asked: Asked) => Answer {
+/** A server with one counter, which another client increments before each of the first `rivals` writes. */
+function counter(rivals: number): (received: ReceivedRequest) => ScriptedResponse {
   let [value, revision, left] = [5, 50, rivals];
   return ({ what, headers, body }) => {
     const headersNow = { etag: `"${revision}"`, "content-type": "application/json" };
@@ -19,12 +19,12 @@ function counter(rivals: number): (asked: Asked) => Answer {
   };
 }
 
-it("an update asks again for the change where somebody else was faster", async () => {
-  const bench = new ClientBench();
-  bench.answer = counter(2);
+it("an update calls the function again after a conflict", async () => {
+  const fixture = new ClientFixture();
+  fixture.answer = counter(2);
   const seen: unknown[] = [];
-  const entry = await bench.settle(
-    bench.kv.update("n", (old) => {
+  const entry = await fixture.settle(
+    fixture.kv.update("n", (old) => {
       seen.push(old);
       return Number(old) + 1;
     }),
@@ -33,26 +33,26 @@ it("an update asks again for the change where somebody else was faster", async (
   expect(entry).toMatchObject({ key: "n", value: 206, revision: 53, contentType: "application/json" });
 });
 
-it("an update ends by its timeout, though others are faster each time", async () => {
-  const bench = new ClientBench({ timeout: "3s" });
-  bench.answer = counter(Number.POSITIVE_INFINITY);
-  const error = await bench.settle(bench.kv.update("n", (old) => Number(old) + 1));
+it("an update times out if every attempt conflicts", async () => {
+  const fixture = new ClientFixture({ timeout: "3s" });
+  fixture.answer = counter(Number.POSITIVE_INFINITY);
+  const error = await fixture.settle(fixture.kv.update("n", (old) => Number(old) + 1));
   expect(KvorumError.is(error, "timeout") && error.outcome).toBe("not_applied");
-  expect(bench.nowMs).toBeLessThanOrEqual(3_000);
-  expect(bench.asked.length).toBeLessThan(150);
+  expect(fixture.nowMs).toBeLessThanOrEqual(3_000);
+  expect(fixture.received.length).toBeLessThan(150);
 });
 
-it("an update makes an absent key, and null deletes it", async () => {
-  const bench = new ClientBench();
-  bench.answer = ({ what }) =>
+it("an update creates an absent key, and null deletes it", async () => {
+  const fixture = new ClientFixture();
+  fixture.answer = ({ what }) =>
     what.startsWith("GET") ? problem(404, "not_found") : { body: { revision: 7 } };
-  const made = await bench.settle(bench.kv.update("a", (old) => [String(old)], { ttl: "1m" }));
+  const made = await fixture.settle(fixture.kv.update("a", (old) => [String(old)], { ttl: "1m" }));
   expect(made).toMatchObject({ value: ["null"], revision: 7, expires: new Date(Date.UTC(2026, 0, 1, 0, 1)) });
-  expect(bench.asked[1]?.headers.get("if-none-match")).toBe("*");
-  expect(await bench.settle(bench.kv.update("a", () => null))).toBeNull();
-  bench.answer = counter(0);
-  expect(await bench.settle(bench.kv.update("a", () => null))).toBeNull();
-  expect(bench.trail.slice(1)).toEqual([
+  expect(fixture.received[1]?.headers.get("if-none-match")).toBe("*");
+  expect(await fixture.settle(fixture.kv.update("a", () => null))).toBeNull();
+  fixture.answer = counter(0);
+  expect(await fixture.settle(fixture.kv.update("a", () => null))).toBeNull();
+  expect(fixture.trail.slice(1)).toEqual([
     "n1 PUT /v1/kv/a?ttl=60000ms",
     "n1 GET /v1/kv/a",
     "n1 GET /v1/kv/a",

@@ -5,11 +5,11 @@ import { KvorumError } from "./errors.ts";
 import type { Call, Entry, KeepTtl, Key, Keys, Write } from "./types.ts";
 import { pause } from "./within.ts";
 
-/** Before the next try where others were faster, ms: doubled each time. Who waits for long would never be the first. */
+/** Exponential backoff after a conflict. The cap is low, because a writer that waits long would never win. */
 const pauseMsMin = 10;
 const pauseMsMax = 100;
 
-/** Reads, changes and writes, again and again until nobody else has written in between. */
+/** A compare-and-swap loop: reads, changes and writes until no other write intervenes. */
 export async function update<T>(
   caller: Caller,
   keys: Keys<T>,
@@ -20,28 +20,28 @@ export async function update<T>(
 ): Promise<Entry<T> | null> {
   const { nowMs } = caller.seams;
   const endMs = nowMs() + caller.timeoutMs(options);
-  const rest = <O extends Call>(all: O): O => ({ ...all, timeout: Math.max(1, endMs - nowMs()) });
+  const withTimeLeft = <O extends Call>(all: O): O => ({ ...all, timeout: Math.max(1, endMs - nowMs()) });
   for (let pauseMs = pauseMsMin; ; pauseMs = Math.min(2 * pauseMs, pauseMsMax)) {
-    const old = await keys.get(key, rest<Call>(options));
+    const old = await keys.get(key, withTimeLeft<Call>(options));
     const value = await change(old === null ? null : old.value);
     if (value === null && old === null) return null;
     const condition = old === null ? ({ ifAbsent: true } as const) : { ifRevision: old.revision };
     if (value === null) {
-      const done = await keys.delete(key, rest({ ...options, ifRevision: old?.revision ?? 0 }));
+      const done = await keys.delete(key, withTimeLeft({ ...options, ifRevision: old?.revision ?? 0 }));
       if (done.ok) return null;
     } else {
       // The server keeps the TTL. One computed from `old` would drift, and would undo a concurrent touch, which leaves
       // the revision unchanged.
       const keeps = keepTtl === true && old !== null;
       const lifetime = keeps ? { keepTtl, ttl: undefined } : {};
-      const done = await keys.put(key, value, rest({ ...options, ...lifetime, ...condition }));
+      const done = await keys.put(key, value, withTimeLeft({ ...options, ...lifetime, ...condition }));
       if (done.ok) {
         return writtenEntry(key, value, codec, done.revision, keeps ? old.expires : caller.expiryOf(options));
       }
     }
     if (nowMs() + pauseMs >= endMs) {
-      const why = "update: timed out, every attempt conflicted with another write";
-      throw new KvorumError("timeout", why, { status: 504, retryable: true, outcome: "not_applied" });
+      const message = "update: timed out, every attempt conflicted with another write";
+      throw new KvorumError("timeout", message, { status: 504, retryable: true, outcome: "not_applied" });
     }
     await pause(caller.seams, caller.jittered(pauseMs), options.signal);
   }

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { KvorumError } from "./errors.ts";
-import { type Answer, ClientBench, problem } from "./fixture.ts";
+import { ClientFixture, problem, type ScriptedResponse } from "./fixture.ts";
 import { json, type StandardSchemaV1 } from "./mod.ts";
 import type { Change, Watch } from "./types.ts";
 
@@ -15,8 +15,8 @@ function put(token: string, key: string, value = "x"): string {
 
 const begun = line("progress", "t0");
 
-/** What comes next of it, in short. */
-async function next<T>(bench: ClientBench, watch: Watch<T>, count: number): Promise<unknown[]> {
+/** A summary of the watch's next events. */
+async function next<T>(fixture: ClientFixture, watch: Watch<T>, count: number): Promise<unknown[]> {
   const all: unknown[] = [];
   async function collect(): Promise<void> {
     for await (const change of watch) {
@@ -24,7 +24,7 @@ async function next<T>(bench: ClientBench, watch: Watch<T>, count: number): Prom
       if (all.length === count) return;
     }
   }
-  const end = await bench.settle(collect());
+  const end = await fixture.settle(collect());
   if (end instanceof Error) all.push(KvorumError.is(end) ? end.code : end.message);
   return all;
 }
@@ -34,27 +34,27 @@ function shortOf<T>(change: Change<T>): string {
   return "key" in change ? `${change.type} ${change.key}` : change.type;
 }
 
-function answering(bench: ClientBench, ...answers: Answer[]): void {
-  bench.answer = () => answers.shift() ?? problem(403, "forbidden");
+function answering(fixture: ClientFixture, ...answers: ScriptedResponse[]): void {
+  fixture.answer = () => answers.shift() ?? problem(403, "forbidden");
 }
 
 describe("a watch", () => {
-  it("tells when it has begun, then each change as it comes", async () => {
-    const bench = new ClientBench();
-    answering(bench, {
+  it("yields ready, then each change as it arrives", async () => {
+    const fixture = new ClientFixture();
+    answering(fixture, {
       pieces: [begun, put("t1", "a") + line("delete", "t2", { key: "a", revision: 8 }), begun],
       stays: true,
     });
-    const watch = bench.kv.watch([{ prefix: "a/" }, { key: "b" }]);
-    expect(await next(bench, watch, 3)).toEqual(["ready", "put a=x", "delete a"]);
-    expect(bench.trail).toEqual(["n1 GET /v1/watch?prefix=a%2F&key=b"]);
-    expect([watch.token, bench.open]).toEqual(["t2", 0]);
+    const watch = fixture.kv.watch([{ prefix: "a/" }, { key: "b" }]);
+    expect(await next(fixture, watch, 3)).toEqual(["ready", "put a=x", "delete a"]);
+    expect(fixture.trail).toEqual(["n1 GET /v1/watch?prefix=a%2F&key=b"]);
+    expect([watch.token, fixture.open]).toEqual(["t2", 0]);
   });
 
-  it("goes on behind the last event where a connection breaks off or a server stops", async () => {
-    const bench = new ClientBench();
+  it("resumes after the last event if a connection breaks or a server stops", async () => {
+    const fixture = new ClientFixture();
     answering(
-      bench,
+      fixture,
       { pieces: [begun, put("t1", "a"), put("t2", "b").slice(0, 9)] },
       {
         pieces: [
@@ -65,9 +65,9 @@ describe("a watch", () => {
       problem(503, "unavailable"),
       { pieces: [put("t3", "c")] },
     );
-    const watch = bench.kv.watch({ prefix: "" }, { initial: true });
-    expect(await next(bench, watch, 3)).toEqual(["put a=x", "put b=x", "put c=x"]);
-    expect(bench.trail).toEqual([
+    const watch = fixture.kv.watch({ prefix: "" }, { initial: true });
+    expect(await next(fixture, watch, 3)).toEqual(["put a=x", "put b=x", "put c=x"]);
+    expect(fixture.trail).toEqual([
       "n1 GET /v1/watch?prefix=&initial=true",
       "n1 GET /v1/watch?prefix=&from=t1&initial=true",
       "n1 GET /v1/watch?prefix=&from=t2&initial=true",
@@ -75,73 +75,76 @@ describe("a watch", () => {
     ]);
   });
 
-  it("leaves a server that says nothing any more, without its connection's end", async () => {
-    const bench = new ClientBench();
-    answering(bench, { pieces: [begun], stays: true }, { pieces: [put("t1", "a")], stays: true });
-    expect(await next(bench, bench.kv.watch({}), 2)).toEqual(["ready", "put a=x"]);
-    expect(bench.nowMs).toBeGreaterThan(10_000);
-    expect(bench.open).toBe(0);
+  it("abandons a connection that stays open but idle", async () => {
+    const fixture = new ClientFixture();
+    answering(fixture, { pieces: [begun], stays: true }, { pieces: [put("t1", "a")], stays: true });
+    expect(await next(fixture, fixture.kv.watch({}), 2)).toEqual(["ready", "put a=x"]);
+    expect(fixture.nowMs).toBeGreaterThan(10_000);
+    expect(fixture.open).toBe(0);
   });
 
-  it("waits for a cluster that is away for long, but not at its beginning", async () => {
-    const bench = new ClientBench({ timeout: "2s" });
-    const watch = bench.kv.watch({});
-    bench.answer = () => ({ fails: "ECONNREFUSED" });
-    expect(await next(bench, watch, 1)).toEqual(["unavailable"]);
-    expect(bench.nowMs).toBeLessThanOrEqual(2_000);
-    bench.answer = ({ what }) => {
+  it("waits out a long outage, except when it starts", async () => {
+    const fixture = new ClientFixture({ timeout: "2s" });
+    const watch = fixture.kv.watch({});
+    fixture.answer = () => ({ fails: "ECONNREFUSED" });
+    expect(await next(fixture, watch, 1)).toEqual(["unavailable"]);
+    expect(fixture.nowMs).toBeLessThanOrEqual(2_000);
+    fixture.answer = ({ what }) => {
       if (!what.includes("from=")) return { pieces: [begun] };
-      return bench.nowMs < 60_000 ? { fails: "ECONNREFUSED" } : { pieces: [put("t1", "a")] };
+      return fixture.nowMs < 60_000 ? { fails: "ECONNREFUSED" } : { pieces: [put("t1", "a")] };
     };
-    expect(await next(bench, watch, 2)).toEqual(["ready", "put a=x"]);
+    expect(await next(fixture, watch, 2)).toEqual(["ready", "put a=x"]);
   });
 
-  it("ends where going on is refused", async () => {
-    const bench = new ClientBench();
-    answering(bench, { pieces: [begun] });
-    expect(await next(bench, bench.kv.watch({}), 9)).toEqual(["ready", "forbidden"]);
+  it("fails if resuming is rejected", async () => {
+    const fixture = new ClientFixture();
+    answering(fixture, { pieces: [begun] });
+    expect(await next(fixture, fixture.kv.watch({}), 9)).toEqual(["ready", "forbidden"]);
   });
 
-  it("ends with its signal, for the signal's reason", async () => {
-    const bench = new ClientBench();
-    answering(bench, { pieces: [begun], stays: true });
+  it("is aborted by its signal, with the signal's reason", async () => {
+    const fixture = new ClientFixture();
+    answering(fixture, { pieces: [begun], stays: true });
     const control = new AbortController();
-    bench.after(100, () => control.abort(new Error("enough")));
-    expect(await next(bench, bench.kv.watch({}, { signal: control.signal }), 9)).toEqual(["ready", "enough"]);
-    expect([bench.nowMs, bench.open]).toEqual([100, 0]);
+    fixture.after(100, () => control.abort(new Error("enough")));
+    expect(await next(fixture, fixture.kv.watch({}, { signal: control.signal }), 9)).toEqual([
+      "ready",
+      "enough",
+    ]);
+    expect([fixture.nowMs, fixture.open]).toEqual([100, 0]);
   });
 });
 
-describe("where changes are no longer kept", () => {
-  it("says reset and tells the keys as they are", async () => {
-    const bench = new ClientBench();
+describe("after compaction", () => {
+  it("a watch yields reset and the current values", async () => {
+    const fixture = new ClientFixture();
     const ready = line("progress", "t9", { ready: true });
-    answering(bench, problem(410, "compacted"), { pieces: [begun, put("t8", "a"), ready], stays: true });
-    const watch = bench.kv.watch({}, { from: "old" });
-    expect(await next(bench, watch, 3)).toEqual(["reset", "put a=x", "ready"]);
-    expect(bench.trail).toEqual([
+    answering(fixture, problem(410, "compacted"), { pieces: [begun, put("t8", "a"), ready], stays: true });
+    const watch = fixture.kv.watch({}, { from: "old" });
+    expect(await next(fixture, watch, 3)).toEqual(["reset", "put a=x", "ready"]);
+    expect(fixture.trail).toEqual([
       "n1 GET /v1/watch?prefix=&from=old",
       "n1 GET /v1/watch?prefix=&initial=true",
     ]);
   });
 
-  it("ends there where it is told to", async () => {
-    const bench = new ClientBench();
-    answering(bench, problem(410, "compacted"));
-    const watch = bench.kv.watch({}, { from: "old", onCompacted: "throw" });
-    expect(await next(bench, watch, 3)).toEqual(["compacted"]);
+  it("a watch fails if onCompacted is throw", async () => {
+    const fixture = new ClientFixture();
+    answering(fixture, problem(410, "compacted"));
+    const watch = fixture.kv.watch({}, { from: "old", onCompacted: "throw" });
+    expect(await next(fixture, watch, 3)).toEqual(["compacted"]);
   });
 });
 
-it("events may come in any pieces", async () => {
-  const bench = new ClientBench();
+it("events may be split across chunks anywhere", async () => {
+  const fixture = new ClientFixture();
   const bytes = new TextEncoder().encode(begun + put("t1", "ä", "ö") + put("t2", "b"));
-  answering(bench, { pieces: Array.from(bytes, (byte) => Uint8Array.of(byte)), stays: true });
-  expect(await next(bench, bench.kv.watch({}), 3)).toEqual(["ready", "put ä=ö", "put b=x"]);
+  answering(fixture, { pieces: Array.from(bytes, (byte) => Uint8Array.of(byte)), stays: true });
+  expect(await next(fixture, fixture.kv.watch({}), 3)).toEqual(["ready", "put ä=ö", "put b=x"]);
 });
 
-it("a value that the schema refuses ends a watch; the next one can go on behind it", async () => {
-  const bench = new ClientBench();
+it("a value that the schema rejects ends a watch; a new one can resume after it", async () => {
+  const fixture = new ClientFixture();
   const onlyX: StandardSchemaV1<string> = {
     "~standard": {
       version: 1,
@@ -149,10 +152,10 @@ it("a value that the schema refuses ends a watch; the next one can go on behind 
       validate: (value) => (value === "x" ? { value } : { issues: [{ message: "not x" }] }),
     },
   };
-  const watch = bench.kv.at("a/", json(onlyX)).watch({});
-  answering(bench, { pieces: [begun, put("t1", "a/1", '"y"'), put("t2", "a/2", '"x"')] });
-  expect(await next(bench, watch, 9)).toEqual(["ready", "invalid_value"]);
-  answering(bench, { pieces: [put("t2", "a/2", '"x"')], stays: true });
-  expect(await next(bench, watch, 1)).toEqual(["put 2=x"]);
-  expect(bench.trail.at(-1)).toBe("n1 GET /v1/watch?prefix=a%2F&from=t1");
+  const watch = fixture.kv.at("a/", json(onlyX)).watch({});
+  answering(fixture, { pieces: [begun, put("t1", "a/1", '"y"'), put("t2", "a/2", '"x"')] });
+  expect(await next(fixture, watch, 9)).toEqual(["ready", "invalid_value"]);
+  answering(fixture, { pieces: [put("t2", "a/2", '"x"')], stays: true });
+  expect(await next(fixture, watch, 1)).toEqual(["put 2=x"]);
+  expect(fixture.trail.at(-1)).toBe("n1 GET /v1/watch?prefix=a%2F&from=t1");
 });

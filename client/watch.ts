@@ -7,26 +7,26 @@ import type { Space } from "./space.ts";
 import type { Change, Entry, Key, Watch, WatchOptions } from "./types.ts";
 import { pause, within } from "./within.ts";
 
-/** Servers say something every 5 s: one that says nothing for so long is gone. */
-const silenceMs = 12_000;
-/** Before a watch that has broken off is taken up again. */
+/** Servers send an event at least every 5 s. A connection that is idle for this long is presumed dead. */
+const idleTimeoutMs = 12_000;
+/** Delay before reconnecting. */
 const pauseMs = 100;
 
-/** What servers tell, and `reset` of our own. */
+/** An event from the server, or a `reset` that the client generates. */
 interface Line extends ScannedItem, Omit<Problem, "type" | "revision"> {
   readonly type: Exclude<Change<unknown>["type"], "ready"> | "progress" | "problem";
   readonly token: string;
   readonly ready?: boolean;
 }
 
-/** How keys and values of a watch are read. */
+/** Decodes the keys and values of a watch. */
 export interface Reading<T> {
   readonly key: (key: JsonBytes) => Key;
   /** @returns null for an item that is skipped */
   readonly entry: (item: ScannedItem) => Promise<Entry<T> | null>;
 }
 
-/** A watch over as many connections as it takes: each goes on behind the last event that was heard. */
+/** A watch that reconnects as needed, and resumes after the last event that it received. */
 export class KeyWatch<T> implements Watch<T> {
   declare token: string | undefined;
   readonly #space: Space;
@@ -65,13 +65,13 @@ export class KeyWatch<T> implements Watch<T> {
     const { signal, onCompacted } = this.#options;
     const headers = { accept: "application/x-ndjson" };
     let { initial } = this.#options;
-    for (let hasBegun = false; ; ) {
+    for (let hasConnected = false; ; ) {
       const query = { from: this.token, initial };
       const request = { method: "GET", path: `${path}/watch?${this.#selector}`, query, headers } as const;
       try {
-        const answer = await caller.open(request, this.#options, (response) => Promise.resolve(response));
-        hasBegun = true;
-        for await (const line of linesOf(answer, caller.seams, signal)) {
+        const stream = await caller.open(request, this.#options, (response) => Promise.resolve(response));
+        hasConnected = true;
+        for await (const line of linesOf(stream, caller.seams, signal)) {
           if (line.type === "problem") throw errorOfProblem(line);
           this.token = line.token;
           yield line;
@@ -82,14 +82,14 @@ export class KeyWatch<T> implements Watch<T> {
           yield { type: "reset", token: this.token ?? "", key: "", revision: 0 };
           this.token = undefined;
           initial = true;
-        } else if (!hasBegun || !error.retryable) throw error;
+        } else if (!hasConnected || !error.retryable) throw error;
       }
       await pause(caller.seams, caller.jittered(pauseMs), signal);
     }
   }
 }
 
-/** Ends where the connection does. @throws the signal's reason */
+/** Parses NDJSON until the connection ends or goes idle. @throws the signal's reason */
 async function* linesOf(
   { body }: Response,
   seams: Pick<Seams, "after">,
@@ -100,7 +100,7 @@ async function* linesOf(
   let rest = "";
   try {
     for (;;) {
-      const part = await within(seams, silenceMs, signal, () => reader.read()).catch(() => undefined);
+      const part = await within(seams, idleTimeoutMs, signal, () => reader.read()).catch(() => undefined);
       signal?.throwIfAborted();
       if (part?.value === undefined) return;
       const text = decoder.decode(part.value, { stream: true });

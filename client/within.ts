@@ -1,10 +1,10 @@
 import type { Seams } from "./seams.ts";
 
-/** `within` was over. */
+/** Thrown by `within` on a timeout. */
 export const timedOut: unique symbol = Symbol("timed out");
 
 /**
- * Ends `work` after `ms` or with `outer`, whichever is first, also where it does not listen to its signal.
+ * Aborts `work` after `ms` or when `outer` aborts. Rejects then even if `work` ignores its signal.
  * @throws `timedOut`, or the reason of `outer`
  */
 export function within<T>(
@@ -32,7 +32,7 @@ export function within<T>(
   });
 }
 
-/** The same where it is no failure that the time is over. @throws what `work` throws, or the reason of `outer` */
+/** Like `within`, but a timeout is not an error. @throws what `work` throws, or the reason of `outer` */
 export async function atMost(
   seams: Pick<Seams, "after">,
   ms: number,
@@ -46,8 +46,8 @@ export async function atMost(
   }
 }
 
-/** Beside what the program does meanwhile. @throws the signal's reason */
-export function rest(
+/** Sleeps in the background: a simulation does not advance its clock for it. @throws the signal's reason */
+export function sleep(
   seams: Pick<Seams, "after">,
   ms: number,
   signal: AbortSignal | undefined,
@@ -55,11 +55,11 @@ export function rest(
   return atMost(seams, ms, signal, () => new Promise<never>(() => {}));
 }
 
-/** While a call waits for nothing else. @throws the signal's reason */
+/** Sleeps while a call waits for nothing else: a simulation advances its clock. @throws the signal's reason */
 export function pause(
   { after }: Pick<Seams, "after">,
   ms: number,
   signal: AbortSignal | undefined,
 ): Promise<void> {
-  return rest({ after: (delayMs, run) => after(delayMs, run, true) }, ms, signal);
+  return sleep({ after: (delayMs, run) => after(delayMs, run, true) }, ms, signal);
 }
