@@ -35,9 +35,12 @@ export async function acquireLock(
     // Polls as well as watches: after a mass expiry, the key's `expire` event comes seconds after it is absent.
     await atMost(caller.seams, endMs - nowMs(), call.signal, (signal) => {
       const done = new AbortController();
-      const options = { ...call, signal: AbortSignal.any([signal, done.signal]) };
+      // Not `AbortSignal.any`: it would pass on the reason `timedOut`, which `sleep` takes for a normal wake-up.
+      const stop = (): void => done.abort();
+      signal.addEventListener("abort", stop);
+      const options = { ...call, signal: done.signal };
       const waits = [untilRemoved(keys, key, options), untilAbsent(caller, keys, key, options)];
-      return Promise.race(waits).finally(() => done.abort());
+      return Promise.race(waits).finally(stop);
     });
   }
 }
