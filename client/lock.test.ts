@@ -8,18 +8,18 @@ class LockServer {
   isAway = false;
   /** How long after the expiry a watch receives its event. */
   eventLagMs = 0;
-  readonly #bench: ClientFixture;
+  readonly #fixture: ClientFixture;
   #revision = 0;
 
   constructor(fixture: ClientFixture) {
-    this.#bench = fixture;
+    this.#fixture = fixture;
     fixture.answer = (received) => (this.isAway ? { fails: "ECONNREFUSED" } : this.#answer(received));
   }
 
   #answer({ what, headers }: ReceivedRequest): Behaviour {
-    const { nowMs } = this.#bench;
+    const { nowMs } = this.#fixture;
     if (this.holder !== undefined && this.holder.endMs <= nowMs) this.holder = undefined;
-    if (what.includes("/watch")) return this.#tell();
+    if (what.includes("/watch")) return this.#watchStream();
     if (what.startsWith("GET"))
       return this.holder === undefined
         ? problem(404, "not_found")
@@ -39,14 +39,14 @@ class LockServer {
   }
 
   /** Streams the key's current state, and its removal if that happens. */
-  #tell(): Behaviour {
+  #watchStream(): Behaviour {
     const ready = `${JSON.stringify({ type: "progress", token: "t", ready: true })}\n`;
     if (this.holder === undefined) return { pieces: [ready], stays: true };
     const { revision, endMs } = this.holder;
     const put = `${JSON.stringify({ type: "put", token: "t", key: "job", value: "", revision })}\n`;
     const end = `${JSON.stringify({ type: "expire", token: "t", key: "job", revision })}\n`;
     const isGone = new Promise<string>((resolve) => {
-      this.#bench.after(endMs + this.eventLagMs - this.#bench.nowMs, () => resolve(end));
+      this.#fixture.after(endMs + this.eventLagMs - this.#fixture.nowMs, () => resolve(end));
     });
     return { pieces: [put, ready, isGone], stays: true };
   }
