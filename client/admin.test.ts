@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { ClientFixture, problem, type ScriptedResponse } from "./fixture.ts";
+import { ClientFixture, problem, type ScriptedResponse } from "./testing/fixture.ts";
 
 const running = { id: "12", kind: "drain", state: "running", reason: "asked for" };
 

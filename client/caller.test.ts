@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { KvorumError } from "./errors.ts";
-import { type Behaviour, ClientFixture, problem } from "./fixture.ts";
+import { type Behaviour, ClientFixture, problem } from "./testing/fixture.ts";
 
 const unavailable = problem(503, "unavailable", { outcome: "not_applied" });
 

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { KvorumError } from "./errors.ts";
-import { ClientFixture, problem, type ScriptedResponse } from "./fixture.ts";
+import { ClientFixture, problem, type ScriptedResponse } from "./testing/fixture.ts";
 import type { Live, Value } from "./types.ts";
 
 function line(type: string, token: string, more: object = {}): string {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { type Behaviour, ClientFixture, problem, type ReceivedRequest } from "./fixture.ts";
+import { type Behaviour, ClientFixture, problem, type ReceivedRequest } from "./testing/fixture.ts";
 import type { Lock } from "./types.ts";
 
 /** One key on a server, with its TTL; `now` is the servers' time. */

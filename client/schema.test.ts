@@ -2,8 +2,8 @@ import * as v from "valibot";
 import { describe, expect, expectTypeOf, it } from "vitest";
 import * as z from "zod";
 import { KvorumError } from "./errors.ts";
-import { ClientFixture } from "./fixture.ts";
 import { type Entry, type Json, json } from "./mod.ts";
+import { ClientFixture } from "./testing/fixture.ts";
 
 interface User {
   name: string;

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { KvorumError } from "./errors.ts";
-import { ClientFixture, problem } from "./fixture.ts";
 import { op, when } from "./operations.ts";
+import { ClientFixture, problem } from "./testing/fixture.ts";
 
 const transfer = {
   if: [when.revision("{1}a", 5), when.value("{1}b", { n: 1 }), when.absent("{1}c"), when.exists("{1}d")],

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { KvorumError } from "./errors.ts";
-import { ClientFixture, problem, type ReceivedRequest, type ScriptedResponse } from "./fixture.ts";
+import { ClientFixture, problem, type ReceivedRequest, type ScriptedResponse } from "./testing/fixture.ts";
 
 /** A server with one counter, which another client increments before each of the first `rivals` writes. */
 function counter(rivals: number): (received: ReceivedRequest) => ScriptedResponse {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { KvorumError } from "./errors.ts";
-import { ClientFixture, problem, type ScriptedResponse } from "./fixture.ts";
 import { json, type StandardSchemaV1 } from "./mod.ts";
+import { ClientFixture, problem, type ScriptedResponse } from "./testing/fixture.ts";
 import type { Change, Watch } from "./types.ts";
 
 /** One event as a line. */

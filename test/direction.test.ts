@@ -71,7 +71,7 @@ const real: readonly RegExp[] = [
   /^storage\/disk\/(ballast|data-directory)\.ts$/,
   /^storage\/journal\/node-files\.ts$/,
   /^adapters\/(unstorage|express-session)\.ts$/,
-  /^client\/(defaults|fixture)\.ts$/,
+  /^client\/(defaults|testing\/fixture)\.ts$/,
   /^sim\/(main|cli)[^/]*\.ts$/,
   /^sim\/testing\/outside\.ts$/,
   /^(web|test|bench)\//,

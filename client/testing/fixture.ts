@@ -1,4 +1,4 @@
-import { Kvorum, type KvorumOptions } from "./kvorum.ts";
+import { Kvorum, type KvorumOptions } from "../kvorum.ts";
 
 /** A request as the server receives it. */
 export interface ReceivedRequest {
