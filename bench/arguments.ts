@@ -1,4 +1,4 @@
-/** What flags take. Each throws `InvalidArgumentError` for what will not do. @module */
+/** Parsers for flag values. Each throws `InvalidArgumentError` for an invalid value. @module */
 import { InvalidArgumentError } from "commander";
 
 export function positive(text: string): number {
@@ -29,7 +29,7 @@ export function someOf<T extends string>(names: readonly T[]): (text: string) =>
   return (text) => {
     const wanted = text.split(",");
     const unknown = wanted.find((name) => !names.some((known) => known === name));
-    if (unknown !== undefined) throw new InvalidArgumentError(`expected some of ${names.join(",")}`);
+    if (unknown !== undefined) throw new InvalidArgumentError(`expected any of ${names.join(",")}`);
     return names.filter((name) => wanted.includes(name));
   };
 }

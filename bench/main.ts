@@ -1,4 +1,4 @@
-/** `npm run bench`: starts the systems, measures them, writes down what came out. @module */
+/** `npm run bench`: starts the systems, measures them and publishes the results. @module */
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { CommanderError } from "commander";
@@ -44,7 +44,7 @@ const documentPath = join(root, "docs/benchmarks.md");
 /** Stops the running servers, however the run ends. */
 const scope = new Scope();
 
-/** With the seconds since the start. */
+/** Prints a line, prefixed with the seconds since the start. */
 function say(line: string): void {
   process.stdout.write(`${String(Math.round(performance.now() / 1000)).padStart(4)} s  ${line}\n`);
 }
@@ -74,7 +74,7 @@ async function run(settings: Settings): Promise<void> {
   } finally {
     await scope.end();
   }
-  // Kept after a failure: the logs tell why.
+  // After a failure the directory is kept, for its logs.
   rmSync(directory, { recursive: true, force: true });
 }
 
@@ -90,7 +90,7 @@ async function runThroughput(settings: Settings, directory: string, environment:
     versions: served,
     samples,
     beside,
-    drawn: "evenly",
+    drawn: "uniformly",
   });
   const section = settings.syncDelayMs === 0 ? "throughput" : "slow-disks";
   publish(section, report, settings.docs && isCompleteThroughput(settings));
@@ -101,11 +101,11 @@ async function runYcsb(settings: Settings, directory: string, environment: Envir
   const options = { ...measuring(settings, ycsbWorkloads), valueBytes: settings.ycsbValueBytes };
   const samples = await measureThroughput(served, options);
   await scope.end();
-  const run = { ...options, environment, versions: served, samples, beside: [], drawn: "by Zipf's law" };
+  const run = { ...options, environment, versions: served, samples, beside: [], drawn: "from a Zipfian distribution" };
   publish("ycsb", throughputReport(run), settings.docs && isCompleteYcsb(settings));
 }
 
-/** Three nodes of each system that is to be measured. */
+/** Starts three nodes of each selected system. */
 async function startSystems(settings: Settings, directory: string): Promise<readonly Served[]> {
   const { systems, shards, syncDelayMs } = settings;
   const served: Served[] = [];
@@ -127,7 +127,7 @@ async function startSystems(settings: Settings, directory: string): Promise<read
   return served;
 }
 
-/** How those of `workloads` are measured that are wanted. */
+/** The measurement options for those of `workloads` that are selected. */
 function measuring(settings: Settings, workloads: readonly Workload[]): Settings & ThroughputOptions {
   return {
     ...settings,
@@ -209,8 +209,8 @@ async function runRedis(settings: Settings, directory: string, environment: Envi
   const samples = await measureRedis(targets, { ...measured, say });
   await scope.end();
   const versions = [
-    `kvorum ${version} with ${shards} shards on three nodes, asked through one`,
-    `redis ${rival} with one replica, \`appendfsync always\` on both, and \`WAIT 1\` behind each pipeline of writes`,
+    `kvorum ${version} with ${shards} shards on three nodes, accessed through one`,
+    `redis ${rival} with one replica, \`appendfsync always\` on both, and \`WAIT 1\` after each pipeline of writes`,
   ];
   const report = redisReport({ environment, versions, samples, ...measured });
   publish("redis", report, settings.docs && isCompleteRedis(settings));

@@ -43,7 +43,7 @@ export interface Settings {
   readonly watchers: number;
   readonly redisRequests: number;
   readonly seed: number;
-  /** Where the servers' data goes for the time of the run. */
+  /** The directory for the servers' data during the run. */
   readonly data: string;
   /** Whether docs/benchmarks.md is written. */
   readonly docs: boolean;
@@ -59,63 +59,63 @@ const parts: readonly Part[] = [
 const reshapeParts: readonly ReshapePart[] = ["work", "growth"];
 const systems: readonly System[] = ["kvorum", "etcd"];
 
-/** @throws CommanderError for what it does not know, after it has said so; and for --help */
+/** @throws CommanderError after it has printed a usage error or the help */
 export function parseSettings(argv: readonly string[]): Settings {
   const command = new Command("npm run bench --")
-    .description("measures Kvorum, beside etcd where it is installed, and writes docs/benchmarks.md")
-    .option("--only <PARTS>", `some of ${parts.join(", ")}`, someOf(parts), parts)
-    .option("--systems <NAMES>", `some of ${systems.join(", ")}`, someOf(systems), systems)
-    .option("--repetitions <N>", "of each measurement", count, 5)
+    .description("measure Kvorum, and etcd if it is installed, and update docs/benchmarks.md")
+    .option("--only <PARTS>", `any of ${parts.join(", ")}`, someOf(parts), parts)
+    .option("--systems <NAMES>", `any of ${systems.join(", ")}`, someOf(systems), systems)
+    .option("--repetitions <N>", "repetitions of each measurement", count, 5)
     .option("--seconds <N>", "length of each measurement", positive, 5)
-    .option("--warm-up-seconds <N>", "of load before each measurement", positive, 1)
-    .option("--connections <N,…>", "over the three nodes", counts, [64, 256])
-    .option("--keys <N>", `at most ${keysMax}`, atMost(keysMax), 100_000)
-    .option("--value-bytes <N>", "size of the values", count, 128)
-    .option("--ycsb-value-bytes <N>", "size of the values of the parts ycsb-…", count, 1_000)
-    .option("--shards <N>", "of the cluster that put, get, stale and ycsb-… run against", count, 16)
-    .option("--shard-counts <N,…>", "clusters that are measured for part shards", counts, [16, 1000])
-    .option("--kills <N>", "of part shards, for each cluster", count, 5)
-    .option("--idle-seconds <N>", "of part shards", positive, 20)
-    .option("--load-processes <N>", "that make the load", count, 1)
+    .option("--warm-up-seconds <N>", "warm-up before each measurement", positive, 1)
+    .option("--connections <N,…>", "connections, spread over the three nodes", counts, [64, 256])
+    .option("--keys <N>", `number of keys, at most ${keysMax}`, atMost(keysMax), 100_000)
+    .option("--value-bytes <N>", "value size", count, 128)
+    .option("--ycsb-value-bytes <N>", "value size for ycsb-*", count, 1_000)
+    .option("--shards <N>", "shard count for put, get, stale and ycsb-*", count, 16)
+    .option("--shard-counts <N,…>", "shards: one cluster for each count", counts, [16, 1000])
+    .option("--kills <N>", "shards: kills per cluster", count, 5)
+    .option("--idle-seconds <N>", "shards: length of the idle measurement", positive, 20)
+    .option("--load-processes <N>", "load generator processes", count, 1)
     .option(
       "--sync-delay-ms <N>",
-      `longer takes every disk sync of ${throughputParts.join(", ")}`,
+      `delay added to every disk sync in ${throughputParts.join(", ")}`,
       positive,
       0,
     )
-    .option("--growth-mib <N,…>", "of data that part data-growth writes into", counts, [100, 1024])
+    .option("--growth-mib <N,…>", "data-growth: one cluster for each data size", counts, [100, 1024])
     .option(
       "--growth-shards <N,…>",
-      "of the clusters that part shard-growth writes into",
+      "shard-growth: one cluster for each count",
       counts,
       [3, 16, 1000],
     )
-    .option("--growth-seconds <N>", "length of each measurement of these two parts", positive, 15)
+    .option("--growth-seconds <N>", "data-growth, shard-growth: length of each measurement", positive, 15)
     .option(
       "--reshape-parts <NAMES>",
-      `some of ${reshapeParts.join(", ")}`,
+      `any of ${reshapeParts.join(", ")}`,
       someOf(reshapeParts),
       reshapeParts,
     )
-    .option("--reshape-mib <N>", "of data that part reshape moves", count, 1024)
-    .option("--reshape-shards <N>", "that hold it", count, 64)
-    .option("--reshape-limit-mib <N>", "move_bytes_per_s meanwhile", count, 16)
-    .option("--reshape-value-kib <N>", "size of its values", count, 64)
-    .option("--reshape-quiet-seconds <N>", "without work before each work", positive, 5)
-    .option("--watchers <N>", "clients of part watchers", count, 1_000)
-    .option("--redis-requests <N>", "of each measurement of part redis", count, 100_000)
-    .option("--seed <N>", "of keys and values", count, 1)
+    .option("--reshape-mib <N>", "reshape: data size", count, 1024)
+    .option("--reshape-shards <N>", "reshape: shard count", count, 64)
+    .option("--reshape-limit-mib <N>", "reshape: move_bytes_per_s", count, 16)
+    .option("--reshape-value-kib <N>", "reshape: value size", count, 64)
+    .option("--reshape-quiet-seconds <N>", "reshape: length of the baseline before each operation", positive, 5)
+    .option("--watchers <N>", "watchers: number of clients", count, 1_000)
+    .option("--redis-requests <N>", "redis: requests per measurement", count, 100_000)
+    .option("--seed <N>", "seed for keys and values", count, 1)
     .option(
       "--data <DIR>",
-      "for the servers' data, on the disk that is to be measured; removed at the end",
+      "directory for the servers' data, on the disk to measure; the data is removed afterwards",
       "data/bench",
     )
-    .option("--no-docs", "print only; without it, each complete section of docs/benchmarks.md is written")
+    .option("--no-docs", "only print the results; by default each complete section of docs/benchmarks.md is updated")
     .exitOverride();
   return command.parse(argv, { from: "user" }).opts<Settings>();
 }
 
-/** Whether a run shows what its section in the document says it does. */
+/** Whether the run covers everything that its section of docs/benchmarks.md describes. */
 export function isCompleteThroughput({ only, connections }: Settings): boolean {
   return (
     throughputParts.every((part) => only.includes(part)) && [64, 256].every((n) => connections.includes(n))
@@ -126,7 +126,7 @@ export function isCompleteYcsb({ only, connections }: Settings): boolean {
   return ycsbWorkloads.every((part) => only.includes(part)) && connections.includes(64);
 }
 
-/** Whether any of it is wanted. */
+/** Whether any throughput part is selected. */
 export function hasThroughput({ only }: Settings): boolean {
   return throughputParts.some((part) => only.includes(part));
 }

@@ -4,22 +4,22 @@ import { type Kvorum, KvorumError } from "#client";
 import { type Answer, type Call, History, isRead } from "#sim/history";
 import { checkRegister } from "#sim/linearizability";
 
-/** Between two calls of one client: load, not overload. */
+/** The pause between two calls of one client, which avoids overload. */
 const restMs = 5;
 
 export interface Findings {
   readonly acknowledged: number;
   readonly failed: number;
-  /** Acknowledged writes that are not there. */
+  /** Acknowledged writes that are missing. */
   readonly lost: number;
-  /** Writes that were done more than once. */
+  /** Writes that were applied more than once. */
   readonly twice: number;
   readonly operations: number;
-  /** Why the history cannot be that of single keys, a line for each key that shows it. */
+  /** One line for each key whose history is not linearizable. */
   readonly wrong: readonly string[];
 }
 
-/** Clients that write, read and count without a pause, each key with its own; all they are told is written down. */
+/** Clients that write, read and increment keys continuously, and record every result. */
 export class Clients {
   readonly #history = new History();
   readonly #servers: readonly Kvorum[];
@@ -29,8 +29,8 @@ export class Clients {
   #values = 0;
 
   /**
-   * @param servers - clients of the cluster, each with another node as its first choice
-   * @param keys - three for each: two change its value, one counts beside it
+   * @param servers - clients of the cluster, each with a different first node
+   * @param keys - each gets three clients: two update its value, and one increments a counter in the same shard
    */
   constructor(servers: readonly Kvorum[], keys: readonly string[]) {
     this.#servers = servers;
@@ -50,13 +50,13 @@ export class Clients {
     this.#working = Promise.all(works);
   }
 
-  /** Resolves when all have their last answers. */
+  /** Resolves once no call is in flight. */
   async stop(): Promise<void> {
     this.#isOver = true;
     await this.#working;
   }
 
-  /** How long the one who waited longest for a write had to do so behind that moment. */
+  /** The longest wait for a write, counting only the time after `sinceMs`. */
   longestWaitMs(sinceMs: number): number {
     const waits = this.#history.operations.map(({ call, called, returned }) =>
       isRead(call) || returned === undefined ? 0 : returned.ms - Math.max(called.ms, sinceMs),
@@ -64,14 +64,14 @@ export class Clients {
     return waits.reduce((longest, ms) => Math.max(longest, ms), 0);
   }
 
-  /** Looks at every key once more, through every node, and judges all that was told. */
+  /** Reads every key again through every node, then checks the history. */
   async findings(): Promise<Findings> {
     let [lost, twice] = [0, 0];
     for (const key of this.#keys) {
       for (const [at, kv] of this.#servers.entries()) {
-        const values = [key, counterOf(key)].map((name) => this.#get(kv, `last look ${at}`, name));
+        const values = [key, counterOf(key)].map((name) => this.#get(kv, `final read ${at}`, name));
         const [value, total] = await Promise.all(values);
-        // What the others say is judged as part of the history.
+        // The reads through the other nodes are checked as part of the history.
         if (at > 0) continue;
         const surplus = Number(textIn(total)) - this.#revisionsOf(counterOf(key)).length;
         lost +=
@@ -104,7 +104,7 @@ export class Clients {
     }
   }
 
-  /** A new value, where the key is still as it was read. */
+  /** Reads the key and updates it with compare-and-swap. */
   async #change(kv: Kvorum, who: string, key: string): Promise<void> {
     const found = await this.#get(kv, who, key);
     if (found === undefined) return;
@@ -126,7 +126,7 @@ export class Clients {
     });
   }
 
-  /** @returns undefined: it was not told */
+  /** @returns undefined if the read failed */
   async #get(
     kv: Kvorum,
     who: string,
@@ -156,7 +156,7 @@ export class Clients {
     return this.#history.of(nameOf(key)).filter(({ answer }) => answer?.kind === "unknown").length;
   }
 
-  /** Of the writes that were acknowledged. */
+  /** The revisions of the acknowledged writes. */
   #revisionsOf(key: string): readonly number[] {
     const answers = this.#history.of(nameOf(key)).map(({ answer }) => answer);
     return answers.flatMap((told) => (told?.kind === "put" || told?.kind === "counted" ? told.revision : []));
@@ -171,12 +171,12 @@ function textIn(seen: Answer | undefined): string {
   return seen?.kind === "found" ? seen.value : "";
 }
 
-/** In the same shard. */
+/** The hash tag puts the counter into the key's shard. */
 function counterOf(key: string): string {
   return `{${key}}count`;
 }
 
-/** A history takes keys with one tag for one register; no transaction joins these. */
+/** Removes the hash tag. A history treats keys with the same tag as one register, but no transaction joins these. */
 function nameOf(key: string): string {
   return key.replaceAll(/[{}]/g, "");
 }

@@ -1,6 +1,6 @@
 /**
- * What `kvorum demo` runs inside its own cluster: clients write, read and count, the node that leads most shards is killed
- * and comes back, and what everybody was told is held against what there is.
+ * The program that `kvorum demo` runs against its own cluster. Clients write, read and increment while the node that
+ * leads the most shards is killed and restarts. Their results are then checked against the final state.
  * @module
  */
 import { setTimeout as delay } from "node:timers/promises";
@@ -9,9 +9,9 @@ import { Admin, type Asked, findProbeKeys, leadsMost, untilWhole } from "../serv
 import { parentOf } from "../servers/proc.ts";
 import { Clients, type Findings } from "./clients.ts";
 
-/** Before the kill, and behind the healing. */
+/** How long the clients run before the kill and after the recovery. */
 const calmMs = 1_000;
-/** Longer than any election: what fails is a finding. */
+/** Longer than any election, so that every failure indicates a bug. */
 const timeoutMs = 60_000;
 
 async function demonstrate(urls: readonly string[], say: (line: string) => void): Promise<boolean> {
@@ -26,13 +26,13 @@ async function demonstrate(urls: readonly string[], say: (line: string) => void)
     (_, at) => new Kvorum({ urls: [...urls.slice(at), ...urls.slice(0, at)], timeout: timeoutMs }),
   );
   const clients = new Clients(servers, [...keys.values()]);
-  say(`${clients.count} clients write, read and count in all ${shards.length} shards`);
+  say(`${clients.count} clients write, read and increment keys in all ${shards.length} shards`);
   clients.start();
   await delay(calmMs);
   const { name, led, pid } = await victimIn(admin);
   const killedMs = performance.now();
   process.kill(pid, "SIGKILL");
-  say(`kill -9 of ${name}, which led ${led} shards; the clients go on`);
+  say(`kill -9 of ${name}, which led ${led} shards; the clients keep running`);
   await delay(calmMs);
   await untilWhole(cluster, admin, shards.length);
   say(`${name} is back, and every shard has all its replicas`);
@@ -46,9 +46,9 @@ async function demonstrate(urls: readonly string[], say: (line: string) => void)
 async function victimIn(admin: Admin): Promise<{ name: string; led: number; pid: number }> {
   const [nodes, shards] = [await admin.nodes(), await admin.shards()];
   const { name, pid } = leadsMost(nodes, shards);
-  // Process ids come from an answer; what is killed must be a child of the `dev` that has started this.
+  // The process id comes from a response, so check that it is a child of our own `kvorum dev` before killing it.
   if (pid === null || parentOf(pid) !== process.ppid)
-    throw new Error(`process ${pid} of ${name} is none of this cluster's`);
+    throw new Error(`process ${pid} of ${name} does not belong to this cluster`);
   return { name, pid, led: shards.filter(({ leader }) => leader === name).length };
 }
 
@@ -57,7 +57,7 @@ function report(findings: Findings, waitMs: number): readonly string[] {
   const history = wrong.length === 0 ? "linearizable" : `not linearizable\n  ${wrong.join("\n  ")}`;
   return [
     "",
-    `gap      ${Math.round(waitMs)} ms: the longest that any client waited for a write`,
+    `gap      ${Math.round(waitMs)} ms: the longest wait for a write`,
     `writes   ${acknowledged} acknowledged, ${lost} lost, ${twice} applied twice, ${failed} calls failed`,
     `history  ${operations} operations: ${history}`,
   ];

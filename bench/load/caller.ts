@@ -3,12 +3,12 @@ import type { HostPort } from "./requests.ts";
 
 export type Reply =
   | { readonly kind: "answer"; readonly status: number; readonly body: string }
-  /** No connection was made, so nothing can have been done. */
+  /** No connection was established, so the request was not applied. */
   | { readonly kind: "unsent" }
-  /** Sent, and no answer: nobody knows. */
+  /** The request was sent but got no response. Its outcome is unknown. */
   | { readonly kind: "lost" };
 
-/** One request at a time on a connection that is kept; a host that fails is left for the next one. */
+/** Sends one request at a time over a keep-alive connection, and moves to the next host after a failure. */
 export class Caller {
   readonly #hosts: readonly HostPort[];
   readonly #timeoutMs: number;
@@ -17,14 +17,14 @@ export class Caller {
   #onOpen: (open: boolean) => void = () => {};
   #onReply: (reply: Reply) => void = () => {};
 
-  /** @param first - index of the host to begin with, taken modulo their number */
+  /** @param first - index of the first host, modulo the number of hosts */
   constructor(hosts: readonly HostPort[], first: number, timeoutMs: number) {
     this.#hosts = hosts;
     this.#at = first;
     this.#timeoutMs = timeoutMs;
   }
 
-  /** Connects ahead of the first call. @returns false when there was nobody at this host; the next call tries the next */
+  /** Connects ahead of the first call. @returns false if the connection failed; the next call tries the next host */
   open(): Promise<boolean> {
     if (this.#connection !== undefined) return Promise.resolve(true);
     return new Promise((resolve) => {
@@ -46,7 +46,7 @@ export class Caller {
     const timer = setTimeout(() => this.#lose(), this.#timeoutMs);
     const reply = await new Promise<Reply>((resolve) => {
       this.#onReply = resolve;
-      // It may have broken since; its end would have been told to the call before.
+      // The connection may have broken since it was opened.
       if (this.#connection === undefined) resolve({ kind: "unsent" });
       else
         this.#connection.send(

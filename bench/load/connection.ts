@@ -3,25 +3,25 @@ import { connect as connectSecurely } from "node:tls";
 import type { HostPort } from "./requests.ts";
 import { ResponseReader } from "./response.ts";
 
-/** One for all connections: each chunk is read to its end before the next one is taken from any socket. */
+/** Shared by all connections: each chunk is consumed before the next is read from any socket. */
 const inbox = Buffer.alloc(64 * 1024);
 
 export interface ConnectionEvents {
   readonly onOpen: () => void;
   /** @param body - a view, valid only during the call */
   readonly onAnswer: (status: number, body: Uint8Array) => void;
-  /** Could not be made, broke, or said what is no HTTP; not called after `close`. */
+  /** The connection failed, broke or delivered invalid HTTP. Not called after `close`. */
   readonly onLost: (reason: string) => void;
 }
 
-/** In PEM, what the machine does not know by itself. */
+/** Certificates and key in PEM, in addition to the system's. */
 export interface Tls {
   readonly ca?: string;
   readonly cert?: string;
   readonly key?: string;
 }
 
-/** A keep-alive connection with one request in flight, straight on the socket. */
+/** A keep-alive connection with one request in flight, directly on a socket. */
 export class Connection {
   readonly #socket: Socket;
   readonly #reader: ResponseReader = new ResponseReader();
@@ -32,7 +32,7 @@ export class Connection {
     this.#events = events;
     const onread = { buffer: inbox, callback: (length: number) => this.#onRead(length) };
     const options = { host, port, noDelay: true, onread };
-    // An address cannot be asked for by name.
+    // SNI does not allow an IP address.
     const named = isIP(host) === 0 ? { servername: host } : {};
     this.#socket = tls === undefined ? connect(options) : connectSecurely({ ...options, ...named, ...tls });
     this.#socket.once(tls === undefined ? "connect" : "secureConnect", events.onOpen);
@@ -40,7 +40,7 @@ export class Connection {
     this.#socket.once("close", () => this.#lose("closed by the server"));
   }
 
-  /** @param request - must stay as it is until the answer */
+  /** @param request - must not be modified until the response arrives */
   send(request: Uint8Array): void {
     this.#socket.write(request);
   }
@@ -54,7 +54,7 @@ export class Connection {
     if (this.#over) return false;
     const progress = this.#reader.feed(inbox.subarray(0, length));
     if (progress === "whole") this.#events.onAnswer(this.#reader.status, this.#reader.body);
-    else if (progress === "broken") this.#lose("an answer that is no HTTP");
+    else if (progress === "broken") this.#lose("invalid HTTP response");
     return true;
   }
 

@@ -1,4 +1,4 @@
-/** Closed-loop load: each connection sends its next request when the last one is answered. @module */
+/** Closed-loop load: each connection sends its next request when it gets the previous response. @module */
 import { type Random, seededRandom } from "#runtime";
 import { Histogram } from "../report/histogram.ts";
 import { Connection, type Tls } from "./connection.ts";
@@ -22,31 +22,31 @@ export interface LoadSpec {
   readonly hosts: readonly HostPort[];
   readonly connections: number;
   readonly keys: number;
-  /** Keys that are inserted have the numbers from here on, `newKeysMax` of them at most; default: behind `keys`. */
+  /** The number of the first inserted key. At most `newKeysMax` are inserted. Defaults to `keys`. */
   readonly newKeysFrom?: number;
   readonly valueBytes: number;
   readonly seed: string;
   readonly access?: Access;
-  /** Over HTTPS. */
+  /** Enables HTTPS. */
   readonly tls?: Tls;
-  /** Between an answer and the connection's next request; default 0. */
+  /** The pause between a response and the connection's next request. Defaults to 0. */
   readonly restMs?: number;
 }
 
-/** What happened since the last `reset`. */
+/** Counts since the last `reset`. */
 export interface LoadCount {
   readonly operations: number;
-  /** Requests answered by an error, by a wrong value, or not at all. */
+  /** Requests that got an error, a wrong value or no response. */
   readonly failures: number;
   readonly lastFailure: string;
   readonly elapsedMs: number;
   readonly latencies: Histogram;
 }
 
-/** More than a measurement inserts; then they are written again. */
+/** More than one measurement inserts. Beyond this, inserted keys are overwritten. */
 export const newKeysMax = 20_000;
 const reconnectMs = 50;
-/** A server that answers nothing but errors shall end the run, not be hammered. */
+/** Ends the run against a server that returns only errors. */
 const failuresInARowMax = 10_000;
 
 export class Generator {
@@ -91,12 +91,12 @@ export class Generator {
     });
   }
 
-  /** Opens all connections; load starts when all are there. */
+  /** Opens all connections. The load starts when all are open. */
   start(): void {
     for (const worker of this.#workers) worker.connect();
   }
 
-  /** Settles when every key is written ("fill" alone) or nothing works any more. */
+  /** Resolves when "fill" has written every key, and rejects after too many consecutive failures. */
   get finished(): Promise<void> {
     return this.#finished;
   }
@@ -122,19 +122,22 @@ export class Generator {
     this.#finish();
   }
 
-  /** @internal The first time only: a connection that was lost goes on by itself. */
+  /** @internal Called for a worker's first connection only. After a reconnect the worker resumes by itself. */
   onOpen(): void {
     if (++this.#open < this.#workers.length) return;
     this.reset();
     for (const worker of this.#workers) worker.next();
   }
 
-  /** @internal @returns the key that the operation is for; undefined: there is none left */
+  /**
+   * @internal
+   * @returns the operation's key, or undefined if none is left
+   */
   nextKey(operation: Operation, random: Random): number | undefined {
     const { workload, keys } = this.spec;
     if (workload === "fill") return this.#nextFill < keys ? this.#nextFill++ : undefined;
     if (operation.inserts === true) return keys + (this.#nextInsert++ % newKeysMax);
-    // As many may still be on their way as there are connections.
+    // Each connection may have one insert still in flight.
     const there = Math.min(newKeysMax, this.#inserted) - this.#workers.length;
     return this.#chooser.draw(random, Math.max(0, there));
   }
@@ -152,7 +155,7 @@ export class Generator {
     this.#failures++;
     this.#lastFailure = reason;
     if (++this.#failuresInARow < failuresInARowMax) return;
-    this.#fail(new Error(`${failuresInARowMax} failures in a row, the last: ${reason}`));
+    this.#fail(new Error(`${failuresInARowMax} failures in a row; last failure: ${reason}`));
     for (const worker of this.#workers) worker.stop();
   }
 }
@@ -167,7 +170,7 @@ class Worker {
   #wasOpen = false;
   #stopped = false;
   #operation: Operation;
-  /** Which of the operation's requests is under way. */
+  /** The index of the operation's request in flight. */
   #step = 0;
   #key = 0;
   #sentMs = 0;
@@ -219,7 +222,7 @@ class Worker {
   }
 
   #onOpen(): void {
-    // What was in flight is sent again: a "fill" must leave no key out.
+    // Resend the request that was in flight, because "fill" must not skip a key.
     if (this.#wasOpen) this.#send();
     else {
       this.#wasOpen = true;

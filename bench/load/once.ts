@@ -1,6 +1,6 @@
 /**
- * What `kvorum bench` runs: one measurement, of keys that are there. Takes its wish on stdin, says what came of it on
- * stdout, both in JSON.
+ * The program that `kvorum bench` runs: one measurement on existing keys. It reads its options from stdin and writes
+ * the result to stdout, both as JSON.
  * @module
  */
 import { text } from "node:stream/consumers";
@@ -12,7 +12,7 @@ const warmUpMs = 1_000;
 async function measure(spec: LoadSpec, seconds: number): Promise<object> {
   const generator = new Generator(spec);
   generator.start();
-  // It ends before its time only where nothing works.
+  // The generator finishes early only if every request fails.
   await Promise.race([delay(warmUpMs), generator.finished]);
   generator.reset();
   await Promise.race([delay(seconds * 1_000), generator.finished]);

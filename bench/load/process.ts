@@ -1,7 +1,4 @@
-/**
- * The load generator's process: takes a spec, says when it is warm, measures when told to, reports.
- * @module
- */
+/** The load generator's process. It receives a spec, warms up, measures on request and reports the result. @module */
 import { setTimeout as delay } from "node:timers/promises";
 import { Generator, type LoadSpec } from "./generator.ts";
 
@@ -19,9 +16,9 @@ export interface LoadResult {
   readonly failures: number;
   readonly lastFailure: string;
   readonly elapsedMs: number;
-  /** Of a `Histogram`. */
+  /** The `counts` of a `Histogram`. */
   readonly latencies: Uint32Array;
-  /** This process's own. */
+  /** This process's CPU time. */
   readonly cpuUs: number;
 }
 
@@ -37,7 +34,7 @@ function fail(error: unknown): void {
   );
 }
 
-/** "fill" is its own measurement: it is over when every key is there. */
+/** "fill" has no warm-up. It reports as soon as every key is written. */
 async function warmUp(spec: LoadSpec, warmUpMs: number): Promise<void> {
   const made = new Generator(spec);
   generator = made;
@@ -70,5 +67,5 @@ process.on("message", (message: ToLoad) => {
   if (message.kind === "spec") warmUp(message.spec, message.warmUpMs).catch(fail);
   else if (generator !== undefined) measure(generator, message.forMs).catch(fail);
 });
-// A load without anybody to report to is of no use.
+// Exit with the parent.
 process.on("disconnect", () => process.exit());

@@ -1,4 +1,4 @@
-/** Requests as bytes, made once and only patched afterwards. @module */
+/** Requests as byte templates that are built once and then patched in place. @module */
 import type { Random } from "#runtime";
 
 export type System = "kvorum" | "etcd";
@@ -9,20 +9,23 @@ export interface HostPort {
   readonly port: number;
 }
 
-/** How Kvorum is asked, where not for keys of the keyspace `default` by anybody. */
+/** The keyspace and token for Kvorum. The default is the keyspace `default`, without a token. */
 export interface Access {
   readonly keyspace?: string;
   readonly token?: string | undefined;
 }
 
-/** Keys are `bench/` and seven digits, so that they have one length, also in base64; some are left for inserts. */
+/**
+ * Keys are `bench/` plus seven digits, so all have the same length, also in base64. The higher numbers are for
+ * inserts.
+ */
 export const keysMax = 9_000_000;
-/** Rows that a scan asks for, drawn evenly from 1 on. */
+/** A scan's limit is drawn uniformly from 1 to this. */
 export const scanRowsMax = 100;
-/** Different values: enough that no compression on disk gains by their likeness. */
+/** Enough distinct values that compression on disk gains nothing. */
 const valueCount = 1024;
 
-/** All keys and values of a run in the form a system's requests hold them. */
+/** All keys and values of a run, encoded for one system's requests. */
 export class Corpus {
   readonly keyLength: number;
   readonly valueLength: number;
@@ -30,7 +33,6 @@ export class Corpus {
   readonly #keys: Buffer;
   readonly #values: Buffer;
 
-  /** @param keys - their names */
   constructor(system: System, keys: readonly string[], valueBytes: number, random: Random) {
     const encode = (bytes: Buffer): Buffer =>
       system === "etcd" ? Buffer.from(bytes.toString("base64")) : bytes;
@@ -54,15 +56,15 @@ export function keyName(at: number): string {
   return `bench/${String(at).padStart(7, "0")}`;
 }
 
-/** The requests of one connection. The buffer it hands out is the same each time: one in flight only. */
+/** The requests of one connection. `fill` always returns the same buffer, so only one request may be in flight. */
 export class RequestTemplate {
   readonly #corpus: Corpus;
   readonly #bytes: Buffer;
   readonly #keyAt: number;
-  /** Negative: it has none. */
+  /** Negative if the request has no value. */
   readonly #valueAt: number;
   readonly #rowsAt: number;
-  /** In front of a number of fewer digits: JSON has none that begin with 0, a URL no spaces. */
+  /** Pads a number to three digits. JSON allows no leading zeros, and a URL allows no spaces. */
   readonly #filler: string;
 
   constructor(
@@ -73,7 +75,7 @@ export class RequestTemplate {
     access: Access = {},
   ) {
     this.#corpus = corpus;
-    // Characters that no other part of a request holds.
+    // Placeholders, made of characters that occur nowhere else in a request.
     const [key, value] = ["\x01".repeat(corpus.keyLength), "\x02".repeat(corpus.valueLength)];
     const at = `Host: ${host}:${port}\r\n`;
     const text =
@@ -85,7 +87,7 @@ export class RequestTemplate {
     this.#filler = system === "etcd" ? " " : "0";
   }
 
-  /** @param number - which value, or how many rows beyond the first */
+  /** @param number - selects the value, or the scan's limit */
   fill(key: number, number: number): Buffer {
     this.#corpus.copyKey(key, this.#bytes, this.#keyAt);
     if (this.#valueAt >= 0) this.#corpus.copyValue(number, this.#bytes, this.#valueAt);
@@ -97,7 +99,7 @@ export class RequestTemplate {
   }
 }
 
-/** In the place of a number of three digits. */
+/** The placeholder for a three-digit limit. */
 const rowsMark = "\x03\x03\x03";
 
 function kvorumRequest(
@@ -127,11 +129,11 @@ function etcdRequest(kind: RequestKind, host: string, key: string, value: string
 function etcdFields(kind: RequestKind, value: string): string {
   if (kind === "put") return `,"value":"${value}"`;
   if (kind === "stale") return ',"serializable":true';
-  // A zero byte, in base64, stands for the end of all keys.
+  // A zero byte, here in base64, means the end of the key space.
   return kind === "scan" ? `,"range_end":"AA==","limit":${rowsMark}` : "";
 }
 
-/** Whether the answer is a success, with a value where one was asked for: a fast error is no result. */
+/** Whether the response is a success and contains any requested value. A fast error must not count as a result. */
 export function isAnswer(
   system: System,
   kind: RequestKind,

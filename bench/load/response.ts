@@ -1,13 +1,12 @@
 export type Progress = "more" | "whole" | "broken";
 
-/** An answer beyond this is none that a benchmark asked for. */
+/** No benchmark requests a larger response. */
 const answerBytesMax = 4 * 2 ** 20;
 const headEnd = Buffer.from("\r\n\r\n");
 
 /**
- * Reads answers of HTTP/1.1 off a connection, one after the other, for as little CPU as can be: what the
- * load generator saves, the servers beside it have. It knows what is needed to find an answer's end
- * (Content-Length, chunks), and is no HTTP client: no pipelining, no HEAD.
+ * Parses consecutive HTTP/1.1 responses with minimal CPU, which the generator shares with the servers. It only finds
+ * the end of a response (Content-Length or chunked), and supports neither pipelining nor HEAD.
  */
 export class ResponseReader {
   #held: Buffer | undefined;
@@ -18,12 +17,12 @@ export class ResponseReader {
     return this.#status;
   }
 
-  /** A view of what was fed last: valid until the next `feed`, and as long as the caller keeps its buffer. */
+  /** A view of the last chunk. It is valid until the next `feed`, or until the caller reuses its buffer. */
   get body(): Uint8Array {
     return this.#body;
   }
 
-  /** @returns "whole" once status and body are an answer's; the next call begins the next answer */
+  /** @returns "whole" once `status` and `body` are complete; the next call starts the next response */
   feed(chunk: Buffer): Progress {
     const bytes = this.#held === undefined ? chunk : Buffer.concat([this.#held, chunk]);
     this.#held = undefined;
@@ -61,7 +60,7 @@ export class ResponseReader {
     }
   }
 
-  /** Trailers may stand between the last chunk and the empty line. */
+  /** Trailers may come between the last chunk and the empty line. */
   #chunksEnd(bytes: Buffer, lastChunkLineEnd: number, parts: readonly Buffer[]): Progress {
     const end = bytes.indexOf(headEnd, lastChunkLineEnd);
     if (end < 0) return this.#wait(bytes);
@@ -72,7 +71,7 @@ export class ResponseReader {
 
   #wait(bytes: Buffer): Progress {
     if (bytes.length > answerBytesMax) return "broken";
-    // Copied: the connection reads the next chunk into the same buffer.
+    // Copy, because the connection reads the next chunk into the same buffer.
     this.#held = Buffer.from(bytes);
     return "more";
   }

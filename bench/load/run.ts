@@ -7,11 +7,11 @@ import type { FromLoad, LoadResult, ToLoad } from "./process.ts";
 
 export interface LoadRun {
   readonly spec: LoadSpec;
-  /** The connections are divided among so many processes. */
+  /** The number of processes that share the connections. */
   readonly processes: number;
   readonly warmUpMs: number;
   readonly measureMs: number;
-  /** Called when measuring begins and when it has ended. */
+  /** Called at the start and at the end of the measurement. */
   readonly onMeasure: (phase: "begin" | "end") => void;
 }
 
@@ -21,11 +21,11 @@ export interface LoadSummary {
   readonly lastFailure: string;
   readonly seconds: number;
   readonly latencies: Histogram;
-  /** Of the generator's processes. */
+  /** The CPU time of the generator processes. */
   readonly cpuUs: number;
 }
 
-/** Generates load from processes of its own, so that the one that measures does nothing meanwhile. */
+/** Generates load in child processes, so that the measuring process stays idle. */
 export async function runLoad({
   spec,
   processes,
@@ -77,7 +77,7 @@ class LoadProcess {
     this.#child = fork(fileURLToPath(program), { serialization: "advanced", stdio: ["ignore", 2, 2, "ipc"] });
     this.warm = this.#expect("warm").then(() => {});
     this.measured = this.#expect("measured").then(({ result }) => result);
-    // Whoever waits for one of them hears of a failure; the other must not be an unhandled one.
+    // A failure rejects both promises. The one that is not awaited must not become an unhandled rejection.
     this.warm.catch(() => {});
     this.measured.catch(() => {});
     this.#say({ kind: "spec", spec, warmUpMs });
@@ -102,7 +102,7 @@ class LoadProcess {
         else if (message.kind === "failed") reject(new Error(`the load failed: ${message.reason}`));
       });
       this.#child.once("exit", (code, signal) => {
-        reject(new Error(`the load generator ended before its time (${signal ?? code})`));
+        reject(new Error(`the load generator exited early (${signal ?? code})`));
       });
     });
   }

@@ -1,4 +1,4 @@
-/** Upper bounds for what a request may cost, so that nothing makes the path dearer without being decided. @module */
+/** Upper bounds on the cost of a request, so that the request path cannot get more expensive unnoticed. @module */
 import {
   type Cell,
   type CountName,
@@ -13,8 +13,8 @@ import {
 export type Budgets = Readonly<Record<string, Readonly<Record<CountName, number>>>>;
 
 /**
- * Few enough to take seconds; more shards than commands of a turn, and fewer; more keys than are written before the
- * journal's rows go on to the base.
+ * Small enough to run in seconds. The shard counts lie below and above the number of commands per turn, and there are
+ * enough keys that the journal flushes rows to the base engine.
  */
 const loads: readonly Load[] = [
   { shards: 1, clients: [256] },
@@ -30,7 +30,7 @@ const loads: readonly Load[] = [
   syncMs: 0.3,
 }));
 
-/** Room for changes that shift what falls into one turn, and no more: a share, and what the nodes do by the clock. */
+/** Allows only for changes in how work falls into turns: a relative margin, plus the nodes' periodic work. */
 const slack = 1.03;
 const clockwork = (name: CountName): number => (name === "bytes" ? 5 : 0.02);
 
@@ -41,7 +41,7 @@ export function measureBudgeted(): ReadonlyMap<string, Counts> {
   return found;
 }
 
-/** Budgets that `measured` just keeps. */
+/** The tightest budgets that `measured` satisfies, plus the margins. */
 export function budgetsFor(measured: ReadonlyMap<string, Counts>): Budgets {
   const cells = [...measured].map(([cell, counts]) => {
     const bounds = countNames.map((name) => {
@@ -53,7 +53,7 @@ export function budgetsFor(measured: ReadonlyMap<string, Counts>): Budgets {
   return Object.fromEntries(cells);
 }
 
-/** @returns a line for each count above its budget, or without one */
+/** @returns one line for each count that exceeds its budget or has none */
 export function excesses(budgets: Budgets, measured: ReadonlyMap<string, Counts>): readonly string[] {
   return [...measured].flatMap(([cell, counts]) =>
     countNames.flatMap((name) => {

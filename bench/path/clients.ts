@@ -7,14 +7,14 @@ export const operations: readonly Operation[] = ["put", "get", "stale"];
 
 const valueBytes = 128;
 /**
- * In disk syncs, at least of 1 ms: many times what a request takes, and still so short that records of attempts are
- * soon deleted as fast as they are made. They live until their deadline (R23).
+ * The request timeout in disk syncs, each counted as at least 1 ms. It is many times a request's latency, yet short
+ * enough that deduplication records, which live until their deadline (R23), soon reach a steady state.
  */
 const timeoutSyncs = 20;
 
 /**
- * From an answer to the client's next request, ms: HTTP, sockets and the client itself. With it a node's turn carries
- * about as many commands as a real one's at the same number of clients, 4 to 5 at 64.
+ * The time from a response to the client's next request, which models HTTP, sockets and the client. With this value a
+ * turn carries about as many commands as on a real node: 4 to 5 with 64 clients.
  */
 const clientMs = 0.5;
 
@@ -42,7 +42,7 @@ export class Clients {
     this.#run("put", 256, this.#keys.length, () => next++);
   }
 
-  /** @returns virtual ms that it took */
+  /** @returns the elapsed virtual time, ms */
   run(operation: Operation, clients: number, requests: number): number {
     return this.#run(operation, clients, requests, () => this.#random.below(this.#keys.length));
   }
@@ -75,14 +75,14 @@ export class Clients {
       const value = this.#values[at % this.#values.length] as Uint8Array;
       const steps = [{ kind: "put", key: target.key, value, contentType: "" }] as const;
       executeSteps(router, { ...target, steps }, ({ kind }) => {
-        invariant(kind === "put", `a put is answered as one, not ${kind}`);
+        invariant(kind === "put", `a put succeeds; got ${kind}`);
         done();
       });
       return;
     }
     const consistency = operation === "get" ? "linearizable" : "stale";
     router.read({ ...target, consistency }, ({ kind }) => {
-      invariant(kind === "found", `a key that was written is found, not ${kind}`);
+      invariant(kind === "found", `a written key is found; got ${kind}`);
       done();
     });
   }

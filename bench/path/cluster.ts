@@ -13,14 +13,14 @@ export interface ClusterOptions {
 }
 
 /**
- * How often a node looks at its sockets, and how long a packet takes, ms. Real nodes are busy in between; here a
- * poll stands for that, and is what makes turns carry more than one command.
+ * The socket poll interval, and the network delay. It models the time that a real node is busy between polls, which is
+ * what makes a turn carry more than one command.
  */
 const pollMs = 0.1;
 
 /**
- * All small, so that rows go to the base, files of the journal are used again and logs are compacted before anything is
- * measured. A group's log may have a 32nd of the journal, as in production.
+ * Small limits, so that write-behind, reuse of journal files and log compaction all start before the measurement. A
+ * group's log may take 1/32 of the journal, as in production.
  */
 const journalLimits: JournalLimits = {
   fileBytes: 128 * 1024,
@@ -33,33 +33,33 @@ const compactLogBytes = journalLimits.journalBytes / 32;
 
 const nodeNames = ["n1", "n2", "n3"];
 
-/** The most of virtual time that the cluster may take to stand, ms. */
+/** The limit in virtual time for each step of forming the cluster. */
 const formMsMax = 600_000;
 
-/** One node with all that is beneath it. */
+/** One node and its simulated environment. */
 export interface Member {
   readonly name: string;
   readonly loop: EventLoop;
   readonly files: PathFiles;
-  /** What stands for RocksDB. */
+  /** Replaces RocksDB. */
   readonly base: MapEngine;
   readonly node: AssembledNode;
 }
 
-/** Three nodes in this process, put together as in production, over the cheapest seams there can be. */
+/** Three nodes in this process, assembled as in production, on the cheapest possible clock, network and disk. */
 export class PathCluster {
   readonly network: Network = new Network(pollMs);
   readonly members: readonly Member[];
   readonly #loops: readonly EventLoop[];
   readonly #options: ClusterOptions;
 
-  /** Returns when every shard has its replicas, and each node leads as many as the others. */
+  /** Returns when every shard has its replicas and the leaders are spread evenly. */
   constructor(options: ClusterOptions) {
     this.#options = options;
     this.#loops = nodeNames.map(() => new EventLoop(pollMs));
     const members: Member[] = [];
     for (const [at, loop] of this.#loops.entries()) this.#start(nodeNames[at] ?? "", loop, members);
-    this.runUntil(() => members.length === nodeNames.length, "every node is in");
+    this.runUntil(() => members.length === nodeNames.length, "every node has joined");
     this.members = members;
     this.runUntil(() => this.#isFormed(), "every shard has its replicas");
     this.#configure();
@@ -74,7 +74,7 @@ export class PathCluster {
     return this.#loops[0]?.nowMs() ?? 0;
   }
 
-  /** Lets each node take one turn of its event loop. */
+  /** Runs one iteration of each node's event loop. */
   turn(): void {
     for (const loop of this.#loops) loop.turn();
   }
@@ -112,7 +112,7 @@ export class PathCluster {
       },
     };
     assembleNode(options, (result) => {
-      invariant(result.ok, `${name} is let in`);
+      invariant(result.ok, `${name} is admitted`);
       members.push({ name, loop, files, base, node: result.node });
     });
   }
@@ -130,7 +130,7 @@ export class PathCluster {
     });
   }
 
-  /** Nothing moves or splits by itself from here on. */
+  /** Disables automatic moves and splits. */
   #configure(): void {
     let taken = false;
     const changes = { rebalance_enabled: false, split_bytes: 2 ** 40, split_qps: 10_000_000 };
@@ -141,7 +141,7 @@ export class PathCluster {
         taken = outcome.kind === "ok";
       },
     );
-    this.runUntil(() => taken, "the settings are taken");
+    this.runUntil(() => taken, "the settings are applied");
   }
 
   #spreadLeaders(): void {
@@ -153,7 +153,7 @@ export class PathCluster {
       askedMs = this.nowMs;
       for (const { group, to } of left) this.#transfer(group, to);
       return left.length === 0;
-    }, "each shard has the leader it is to have");
+    }, "each shard has its assigned leader");
   }
 
   #transfer(group: GroupId, to: Member | undefined): void {
@@ -162,7 +162,7 @@ export class PathCluster {
     if (replica !== undefined) leader?.node.host.transferLeader(group, replica);
   }
 
-  /** Ends it, so that its memory can go. */
+  /** Stops the nodes, so that their memory can be collected. */
   close(): void {
     for (const { node, base } of this.members) {
       node.kill();

@@ -2,22 +2,22 @@ import { Decoder, Encoder } from "@msgpack/msgpack";
 import { Core, type Input } from "#raft/core";
 import { type Batch, JournaledEngine } from "#storage";
 
-/** What the process did since the counters were put in. */
+/** Totals since the counters were installed. */
 export interface ProcessCounts {
-  /** Raft messages that a core took in from another, by kind. */
+  /** Raft messages that a core received, by kind. */
   readonly messages: Map<string, number>;
-  /** That nodes wrote to their engines, deleted ones included. */
+  /** Rows written to the engines, including deletions. */
   rows: number;
   batches: number;
   encodings: number;
   decodings: number;
-  /** Byte arrays, views on others included: each is an object to make and to collect. */
+  /** Byte arrays created, including views. Each is an object to allocate and collect. */
   buffers: number;
 }
 
 type Method = (this: unknown, ...parameters: unknown[]) => unknown;
 
-/** Makers of byte arrays, by where they are. */
+/** The functions that create byte arrays, by owner. */
 const makers: readonly (readonly [object, readonly string[]])[] = [
   [Buffer, ["alloc", "allocUnsafe", "allocUnsafeSlow", "from", "concat", "of", "copyBytesFrom"]],
   [Buffer.prototype, ["subarray", "slice"]],
@@ -26,8 +26,8 @@ const makers: readonly (readonly [object, readonly string[]])[] = [
 ];
 
 /**
- * Counts from outside, by putting something in front of what everybody calls: MessagePack, Buffers, Raft's `step`.
- * That costs time: CPU is measured without it.
+ * Counts calls by wrapping MessagePack, the Buffer functions and Raft's `step`. The wrappers cost time, so CPU is
+ * measured without them.
  */
 export class Counters {
   readonly counts: ProcessCounts = {
@@ -39,7 +39,7 @@ export class Counters {
     buffers: 0,
   };
   readonly #undo: (() => void)[] = [];
-  /** Makers of byte arrays call each other; the outermost counts. */
+  /** The wrapped functions call each other. Only the outermost call counts. */
   #isMaking = false;
 
   constructor() {
@@ -119,7 +119,7 @@ export class Counters {
     }
   }
 
-  /** Takes them out again. */
+  /** Removes the wrappers. */
   remove(): void {
     for (const undo of this.#undo.splice(0).reverse()) undo();
   }

@@ -6,9 +6,9 @@ interface Arrival {
 }
 
 /**
- * The event loop of one process under virtual time, in the order of Node's own: timers, then what came from sockets
- * and the thread pool, then what `soon` asked for. Polls come at fixed distances; all that arrived between two of
- * them is taken in by one.
+ * The event loop of one process under virtual time. It runs phases in Node's order: timers, then I/O from sockets and
+ * the thread pool, then `soon` callbacks. Polls come at fixed intervals, and each handles everything that has arrived
+ * since the last.
  */
 export class EventLoop implements Clock {
   readonly #timers = new VirtualClock();
@@ -37,18 +37,18 @@ export class EventLoop implements Clock {
     this.#immediates.push(run);
   }
 
-  /** Virtual time costs no processor. */
+  /** Work takes no virtual time, so the loop is always idle. */
   idleMs(): number {
     return this.nowMs();
   }
 
-  /** Comes in from outside, `delayMs` from now rounded up to whole polls, at the next one at the earliest. */
+  /** Schedules an I/O event after `delayMs`, rounded up to a whole number of polls, at least one. */
   arrive(delayMs: number, run: () => void): void {
     const polls = Math.max(1, Math.ceil(delayMs / this.#pollMs));
     this.#arrivals.push({ atPoll: this.#poll + polls, run });
   }
 
-  /** One round. */
+  /** Runs one iteration. */
   turn(): void {
     this.#poll += 1;
     this.#timers.advance(this.#pollMs);

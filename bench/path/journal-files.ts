@@ -2,9 +2,9 @@ import { invariant } from "#runtime";
 import type { JournalFile, JournalFiles } from "#storage";
 import type { EventLoop } from "./event-loop.ts";
 
-/** A journal's folder in memory. Syncs take their time beside the thread, several at once; nothing else takes any. */
+/** A journal directory in memory. Syncs are asynchronous, may overlap and take `syncMs`. Reads and writes are instant. */
 export class PathFiles implements JournalFiles {
-  /** Syncs asked for since the start. */
+  /** Syncs requested since the start. */
   syncs = 0;
   readonly #loop: EventLoop;
   readonly #syncMs: number;

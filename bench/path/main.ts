@@ -1,4 +1,4 @@
-/** `npm run bench:path`: what a request costs between router and engine, in counts that hold still. @module */
+/** `npm run bench:path`: deterministic counts of what a request costs between the router and the engine. @module */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Command, CommanderError } from "commander";
@@ -23,29 +23,29 @@ interface Settings {
 
 function parseSettings(argv: readonly string[]): Settings {
   return new Command("npm run bench:path --")
-    .description("what a request costs from the router to the engine and back, three nodes in one process")
-    .option("--shards <N,…>", "one cluster for each", counts, [1, 3, 16, 64, 1000])
-    .option("--clients <N,…>", "each with one request in flight", counts, [64, 256])
-    .option("--only <OPERATIONS>", `some of ${operations.join(", ")}`, someOf(operations), operations)
-    .option("--requests <N>", "of each measurement, and as many before it", count, 20_000)
-    .option("--keys <N>", "written before, drawn evenly", count, 10_000)
-    .option("--sync-ms <N>", "that a disk sync takes, in virtual time", positive, 0.3)
-    .option("--no-cpu", "counts alone: quicker")
+    .description("count what a request costs between the router and the engine, on three nodes in one process")
+    .option("--shards <N,…>", "one cluster for each count", counts, [1, 3, 16, 64, 1000])
+    .option("--clients <N,…>", "clients, each with one request in flight", counts, [64, 256])
+    .option("--only <OPERATIONS>", `any of ${operations.join(", ")}`, someOf(operations), operations)
+    .option("--requests <N>", "requests per measurement, and per warm-up", count, 20_000)
+    .option("--keys <N>", "keys, written beforehand and drawn uniformly", count, 10_000)
+    .option("--sync-ms <N>", "duration of a disk sync, in virtual time", positive, 0.3)
+    .option("--no-cpu", "skip the CPU measurement, which is faster")
     .option(
       "--write-budgets",
-      "sets the budgets that `npm test` holds the counts to, and nothing else",
+      "only update the budgets that `npm test` enforces",
       false,
     )
-    .option("--profile", "where the CPU goes, in the place of the table", false)
+    .option("--profile", "print a CPU profile instead of the table", false)
     .exitOverride()
     .parse(argv, { from: "user" })
     .opts<Settings>();
 }
 
-/** Counts hold still after few requests, and counting is slow. */
+/** Counts stabilize after few requests, and counting is slow. */
 const countedMax = 5_000;
 
-/** In the sources, where the test reads them; this program runs from what was built. */
+/** Writes into the source tree, where the test reads the budgets. This program itself runs from `dist/`. */
 function writeBudgets(): void {
   const path = join(root, "bench/path/budgets.json");
   writeFileSync(path, `${JSON.stringify(budgetsFor(measureBudgeted()), undefined, 2)}\n`);
@@ -62,7 +62,7 @@ function run(settings: Settings): void {
     }
     return;
   }
-  // All of it before the first count: the counters leave slower code behind them.
+  // Measure CPU before any counting, because the counters leave deoptimized code behind.
   const micros = new Map<string, number>();
   for (const load of cpu ? loads : []) {
     measureCpu(load, (cell, each) => {

@@ -41,17 +41,17 @@ class MapBatch implements Batch {
 }
 
 /**
- * An engine of plain Maps that forgets nothing: the cheapest there can be for gets and puts, since it is not what is
- * measured. A scan looks at every row of its family. Syncs take their time beside the thread, several at once.
+ * An engine on plain Maps that never loses data. Gets and puts are as cheap as possible, because the engine is not
+ * what is measured. A scan visits every row of its family. Syncs are asynchronous and may overlap.
  */
 export class MapEngine implements Engine {
-  /** Put or deleted since the start. */
+  /** Rows put or deleted since the start. */
   rowsWritten = 0;
   syncs = 0;
   readonly #loop: EventLoop;
   readonly #syncMs: number;
   readonly #rows: Readonly<Record<Family, Map<string, Row>>>;
-  /** Oldest first; they are told in this order. */
+  /** Oldest first, which is the order of their callbacks. */
   readonly #pending: Pending[] = [];
 
   constructor(loop: EventLoop, syncMs: number) {
@@ -143,7 +143,7 @@ export class MapEngine implements Engine {
     while (this.#pending[0]?.isDurable === true) this.#pending.shift()?.done();
   }
 
-  /** Nothing is split, moved or compacted for its size. */
+  /** Always empty, so that size triggers no split, move or compaction. */
   approximateSize(): { readonly bytes: number; readonly keys: number } {
     return { bytes: 0, keys: 0 };
   }

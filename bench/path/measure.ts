@@ -16,12 +16,12 @@ export interface Load {
   readonly clients: readonly number[];
   readonly operations: readonly Operation[];
   readonly keys: number;
-  /** Of each measurement; as many go before it. */
+  /** Per measurement. The same number runs before it as warm-up. */
   readonly requests: number;
   readonly syncMs: number;
 }
 
-/** What is counted, in the order of the table. */
+/** The counts, in the order of the table's columns. */
 export const countNames = [
   "entries",
   "messages",
@@ -38,7 +38,7 @@ export const countNames = [
 ] as const;
 export type CountName = (typeof countNames)[number];
 
-/** Per request, over all nodes. The same on every machine and in every run. */
+/** Per request, summed over all nodes. Identical on every machine and in every run. */
 export type Counts = Readonly<Record<CountName, number>> & {
   /** Raft messages by kind. */
   readonly kinds: Readonly<Record<string, number>>;
@@ -50,7 +50,7 @@ export function nameOf({ shards, clients, operation }: Cell): string {
 
 const slicesOfCpu = 20;
 
-/** CPU of the process per request, in µs, collecting garbage and compiling included. */
+/** The process's CPU time per request in µs, including GC and JIT compilation. */
 export function measureCpu(load: Load, tell: (cell: Cell, cpuMicros: number) => void): void {
   overCells(load, (cell, clients) => {
     const requests = Math.ceil(load.requests / slicesOfCpu);
@@ -60,12 +60,12 @@ export function measureCpu(load: Load, tell: (cell: Cell, cpuMicros: number) => 
       const { user, system } = process.cpuUsage(before);
       return (user + system) / requests;
     });
-    // Others on the machine make slices dearer, never cheaper.
+    // Take the lower quartile: other load on the machine only ever makes a slice slower.
     tell(cell, slices.sort((a, b) => a - b)[slicesOfCpu / 4] ?? 0);
   });
 }
 
-/** Where the CPU of each cell goes. */
+/** Profiles each cell. */
 export function measureProfile(load: Load, tell: (cell: Cell, report: string) => void): void {
   overCells(load, (cell, clients) => {
     const profile = profiled(() => void clients.run(cell.operation, cell.clients, load.requests));

@@ -6,15 +6,15 @@ interface Subscription {
   readonly handler: WireHandler;
 }
 
-/** What went over the network since the start. */
+/** Network totals since the start. */
 export interface NetworkCounts {
   packets: number;
   bytes: number;
 }
 
 /**
- * A publish/subscribe network on which nothing is ever lost and nobody leaves: each packet takes the same short time.
- * `SimNetwork` has faults, and draws chances for them; here the network is to cost as little as can be.
+ * A lossless publish/subscribe network with a constant delay. `SimNetwork` draws random faults, which would add to the
+ * measured cost.
  */
 export class Network {
   readonly counts: NetworkCounts = { packets: 0, bytes: 0 };

@@ -11,7 +11,7 @@ export function profiled(work: () => void): Profiler.Profile {
   session.post("Profiler.start");
   work();
   let found: Profiler.Profile = { nodes: [], startTime: 0, endTime: 0 };
-  // Called before `post` returns: the session is this thread's own.
+  // The callback runs before `post` returns, because the session belongs to this thread.
   session.post("Profiler.stop", (error, result) => {
     if (error !== null) throw error;
     found = result.profile;
@@ -20,7 +20,7 @@ export function profiled(work: () => void): Profiler.Profile {
   return found;
 }
 
-/** Where the time went itself, not in what was called: by room, then by function. */
+/** Reports self time by module, then by function. */
 export function profileReport({ nodes, samples = [], timeDeltas = [] }: Profiler.Profile): string {
   const frames = new Map(nodes.map(({ id, callFrame }) => [id, callFrame]));
   const rooms = new Map<string, number>();
@@ -29,7 +29,7 @@ export function profileReport({ nodes, samples = [], timeDeltas = [] }: Profiler
   for (const [at, id] of samples.entries()) {
     const micros = timeDeltas[at] ?? 0;
     const { functionName = "", url = "", lineNumber = 0 } = frames.get(id) ?? {};
-    // The profiler at its own work.
+    // The profiler's own overhead.
     if (url === "" && functionName === "dispatch") continue;
     const file = url.replace(/^.*\/(dist|node_modules)\//, "");
     const name = file === "" ? functionName : `${functionName || "(anonymous)"} ${file}:${lineNumber + 1}`;
@@ -42,14 +42,14 @@ export function profileReport({ nodes, samples = [], timeDeltas = [] }: Profiler
       .sort(([, a], [, b]) => b - a)
       .slice(0, most)
       .map(([name, micros]) => `${((100 * micros) / total).toFixed(1).padStart(5)} %  ${name}`);
-  return ["by room:", ...list(rooms, 20), "", "by function:", ...list(functions, functionsShown)].join("\n");
+  return ["by module:", ...list(rooms, 20), "", "by function:", ...list(functions, functionsShown)].join("\n");
 }
 
 function add(shares: Map<string, number>, name: string, micros: number): void {
   shares.set(name, (shares.get(name) ?? 0) + micros);
 }
 
-/** `raft/host` of a file of ours, the package of others'. */
+/** Our module, such as `raft/host`, or the npm package that contains the file. */
 function roomOf(file: string, functionName: string): string {
   if (file === "") return functionName.startsWith("(") ? functionName : "V8";
   if (file.startsWith("node:")) return "node";

@@ -15,7 +15,7 @@ const columns: readonly Column[] = [
   ...["clients", "shards", "CPU µs", ...countNames].map((title) => ({ title })),
 ];
 
-/** Everything per request; below it the Raft messages by kind. */
+/** A table of costs per request, followed by the Raft messages by kind. */
 export function pathTable(rows: readonly PathRow[]): string {
   const table = markdownTable(
     columns,

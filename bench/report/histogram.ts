@@ -1,9 +1,10 @@
 /**
- * Latencies in logarithmic buckets, after the idea of HdrHistogram: constant memory, constant time to
- * record, a relative error below 1/128 at any size. @module
+ * A latency histogram with logarithmic buckets, like HdrHistogram: constant memory, constant time per sample, and a
+ * relative error below 1/128.
+ * @module
  */
 
-/** Buckets of one power of two; below this many microseconds every value has its own bucket. */
+/** Buckets per power of two. Below this many microseconds, every value has its own bucket. */
 const perOctave = 128;
 const octaveBits = 7;
 const largestUs = 2 ** 31 - 1;
@@ -13,7 +14,7 @@ export class Histogram {
   readonly #counts: Uint32Array;
   #total = 0;
 
-  /** @param counts - of another histogram, as `counts` gave it, perhaps from another process */
+  /** @param counts - the `counts` of another histogram, possibly from another process */
   constructor(counts: Uint32Array = new Uint32Array(bucketCount)) {
     if (counts.length !== bucketCount) throw new RangeError(`expected ${bucketCount} buckets`);
     this.#counts = counts.slice();
@@ -28,7 +29,7 @@ export class Histogram {
     return this.#counts.slice();
   }
 
-  /** Beyond 35 minutes it counts as 35 minutes. */
+  /** Values above 35 minutes are clamped. */
   record(us: number): void {
     const bucket = bucketOf(us);
     this.#counts[bucket] = (this.#counts[bucket] ?? 0) + 1;
@@ -45,7 +46,7 @@ export class Histogram {
 
   /**
    * @param share - 0 to 1; 0.99 for p99
-   * @returns microseconds that this share of the values does not exceed, rounded up to its bucket's end; NaN of none
+   * @returns the quantile in microseconds, rounded up to the end of its bucket; NaN if the histogram is empty
    */
   quantileUs(share: number): number {
     if (this.#total === 0) return Number.NaN;

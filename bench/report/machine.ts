@@ -11,13 +11,13 @@ export interface Environment {
   readonly node: string;
   readonly commit: string;
   readonly seed: number;
-  /** Median time of writing and syncing 4 KiB where the servers' data lies: the floor under every durable write. */
+  /** Median time to write and sync 4 KiB on the servers' disk: a lower bound for every durable write. */
   readonly syncUs: number;
-  /** Over the last minute before the start: more than a little means that somebody else was measured too. */
+  /** Over the minute before the start. A high value means that other processes disturbed the measurement. */
   readonly loadAverage: number;
 }
 
-/** @param dataDirectory - where the servers' data will lie */
+/** @param dataDirectory - where the servers will store their data */
 export function describeEnvironment(root: string, dataDirectory: string, seed: number): Environment {
   const processors = cpus();
   const gibibytes = Math.round(totalmem() / 2 ** 30);
@@ -38,7 +38,7 @@ export function versionOf(root: string): string {
   return version;
 }
 
-/** With `+changes` when the tree differs from it; "unknown" outside a repository. */
+/** The commit, with `+changes` if the working tree differs from it, or "unknown" outside a repository. */
 function commitOf(root: string): string {
   const git = (...args: string[]): string =>
     execFileSync("git", args, { cwd: root, encoding: "utf8", stdio: ["ignore", "pipe", "ignore"] }).trim();

@@ -1,4 +1,4 @@
-/** Results as the Markdown of docs/benchmarks.md. @module */
+/** Formats results as the Markdown of docs/benchmarks.md: conditions and figures only, never commentary. @module */
 
 import type { Workload } from "../load/mixes.ts";
 import type { System } from "../load/requests.ts";
@@ -19,9 +19,9 @@ export interface ThroughputRun {
   readonly valueBytes: number;
   readonly shards: number;
   readonly beside: readonly BesideSample[];
-  /** How keys were. */
+  /** The key distribution, such as "uniformly". */
   readonly drawn: string;
-  /** By which every disk sync was made longer. */
+  /** Added to every disk sync. */
   readonly syncDelayMs: number;
 }
 
@@ -31,8 +31,8 @@ const workloadNames: Readonly<Record<Workload, string>> = {
   stale: "stale GET",
   "ycsb-a": "A: half updates",
   "ycsb-b": "B: 5 % updates",
-  "ycsb-c": "C: reads alone",
-  "ycsb-d": "D: the newest, 5 % inserts",
+  "ycsb-c": "C: reads only",
+  "ycsb-d": "D: latest keys, 5 % inserts",
   "ycsb-e": "E: scans, 5 % inserts",
   "ycsb-f": "F: half read-modify-write",
 };
@@ -44,9 +44,9 @@ export function throughputReport(run: ThroughputRun): string {
   );
   const about = [
     ...describeEnvironment(environment),
-    `- ${systems.join(" and ")}, three nodes each, on this one machine together with the load generator`,
+    `- ${systems.join(" and ")}, three nodes each, on one machine with the load generator`,
     `- ${valueBytes}-byte values, ${formatNumber(keys)} keys drawn ${run.drawn}, each measurement ${repetitions} × ${seconds} s`,
-    ...(run.syncDelayMs === 0 ? [] : [`- **each disk sync made ${run.syncDelayMs} ms longer**`]),
+    ...(run.syncDelayMs === 0 ? [] : [`- **${run.syncDelayMs} ms added to every disk sync**`]),
   ];
   const tables = [
     ...(samples.length === 0 ? [] : [throughputTable(samples), ...failureNote(samples)]),
@@ -60,7 +60,7 @@ const throughputColumns: readonly Column[] = [
   { title: "connections" },
   { title: "system", align: "left" },
   { title: "req/s" },
-  { title: "from … to" },
+  { title: "min … max" },
   { title: "p50 ms" },
   { title: "p99 ms" },
   { title: "server CPU µs/op" },
@@ -81,7 +81,7 @@ export function throughputTable(samples: readonly Sample[]): string {
   return markdownTable(throughputColumns, rows);
 }
 
-/** Samples that differ in their repetition alone; in the order of their first. */
+/** Groups the repetitions of each measurement, in order of first appearance. */
 function groupSamples(samples: readonly Sample[]): readonly (readonly Sample[])[] {
   const groups = new Map<string, Sample[]>();
   for (const sample of samples) {
@@ -116,7 +116,7 @@ function throughputRow(group: readonly Sample[], rivals: readonly Sample[]): rea
   ];
 }
 
-/** Of the samples that were taken side by side, in one repetition. */
+/** The median ratio between samples of the same repetition. */
 function pairedRatio(
   ours: readonly Sample[],
   theirs: readonly Sample[],
@@ -137,7 +137,7 @@ function failureNote(samples: readonly Sample[]): readonly string[] {
   const operations = samples.reduce((sum, sample) => sum + sample.operations, 0);
   return failures === 0
     ? []
-    : [`${formatNumber(failures)} of ${formatNumber(operations)} requests failed; they are in no figure.`];
+    : [`${formatNumber(failures)} of ${formatNumber(operations)} requests failed; the figures exclude them.`];
 }
 
 export interface ShardsRun {
@@ -150,7 +150,7 @@ export interface ShardsRun {
 export function shardsReport({ environment, version, idleSeconds, results }: ShardsRun): string {
   const about = [
     ...describeEnvironment(environment),
-    `- kvorum ${version}, three nodes and a nats-server on this one machine; idle: ${idleSeconds} s`,
+    `- kvorum ${version}, three nodes and a nats-server on one machine; idle: ${idleSeconds} s`,
   ];
   return `${about.join("\n")}\n\n${shardsTable(results)}`;
 }
@@ -176,12 +176,12 @@ function shardsTable(results: readonly ShardsResult[]): string {
       ({ failover }) => formatNumber(median(failover.kills.map(({ medianShardMs }) => medianShardMs))),
     ],
     [
-      "until the node is back and all is whole, median, s",
+      "time to full recovery, median, s",
       ({ failover }) => formatNumber(median(failover.kills.map(({ wholeMs }) => wholeMs / 1000)), 1),
     ],
-    ["writes acknowledged meanwhile", ({ failover }) => formatNumber(failover.acknowledged)],
+    ["writes acknowledged", ({ failover }) => formatNumber(failover.acknowledged)],
     ["acknowledged writes lost", ({ failover }) => formatNumber(failover.lost)],
-    ["linearizable reads behind", ({ failover }) => formatNumber(failover.staleReads)],
+    ["stale linearizable reads", ({ failover }) => formatNumber(failover.staleReads)],
     ["requests failed", ({ failover }) => formatNumber(failover.failed)],
   ];
   return markdownTable(
@@ -190,12 +190,12 @@ function shardsTable(results: readonly ShardsResult[]): string {
   );
 }
 
-/** What every result says of itself. */
+/** The conditions that head every result. */
 export function describeEnvironment(environment: Environment): readonly string[] {
   const { date, machine, node, commit, seed, syncUs, loadAverage } = environment;
   return [
     `- ${date.slice(0, 16).replace("T", " ")} UTC, commit ${commit}, seed ${seed}`,
     `- ${machine}; Node ${node}`,
-    `- a 4 KiB write with fdatasync: ${formatNumber(syncUs / 1000, 2)} ms; load average before: ${formatNumber(loadAverage, 1)}`,
+    `- a 4 KiB write with fdatasync: ${formatNumber(syncUs / 1000, 2)} ms; load average at the start: ${formatNumber(loadAverage, 1)}`,
   ];
 }

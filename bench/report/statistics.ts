@@ -1,4 +1,4 @@
-/** NaN of nothing; of an even number the mean of the middle two. */
+/** NaN for no values. For an even count, the mean of the middle two. */
 export function median(values: readonly number[]): number {
   const sorted = values.toSorted((a, b) => a - b);
   const middle = sorted.length / 2;
@@ -8,8 +8,8 @@ export function median(values: readonly number[]): number {
 }
 
 /**
- * Median of `ours[i] / theirs[i]`: both of a pair were measured within seconds of each other, so what the
- * machine does to both cancels out, which it would not between two medians.
+ * The median of `ours[i] / theirs[i]`. Both values of a pair were measured within seconds, so the machine's drift
+ * cancels out. It would not in a ratio of two medians.
  */
 export function medianRatio(ours: readonly number[], theirs: readonly number[]): number {
   const pairs = Math.min(ours.length, theirs.length);

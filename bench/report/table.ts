@@ -1,12 +1,12 @@
-/** Markdown: tables, numbers, and a document's parts that are written by a program. @module */
+/** Markdown tables, number formatting, and the generated sections of a document. @module */
 
 export interface Column {
   readonly title: string;
-  /** Default: right, as numbers want it. */
+  /** Defaults to right, for numbers. */
   readonly align?: "left" | "right";
 }
 
-/** A table that reads well as plain text too. */
+/** Pads the cells, so that the table is also readable as plain text. */
 export function markdownTable(columns: readonly Column[], rows: readonly (readonly string[])[]): string {
   const widths = columns.map(({ title }, at) =>
     Math.max(3, title.length, ...rows.map((row) => (row[at] ?? "").length)),
@@ -24,15 +24,15 @@ export function markdownTable(columns: readonly Column[], rows: readonly (readon
   return [line(columns.map(({ title }, at) => pad(title, at))), line(rule), ...body].join("\n");
 }
 
-/** With thousands' separators; a dash for what is not known. */
+/** Adds thousands separators. An unknown value becomes a dash. */
 export function formatNumber(value: number, decimals = 0): string {
   if (!Number.isFinite(value)) return "-";
   return value.toLocaleString("en-US", { minimumFractionDigits: decimals, maximumFractionDigits: decimals });
 }
 
 /**
- * Replaces what stands between the markers of `section`, `<!-- bench:NAME -->` and `<!-- /bench:NAME -->`.
- * @throws Error when the document does not hold them, in this order, once each
+ * Replaces the text between `<!-- bench:NAME -->` and `<!-- /bench:NAME -->`.
+ * @throws Error unless the document contains each marker once, in this order
  */
 export function replaceSection(document: string, section: string, text: string): string {
   const [begin, end] = [`<!-- bench:${section} -->`, `<!-- /bench:${section} -->`];

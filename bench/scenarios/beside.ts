@@ -1,4 +1,4 @@
-/** How long a read takes while others write. @module */
+/** Read latency under write load. @module */
 import type { System } from "../load/requests.ts";
 import { type LoadRun, runLoad } from "../load/run.ts";
 import { median } from "../report/statistics.ts";
@@ -14,11 +14,11 @@ export interface BesideSample {
 }
 
 const writers = 32;
-/** One at each node, few and resting: they are to see the writers' work, not to be work. */
+/** One reader per node, with pauses: the readers observe the write load and must not add to it. */
 const readers = 3;
 const readerRestMs = 2;
 
-/** Stale reads, which need nobody's disk, beside writers that keep every disk busy. The keys are there already. */
+/** Measures stale reads, which need no disk, while writers keep every disk busy. The keys must already exist. */
 export async function measureBeside(
   served: readonly Served[],
   options: ThroughputOptions,
@@ -61,10 +61,10 @@ export function besideTable(samples: readonly BesideSample[]): string {
   const systems = [...new Set(samples.map(({ system }) => system))];
   return markdownTable(
     [
-      { title: `stale GET beside ${writers} writers`, align: "left" },
+      { title: `stale GET with ${writers} writers`, align: "left" },
       { title: "p50 ms" },
       { title: "p99 ms" },
-      { title: "PUT/s meanwhile" },
+      { title: "PUT/s" },
     ],
     systems.map((system) => {
       const own = samples.filter((sample) => sample.system === system);

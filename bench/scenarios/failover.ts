@@ -1,4 +1,4 @@
-/** What the death of a node costs. @module */
+/** Failover time after a node is killed. @module */
 import { setTimeout as delay } from "node:timers/promises";
 import { type Audit, Load } from "#test/support";
 import { Caller } from "../load/caller.ts";
@@ -18,11 +18,11 @@ export interface Kill {
   /** Shards that the dead node led. */
   readonly led: number;
   /**
-   * How long a write had to wait, of all shards the longest. One to each shard that the dead node led is sent
-   * in the moment of the kill, one to each other shard soon after.
+   * The longest wait for a write, over all shards. Each shard that the dead node led gets one write at the moment of
+   * the kill, and every other shard gets one soon after.
    */
   readonly gapMs: number;
-  /** The same for the median of the shards that the dead node led. */
+  /** The median wait among the shards that the dead node led. */
   readonly medianShardMs: number;
   /** From the kill until the node was back and every shard had all its replicas again, under load. */
   readonly wholeMs: number;
@@ -32,23 +32,23 @@ export interface FailoverResult extends Audit {
   readonly kills: readonly Kill[];
 }
 
-/** With the rest at most 800 requests a second: load, not overload. */
+/** With the pauses, at most 800 requests per second, which does not overload the cluster. */
 const clients = 16;
 const pauseMs = 20;
-/** Longer than a request's own time limit in Kvorum. */
+/** Longer than the server's own request timeout. */
 const timeoutMs = 6000;
-/** Before the first kill, and after each: leaders spread out again. */
+/** The wait before each kill, during which leaders are rebalanced. */
 const calmMs = 3000;
 const gapLimitMs = 60_000;
 const probeRetryMs = 10;
-/** The other shards are written to over so long a time: a thousand writes at once would be a load of their own. */
+/** Writes to the other shards are spread over this time, because a thousand simultaneous writes would be a load spike. */
 const othersSpreadMs = 250;
 
-/** `kill -9` of the node that leads most shards, under mixed load; it comes back; again. */
+/** Repeatedly kills the node that leads the most shards, under load, and waits for it to return. */
 export async function measureFailover(kvorum: Kvorum, options: FailoverOptions): Promise<FailoverResult> {
   const { kills, shards, say } = options;
   const admin = new Admin(kvorum);
-  say("looking for a key of every shard");
+  say("finding a key for every shard");
   const probes = await findProbeKeys(admin, shards);
   const load = new Load({ pattern: "readAfterWrite", servers: () => kvorum.clients, clients, pauseMs });
   load.start();
@@ -71,10 +71,10 @@ async function killOnce(kvorum: Kvorum, admin: Admin, probes: ReadonlyMap<number
   const shards = await admin.shards();
   const nodes = await admin.nodes();
   const victim = leadsMost(nodes, shards);
-  // Process ids come from an answer; what is killed must be ours.
+  // The process id comes from a response, so check that the process is ours before killing it.
   const own = processTree(kvorum.supervisor).find(({ pid }) => pid === victim.pid);
   if (own === undefined) {
-    throw new Error(`process ${victim.pid} of ${victim.name} is none of the cluster's`);
+    throw new Error(`process ${victim.pid} of ${victim.name} does not belong to the cluster`);
   }
   const survivors = kvorum.hosts.filter((_, at) => nodes[at]?.name !== victim.name);
   const led = new Set(shards.filter(({ leader }) => leader === victim.name).map(({ id }) => id));
@@ -101,7 +101,7 @@ async function killOnce(kvorum: Kvorum, admin: Admin, probes: ReadonlyMap<number
 
 function describe({ led, gapMs, medianShardMs, wholeMs }: Kill): string {
   const [gap, middle, whole] = [gapMs, medianShardMs, wholeMs].map(Math.round);
-  return `led ${led}, gap ${gap} ms, of the median shard ${middle} ms, whole again after ${whole} ms`;
+  return `led ${led}, gap ${gap} ms, median shard ${middle} ms, recovered after ${whole} ms`;
 }
 
 interface Probe {
@@ -110,7 +110,7 @@ interface Probe {
   readonly caller: Caller;
 }
 
-/** Connected before the kill, so that connecting is no part of the gap; those that wait for a leader go first. */
+/** Connects before the kill, so that the gap excludes connection time. Shards that will lose their leader come first. */
 async function openCallers(
   survivors: readonly HostPort[],
   probes: ReadonlyMap<number, string>,
@@ -123,14 +123,14 @@ async function openCallers(
   return list;
 }
 
-/** As a client would: again until it works. */
+/** Retries a write until it succeeds, as a client would. */
 async function gapOf(caller: Caller, key: string): Promise<number> {
   const startedMs = performance.now();
   for (;;) {
     const reply = await caller.call("PUT", `/v1/kv/${key}`, "probe");
     const ms = performance.now() - startedMs;
     if (reply.kind === "answer" && reply.status === 200) return ms;
-    if (ms > gapLimitMs) throw new Error(`no write of ${key} in ${gapLimitMs} ms after the kill`);
+    if (ms > gapLimitMs) throw new Error(`no write of ${key} succeeded within ${gapLimitMs} ms after the kill`);
     await delay(probeRetryMs);
   }
 }

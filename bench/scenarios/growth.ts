@@ -1,4 +1,4 @@
-/** Whether a write costs more where there is more data, or where there are more shards. @module */
+/** How the cost of a write scales with the amount of data and with the number of shards. @module */
 import { setTimeout as delay } from "node:timers/promises";
 import type { Environment } from "../report/machine.ts";
 import { describeEnvironment } from "../report/report.ts";
@@ -12,7 +12,7 @@ import { fill, measure, type Sample, type ThroughputOptions } from "./throughput
 
 /** One of the clusters that are compared. */
 export interface Size {
-  /** Of what grows. */
+  /** The value of the variable: MiB or shards. */
   readonly amount: number;
   readonly shards: number;
   readonly keys: number;
@@ -20,14 +20,14 @@ export interface Size {
 
 export interface Growth {
   readonly part: Part;
-  /** What grows. */
+  /** The name of the variable. */
   readonly title: string;
-  /** What stays the same. */
+  /** Describes what is held constant. */
   readonly constant: string;
   readonly sizes: readonly Size[];
   readonly valueBytes: number;
   readonly connections: readonly number[];
-  /** Whether it shows what its section of the document says it does. */
+  /** Whether the run covers everything that its section of docs/benchmarks.md describes. */
   readonly isComplete: boolean;
 }
 
@@ -35,9 +35,9 @@ export interface GrowthSample extends Sample {
   readonly amount: number;
 }
 
-/** A node compiles its code for so long. */
+/** JIT warm-up time. */
 const compilingMs = 20_000;
-/** A cluster rests when it takes less than this share of a core for so long. */
+/** A cluster is idle when it uses less than `coreShare` of a core for `forMs`. */
 const rest = { coreShare: 0.25, forMs: 250, looksMax: 240 };
 
 export function dataGrowth(settings: Settings): Growth {
@@ -67,7 +67,7 @@ export function shardGrowth(settings: Settings): Growth {
   };
 }
 
-/** A cluster of each size, all running and measured in turns, so that what drifts on the machine hits them alike. */
+/** Runs one cluster of each size at once and measures them in turns, so that the machine's drift affects all alike. */
 export async function measureGrowth(
   { title, sizes, valueBytes, connections }: Growth,
   start: (size: Size) => Promise<Kvorum>,
@@ -97,14 +97,14 @@ export async function measureGrowth(
   return samples;
 }
 
-/** Splits would be measured, too, and at some sizes only. */
+/** Disables splits and rebalancing, which would distort the results at some sizes only. */
 async function keepShape(kvorum: Kvorum): Promise<void> {
   const settings = { split_bytes: 2 ** 40, split_qps: 10_000_000, rebalance_enabled: false };
   const { status, body } = await new Admin(kvorum).send("PATCH", "/v1/admin/config", settings);
-  if (status !== 200) throw new Error(`the settings were not taken: ${status} ${body}`);
+  if (status !== 200) throw new Error(`the settings were rejected: ${status} ${body}`);
 }
 
-/** With the CPU of the compactions that they leave behind. */
+/** Includes the CPU time of the compactions that follow the writes. */
 async function measureWrites(
   kvorum: Kvorum,
   connections: number,
@@ -146,7 +146,7 @@ export function growthReport({
   const about = [
     ...describeEnvironment(environment),
     `- kvorum ${version} with ${growth.constant} on three nodes, each of which holds all the data`,
-    `- values of ${growth.valueBytes} bytes replaced, ${repetitions} × ${seconds} s in each cluster, in turns`,
+    `- values of ${growth.valueBytes} bytes overwritten, ${repetitions} × ${seconds} s in each cluster, in turns`,
   ];
   const rows = growth.connections.flatMap((count) => {
     const of = (size: Size | undefined): readonly Sample[] =>
@@ -164,7 +164,7 @@ export function growthReport({
     "p50 ms",
     "p99 ms",
     "server CPU µs/op",
-    "÷ the first",
+    "CPU ÷ first row",
   ];
   const columns = titles.map((title) => ({ title }));
   return `${about.join("\n")}\n\n${markdownTable(columns, rows)}`;
@@ -182,7 +182,7 @@ function figures(samples: readonly Sample[], first: readonly Sample[]): readonly
   ];
 }
 
-/** Over all writes. No median: compactions are few and large, and it would leave them out. */
+/** The mean over all writes. A median would omit compactions, which are rare and large. */
 function meanCpuUs(samples: readonly Sample[]): number {
   const totalUs = samples.reduce((sum, { serverCpuUs, operations }) => sum + serverCpuUs * operations, 0);
   return totalUs / samples.reduce((sum, { operations }) => sum + operations, 0);

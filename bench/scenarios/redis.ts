@@ -1,4 +1,4 @@
-/** Clients of Redis: `redis-benchmark` against Kvorum, and against a Redis that keeps what it has answered. @module */
+/** Runs `redis-benchmark` against Kvorum, and against a Redis that is configured for durability. @module */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import type { Environment } from "../report/machine.ts";
@@ -12,11 +12,11 @@ const pipelines = [1, 16] as const;
 const clients = 64;
 const runLimitMs = 600_000;
 
-/** A server that speaks Redis' protocol. */
+/** A server that speaks the Redis protocol. */
 export interface RedisTarget {
   readonly system: "kvorum" | "redis";
   readonly port: number;
-  /** For redis-benchmark. */
+  /** Environment variables for redis-benchmark. */
   readonly environment: Readonly<Record<string, string>>;
   pids(): readonly number[];
   demandAlive(): void;
@@ -24,7 +24,7 @@ export interface RedisTarget {
 
 export interface RedisOptions {
   readonly repetitions: number;
-  /** Of each measurement. */
+  /** Per measurement. */
   readonly requests: number;
   readonly keys: number;
   readonly valueBytes: number;
@@ -39,19 +39,19 @@ interface Cell {
 export interface RedisSample extends Cell {
   readonly system: RedisTarget["system"];
   readonly perSecond: number;
-  /** Of a whole pipeline. */
+  /** The latency of a whole pipeline. */
   readonly p50Ms: number;
   readonly p99Ms: number;
   readonly serverCpuUs: number;
 }
 
-/** The servers right after each other, the first one alternating: what the machine does meanwhile it does to all. */
+/** Measures the servers back to back in alternating order, so that the machine's drift affects all alike. */
 export async function measureRedis(
   targets: readonly RedisTarget[],
   options: RedisOptions,
 ): Promise<readonly RedisSample[]> {
   const samples: RedisSample[] = [];
-  // Nearly all keys are there then, and the servers have warmed up.
+  // Creates nearly all keys and warms the servers up.
   const filling = { ...options, requests: 2 * options.keys };
   for (const target of targets) await measure(target, { command: "SET", pipeline: 16 }, filling);
   for (let repetition = 1; repetition <= options.repetitions; repetition++) {
@@ -93,20 +93,20 @@ async function measure(target: RedisTarget, cell: Cell, options: RedisOptions): 
   return { system, ...cell, ...figuresIn(stdout, cell.command), serverCpuUs };
 }
 
-/** @throws Error when a request has failed, or the figures are missing */
+/** @throws Error if a request failed or the figures are missing */
 export function figuresIn(csv: string, command: string): Pick<RedisSample, "perSecond" | "p50Ms" | "p99Ms"> {
   const line = csv.split("\n").find((one) => one.startsWith(`"${command}"`));
   const [, perSecond, , , p50Ms, , p99Ms] = (line ?? "")
     .split(",")
     .map((field) => Number(field.slice(1, -1)));
   if (/error/i.test(csv) || perSecond === undefined || p50Ms === undefined || p99Ms === undefined)
-    throw new Error(`redis-benchmark said:\n${csv}`);
+    throw new Error(`redis-benchmark failed:\n${csv}`);
   return { perSecond, p50Ms, p99Ms };
 }
 
 export interface RedisRun extends Omit<RedisOptions, "say"> {
   readonly environment: Environment;
-  /** As "kvorum 1.0.0 with 16 shards". */
+  /** Such as "kvorum 1.0.0 with 16 shards". */
   readonly versions: readonly string[];
   readonly samples: readonly RedisSample[];
 }
@@ -116,7 +116,7 @@ const columns: readonly Column[] = [
   { title: "pipeline" },
   { title: "system", align: "left" },
   { title: "req/s" },
-  { title: "from … to" },
+  { title: "min … max" },
   { title: "p50 ms" },
   { title: "p99 ms" },
   { title: "server CPU µs/op" },
@@ -126,7 +126,7 @@ const columns: readonly Column[] = [
 export function redisReport({ environment, versions, samples, ...run }: RedisRun): string {
   const about = [
     ...describeEnvironment(environment),
-    `- ${versions.join("; ")}; all on this one machine`,
+    `- ${versions.join("; ")}; all on one machine`,
     `- redis-benchmark with ${clients} clients, ${run.valueBytes}-byte values, ${formatNumber(run.keys)} keys; each measurement ${run.repetitions} × ${formatNumber(run.requests)} requests`,
   ];
   const of = (system: RedisSample["system"], cell: Cell): readonly RedisSample[] =>

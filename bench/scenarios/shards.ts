@@ -1,4 +1,4 @@
-/** What many shards cost: time to ready, memory, idle CPU, failover. @module */
+/** The cost of many shards: time to ready, memory, idle CPU and failover. @module */
 import { setTimeout as delay } from "node:timers/promises";
 import { Admin } from "../servers/admin.ts";
 import type { Kvorum } from "../servers/kvorum.ts";
@@ -24,7 +24,7 @@ export interface ShardsResult {
   readonly failover: FailoverResult;
 }
 
-/** Before idle is measured: groups fall asleep, caches and code settle. */
+/** The wait before idle is measured: groups quiesce, and caches and the JIT settle. */
 const settleMs = 10_000;
 
 export async function measureShards(kvorum: Kvorum, options: ShardsOptions): Promise<ShardsResult> {

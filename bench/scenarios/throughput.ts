@@ -1,4 +1,4 @@
-/** Throughput, latency and CPU under closed-loop load, system against system. @module */
+/** Compares the throughput, latency and CPU time of systems under closed-loop load. @module */
 import { setTimeout as delay } from "node:timers/promises";
 import { newKeysMax } from "../load/generator.ts";
 import { mixes, type Workload } from "../load/mixes.ts";
@@ -29,24 +29,23 @@ export interface Sample {
   readonly perSecond: number;
   readonly p50Us: number;
   readonly p99Us: number;
-  /** Of all the system's processes together. */
+  /** Per operation, summed over the system's processes. */
   readonly serverCpuUs: number;
-  /** Of the load generator: near the system's own, it would be the generator that was measured. */
+  /** The load generator's CPU time per operation. If it nears the servers', the generator is the bottleneck. */
   readonly clientCpuUs: number;
   readonly operations: number;
   readonly failures: number;
 }
 
-/** More failures than this share of the requests make a figure worthless. */
+/** A higher failure rate invalidates the measurement. */
 const failureShareMax = 0.01;
 const fillConnections = 64;
-/** Lets what a measurement leaves behind (flushes, compaction) not fall wholly into the next one. */
+/** Lets most flushes and compactions of one measurement finish before the next. */
 const settleMs = 500;
 
 /**
- * Measures all systems in turns: each repetition goes through all workloads, and measures the systems right
- * after each other, in an order that changes, so that what drifts on the machine hits them alike.
- * All of `served` run all the time; an idle one costs little.
+ * Each repetition runs every workload against the systems back to back, in alternating order, so that the machine's
+ * drift affects all alike. All systems run throughout; an idle one costs little.
  */
 export async function measureThroughput(
   served: readonly Served[],
@@ -105,7 +104,7 @@ export async function measure(
   const { repetition, newKeysFrom, keys, valueBytes, seed, warmUpMs, measureMs, loadProcesses } = options;
   const pids = served.pids();
   const cpuAt = { begin: 0, end: 0 };
-  // Both systems are asked for the same keys in the same order.
+  // Both systems get the same keys in the same order.
   const run = `${seed}/${workload}/${connections}/${repetition}`;
   const summary = await runLoad({
     spec: { ...target(served), workload, connections, keys, newKeysFrom, valueBytes, seed: run },
@@ -137,13 +136,13 @@ function target(served: Served): { readonly system: System; readonly hosts: read
   return { system: served.system, hosts: served.hosts };
 }
 
-/** @throws Error when too much failed for a figure to mean anything */
+/** @throws Error if too many requests failed for the figures to be meaningful */
 export function demandSuccess(served: Served, workload: Workload, summary: LoadSummary): void {
   const { operations, failures, lastFailure } = summary;
   if (operations > 0 && failures <= operations * failureShareMax) return;
   served.demandAlive();
   throw new Error(
-    `${served.system} ${workload}: ${failures} failures beside ${operations} successes, the last: ${lastFailure}\n${served.lastWords()}`,
+    `${served.system} ${workload}: ${failures} failures and ${operations} successes; last failure: ${lastFailure}\n${served.lastWords()}`,
   );
 }
 

@@ -1,4 +1,4 @@
-/** What many clients cost a node that watch keys through it: memory, CPU, and how soon they hear of changes. @module */
+/** The cost of many watchers on one node: memory, CPU and delivery latency. @module */
 import { Agent, get, type IncomingMessage, request } from "node:http";
 import { setTimeout as delay } from "node:timers/promises";
 import type { HostPort } from "../load/requests.ts";
@@ -11,23 +11,23 @@ import type { Kvorum } from "../servers/kvorum.ts";
 import { cpuUs, residentBytes } from "../servers/proc.ts";
 
 export interface WatchersOptions {
-  /** All of them at the first node. */
+  /** All connect to the first node. */
   readonly watchers: number;
-  /** Of each measurement. */
+  /** Per measurement. */
   readonly measureMs: number;
   readonly say: (line: string) => void;
 }
 
-/** One way in which keys change meanwhile. */
+/** The result for one write pattern. */
 export interface WatchersSample {
   readonly name: string;
   readonly writesPerSecond: number;
   readonly eventsPerSecond: number;
-  /** Of the node that they watch through, in percent of one core. */
+  /** CPU use of the watchers' node, in percent of one core. */
   readonly nodePercent: number;
-  /** Until its answer. */
+  /** Write latency. */
   readonly writes: Histogram;
-  /** From the sending of a write to each watcher's having heard of it. */
+  /** From sending a write until each watcher receives its event. */
   readonly latency: Histogram;
 }
 
@@ -37,11 +37,11 @@ export interface WatchersResult {
   readonly samples: readonly WatchersSample[];
 }
 
-/** Code is compiled, buffers have their size. */
+/** Lets the JIT and buffer sizes settle. */
 const settleMs = 3_000;
 const openAtOnce = 50;
 
-/** Each watches a prefix of its own, and one that all share. */
+/** Each client watches a private prefix and a shared one. */
 export async function measureWatchers(kvorum: Kvorum, options: WatchersOptions): Promise<WatchersResult> {
   const { watchers, measureMs, say } = options;
   const [host] = kvorum.hosts;
@@ -57,16 +57,16 @@ export async function measureWatchers(kvorum: Kvorum, options: WatchersOptions):
     await audience.open(watchers - first, first);
     await delay(settleMs);
     const bytesPerWatcher = (residentBytes(pid) - before) / (watchers - first);
-    say(`${watchers} watch; ${Math.round(bytesPerWatcher / 1024)} KiB each`);
+    say(`${watchers} watchers; ${Math.round(bytesPerWatcher / 1024)} KiB each`);
     const samples: WatchersSample[] = [];
     const writes = [
-      { name: "nothing changes", perSecond: 0, keyOf: () => "" },
+      { name: "no writes", perSecond: 0, keyOf: () => "" },
       {
-        name: "keys of single watchers change",
+        name: "writes to keys with one watcher",
         perSecond: 200,
         keyOf: (n: number) => `own/${n % watchers}/k`,
       },
-      { name: "a key that all watch changes", perSecond: 5, keyOf: () => "all/k" },
+      { name: "writes to a key that all watch", perSecond: 5, keyOf: () => "all/k" },
     ];
     for (const { name, perSecond, keyOf } of writes) {
       audience.latency = new Histogram();
@@ -95,7 +95,7 @@ export async function measureWatchers(kvorum: Kvorum, options: WatchersOptions):
   }
 }
 
-/** The clients, and who writes for them: values are the time at which they were sent. */
+/** The watchers and their writer. Each value is the time at which it was sent. */
 class Audience {
   latency: Histogram = new Histogram();
   writes: Histogram = new Histogram();
@@ -178,12 +178,12 @@ export interface WatchersRun {
 }
 
 const columns: readonly Column[] = [
-  { title: "meanwhile", align: "left" },
+  { title: "load", align: "left" },
   { title: "writes/s" },
-  { title: "answered, p50 ms" },
+  { title: "write p50 ms" },
   { title: "events/s" },
-  { title: "heard, p50 ms" },
-  { title: "heard, p99 ms" },
+  { title: "delivery p50 ms" },
+  { title: "delivery p99 ms" },
   { title: "CPU of the node, % of a core" },
 ];
 
@@ -191,7 +191,7 @@ export function watchersReport({ environment, version, shards, seconds, result }
   const about = [
     ...describeEnvironment(environment),
     `- kvorum ${version} with ${shards} shards on three nodes; ${formatNumber(result.watchers)} clients watch through one of them`,
-    `- ${formatNumber(result.bytesPerWatcher / 1024)} KiB of the node's memory for each; ${seconds} s of each kind of change`,
+    `- ${formatNumber(result.bytesPerWatcher / 1024)} KiB of node memory per watcher; ${seconds} s per load`,
   ];
   const ms = (histogram: Histogram, share: number): string =>
     formatNumber(histogram.quantileUs(share) / 1000, 1);

@@ -7,7 +7,6 @@ import { type Served, urlOf } from "./served.ts";
 const attemptsMax = 10;
 const wholeLimitMs = 180_000;
 
-/** An answer of the admin API. */
 export interface AdminResponse {
   readonly status: number;
   readonly body: string;
@@ -16,10 +15,10 @@ export interface AdminResponse {
 export type NodeRow = ApiType<"Node">;
 export type ShardRow = ApiType<"Shard">;
 
-/** The cluster that is asked, whose hosts may come and go. */
+/** The target cluster. Its hosts may change. */
 export type Asked = Pick<Served, "hosts" | "demandAlive">;
 
-/** Kvorum's admin API, asked through whichever node answers. */
+/** Calls the admin API through any node that responds. */
 export class Admin {
   readonly #kvorum: Asked;
   #next = 0;
@@ -36,12 +35,12 @@ export class Admin {
     return this.#list("/v1/admin/shards");
   }
 
-  /** @throws Error when no node answers with success */
+  /** @throws Error if no node responds with success */
   async get<T>(path: string): Promise<T> {
     return (await this.#get(path)) as T;
   }
 
-  /** Asks one node after the other until one answers; carried out once however often it is sent. */
+  /** Tries the nodes in turn until one responds. An idempotency key makes the retries safe. */
   async send(method: "POST" | "PATCH", path: string, body?: unknown): Promise<AdminResponse> {
     const key = { "Idempotency-Key": randomUUID() };
     const json = { headers: { ...key, "Content-Type": "application/json" }, body: JSON.stringify(body) };
@@ -62,14 +61,14 @@ export class Admin {
     }
   }
 
-  /** The shard that a key belongs to, from the header of a read, which is far cheaper than asking placement. */
+  /** Finds a key's shard from the header of a read, which is far cheaper than a request to placement. */
   async shardOf(key: string): Promise<number> {
     const { hosts } = this.#kvorum;
     const host = hosts[this.#next++ % hosts.length];
     if (host === undefined) throw new Error("the cluster has no hosts");
     const answer = await fetch(`${urlOf(host)}/v1/kv/${key}?consistency=stale`, { method: "HEAD" });
     const shard = Number(answer.headers.get("Kvorum-Shard") ?? Number.NaN);
-    if (Number.isNaN(shard)) throw new Error(`no Kvorum-Shard in the answer for ${key} (${answer.status})`);
+    if (Number.isNaN(shard)) throw new Error(`no Kvorum-Shard in the response for ${key} (${answer.status})`);
     return shard;
   }
 
@@ -85,7 +84,7 @@ export class Admin {
     return items;
   }
 
-  /** @throws Error when no node answers with success */
+  /** @throws Error if no node responds with success */
   async #get(path: string): Promise<unknown> {
     let last = "";
     for (const host of this.#kvorum.hosts) {
@@ -103,7 +102,7 @@ export class Admin {
   }
 }
 
-/** @throws Error when there is no node */
+/** Returns the node that leads the most shards. @throws Error if there are no nodes */
 export function leadsMost<Node extends Pick<NodeRow, "name">>(
   nodes: readonly Node[],
   shards: readonly Pick<ShardRow, "leader">[],
@@ -114,10 +113,10 @@ export function leadsMost<Node extends Pick<NodeRow, "name">>(
   return most;
 }
 
-/** @returns shard to a key of it, for all of `count` shards */
+/** @returns one key for each of the `count` shards, by shard id */
 export async function findProbeKeys(admin: Admin, count: number): Promise<ReadonlyMap<number, string>> {
   const found = new Map<number, string>();
-  // About count × ln(count) keys are needed on average; hardly ever so many.
+  // About count × ln(count) keys are needed on average (coupon collector), so this bound is almost never reached.
   const keysMax = Math.ceil(count * (Math.log(count) + 20));
   let next = 0;
   const searchers = Array.from({ length: 16 }, async () => {
@@ -135,7 +134,7 @@ export async function untilWhole(kvorum: Asked, admin: Admin, shards: number): P
   const giveUpMs = performance.now() + wholeLimitMs;
   while (!(await isWhole(admin, shards))) {
     kvorum.demandAlive();
-    if (performance.now() > giveUpMs) throw new Error(`the cluster was not whole in ${wholeLimitMs} ms`);
+    if (performance.now() > giveUpMs) throw new Error(`the cluster did not recover within ${wholeLimitMs} ms`);
     await delay(250);
   }
 }

@@ -5,7 +5,7 @@ import { freePorts, inheritedEnvironment, OwnProcess, type Scope, until } from "
 import { type Served, urlOf } from "./served.ts";
 import { slowSyncTracer } from "./slow-sync.ts";
 
-/** @returns undefined where etcd is not installed */
+/** @returns undefined if etcd is not installed */
 export function etcdVersion(): string | undefined {
   try {
     const text = execFileSync("etcd", ["--version"], {
@@ -21,11 +21,11 @@ export function etcdVersion(): string | undefined {
 export interface EtcdOptions {
   readonly directory: string;
   readonly version: string;
-  /** By which every disk sync is made longer. */
+  /** Added to every disk sync. */
   readonly syncDelayMs: number;
 }
 
-/** Three nodes as etcd comes, its sync of every commit included; only its logging is turned down. */
+/** Starts three nodes with etcd's defaults, which sync every commit. Only the log level is changed. */
 export async function startEtcd(options: EtcdOptions, scope: Scope): Promise<Served> {
   const { directory, version, syncDelayMs } = options;
   const first = await freePorts(6);

@@ -59,7 +59,7 @@ export async function startKvorum(options: KvorumOptions, scope: Scope): Promise
   };
 }
 
-/** @throws Error when the processes are not those that a figure for the whole cluster needs */
+/** @throws Error if a process is missing, because a figure for the whole cluster would then be too low */
 function serverPids(supervisor: number): readonly number[] {
   const tree = processTree(supervisor);
   const natsServers = tree.filter(({ name }) => name === "nats-server").length;

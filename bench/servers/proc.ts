@@ -1,17 +1,17 @@
-/** What the system says of processes: Linux under /proc. @module */
+/** Process statistics from Linux's /proc. @module */
 import { execFileSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 
 export interface ProcessState {
   readonly pid: number;
   readonly parent: number;
-  /** Its program's name, at most 15 characters. */
+  /** The program's name, at most 15 characters. */
   readonly name: string;
   /** User and system time of all its threads, in clock ticks. */
   readonly cpuTicks: number;
 }
 
-/** One `/proc/PID/stat`. The name may hold blanks and parentheses, so fields are counted from its end. */
+/** Parses `/proc/PID/stat`. The name may contain spaces and parentheses, so fields are counted from its end. */
 export function parseStat(text: string): ProcessState {
   const nameEnd = text.lastIndexOf(")");
   const fields = text.slice(nameEnd + 2).split(" ");
@@ -23,7 +23,7 @@ export function parseStat(text: string): ProcessState {
   };
 }
 
-/** undefined: there is no such process any more. */
+/** Returns undefined if the process no longer exists. */
 function processState(pid: number): ProcessState | undefined {
   try {
     return parseStat(readFileSync(`/proc/${pid}/stat`, "utf8"));
@@ -32,7 +32,7 @@ function processState(pid: number): ProcessState | undefined {
   }
 }
 
-/** On other systems, too. @returns undefined: there is no such process any more */
+/** Also works outside Linux. @returns undefined if the process no longer exists */
 export function parentOf(pid: number): number | undefined {
   if (process.platform === "linux") return processState(pid)?.parent;
   const text = execFileSync("ps", ["-o", "ppid=", "-p", String(pid)], { encoding: "utf8" });
@@ -50,12 +50,12 @@ export function processTree(root: number): readonly ProcessState[] {
 /** `root` first, parents before children. */
 export function descendants(root: number, all: readonly ProcessState[]): readonly ProcessState[] {
   const found = all.filter(({ pid }) => pid === root);
-  // The list grows while it is walked, by the children of what it holds.
+  // The loop also visits the children that it appends.
   for (const { pid } of found) found.push(...all.filter(({ parent }) => parent === pid));
   return found;
 }
 
-/** Bytes of memory that are its own or shared and in use now. */
+/** The resident set size. */
 export function residentBytes(pid: number): number {
   const kibibytes = /^VmRSS:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1];
   return Number(kibibytes ?? Number.NaN) * 1024;
@@ -63,7 +63,7 @@ export function residentBytes(pid: number): number {
 
 let ticksPerSecond: number | undefined;
 
-/** CPU time that all of these have used so far, in microseconds; the kernel counts in steps of 10 ms. */
+/** The total CPU time of the processes so far, in microseconds. The kernel counts in steps of 10 ms. */
 export function cpuUs(pids: readonly number[]): number {
   ticksPerSecond ??= Number(execFileSync("getconf", ["CLK_TCK"], { encoding: "utf8" }));
   const ticks = pids.reduce((sum, pid) => sum + (processState(pid)?.cpuTicks ?? 0), 0);

@@ -3,7 +3,7 @@ import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { freePorts, inheritedEnvironment, OwnProcess, type Scope } from "#test/support";
 
-/** @returns undefined where redis-server or redis-benchmark is not installed */
+/** @returns undefined if redis-server or redis-benchmark is not installed */
 export function redisVersion(): string | undefined {
   try {
     execFileSync("redis-benchmark", ["--version"], { stdio: "ignore" });
@@ -20,7 +20,7 @@ export interface Redis {
   demandAlive(): void;
 }
 
-/** A primary and a replica, which both sync their log before they answer. */
+/** Starts a primary and a replica. Both sync their log before they respond. */
 export async function startRedis(directory: string, scope: Scope): Promise<Redis> {
   const port = await freePorts(2);
   const start = (name: string, own: number, flags: readonly string[]): OwnProcess => {
@@ -47,7 +47,7 @@ export async function startRedis(directory: string, scope: Scope): Promise<Redis
   };
 }
 
-/** Has redis-benchmark ask for `WAIT 1`, which it cannot by itself. @returns variables for its environment */
+/** Compiles a library that makes redis-benchmark send `WAIT 1`. @returns the variables that preload it */
 export function waitEnvironment(root: string, directory: string): Readonly<Record<string, string>> {
   const library = join(directory, "wait-one.so");
   const source = join(root, "bench/servers/wait-one.c");

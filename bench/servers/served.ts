@@ -1,15 +1,15 @@
 import type { HostPort, System } from "../load/requests.ts";
 
-/** A cluster of three that runs. */
+/** A running three-node cluster. */
 export interface Served {
   readonly system: System;
   readonly version: string;
   readonly hosts: readonly HostPort[];
-  /** All its processes as of now. */
+  /** The ids of its current processes. */
   pids(): readonly number[];
-  /** @throws Error, with what it said last, when a process that the benchmark started has ended */
+  /** @throws Error with the end of the log if one of its processes has exited */
   demandAlive(): void;
-  /** What its processes printed last. */
+  /** The last output of its processes. */
   lastWords(): string;
 }
 

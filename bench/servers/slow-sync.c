@@ -1,6 +1,6 @@
 /*
- * Makes disk syncs longer: preloaded into a process, it lets each of them take SLOW_SYNC_US microseconds more, as on
- * a network disk. Only the thread that syncs waits. See slow-sync.ts.
+ * Preloaded into a process, this adds SLOW_SYNC_US microseconds to every disk sync, as on a network disk. Only the
+ * syncing thread waits. See slow-sync.ts.
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -26,6 +26,6 @@ int fdatasync(int file) { return later(syscall(SYS_fdatasync, file)); }
 
 int sync_file_range(int file, off64_t offset, off64_t bytes, unsigned int flags) {
   const long result = syscall(SYS_sync_file_range, file, offset, bytes, flags);
-  /* Without these it only asks for writing to begin. */
+  /* Without these flags the call only starts the write-back. */
   return flags & (SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WAIT_AFTER) ? later(result) : (int)result;
 }

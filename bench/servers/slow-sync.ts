@@ -1,10 +1,10 @@
-/** Disks whose syncs take longer, for both systems. @module */
+/** Simulates slow disk syncs for both systems. @module */
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 
 /**
- * For programs that sync through the C library: Node, and RocksDB in it. Compiles `slow-sync.c` into `directory`.
- * @returns variables for the program's environment
+ * For programs that sync through the C library, as Node and RocksDB do. Compiles `slow-sync.c` into `directory`.
+ * @returns the variables that preload it
  */
 export function slowSyncEnvironment(
   root: string,
@@ -19,9 +19,9 @@ export function slowSyncEnvironment(
 }
 
 /**
- * For Go's programs, which ask the kernel themselves: `strace` holds them up. It stops them at syncs alone, and lets
- * the program keep its place as our child. Syncs of one program that overlap would wait for each other a little.
- * @returns what goes before the command
+ * For Go programs, which make system calls directly. `strace` delays only their syncs, and the program remains our
+ * direct child. Overlapping syncs of one process would delay each other slightly.
+ * @returns the prefix for the command
  */
 export function slowSyncTracer(delayMs: number): readonly string[] {
   if (delayMs === 0) return [];

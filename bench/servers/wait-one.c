@@ -1,6 +1,6 @@
 /*
- * Preloaded into redis-benchmark, it sends WAIT 1 behind each pipeline of SET or INCR, and hands over the replies once that is
- * answered: so a write counts when a replica has it. See redis.ts.
+ * Preloaded into redis-benchmark, this sends WAIT 1 after each pipeline of SET or INCR, and withholds the replies until
+ * WAIT returns. A write thus counts only when a replica has it. See redis.ts.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -15,7 +15,7 @@
 static const char wait_one[] = "*3\r\n$4\r\nWAIT\r\n$1\r\n1\r\n$1\r\n0\r\n";
 
 static struct {
-  /* Lines that are still to come, the one for WAIT included; 0: nothing is held back. */
+  /* Reply lines still expected, including WAIT's. 0 if nothing is withheld. */
   int open;
   size_t length;
   char replies[REPLIES_MAX];
@@ -35,10 +35,10 @@ ssize_t send(int file, const void *bytes, size_t length, int flags) {
   memcpy(all, bytes, length);
   memcpy(all + length, wait_one, sizeof wait_one - 1);
   const ssize_t sent = syscall(SYS_sendto, file, all, whole, flags, NULL, 0);
-  /* Each command begins with a star, and its keys and values have none. */
+  /* Each command starts with an asterisk, and keys and values contain none. */
   for (size_t i = 0; i < whole; i++) held[file].open += all[i] == '*';
   free(all);
-  /* It fits into an empty socket, always. */
+  /* It always fits into an empty socket buffer. */
   if (sent != (ssize_t)whole) abort();
   return (ssize_t)length;
 }
@@ -58,7 +58,7 @@ ssize_t recv(int file, void *bytes, size_t length, int flags) {
     errno = EAGAIN;
     return -1;
   }
-  /* All but the last line, which answers WAIT. */
+  /* All but the last line, which is the reply to WAIT. */
   for (end--; replies[end - 1] != '\n'; end--) continue;
   if (end > length) abort();
   memcpy(bytes, replies, end);

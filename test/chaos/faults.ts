@@ -2,18 +2,18 @@ import { setTimeout as delay } from "node:timers/promises";
 import type { Random } from "#runtime";
 import type { Cluster, Member } from "../support/launcher/cluster.ts";
 
-/** What can be done to a cluster, and undone. */
+/** A fault that can be injected into a cluster and then healed. */
 export interface Fault {
   readonly name: string;
-  /** How often it is drawn, against the others. */
+  /** The relative probability of being drawn. */
   readonly weight: number;
-  /** Whom it needs for itself: a fault never hits what another one has. */
+  /** Picks its targets. Two concurrent faults never share a target. */
   readonly takes: (random: Random, cluster: Cluster) => readonly Target[];
-  /** Breaks its targets, waits, and brings them back. */
+  /** Breaks the targets, waits, and restores them. */
   readonly run: (random: Random, targets: readonly Target[], cluster: Cluster) => Promise<void>;
 }
 
-/** More than a watch's token can name. */
+/** More shards than a watch token can list. */
 const shardsMax = 80;
 
 export type Target = Member | "nats";
@@ -36,7 +36,7 @@ async function killAndStart(random: Random, targets: readonly Target[]): Promise
   for (const member of membersOf(targets)) member.start();
 }
 
-/** What can be done to processes alone. */
+/** Faults that need only control over the processes. */
 export const processFaults: readonly Fault[] = [
   { name: "kill -9", weight: 5, takes: one, run: killAndStart },
   {
@@ -46,7 +46,7 @@ export const processFaults: readonly Fault[] = [
     run: killAndStart,
   },
   {
-    name: "kill -9 while it comes back",
+    name: "kill -9 during restart",
     weight: 2,
     takes: one,
     run: async (random, targets) => {
@@ -73,7 +73,7 @@ export const processFaults: readonly Fault[] = [
     takes: one,
     run: async (random, targets) => {
       for (const member of membersOf(targets)) member.process.signal("SIGSTOP");
-      // Around L, an election timeout, and what makes a node down.
+      // Pauses on the scale of the lease, of an election timeout, and of the time after which a node counts as down.
       await pause(random, 50, [500, 2000, 12_000][random.below(3)] ?? 500);
       for (const member of membersOf(targets)) member.process.signal("SIGCONT");
     },
@@ -117,13 +117,13 @@ export const processFaults: readonly Fault[] = [
       const shard = shards[random.below(shards.length || 1)];
       const member = cluster.members.find(({ running }) => running);
       if (shard === undefined || member === undefined || shards.length >= shardsMax) return;
-      // Refused where other work is on the shard, or nobody leads: another one will do.
+      // The split may be rejected because the shard is busy or has no leader. That is harmless.
       await member.client.call("POST", `/v1/admin/shards/${shard.id}/split`).catch(() => undefined);
     },
   },
 ];
 
-/** One by weight. */
+/** Draws a fault by weight. */
 export function drawFault(random: Random, faults: readonly Fault[]): Fault {
   const total = faults.reduce((sum, { weight }) => sum + weight, 0);
   let left = random.below(total);
@@ -131,5 +131,5 @@ export function drawFault(random: Random, faults: readonly Fault[]): Fault {
     left -= fault.weight;
     if (left < 0) return fault;
   }
-  throw new Error("weights add up");
+  throw new Error("no fault was drawn");
 }

@@ -1,7 +1,7 @@
 /**
- * `npm run chaos -- --minutes M --seed S`: a real cluster under load, broken over and over in ways drawn from
- * the seed; what clients were told is checked after each round. Real processes do not replay: the seed gives
- * the same faults, not the same run. `npm run chaos:power` and the like break what nodes stand on (`rigs/`).
+ * `npm run chaos -- --minutes M --seed S` injects random faults into a real cluster under load, and checks the
+ * clients' history after each round. Real processes are not deterministic: a seed gives the same faults, but not the
+ * same run. `npm run chaos:power` and its siblings inject faults into the infrastructure (`environments/`).
  * @module
  */
 import process from "node:process";
@@ -29,7 +29,7 @@ const rigs: Readonly<Record<string, MakeRig>> = {
 };
 
 const usage = `usage: npm run chaos[:network|:power|:disks|:clocks] -- [--minutes M] [--seed S] [--nodes N] [--shards N]
-  power only: --disks-lie, which must end with WRONG`;
+  power only: --disks-lie, which must end with a VIOLATION`;
 
 async function main(): Promise<number> {
   const { values, positionals } = parseArgs({
@@ -46,8 +46,8 @@ async function main(): Promise<number> {
   const nodes = Number(values.nodes);
   const shards = Number(values.shards);
   const makeRig = rigs[positionals[0] ?? "processes"];
-  if (makeRig === undefined) throw new Error(`no rig ${positionals[0]}`);
-  if (!(minutes > 0) || !(nodes >= 3) || !(shards >= 1)) throw new Error("numbers are expected");
+  if (makeRig === undefined) throw new Error(`unknown environment ${positionals[0]}`);
+  if (!(minutes > 0) || !(nodes >= 3) || !(shards >= 1)) throw new Error("expected --minutes > 0, --nodes >= 3 and --shards >= 1");
   const scope = new Scope();
   let failed = true;
   const stop = (): void => void scope.end("chaos").finally(() => process.exit(130));
@@ -67,7 +67,7 @@ async function main(): Promise<number> {
   return failed ? 1 : 0;
 }
 
-/** Two that hear of everything, from the beginning to the end. */
+/** Two watchers of all keys, for the whole run. */
 function watchersOfAll(clients: readonly HttpClient[], random: Random): readonly Watcher[] {
   const options = { servers: () => clients, prefix: "" };
   return [
@@ -76,7 +76,7 @@ function watchersOfAll(clients: readonly HttpClient[], random: Random): readonly
   ];
 }
 
-/** @returns whether all went well */
+/** @returns whether no violation was found */
 async function rounds(
   scope: Scope,
   {
@@ -98,7 +98,7 @@ async function rounds(
   const watchers = watchersOfAll([...cluster.clients, router.client], random.fork("cuts"));
   scope.defer(() => Promise.all(watchers.map((watcher) => watcher.stop())).then(() => {}));
   for (const watcher of watchers) watcher.start();
-  await until("watchers watch", () => watchers.every((watcher) => watcher.isOpen));
+  await until("the watchers are open", () => watchers.every((watcher) => watcher.isOpen));
   const endMs = performance.now() + minutes * 60_000;
   let broken = 0;
   let acknowledged = 0;
@@ -117,7 +117,7 @@ async function rounds(
       `round ${number}: ${result.calls} calls, ${result.acknowledged} writes acknowledged; ${result.faults.join(", ")}`,
     );
     if (result.wrong.length === 0) continue;
-    for (const line of result.wrong) say(`WRONG: ${line}`);
+    for (const line of result.wrong) say(`VIOLATION: ${line}`);
     return false;
   }
   for (const { name, changes, connections } of watchers)

@@ -12,7 +12,7 @@ export interface RoundResult {
   readonly faults: readonly string[];
   readonly calls: number;
   readonly acknowledged: number;
-  /** Everything that must not be; empty when all is well. */
+  /** Empty if the round passed. */
   readonly wrong: readonly string[];
 }
 
@@ -22,11 +22,11 @@ export interface RoundOptions {
   readonly router: Member;
   readonly faults: readonly Fault[];
   readonly random: Random;
-  /** They watch all keys, from before the first round on. */
+  /** Watchers of all keys that were started before the first round. */
   readonly watchers: readonly Watcher[];
 }
 
-/** Load on keys of its own, faults, an end to all faults, and a look at what clients were told. */
+/** Runs a workload on fresh keys, injects faults, waits for recovery and checks the history. */
 export async function runRound({
   number,
   cluster,
@@ -59,7 +59,7 @@ export async function runRound({
     await until("the load runs", () => load.succeeded() > 100);
     late.start();
     const taken = new Set<Target>();
-    // Two after each other and at the same time as two others: faults meet each other, too.
+    // Two sequences of faults run concurrently, so that faults also overlap.
     const chains = ["first", "second"].map((label) =>
       faultChain(random.fork(label), { cluster, faults, taken, injected }),
     );
@@ -67,7 +67,7 @@ export async function runRound({
     await cluster.untilWhole();
     await router.untilReady();
     const healedMs = performance.now();
-    await until("all is well again", () => load.succeeded(healedMs) > 200);
+    await until("the workload has recovered", () => load.succeeded(healedMs) > 200);
   } catch (error) {
     wrong.push(error instanceof Error ? error.message : String(error));
   } finally {
@@ -120,7 +120,7 @@ async function faultChain(
   }
 }
 
-/** Different errors in the servers' own logs, with how often each stands there. */
+/** Counts the occurrences of each distinct error in the servers' logs. */
 export function loggedErrors(members: readonly Member[]): ReadonlyMap<string, number> {
   const counts = new Map<string, number>();
   for (const { logPath } of members) {

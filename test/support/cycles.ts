@@ -1,10 +1,10 @@
 /**
- * Circles of a graph: groups of nodes that all reach each other (Tarjan's strongly connected components), those
- * of a single node only where it points at itself.
+ * Finds the cycles of a graph as Tarjan's strongly connected components. A single node counts only if it has an edge
+ * to itself.
  * @module
  */
 export function circlesOf(graph: ReadonlyMap<string, readonly string[]>): string[][] {
-  /** Nodes by the order in which they were met. */
+  /** The order in which each node was first visited. */
   const met = new Map<string, number>();
   const path: string[] = [];
   const circles: string[][] = [];

@@ -1,4 +1,4 @@
-/** A measured figure, for people: nothing is asserted about absolute times. */
+/** Prints a measurement for the reader. Tests never assert absolute times. */
 export function tell(line: string): void {
   process.stdout.write(`    ${line}\n`);
 }

@@ -2,18 +2,18 @@ import { open } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 
-/** What the machine itself did while a test measured: figures of a loaded one say little of us. */
+/** The machine's own latencies during a test. Measurements on an overloaded machine say little about Kvorum. */
 export interface MachineWatch {
   /** The slowest small synced write to the same disk so far, ms. */
   readonly slowestSyncMs: number;
-  /** The longest this process was kept waiting beyond a timer, ms. */
+  /** The longest delay of a timer in this process, ms. */
   readonly slowestWakeMs: number;
   stop(): Promise<void>;
 }
 
 const everyMs = 100;
 
-/** Writes and syncs a byte in `folder` now and then. */
+/** Periodically writes and syncs one byte in `folder`. */
 export async function watchMachine(folder: string): Promise<MachineWatch> {
   const file = await open(join(folder, "machine-watch"), "w");
   const worst = { slowestSyncMs: 0, slowestWakeMs: 0 };

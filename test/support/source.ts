@@ -1,7 +1,7 @@
 /**
- * Just enough reading of TypeScript for checks on the sources: what a file imports, and its code without
- * comments and texts. Biome's cycle check does not see through `#room`, and a linter that reads none of our
- * files passes; a plain reader can be counted on, and counted.
+ * A minimal TypeScript scanner for checks on the sources. It finds a file's imports, and its code without comments and
+ * literals. Biome's cycle check does not follow `#module` imports, and a linter that matches no file passes silently.
+ * With this scanner a test can assert how many files it has read.
  * @module
  */
 
@@ -16,7 +16,7 @@ export function importsOf(source: string): string[] {
   return patterns.flatMap((pattern) => [...code.matchAll(pattern)].map((match) => match[1] ?? ""));
 }
 
-/** The code alone: comments, texts and regular expressions are blanks, template expressions stay. */
+/** Blanks comments, strings and regular expressions. The expressions inside templates remain. */
 export function withoutTexts(source: string): string {
   return scan(source, "drop texts");
 }
@@ -55,7 +55,7 @@ function scan(source: string, mode: "keep names" | "drop texts"): string {
   return out;
 }
 
-/** Whether the text that comes next is the name of a module: others may hold whole programs. */
+/** Whether the next string is a module specifier. Other strings may contain whole programs, with imports. */
 function namesModule(before: string): boolean {
   return /\b(?:from|import|import\s*\()\s*$/.test(before.slice(-40));
 }
@@ -71,7 +71,7 @@ function endOfQuoted(source: string, start: number, quote: string): number {
   return at + 1;
 }
 
-/** Behind the closing back-quote, or behind the `${` that comes first. */
+/** The position after the closing backtick, or after the next `${` if that comes first. */
 function endOfTemplatePart(source: string, start: number): number {
   let at = start;
   while (at < source.length && source[at] !== "`") {
@@ -81,7 +81,7 @@ function endOfTemplatePart(source: string, start: number): number {
   return at + 1;
 }
 
-/** A slash divides behind a value and opens a regular expression elsewhere. */
+/** A slash is a division after a value, and starts a regular expression elsewhere. */
 function startsRegExp(before: string): boolean {
   const trimmed = before.trimEnd();
   return /(?:^|[(,=:[!&|?{};+\-*%<>~^])$/.test(trimmed) || /\b(?:return|typeof|case|in|of)$/.test(trimmed);

@@ -1,14 +1,14 @@
 import { setTimeout as delay } from "node:timers/promises";
 
 export interface UntilOptions {
-  /** Generous: it only ends what would never end. */
+  /** A generous limit, which only ends a wait that would never finish. */
   readonly limitMs?: number;
   readonly everyMs?: number;
 }
 
 /**
- * Asks until the answer is neither undefined nor false; what `ask` throws counts as "not yet".
- * @param what - the condition in words, for the failure
+ * Polls until the result is neither undefined nor false. An exception counts as "not yet".
+ * @param what - describes the condition in the error message
  */
 export async function until<T>(
   what: string,

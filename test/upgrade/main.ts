@@ -1,6 +1,6 @@
 /**
- * `npm run upgrade -- --from FOLDER`: a cluster of an older build becomes one of this build, node by node, as
- * docs/operations.md says it, under load. What clients were told is checked at the end.
+ * `npm run upgrade -- --from FOLDER` performs the documented rolling upgrade from an older build to this one, under
+ * load, and checks the clients' history at the end.
  * @module
  */
 import { existsSync } from "node:fs";
@@ -26,9 +26,9 @@ const sideBySideMs = 3_000;
 async function main(): Promise<number> {
   const { values } = parseArgs({ options: { from: { type: "string" } } });
   const older = join(resolve(values.from ?? ""), "dist/node/main.js");
-  if (values.from === undefined || !existsSync(older)) throw new Error(`${older} is not there`);
+  if (values.from === undefined || !existsSync(older)) throw new Error(`${older} does not exist`);
   const scope = new Scope();
-  let wrong: readonly string[] = ["it did not come to an end"];
+  let wrong: readonly string[] = ["the upgrade did not finish"];
   try {
     const folder = scope.folder();
     const cluster = await Cluster.whole({ folder, main: older, defer: (end) => scope.defer(end) });
@@ -36,14 +36,14 @@ async function main(): Promise<number> {
   } finally {
     await scope.end(wrong.length > 0 ? "upgrade" : undefined);
   }
-  for (const line of wrong) say(`WRONG: ${line}`);
+  for (const line of wrong) say(`VIOLATION: ${line}`);
   return wrong.length > 0 ? 1 : 0;
 }
 
-/** @returns everything that must not be; empty when all is well */
+/** @returns the violations; empty if the upgrade passed */
 async function upgrade(cluster: Cluster): Promise<readonly string[]> {
   const recorder = new Recorder();
-  // As a load balancer does it: nobody is sent to a node that is being replaced.
+  // Like a load balancer, send no requests to a node that is being replaced.
   const away = new Set<Member>();
   const servers = (): readonly HttpClient[] =>
     cluster.members.filter((member) => !away.has(member)).map(({ client }) => client);
@@ -75,7 +75,7 @@ async function upgrade(cluster: Cluster): Promise<readonly string[]> {
   return wrong;
 }
 
-/** The steps of the guide, with its commands. */
+/** Runs the commands of the upgrade guide. */
 async function replace(cluster: Cluster, member: Member): Promise<void> {
   const { name } = member;
   const command = async (...args: readonly string[]): Promise<string> => {
@@ -102,7 +102,7 @@ async function versionOf(cluster: Cluster): Promise<number> {
     const { version } = await client.json<{ version?: number }>("/v1/admin/cluster");
     if (version !== undefined) return version;
   }
-  throw new Error("nobody knows the cluster's version");
+  throw new Error("no node reports the cluster's version");
 }
 
 function say(line: string): void {

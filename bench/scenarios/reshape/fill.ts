@@ -1,4 +1,4 @@
-/** Data to move. @module */
+/** Writes the data that the reshape scenarios move. @module */
 import { Agent, request } from "node:http";
 import type { Random } from "#runtime";
 import type { HostPort } from "../../load/requests.ts";
@@ -11,12 +11,12 @@ export interface FillOptions {
 }
 
 const writers = 32;
-/** A full disk queue makes writes late, not wrong. */
+/** Writes may time out while the disk queue is full. */
 const triesMax = 10;
-/** Different values; more of them would only cost memory here. */
+/** Distinct values. More would only cost memory. */
 const valueCount = 64;
 
-/** Writes random values under keys of their own. @returns what each shard got, bytes of values */
+/** Writes random values under distinct keys. @returns the value bytes written to each shard */
 export async function fill(options: FillOptions): Promise<ReadonlyMap<number, number>> {
   const { hosts, bytes, valueBytes, random } = options;
   const values = Array.from({ length: valueCount }, () => Buffer.from(random.hex(valueBytes), "hex"));
@@ -38,7 +38,7 @@ export async function fill(options: FillOptions): Promise<ReadonlyMap<number, nu
   return perShard;
 }
 
-/** The same value under the same key: it may be sent again. */
+/** Retries are safe, because they write the same value under the same key. */
 async function putForSure(agent: Agent, host: HostPort, key: string, value: Buffer): Promise<number> {
   for (let attempt = 1; ; attempt++) {
     try {
@@ -49,7 +49,7 @@ async function putForSure(agent: Agent, host: HostPort, key: string, value: Buff
   }
 }
 
-/** @returns the shard that took it */
+/** @returns the id of the key's shard */
 function put(agent: Agent, { host, port }: HostPort, key: string, value: Buffer): Promise<number> {
   return new Promise((resolve, reject) => {
     const headers = { "Content-Length": value.length };

@@ -1,4 +1,4 @@
-/** From three nodes to five and back, with data. @module */
+/** Scales a cluster that holds data from three nodes to five and back. @module */
 import { type Audit, type Cluster, Load } from "#test/support";
 import { Admin, type ShardRow } from "../../servers/admin.ts";
 import { Operator } from "./operator.ts";
@@ -6,7 +6,7 @@ import { Traffic } from "./traffic.ts";
 
 export interface GrowthOptions {
   readonly shards: number;
-  /** What each shard holds, as the writer counted. */
+  /** Bytes per shard, as counted by the writer. */
   readonly bytesOf: ReadonlyMap<number, number>;
   readonly limitBytesPerS: number;
   readonly say: (line: string) => void;
@@ -17,15 +17,15 @@ export interface Step {
   readonly from: number;
   readonly to: number;
   readonly seconds: number;
-  /** What the plan said before. */
+  /** The dry run's estimate. */
   readonly plannedSeconds: number;
   readonly moves: number;
   readonly movedBytes: number;
-  /** What must move at least for a perfect balance. */
+  /** The minimum that must move for a perfect balance. */
   readonly leastBytes: number;
-  /** The most that a node sent in a second. */
+  /** The highest snapshot rate of any node over one second. */
   readonly peakBytesPerS: number;
-  /** (most − least) / mean over the nodes that stay. */
+  /** (max − min) / mean over the remaining nodes. */
   readonly bytesSpread: number;
   readonly replicasSpread: number;
   readonly leadersSpread: number;
@@ -35,11 +35,11 @@ export interface GrowthResult extends Audit {
   readonly steps: readonly Step[];
 }
 
-/** Little: what is measured is the moving. */
+/** A light load, because the moves are what is measured. */
 const clients = 8;
 const pauseMs = 50;
 
-/** Begins with three nodes that hold the data, ends with three. */
+/** Starts from three nodes that hold the data. */
 export async function measureGrowth(nodes: Cluster, options: GrowthOptions): Promise<GrowthResult> {
   const { say, limitBytesPerS, shards } = options;
   const operator = new Operator(new Admin(nodes));
@@ -96,7 +96,7 @@ async function shrink(
   const plans = await Promise.all(leaving.map((name) => operator.dryRun(`nodes/${name}/decommission`)));
   const plannedMs = Math.max(...plans.map(({ eta_ms }) => eta_ms));
   return await step(nodes, operator, names, plannedMs, options, async () => {
-    // Both at once: neither must be where the other's replicas go.
+    // Both are decommissioned at once, so that neither receives the other's replicas.
     const ids = [];
     for (const name of leaving) ids.push(await operator.begin(`nodes/${name}/decommission`));
     await operator.configure({ rebalance_enabled: true });
@@ -104,7 +104,7 @@ async function shrink(
   });
 }
 
-/** @param names - the nodes that hold everything in the end */
+/** @param names - the nodes that hold all replicas afterwards */
 async function step(
   nodes: Cluster,
   operator: Operator,
@@ -143,7 +143,7 @@ function holders(shards: readonly ShardRow[]): ReadonlySet<string> {
   return new Set(shards.flatMap(({ replicas }) => replicas.map(({ node }) => node)));
 }
 
-/** By node: bytes of its replicas, or their number. */
+/** Bytes per node, or replicas per node if `bytesOf` is undefined. */
 function held(
   shards: readonly ShardRow[],
   bytesOf: ReadonlyMap<number, number> | undefined,
@@ -168,14 +168,14 @@ function countMoves(before: readonly ShardRow[], after: readonly ShardRow[]): nu
   return has.filter((place) => !had.has(place)).length;
 }
 
-/** What nodes lack of an equal share: so much must reach them, however it is done. */
+/** The bytes that nodes lack for an equal share. Any plan must move at least this much. */
 export function leastToMove(held: ReadonlyMap<string, number>, names: readonly string[]): number {
   const total = [...held.values()].reduce((sum, bytes) => sum + bytes, 0);
   const share = total / names.length;
   return names.reduce((sum, name) => sum + Math.max(0, share - (held.get(name) ?? 0)), 0);
 }
 
-/** (most − least) / mean */
+/** (max − min) / mean */
 export function spreadOver(names: readonly string[], values: ReadonlyMap<string, number>): number {
   const all = names.map((name) => values.get(name) ?? 0);
   const mean = all.reduce((sum, value) => sum + value, 0) / all.length;
@@ -186,5 +186,5 @@ function describe(step: Step | undefined): string {
   if (step === undefined) return "";
   const mib = (bytes: number): string => `${Math.round(bytes / 2 ** 20)} MiB`;
   const percent = (share: number): string => `${(share * 100).toFixed(1)} %`;
-  return `${step.from} to ${step.to} nodes: ${step.seconds.toFixed(1)} s (planned ${step.plannedSeconds.toFixed(1)} s), ${step.moves} moves, ${mib(step.movedBytes)} moved, at least ${mib(step.leastBytes)}; peak ${mib(step.peakBytesPerS)}/s; bytes within ${percent(step.bytesSpread)}, replicas ${percent(step.replicasSpread)}, leaders ${percent(step.leadersSpread)}`;
+  return `${step.from} to ${step.to} nodes: ${step.seconds.toFixed(1)} s (planned ${step.plannedSeconds.toFixed(1)} s), ${step.moves} moves, ${mib(step.movedBytes)} moved, minimum ${mib(step.leastBytes)}; peak ${mib(step.peakBytesPerS)}/s; spread of bytes ${percent(step.bytesSpread)}, replicas ${percent(step.replicasSpread)}, leaders ${percent(step.leadersSpread)}`;
 }

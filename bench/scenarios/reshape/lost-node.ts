@@ -1,4 +1,4 @@
-/** A node that dies and never comes back. @module */
+/** Repair after the permanent loss of a node. @module */
 import { setTimeout as delay } from "node:timers/promises";
 import { type Audit, type Cluster, Load } from "#test/support";
 import { Admin, leadsMost } from "../../servers/admin.ts";
@@ -7,11 +7,11 @@ import { loadClients, loadRestMs } from "./work.ts";
 
 export interface LostNodeResult extends Audit {
   readonly downAfterMs: number;
-  /** Replicas that it had. */
+  /** The number of replicas on the lost node. */
   readonly replicas: number;
-  /** What it had, by the leaders' estimates. */
+  /** Their size, by the leaders' estimates. */
   readonly bytes: number;
-  /** What a dry run of its decommissioning said before. */
+  /** The estimate of a decommission dry run before the kill. */
   readonly plannedMs: number;
   /** From the kill until every shard had three voters on live nodes again. */
   readonly wholeMs: number;
@@ -19,7 +19,7 @@ export interface LostNodeResult extends Audit {
 
 const downAfterMs = 3000;
 
-/** Kills the node that leads most shards. */
+/** Kills the node that leads the most shards. */
 export async function measureLostNode(nodes: Cluster, say: (line: string) => void): Promise<LostNodeResult> {
   const operator = new Operator(new Admin(nodes));
   await operator.configure({ down_after_ms: downAfterMs, rebalance_enabled: true });

@@ -1,4 +1,4 @@
-/** All that is measured of a cluster that changes its shape. @module */
+/** Runs the scenarios in which shards split and move. @module */
 import { join } from "node:path";
 import { seededRandom } from "#runtime";
 import { Cluster, inheritedEnvironment, type Scope } from "#test/support";
@@ -14,10 +14,10 @@ export interface ReshapeOptions {
   readonly parts: readonly ReshapePart[];
   readonly directory: string;
   readonly seed: number;
-  /** Of the part that grows and shrinks; the others have a sixteenth of it. */
+  /** Data size of the `growth` scenario. `work` uses a sixteenth of it. */
   readonly bytes: number;
   readonly valueBytes: number;
-  /** Of the part that grows and shrinks. */
+  /** Shard count of the `growth` scenario. */
   readonly shards: number;
   readonly limitBytesPerS: number;
   readonly quietMs: number;
@@ -25,11 +25,11 @@ export interface ReshapeOptions {
   readonly scope: Scope;
 }
 
-/** `work`: on four nodes, one of which dies in the end. `growth`: from three nodes to five and back. */
+/** `work`: admin operations on four nodes, then the loss of one. `growth`: from three nodes to five and back. */
 export type ReshapePart = "work" | "growth";
 
 export interface ReshapeResult {
-  /** The longest that the benchmark itself was kept waiting for the CPU. */
+  /** The benchmark's own longest event loop stall. */
   readonly pauseMs: number;
   readonly work?: { readonly bytes: number; readonly users: WorkResult; readonly lostNode: LostNodeResult };
   readonly growth?: GrowthResult & { readonly bytes: number };

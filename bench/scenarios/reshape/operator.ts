@@ -1,4 +1,4 @@
-/** Work on the cluster, each to its end, as an operator would have it done. @module */
+/** Runs admin operations and waits for them to finish. @module */
 import { setTimeout as delay } from "node:timers/promises";
 import type { ApiType } from "#proto";
 import type { Admin, AdminResponse, NodeRow, ShardRow } from "../../servers/admin.ts";
@@ -7,7 +7,7 @@ export type Plan = ApiType<"Plan">;
 
 const askEveryMs = 50;
 const limitMs = 1_800_000;
-/** Background work begins within a moment where there is a reason. */
+/** Placement starts any background operation that is due within this time. */
 const calmMs = 2_000;
 
 export class Operator {
@@ -29,16 +29,16 @@ export class Operator {
     demandSuccess("config", await this.#admin.send("PATCH", "/v1/admin/config", settings));
   }
 
-  /** A plan that is only shown. @param path - under /v1/admin/ */
+  /** @param path - under /v1/admin/ */
   async dryRun(path: string): Promise<Plan> {
     const told = await this.#admin.send("POST", `/v1/admin/${path}?dry_run=true`);
     return JSON.parse(demandSuccess(path, told)) as Plan;
   }
 
   /**
-   * Begins work, asked for again while other work is in its way.
+   * Starts an operation. Retries while it conflicts with another one.
    * @param path - under /v1/admin/
-   * @returns the operation's id; undefined when there was nothing to do
+   * @returns the operation's id, or undefined if there was nothing to do
    */
   async begin(path: string, body?: unknown): Promise<string | undefined> {
     for (;;) {
@@ -50,10 +50,10 @@ export class Operator {
     }
   }
 
-  /** @throws Error when it does not end as done */
+  /** Waits for the operation. @throws Error unless it ends in the state `done` */
   async end(id: string | undefined): Promise<void> {
     if (id === undefined) return;
-    await this.until(`operation ${id} is over`, async () => {
+    await this.until(`operation ${id} has finished`, async () => {
       const row: ApiType<"Operation"> = await this.#admin.get(`/v1/admin/operations/${id}`);
       if (row.state === "running") return false;
       if (row.state !== "done") throw new Error(`operation ${id}: ${JSON.stringify(row)}`);
@@ -73,10 +73,10 @@ export class Operator {
     }
   }
 
-  /** Until nothing has been under way for a while. @returns that while, ms */
+  /** Waits until no operation has run for a while. @returns the length of that idle time, ms */
   async untilCalm(): Promise<number> {
     let sinceMs = performance.now();
-    await this.until("nothing is under way", async () => {
+    await this.until("no operation is running", async () => {
       const path = "/v1/admin/operations?state=running";
       const running = await this.#admin.get<{ readonly items: readonly unknown[] }>(path);
       if (running.items.length > 0) sinceMs = performance.now();
@@ -85,9 +85,9 @@ export class Operator {
     return performance.now() - sinceMs;
   }
 
-  /** Every shard has its leader and three voters on nodes that are up, and nothing is under way. */
+  /** Waits until every shard is healthy, has a leader and three voters, and has no running operation. */
   async untilWhole(shards: number): Promise<void> {
-    await this.until("all shards are whole", async () => {
+    await this.until("all shards are healthy", async () => {
       const rows = await this.shards();
       const whole = rows.filter(
         ({ health, leader, replicas, operation }) =>

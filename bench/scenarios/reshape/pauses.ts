@@ -1,4 +1,4 @@
-/** How long this process stood still: then nothing that it measured is of the servers. @module */
+/** Measures this process's event loop stalls. Latencies measured during a stall say nothing about the servers. @module */
 
 const everyMs = 50;
 
@@ -12,7 +12,7 @@ export class Pauses {
     this.#timer.unref();
   }
 
-  /** Beyond what it should have slept, ms. */
+  /** The longest timer delay. */
   get longestMs(): number {
     return this.#longestMs;
   }

@@ -1,7 +1,6 @@
-/** Latencies of requests, by what was going on. @module */
+/** Request latencies, grouped by phase of the run. @module */
 import { Histogram } from "../../report/histogram.ts";
 
-/** What requests met while something went on. */
 export interface Phase {
   readonly seconds: number;
   readonly reads: Histogram;
@@ -9,7 +8,7 @@ export interface Phase {
   readonly failed: number;
 }
 
-/** Gathers requests; `cut` ends a phase and begins the next. */
+/** Collects latencies. `cut` ends a phase and starts the next. */
 export class Phases {
   #startedMs: number = performance.now();
   #reads: Histogram = new Histogram();

@@ -1,4 +1,4 @@
-/** What came out, as the Markdown of docs/benchmarks.md. @module */
+/** Formats the reshape results as the Markdown of docs/benchmarks.md. @module */
 
 import type { Audit } from "#test/support";
 import { Histogram } from "../../report/histogram.ts";
@@ -25,8 +25,8 @@ export function reshapeReport(run: ReshapeRun): string {
   const { environment, version, result, valueBytes } = run;
   const about = [
     ...describeEnvironment(environment),
-    `- kvorum ${version}, all nodes and a nats-server on this one machine; values of ${formatNumber(valueBytes / 1024)} KiB`,
-    `- the load generator itself waited for the CPU for at most ${formatNumber(result.pauseMs)} ms`,
+    `- kvorum ${version}, all nodes and a nats-server on one machine; values of ${formatNumber(valueBytes / 1024)} KiB`,
+    `- longest stall of the load generator: ${formatNumber(result.pauseMs)} ms`,
   ];
   const work = result.work === undefined ? [] : workReport(result.work, run);
   const growth = result.growth === undefined ? [] : growthReport(result.growth, run);
@@ -39,17 +39,17 @@ function workReport(
 ): readonly string[] {
   const repairMs = lostNode.wholeMs - lostNode.downAfterMs;
   return [
-    "### Work on four nodes, seen by users",
-    `${mebibytes(bytes)} in three replicas, ${loadClients} clients that write and read small values through all nodes, resting ${loadRestMs} ms after each request. Each work beside the ${formatNumber(quietSeconds)} s right before it.`,
+    "### Request latency during admin operations, four nodes",
+    `${mebibytes(bytes)} in three replicas, ${loadClients} clients that write and read small values through all nodes, pausing ${loadRestMs} ms after each request. Each operation is compared with the ${formatNumber(quietSeconds)} s right before it.`,
     workTable(users.rows),
     summary(users),
-    "### One of four nodes killed for good",
+    "### Permanent loss of one of four nodes",
     listOf([
       ["`down_after_ms`", formatNumber(lostNode.downAfterMs)],
-      ["replicas it had", `${formatNumber(lostNode.replicas)}, ${mebibytes(lostNode.bytes)}`],
-      ["planned by a dry run before, s", formatNumber(lostNode.plannedMs / 1000, 1)],
+      ["replicas lost", `${formatNumber(lostNode.replicas)}, ${mebibytes(lostNode.bytes)}`],
+      ["dry run estimate, s", formatNumber(lostNode.plannedMs / 1000, 1)],
       ["from the kill until each shard had three live voters, s", formatNumber(lostNode.wholeMs / 1000, 1)],
-      ["of these after `down_after_ms`, s", formatNumber(repairMs / 1000, 1)],
+      ["of which after `down_after_ms`, s", formatNumber(repairMs / 1000, 1)],
     ]),
     summary(lostNode),
   ];
@@ -63,16 +63,16 @@ function growthReport(
     "### From three nodes to five and back to three",
     `${mebibytes(growth.bytes)} in ${shards} shards of three replicas, \`move_bytes_per_s\` ${mebibytes(limitBytesPerS)}.`,
     growthTable(growth.steps),
-    `*At least*: what the nodes lack of an equal share. *Within*: how far the fullest and the emptiest are apart, as a share of the mean. ${summary(growth)}`,
+    `*Minimum*: the bytes that nodes lack for an equal share. *Spread*: (max − min) / mean over the nodes. ${summary(growth)}`,
   ];
 }
 
 function summary({ acknowledged, lost, staleReads, failed }: Audit): string {
-  return `${formatNumber(acknowledged)} writes acknowledged meanwhile, ${lost} lost, ${staleReads} linearizable reads behind, ${failed} requests failed.`;
+  return `${formatNumber(acknowledged)} writes acknowledged, ${lost} lost, ${staleReads} stale linearizable reads, ${failed} requests failed.`;
 }
 
 const workColumns: readonly Column[] = [
-  { title: "work", align: "left" },
+  { title: "operation", align: "left" },
   { title: "s" },
   { title: "requests" },
   { title: "failed" },
@@ -86,7 +86,7 @@ const workColumns: readonly Column[] = [
 
 export function workTable(rows: readonly WorkRow[]): string {
   const all: WorkRow = {
-    name: "all together",
+    name: "all",
     before: together(rows.map(({ before }) => before)),
     during: together(rows.map(({ during }) => during)),
   };
@@ -128,16 +128,16 @@ function together(phases: readonly Phase[]): Phase {
 export function growthTable(steps: readonly Step[]): string {
   const percent = (share: number): string => `${formatNumber(share * 100, 1)} %`;
   const lines: readonly (readonly [string, (step: Step) => string])[] = [
-    ["planned, s", ({ plannedSeconds }) => formatNumber(plannedSeconds, 1)],
-    ["took, s", ({ seconds }) => formatNumber(seconds, 1)],
+    ["estimated, s", ({ plannedSeconds }) => formatNumber(plannedSeconds, 1)],
+    ["actual, s", ({ seconds }) => formatNumber(seconds, 1)],
     ["replicas moved", ({ moves }) => formatNumber(moves)],
     ["moved", ({ movedBytes }) => mebibytes(movedBytes)],
-    ["at least", ({ leastBytes }) => mebibytes(leastBytes)],
-    ["moved ÷ at least", ({ movedBytes, leastBytes }) => formatNumber(movedBytes / leastBytes, 2)],
-    ["most that a node sent in a second", ({ peakBytesPerS }) => mebibytes(peakBytesPerS)],
-    ["bytes within", ({ bytesSpread }) => percent(bytesSpread)],
-    ["replicas within", ({ replicasSpread }) => percent(replicasSpread)],
-    ["leaders within", ({ leadersSpread }) => percent(leadersSpread)],
+    ["minimum", ({ leastBytes }) => mebibytes(leastBytes)],
+    ["moved ÷ minimum", ({ movedBytes, leastBytes }) => formatNumber(movedBytes / leastBytes, 2)],
+    ["peak sent by one node in 1 s", ({ peakBytesPerS }) => mebibytes(peakBytesPerS)],
+    ["spread of bytes", ({ bytesSpread }) => percent(bytesSpread)],
+    ["spread of replicas", ({ replicasSpread }) => percent(replicasSpread)],
+    ["spread of leaders", ({ leadersSpread }) => percent(leadersSpread)],
   ];
   return markdownTable(
     [{ title: "nodes", align: "left" }, ...steps.map(({ from, to }) => ({ title: `${from} → ${to}` }))],

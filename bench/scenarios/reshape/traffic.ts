@@ -1,19 +1,19 @@
-/** What nodes send each other as snapshots, from their metrics. @module */
+/** Snapshot traffic between nodes, read from their metrics. @module */
 import { setTimeout as delay } from "node:timers/promises";
 import type { HostPort } from "../../load/requests.ts";
 import { urlOf } from "../../servers/served.ts";
 
-/** Bytes sent until a moment. */
+/** Total bytes sent up to a point in time. */
 export interface Reading {
   readonly ms: number;
   readonly bytes: number;
 }
 
 const everyMs = 100;
-/** Over at least this long a rate is looked at. */
+/** The minimum window over which a rate is computed. */
 export const windowMs = 1000;
 
-/** Reads the counters of all nodes again and again. */
+/** Polls the counters of all nodes. */
 export class Traffic {
   readonly #hosts: () => readonly HostPort[];
   readonly #readings: Map<string, Reading[]> = new Map();
@@ -35,14 +35,14 @@ export class Traffic {
     await this.#look();
   }
 
-  /** Of all nodes together, since `start`. */
+  /** The sum over all nodes since `start`. */
   get sentBytes(): number {
     return [...this.#readings.values()].reduce((sum, readings) => {
       return sum + (readings.at(-1)?.bytes ?? 0) - (readings[0]?.bytes ?? 0);
     }, 0);
   }
 
-  /** The most that any node sent in a second. */
+  /** The highest rate of any node over one second. */
   get peakBytesPerS(): number {
     return Math.max(0, ...[...this.#readings.values()].map(peakOf));
   }
@@ -68,7 +68,7 @@ export class Traffic {
   }
 }
 
-/** undefined: it could not be asked now; the counter goes on. */
+/** Returns undefined if the node is unreachable. The counter is cumulative, so a missed reading loses nothing. */
 async function pageOf(url: string): Promise<string | undefined> {
   try {
     const answer = await fetch(`${url}/metrics`);
@@ -78,19 +78,19 @@ async function pageOf(url: string): Promise<string | undefined> {
   }
 }
 
-/** @throws Error when the page has no such counter */
+/** @throws Error if the page lacks the counter */
 export function sentIn(page: string): number {
   const value = /^kvorum_raft_snapshot_bytes_sent_total (\S+)$/m.exec(page)?.[1];
   if (value === undefined) throw new Error("the metrics have no kvorum_raft_snapshot_bytes_sent_total");
   return Number(value);
 }
 
-/** The highest rate between two readings that are a window or a little more apart, bytes per second. */
+/** The highest rate between two readings that are at least one window apart, in bytes per second. */
 export function peakOf(readings: readonly Reading[]): number {
   let peak = 0;
   let from = 0;
   for (const { ms, bytes } of readings) {
-    // The latest one that is a whole window ago.
+    // Find the latest reading that is at least one window old.
     while ((readings[from + 1]?.ms ?? Number.POSITIVE_INFINITY) <= ms - windowMs) from++;
     const begin = readings[from];
     if (begin === undefined || ms - begin.ms < windowMs) continue;

@@ -1,4 +1,4 @@
-/** What each kind of work on a cluster costs its users. @module */
+/** How each kind of admin operation affects request latency. @module */
 import { setTimeout as delay } from "node:timers/promises";
 import { type Audit, type Cluster, isFine, Load, Recorder } from "#test/support";
 import { Admin } from "../../servers/admin.ts";
@@ -7,7 +7,7 @@ import { type Phase, Phases } from "./phases.ts";
 
 export interface WorkOptions {
   readonly shards: number;
-  /** Each work is measured against this long without any, right before it. */
+  /** The length of the baseline that is measured right before each operation. */
   readonly quietMs: number;
   readonly say: (line: string) => void;
 }
@@ -24,10 +24,10 @@ export interface WorkResult extends Audit {
 
 export const loadClients = 32;
 export const loadRestMs = 20;
-/** What a work leaves behind must not count as quiet. */
+/** Keeps the aftermath of an operation out of the next baseline. */
 const settleMs = 1500;
 
-/** On four nodes; ends with all of them as they were. */
+/** Needs four nodes, and leaves all of them in service. */
 export async function measureWork(cluster: Cluster, options: WorkOptions): Promise<WorkResult> {
   const { say, quietMs } = options;
   const operator = new Operator(new Admin(cluster));
@@ -44,7 +44,7 @@ export async function measureWork(cluster: Cluster, options: WorkOptions): Promi
     pauseMs: loadRestMs,
     prefix: "work",
   });
-  // Nothing moves but what is measured.
+  // Only the measured operations may move replicas.
   await operator.configure({ rebalance_enabled: false });
   load.start();
   const rows: WorkRow[] = [];
@@ -86,7 +86,7 @@ function works(operator: Operator): readonly Work[] {
   ];
 }
 
-/** One after the other, so that each is seen; of the shards there are now, in turn. */
+/** Splits the first `count` shards, one at a time. */
 async function splitAll(operator: Operator, count: number): Promise<void> {
   const shards = await operator.shards();
   for (const { id } of shards.slice(0, count)) await operator.work(`shards/${id}/split`);
@@ -99,7 +99,7 @@ async function transferAll(operator: Operator, count: number): Promise<void> {
   }
 }
 
-/** The leader's own replica each time: that is the most there is to do. */
+/** Always moves the leader's replica, which is the most expensive case. */
 async function moveAll(operator: Operator, count: number): Promise<void> {
   const names = (await operator.nodes()).map(({ name }) => name);
   for (const { id, leader, replicas } of (await operator.shards()).slice(0, count)) {

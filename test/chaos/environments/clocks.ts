@@ -3,19 +3,19 @@ import { type Fault, membersOf, one, pause, pick } from "../faults.ts";
 import type { MakeRig } from "./environment.ts";
 import { makePreloads, type Preload } from "./preload.ts";
 
-/** Around what `max_clock_skew_ms` allows, and far beyond; not as far as `watch_keep_ms`, which would end watches. */
+/** Near `max_clock_skew_ms` and far beyond it, but below `watch_keep_ms`, which would end watches. */
 const jumpsMs = [200, 900, 10_000, 600_000] as const;
 
 const jump = (random: Random): number =>
   (random.chance(0.5) ? 1 : -1) * (jumpsMs[random.below(jumpsMs.length)] ?? 0) * 1000;
 
-/** Wall clocks that jump, run fast or slow, and come back (R25). */
+/** Wall clocks that jump or drift, and are then corrected (R25). */
 export const clocks: MakeRig = async (setting) => {
   const preloads = await makePreloads(setting);
   const of = (name: string): Preload => preloads.get(name) as Preload;
   const faults: readonly Fault[] = [
     {
-      name: "a clock jumps, and back",
+      name: "clock jump",
       weight: 3,
       takes: one,
       run: async (random, targets) => {
@@ -25,7 +25,7 @@ export const clocks: MakeRig = async (setting) => {
       },
     },
     {
-      name: "a clock runs away",
+      name: "clock drift",
       weight: 2,
       takes: one,
       run: async (random, targets) => {
@@ -38,7 +38,7 @@ export const clocks: MakeRig = async (setting) => {
       },
     },
     {
-      name: "two clocks jump, each its own way",
+      name: "independent jumps of two clocks",
       weight: 2,
       takes: (random, cluster) => pick(random, cluster.members, 2),
       run: async (random, targets) => {

@@ -5,11 +5,11 @@ import type { MakeRig } from "./environment.ts";
 import { makePreloads, type Preload } from "./preload.ts";
 import { makeVolumes } from "./volume.ts";
 
-/** The first is filled. The others keep their room meanwhile: writes must go on. */
+/** Only the first node's disk is filled. The others are reserved so that theirs stay free and writes must continue. */
 const oneBeforeAll = (random: Random, { members }: Cluster): readonly Member[] =>
   pick(random, members, members.length);
 
-/** Disks whose syncs are slow, and disks that fill (R36, R39). */
+/** Slow syncs and full disks (R36, R39). */
 export const disks: MakeRig = async (setting) => {
   const volumes = await makeVolumes(setting);
   const preloads = await makePreloads(setting);
@@ -26,20 +26,20 @@ export const disks: MakeRig = async (setting) => {
     await volume?.fill(share);
     await pause(random, 500, 10_000);
     volume?.clear();
-    // Filled to the last byte it may have ended, as it should.
+    // A node whose disk is completely full may exit, which is correct.
     if (member?.running === false) {
       await member.kill();
       member.start();
     }
-    // Nobody else's disk fills before this one is known to have room again.
+    // Placement must learn that this disk has space again before another one is filled.
     await pause(random, 1000, 1000);
   };
   const faults: readonly Fault[] = [
     { name: "slow syncs", weight: 4, takes: one, run: slow },
     { name: "slow syncs everywhere", weight: 1, takes: (_, cluster) => cluster.members, run: slow },
     ...[
-      { name: "a disk with little room", weight: 3, share: 0.03 },
-      { name: "a disk with hardly any room", weight: 3, share: 0.008 },
+      { name: "low disk space", weight: 3, share: 0.03 },
+      { name: "critically low disk space", weight: 3, share: 0.008 },
       { name: "a disk full to the last byte", weight: 1, share: 0 },
     ].map(({ share, ...fault }) => ({
       ...fault,

@@ -1,7 +1,7 @@
 import type { Place } from "../../support/launcher/cluster.ts";
 import type { Fault } from "../faults.ts";
 
-/** What a cluster stands on, and how that is broken. */
+/** The infrastructure under a cluster, and the faults that can be injected into it. */
 export interface Rig {
   readonly faults: readonly Fault[];
   readonly placeOf?: (name: string) => Place;
@@ -9,12 +9,12 @@ export interface Rig {
 }
 
 export interface RigSetting {
-  /** The nodes' directories will be in it, under their names. */
+  /** Contains one directory per node, named after the node. */
   readonly folder: string;
-  /** Of the nodes. */
+  /** The node names. */
   readonly names: readonly string[];
   readonly defer: (end: () => void | Promise<void>) => void;
-  /** A rig whose disks say that they have synced, and have not: all must be found out. */
+  /** Makes the disks acknowledge syncs that they have not performed. The checker must detect the lost writes. */
   readonly disksLie: boolean;
 }
 

@@ -1,13 +1,13 @@
 import { run } from "./run.ts";
 
-/** Of the net between this process and machine i. */
+/** An address on the link between this process and machine i. */
 const outer = (i: number, end: 1 | 2): string => `10.213.${i}.${end}`;
-/** Of the net between machines i and j. */
+/** Machine i's address on its link to machine j. */
 const inner = (i: number, j: number): string => (i < j ? `10.214.${i * 16 + j}.1` : `10.214.${j * 16 + i}.2`);
 
 /**
- * A network namespace for each machine, with a wire between each two, and one from here to each. So any two can be cut off from
- * each other while others reach both. Needs root.
+ * One network namespace per machine, with a link between every pair and one from this process to each. Any two
+ * machines can thus be partitioned while the others still reach both. Needs root.
  */
 export class Namespaces {
   readonly #count: number;
@@ -18,7 +18,7 @@ export class Namespaces {
     this.#prefix = `kv${process.pid}`;
   }
 
-  /** @param count - of machines, numbered from 1 */
+  /** @param count - the number of machines, which are numbered from 1 */
   static async make(count: number): Promise<Namespaces> {
     const made = new Namespaces(count);
     for (let i = 1; i <= count; i++) {
@@ -53,12 +53,12 @@ export class Namespaces {
     return `${this.#prefix}-${i}`;
   }
 
-  /** Where machine `i` is reached from here. */
+  /** The address at which this process reaches machine `i`. */
   address(i: number): string {
     return outer(i, 2);
   }
 
-  /** Where machine `to` is reached from machine `from`. */
+  /** The address at which machine `from` reaches machine `to`. */
   addressFrom(from: number, to: number): string {
     return inner(to, from);
   }
@@ -67,7 +67,7 @@ export class Namespaces {
     await run("ip", "-netns", this.name(i), ...args);
   }
 
-  /** What `from` sends to `to` is lost from now on, or no more. */
+  /** Starts or stops dropping the packets that `from` sends to `to`. */
   async cut(from: number, to: number, isCut: boolean): Promise<void> {
     await this.#in(from, "route", isCut ? "add" : "delete", "blackhole", `${inner(to, from)}/32`);
   }

@@ -10,7 +10,7 @@ import { Namespaces } from "./namespaces.ts";
 const clientPort = 4222;
 const meshPort = 6222;
 
-/** As `kvorum nats-config` has it: a cut is noticed within seconds. */
+/** The settings of `kvorum nats-config`, which detect a partition within seconds. */
 const mesh = (routes: readonly string[]): string => `
 ping_interval: "1s"
 ping_max: 2
@@ -26,7 +26,7 @@ cluster {
 
 const numberOf = (name: string): number => Number(name.slice(1));
 
-/** Each node on a machine of its own with a nats-server of its own, and the wires between them cut. */
+/** Network partitions. Each node runs in its own namespace with its own nats-server. */
 export const network: MakeRig = async ({ folder, names, defer }) => {
   const machines = names.map(numberOf);
   const namespaces = await Namespaces.make(names.length);
@@ -44,7 +44,7 @@ export const network: MakeRig = async ({ folder, names, defer }) => {
     defer(() => server.kill());
   }
 
-  /** `ways`: from whom to whom nothing comes through any more. */
+  /** Drops packets in each of the given directions for a random time. */
   const cut = async (
     random: Random,
     ways: readonly (readonly [number, number])[],
@@ -58,7 +58,7 @@ export const network: MakeRig = async ({ folder, names, defer }) => {
     membersOf(targets).map(({ name }) => numberOf(name));
   const faults: readonly Fault[] = [
     {
-      name: "two do not reach each other, the others reach both",
+      name: "partial partition between two nodes",
       weight: 5,
       takes: (random, cluster) => pick(random, cluster.members, 2),
       run: async (random, targets) => {
@@ -74,7 +74,7 @@ export const network: MakeRig = async ({ folder, names, defer }) => {
       },
     },
     {
-      name: "one does not reach another, which reaches it",
+      name: "one-way partition",
       weight: 3,
       takes: (random, cluster) => pick(random, cluster.members, 2),
       run: async (random, targets) => {
@@ -83,7 +83,7 @@ export const network: MakeRig = async ({ folder, names, defer }) => {
       },
     },
     {
-      name: "one is cut off from all others",
+      name: "isolated node",
       weight: 3,
       takes: one,
       run: async (random, targets) => {
@@ -97,7 +97,7 @@ export const network: MakeRig = async ({ folder, names, defer }) => {
       },
     },
     {
-      name: "a wire that comes and goes",
+      name: "flapping link",
       weight: 2,
       takes: (random, cluster) => pick(random, cluster.members, 2),
       run: async (random, targets) => {
@@ -116,7 +116,7 @@ export const network: MakeRig = async ({ folder, names, defer }) => {
       host: namespaces.address(numberOf(name)),
       nats: `nats://127.0.0.1:${clientPort}`,
     }),
-    // The router's: it reaches every node.
+    // For the router's nats-server, which reaches every node.
     natsConfiguration: mesh(machines.map((i) => namespaces.address(i))),
   };
 };

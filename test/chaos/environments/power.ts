@@ -4,7 +4,7 @@ import type { MakeRig } from "./environment.ts";
 import { makePreloads } from "./preload.ts";
 import { makeVolumes } from "./volume.ts";
 
-/** Machines that lose power, and with it all that was not synced. */
+/** Power losses, which discard all data that was not synced. */
 export const power: MakeRig = async (setting) => {
   const volumes = await makeVolumes(setting);
   const preloads = setting.disksLie ? await makePreloads(setting) : undefined;
@@ -18,7 +18,7 @@ export const power: MakeRig = async (setting) => {
       lie(true);
       await pause(random, 2000, 2000);
     }
-    // Stopped first: a process must not see its disk fail before it is gone.
+    // Freeze the processes first, so that none sees its disk fail before it is killed.
     for (const member of members) member.process.signal("SIGSTOP");
     await Promise.all(members.map(({ name }) => volumes.get(name)?.losePower()));
     await Promise.all(members.map((member) => member.kill()));
@@ -28,7 +28,7 @@ export const power: MakeRig = async (setting) => {
     for (const member of members) member.start();
   };
   const everything: Fault = {
-    name: "power loss of everything",
+    name: "power loss of all nodes",
     weight: 3,
     takes: (_, cluster) => cluster.members,
     run: lose,
@@ -43,7 +43,7 @@ export const power: MakeRig = async (setting) => {
     },
     everything,
   ];
-  // One liar among three may be outvoted.
+  // With lying disks all nodes must lose power, because the other two replicas would mask the loss of one.
   return {
     faults: setting.disksLie ? [everything] : faults,
     placeOf: (name) => preloads?.get(name)?.place ?? {},

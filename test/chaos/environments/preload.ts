@@ -5,10 +5,10 @@ import { root } from "../../support/launcher/root.ts";
 import type { RigSetting } from "./environment.ts";
 import { run } from "./run.ts";
 
-/** Where each number stands in the file, as preload.c has it. */
+/** Offsets in the control file. They must match preload.c. */
 const offsets = { syncDelayMicros: 0, syncsLie: 8, wallOffsetMicros: 16 } as const;
 
-/** A library between one node and libc, which does as it is told while the node runs. */
+/** Controls a library that is preloaded into one node and injects faults into its libc calls. */
 export class Preload {
   readonly place: Place;
   readonly #file: number;
@@ -30,7 +30,7 @@ export class Preload {
   }
 }
 
-/** One for each node. Needs a C compiler. */
+/** Creates one for each node. Needs a C compiler. */
 export async function makePreloads({
   folder,
   names,

@@ -3,7 +3,7 @@ import { promisify } from "node:util";
 
 const execute = promisify(execFile);
 
-/** @throws Error with what the program said, or that it is missing */
+/** @throws Error with the program's stderr, or if the program is not installed */
 export async function run(program: string, ...args: readonly string[]): Promise<string> {
   try {
     return (await execute(program, args)).stdout;

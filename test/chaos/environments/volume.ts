@@ -4,7 +4,7 @@ import { until } from "../../support/wait.ts";
 import type { RigSetting } from "./environment.ts";
 import { run } from "./run.ts";
 
-/** XFS on a file of its own: what was not synced is gone after a power loss, unsynced renames as well. */
+/** An XFS file system on a loop device. A power loss discards all unsynced data, including renames. */
 export class Volume {
   readonly directory: string;
   readonly #image: string;
@@ -16,7 +16,7 @@ export class Volume {
     this.#filler = join(this.directory, "filler");
   }
 
-  /** Made and mounted. Needs root, and xfsprogs. */
+  /** Creates and mounts a volume. Needs root and xfsprogs. */
   static async make(folder: string, name: string): Promise<Volume> {
     const volume = new Volume(folder, name);
     mkdirSync(volume.directory);
@@ -37,21 +37,21 @@ export class Volume {
     });
   }
 
-  /** Nothing more reaches the disk, not even what waits in memory. */
+  /** Stops all writes to the device, including those in the page cache. */
   async losePower(): Promise<void> {
     await run("xfs_io", "-x", "-c", "shutdown", this.directory);
   }
 
-  /** To be called when nobody uses it any more. */
+  /** Remounts the volume. No process may still use it. */
   async comeBack(): Promise<void> {
     await this.unmount();
     await this.#mount();
   }
 
-  /** Leaves this share of the disk free. */
+  /** Fills the disk until `share` of it is free. */
   async fill(share: number): Promise<void> {
     let offset = 0;
-    // The node goes on writing, so what was free may be gone. A try that fails keeps what it got: the next goes behind it.
+    // The node keeps writing, so an allocation may fail. A failed one keeps its blocks, and the next starts after it.
     await until(`${this.directory} is filled`, async () => {
       const { bavail, bsize, blocks } = statfsSync(this.directory);
       const bytes = Math.floor((bavail - blocks * share) * bsize);
@@ -68,7 +68,7 @@ export class Volume {
   }
 }
 
-/** One for each node, by its name. */
+/** Creates one volume for each node, by node name. */
 export async function makeVolumes({
   folder,
   names,

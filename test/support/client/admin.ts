@@ -1,4 +1,4 @@
-/** What the admin API tells of a cluster, as far as tests ask. @module */
+/** Reads the state of a cluster from the admin API. @module */
 import type { ApiType } from "#proto";
 import type { HttpClient } from "./http.ts";
 
@@ -20,7 +20,7 @@ export async function nodesOf(client: HttpClient): Promise<readonly NodeView[]> 
   return (await client.json<{ items: NodeView[] }>("/v1/admin/nodes")).items;
 }
 
-/** Every shard has a leader and all its replicas, and all followers have the leader's whole log. */
+/** Whether every shard has a leader and all its replicas, and every follower has the leader's whole log. */
 export function isLevel(shards: readonly ShardView[]): boolean {
   return shards.every(
     (shard) =>
@@ -36,7 +36,7 @@ export function leadersPerNode(shards: readonly ShardView[]): ReadonlyMap<string
   return counts;
 }
 
-/** The node that leads most shards. */
+/** The node that leads the most shards. */
 export function busiestLeader(shards: readonly ShardView[]): string {
   const [first] = [...leadersPerNode(shards)].sort((a, b) => b[1] - a[1]);
   if (first === undefined) throw new Error("no shard has a leader");

@@ -13,21 +13,21 @@ export interface CallOptions {
   readonly timeoutMs?: number;
 }
 
-/** No answer came. `neverSent`: the server cannot have seen the request. */
+/** No response arrived. `neverSent` means that the server cannot have seen the request. */
 export class NoReply extends Error {
   override readonly name = "NoReply";
   readonly neverSent: boolean;
 
   constructor(cause: NodeJS.ErrnoException) {
     super(cause.message, { cause });
-    // Over a new connection only: the kernel of a dead server refuses before anything is sent.
+    // Only a refused new connection proves that nothing was sent.
     this.neverSent = cause.code === "ECONNREFUSED";
   }
 }
 
 const timeoutMs = 15_000;
 
-/** One server, over kept connections. */
+/** A keep-alive client of one server. */
 export class HttpClient {
   readonly name: string;
   readonly port: number;
@@ -35,7 +35,7 @@ export class HttpClient {
   readonly #agent: Agent;
   readonly #isSecure: boolean;
 
-  /** @param ca - who signed its certificate (PEM); absent: it speaks in clear */
+  /** @param ca - the CA of the server's certificate in PEM; without it the client uses plain HTTP */
   constructor(name: string, port: number, ca?: Buffer, host = "127.0.0.1") {
     this.name = name;
     this.port = port;
@@ -75,12 +75,12 @@ export class HttpClient {
         },
       );
       outgoing.once("error", fail);
-      outgoing.once("timeout", () => outgoing.destroy(new Error("the client's timeout")));
+      outgoing.once("timeout", () => outgoing.destroy(new Error("client timeout")));
       outgoing.end(options.body);
     });
   }
 
-  /** @throws Error when the answer is no 200 with JSON */
+  /** @throws Error unless the response is a 200 with JSON */
   async json<T>(path: string): Promise<T> {
     const reply = await this.call("GET", path);
     if (reply.status !== 200) throw new Error(`GET ${path}: ${reply.status} ${reply.body.toString()}`);
@@ -105,12 +105,12 @@ export function header(reply: Reply, name: string): string | undefined {
   return Array.isArray(value) ? value.join(", ") : value;
 }
 
-/** The revision an `ETag` names; 0 for none, as of an absent key. */
+/** The revision in the `ETag`, or 0 if there is none, as for an absent key. */
 export function revisionOf(reply: Reply): number {
   return Number(/"(\d+)"/.exec(header(reply, "etag") ?? "")?.[1] ?? 0);
 }
 
-/** The body of an error, as far as tests read it. */
+/** The fields of an error body that tests read. */
 export interface ProblemBody {
   readonly type: string;
   readonly title: string;
@@ -122,7 +122,7 @@ export interface ProblemBody {
   readonly outcome?: string;
 }
 
-/** @returns undefined for what is no problem document */
+/** @returns undefined if the body is not a problem document */
 export function problemOf(reply: Reply): ProblemBody | undefined {
   if (header(reply, "content-type")?.startsWith("application/problem+json") !== true) return undefined;
   return reply.body.length === 0 ? undefined : JSON.parse(textOf(reply));

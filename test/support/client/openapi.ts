@@ -1,11 +1,11 @@
-/** One operation of an OpenAPI document, with what it refers to in place. */
+/** One operation of an OpenAPI document, with its references resolved. */
 export interface DocumentedOperation {
   readonly id: string;
   readonly method: string;
   readonly path: string;
   readonly parameters: readonly DocumentedParameter[];
   readonly requestBody?: { readonly content: Readonly<Record<string, unknown>> };
-  /** By status, or `default`; `name` is what it is called among the document's components. */
+  /** By status, or `default`. A response's `name` is its key in the document's components. */
   readonly responses: Readonly<Record<string, DocumentedResponse>>;
 }
 
@@ -55,7 +55,7 @@ export function operationsOf(document: Json): readonly DocumentedOperation[] {
   });
 }
 
-/** Error codes that an operation may end in, each with its status; 0: any. */
+/** The error codes that an operation may return, each with its status. Status 0 means any. */
 export function errorsOf({ responses }: DocumentedOperation): ReadonlyMap<string, number> {
   const errors = Object.entries(responses).filter(([status]) => !/^[23]/.test(status));
   return new Map(

@@ -1,4 +1,4 @@
-/** What an operator does to a cluster over the admin API, each piece of work to its end. @module */
+/** Runs admin operations and waits for them to finish. @module */
 import { randomUUID } from "node:crypto";
 import { setTimeout as delay } from "node:timers/promises";
 import type { ApiType } from "#proto";
@@ -8,7 +8,7 @@ import { type HttpClient, problemOf, type Reply } from "./http.ts";
 export type OperationView = ApiType<"Operation">;
 export type PlanView = ApiType<"Plan">;
 
-/** A request that begins work: a path under `/v1/admin/`. */
+/** A request that starts an operation. The path is relative to `/v1/admin/`. */
 export interface Work {
   readonly path: string;
   readonly body?: unknown;
@@ -20,7 +20,7 @@ export class Operator {
   readonly #clients: () => readonly HttpClient[];
   #turn = 0;
 
-  /** @param clients - asked before each call: whom to ask; they take turns */
+  /** @param clients - returns the current servers, which are called in turn */
   constructor(clients: () => readonly HttpClient[]) {
     this.#clients = clients;
   }
@@ -29,7 +29,7 @@ export class Operator {
     const clients = this.#clients();
     this.#turn += 1;
     const client = clients[this.#turn % clients.length];
-    if (client === undefined) throw new Error("nobody to ask");
+    if (client === undefined) throw new Error("no server is available");
     return client;
   }
 
@@ -44,7 +44,7 @@ export class Operator {
     return this.#next().call(method, `/v1/admin/${path}`, options);
   }
 
-  /** @throws Error when it is refused */
+  /** @throws Error if the request is rejected */
   async ask<T>(method: string, path: string, body?: unknown): Promise<T> {
     const reply = await this.send(method, path, body);
     if (reply.status >= 300) throw new Error(`${method} ${path}: ${reply.status} ${reply.body.toString()}`);
@@ -56,17 +56,17 @@ export class Operator {
   }
 
   /**
-   * Sent again under one idempotency key until somebody answers. Work on a shard is refused while other work
-   * is on it, which the balancing may have begun: asked anew then.
-   * @param make - the request, from the cluster as it is
-   * @returns the operation's id; undefined when nothing is to be done
-   * @throws Error when it is refused
+   * Starts an operation, and resends the request under one idempotency key until a node responds. If the shard is busy
+   * with another operation, which the balancer may have started, the request is built and sent again.
+   * @param make - builds the request from the cluster's current state
+   * @returns the operation's id, or undefined if there is nothing to do
+   * @throws Error if the request is rejected
    */
   async begin(what: string, make: () => Promise<Work>): Promise<string | undefined> {
     for (;;) {
-      const { path, body } = await until(`${what} can be asked for`, make);
+      const { path, body } = await until(`${what} can be requested`, make);
       const key = randomUUID();
-      const reply = await until(`${what} is answered`, async () => {
+      const reply = await until(`${what} gets a response`, async () => {
         const answer = await this.send("POST", path, body, { "idempotency-key": key });
         if (problemOf(answer)?.retryable !== true) return answer;
         throw new Error(answer.body.toString());
@@ -79,11 +79,11 @@ export class Operator {
     }
   }
 
-  /** @throws Error when it does not end as done */
+  /** Waits for the operation. @throws Error unless it ends in the state `done` */
   async end(what: string, id: string): Promise<OperationView> {
     let seen: OperationView | undefined;
     const ended = await until<OperationView>(
-      `${what} (operation ${id}) is over`,
+      `${what} (operation ${id}) has finished`,
       async () => {
         seen = await this.get<OperationView>(`operations/${id}`);
         if (seen.state === "running") throw new Error(JSON.stringify(seen));
@@ -95,7 +95,7 @@ export class Operator {
     return ended;
   }
 
-  /** Begins it, and waits until it is done. @returns how long it took */
+  /** Starts an operation and waits until it is done. @returns its duration, ms */
   async work(what: string, make: () => Promise<Work>): Promise<number> {
     const startMs = performance.now();
     const id = await this.begin(what, make);

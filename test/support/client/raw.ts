@@ -7,7 +7,7 @@ export interface RawReply {
 }
 
 /**
- * Sends these bytes as they are, as no HTTP library would, and reads one answer until the server closes.
+ * Sends bytes unchanged, which no HTTP library would, and reads one response until the server closes the connection.
  * @param head - request line and headers, without `Connection` and the blank line
  */
 export function raw(
@@ -18,9 +18,9 @@ export function raw(
   return new Promise((resolve, reject) => {
     const parts: Buffer[] = [];
     const socket = connect(port, "127.0.0.1");
-    socket.setTimeout(30_000, () => socket.destroy(new Error("no answer in 30 s")));
+    socket.setTimeout(30_000, () => socket.destroy(new Error("no response within 30 s")));
     socket.once("error", (error) => {
-      // A server may refuse and close before it has read all of a large request.
+      // A server may reject a large request and close before it has read all of it.
       if (parts.length > 0) resolve(parse(Buffer.concat(parts)));
       else reject(error);
     });

@@ -1,6 +1,9 @@
 import { connect } from "node:net";
 
-/** Listens to everything and sends rubbish to node 1, without a login; @returns all it got until it was cut off */
+/**
+ * Subscribes to everything and publishes junk to node 1, without credentials.
+ * @returns all that the server sent before it closed the connection
+ */
 export function natsStranger(port: number): Promise<string> {
   return new Promise((resolve, reject) => {
     const socket = connect(port, "127.0.0.1");

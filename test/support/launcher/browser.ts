@@ -7,17 +7,17 @@ import { root } from "./root.ts";
 
 const candidates = ["/usr/bin/chromium", "/usr/bin/chromium-browser", "/usr/bin/google-chrome"];
 
-/** Absent: there is none on this machine. */
+/** Undefined if no browser is installed. */
 export const browserPath: string | undefined = candidates.find((path) => existsSync(path));
 
 export interface PageOptions {
   /** For the browser's profile. */
   readonly folder: string;
-  /** A module; it imports the client as `/client/mod.js`, and calls `tell(result)` at its end. */
+  /** Returns a module that imports the client as `/client/mod.js` and finally calls `tell(result)`. */
   readonly script: (origin: string) => string | Promise<string>;
 }
 
-/** Opens a page in a browser without a window. @returns what it told */
+/** Opens a page in a headless browser. @returns the result that the page reports */
 export async function runPage({ folder, script }: PageOptions): Promise<unknown> {
   let answer: (told: unknown) => void = () => {};
   const told = new Promise<unknown>((resolve) => {
@@ -48,7 +48,7 @@ export async function runPage({ folder, script }: PageOptions): Promise<unknown>
     logPath: join(folder, "browser.log"),
   });
   try {
-    const ended = browser.exited.then(() => Promise.reject(new Error("the browser ended by itself")));
+    const ended = browser.exited.then(() => Promise.reject(new Error("the browser exited unexpectedly")));
     return await Promise.race([told, ended]);
   } finally {
     await browser.kill();

@@ -8,34 +8,34 @@ import { freePorts } from "./ports.ts";
 import { type Exit, OwnProcess } from "./processes.ts";
 import { demandBuilt, kvorumMain } from "./root.ts";
 
-/** As `kvorum dev` has it on both sides (R28). */
+/** The value that `kvorum dev` uses for both the server and its clients (R28). */
 const maxPendingBytes = 256 * 2 ** 20;
 
-/** Where and how a node runs, if not simply here. */
+/** Overrides where and how a node runs. */
 export interface Place {
-  /** Comes before its command, and runs that somewhere else. */
+  /** A wrapper for the node's command, such as `ip netns exec`. */
   readonly prefix?: readonly string[];
   readonly environment?: Readonly<Record<string, string>>;
-  /** Its own address, on a network that only tests have, and the nats-server that it finds there. */
+  /** The node's address on a private test network. `nats` is the URL of its nats-server there. */
   readonly host?: string;
   readonly nats?: string;
 }
 
 export interface ClusterOptions {
-  /** Everything of the cluster lies in it. */
+  /** Holds all data and logs of the cluster. */
   readonly folder: string;
   readonly nodes?: number;
   readonly shards?: number;
-  /** The built command of another version; default: this one's. */
+  /** The built command of another version. Defaults to this build. */
   readonly main?: string;
   readonly placeOf?: (name: string) => Place;
-  /** More of the nats-server's configuration. */
+  /** Additional nats-server configuration. */
   readonly natsConfiguration?: string;
-  /** Ends with the owner, however that ends. */
+  /** Registers a cleanup that runs however the owner ends. */
   readonly defer: (end: () => Promise<void>) => void;
 }
 
-/** One server process that can be ended and started again on its port and directory. */
+/** One server process, which can be stopped and restarted with the same port and directory. */
 export class Member {
   readonly name: string;
   readonly client: HttpClient;
@@ -43,7 +43,7 @@ export class Member {
   #command: readonly string[];
   readonly #place: Place;
   #process: OwnProcess | undefined;
-  /** The process now or last there: told to end, or meant to run. */
+  /** Whether the current or last process was stopped on purpose. */
   #told = false;
 
   constructor(
@@ -79,7 +79,7 @@ export class Member {
     return this.#process;
   }
 
-  /** From the next start on: another build's command. */
+  /** Uses another build's command from the next start on. */
   useBuild(main: string): void {
     const [node = "", , ...rest] = this.#command;
     this.#command = [node, main, ...rest];
@@ -90,32 +90,32 @@ export class Member {
     if (this.running) await this.process.kill();
   }
 
-  /** SIGTERM: with hand-over. Resolves once it is gone. */
+  /** Sends SIGTERM, on which the node transfers its leaderships. Resolves once it has exited. */
   async terminate(): Promise<Exit> {
     this.#told = true;
     this.process.signal("SIGTERM");
     return await this.process.exited;
   }
 
-  /** Why it does not run, when nobody has ended it. */
+  /** Describes the exit if the process exited without being stopped. */
   get surprise(): string | undefined {
     if (this.#process === undefined || this.running || this.#told) return undefined;
     const { code, signal } = this.#process.exit ?? { code: null, signal: null };
-    return `${this.name} ended by itself (${signal ?? code}): ${this.process.logTail}`;
+    return `${this.name} exited unexpectedly (${signal ?? code}): ${this.process.logTail}`;
   }
 
-  /** Joined, routes loaded, its groups have leaders. */
+  /** Waits until the node has joined, has loaded its routes, and its groups have leaders. */
   async untilReady(): Promise<void> {
     await until(`${this.name} is ready`, async () => {
       if (!this.running) return { exit: this.process.exit };
       return (await this.client.call("GET", "/readyz")).status === 200;
     }).then((answer) => {
-      if (answer !== true) throw new Error(`${this.name} ended: ${this.process.logTail}`);
+      if (answer !== true) throw new Error(`${this.name} exited: ${this.process.logTail}`);
     });
   }
 }
 
-/** A cluster of real processes around a real nats-server, each of which a test can end and start again. */
+/** A cluster of real node processes and a real nats-server. Each can be stopped and restarted. */
 export class Cluster {
   readonly folder: string;
   readonly name = "it";
@@ -140,7 +140,7 @@ export class Cluster {
     );
   }
 
-  /** Starts NATS and all nodes; does not wait for them. */
+  /** Starts NATS and all nodes without waiting for them. */
   static async start(options: ClusterOptions): Promise<Cluster> {
     demandBuilt();
     const storeDir = join(options.folder, "nats");
@@ -160,14 +160,14 @@ export class Cluster {
     return cluster;
   }
 
-  /** Starts, and waits until every shard has its leader and all replicas. */
+  /** Starts a cluster and waits until every shard has a leader and all its replicas. */
   static async whole(options: ClusterOptions): Promise<Cluster> {
     const cluster = await Cluster.start(options);
     await cluster.untilWhole();
     return cluster;
   }
 
-  /** A node `n{i}` on its port and directory; not started. */
+  /** Creates node `n{i}` with its port and directory, but does not start it. */
   node(name: string, flags: readonly string[] = [], folder: string = name): Member {
     const data = join(this.folder, folder);
     const port = this.#firstPort + Number(name.slice(1)) - 1;
@@ -188,7 +188,7 @@ export class Cluster {
     return member;
   }
 
-  /** Started by the caller; ended with the cluster. */
+  /** Creates a stateless router. The caller starts it, and it stops with the cluster. */
   router(number: 1 | 2, flags: readonly string[] = []): Member {
     const name = `router${number}`;
     const port = this.#firstPort + this.members.length + number - 1;
@@ -229,30 +229,30 @@ export class Cluster {
     for (const { surprise } of this.members) if (surprise !== undefined) throw new Error(surprise);
   }
 
-  /** Of any running node. */
+  /** The shards, as listed by any running node. */
   async shards(): Promise<readonly ShardView[]> {
     const running = this.members.filter((member) => member.running);
     for (const { client } of running.slice(0, -1)) {
       try {
         return await shardsOf(client);
       } catch {
-        // The next one may know.
+        // Try the next node.
       }
     }
     const last = running.at(-1);
-    if (last === undefined) throw new Error("no node runs");
+    if (last === undefined) throw new Error("no node is running");
     return await shardsOf(last.client);
   }
 
-  /** All nodes are ready, every shard is there with its leader, and all followers are level. */
+  /** Waits until all nodes are ready, every shard has a leader, and all followers have caught up. */
   async untilWhole(): Promise<readonly ShardView[]> {
     await Promise.all(this.members.map((member) => member.untilReady()));
     return await this.untilLevel();
   }
 
-  /** Every shard has its leader, and all followers have its whole log. */
+  /** Waits until every shard has a leader and all followers have caught up. */
   async untilLevel(): Promise<readonly ShardView[]> {
-    return await until("all shards are whole", async () => {
+    return await until("all shards have caught up", async () => {
       const shards = await this.shards();
       if (shards.length >= this.#shards && isLevel(shards)) return shards;
       throw new Error(describeLack(shards, this.#shards));
@@ -264,7 +264,7 @@ export class Cluster {
     await Promise.all([...this.members.map((member) => member.kill()), this.nats.kill()]);
   }
 
-  /** @throws Error when a node or router had ended by itself */
+  /** @throws Error if a node or router had exited by itself */
   async end(): Promise<void> {
     const all = [...this.members, ...this.#routers];
     const surprises = all.flatMap(({ surprise }) => (surprise === undefined ? [] : [surprise]));
@@ -279,5 +279,5 @@ function describeLack(shards: readonly ShardView[], wanted: number): string {
   const lacking = shards.filter((shard) => !isLevel([shard]));
   const [first] = lacking;
   const example = first === undefined ? "" : `, such as ${JSON.stringify(first)}`;
-  return `${shards.length} of ${wanted} shards, ${lacking.length} not whole${example}`;
+  return `${shards.length} of ${wanted} shards, ${lacking.length} not caught up${example}`;
 }

@@ -14,12 +14,12 @@ export interface RunOptions {
   readonly environment?: Readonly<Record<string, string>>;
 }
 
-/** Runs the `kvorum` command to its end, in `folder`. */
+/** Runs the `kvorum` command in `folder` and waits for it to exit. */
 export function kvorum(args: readonly string[], folder: string, input = ""): Promise<Ran> {
   return runCommand(process.execPath, [kvorumMain, ...args], { folder, input });
 }
 
-/** Runs any command to its end; what it needs of ours must be built. */
+/** Runs any command and waits for it to exit. The project must be built. */
 export function runCommand(
   program: string,
   args: readonly string[],

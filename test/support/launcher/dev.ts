@@ -16,11 +16,11 @@ export async function devPorts(nodes = 3): Promise<DevPorts> {
 }
 
 export interface DevOptions {
-  /** The cluster's data lies in `data` of it. */
+  /** The cluster's data goes into its subfolder `data`. */
   readonly folder: string;
   readonly ports: DevPorts;
   readonly flags?: readonly string[];
-  /** Behind `--`. */
+  /** The arguments after `--`. */
   readonly command?: readonly string[];
   readonly environment?: Readonly<Record<string, string>>;
 }
@@ -54,16 +54,16 @@ export class Dev {
 
   async untilReady(limitMs = 120_000): Promise<void> {
     await until(
-      "dev says ready",
+      "dev is ready",
       () => this.ready || !this.process.running,
-      // Its own watch over the nodes tells more than a limit here would.
+      // The limit is generous, because `kvorum dev` reports a stuck node better than a timeout here would.
       { limitMs },
     );
     if (!this.ready)
       throw new Error(`dev exited before it was ready: ${[...this.lines, this.process.logTail].join("\n")}`);
   }
 
-  /** Of everything it runs, itself included. */
+  /** The ids of all its processes, including its own. */
   pids(): readonly number[] {
     return processesNaming(this.data).map(({ pid }) => pid);
   }

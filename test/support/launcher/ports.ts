@@ -1,10 +1,10 @@
 import { createServer } from "node:net";
 
-/** Below the ports that Linux gives to outgoing connections: those would take a dead node's port. */
+/** Below Linux's ephemeral ports, so that no outgoing connection can take the port of a stopped node. */
 const lowest = 10_000;
 const highest = 32_000;
 
-/** The first of `count` ports in a row that are free now. */
+/** Returns the first of `count` consecutive ports that are free now. */
 export async function freePorts(count: number): Promise<number> {
   for (let tries = 0; tries < 200; tries++) {
     const first = lowest + Math.floor(Math.random() * (highest - lowest - count));

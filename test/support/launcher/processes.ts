@@ -11,17 +11,17 @@ export interface Exit {
 export interface OwnProcessOptions {
   readonly command: readonly string[];
   readonly environment?: Readonly<Record<string, string>>;
-  /** stderr goes there; stdout too, unless `onLine` takes it. */
+  /** Receives stderr, and stdout unless `onLine` is given. */
   readonly logPath: string;
   readonly onLine?: (line: string) => void;
-  /** Gives the child the pipe on which a node hears that it has to stop: it then ends with this process. */
+  /** Gives the child a stop pipe, so that a node exits when this process does. */
   readonly stopPipe?: boolean;
 }
 
 const stopFd = 3;
 const stopLimitMs = 15_000;
 
-/** A process that a test started, and that does not outlive it. */
+/** A child process of a test or benchmark, with its output in a log file. */
 export class OwnProcess {
   readonly exited: Promise<Exit>;
   readonly #child: ChildProcess;
@@ -33,7 +33,7 @@ export class OwnProcess {
     const [program = "", ...args] = command;
     const log = openSync(logPath, "a");
     const child = spawn(program, args, {
-      // A group of its own: Ctrl-C on the tests reaches only what they then stop in order.
+      // In its own process group the child does not get Ctrl-C, so that the owner can stop it in order.
       detached: true,
       env: { ...cleanEnvironment(), ...(stopPipe ? { KVORUM_STOP_FD: `${stopFd}` } : {}), ...environment },
       stdio: ["ignore", onLine === undefined ? log : "pipe", log, stopPipe ? "pipe" : "ignore"],
@@ -95,7 +95,7 @@ export class OwnProcess {
     await this.exited.finally(() => clearTimeout(timer));
   }
 
-  /** `kill -9`; resolves once it is gone. */
+  /** Sends SIGKILL and resolves once the process has exited. */
   async kill(): Promise<void> {
     this.signal("SIGKILL");
     await this.exited;
@@ -111,7 +111,7 @@ function readLines(child: ChildProcess, onLine: (line: string) => void): void {
   });
 }
 
-/** Not the test runner's own variables, nor those that would give settings to `kvorum`. */
+/** A minimal environment, without the test runner's variables and without settings for `kvorum`. */
 export function cleanEnvironment(): Record<string, string> {
   const kept = ["PATH", "HOME", "TMPDIR", "LANG", "USER"];
   return Object.fromEntries(
@@ -137,8 +137,8 @@ export interface Found {
 }
 
 /**
- * Processes whose command line names `folder`, a test's own temporary one: nodes, dev and nats-server all
- * do. Linux only; elsewhere it finds none.
+ * Finds the processes whose command line contains `folder`, a test's temporary folder. Those of nodes, `kvorum dev`
+ * and nats-server all do. Finds nothing outside Linux.
  */
 export function processesNaming(folder: string): readonly Found[] {
   const found: Found[] = [];
@@ -160,13 +160,13 @@ export function isAlive(pid: number): boolean {
   }
 }
 
-/** `kill -9` of each, as if the machine had lost them at once; resolves once they are gone. */
+/** Sends SIGKILL to all at once, as in a crash of the machine. Resolves once all have exited. */
 export async function killAll(pids: readonly number[]): Promise<void> {
   for (const pid of pids) {
     try {
       process.kill(pid, "SIGKILL");
     } catch {
-      // Gone already.
+      // The process has already exited.
     }
   }
   await until("killed processes are gone", () => pids.every((pid) => !isAlive(pid)), { everyMs: 5 });
@@ -180,7 +180,7 @@ function readCommand(pid: number): string {
   }
 }
 
-/** The letter of /proc/PID/stat; a zombie is nobody's harm. */
+/** The state letter in /proc/PID/stat. A zombie (`Z`) counts as exited. */
 function readState(pid: number): string {
   try {
     return /\) (\w)/.exec(readFileSync(`/proc/${pid}/stat`, "utf8"))?.[1] ?? "";

@@ -2,7 +2,7 @@ import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-/** The repository's folder, from a source as from what was built of it. */
+/** The repository's root, whether this file runs from the sources or from `dist/`. */
 export const root: string = findRoot(dirname(fileURLToPath(import.meta.url)));
 
 /** The built command. */
@@ -18,7 +18,7 @@ function findRoot(folder: string): string {
   return findRoot(above);
 }
 
-/** @throws Error that says what to do, when the command was not built */
+/** @throws Error if the command has not been built */
 export function demandBuilt(): void {
   if (!existsSync(kvorumMain)) throw new Error("dist/ is missing: npm run build");
 }

@@ -4,7 +4,7 @@ import { basename, join } from "node:path";
 import { killAll, processesNaming } from "./processes.ts";
 import { reportFolder } from "./root.ts";
 
-/** All that one test starts and makes, ended in reverse order however the test ends. */
+/** Owns the processes and folders of a test or benchmark, and cleans them up in reverse order however it ends. */
 export class Scope {
   readonly #ends: (() => void | Promise<void>)[] = [];
   readonly #folders: string[] = [];
@@ -20,7 +20,7 @@ export class Scope {
     return folder;
   }
 
-  /** @param keepLogs - a name for the folder that gets the logs; absent: they go */
+  /** @param keepLogs - the name of a report folder for the logs; without it they are deleted */
   async end(keepLogs?: string): Promise<void> {
     const errors: unknown[] = [];
     for (const end of this.#ends.splice(0).reverse()) {

@@ -1,11 +1,11 @@
-/** The syncs of a process, as the kernel saw them. @module */
+/** Traces the disk syncs of a process with strace. @module */
 import { spawn, spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { until } from "../wait.ts";
 import type { Member } from "./cluster.ts";
 import type { Scope } from "./scope.ts";
 
-/** Why this machine cannot trace; undefined: it can. */
+/** Why tracing is impossible on this machine, or undefined if it works. */
 export function hindrance(): string | undefined {
   const tried = spawnSync("strace", ["-qq", "-e", "trace=none", "-o", "/dev/null", "true"]);
   if (tried.error !== undefined) return "strace is not installed";
@@ -18,7 +18,7 @@ export interface Sync {
   readonly path: string;
 }
 
-/** Follows a running process's syncs; `stop` gives what was seen. */
+/** Starts tracing a running process. @returns a function that stops the trace and returns the syncs */
 export async function traceSyncs(
   scope: Scope,
   member: Member,
@@ -44,7 +44,10 @@ export async function traceSyncs(
   };
 }
 
-/** Lines such as `123 1795.25 fdatasync(20</d/000009.log>) = 0 <0.001>`, or cut in two while another thread ran. */
+/**
+ * Parses lines such as `123 1795.25 fdatasync(20</d/000009.log>) = 0 <0.001>`. strace splits a line in two when
+ * another thread interleaves.
+ */
 function parse(text: string): readonly Sync[] {
   const syncs: Sync[] = [];
   const begun = new Map<string, { startMs: number; path: string }>();

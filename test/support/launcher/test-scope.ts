@@ -10,13 +10,13 @@ export function testScope(): Scope {
   return scope;
 }
 
-/** A scope that ends with the file: for a cluster that its tests share. */
+/** A scope that ends with the file, for a cluster that its tests share. */
 export function fileScope(): Scope {
   const scope = new Scope();
-  // Before the first test has ended, it is the start that has failed.
-  let failed: string | undefined = "the-start";
+  // If no test ever finishes, the setup has failed.
+  let failed: string | undefined = "setup";
   afterEach(({ task }: TestContext) => {
-    if (failed === "the-start") failed = undefined;
+    if (failed === "setup") failed = undefined;
     if (task.result?.state === "fail") failed ??= folderName(task.name);
   });
   afterAll(() => scope.end(failed));

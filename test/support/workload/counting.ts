@@ -3,11 +3,11 @@ import type { Random } from "#runtime";
 import { type HttpClient, header, NoReply, type Reply, textOf } from "../client/http.ts";
 
 export interface CountingOptions {
-  /** Asked before each request: through whom it may go now. */
+  /** Returns the servers that may be used now. Called before each request. */
   readonly servers: () => readonly HttpClient[];
   readonly random: Random;
   readonly clients?: number;
-  /** How often each client counts. */
+  /** Increments per client. */
   readonly each?: number;
 }
 
@@ -15,11 +15,11 @@ const counters = Array.from({ length: 7 }, (_, i) => `counter/${i}`);
 const pauseMs = 50;
 
 /**
- * Clients that count, each time under an id of its own. Some do not wait for an answer, some ask again when they have it:
- * each through whichever server, until all have counted.
+ * Clients that increment counters, with one idempotency key per increment. Some time out early and retry, and some
+ * repeat a request that has succeeded, each time through a random server.
  */
 export class Counting {
-  /** Requests that were sent, and answers that were given a second time. */
+  /** Requests sent, and responses that were replayed from an idempotency record. */
   sent = 0;
   replayed = 0;
   readonly #options: CountingOptions;
@@ -32,7 +32,7 @@ export class Counting {
     this.#options = options;
   }
 
-  /** Increments that were answered. */
+  /** Acknowledged increments. */
   get done(): number {
     return [...this.#values.values()].reduce((sum, { length }) => sum + length, 0);
   }
@@ -56,16 +56,16 @@ export class Counting {
     await this.#running;
   }
 
-  /** Of each counter every number was given to one request, and the last one is what it says now. */
+  /** Checks that each value of a counter was returned to exactly one request, and that the counter holds the last one. */
   async complaints(): Promise<readonly string[]> {
     const found = [...this.#wrong];
     for (const [counter, values] of this.#values) {
       const [server] = this.#options.servers();
       const sum = Number(textOf((await server?.call("GET", `/v1/kv/${counter}`)) as Reply));
-      if (sum !== values.length) found.push(`${counter}: ${values.length} were counted, it says ${sum}`);
+      if (sum !== values.length) found.push(`${counter}: ${values.length} increments were acknowledged, but the value is ${sum}`);
       const inOrder = values.toSorted((a, b) => a - b);
       if (inOrder.some((value, i) => value !== i + 1))
-        found.push(`${counter}: not every number was given once: ${inOrder.join(" ")}`);
+        found.push(`${counter}: not every value was returned exactly once: ${inOrder.join(" ")}`);
     }
     return found;
   }
@@ -80,11 +80,11 @@ export class Counting {
       if (!random.chance(0.2)) continue;
       const again = await this.#count(counter, id, random);
       if (again !== undefined && again !== first)
-        this.#wrong.push(`${counter}: ${first}, and under the same id ${again}`);
+        this.#wrong.push(`${counter}: ${first}, but a replay returned ${again}`);
     }
   }
 
-  /** @returns the answer; undefined when told to stop before it came */
+  /** @returns the response body, or undefined if the clients were stopped first */
   async #count(counter: string, id: string, random: Random): Promise<string | undefined> {
     while (!this.#stopped) {
       const servers = this.#options.servers();

@@ -3,7 +3,7 @@ import { type HttpClient, header } from "../client/http.ts";
 import { until } from "../wait.ts";
 import { type CallLimits, Recorder } from "./recorder.ts";
 
-/** A key of every shard, found by writing. */
+/** Finds one key of every shard by writing keys. */
 export async function keyPerShard(
   client: HttpClient,
   shards: readonly number[],
@@ -24,14 +24,14 @@ export async function keyPerShard(
 
 export interface ProbeOptions {
   readonly keys: ReadonlyMap<number, string>;
-  /** Asked before each write: through whom it may go now. */
+  /** Returns the servers that may be used now. Called before each write. */
   readonly servers: () => readonly HttpClient[];
   readonly recorder?: Recorder;
   readonly pauseMs?: number;
   readonly limits?: CallLimits;
 }
 
-/** Writes to each shard without end, one after the other, to see for how long a fault stops them. */
+/** Writes continuously to each shard, to measure how long a fault interrupts writes. */
 export class Probes {
   readonly recorder: Recorder;
   readonly #options: ProbeOptions;
@@ -49,13 +49,13 @@ export class Probes {
     this.#running = Promise.all([...this.#options.keys].map(([shard, key]) => this.#probe(shard, key)));
   }
 
-  /** Resolves once no write is under way. */
+  /** Resolves once no write is in flight. */
   async stop(): Promise<void> {
     this.#stopped = true;
     await this.#running;
   }
 
-  /** Until each shard has acknowledged `count` writes after `sinceMs`. */
+  /** Waits until each shard has acknowledged `count` writes after `sinceMs`. */
   async untilEach(what: string, sinceMs: number, count: number): Promise<void> {
     await until(what, () => {
       const behind = [...this.#acks].filter(([, acks]) => acks.filter((ms) => ms > sinceMs).length < count);
@@ -64,7 +64,7 @@ export class Probes {
     });
   }
 
-  /** For each shard the longest time without an acknowledgement that `fromMs` to now has seen. */
+  /** Each shard's longest time without an acknowledgement since `fromMs`. */
   gaps(fromMs: number): ReadonlyMap<number, number> {
     const nowMs = performance.now();
     return new Map(

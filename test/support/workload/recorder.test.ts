@@ -79,7 +79,7 @@ describe("the recorder finds fault with", () => {
       name: "an error that a cluster in trouble has no reason for",
       calls: [get],
       told: [problem(500, "internal")],
-      want: /unexpected answer/,
+      want: /unexpected response/,
     },
   ])("$name", async ({ calls, told, want }) => {
     answers = [...told];

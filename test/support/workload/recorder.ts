@@ -1,13 +1,13 @@
 /**
- * Calls to the data API, recorded as a history for the checker: what the client was told is written down as
- * it was told, and what it was not told stays unknown (R24).
+ * Makes calls to the data API and records them as a history for the linearizability checker. Each outcome is recorded
+ * as the client saw it, so an unknown outcome stays unknown (R24).
  * @module
  */
 import { type Answer, type Call, History, type HistoryCondition, isRead } from "#sim/history";
 import { checkRegister } from "#sim/linearizability";
 import { type HttpClient, header, NoReply, problemOf, type Reply, revisionOf } from "../client/http.ts";
 
-/** What goes as a plain request for a key. */
+/** A call that is a single-key HTTP request. */
 export type PlainCall = Exclude<Call, { kind: "increment" | "touch" | "transaction" }>;
 
 export interface Told {
@@ -17,9 +17,9 @@ export interface Told {
   readonly answer: Answer;
   readonly startMs: number;
   readonly ms: number;
-  /** Of the problem; `none` when no answer came. */
+  /** The error code, or `none` if no response arrived. */
   readonly code: string | undefined;
-  /** Why no answer came. */
+  /** Why no response arrived. */
   readonly why: string | undefined;
   readonly reply: Reply | undefined;
 }
@@ -33,7 +33,7 @@ export interface CallLimits {
 
 export class Recorder {
   readonly history: History = new History();
-  /** Answers that break the contract, whatever their order. */
+  /** Responses that violate the API contract regardless of their order. */
   readonly complaints: string[] = [];
   readonly shardOf: Map<string, number> = new Map();
   readonly #onAnswer: (told: Told) => void;
@@ -43,7 +43,7 @@ export class Recorder {
     this.#onAnswer = onAnswer;
   }
 
-  /** Told apart from all others, so that a read names the write it saw. */
+  /** Returns a unique value, so that a read identifies the write that it saw. */
   newValue(): string {
     this.#values += 1;
     return `v${this.#values}`;
@@ -108,12 +108,12 @@ export class Recorder {
     return { kind: problemOf(reply)?.outcome === "not_applied" ? "notApplied" : "unknown" };
   }
 
-  /** Nothing but the errors of a cluster in trouble may be met, each with its outcome. */
+  /** Only the errors of an unavailable or overloaded cluster are allowed, and a failed write must state its outcome. */
   #checkFailure(call: Call, reply: Reply): void {
     const problem = problemOf(reply);
     const what = `${call.kind}: ${reply.status} ${reply.body.toString().slice(0, 300)}`;
     if (problem === undefined || !["unavailable", "timeout", "too_busy"].includes(problem.code)) {
-      this.complaints.push(`unexpected answer to ${what}`);
+      this.complaints.push(`unexpected response to ${what}`);
     } else if (!isRead(call) && problem.outcome !== "not_applied" && problem.outcome !== "unknown") {
       this.complaints.push(`a failed write without its outcome: ${what}`);
     } else if (problem.code === "timeout" && !isRead(call) && problem.outcome !== "unknown") {
@@ -121,21 +121,21 @@ export class Recorder {
     }
   }
 
-  /** Each key once more, through every server: what they agree on now is part of the history. */
+  /** Reads every key through every server, so that the final state becomes part of the history. */
   async readAll(clients: readonly HttpClient[]): Promise<void> {
     for (const key of this.history.registers) {
       await Promise.all(
         clients.map(async (client) => {
-          const told = await this.call(client, `last look through ${client.name}`, key, { kind: "get" });
+          const told = await this.call(client, `final read through ${client.name}`, key, { kind: "get" });
           if (told.answer.kind !== "noAnswer") return;
-          const why = told.reply === undefined ? "no answer" : told.reply.body.toString();
-          this.complaints.push(`the last look at ${key} through ${client.name} failed: ${why}`);
+          const why = told.reply === undefined ? "no response" : told.reply.body.toString();
+          this.complaints.push(`the final read of ${key} through ${client.name} failed: ${why}`);
         }),
       );
     }
   }
 
-  /** Everything that is wrong with what clients were told; empty when the history is linearizable. */
+  /** Checks the history. Returns an empty list if it is linearizable and every response kept the contract. */
   verdict(): readonly string[] {
     const wrong = [...this.complaints];
     for (const key of this.history.registers) {

@@ -1,14 +1,14 @@
-/** Looks at the shards again and again, and holds what it sees against the rules of epochs (R6). @module */
+/** Polls the shard list and checks it against the epoch rules (R6). @module */
 import { setTimeout as delay } from "node:timers/promises";
 import type { ShardView } from "../client/admin.ts";
 
 export interface ShapeOptions {
-  /** One look; a failed one is no look. */
+  /** Fetches the shard list. A failed poll is ignored. */
   readonly look: () => Promise<readonly ShardView[]>;
   readonly everyMs?: number;
 }
 
-/** Watches without end; `wrong` holds what must never have been. */
+/** Polls until it is stopped, and collects `violations`. */
 export class ShapeWatch {
   readonly wrong: string[] = [];
   readonly #options: ShapeOptions;
@@ -25,7 +25,7 @@ export class ShapeWatch {
     return this.#looks;
   }
 
-  /** Shards seen last. */
+  /** The shards of the last poll. */
   get shards(): readonly ShardView[] {
     return [...this.#last.values()];
   }
@@ -47,7 +47,7 @@ export class ShapeWatch {
     }
   }
 
-  /** One look, later than all before it. */
+  /** Checks a shard list that is newer than all earlier ones. */
   see(shards: readonly ShardView[]): void {
     this.#looks += 1;
     const gap = findGap(shards);
@@ -64,7 +64,7 @@ export class ShapeWatch {
     for (const shard of shards) this.#last.set(shard.id, shard);
   }
 
-  /** A child's range was part of its parent's, and its epoch is above the parent's of before. */
+  /** A new shard's range was part of its parent's, and its epoch must be above the parent's previous one. */
   #birth(child: ShardView): string | undefined {
     const parent = this.shards.find(
       (one) =>
@@ -77,7 +77,7 @@ export class ShapeWatch {
   }
 }
 
-/** The first place where the shards of a keyspace leave a gap or overlap, in words. */
+/** Describes the first gap or overlap between the shards of a keyspace. */
 function findGap(shards: readonly ShardView[]): string | undefined {
   for (const keyspace of new Set(shards.map((shard) => shard.keyspace))) {
     const sorted = shards
@@ -93,7 +93,7 @@ function findGap(shards: readonly ShardView[]): string | undefined {
   return undefined;
 }
 
-/** What an epoch must do between two looks, the later one second. */
+/** Checks how a shard's epoch changed between two polls. */
 function brokenRule(before: ShardView, after: ShardView): string | undefined {
   const [old, now] = [before.epoch, after.epoch];
   if (now.version < old.version || now.conf_version < old.conf_version) return "an epoch went back";

@@ -6,21 +6,21 @@ import type { HttpClient } from "../client/http.ts";
 import { until } from "../wait.ts";
 import type { Told } from "./recorder.ts";
 
-/** A server that says nothing for so long is left, ms: there is a progress every 5 s. */
+/** The watcher leaves a server that is silent for this long. Servers send a progress event every 5 s. */
 const silenceMs = 8_000;
 const pauseMs = 100;
 
 export interface WatcherOptions {
   readonly name: string;
-  /** Asked before each connection; they take turns. */
+  /** Returns the current servers, which are used in turn. Called before each connection. */
   readonly servers: () => readonly HttpClient[];
   readonly prefix: string;
   readonly initial?: boolean;
-  /** Connections are cut after up to so long, ms, in the middle of whatever comes. */
+  /** Cuts each connection at a random time within `withinMs`, possibly in the middle of an event. */
   readonly cut?: { readonly random: Random; readonly withinMs: number };
 }
 
-/** A change that somebody was told of as done. */
+/** An acknowledged change. */
 export interface Done {
   readonly revision: number;
   readonly isDelete: boolean;
@@ -35,16 +35,16 @@ interface Line {
   readonly detail?: string;
 }
 
-/** A client that watches without end: when a stream breaks off it goes on at the next server, behind the last event. */
+/** A watch client. When its stream breaks, it resumes after the last event through the next server. */
 export class Watcher {
   readonly name: string;
-  /** Revisions by key, as they were told. */
+  /** The delivered revisions of each key, in order of arrival. */
   readonly told: Map<string, number[]> = new Map();
-  /** Answers that must not be. */
+  /** Responses that violate the API contract. */
   readonly wrong: string[] = [];
   connections = 0;
   longestToken = 0;
-  /** How the last connections went, for failures. */
+  /** The outcomes of the last connections, for failure messages. */
   readonly #lately: string[] = [];
   readonly #options: WatcherOptions;
   #token: string | undefined;
@@ -57,12 +57,12 @@ export class Watcher {
     this.#options = options;
   }
 
-  /** Something has been told: all that is acknowledged from now on will be. */
+  /** True after the first event. Every change acknowledged from then on must be delivered. */
   get isOpen(): boolean {
     return this.#token !== undefined;
   }
 
-  /** How many it was told of. */
+  /** The number of changes delivered. */
   get changes(): number {
     return [...this.told.values()].reduce((sum, revisions) => sum + revisions.length, 0);
   }
@@ -126,21 +126,21 @@ export class Watcher {
     if (this.#lately.push(what) > 5) this.#lately.shift();
   }
 
-  /** Undefined: it has heard of all that was done. */
+  /** Describes a change that has not been delivered yet, or returns undefined if the watcher has caught up. */
   lackOf(done: ReadonlyMap<string, readonly Done[]>): string | undefined {
     for (const [key, changes] of done) {
       const last = changes.reduce((a, b) => (a.revision > b.revision ? a : b));
       const told = this.told.get(key)?.at(-1);
-      // Who begins with the keys as they are never hears of one that had gone by then.
+      // A watch that starts from a snapshot never sees a key that was deleted before the snapshot.
       if (told === undefined && last.isDelete && this.#options.initial === true) continue;
       if ((told ?? 0) < last.revision)
-        return `${this.name} has heard of ${key} up to ${told}, not ${last.revision}; lately ${this.#lately.join(", ")}; token ${this.#token}`;
+        return `${this.name} has received ${key} up to ${told}, not ${last.revision}; last connections: ${this.#lately.join(", ")}; token ${this.#token}`;
     }
     return undefined;
   }
 
   #take(text: string): void {
-    // A line that was cut off was not told.
+    // A truncated line does not count as delivered.
     if (!text.endsWith("}")) return;
     const { type, token, key, revision, code, detail }: Line = JSON.parse(text);
     if (type === "problem") {
@@ -169,12 +169,12 @@ export function acknowledged(
   return found;
 }
 
-/** All watchers have heard of all that was done. */
+/** Waits until all watchers have received all acknowledged changes. */
 export async function untilLevel(
   watchers: readonly Watcher[],
   done: ReadonlyMap<string, readonly Done[]>,
 ): Promise<void> {
-  await until("all watchers are level", () => {
+  await until("all watchers have caught up", () => {
     const lacks = watchers.flatMap((watcher) => watcher.lackOf(done) ?? []);
     if (lacks.length === 0) return true;
     throw new Error(lacks.join("\n"));
@@ -182,8 +182,8 @@ export async function untilLevel(
 }
 
 /**
- * What watchers must not have been told, or not have missed.
- * @param isWhole - it watched from before the first change on; else from some moment on
+ * Finds events that were delivered out of order, twice or not at all.
+ * @param isWhole - whether the watcher started before the first change
  */
 export function complaints(
   { name, told, wrong }: Pick<Watcher, "name" | "told" | "wrong">,
@@ -193,7 +193,7 @@ export function complaints(
   const found = [...wrong];
   for (const [key, revisions] of told) {
     const at = revisions.findIndex((revision, i) => i > 0 && revision <= (revisions[i - 1] ?? 0));
-    if (at >= 0) found.push(`${name}: ${key}: ${revisions[at]} was told behind ${revisions[at - 1]}`);
+    if (at >= 0) found.push(`${name}: ${key}: ${revisions[at]} was delivered after ${revisions[at - 1]}`);
   }
   for (const [key, changes] of done) {
     const heard = new Set(told.get(key));
@@ -201,7 +201,7 @@ export function complaints(
     const missed = changes
       .map(({ revision }) => revision)
       .filter((revision) => revision >= first && !heard.has(revision));
-    if (missed.length > 0) found.push(`${name}: ${key}: never heard of ${missed.join(", ")}`);
+    if (missed.length > 0) found.push(`${name}: ${key}: never received ${missed.join(", ")}`);
   }
   return found;
 }

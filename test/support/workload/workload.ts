@@ -12,12 +12,12 @@ export interface LoadOptions {
    *   reach every shard, and no request waits for another client's, so the latencies are the cluster's.
    */
   readonly pattern?: "mixed" | "readAfterWrite";
-  /** Asked before each call: whom clients may call now. */
+  /** Returns the servers that may be used now. Called before each request. */
   readonly servers: () => readonly HttpClient[];
   readonly recorder?: Recorder;
   readonly clients?: number;
   readonly keys?: number;
-  /** Makes keys of another load other keys. */
+  /** Keeps the keys of different workloads apart. */
   readonly prefix?: string;
   /** The mean pause after each call, which bounds the load on any machine. */
   readonly pauseMs?: number;
@@ -39,11 +39,11 @@ const writesPerKey = 10;
 /** Closed-loop clients whose calls are recorded as a history. The tests and the benchmarks both use it. */
 export class Load {
   readonly recorder: Recorder;
-  /** Without the raw responses, which a long run has no memory for. */
+  /** Raw responses are dropped, to bound the memory of a long run. */
   readonly told: Omit<Told, "reply">[] = [];
   readonly #options: LoadOptions;
   readonly #keys: readonly string[];
-  /** The highest revision anybody was told of, by key: for conditions that hold, and some that do not. */
+  /** The highest revision seen for each key. Conditions use it, so that some hold and some fail. */
   readonly #revisions = new Map<string, number>();
   #stopped = false;
   #running: Promise<unknown> = Promise.resolve();
@@ -64,18 +64,18 @@ export class Load {
     this.#running = Promise.all(loops);
   }
 
-  /** Resolves once no call is under way. */
+  /** Resolves once no call is in flight. */
   async stop(): Promise<void> {
     this.#stopped = true;
     await this.#running;
   }
 
-  /** Calls answered as asked since `fromMs`. */
+  /** The number of successful calls since `fromMs`. */
   succeeded(fromMs = 0): number {
     return this.told.filter(({ code, startMs }) => startMs >= fromMs && isFine(code)).length;
   }
 
-  /** Calls that failed, by whom they went through and what they were told. */
+  /** Counts the failed calls by server and error. */
   failures(fromMs = 0): Readonly<Record<string, number>> {
     const counts: Record<string, number> = {};
     for (const { server, code, why, answer, startMs } of this.told) {
@@ -177,7 +177,7 @@ function staleReadsIn(operations: readonly Operation[]): readonly Operation[] {
   });
 }
 
-/** A condition that does not hold and an absent key are answers. */
+/** A failed condition and an absent key are normal results. */
 export function isFine(code: string | undefined): boolean {
   return code === undefined || code === "precondition_failed" || code === "not_found";
 }
