@@ -12,7 +12,7 @@ import {
 } from "./settings.ts";
 
 describe("the command line", () => {
-  it("has what the documents report as its default", () => {
+  it("defaults to the documented settings", () => {
     const settings = parseSettings([]);
     expect(settings).toMatchObject({
       only: [
@@ -38,7 +38,7 @@ describe("the command line", () => {
     expect(complete).toEqual(complete.map(() => true));
   });
 
-  it("takes lists and numbers, and keeps an order of its own", () => {
+  it("parses lists and numbers, and orders the parts itself", () => {
     const args = ["--only", "get,put", "--connections", "8,16", "--seconds", "0.5", "--no-docs"];
     expect(parseSettings(args)).toMatchObject({
       only: ["put", "get"],
@@ -48,7 +48,7 @@ describe("the command line", () => {
     });
   });
 
-  it("a part of a section is not the section", () => {
+  it("a partial run does not count as a complete section", () => {
     expect(isCompleteThroughput(parseSettings(["--only", "put"]))).toBe(false);
     expect(isCompleteThroughput(parseSettings(["--connections", "64"]))).toBe(false);
     expect(isCompleteYcsb(parseSettings(["--only", "ycsb-a,ycsb-e"]))).toBe(false);
@@ -68,7 +68,7 @@ describe("the command line", () => {
     ["--keys", "10000001"],
     ["--connections", "64,x"],
     ["--nothing"],
-  ])("refuses %s %s", (...args) => {
+  ])("rejects %s %s", (...args) => {
     const silenced = vi.spyOn(process.stderr, "write").mockReturnValue(true);
     expect(() => parseSettings(args)).toThrow();
     silenced.mockRestore();

@@ -1,5 +1,5 @@
-// `npm run test:nodes`: real clusters, the command and the client under other versions of Node than the one that runs
-// this. npm's package `node` has their binaries. `npm run test:nodes -- 24` takes one of them.
+// `npm run test:nodes` runs the integration tests of the client, the command and the data API under other versions of
+// Node. Their binaries come from the npm package `node`. `npm run test:nodes -- 24` selects one version.
 import { spawnSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -10,7 +10,7 @@ const vitest = join(root, "node_modules/vitest/vitest.mjs");
 const files = ["client", "command-line", "data-api"].map((name) => `test/integration/${name}.test.ts`);
 
 /**
- * @param {string} version - a major one
+ * @param {string} version - a major version
  * @returns {string} the path of its program
  */
 function install(version) {
@@ -30,7 +30,7 @@ const [, , ...wanted] = process.argv;
 const failed = (wanted.length > 0 ? wanted : ["22", "24", "26"]).filter((version) => {
   process.stdout.write(`\n== Node ${version}\n`);
   const node = install(version);
-  // Whatever the tests start finds this one first.
+  // Processes that the tests start must use this Node too.
   const env = { ...process.env, PATH: `${dirname(node)}:${process.env["PATH"]}` };
   const run = spawnSync(node, [vitest, "run", "--project", "integration", ...files], {
     cwd: root,

@@ -4,7 +4,7 @@ import { openApi } from "#router/http";
 
 type Ask = (...args: readonly unknown[]) => Promise<unknown>;
 
-/** Placement's operations, by their id: method and path. */
+/** The method and path of each admin operation, by its id. */
 function documented(): Map<string, string> {
   const { paths } = openApi("test") as { paths: Record<string, Record<string, { operationId?: string }>> };
   const found = Object.entries(paths)
@@ -17,7 +17,7 @@ function documented(): Map<string, string> {
   return new Map(found.filter(([id, path]) => id !== "" && !path.startsWith("HEAD")));
 }
 
-it("the client's admin has each operation that /openapi.json has, under its name", async () => {
+it("the client's admin API has every operation of /openapi.json, under the same name", async () => {
   const asked: string[] = [];
   const kv = new Kvorum({
     urls: "http://n1",

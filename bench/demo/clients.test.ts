@@ -3,12 +3,12 @@ import { Kvorum } from "#client";
 import { Clients, type Findings } from "./clients.ts";
 
 interface Lies {
-  /** How often a write that is acknowledged is done, from the thirtieth on; once is right. */
+  /** How often each acknowledged write is applied, from the thirtieth on. 1 is correct. */
   readonly put?: number;
   readonly increment?: number;
 }
 
-/** A store without a network that keeps one revision after the other. */
+/** An in-memory store with consecutive revisions. */
 class Store {
   readonly kv: Kvorum = new Kvorum({
     urls: "http://n1",
@@ -62,7 +62,7 @@ async function findingsOf(lies: Lies): Promise<Findings> {
   return await clients.findings();
 }
 
-it("finds nothing wrong with a store that does what it says", async () => {
+it("finds no violation in a correct store", async () => {
   const found = await findingsOf({});
   expect(found).toMatchObject({ failed: 0, lost: 0, twice: 0, wrong: [] });
   expect(found.acknowledged).toBeGreaterThan(30);

@@ -24,7 +24,7 @@ afterEach(() => {
 });
 
 describe("a caller", () => {
-  it("leaves a host that fails for the next one", async () => {
+  it("moves to the next host after a failure", async () => {
     const first = await listen((_, response) => response.end("first"));
     const second = await listen((_, response) => response.end("second"));
     const caller = new Caller([first, second], 0, 5000);
@@ -42,7 +42,7 @@ describe("a caller", () => {
     caller.close();
   });
 
-  it("gives a request up after its time, as one whose end nobody knows", async () => {
+  it("reports an unknown outcome after its timeout", async () => {
     const silent = await listen(() => {});
     const caller = new Caller([silent], 0, 20);
     expect(await caller.call("PUT", "/v1/kv/a", "1")).toEqual({ kind: "lost" });

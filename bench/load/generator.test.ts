@@ -11,7 +11,7 @@ const pem = (name: string): string =>
   readFileSync(new URL(`../../transport/testing/${name}.pem`, import.meta.url), "utf8");
 const identity = { cert: pem("certificate"), key: pem("key") };
 
-/** Keeps values as Kvorum does, and a note of which server was asked for what. */
+/** Starts stub servers that store values like Kvorum and record each request. */
 async function startStub(options: { readonly failures?: number; readonly isSecure?: boolean } = {}): Promise<{
   readonly spec: LoadSpec;
   readonly values: Map<string, Buffer>;
@@ -81,7 +81,7 @@ describe("filling", () => {
     expect(generator.count()).toMatchObject({ operations: 200, failures: 0 });
   });
 
-  it("goes over HTTPS, to whom it trusts", async () => {
+  it("uses HTTPS with a trusted certificate", async () => {
     const { spec, values } = await startStub({ isSecure: true });
     const generator = await fill({ ...spec, tls: { ca: pem("authority") } });
     expect([values.size, generator.count().failures]).toEqual([200, 0]);
@@ -95,7 +95,7 @@ describe("filling", () => {
     });
   });
 
-  it("leaves no key out when requests fail and connections break", async () => {
+  it("skips no key when requests fail and connections break", async () => {
     const { spec, values } = await startStub({ failures: 20 });
     const generator = await fill(spec);
     expect(values.size).toBe(200);
@@ -104,7 +104,7 @@ describe("filling", () => {
 });
 
 describe("load", () => {
-  it("counts answers and their latencies since the reset", async () => {
+  it("counts responses and their latencies since the reset", async () => {
     const { spec } = await startStub();
     await fill(spec);
     const generator = new Generator({ ...spec, workload: "get" });
@@ -119,7 +119,7 @@ describe("load", () => {
     expect(latencies.quantileUs(0.5)).toBeGreaterThan(0);
   });
 
-  it("asks for stale reads as such, and takes a missing value for a failure", async () => {
+  it("requests stale reads, and counts a missing value as a failure", async () => {
     const { spec } = await startStub();
     const generator = new Generator({ ...spec, workload: "stale", keys: 5 });
     generator.start();

@@ -18,7 +18,7 @@ function countsOf(workload: Workload, inserted = 0): [key: number, count: number
 }
 
 describe("keys", () => {
-  it("by Zipf's law: the second is asked for half as often as the first, and all may be", () => {
+  it("Zipfian: the second key is drawn half as often as the first, and any key may be drawn", () => {
     const counts = countsOf("ycsb-a");
     const share = (rank: number): number => (counts[rank]?.[1] ?? 0) / draws;
     expect(share(0)).toBeGreaterThan(0.09);
@@ -30,7 +30,7 @@ describe("keys", () => {
     expect(Math.max(...popular) - Math.min(...popular)).toBeGreaterThan(keys / 2);
   });
 
-  it("the newest first, as they are inserted", () => {
+  it("latest: recently inserted keys are the most popular", () => {
     expect(
       countsOf("ycsb-d", 50)
         .slice(0, 3)
@@ -38,7 +38,7 @@ describe("keys", () => {
     ).toEqual([keys + 49, keys + 48, keys + 47]);
   });
 
-  it("evenly", () => {
+  it("uniform", () => {
     expect(countsOf("get")[0]?.[1]).toBeLessThan(15);
   });
 });

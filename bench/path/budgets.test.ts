@@ -14,7 +14,7 @@ it("a request costs no more than its budget", () => {
     "`npm run bench:path -- --write-budgets`, with the reason in the commit.";
   expect(above, `${advice}\n${above.join("\n")}`).toEqual([]);
 
-  // And the comparison can fail.
+  // Check that the comparison can fail.
   const doubled = new Map(
     [...measured].map(([cell, counts]) => [cell, { ...counts, buffers: counts.buffers * 2 }]),
   );

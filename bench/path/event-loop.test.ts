@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { EventLoop } from "./event-loop.ts";
 
-it("a round runs timers, then what arrived, then what was to come after it, as Node does (R15)", () => {
+it("an iteration runs timers, then I/O, then immediates, as Node does (R15)", () => {
   const loop = new EventLoop(0.1);
   const ran: string[] = [];
   const note = (what: string) => () => void ran.push(what);

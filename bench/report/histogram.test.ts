@@ -9,7 +9,7 @@ describe("the histogram", () => {
     expect([0, 0.5, 0.99, 1].map((share) => histogram.quantileUs(share))).toEqual([1, 50, 99, 100]);
   });
 
-  it("knows no quantile of nothing", () => {
+  it("has no quantile when it is empty", () => {
     expect(new Histogram().quantileUs(0.5)).toBeNaN();
   });
 
@@ -39,7 +39,7 @@ describe("the histogram", () => {
     );
   });
 
-  it("takes what lies outside its range as the nearest it has", () => {
+  it("clamps values outside its range", () => {
     const histogram = new Histogram();
     histogram.record(-5);
     histogram.record(1e12);
@@ -47,7 +47,7 @@ describe("the histogram", () => {
     expect(histogram.quantileUs(1)).toBe(2 ** 31 - 1);
   });
 
-  it("adds up, also across processes", () => {
+  it("can be merged, also across processes", () => {
     const [left, right] = [new Histogram(), new Histogram()];
     left.record(10);
     right.record(1000);

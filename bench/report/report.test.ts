@@ -75,7 +75,7 @@ it("a report says what the figures depend on, and what failed", () => {
     valueBytes: 128,
     shards: 16,
     beside: [],
-    drawn: "evenly",
+    drawn: "uniformly",
     syncDelayMs: 3,
   });
   for (const part of ["Some CPU", "v20.20.0", "0123456789ab", "seed 1", "2026-11-21 08:45", "kvorum 0.1.0"]) {
@@ -85,7 +85,7 @@ it("a report says what the figures depend on, and what failed", () => {
   expect(report).toContain("each disk sync made 3 ms longer");
 });
 
-it("reads beside writers have a row for each system", () => {
+it("reads under write load have a row for each system", () => {
   const beside = (system: "kvorum" | "etcd", readP50Us: number) => ({
     system,
     readP50Us,
@@ -98,7 +98,7 @@ it("reads beside writers have a row for each system", () => {
   expect(cells(theirs).slice(1, -1)).toEqual(["etcd", "0.90", "9.00", "1,000"]);
 });
 
-it("what a write costs is compared with the smallest data, a rare compaction included", () => {
+it("the cost of a write is compared with the smallest data size, and includes rare compactions", () => {
   const at = (amount: number, serverCpuUs: number, operations: number) => ({
     ...sample("kvorum", 1, 1000),
     connections: 64,

@@ -42,7 +42,7 @@ describe("a section of a document", () => {
     );
   });
 
-  it("can be replaced again and again", () => {
+  it("can be replaced repeatedly", () => {
     const once = replaceSection(document, "b", "$1 $& new");
     expect(replaceSection(once, "b", "$1 $& new")).toBe(once);
   });
@@ -51,7 +51,7 @@ describe("a section of a document", () => {
     { name: "without markers", text: "nothing" },
     { name: "with the end first", text: "<!-- /bench:a --> <!-- bench:a -->" },
     { name: "with markers twice", text: `${document}${document}` },
-  ])("$name is refused", ({ text }) => {
+  ])("$name is rejected", ({ text }) => {
     expect(() => replaceSection(text, "a", "new")).toThrow("<!-- bench:a -->");
   });
 });

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { clientPackage, distribute } from "./distribution.mjs";
 import { planBuild } from "./plan.mjs";
 
-/** Beside the output it describes, so that removing dist/ forgets both. */
+/** Stored with the output that it describes, so that removing dist/ removes both. */
 const stampName = "dist/.sources.json";
 
 /** Everything as ES modules, with the type check; then the client and the adapters as CommonJS. */
@@ -23,7 +23,7 @@ export function build(root) {
   // Not to stdout, where `npm pack` prints the name of the tarball.
   process.stderr.write("building\n");
   for (const output of stale) rmSync(join(root, output), { force: true });
-  // The compiler writes its output even when it finds errors: what is there then is of no known sources.
+  // The compiler writes its output even when it finds errors, and that output matches no known state of the sources.
   rmSync(stamp, { force: true });
   const tsc = join(root, "node_modules/.bin/tsc");
   for (const project of projects) {
@@ -50,7 +50,7 @@ function readStamp(stamp) {
 
 /**
  * @param {string} root
- * @returns {Record<string, string>} path to size and time, of all that the build reads
+ * @returns {Record<string, string>} the size and modification time of every input, by path
  */
 function listSources(root) {
   const config = JSON.parse(readFileSync(join(root, "tsconfig.build.json"), "utf8"));

@@ -11,7 +11,7 @@ import {
   serverCandidates,
 } from "./plan.mjs";
 
-/** A step that cannot work; its message says in one line what to install and how. */
+/** A failed step. Its one-line message says what to install and how. */
 export class SetupError extends Error {}
 
 /** @param {string} text */
@@ -51,7 +51,7 @@ export function installPackages(root) {
   const installedMs = existsSync(installed) ? statSync(installed).mtimeMs : undefined;
   if (!packagesAreStale(installedMs, statSync(join(root, "package-lock.json")).mtimeMs)) return;
   say("installing npm packages: npm ci");
-  // Inside `npm start` this is that very npm; NODE_ENV=production must not leave the compiler out.
+  // Use the npm that started this script. NODE_ENV=production must not omit the compiler.
   const npm = process.env["npm_execpath"];
   // An npm that installs or packs this checkout passes its own flags on through the environment.
   const inherited = [
@@ -68,7 +68,7 @@ export function installPackages(root) {
   const result = inNpm ? run(process.execPath, [npm, ...args], root, env) : run("npm", args, root, env);
   if (!result) {
     throw new SetupError(
-      "the npm packages could not be installed: run npm ci and see what it says (it needs a registry)",
+      "the npm packages could not be installed: run npm ci to see why (it needs a registry)",
     );
   }
 }
@@ -83,7 +83,7 @@ export async function installServer() {
   });
   if (plan.kind === "cannot") throw new SetupError(plan.message);
   const commands = plan.steps.map((step) => step.command.join(" "));
-  say(`no nats-server here; to install it: ${commands.join(" && ")}`);
+  say(`nats-server was not found; to install it: ${commands.join(" && ")}`);
   if (plan.ask && !(await confirm("Run this now? [y/N] "))) {
     throw new SetupError(`Kvorum needs a nats-server: run ${commands.at(-1)}`);
   }
@@ -136,7 +136,7 @@ async function confirm(question) {
  * @param {string[]} args
  * @param {string} [cwd]
  * @param {Record<string, string>} [env]
- * @returns {boolean} whether it ran and ended well
+ * @returns {boolean} whether it succeeded
  */
 function run(program, args, cwd, env) {
   const result = spawnSync(program, args, { stdio: "inherit", cwd, env: { ...process.env, ...env } });

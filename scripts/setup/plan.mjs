@@ -1,4 +1,4 @@
-// The decisions of the set-up, without doing anything: what a test can look at.
+// The decisions of the set-up as pure functions, so that they can be tested.
 
 /** Oldest Node that Kvorum supports, as in package.json's "engines". */
 export const oldestNode = Object.freeze([20, 19]);
@@ -36,7 +36,7 @@ export function needsPreparing({ isNested, isOwnInstall, hasCompiler }) {
   return !isNested && (hasCompiler || !isOwnInstall);
 }
 
-/** Where a server is looked for besides the PATH: an ordinary user's often leaves these out. */
+/** Searched after the PATH, which often lacks these folders for users other than root. */
 const serverFolders = ["/usr/sbin", "/usr/local/sbin", "/usr/local/bin", "/opt/homebrew/bin"];
 
 /**
@@ -51,7 +51,7 @@ export function serverCandidates(path) {
 /**
  * @typedef {object} Step
  * @property {string[]} command - program and arguments
- * @property {boolean} optional - going on without its success makes sense
+ * @property {boolean} optional - the set-up continues if it fails
  */
 
 /**
@@ -59,7 +59,7 @@ export function serverCandidates(path) {
  */
 
 /**
- * The package managers that carry a nats-server, and how to ask each for it.
+ * The package managers that offer nats-server, with their install commands.
  * @type {ReadonlyArray<{ program: string, needsRoot: boolean, steps: Step[] }>}
  */
 const managers = [
@@ -98,8 +98,8 @@ const managers = [
 const line = (command) => command.join(" ");
 
 /**
- * How to get a nats-server onto this machine. Nothing runs as root that somebody has not said yes to,
- * unless the process is root already and nobody is there to ask.
+ * Plans the installation of nats-server. Nothing runs as root without the user's confirmation, unless the process
+ * is already root and has no terminal.
  * @param {{ root: boolean, terminal: boolean, has: (program: string) => boolean }} machine
  * @returns {Plan}
  */
@@ -109,19 +109,19 @@ export function planServer(machine) {
     return {
       kind: "cannot",
       message:
-        "no nats-server here and no package manager that has one: put the nats-server binary (https://github.com/nats-io/nats-server/releases) on your PATH",
+        "nats-server was not found, and no package manager offers it: put the nats-server binary (https://github.com/nats-io/nats-server/releases) on your PATH",
     };
   }
   const asOther = manager.needsRoot && !machine.root;
   const install = line(manager.steps.at(-1)?.command ?? []);
   if (asOther && !machine.has("sudo")) {
-    return { kind: "cannot", message: `no nats-server here: run as root: ${install}` };
+    return { kind: "cannot", message: `nats-server was not found; run as root: ${install}` };
   }
   if (!machine.terminal && !machine.root) {
     const prefix = asOther ? "sudo " : "";
     return {
       kind: "cannot",
-      message: `no nats-server here and no terminal to ask on: run: ${prefix}${install}`,
+      message: `nats-server was not found, and there is no terminal to confirm its installation; run: ${prefix}${install}`,
     };
   }
   const steps = manager.steps.map(({ command, optional }) => ({
@@ -132,15 +132,15 @@ export function planServer(machine) {
 }
 
 /**
- * @param {string} answer - what somebody typed at the question
- * @returns {boolean} only a plain yes is one
+ * @param {string} answer - what the user typed at the prompt
+ * @returns {boolean} true only for an explicit yes
  */
 export function isYes(answer) {
   return /^y(es)?$/i.test(answer.trim());
 }
 
 /**
- * What the build has to do, from the sources' listing of the last build and of now.
+ * Plans the build by comparing the current sources with those of the last build.
  * @param {Readonly<Record<string, string>> | undefined} built - path to fingerprint; undefined: never built
  * @param {Readonly<Record<string, string>>} sources
  * @returns {{ compile: boolean, stale: string[] }} `stale`: outputs whose source went away and that must

@@ -17,10 +17,10 @@ const having =
     programs.includes(program);
 
 describe("the version of Node", () => {
-  it.each(["20.19.0", "20.20.2", "22.0.0", "24.1.0"])("%s will do", (version) => {
+  it.each(["20.19.0", "20.20.2", "22.0.0", "24.1.0"])("%s is accepted", (version) => {
     expect(nodeProblem(version)).toBeUndefined();
   });
-  it.each(["20.18.3", "18.20.0", "4.0.0"])("%s is refused in one line", (version) => {
+  it.each(["20.18.3", "18.20.0", "4.0.0"])("%s is rejected with a one-line message", (version) => {
     expect(nodeProblem(version)).toContain(version);
     expect(nodeProblem(version)).not.toContain("\n");
   });
@@ -60,11 +60,11 @@ describe("finding a nats-server", () => {
       "/opt/b/nats-server",
     ]);
   });
-  it("looks where an ordinary user's PATH does not lead", () => {
+  it("searches folders that a user's PATH often lacks", () => {
     expect(serverCandidates("/bin")).toContain("/usr/sbin/nats-server");
     expect(serverCandidates(undefined)).toContain("/usr/local/bin/nats-server");
   });
-  it("looks nowhere twice", () => {
+  it("searches no folder twice", () => {
     const candidates = serverCandidates("/usr/sbin:/bin");
     expect(new Set(candidates).size).toBe(candidates.length);
   });
@@ -73,20 +73,20 @@ describe("finding a nats-server", () => {
 describe("getting a nats-server", () => {
   const apt = having("apt-get", "sudo");
 
-  it("root off a terminal is not asked", () => {
+  it("root without a terminal is not prompted", () => {
     const plan = planServer({ root: true, terminal: false, has: apt });
     expect(plan).toMatchObject({ kind: "run", ask: false });
     expect(plan.kind === "run" && plan.steps.map((step) => step.command[0])).toEqual(["apt-get", "apt-get"]);
   });
-  it("root on a terminal is asked", () => {
+  it("root with a terminal is prompted", () => {
     expect(planServer({ root: true, terminal: true, has: apt })).toMatchObject({ kind: "run", ask: true });
   });
-  it("others get sudo, after a yes", () => {
+  it("other users get sudo after a confirmation", () => {
     const plan = planServer({ root: false, terminal: true, has: apt });
     expect(plan).toMatchObject({ kind: "run", ask: true });
     expect(plan.kind === "run" && plan.steps.every((step) => step.command[0] === "sudo")).toBe(true);
   });
-  it("others off a terminal are told what to run", () => {
+  it("other users without a terminal are shown the command", () => {
     expect(planServer({ root: false, terminal: false, has: apt })).toEqual({
       kind: "cannot",
       message: expect.stringContaining("sudo apt-get install -y nats-server"),
@@ -105,7 +105,7 @@ describe("getting a nats-server", () => {
   it("without a package manager it names the binary's place", () => {
     expect(planServer({ root: true, terminal: true, has: having() })).toMatchObject({ kind: "cannot" });
   });
-  it("only a plain yes is a yes", () => {
+  it("only an explicit yes confirms", () => {
     expect(["y", "Y", "yes\n"].every(isYes)).toBe(true);
     expect(["", "n", "yep", "no"].some(isYes)).toBe(false);
   });
@@ -121,7 +121,7 @@ describe("what has to be built", () => {
     expect(planBuild(built, sources)).toEqual({ compile: want, stale: [] });
   });
 
-  it("what a source left behind goes, and nothing else", () => {
+  it("only the outputs of deleted sources are removed", () => {
     expect(planBuild({ "a.ts": "1", "b/c.ts": "1" }, { "a.ts": "1" })).toEqual({
       compile: true,
       stale: ["dist/b/c.js", "dist/b/c.d.ts"],

@@ -3,13 +3,13 @@ import { fileURLToPath } from "node:url";
 
 /** @typedef {{ passed: number, failed: number }} Counts */
 
-/** A check that left no report, or ran no test, has failed: silence must not pass for success. @type {Counts} */
+/** A stage that left no report or ran no test counts as failed. @type {Counts} */
 export const nothingRan = Object.freeze({ passed: 0, failed: 1 });
 
 /**
  * @param {{ numPassedTests: number, numFailedTests: number,
  *   testResults: ReadonlyArray<{ status: string, assertionResults: ReadonlyArray<{ status: string }> }> }} report
- * @param {boolean} ok - vitest ended well
+ * @param {boolean} ok - vitest exited with 0
  * @returns {Counts} a file that could not even be loaded counts as one failed test
  */
 export function countReport(report, ok) {

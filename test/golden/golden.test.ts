@@ -7,7 +7,7 @@ const folder = join(import.meta.dirname, "scripts");
 const names = readdirSync(folder).filter((name) => name.endsWith(".jsonl"));
 
 describe("golden scripts", () => {
-  it("are there", () => {
+  it("exist", () => {
     expect(names.length).toBeGreaterThanOrEqual(22);
   });
 

@@ -1,4 +1,7 @@
-/** `run.js DIR`: replays every `*.jsonl` of a folder on the core. Exit 0 only when every script matches. */
+/**
+ * `run.js DIR` replays every `*.jsonl` in a folder against the Raft core. It exits with 0 only if every script
+ * matches.
+ */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Difference, runScript } from "./runner.ts";

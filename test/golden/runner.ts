@@ -1,7 +1,7 @@
 /**
- * Replays golden Raft scripts on the core. A script is a recorded run of the reference implementation (etcd's
- * raft): one command a line, with the state of every node after it; scripts/README.md tells the format.
- * Pure: what a script is named and where it lies is the caller's.
+ * Replays golden scripts against the Raft core. A script is a recorded run of the reference implementation, etcd's
+ * raft: one command per line, with the state of every node after it. scripts/README.md describes the format. This
+ * module does no I/O.
  * @module
  */
 import {
@@ -23,7 +23,7 @@ interface GoldenConf {
   readonly auto_leave: boolean;
 }
 
-/** The state of a node, as the scripts write it. */
+/** The state of a node, in the scripts' format. */
 interface GoldenNode {
   readonly id: number;
   readonly role: string;
@@ -47,11 +47,11 @@ interface GoldenStep {
   readonly nodes: readonly GoldenNode[];
 }
 
-/** A field of a node that is not what the script says. */
+/** A field of a node that differs from the script. */
 export interface Difference {
   readonly step: number;
   readonly command: string;
-  /** 0: the command itself. */
+  /** 0 refers to the command itself. */
   readonly node: number;
   readonly field: string;
   readonly want: string;
@@ -60,13 +60,13 @@ export interface Difference {
 
 export interface ScriptResult {
   readonly steps: number;
-  /** What differs where it must not: after each `stabilize` of all nodes, or in whether a command failed. */
+  /** Differences that fail the script: in the state after a `stabilize` of all nodes, or in whether a command failed. */
   readonly differences: readonly Difference[];
-  /** What differs anywhere; empty when the core follows the reference's Ready contract step by step. */
+  /** Differences at any step. Empty if the core follows the reference's Ready contract exactly. */
   readonly strictDifferences: readonly Difference[];
 }
 
-/** Replays one script. @throws Error when it is not a script at all */
+/** Replays one script. @throws Error if the text is not a valid script */
 export function runScript(text: string): ScriptResult {
   const steps = text
     .split("\n")
@@ -134,7 +134,7 @@ function compareNode(want: GoldenNode, got: GoldenNode | undefined, differ: Diff
   }
 }
 
-/** A MemoryLog whose snapshot is always the state last applied, as the reference's test storage has it. */
+/** A MemoryLog whose snapshot is always the last applied state, like the reference's test storage. */
 class GoldenLog extends MemoryLog {
   latest: SnapshotMeta;
 
@@ -160,7 +160,7 @@ const roles = {
   leader: "Leader",
 } as const;
 
-/** The nodes of a script and the messages on their way. */
+/** The nodes of a script and the messages in flight. */
 class GoldenCluster {
   readonly #members = new Map<number, GoldenMember>();
   #pool: Message[] = [];
@@ -169,7 +169,7 @@ class GoldenCluster {
     return this.#members.size;
   }
 
-  /** Runs one command; true when it failed. */
+  /** Runs one command. @returns true if it failed */
   run({ cmd, input }: GoldenStep): boolean {
     const [name, ...words] = cmd.trim().split(/\s+/);
     const id = Number(words[0]);
@@ -300,8 +300,8 @@ class GoldenCluster {
         entry.kind === "conf" ? "conf2" : "normal",
         text(entry),
       ]),
-      // The reference's status copies its configuration without autoLeave, so scripts say false even while it
-      // waits to leave by itself. That it does leave shows in the log.
+      // The reference's status omits autoLeave, so the scripts always say false. The log shows that the joint
+      // configuration is left automatically.
       conf: { voters, outgoing, learners, learners_next: learnersNext, auto_leave: false },
       ...(status.role === "leader" ? { progress } : undefined),
     };
@@ -340,7 +340,7 @@ function goldenConfig(id: number, applied: number, preVote: boolean, storage: Go
 
 const memberKinds = { v: "voter", l: "learner", r: "remove" } as const;
 
-/** `r3 l2`: remove 3, make 2 a learner. */
+/** `r3 l2` removes node 3 and makes node 2 a learner. */
 function parseChange(input: string): ConfChange {
   const changes = input
     .split(/\s+/)

@@ -22,7 +22,7 @@ interface Case {
   readonly headers?: readonly string[];
   readonly body?: Uint8Array | string;
   readonly want: { readonly status: number; readonly code: string };
-  /** Of headers of the answer, lower-case names. */
+  /** Expected response headers, by lower-case name. */
   readonly and?: Readonly<Record<string, string | RegExp>>;
 }
 
@@ -230,12 +230,12 @@ describe("bad input over the real server", () => {
     for (const [name, want] of Object.entries(one.and ?? {})) expect(reply.headers.get(name)).toMatch(want);
   });
 
-  it("names the parameter it does not take", async () => {
+  it("names an unknown parameter", async () => {
     const reply = await send({ line: "GET /v1/kv/a?colour=red" });
     expect(JSON.parse(reply.body).detail).toContain("colour");
   });
 
-  it("says the code of a HEAD's error in a header alone", async () => {
+  it("reports the error code of a HEAD request in a header only", async () => {
     const reply = await send({ line: "HEAD /v1/kv/absent" });
     expect({ status: reply.status, code: reply.headers.get("kvorum-code"), body: reply.body }).toEqual({
       status: 404,
@@ -244,14 +244,14 @@ describe("bad input over the real server", () => {
     });
   });
 
-  it("gives the caller's request id back", async () => {
+  it("echoes the caller's request id", async () => {
     const reply = await send({ line: "GET /v1/kv/absent", headers: ["X-Request-Id: abc-123"] });
     expect(reply.headers.get("kvorum-request-id")).toBe("abc-123");
     expect(JSON.parse(reply.body).request_id).toBe("abc-123");
   });
 });
 
-describe("odd but good input", () => {
+describe("unusual but valid input", () => {
   it.each([
     { name: "a zero byte", path: "/v1/kv/%00" },
     { name: "a byte that is no UTF-8", path: "/v1/kv/%ff%fe" },
@@ -291,7 +291,7 @@ describe("odd but good input", () => {
   });
 });
 
-it("after all that the server serves", async () => {
+it("the server still serves afterwards", async () => {
   expect((await send({ line: "PUT /v1/kv/a", body: "x" })).status).toBe(200);
   expect((await send({ line: "GET /healthz" })).status).toBe(200);
 });

@@ -8,7 +8,7 @@ import { Scope } from "../support/launcher/scope.ts";
 import { until } from "../support/wait.ts";
 import { complaints, type Done } from "../support/workload/watcher.ts";
 
-/** Two nodes are killed, or one after the other for so long. */
+/** By default two nodes are killed. With this set, nodes are killed in turn for that long. */
 const killMs = Number(process.env["KILL_SECONDS"] ?? 0) * 1_000;
 const workers = 6;
 
@@ -23,7 +23,7 @@ beforeAll(async () => {
 
 afterAll(() => scope.end());
 
-it("while nodes are killed in turn no call fails: counters are exact, and a watch hears of every change once", async () => {
+it("while nodes are killed in turn no call fails: counters are exact, and a watch receives every change once", async () => {
   const told = new Map<string, number[]>();
   const written = new Map<string, number[]>();
   const end = new AbortController();
@@ -56,7 +56,7 @@ it("while nodes are killed in turn no call fails: counters are exact, and a watc
     }
   }
   const working = Promise.all(Array.from({ length: workers }, (_, i) => work(i)));
-  // It fails as soon as a call does, not at the end of the killing.
+  // The race fails the test as soon as a call fails.
   await Promise.race([working, killInTurn(() => calls)]);
   isOver = true;
   await working;
@@ -79,7 +79,7 @@ it("while nodes are killed in turn no call fails: counters are exact, and a watc
   tell(`${3 * calls} calls; the longest turn of three took ${Math.round(longestMs)} ms`);
 });
 
-it.skipIf(browserPath === undefined)("a page that comes from elsewhere gets, puts and watches", async () => {
+it.skipIf(browserPath === undefined)("a page from another origin gets, puts and watches", async () => {
   const told = await runPage({
     folder: scope.folder(),
     async script(origin) {
@@ -112,7 +112,7 @@ it.skipIf(browserPath === undefined)("a page that comes from elsewhere gets, put
 async function killInTurn(calls: () => number): Promise<void> {
   const endMs = performance.now() + killMs;
   for (let turn = 0; turn < 2 || performance.now() < endMs; turn++) {
-    // Two at once would be more than it can lose.
+    // The cluster cannot lose two nodes at once.
     if (turn > 0) await cluster.untilWhole();
     const victim = cluster.members[turn % cluster.members.length];
     await victim?.kill();

@@ -23,7 +23,7 @@ beforeAll(async () => {
 
 afterAll(() => scope.end());
 
-/** As people type it, with `kvorum` on the path. */
+/** Runs a shell script with `kvorum` on the PATH. */
 const shell = (script: string): Promise<Ran> =>
   runCommand("sh", ["-c", script], {
     folder,
@@ -31,7 +31,7 @@ const shell = (script: string): Promise<Ran> =>
   });
 
 describe("pipes", () => {
-  it("get all of a value, however slow they are", async () => {
+  it("receive the whole value, however slowly they read", async () => {
     writeFileSync(join(folder, "large"), randomBytes(2 ** 20));
     const { code, out, err } = await shell(
       "kvorum put large < large && kvorum get large | cmp - large && echo same",
@@ -45,7 +45,7 @@ describe("pipes", () => {
   });
 });
 
-it("what cannot be written is an error, and what nobody reads is none", async () => {
+it("a failed write to stdout is an error, but a closed reader is not", async () => {
   const { code, err } = await shell("kvorum get large > /dev/full");
   expect({ code, err }).toEqual({ code: 1, err: expect.stringContaining("ENOSPC") });
   expect((await shell("{ kvorum get nothing 2>&1 >&3 | true; } 3>&1; kvorum get nothing 2>&-")).code).toBe(3);
@@ -90,7 +90,7 @@ describe("a real cluster", () => {
 });
 
 describe("many keys", () => {
-  it("go out and in again whole: values, types and when they expire", async () => {
+  it("survive export and import with their values, types and expiry times", async () => {
     const { code, err } = await shell(`
       kvorum keyspaces create copy --shards 2 > made
       for i in $(seq 1 3); do kvorum put m/$i "value $i" --content-type text/plain > put; done
@@ -115,7 +115,7 @@ describe("many keys", () => {
       expires === undefined ? [] : [Date.parse(String(expires))],
     );
     expect(ends.length).toBe(2);
-    // It is told in milliseconds how long the copy has left.
+    // The import passes the remaining TTL in whole milliseconds.
     expect(Math.abs((ends[1] ?? 0) - (ends[0] ?? 0))).toBeLessThan(60_000);
     expect(rows("out").length).toBe(5);
   });
@@ -135,7 +135,7 @@ describe("many keys", () => {
   });
 });
 
-it("get asks at once: nothing of a server is loaded for it, and no package", async () => {
+it("get loads no server code and no npm package", async () => {
   const code = (text: string): string => `data:text/javascript,${encodeURIComponent(text)}`;
   const hook = code(`import { writeSync } from "node:fs";
     export const load = (url, context, next) => (writeSync(1, url + "\\n"), next(url, context));`);
@@ -158,7 +158,7 @@ it("bench measures in a keyspace of its own, which is gone afterwards", async ()
 });
 
 describe("watch", () => {
-  it("tells each change, in text or to a command, and ends well when told to", async () => {
+  it("prints each change or passes it to a command, and exits cleanly on a signal", async () => {
     const { code, out, err } = await shell(`
       timeout 100 kvorum watch --prefix w/ > told & watching=$!
       timeout 100 kvorum watch w/a -- sh -c 'echo "$KVORUM_WATCH_TYPE <$(cat)>" >> ran' & running=$!
@@ -173,7 +173,7 @@ describe("watch", () => {
     expect(told.out).toBe("put\tw/a\t1\nput\tw/b\t2\ndelete\tw/a\nput <1>\ndelete <>\n");
   });
 
-  it("--initial begins with what is there", async () => {
+  it("--initial starts with the existing keys", async () => {
     const { out } = await shell(`
       kvorum put i/1 one > first
       timeout 100 kvorum watch --prefix i/ --initial > there & watching=$!
@@ -182,7 +182,7 @@ describe("watch", () => {
     expect(out).toBe("put\ti/1\tone\n");
   });
 
-  it("goes on at another node when its own is killed, with every change told once", async () => {
+  it("resumes on another node when its own is killed, and delivers every change once", async () => {
     await shell(`
       timeout 100 kvorum watch --prefix n/ > numbers 2> lost & echo $! > pid
       until test -s numbers; do kvorum put n/0 0 > first; done`);
@@ -199,7 +199,7 @@ describe("watch", () => {
   });
 });
 
-it("each write is done once, though the node that takes it is killed", async () => {
+it("each write is applied once, although the node that receives it is killed", async () => {
   const counted = shell("for i in $(seq 1 30); do kvorum incr once || exit; done");
   await until(
     "it counts",

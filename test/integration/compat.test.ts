@@ -31,7 +31,7 @@ beforeAll(async () => {
   base = `http://127.0.0.1:${ports.http}`;
   consulUrl = `http://127.0.0.1:${port}`;
   consul = new Consul({ host: "127.0.0.1", port });
-  // Its keyspace is made once the cluster is there.
+  // The keyspace is created once the cluster is up.
   await until("Consul's API answers", () => consul.kv.keys("").catch(() => undefined));
 });
 
@@ -71,7 +71,7 @@ describe("a stock Consul client", () => {
   });
 
   it("checks and sets", async () => {
-    // It gives `false` back as undefined.
+    // The client returns undefined for `false`.
     const put = async (value: string, cas: number): Promise<boolean> =>
       (await consul.kv.set({ key: "cas", value, cas })) === true;
     expect([await put("one", 0), await put("again", 0)]).toEqual([true, false]);
@@ -109,12 +109,12 @@ describe("a stock Consul client", () => {
     await consul.kv.del("watched/a");
     await expect.poll(() => seen.at(-1)).toEqual(["2"]);
     watch.end();
-    // Once more where the shard did not keep its changes yet.
+    // One extra event is possible if the shard was not yet recording its changes.
     expect(seen.length).toBeLessThanOrEqual(4);
     expect(errors).toEqual([]);
   });
 
-  it("a query without news is answered when its time is over, with the index it came with", async () => {
+  it("a blocking query without changes returns at its timeout, with the same index", async () => {
     await consul.kv.set("quiet", "1");
     const url = `${consulUrl}/v1/kv/quiet`;
     const index = (await fetch(url)).headers.get("x-consul-index");
@@ -124,7 +124,7 @@ describe("a stock Consul client", () => {
     expect([answer.status, answer.headers.get("x-consul-index")]).toEqual([200, index]);
   });
 
-  it("does a transaction whole, or not at all and says why", async () => {
+  it("applies a transaction completely, or not at all and reports why", async () => {
     const value = (text: string): string => Buffer.from(text).toString("base64");
     const done = (await consul.transaction.create([
       { KV: { Verb: "check-not-exists", Key: "t/a" } },
@@ -150,7 +150,7 @@ describe("a stock Consul client", () => {
     expect(await consul.kv.keys("t/")).toEqual(["t/a", "t/b"]);
   });
 
-  it("is told that there are no sessions, and who leads", async () => {
+  it("gets an empty session list, and the leader", async () => {
     await expect(consul.kv.set({ key: "a", value: "", acquire: "s" })).rejects.toMatchObject({
       response: { statusCode: 400 },
     });
@@ -158,7 +158,7 @@ describe("a stock Consul client", () => {
     expect(await consul.status.peers()).toContain(leader);
   });
 
-  it("counts right where many count at once by check and set", async () => {
+  it("counts correctly when many clients use check-and-set at once", async () => {
     await consul.kv.set("count", "0");
     const add = async (): Promise<void> => {
       for (let isDone: unknown = false; isDone !== true; ) {
@@ -176,7 +176,7 @@ it("the keyspace is one shard, by range", async () => {
   expect(items).toContainEqual(expect.objectContaining({ name: "consul", partition: "range", shards: 1 }));
 });
 
-describe("forms of earlier systems", () => {
+describe("compatibility APIs of earlier systems", () => {
   const ask = async (method: string, path: string, body?: string): Promise<[number, string]> => {
     const answer = await fetch(base + path, { method, ...(body === undefined ? {} : { body }) });
     return [answer.status, await answer.text()];
@@ -201,7 +201,7 @@ describe("forms of earlier systems", () => {
     expect(await ask(method, path, body)).toEqual([status, text]);
   });
 
-  it("redirect=true goes to the leader's node, which answers", async () => {
+  it("redirect=true goes to the leader's node, which responds", async () => {
     expect((await ask("POST", "/key?redirect=true", '{"far":"away"}'))[0]).toBe(200);
     expect(await ask("GET", "/key/far?redirect=true")).toEqual([200, '{"far":"away"}']);
   });
@@ -218,7 +218,7 @@ describe("what docs/coming-from.md shows", () => {
     writeFileSync(join(folder, "kvorum"), command, { mode: 0o755 });
   });
 
-  it("is there", () => expect(shown.length).toBeGreaterThan(10));
+  it("has examples", () => expect(shown.length).toBeGreaterThan(10));
 
   it.for(shown)("$command", async ({ command, says }, { skip }) => {
     skip(

@@ -27,7 +27,7 @@ beforeAll(async () => {
 
 afterAll(() => scope.end());
 
-/** @param request - method and target; asked of n2, which leads only some of the shards */
+/** @param request - method and target; sent to n2, which leads only some of the shards */
 async function ask(request: string, options: CallOptions = {}): Promise<Reply> {
   const [method = "", path = ""] = request.split(" ");
   return await n2.call(method, path, options);
@@ -52,7 +52,7 @@ const revision = expect.any(Number);
 const soon = expect.stringMatching(/^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/);
 
 describe("one key", () => {
-  it("PUT: a new revision each time, by condition only if it holds", async () => {
+  it("PUT creates a new revision each time, and a conditional PUT only if its condition holds", async () => {
     const first = await ask("PUT /v1/kv/put", { body: "a", headers: { "if-none-match": "*" } });
     expect(first.status).toBe(200);
     const { revision: at } = jsonOf(first);
@@ -73,7 +73,7 @@ describe("one key", () => {
     expect([absent.status, header(absent, "etag")]).toEqual([412, undefined]);
   });
 
-  it("PUT with a TTL: GET says when it ends, then it is gone; without one it stays", async () => {
+  it("PUT with a TTL: GET reports the expiry, then the key is gone; without a TTL it stays", async () => {
     const put = await ask("PUT /v1/kv/ttl?ttl=1500ms", { body: "short", headers: { "content-type": "a/b" } });
     expect([put.status, jsonOf(put)]).toEqual([200, { revision: revisionOf(put) }]);
     const got = await n1.call("GET", "/v1/kv/ttl");
@@ -102,14 +102,14 @@ describe("one key", () => {
     expect((await ask("GET /v1/kv/get")).status).toBe(404);
   });
 
-  it("POST increment: a counter, and what is none", async () => {
+  it("POST increment on a counter, and on a value that is not one", async () => {
     const made = await ask("POST /v1/kv/count?increment=5&ttl=1h");
     expect([made.status, jsonOf(made)]).toEqual([
       200,
       { value: 5, revision: revisionOf(made), expires: soon },
     ]);
     const next = await n1.call("POST", "/v1/kv/count?increment=-7&ttl=5d");
-    // A TTL is only for the one that makes the key.
+    // The TTL applies only to the increment that creates the key.
     expect(jsonOf(next)).toEqual({ value: -2, revision, expires: jsonOf(made).expires });
     const got = await ask("GET /v1/kv/count");
     expect([textOf(got), header(got, "content-type")]).toEqual(["-2", "text/plain"]);
@@ -195,7 +195,7 @@ describe("a batch", () => {
     expect(header(reply, "kvorum-shard")).toMatch(/^\d+(, \d+)+$/);
   });
 
-  it("as MessagePack; refused as a whole", async () => {
+  it("as MessagePack; rejected as a whole", async () => {
     const type = { "content-type": "application/msgpack" };
     const ops = [{ put: { key: Buffer.of(0xff), value: Buffer.of(0) } }, { get: { key: Buffer.of(0xff) } }];
     const reply = await ask("POST /v1/batch", { body: encode({ ops }), headers: type });
@@ -212,7 +212,7 @@ describe("a batch", () => {
       expect(failureOf(answer)).toEqual({ status, code, outcome: "not_applied", retryable: false });
   });
 
-  it("gets beyond 16 MiB of answer fail, each of them", async () => {
+  it("each get beyond 16 MiB of response fails", async () => {
     const value = "x".repeat(2 ** 20);
     const slow = { body: value, timeoutMs: 65_000 };
     for (let i = 0; i < 20; i++)
@@ -264,7 +264,7 @@ describe("an Idempotency-Key", () => {
     const time = ms.toString(16).padStart(12, "0");
     return `${time.slice(0, 8)}-${time.slice(8)}-7abc-8def-0123456789ab`;
   };
-  it("a repeat, through any node, gets the first answer and does nothing", async () => {
+  it("a repeat through any node gets the first response and changes nothing", async () => {
     const first = await ask("POST /v1/kv/id-count?increment=5", under("count-1"));
     expect([first.status, replayOf(first), jsonOf(first).value]).toEqual([200, undefined, 5]);
     for (const client of [n1, n2]) {
@@ -281,7 +281,7 @@ describe("an Idempotency-Key", () => {
     expect(textOf(await ask("GET /v1/kv/id-count"))).toBe("6");
   });
 
-  it("refusals are replayed, too; another request under it is none", async () => {
+  it("rejections are replayed too, and a different request under the same key is rejected", async () => {
     const refused = { body: "v", headers: { "if-match": '"1"' } };
     const first = await ask("PUT /v1/kv/id-put", under("put-1", refused));
     await ask("PUT /v1/kv/id-put", { body: "there" });
@@ -300,11 +300,11 @@ describe("an Idempotency-Key", () => {
         outcome: "not_applied",
         retryable: false,
       });
-    // It belongs to one key.
+    // An idempotency key is scoped to one key.
     expect((await ask("DELETE /v1/kv/id-other", under("put-1"))).status).toBe(200);
   });
 
-  it("a UUIDv7 says when it was made", async () => {
+  it("a UUIDv7 carries its creation time", async () => {
     const hour = 3_600_000;
     const old = await ask("PUT /v1/kv/id-old", under(uuidAt(Date.now() - 25 * hour), { body: "v" }));
     expect(failureOf(old)).toMatchObject({ status: 409, code: "idempotency_expired", outcome: "unknown" });
@@ -313,7 +313,7 @@ describe("an Idempotency-Key", () => {
     expect((await ask("PUT /v1/kv/id-old", under(uuidAt(Date.now()), { body: "v" }))).status).toBe(200);
   });
 
-  it("of a batch: each operation by its place; of a transaction: all of it", async () => {
+  it("covers each operation of a batch by position, and a transaction as a whole", async () => {
     const type = { "content-type": "application/json" };
     const ops = [{ increment: { key: "id-b1", by: 1 } }, { increment: { key: "id-b2", by: 1 } }];
     const batch = (more: object[]) =>
@@ -333,7 +333,7 @@ describe("an Idempotency-Key", () => {
 });
 
 describe("a transaction", () => {
-  it("does one of two things as one", async () => {
+  it("applies one of its two branches atomically", async () => {
     const body = {
       if: [
         { key: "{t}a", exists: false },
@@ -368,7 +368,7 @@ describe("a transaction", () => {
     });
   });
 
-  it("one that cannot be done fails it all, and says which", async () => {
+  it("a failed operation fails the transaction and is named", async () => {
     await ask("PUT /v1/kv/%7Bf%7Dtext", { body: "five" });
     const failing: readonly [object, number, string][] = [
       [{ increment: { key: "{f}text", by: 1 } }, 409, "not_a_number"],
@@ -384,7 +384,7 @@ describe("a transaction", () => {
     expect((await ask("GET /v1/kv/%7Bf%7Dnew")).status).toBe(404);
   });
 
-  it("keys in several shards: says which", async () => {
+  it("keys in several shards are rejected and named", async () => {
     const reply = await post("/v1/txn", {
       then: Array.from({ length: 40 }, (_, i) => ({ delete: { key: `${i}` } })),
     });
@@ -419,7 +419,7 @@ describe("scans", () => {
 
   const escapeByte = (byte: string): string => `%${byte.charCodeAt(0).toString(16).padStart(2, "0")}`;
 
-  /** Page after page, through both nodes in turn. */
+  /** Fetches all pages, through both nodes in turn. */
   async function walk(query: string): Promise<unknown[]> {
     const found: unknown[] = [];
     for (let cursor: string | null = ""; cursor !== null; ) {
@@ -445,7 +445,7 @@ describe("scans", () => {
     });
   });
 
-  it("give lines, and remove what they name", async () => {
+  it("stream as lines, and delete their range", async () => {
     const headers = { accept: "application/x-ndjson" };
     const lines = async (): Promise<string[]> =>
       textOf(await ask("GET /v1/scan?prefix=s/", { headers }))
@@ -458,9 +458,9 @@ describe("scans", () => {
   });
 });
 
-/** Last, since nothing works after it. */
+/** These come last, because they leave the cluster without a quorum. */
 describe("nodes that are killed", () => {
-  it("take no record of a request with them", async () => {
+  it("lose no idempotency record", async () => {
     const keys = Array.from({ length: 16 }, (_, i) => `POST /v1/kv/killed/${i}?increment=1&timeout=15s`);
     const before = await Promise.all(keys.map((request, i) => ask(request, under(`killed-${i}`))));
     await cluster.member("n1").kill();
@@ -469,12 +469,12 @@ describe("nodes that are killed", () => {
     expect(after.map(replayOf)).toEqual(keys.map(() => "true"));
   });
 
-  it("without a quorum every write says honestly what became of it, in time", async () => {
+  it("without a quorum, every write reports a truthful outcome in time", async () => {
     await Promise.all(["n1", "n3"].map((name) => cluster.member(name).kill()));
     const keys = Array.from({ length: 32 }, (_, i) => `q/${i}`);
     const check = (failure: { code: string; outcome?: string; retryable: boolean }): void => {
       expect(failure.retryable).toBe(true);
-      // Where n2 led the shard, its log may have it.
+      // If n2 led the shard, the write may be in its log.
       expect([
         ["unavailable", "not_applied"],
         ["timeout", "unknown"],
@@ -493,7 +493,7 @@ describe("nodes that are killed", () => {
     const batch = await post("/v1/batch?timeout=1s", {
       ops: keys.map((key) => ({ put: { key, value: "v" } })),
     });
-    // It fails as a whole where nobody could be asked for any of it.
+    // The whole batch fails if none of its operations could be sent.
     const { results = [{ error: jsonOf(batch) }] } = jsonOf(batch);
     for (const { error } of results) check(error);
     const read = await ask("GET /v1/kv/q/1?timeout=1s");

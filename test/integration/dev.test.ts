@@ -16,7 +16,7 @@ import { fileScope } from "../support/launcher/test-scope.ts";
 import { until } from "../support/wait.ts";
 import { Load } from "../support/workload/workload.ts";
 
-/** One directory for all: each test goes on with what the one before has left there. */
+/** The tests share one directory. Each continues from the state that the previous one left. */
 const scope = fileScope();
 let folder: string;
 let ports: DevPorts;
@@ -77,15 +77,15 @@ it("dev from nothing: 16 shards of three voters, every node reads every node's w
   expect([...leadersPerNode(shards).keys()].sort()).toEqual(["n1", "n2", "n3"]);
 });
 
-it("who reaches dev's NATS without its token reads nothing and disturbs nobody; with a wrong one a router says so and ends", async () => {
+it("a NATS client without dev's token can neither read nor publish, and a router with a wrong token reports it and exits", async () => {
   const heard = natsStranger(ports.nats);
   expect((await n1.call("PUT", "/v1/kv/b", { body: "a value to overhear" })).status).toBe(200);
-  // The server hangs up on it: everything it will ever hear is there.
+  // The server closes the connection, so this is everything that the client receives.
   const text = await heard;
   expect(text).toContain("Authorization Violation");
   expect(text).not.toContain("MSG");
   expect(textOf(await n3.call("GET", "/v1/kv/b"))).toBe("a value to overhear");
-  // Its packet would have been dropped as one of no known version.
+  // Had the packet arrived, it would have been counted as dropped for its unknown version.
   expect(textOf(await n1.call("GET", "/metrics"))).toMatch(
     /^kvorum_transport_dropped_total\{kind="version"\} 0$/m,
   );
@@ -116,9 +116,9 @@ it("who reaches dev's NATS without its token reads nothing and disturbs nobody; 
   }
 });
 
-it("SIGINT ends all of it, and leaves directories that open", async () => {
+it("SIGINT stops all processes, and leaves directories that open", async () => {
   const pids = dev.pids();
-  // dev, three nodes and nats-server at least.
+  // At least dev, three nodes and nats-server.
   expect(pids.length).toBeGreaterThanOrEqual(5);
   for (const { pid } of await nodesOf(n3)) expect(pids).toContain(pid);
   dev.process.signal("SIGINT");
@@ -130,7 +130,7 @@ it("SIGINT ends all of it, and leaves directories that open", async () => {
   for (const name of ["n1", "n2", "n3"]) await expectRows(join(dev.data, name));
 });
 
-it("the next start has what was there; dev -- CMD runs CMD with KVORUM_URL once ready, stops everything, and exits with its code", async () => {
+it("the next start keeps the data; dev -- CMD runs CMD with KVORUM_URL once ready, stops everything, and exits with its code", async () => {
   const script = join(folder, "command.mjs");
   writeFileSync(
     script,
@@ -170,7 +170,7 @@ it("kill -9 of dev, all nodes and nats-server under load: the next start has eve
     `${acknowledged} writes were acknowledged before; ${load.recorder.history.operations.length} calls checked`,
   );
 
-  // It is no museum: it takes writes.
+  // The restarted cluster also accepts writes.
   const after = new Load({ servers: () => second.clients, recorder: load.recorder, prefix: "after" });
   after.start();
   scope.defer(() => after.stop());
@@ -182,7 +182,7 @@ it("kill -9 of dev, all nodes and nats-server under load: the next start has eve
   expect(await second.process.exited).toEqual({ code: 0, signal: null });
 });
 
-/** A data directory that opens, with rows in the families that all groups share. */
+/** Checks that the data directory opens and has rows in the shared column families. */
 async function expectRows(directory: string): Promise<void> {
   expect(existsSync(join(directory, "CURRENT")) || readdirSync(directory).length > 0).toBe(true);
   const engine = await openDataDirectory(directory, { logger: silentLogger, clock: realClock() });

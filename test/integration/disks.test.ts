@@ -9,14 +9,14 @@ import { hindrance, traceSyncs } from "../support/launcher/syncs.ts";
 import { fileScope } from "../support/launcher/test-scope.ts";
 import { until } from "../support/wait.ts";
 
-/** One cluster for all: each test leaves it whole. */
+/** The tests share one cluster, and each leaves it healthy. */
 const scope = fileScope();
 let folder: string;
 let cluster: Cluster;
 
 const mebibyte = 2 ** 20;
 const largest = 8 * mebibyte;
-/** Machines that run these tests may be busy. */
+/** The machine may be busy. */
 const timeoutMs = 65_000;
 
 beforeAll(async () => {
@@ -24,7 +24,7 @@ beforeAll(async () => {
   cluster = await Cluster.whole({ folder, shards: 2, defer: (end) => scope.defer(end) });
 });
 
-/** Of one series, or the first of several. */
+/** The value of a metric's first series. */
 async function metric(member: Member, name: string): Promise<number> {
   const page = (await member.client.call("GET", "/metrics")).body.toString();
   return Number(new RegExp(`^${name}(?:\\{[^}]*\\})? ([0-9.e+]+)`, "m").exec(page)?.[1] ?? 0);
@@ -32,7 +32,7 @@ async function metric(member: Member, name: string): Promise<number> {
 
 const writes = 60;
 
-it("each acknowledged write was synced on a quorum before its answer (R2), and the engine's own count of syncs is true", async (context) => {
+it("each acknowledged write was synced on a quorum before its response (R2), and the engine's count of syncs is correct", async (context) => {
   const why = hindrance();
   if (why !== undefined) {
     tell(`skipped: ${why}`);
@@ -48,7 +48,7 @@ it("each acknowledged write was synced on a quorum before its answer (R2), and t
   const spans: { readonly startMs: number; readonly endMs: number }[] = [];
   for (let i = 0; i < writes; i++) {
     const { client } = cluster.members[i % 3]!;
-    // The wall clock in whole ms, as wide as it may be: strace tells wall time.
+    // strace reports wall time. `Date.now()` has whole milliseconds, so the interval is rounded outwards.
     const startMs = Date.now();
     const reply = await client.call("PUT", `/v1/kv/synced/${i}`, { body: `${i}` });
     const endMs = Date.now() + 1;
@@ -70,14 +70,14 @@ it("each acknowledged write was synced on a quorum before its answer (R2), and t
     const counted = after[i]! - before[i]!;
     const logSyncs = seen[i]!.filter(({ path }) => path.endsWith(".journal")).length;
     tell(`${member.name}: ${counted} synced writes counted, ${logSyncs} syncs of the journal seen`);
-    // Before the first and after the last count a few more may have been seen, never fewer.
+    // The trace may contain a few more syncs from before the first and after the last count, but never fewer.
     expect(logSyncs).toBeGreaterThanOrEqual(counted);
     expect(logSyncs - counted).toBeLessThanOrEqual(counted * 0.2 + 10);
   }
   tell(`${writes} writes, one after the other, each synced on at least two nodes before its answer`);
 });
 
-/** What it said for people, beside its log. */
+/** The lines of its output that are plain text and not log records. */
 function wordsOf(member: Member): string[] {
   if (!existsSync(member.logPath)) return [];
   return readFileSync(member.logPath, "utf8")
@@ -85,7 +85,7 @@ function wordsOf(member: Member): string[] {
     .filter((line) => line !== "" && !line.startsWith("{"));
 }
 
-it("an emptied directory under its old name is refused (R1), as is a second bootstrap (R30); the cluster goes on", async () => {
+it("an emptied directory under its old name is rejected (R1), as is a second bootstrap (R30); the cluster keeps serving", async () => {
   const n3 = cluster.member("n3");
   expect((await n3.client.call("PUT", "/v1/kv/a", { body: "kept" })).status).toBe(200);
   await n3.kill();
@@ -108,7 +108,8 @@ it("an emptied directory under its old name is refused (R1), as is a second boot
     expect(textOf(reply)).toBe("kept");
   }
 
-  // The disk is found again: the node is who it was, and --bootstrap on a directory that holds a node is void.
+  // With its disk restored the node regains its identity. --bootstrap is ignored if the directory already holds a
+  // node.
   renameSync(join(folder, "n3"), join(folder, "n3-refused"));
   renameSync(join(folder, "n3-lost"), join(folder, "n3"));
   n3.start();
@@ -125,7 +126,7 @@ it("values of 1 MiB are replicated, and a follower that was down while the log w
   const writers = [cluster.member("n1").client, cluster.member("n2").client];
   await n3.kill();
 
-  // Few keys, written over and over: the log outgrows what is kept of it, the state stays small.
+  // Overwrite a few keys repeatedly, so that the log is compacted while the state stays small.
   const startMs = performance.now();
   const sums = new Map<string, { readonly sum: string; readonly revision: number }>();
   const each = 24;
@@ -191,7 +192,7 @@ it("values of 8 MiB over NATS, whose packets have 1 MiB: through every node and 
   await Promise.all(cluster.members.map((member) => member.kill()));
   for (const member of cluster.members) member.start();
   await cluster.untilWhole();
-  // Each through another door than the one by which it came.
+  // Read each value through a different server than the one that wrote it.
   for (const [i, value] of values.entries()) {
     const door = doors[(i + 1) % doors.length];
     const read = await door?.call("GET", `/v1/kv/large-${i}?timeout=60s`, { timeoutMs });

@@ -9,7 +9,7 @@ import { Scope } from "../support/launcher/scope.ts";
 const scope = new Scope();
 afterAll(() => scope.end());
 
-/** The commands under a heading of docs/operations.md, as they stand there. */
+/** The commands under a heading of docs/operations.md, verbatim. */
 function commandsUnder(heading: string): string {
   const text = readFileSync(join(root, "docs", "operations.md"), "utf8");
   const section = text.split(`# ${heading}\n`)[1] ?? "";
@@ -18,7 +18,7 @@ function commandsUnder(heading: string): string {
   return block;
 }
 
-it("the drill of docs/operations.md: a backup, two of three disks lost, what is left goes on, the backup comes back", async () => {
+it("the drill of docs/operations.md: a backup, two of three disks lost, recovery of the remaining node, and a restore", async () => {
   demandBuilt();
   const folder = scope.folder();
   const command = `#!/bin/sh\nexec "${process.execPath}" "${kvorumMain}" "$@"\n`;
@@ -40,7 +40,7 @@ it("the drill of docs/operations.md: a backup, two of three disks lost, what is 
     4,
   );
   expect(before).toContain("up to 20");
-  // Into a pipe a value comes as it is, without a line's end.
+  // A value written to a pipe has no trailing newline.
   expect(after).toMatch(/^againrestored 0 keys, kept 1 that are newer in the cluster$/m);
   expect(after).toMatch(/^\w+ +shards: 4 total, 0 leaderless/m);
 });

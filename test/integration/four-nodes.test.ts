@@ -18,7 +18,7 @@ import { until } from "../support/wait.ts";
 import { ShapeWatch } from "../support/workload/shard-monitor.ts";
 import { Load } from "../support/workload/workload.ts";
 
-/** One cluster for both: the first test leaves it whole, the second with three nodes. */
+/** Both tests share one cluster. The first leaves it healthy, and the second leaves three nodes. */
 const shared = fileScope();
 const scope = testScope();
 let cluster: Cluster;
@@ -31,10 +31,10 @@ beforeAll(async () => {
   shared.defer(() => machine.stop());
 });
 
-it("four nodes under mixed load while shards are split, led elsewhere, moved, scattered, rebalanced, and nodes drained and decommissioned: no request fails, the history is linearizable, shards tile the keyspace at every look (R6, R10, R23)", async () => {
+it("four nodes under mixed load while shards are split, transferred, moved, scattered, rebalanced, and nodes drained and decommissioned: no request fails, the history is linearizable, shards tile the keyspace at every poll (R6, R10, R23)", async () => {
   const operator = new Operator(() => cluster.clients);
   const shape = new ShapeWatch({ look: () => cluster.shards() });
-  // Generous: a slow machine is no failed request.
+  // A generous timeout, so that a slow machine causes no failed request.
   const load = new Load({
     servers: () => cluster.clients,
     clients: 32,
@@ -106,7 +106,7 @@ it("four nodes under mixed load while shards are split, led elsewhere, moved, sc
   );
 });
 
-it("one of four nodes killed for good under load: a dry run says where its replicas would go, each shard is back at three live voters, nothing is lost; and three nodes say at once that none of them can be decommissioned (R10, R32)", async () => {
+it("one of four nodes lost permanently under load: a dry run says where its replicas would go, each shard is back at three live voters, nothing is lost; decommissioning one of the remaining three is rejected at once (R10, R32)", async () => {
   const shardsNow = () => cluster.shards();
   const victim = cluster.member(busiestLeader(await shardsNow()));
   const survivors = cluster.clients.filter(({ name }) => name !== victim.name);
@@ -172,7 +172,7 @@ it("one of four nodes killed for good under load: a dry run says where its repli
   await until("the load runs on", () => load.succeeded(wholeMs) > 300);
   tell(`calls that failed meanwhile: ${JSON.stringify(load.failures())}`);
 
-  // Three nodes for three replicas: none of them can be spared, and that is said before anything is begun.
+  // With three nodes and three replicas no node can be removed. The request is rejected before any operation starts.
   const [first] = survivors;
   const dry = await operator.ask<PlanView>("POST", `nodes/${first!.name}/decommission?dry_run=true`);
   expect(dry.blockers.map(({ reason }) => reason).join()).toMatch(/only 2 other nodes can hold them/);

@@ -27,7 +27,7 @@ const steady = new Watcher({ ...watch, name: "steady" });
 const cutOff = new Watcher({ ...watch, name: "cut off", cut });
 const late = new Watcher({ ...watch, name: "late", initial: true, cut });
 
-/** Under load a shard is split, leaders move, and the node that leads most is killed and comes back. */
+/** Under load, a shard splits, leaders move, and the node that leads the most shards is killed and restarted. */
 beforeAll(async () => {
   cluster = await Cluster.whole({ folder: scope.folder(), defer: (end) => scope.defer(end) });
   const servers = () => cluster.clients;
@@ -88,7 +88,7 @@ beforeAll(async () => {
 });
 
 it("the node catches up: its own replicas have each shard's last write", async () => {
-  // A stale read takes the nearest one.
+  // A stale read is served by the nearest replica.
   for (const key of load.recorder.history.registers) {
     const last = load.recorder.history.of(key).findLast(({ answer }) => answer?.kind === "put");
     if (!key.startsWith("probe/") || last?.answer?.kind !== "put") continue;
@@ -111,13 +111,13 @@ it("nothing that was acknowledged is lost", async () => {
   tell(`leaders at the end: ${JSON.stringify(Object.fromEntries(leadersPerNode(await cluster.shards())))}`);
 });
 
-it("200 clients that ask again under their ids count exactly, and each answer is given once (R22)", async () => {
+it("200 clients that retry with idempotency keys count exactly, and each value is returned once (R22)", async () => {
   expect(await counting.complaints()).toEqual([]);
   tell(`${counting.done} increments by ${counting.sent} requests, ${counting.replayed} answers given again`);
 });
 
 it.each([steady, cutOff, late])(
-  "a watcher hears of every change once, in order (R27): $name",
+  "a watcher receives every change once, in order (R27): $name",
   async (watcher) => {
     const done = acknowledged(load.told);
     await untilLevel([watcher], done);

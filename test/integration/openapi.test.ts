@@ -14,7 +14,7 @@ const ajv = new Ajv({ strict: false, validateFormats: false }).addSchema(documen
 
 const scope = new Scope();
 let open: Member;
-/** Asks for tokens. */
+/** A router that requires tokens. */
 let closed: Member;
 
 beforeAll(async () => {
@@ -26,7 +26,7 @@ beforeAll(async () => {
   closed = cluster.node("n4", ["--token-file", tokens]);
   scope.defer(() => closed.kill());
   closed.start();
-  // The examples speak of it.
+  // The document's examples use this keyspace.
   expect((await send(json("/v1/admin/keyspaces", { name: "users", shards: 1 }))).status).toBe(201);
   await closed.untilReady();
 });
@@ -38,9 +38,9 @@ interface Sent {
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string;
-  /** Bytes of a body that never comes. */
+  /** The declared length of a body that is never sent. */
   readonly announced?: number;
-  /** HTTP/1.1 wants one. */
+  /** HTTP/1.1 requires a Host header. */
   readonly hasHost?: boolean;
 }
 
@@ -49,7 +49,7 @@ interface Got {
   readonly type: string;
   readonly code: string | undefined;
   readonly allow: string | undefined;
-  /** Of a stream nothing. */
+  /** Empty for a stream. */
   readonly text: string;
 }
 
@@ -91,7 +91,7 @@ function send(
 /** Some operations need one of several parameters. */
 const oneOfSeveral: Readonly<Record<string, string>> = { increment: "1", prefix: "g" };
 
-/** A request as the document's own examples make it. @param changed - other values, by a parameter's name */
+/** Builds a request from the document's examples. @param changed - overrides, by parameter name */
 function example(operation: DocumentedOperation, changed: Readonly<Record<string, string>> = {}): Sent {
   const { method, parameters } = operation;
   let { path } = operation;
@@ -124,7 +124,7 @@ function exampleBody({ requestBody }: DocumentedOperation): readonly [string, st
 
 const long = "x".repeat(70_000);
 
-/** How to have an operation end in an error; undefined: this one cannot be had to so simply. */
+/** Builds a request that causes each error, or returns undefined if there is no simple one for the operation. */
 const provocations: Readonly<Record<string, (operation: DocumentedOperation) => Sent | undefined>> = {
   bad_request: (operation) => ({ ...example(operation), hasHost: false }),
   bad_parameter: (operation) => ({
@@ -161,7 +161,7 @@ function withHeaders(operation: DocumentedOperation, headers: Record<string, str
   return { ...sent, headers: { ...sent.headers, ...headers }, ...(body === undefined ? {} : { body }) };
 }
 
-/** Those that only some requests end in. */
+/** Errors that only certain requests cause. */
 const special: Readonly<Record<string, readonly Sent[]>> = {
   not_found: [{ method: "GET", path: "/v1/kv/absent" }],
   not_a_number: [
@@ -179,13 +179,13 @@ const special: Readonly<Record<string, readonly Sent[]>> = {
     json("/v1/admin/snapshot", {}, { "idempotency-key": "one" }),
     json("/v1/admin/snapshot?shard=1", {}, { "idempotency-key": "one" }),
   ],
-  // A UUIDv7 of 2023.
+  // A UUIDv7 from 2023.
   idempotency_expired: [
     json("/v1/kv/k?increment=1", undefined, { "idempotency-key": "01890000-0000-7000-8000-000000000000" }),
   ],
 };
 
-/** They want a full disk, a leader that is silent, a fault of the server, or an hour: unit tests have them. */
+/** These need a full disk, a silent leader, a server bug or an hour of waiting. Unit tests cover them. */
 const unprovoked = [
   "compacted",
   "internal",
@@ -205,7 +205,7 @@ function json(path: string, body: unknown, headers: Readonly<Record<string, stri
   };
 }
 
-describe("what the OpenAPI document says is so on a running node", () => {
+describe("a running node matches the OpenAPI document", () => {
   it("the node serves this very document", async () => {
     const { info: _, ...served } = JSON.parse((await send({ method: "GET", path: "/openapi.json" })).text);
     expect(served).toEqual(JSON.parse(JSON.stringify({ ...document, info: undefined })));
@@ -227,7 +227,7 @@ describe("what the OpenAPI document says is so on a running node", () => {
     expect(known.sort()).toEqual(named.sort());
   });
 
-  it.each(operations)("$method $path ends in its errors", async (operation) => {
+  it.each(operations)("$method $path returns its documented errors", async (operation) => {
     for (const [code, status] of errorsOf(operation)) {
       const sent = provocations[code]?.(operation);
       if (sent === undefined) continue;
@@ -252,8 +252,8 @@ describe("what the OpenAPI document says is so on a running node", () => {
     expect([...documented].sort()).toEqual([...provoked, ...unprovoked].sort());
   });
 
-  // Last, since some of them change the cluster.
-  it.each(operations)("$method $path answers its example as described", async (operation) => {
+  // This comes last, because some examples change the cluster.
+  it.each(operations)("$method $path responds to its example as described", async (operation) => {
     const { status, type, code, text } = await send(example(operation));
     const response = operation.responses[status] ?? operation.responses["default"]!;
     if (code !== undefined) expect([...errorsOf(operation).keys()]).toContain(code);

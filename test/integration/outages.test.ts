@@ -10,7 +10,7 @@ import { until } from "../support/wait.ts";
 import { keyPerShard, Probes } from "../support/workload/probes.ts";
 import { isFine, Load } from "../support/workload/workload.ts";
 
-/** One cluster for all: each test leaves it whole. */
+/** The tests share one cluster, and each leaves it healthy. */
 const shared = fileScope();
 const scope = testScope();
 let cluster: Cluster;
@@ -22,7 +22,7 @@ beforeAll(async () => {
   shared.defer(() => machine.stop());
 });
 
-/** Below the shortest election timeout, connections' return included: nobody has a reason to campaign. */
+/** Below the shortest election timeout even with the time to reconnect, so no replica has a reason to campaign. */
 const shortOutageMs = 350;
 /** Longer than every election timeout. */
 const longOutageMs = 3000;
@@ -36,7 +36,7 @@ function changed(before: readonly ShardView[], after: readonly ShardView[]): rea
     .map(({ id }) => id);
 }
 
-it("nats-server killed and started again under load: writes go on by themselves, no leader is deposed for it (R21), failures are told rightly", async () => {
+it("nats-server restarts under load: writes resume, leaders stay (R21), and failures report truthful outcomes", async () => {
   const keys = await keyPerShard(
     cluster.clients[0]!,
     (await cluster.shards()).map(({ id }) => id),
@@ -51,7 +51,7 @@ it("nats-server killed and started again under load: writes go on by themselves,
   // A loaded machine may restart nats-server too slowly for a short outage. Leaders may then change, so the round is repeated.
   for (let round = 1; round <= 20 && short < 3; round++) {
     await probes.untilEach("each shard takes writes", performance.now(), 20);
-    const before = await until("leaders stand", async () => {
+    const before = await until("every shard has a leader", async () => {
       const shards = await cluster.shards();
       return shards.every(({ leader }) => leader !== null) && shards;
     });
@@ -72,7 +72,7 @@ it("nats-server killed and started again under load: writes go on by themselves,
   }
   expect(short, `outages of at most ${shortOutageMs} ms, which test leader stability`).toBeGreaterThan(0);
 
-  // And one long enough that nobody can be sure of a leader: it comes back by itself all the same.
+  // The cluster also recovers by itself from an outage in which every leader loses its quorum.
   await cluster.nats.kill();
   await delay(longOutageMs);
   await cluster.nats.restart();
@@ -91,7 +91,7 @@ it("nats-server killed and started again under load: writes go on by themselves,
   );
 });
 
-it("a stateless router serves the same API, and a node told to stop hands its leaderships over without a failed request (R35)", async () => {
+it("a stateless router serves the same API, and a node that gets SIGTERM transfers its leaderships without a failed request (R35)", async () => {
   const router = cluster.router(1);
   router.start();
   await router.untilReady();
@@ -105,7 +105,7 @@ it("a stateless router serves the same API, and a node told to stop hands its le
 
   const leaving = cluster.member("n2");
   const servers = [cluster.member("n1").client, cluster.member("n3").client, router.client];
-  // Generous: a slow machine is no failed request.
+  // A generous timeout, so that a slow machine causes no failed request.
   const load = new Load({ servers: () => servers, prefix: "leaving", limits: { serverMs: 30_000 } });
   load.start();
   scope.defer(() => load.stop());
@@ -115,7 +115,7 @@ it("a stateless router serves the same API, and a node told to stop hands its le
   expect(await leaving.terminate()).toEqual({ code: 0, signal: null });
   const goneMs = performance.now();
   tell(`n2 led ${led} shards, and was gone ${Math.round(goneMs - toldMs)} ms after SIGTERM`);
-  await until("the load runs on", () => load.succeeded(goneMs) > 300);
+  await until("the load continues", () => load.succeeded(goneMs) > 300);
   const during = load.told.filter(({ startMs, ms }) => startMs + ms > toldMs && startMs < goneMs);
   tell(describeMachine(machine));
   tell(`latency of calls meanwhile: ${spread(during.map(({ ms }) => ms))}`);
@@ -133,7 +133,7 @@ it("a stateless router serves the same API, and a node told to stop hands its le
 
 const stoppedMs = 10_000;
 
-it("SIGSTOP of one node for 10 s: the others serve on, it comes back into the cluster afterwards", async () => {
+it("SIGSTOP of one node for 10 s: the others keep serving, and it rejoins afterwards", async () => {
   const shards = await cluster.shards();
   const victim = cluster.member(busiestLeader(shards));
   const others = cluster.clients.filter(({ name }) => name !== victim.name);

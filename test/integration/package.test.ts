@@ -18,7 +18,7 @@ import { root } from "../support/launcher/root.ts";
 import { importsOf } from "../support/source.ts";
 import { until } from "../support/wait.ts";
 
-/** Inside the repository, whose node_modules have what the package depends on: the network is not needed. */
+/** Inside the repository, so that the package's dependencies resolve from its node_modules without a network. */
 const folder = join(root, ".cache/test/package");
 const app = join(folder, "app");
 const installed = join(app, "node_modules/kvorum");
@@ -26,7 +26,10 @@ const main = join(installed, "dist/node/main.js");
 const tsc = join(root, "node_modules/typescript/bin/tsc");
 const adapters = ["express-rate-limit", "express-session", "keyv", "unstorage"];
 
-/** @returns what it printed @throws Error with what it said, where it failed */
+/**
+ * @returns its stdout
+ * @throws Error with its output if it fails
+ */
 async function run(program: string, args: readonly string[], options = {}): Promise<string> {
   const { code, out, err } = await runCommand(program, args, { folder: app, ...options });
   if (code !== 0) throw new Error(`${program} ${args.join(" ")}: ${code}\n${out}${err}`);
@@ -56,7 +59,7 @@ function examplesOf(page: string): readonly string[] {
   return [...text.matchAll(/^```ts\n(.*?)^```$/gms)].map(([, code]) => code ?? "");
 }
 
-/** What the examples of a page take for granted. */
+/** Declarations that the examples of a page assume. */
 const around = `
 declare const kv: import("kvorum").Kvorum;
 declare const users: import("kvorum").Keys<{ name: string; age: number }>;
@@ -163,7 +166,7 @@ describe("the package as it is packed", () => {
     // `dev` starts its node with this command.
     ran.add("node");
 
-    // It would watch for ever.
+    // The example would otherwise watch forever.
     const end = `const { log } = console;
       console.log = (said) => { log(JSON.stringify(said)); if (said.type === "ready") process.exit(0); };`;
     writeFileSync(join(app, "end.js"), end);

@@ -25,7 +25,7 @@ async function ask(
   return { ...reply, json: JSON.parse(reply.body.toString()) as Json };
 }
 
-/** Asked, and done: with `wait` the answer is the operation at its end. */
+/** Runs an operation with `wait`, so that the response is the finished operation. */
 async function carryOut(client: HttpClient, path: string, body?: unknown): Promise<Json> {
   const reply = await ask(client, "POST", `${path}?wait=true&timeout=60s`, body);
   expect(reply.status, reply.body.toString()).toBe(200);
@@ -38,7 +38,7 @@ async function isHealthy(client: HttpClient): Promise<boolean> {
   return shards.every(({ health, replicas }) => health === "healthy" && replicas.length === 3);
 }
 
-it("the placement API, over HTTP through any node and a router: forms, waiting, keys, refusals at once", async () => {
+it("the placement API, over HTTP through any node and a router: responses, waiting, idempotency keys, immediate rejections", async () => {
   const folder = scope.folder();
   const cluster = await Cluster.whole({ folder, nodes: 4, shards: 4, defer: (end) => scope.defer(end) });
   const [n1, n2, n3] = cluster.clients as [HttpClient, HttpClient, HttpClient, HttpClient];
@@ -47,13 +47,13 @@ it("the placement API, over HTTP through any node and a router: forms, waiting, 
   await router.untilReady();
   for (let i = 0; i < 64; i++) await n1.call("PUT", `/v1/kv/key-${i}`, { body: "x".repeat(1_000) });
 
-  // What is moved here stays there.
+  // Keeps the balancer from undoing this test's moves.
   await ask(n1, "PATCH", "config", { rebalance_enabled: false });
   const isIdle = async (): Promise<boolean> =>
     ((await ask(n1, "GET", "operations?state=running")).json["items"] as unknown[]).length === 0;
   await until("nothing is under way", isIdle);
 
-  // Sizes of little data are told too: plans and their times are made of them.
+  // Sizes are reported even for little data, because plans and their estimates depend on them.
   await until("sizes are told", async () => {
     const { json } = await ask(n2, "GET", "shards");
     return (json["items"] as { bytes: number; keys: number }[]).every(
@@ -61,7 +61,7 @@ it("the placement API, over HTTP through any node and a router: forms, waiting, 
     );
   });
 
-  // A change answers 202 with its place; waited for, 200 with its end; past its time, 202.
+  // A change returns 202 with a Location. With `wait` it returns 200 and the result, or 202 if the wait times out.
   const [first] = await shardsOf(n1);
   const shard = first!.id;
   const from = first!.replicas.find(({ node }) => node !== first!.leader)!.node;
@@ -80,7 +80,7 @@ it("the placement API, over HTTP through any node and a router: forms, waiting, 
   expect([200, 202]).toContain(late.status);
   await until("moved back", async () => (await isIdle()) && (await isHealthy(n1)));
 
-  // Under a key the first answer again, said so; without one never.
+  // A repeat with an idempotency key replays the first response and says so. Without a key nothing is replayed.
   const keyed = { "Idempotency-Key": "scatter-1" };
   const answers: Awaited<ReturnType<typeof ask>>[] = [];
   for (const headers of [keyed, keyed, {}]) {
@@ -96,13 +96,13 @@ it("the placement API, over HTTP through any node and a router: forms, waiting, 
   const again = await ask(n2, "POST", `shards/${shard}/scatter`, undefined, keyed);
   expect([again.status, header(again, "idempotent-replay")]).toEqual([202, "true"]);
 
-  // Through a router that holds no data, too.
+  // The same through a stateless router.
   const all = await ask(router.client, "POST", "snapshot");
   expect([all.status, all.json]).toEqual([200, { snapshots: 12 }]);
   expect((await ask(router.client, "POST", `snapshot?shard=${shard}`)).json).toEqual({ snapshots: 3 });
   expect((await ask(router.client, "POST", "snapshot?shard=4711")).status).toBe(404);
 
-  // The node that leads placement goes for good: its voter is replaced as its replicas are.
+  // Decommission placement's leader. Its placement voter is replaced like its other replicas.
   const leading = async (): Promise<{ leader: string; members: string[] }> =>
     (await ask(n1, "GET", "cluster")).json["placement"] as { leader: string; members: string[] };
   const going = (await leading()).leader;
@@ -121,7 +121,7 @@ it("the placement API, over HTTP through any node and a router: forms, waiting, 
   const told = events["items"] as { kind: string; node?: string }[];
   expect(told.filter(({ kind }) => /_(failed|cancelled)$/.test(kind))).toEqual([]);
 
-  // With three nodes left no other may go: said at once, nothing is begun.
+  // With three nodes left, another decommission is rejected at once and starts nothing.
   const next = stays[1]!.name;
   const dry = await ask(asker, "POST", `nodes/${next}/decommission?dry_run=true`);
   expect(dry.status).toBe(200);
@@ -132,7 +132,7 @@ it("the placement API, over HTTP through any node and a router: forms, waiting, 
   expect(refused.json["blockers"]).toEqual(blockers);
   expect((await ask(asker, "GET", `nodes/${next}`)).json).toMatchObject({ membership: "active" });
 
-  // What may be lost is said, and one node less is seen.
+  // The cluster reports its fault tolerance, and one node fewer.
   expect(after["can_lose"]).toMatchObject({ nodes: 1 });
   await cluster.member(next).kill();
   const lost = await until("nothing more may be lost", async () => {
@@ -144,7 +144,7 @@ it("the placement API, over HTTP through any node and a router: forms, waiting, 
   await cluster.member(next).untilReady();
   await until("whole again", () => isHealthy(asker));
 
-  // The setting holds for the shards there are.
+  // The setting applies to existing shards.
   for (const replicas of [1, 3]) {
     expect((await ask(asker, "PATCH", "config", { replicas })).json).toMatchObject({ replicas });
     await until(`${replicas} replicas each`, async () => {

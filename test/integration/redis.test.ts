@@ -11,7 +11,7 @@ import { freePorts } from "../support/launcher/ports.ts";
 import { Scope } from "../support/launcher/scope.ts";
 
 const scope = new Scope();
-/** `KVORUM_TEST_REDIS=6379` asks a real Redis instead; `-u` then writes down what it says. */
+/** `KVORUM_TEST_REDIS=6379` runs against a real Redis instead. With `-u` its replies are recorded. */
 let port = Number(process.env["KVORUM_TEST_REDIS"] ?? 0);
 let httpPort = 0;
 
@@ -32,11 +32,11 @@ beforeAll(async () => {
 
 afterAll(() => scope.end());
 
-describe("answers are Redis' own", () => {
+describe("replies match Redis", () => {
   const path = new URL("redis-dialogue.txt", import.meta.url).pathname;
   const parts = readFileSync(path, "utf8").split("\n\n");
 
-  it("word for word, as redis-server 7.0 gave them", async () => {
+  it("exactly as recorded from redis-server 7.0", async () => {
     const said: string[] = [];
     for (const part of parts) said.push(await replay(part.trimEnd().split("\n")));
     await expect(`${said.join("\n\n")}\n`).toMatchFileSnapshot(path);
@@ -44,8 +44,8 @@ describe("answers are Redis' own", () => {
 });
 
 /**
- * Has the commands of a part done on a connection of its own.
- * @returns the part with the answers; behind `~` any answer will do
+ * Sends the commands of one section on a new connection.
+ * @returns the section with the replies; after `~` any reply is accepted
  */
 async function replay(lines: readonly string[]): Promise<string> {
   const socket = connect(port, "127.0.0.1");
@@ -71,7 +71,7 @@ async function ask(socket: Socket, command: string): Promise<string> {
   return text.trimEnd().replaceAll("\r\n", "\n");
 }
 
-/** Where the reply that begins at `at` ends; -1: it is not whole. */
+/** The end of the reply that starts at `at`, or -1 if the reply is incomplete. */
 function endOf(text: string, at: number): number {
   const line = text.indexOf("\r\n", at);
   if (line < 0) return -1;
@@ -107,7 +107,7 @@ describe("ioredis", () => {
     await expect(redis.set("large", Buffer.alloc(2 ** 20 + 1))).rejects.toThrow(/max_value_bytes/);
   });
 
-  it("what is done as one is done once: GETDEL and GETSET by many at a time", async () => {
+  it("GETDEL and GETSET are atomic under many concurrent clients", async () => {
     const redis = client();
     await redis.set("taken", "x");
     const others = Array.from({ length: 10 }, client);
@@ -118,7 +118,7 @@ describe("ioredis", () => {
     expect(new Set([...before, last]).size).toBe(11);
   });
 
-  it("WATCH: of those who change the same thing one is done, and the others try again", async () => {
+  it("WATCH: one of several conflicting transactions commits, and the others retry", async () => {
     const add = async (redis: Redis): Promise<void> => {
       for (;;) {
         await redis.watch("sum");
@@ -132,7 +132,7 @@ describe("ioredis", () => {
     expect(await client().get("sum")).toBe("10");
   });
 
-  it("WATCH: a key that came and went aborts EXEC, whichever connection or node changed it", async () => {
+  it("WATCH: a key that was created and deleted aborts EXEC, whichever connection or node changed it", async () => {
     const [redis, other] = [client(), client()];
     const otherNode = new Kvorum(`http://127.0.0.1:${httpPort + 1}`);
     const changes = [
@@ -150,7 +150,7 @@ describe("ioredis", () => {
     }
   });
 
-  it("keys of several shards: none of a transaction is done", async () => {
+  it("a transaction over several shards applies nothing", async () => {
     const redis = client();
     const multi = redis.multi();
     for (let i = 0; i < 20; i++) multi.set(`far${i}`, "x");
@@ -158,7 +158,7 @@ describe("ioredis", () => {
     expect(await redis.exists("far0", "far1", "far2")).toBe(0);
   });
 
-  it("SCAN goes over all shards, and SELECT makes its database with the first write", async () => {
+  it("SCAN goes over all shards, and SELECT creates its database with the first write", async () => {
     const redis = client();
     await redis.select(5);
     expect([await redis.get("a"), await redis.dbsize()]).toEqual([null, 0]);
@@ -170,7 +170,7 @@ describe("ioredis", () => {
   });
 });
 
-it("an INCR whose answer is lost: ioredis sends it again, and it counts twice; our client's counts once", async () => {
+it("an INCR whose reply is lost: ioredis sends it again, and it counts twice; our client's counts once", async () => {
   const redis = new Redis({ port: await cutAtFirst(/incr/i, port) });
   onTestFinished(() => redis.disconnect());
   expect(await redis.incr("visits")).toBe(2);
@@ -178,7 +178,7 @@ it("an INCR whose answer is lost: ioredis sends it again, and it counts twice; o
   expect(await kv.increment("visits too")).toMatchObject({ value: 1 });
 });
 
-/** Passes bytes on, but in place of the first answer to such a request it cuts the connection. @returns its port */
+/** A proxy that cuts the connection instead of forwarding the first reply to a matching request. @returns its port */
 async function cutAtFirst(request: RegExp, to: number): Promise<number> {
   let isDone = false;
   const server = createServer((client) => {

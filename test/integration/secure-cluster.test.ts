@@ -15,8 +15,8 @@ import { Scope } from "../support/launcher/scope.ts";
 import { until } from "../support/wait.ts";
 
 /**
- * Three hosts as docs/operations.md sets them up, all on this machine: what `kvorum nats-config` prints, a certificate
- * for each, tokens. And who tries to get in.
+ * Three hosts on this machine, set up as in docs/operations.md: the output of `kvorum nats-config`, a certificate for
+ * each host, and tokens. The tests check what clients without the right credentials can do.
  */
 const scope = new Scope();
 const pem = (name: string): string => join(root, `transport/testing/${name}.pem`);
@@ -77,7 +77,7 @@ beforeAll(async () => {
 
 afterAll(() => scope.end());
 
-/** The servers of the three hosts: with ports, and certificates, of this machine. */
+/** Starts the three nats-servers, with ports and certificates for this machine. */
 async function startServers(printed: string): Promise<NatsServer[]> {
   const firstPort = await freePorts(2 * hosts.length);
   const local = printed
@@ -120,13 +120,13 @@ function command(...args: readonly string[]): Promise<Ran> {
   return kvorum([...args, "--url", urls, "--token", "root", "--tls-ca", caFile], folder);
 }
 
-/** Packets that node 1 was sent and did not understand. */
+/** The number of malformed packets that node 1 has received. */
 async function rubbishHeard(): Promise<number> {
   const metrics = textOf(await ask(0, "GET", "/metrics", "root"));
   return Number(/^kvorum_transport_dropped_total\{kind="version"\} (\d+)$/m.exec(metrics)?.[1]);
 }
 
-it("whoever has one node's certificate reads nothing that others say, and cannot speak for them", async () => {
+it("the holder of one node's certificate can neither read other nodes' messages nor impersonate them", async () => {
   const certificate = { certFile: pem("host-c"), keyFile: pem("host-c") };
   const thief: Wire = await connectNats({
     servers: [`tls://127.0.0.1:${nats[0]?.port}`],
@@ -146,14 +146,14 @@ it("whoever has one node's certificate reads nothing that others say, and cannot
   for (const subject of ["kvorum.prod.1.2", "kvorum.prod.1.1", "kvorum-bulk.prod.1.2", "kvorum.prod.1.x1"]) {
     thief.publish(subject, Buffer.from("rubbish"));
   }
-  // Under its own id it is heard, behind all that.
+  // A packet under its own id does arrive. It is sent last, so the earlier ones have been handled by then.
   thief.publish("kvorum.prod.1.3", Buffer.from("rubbish"));
   await until("node 1 has heard it", async () => (await rubbishHeard()) > 0);
   expect(await rubbishHeard()).toBe(1);
   expect(heard).toEqual([]);
 });
 
-it("whoever has no certificate hears nothing and holds up nobody, however many connections he makes", async () => {
+it("a client without a certificate receives nothing and blocks no node, however many connections it opens", async () => {
   const strangers = Array.from({ length: 300 }, (_, i) => natsStranger(nats[i % nats.length]?.port ?? 0));
   const heard = Promise.allSettled(strangers);
   for (let i = 0; i < 16; i++) {
@@ -163,7 +163,7 @@ it("whoever has no certificate hears nothing and holds up nobody, however many c
   expect(await rubbishHeard()).toBe(1);
 });
 
-it("a node that asks to join under another id than its certificate's is told so, and ends", async () => {
+it("a node that joins under a different id than its certificate's reports the mismatch and exits", async () => {
   const common = ["--cluster", "prod", ...natsFlags(pem("host-c")), "--http", "127.0.0.1:0"];
   for (const args of [
     ["node", "--name", "n4", "--data", join(folder, "n4"), "--node-id", "4"],
@@ -176,7 +176,7 @@ it("a node that asks to join under another id than its certificate's is told so,
   }
 });
 
-it("a token opens the keys of its prefix in its keyspace, and nothing else", async () => {
+it("a token grants access to its prefix in its keyspace, and to nothing else", async () => {
   expect((await command("keyspaces", "create", "users", "--shards", "1")).code).toBe(0);
   const put = async (path: string, token?: string): Promise<number> =>
     (await ask(1, "PUT", path, token, "x")).status;
@@ -192,7 +192,7 @@ it("a token opens the keys of its prefix in its keyspace, and nothing else", asy
   expect((await ask(1, "GET", "/v1/admin/nodes", "bob")).status).toBe(403);
 });
 
-it("a stock Consul client gets in over https, with a token that opens its keys", async () => {
+it("a stock Consul client connects over HTTPS with a token for its keys", async () => {
   const client = (token: string): Consul => {
     const options = { host: "127.0.0.1", port: consulPort, secure: true, ca, defaults: { token } };
     return new Consul(options);
@@ -212,7 +212,7 @@ it("a stock Consul client gets in over https, with a token that opens its keys",
   await expect(client("eve").kv.get("c/1")).rejects.toMatchObject({ response: { statusCode: 401 } });
 });
 
-it("the command asks over https; SIGHUP has a node take other tokens and another certificate", async () => {
+it("the command connects over HTTPS, and SIGHUP reloads a node's tokens and certificate", async () => {
   expect(await command("put", "greeting", "hello")).toMatchObject({ code: 0, err: "" });
   expect(await command("get", "greeting")).toMatchObject({ code: 0, out: "hello" });
 
@@ -227,7 +227,7 @@ it("the command asks over https; SIGHUP has a node take other tokens and another
   expect((await kvorum([...get, "--tls-ca", caFile], folder)).err).toContain("--tls-ca");
 });
 
-it("no log tells a token, a value or a key", () => {
+it("no log contains a token, a value or a key", () => {
   for (const { logPath } of members) {
     const log = readFileSync(logPath, "utf8");
     expect(log).not.toBe("");

@@ -1,8 +1,8 @@
 import { type Fault, noCalls, type Plan, planRun } from "#sim";
 
 /**
- * A plan in which nothing is drawn: three nodes, a few keys, middling times and a calm network. Scenarios say
- * only what matters to them, so that they mean the same when plans are drawn in another way.
+ * A plan without random choices: three nodes, a few keys, moderate timings and a reliable network. A scenario
+ * overrides only what matters to it, so it keeps its meaning when the generator of plans changes.
  */
 export function calmPlan(changes: Partial<Plan> = {}): Plan {
   return {
@@ -66,7 +66,7 @@ export function calmPlan(changes: Partial<Plan> = {}): Plan {
   };
 }
 
-/** The same fault again and again, so that a run of seeds meets it at many moments. */
+/** Repeats a fault periodically, so that a few seeds hit it at many different moments. */
 export function every(everyMs: number, untilMs: number, make: (atMs: number, i: number) => Fault): Fault[] {
   const count = Math.floor(untilMs / everyMs);
   return Array.from({ length: count }, (_, i) => make(100 + i * everyMs, i));

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { planRun, productAssembly, runSeed } from "#sim";
 
-/** A seed with many kinds of fault, for the most to go differently. */
+/** A seed with many kinds of fault, which gives nondeterminism the most chances to show. */
 function busySeed(): number {
   for (let seed = 1; ; seed++) {
     const { faultKinds, nodes } = planRun(seed);
@@ -20,7 +20,7 @@ describe("a run is a function of its seed", () => {
     expect(traceOf(seed + 1)).not.toBe(first);
   });
 
-  it("goes the same way whether a hash is made or not", () => {
+  it("is not changed by computing the hash", () => {
     const seed = busySeed();
     const plain = runSeed(seed, { assembly: productAssembly });
     const hashed = runSeed(seed, { assembly: productAssembly, hashing: true });

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { type Fault, productAssembly, runSeed } from "#sim";
 import { calmPlan } from "./calm.ts";
 
-/** Neighbours merged one after the other while clients write, with what else goes wrong at those times. */
+/** Merges neighbouring shards one after another under load, with additional faults around each merge. */
 function merging(seed: number, wrong: (atMs: number, i: number) => readonly Fault[]) {
   const merges = Array.from({ length: 6 }, (_, i): Fault[] => {
     const atMs = 300 + i * 600;

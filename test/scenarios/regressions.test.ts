@@ -2,10 +2,7 @@ import { describe, expect, it } from "vitest";
 import { describeFailure, type Plan, productAssembly, runSeed } from "#sim";
 import { calmPlan, every } from "./calm.ts";
 
-/**
- * What simulation once found, each as a run of its own with a few seeds: what went wrong, and when. They stay
- * for as long as the project does.
- */
+/** A bug that the simulator found, as a fixed fault schedule that runs with a few seeds. Scenarios are never removed. */
 interface Scenario {
   readonly name: string;
   readonly plan: Plan;
@@ -14,12 +11,12 @@ interface Scenario {
 
 const scenarios: readonly Scenario[] = [
   {
-    name: "stateless routers that ask before there is a cluster are let in by nodes that know its members",
+    name: "stateless routers that start before the cluster are admitted by nodes that know its members",
     plan: calmPlan({ statelessRouters: 3, faultMs: 500 }),
     seeds: 6,
   },
   {
-    name: "a node that starts again without a replica of placement finds the others",
+    name: "a node that restarts without a placement replica finds the others",
     plan: calmPlan({
       nodes: 5,
       replicas: 1,
@@ -29,7 +26,7 @@ const scenarios: readonly Scenario[] = [
     seeds: 3,
   },
   {
-    name: "a router whose only known placement leader is gone for good asks other nodes",
+    name: "a router whose only known placement leader is permanently lost contacts other nodes",
     plan: calmPlan({
       nodes: 5,
       statelessRouters: 3,
@@ -39,7 +36,7 @@ const scenarios: readonly Scenario[] = [
     seeds: 4,
   },
   {
-    name: "a start on a failed disk in the middle of a snapshot's install stops, and a later one goes on (R4, R8)",
+    name: "a start on a failed disk during a snapshot install stops, and a later start resumes the install (R4, R8)",
     plan: calmPlan({
       limits: { ...calmPlan().limits, compactLogBytes: 2000, compactCapBytes: 2500, sliceRows: 3 },
       valueBytesMax: 1000,
@@ -58,7 +55,7 @@ const scenarios: readonly Scenario[] = [
     seeds: 4,
   },
   {
-    name: "a node that was replaced while it was away finds out, and lets go of what is no longer its own (R34)",
+    name: "a node that was replaced while it was down finds out, and drops the replicas that it no longer owns (R34)",
     plan: calmPlan({
       nodes: 5,
       downAfterMs: 1000,
@@ -71,7 +68,7 @@ const scenarios: readonly Scenario[] = [
     seeds: 3,
   },
   {
-    name: "power fails everywhere again and again: nothing acknowledged is lost (R2)",
+    name: "repeated power losses of all nodes lose no acknowledged write (R2)",
     plan: calmPlan({
       syncMsMax: 4,
       faults: every(600, 3500, (atMs) => ({
@@ -86,7 +83,7 @@ const scenarios: readonly Scenario[] = [
     seeds: 4,
   },
   {
-    name: "leaders sleep and wake: nobody reads what is out of date (R17)",
+    name: "no read is stale while leaders quiesce and wake (R17)",
     plan: calmPlan({
       keys: 1,
       thinkMsMax: 2,
@@ -100,12 +97,12 @@ const scenarios: readonly Scenario[] = [
     seeds: 4,
   },
   {
-    name: "the NATS server restarts under load: calls end, with honest outcomes (R21, R24)",
+    name: "when NATS restarts under load, every call finishes with a truthful outcome (R21, R24)",
     plan: calmPlan({ faults: every(400, 3500, (atMs) => ({ kind: "natsRestart", atMs, forMs: 60 })) }),
     seeds: 4,
   },
   {
-    name: "many answers at once to one node wait for its window (R28)",
+    name: "a burst of responses to one node waits for its congestion window (R28)",
     plan: calmPlan({
       statelessRouters: 2,
       replicas: 1,
@@ -120,7 +117,7 @@ const scenarios: readonly Scenario[] = [
     seeds: 3,
   },
   {
-    name: "a shard of one replica moves while power fails: who left is needed till that is known for good (R10)",
+    name: "a single-replica shard moves during a power loss: the old replica stays until its removal is durable (R10)",
     plan: calmPlan({
       nodes: 4,
       replicas: 1,

@@ -6,8 +6,8 @@ import { peakOf, sentIn } from "./traffic.ts";
 
 const cells = (line: string | undefined): string[] => (line ?? "").split("|").map((cell) => cell.trim());
 
-describe("what moves", () => {
-  it("at least what the nodes lack of an equal share", () => {
+describe("moved bytes", () => {
+  it("the minimum is what the nodes lack for an equal share", () => {
     const held = new Map([
       ["n1", 100],
       ["n2", 100],
@@ -18,7 +18,7 @@ describe("what moves", () => {
     expect(leastToMove(held, ["n1", "n2"])).toBe(100);
   });
 
-  it("a spread is of the nodes that stay, those with nothing among them", () => {
+  it("the spread covers the remaining nodes, including empty ones", () => {
     const held = new Map([
       ["n1", 30],
       ["n2", 10],
@@ -30,7 +30,7 @@ describe("what moves", () => {
 });
 
 describe("the rate", () => {
-  it("is of whole seconds", () => {
+  it("is computed over at least one second", () => {
     const readings = [0, 500, 1000, 1500, 2000].map((ms, at) => ({
       ms,
       bytes: [0, 10, 10, 40, 40][at] ?? 0,
@@ -46,7 +46,7 @@ describe("the rate", () => {
 });
 
 describe("the tables", () => {
-  it("show before and during, and their ratio; a failed request is in no latency", () => {
+  it("show the latency before and during an operation, and their ratio, without failed requests", () => {
     const phases = new Phases();
     for (let i = 0; i < 100; i++) phases.record("read", 1000, true);
     phases.record("write", 2000, true);

@@ -1,6 +1,6 @@
 /*
- * Preloaded into a node: its syncs take longer or do nothing, and its wall clock is off, as the file named by
- * KVORUM_FAULTS says at the moment.
+ * Preloaded into a node, this delays or skips its syncs and shifts its wall clock, according to the current content of
+ * the file that KVORUM_FAULTS names.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>

@@ -4,11 +4,11 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { HttpClient } from "../client/http.ts";
 import { Recorder } from "./recorder.ts";
 
-/** A checker that never fails proves nothing: here are servers that lie. */
+/** A faulty server, to show that the checker can fail. */
 let server: Server;
 let client: HttpClient;
 let recorder: Recorder;
-/** Answers in order of the requests. */
+/** The responses, in the order of the requests. */
 let answers: ((response: ServerResponse) => void)[];
 
 const json =
@@ -43,10 +43,10 @@ afterEach(() => {
   server.close();
 });
 
-describe("the recorder finds fault with", () => {
+describe("the recorder reports", () => {
   it.each([
     {
-      name: "an acknowledged write that is gone",
+      name: "an acknowledged write that is lost",
       calls: [put, get],
       told: [json(200, { revision: 5 }), problem(404, "not_found")],
       want: /k: not linearizable/,
@@ -58,7 +58,7 @@ describe("the recorder finds fault with", () => {
       want: /k: not linearizable/,
     },
     {
-      name: "a write that was said not to be applied, and is read",
+      name: "a write that was reported as not applied, but is read",
       calls: [put, get],
       told: [problem(503, "unavailable", { outcome: "not_applied" }), value("v1", 5)],
       want: /R24/,
@@ -76,7 +76,7 @@ describe("the recorder finds fault with", () => {
       want: /without its outcome/,
     },
     {
-      name: "an error that a cluster in trouble has no reason for",
+      name: "an error that unavailability or overload cannot explain",
       calls: [get],
       told: [problem(500, "internal")],
       want: /unexpected response/,
@@ -88,7 +88,7 @@ describe("the recorder finds fault with", () => {
   });
 });
 
-it("the recorder has nothing against unknown outcomes, whichever they were", async () => {
+it("the recorder accepts unknown outcomes, whether or not they were applied", async () => {
   const unknown = problem(504, "timeout", { outcome: "unknown" });
   answers = [
     json(200, { revision: 5 }),
@@ -103,7 +103,7 @@ it("the recorder has nothing against unknown outcomes, whichever they were", asy
   expect(recorder.acknowledged).toBe(1);
 });
 
-it("a stale answer may be as old as it says, and no older", async () => {
+it("a stale read may be as old as its staleness bound, and no older", async () => {
   const stale = () => recorder.call(client, "c", "k", { kind: "staleGet" });
   answers = [
     json(200, { revision: 5 }),

@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, it } from "vitest";
 import type { ShardView } from "../client/admin.ts";
 import { ShapeWatch } from "./shard-monitor.ts";
 
-/** A watch that never complains proves nothing: here are looks at clusters that break the rules. */
+/** The tests feed it shard lists that break the rules, to show that it can fail. */
 let watch: ShapeWatch;
 
 function shard(id: number, start: string, end: string, more: Partial<ShardView> = {}): ShardView {
@@ -29,8 +29,8 @@ beforeEach(() => {
   watch = new ShapeWatch({ look: async () => [] });
 });
 
-describe("what shards must do", () => {
-  it("a split with a raised epoch and a move with a raised one are fine", () => {
+describe("the epoch rules", () => {
+  it("a split and a move that raise the epoch are accepted", () => {
     const moved = [{ node: "n2", replica_id: 2, role: "voter", match_lag: 0, state: "leader" }] as const;
     watch.see([shard(1, "", "")]);
     watch.see([shard(1, "", "80", version(2)), shard(2, "80", "", version(2))]);
@@ -73,7 +73,7 @@ describe("what shards must do", () => {
         }),
       ],
     ],
-  ])("%s is told", (_, before, after) => {
+  ])("%s is reported", (_, before, after) => {
     watch.see([before]);
     watch.see(after);
     expect(watch.wrong).toHaveLength(1);
