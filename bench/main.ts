@@ -4,7 +4,7 @@ import { join, resolve } from "node:path";
 import { CommanderError } from "commander";
 import { freePorts, root, Scope } from "#test/support";
 import { type Workload, ycsbWorkloads } from "./load/mixes.ts";
-import { describeEnvironment, type Environment, versionOf } from "./report/machine.ts";
+import { describeEnvironment, type Environment, isReproducible, versionOf } from "./report/machine.ts";
 import { shardsReport, throughputReport } from "./report/report.ts";
 import { replaceSection } from "./report/table.ts";
 import { measureBeside } from "./scenarios/beside.ts";
@@ -25,7 +25,7 @@ import { measureWatchers, watchersReport } from "./scenarios/watchers.ts";
 import { etcdVersion, startEtcd } from "./servers/etcd.ts";
 import { type Kvorum, startKvorum } from "./servers/kvorum.ts";
 import { redisVersion, startRedis, waitEnvironment } from "./servers/redis.ts";
-import type { Served } from "./servers/served.ts";
+import type { RunningSystem } from "./servers/served.ts";
 import {
   hasThroughput,
   isCompleteRedis,
@@ -45,14 +45,14 @@ const documentPath = join(root, "docs/benchmarks.md");
 const scope = new Scope();
 
 /** Prints a line, prefixed with the seconds since the start. */
-function say(line: string): void {
+function log(line: string): void {
   process.stdout.write(`${String(Math.round(performance.now() / 1000)).padStart(4)} s  ${line}\n`);
 }
 
-async function run(settings: Settings): Promise<void> {
+async function run(requested: Settings): Promise<void> {
   if (!existsSync("/proc/self/stat")) throw new Error("CPU and memory are read from /proc: this needs Linux");
-  mkdirSync(resolve(settings.data), { recursive: true });
-  const directory = mkdtempSync(join(resolve(settings.data), "run-"));
+  mkdirSync(resolve(requested.data), { recursive: true });
+  const directory = mkdtempSync(join(resolve(requested.data), "run-"));
   const onSignal = (): void => {
     void scope.end().finally(() => {
       rmSync(directory, { recursive: true, force: true });
@@ -61,7 +61,11 @@ async function run(settings: Settings): Promise<void> {
   };
   for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, onSignal);
   try {
-    const environment = describeEnvironment(root, directory, settings.seed);
+    const environment = describeEnvironment(root, directory, requested.seed);
+    if (requested.docs && !isReproducible(environment)) {
+      log("the working tree is not a clean commit, so docs/benchmarks.md will not be updated");
+    }
+    const settings = { ...requested, docs: requested.docs && isReproducible(environment) };
     if (hasThroughput(settings)) await runThroughput(settings, directory, environment);
     if (ycsbWorkloads.some((part) => settings.only.includes(part)))
       await runYcsb(settings, directory, environment);
@@ -101,14 +105,21 @@ async function runYcsb(settings: Settings, directory: string, environment: Envir
   const options = { ...measuring(settings, ycsbWorkloads), valueBytes: settings.ycsbValueBytes };
   const samples = await measureThroughput(served, options);
   await scope.end();
-  const run = { ...options, environment, versions: served, samples, beside: [], drawn: "from a Zipfian distribution" };
+  const run = {
+    ...options,
+    environment,
+    versions: served,
+    samples,
+    beside: [],
+    drawn: "from a Zipfian distribution",
+  };
   publish("ycsb", throughputReport(run), settings.docs && isCompleteYcsb(settings));
 }
 
 /** Starts three nodes of each selected system. */
-async function startSystems(settings: Settings, directory: string): Promise<readonly Served[]> {
+async function startSystems(settings: Settings, directory: string): Promise<readonly RunningSystem[]> {
   const { systems, shards, syncDelayMs } = settings;
-  const served: Served[] = [];
+  const served: RunningSystem[] = [];
   if (systems.includes("kvorum")) {
     const options = {
       directory: join(directory, "kvorum"),
@@ -123,7 +134,7 @@ async function startSystems(settings: Settings, directory: string): Promise<read
   if (version !== undefined) {
     const options = { directory: join(directory, "etcd"), version, syncDelayMs };
     served.push(await startEtcd(options, scope));
-  } else if (systems.includes("etcd")) say("etcd is not installed: measuring without it");
+  } else if (systems.includes("etcd")) log("etcd is not installed: measuring without it");
   return served;
 }
 
@@ -134,7 +145,7 @@ function measuring(settings: Settings, workloads: readonly Workload[]): Settings
     workloads: workloads.filter((workload) => settings.only.includes(workload)),
     warmUpMs: settings.warmUpSeconds * 1000,
     measureMs: settings.seconds * 1000,
-    say,
+    log,
   };
 }
 
@@ -163,11 +174,11 @@ async function runShards(settings: Settings, directory: string, environment: Env
   const version = versionOf(root);
   const results: ShardsResult[] = [];
   for (const shards of settings.shardCounts) {
-    say(`${shards} shards`);
+    log(`${shards} shards`);
     const options = { directory: join(directory, `shards-${shards}`), version, shards, restart: true };
     const kvorum = await startKvorum(options, scope);
     const { kills, idleSeconds } = settings;
-    results.push(await measureShards(kvorum, { shards, kills, idleMs: idleSeconds * 1000, say }));
+    results.push(await measureShards(kvorum, { shards, kills, idleMs: idleSeconds * 1000, log }));
     await scope.end();
   }
   const report = shardsReport({ environment, version, idleSeconds: settings.idleSeconds, results });
@@ -179,7 +190,7 @@ async function runWatchers(settings: Settings, directory: string, environment: E
   const version = versionOf(root);
   const options = { directory: join(directory, "watchers"), version, shards, restart: false };
   const kvorum = await startKvorum(options, scope);
-  const result = await measureWatchers(kvorum, { watchers, measureMs: seconds * 1000, say });
+  const result = await measureWatchers(kvorum, { watchers, measureMs: seconds * 1000, log });
   await scope.end();
   const report = watchersReport({ environment, version, shards, seconds, result });
   publish("watchers", report, settings.docs && isCompleteWatchers(settings));
@@ -188,7 +199,7 @@ async function runWatchers(settings: Settings, directory: string, environment: E
 async function runRedis(settings: Settings, directory: string, environment: Environment): Promise<void> {
   const rival = redisVersion();
   if (rival === undefined)
-    return say("redis-server and redis-benchmark are not installed: nothing to measure");
+    return log("redis-server and redis-benchmark are not installed: nothing to measure");
   const { shards, repetitions, redisRequests: requests, keys, valueBytes } = settings;
   const version = versionOf(root);
   const redisPort = await freePorts(1);
@@ -206,7 +217,7 @@ async function runRedis(settings: Settings, directory: string, environment: Envi
     { ...redis, system: "redis", environment: waitEnvironment(root, directory) },
   ];
   const measured = { repetitions, requests, keys, valueBytes };
-  const samples = await measureRedis(targets, { ...measured, say });
+  const samples = await measureRedis(targets, { ...measured, log });
   await scope.end();
   const versions = [
     `kvorum ${version} with ${shards} shards on three nodes, accessed through one`,
@@ -230,7 +241,7 @@ async function runReshape(settings: Settings, directory: string, environment: En
     shards,
     limitBytesPerS,
     quietMs: quietSeconds * 1000,
-    say,
+    log,
     scope,
   });
   const version = versionOf(root);
@@ -244,7 +255,7 @@ function publish(section: string, report: string, write: boolean): void {
   const command = ["npm run bench --", ...process.argv.slice(2)].join(" ");
   const text = process.argv.length > 2 ? `- \`${command}\`\n${report}` : report;
   writeFileSync(documentPath, replaceSection(readFileSync(documentPath, "utf8"), section, text));
-  say(`written to docs/benchmarks.md, section ${section}`);
+  log(`written to docs/benchmarks.md, section ${section}`);
 }
 
 try {

@@ -84,12 +84,7 @@ export function parseSettings(argv: readonly string[]): Settings {
       0,
     )
     .option("--growth-mib <N,…>", "data-growth: one cluster for each data size", counts, [100, 1024])
-    .option(
-      "--growth-shards <N,…>",
-      "shard-growth: one cluster for each count",
-      counts,
-      [3, 16, 1000],
-    )
+    .option("--growth-shards <N,…>", "shard-growth: one cluster for each count", counts, [3, 16, 1000])
     .option("--growth-seconds <N>", "data-growth, shard-growth: length of each measurement", positive, 15)
     .option(
       "--reshape-parts <NAMES>",
@@ -101,7 +96,12 @@ export function parseSettings(argv: readonly string[]): Settings {
     .option("--reshape-shards <N>", "reshape: shard count", count, 64)
     .option("--reshape-limit-mib <N>", "reshape: move_bytes_per_s", count, 16)
     .option("--reshape-value-kib <N>", "reshape: value size", count, 64)
-    .option("--reshape-quiet-seconds <N>", "reshape: length of the baseline before each operation", positive, 5)
+    .option(
+      "--reshape-quiet-seconds <N>",
+      "reshape: length of the baseline before each operation",
+      positive,
+      5,
+    )
     .option("--watchers <N>", "watchers: number of clients", count, 1_000)
     .option("--redis-requests <N>", "redis: requests per measurement", count, 100_000)
     .option("--seed <N>", "seed for keys and values", count, 1)
@@ -110,7 +110,10 @@ export function parseSettings(argv: readonly string[]): Settings {
       "directory for the servers' data, on the disk to measure; the data is removed afterwards",
       "data/bench",
     )
-    .option("--no-docs", "only print the results; by default each complete section of docs/benchmarks.md is updated")
+    .option(
+      "--no-docs",
+      "only print the results; by default each complete section of docs/benchmarks.md is updated",
+    )
     .exitOverride();
   return command.parse(argv, { from: "user" }).opts<Settings>();
 }

@@ -2,8 +2,8 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
-import { circlesOf } from "./support/cycles.ts";
-import { importsOf, withoutTexts } from "./support/source.ts";
+import { cyclesOf } from "./support/cycles.ts";
+import { importsOf, withoutLiterals } from "./support/source.ts";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 
@@ -127,7 +127,7 @@ describe("the direction of imports", () => {
   });
 
   it("files of a room import each other in no circle, types included", () => {
-    const circles = circlesOf(new Map(files.map((file) => [file, relativeImportsOf(file)])));
+    const circles = cyclesOf(new Map(files.map((file) => [file, relativeImportsOf(file)])));
     expect(circles).toEqual([]);
   });
 
@@ -155,7 +155,7 @@ describe("the direction of imports", () => {
 
   it("the check for circles finds them", () => {
     const graph = { a: ["b"], b: ["c", "d"], c: ["a"], d: ["e"], e: [], f: ["f", "a"] };
-    expect(circlesOf(new Map(Object.entries(graph)))).toEqual([["a", "b", "c"], ["f"]]);
+    expect(cyclesOf(new Map(Object.entries(graph)))).toEqual([["a", "b", "c"], ["f"]]);
   });
 
   it("a room's mod.ts is what package.json names for it", () => {
@@ -185,7 +185,7 @@ describe("time, chance and the world outside (R37)", () => {
 
   it("are handed in everywhere but in their real forms", () => {
     const found = pure.flatMap((file) =>
-      [...withoutTexts(read(file)).matchAll(realThings)].map((match) => `${file}: ${match[0]}`),
+      [...withoutLiterals(read(file)).matchAll(realThings)].map((match) => `${file}: ${match[0]}`),
     );
     expect(found).toEqual([]);
   });
@@ -205,7 +205,7 @@ describe("time, chance and the world outside (R37)", () => {
   });
 
   it("the check sees what it should: the real forms are full of them", () => {
-    expect(withoutTexts(read("runtime/clock.ts")).match(realThings)?.length).toBeGreaterThan(3);
+    expect(withoutLiterals(read("runtime/clock.ts")).match(realThings)?.length).toBeGreaterThan(3);
   });
 });
 

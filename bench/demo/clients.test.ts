@@ -75,5 +75,5 @@ it.each([
 ])("finds $name", async ({ lies, lost, twice }) => {
   const found = await findingsOf(lies);
   expect([found.lost > 0, found.twice > 0]).toEqual([lost, twice]);
-  expect(found.wrong).not.toEqual([]);
+  expect(found.violations).not.toEqual([]);
 });

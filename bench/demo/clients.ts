@@ -5,7 +5,7 @@ import { type Answer, type Call, History, isRead } from "#sim/history";
 import { checkRegister } from "#sim/linearizability";
 
 /** The pause between two calls of one client, which avoids overload. */
-const restMs = 5;
+const pauseMs = 5;
 
 export interface Findings {
   readonly acknowledged: number;
@@ -16,7 +16,7 @@ export interface Findings {
   readonly twice: number;
   readonly operations: number;
   /** One line for each key whose history is not linearizable. */
-  readonly wrong: readonly string[];
+  readonly violations: readonly string[];
 }
 
 /** Clients that write, read and increment keys continuously, and record every result. */
@@ -43,9 +43,9 @@ export class Clients {
 
   start(): void {
     const works = this.#keys.flatMap((key, at) => [
-      this.#repeat(at, (kv, who) => this.#change(kv, who, key)),
-      this.#repeat(at + 1, (kv, who) => this.#change(kv, who, key)),
-      this.#repeat(at + 2, (kv, who) => this.#add(kv, who, counterOf(key))),
+      this.#repeat(at, (kv, clientName) => this.#change(kv, clientName, key)),
+      this.#repeat(at + 1, (kv, clientName) => this.#change(kv, clientName, key)),
+      this.#repeat(at + 2, (kv, clientName) => this.#add(kv, clientName, counterOf(key))),
     ]);
     this.#working = Promise.all(works);
   }
@@ -88,30 +88,30 @@ export class Clients {
       lost,
       twice,
       operations: operations.length,
-      wrong: registers.flatMap((key) => {
+      violations: registers.flatMap((key) => {
         const verdict = checkRegister(this.#history.of(key));
         return verdict.ok ? [] : [`${key}: ${verdict.undecided ? "undecided: " : ""}${verdict.why}`];
       }),
     };
   }
 
-  async #repeat(at: number, work: (kv: Kvorum, who: string) => Promise<unknown>): Promise<void> {
+  async #repeat(at: number, work: (kv: Kvorum, clientName: string) => Promise<unknown>): Promise<void> {
     const kv = this.#servers[at % this.#servers.length];
     if (kv === undefined) throw new RangeError("clients need nodes");
     while (!this.#isOver) {
       await work(kv, `client ${at}`);
-      await delay(restMs);
+      await delay(pauseMs);
     }
   }
 
   /** Reads the key and updates it with compare-and-swap. */
-  async #change(kv: Kvorum, who: string, key: string): Promise<void> {
-    const found = await this.#get(kv, who, key);
+  async #change(kv: Kvorum, clientName: string, key: string): Promise<void> {
+    const found = await this.#get(kv, clientName, key);
     if (found === undefined) return;
     const revision = found.kind === "found" ? found.revision : 0;
     this.#values += 1;
     const value = `value ${this.#values}`;
-    await this.#note(who, key, { kind: "put", value, condition: { match: [revision] } }, async () => {
+    await this.#note(clientName, key, { kind: "put", value, condition: { match: [revision] } }, async () => {
       const done = await kv.put(key, value, { ifRevision: revision });
       return done.ok
         ? { kind: "put", revision: done.revision }
@@ -119,8 +119,8 @@ export class Clients {
     });
   }
 
-  async #add(kv: Kvorum, who: string, key: string): Promise<void> {
-    await this.#note(who, key, { kind: "increment", by: 1 }, async () => {
+  async #add(kv: Kvorum, clientName: string, key: string): Promise<void> {
+    await this.#note(clientName, key, { kind: "increment", by: 1 }, async () => {
       const { value, revision } = await kv.increment(key);
       return { kind: "counted", value, revision };
     });
@@ -129,10 +129,10 @@ export class Clients {
   /** @returns undefined if the read failed */
   async #get(
     kv: Kvorum,
-    who: string,
+    clientName: string,
     key: string,
   ): Promise<Extract<Answer, { kind: "found" | "absent" }> | undefined> {
-    const answer = await this.#note(who, key, { kind: "get" }, async () => {
+    const answer = await this.#note(clientName, key, { kind: "get" }, async () => {
       const entry = await kv.get(key);
       return entry === null
         ? { kind: "absent" }
@@ -141,8 +141,8 @@ export class Clients {
     return answer.kind === "found" || answer.kind === "absent" ? answer : undefined;
   }
 
-  async #note(who: string, key: string, call: Call, ask: () => Promise<Answer>): Promise<Answer> {
-    const operation = this.#history.begin(who, nameOf(key), call, performance.now());
+  async #note(clientName: string, key: string, call: Call, ask: () => Promise<Answer>): Promise<Answer> {
+    const operation = this.#history.begin(clientName, nameOf(key), call, performance.now());
     const answer = await ask().catch((error: unknown): Answer => {
       if (!KvorumError.is(error)) throw error;
       if (isRead(call)) return { kind: "noAnswer" };

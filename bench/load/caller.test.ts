@@ -1,7 +1,7 @@
 import { createServer, type RequestListener, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { afterEach, describe, expect, it } from "vitest";
-import { leadsMost } from "../servers/admin.ts";
+import { busiestLeader } from "../servers/admin.ts";
 import { Caller } from "./caller.ts";
 import type { HostPort } from "./requests.ts";
 
@@ -52,5 +52,5 @@ describe("a caller", () => {
 
 it("the node to kill is the one that leads most shards", () => {
   const shards = ["n2", "n1", "n2", null].map((leader) => ({ leader }));
-  expect(leadsMost([{ name: "n1" }, { name: "n2" }, { name: "n3" }], shards).name).toBe("n2");
+  expect(busiestLeader([{ name: "n1" }, { name: "n2" }, { name: "n3" }], shards).name).toBe("n2");
 });

@@ -31,7 +31,7 @@ export class Caller {
       this.#onOpen = resolve;
       this.#connection = new Connection(this.#host, {
         onOpen: () => resolve(true),
-        onAnswer: (status, body) =>
+        onResponse: (status, body) =>
           this.#settle({ kind: "answer", status, body: Buffer.from(body).toString() }),
         onLost: () => this.#lose(),
       });

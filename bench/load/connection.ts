@@ -9,7 +9,7 @@ const inbox = Buffer.alloc(64 * 1024);
 export interface ConnectionEvents {
   readonly onOpen: () => void;
   /** @param body - a view, valid only during the call */
-  readonly onAnswer: (status: number, body: Uint8Array) => void;
+  readonly onResponse: (status: number, body: Uint8Array) => void;
   /** The connection failed, broke or delivered invalid HTTP. Not called after `close`. */
   readonly onLost: (reason: string) => void;
 }
@@ -53,7 +53,7 @@ export class Connection {
   #onRead(length: number): boolean {
     if (this.#over) return false;
     const progress = this.#reader.feed(inbox.subarray(0, length));
-    if (progress === "whole") this.#events.onAnswer(this.#reader.status, this.#reader.body);
+    if (progress === "whole") this.#events.onResponse(this.#reader.status, this.#reader.body);
     else if (progress === "broken") this.#lose("invalid HTTP response");
     return true;
   }

@@ -7,7 +7,7 @@ import {
   type Access,
   Corpus,
   type HostPort,
-  isAnswer,
+  isSuccess,
   keyName,
   type RequestKind,
   RequestTemplate,
@@ -30,7 +30,7 @@ export interface LoadSpec {
   /** Enables HTTPS. */
   readonly tls?: Tls;
   /** The pause between a response and the connection's next request. Defaults to 0. */
-  readonly restMs?: number;
+  readonly pauseMs?: number;
 }
 
 /** Counts since the last `reset`. */
@@ -188,7 +188,7 @@ class Worker {
   connect(): void {
     const events = {
       onOpen: () => this.#onOpen(),
-      onAnswer: (status: number, body: Uint8Array) => this.#onAnswer(status, body),
+      onResponse: (status: number, body: Uint8Array) => this.#onResponse(status, body),
       onLost: (reason: string) => this.#onLost(reason),
     };
     this.#connection = new Connection(this.#host, events, this.#generator.spec.tls);
@@ -230,9 +230,9 @@ class Worker {
     }
   }
 
-  #onAnswer(status: number, body: Uint8Array): void {
+  #onResponse(status: number, body: Uint8Array): void {
     const { corpus, spec } = this.#generator;
-    if (!isAnswer(spec.system, this.#kind, status, body.length, corpus.valueLength)) {
+    if (!isSuccess(spec.system, this.#kind, status, body.length, corpus.valueLength)) {
       this.#generator.onFailure(`status ${status}: ${Buffer.from(body).toString("utf8", 0, 300)}`);
       if (spec.workload === "fill") this.#send();
       else this.next();
@@ -241,8 +241,8 @@ class Worker {
     this.#step += 1;
     if (this.#step < this.#operation.requests.length) return this.#send();
     this.#generator.onDone(this.#operation, (performance.now() - this.#sentMs) * 1000);
-    if (spec.restMs === undefined) this.next();
-    else this.#timer = setTimeout(() => this.next(), spec.restMs);
+    if (spec.pauseMs === undefined) this.next();
+    else this.#timer = setTimeout(() => this.next(), spec.pauseMs);
   }
 
   #onLost(reason: string): void {

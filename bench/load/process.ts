@@ -24,12 +24,12 @@ export interface LoadResult {
 
 let generator: Generator | undefined;
 
-function say(message: FromLoad, then?: () => void): void {
+function log(message: FromLoad, then?: () => void): void {
   process.send?.(message, undefined, undefined, then);
 }
 
 function fail(error: unknown): void {
-  say({ kind: "failed", reason: error instanceof Error ? error.message : String(error) }, () =>
+  log({ kind: "failed", reason: error instanceof Error ? error.message : String(error) }, () =>
     process.exit(1),
   );
 }
@@ -46,7 +46,7 @@ async function warmUp(spec: LoadSpec, warmUpMs: number): Promise<void> {
     return;
   }
   await delay(warmUpMs);
-  say({ kind: "warm" });
+  log({ kind: "warm" });
 }
 
 async function measure(running: Generator, forMs: number): Promise<void> {
@@ -60,7 +60,7 @@ async function measure(running: Generator, forMs: number): Promise<void> {
 function report(done: Generator, cpu: NodeJS.CpuUsage): void {
   const { latencies, ...count } = done.count();
   const result = { ...count, latencies: latencies.counts, cpuUs: cpu.user + cpu.system };
-  say({ kind: "measured", result }, () => process.disconnect());
+  log({ kind: "measured", result }, () => process.disconnect());
 }
 
 process.on("message", (message: ToLoad) => {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "#runtime";
-import { Corpus, isAnswer, keyName, type RequestKind, RequestTemplate, type System } from "./requests.ts";
+import { Corpus, isSuccess, keyName, type RequestKind, RequestTemplate, type System } from "./requests.ts";
 
 const names = Array.from({ length: 20 }, (_, at) => keyName(at));
 const host = { host: "127.0.0.1", port: 7401 };
@@ -73,12 +73,12 @@ it("a template is patched for the next request", () => {
 });
 
 it.each([
-  { name: "an error", is: isAnswer("kvorum", "put", 503, 90, 128), want: false },
-  { name: "a put's answer", is: isAnswer("kvorum", "put", 200, 14, 128), want: true },
-  { name: "a value", is: isAnswer("kvorum", "get", 200, 128, 128), want: true },
-  { name: "a value cut short", is: isAnswer("kvorum", "get", 200, 12, 128), want: false },
-  { name: "etcd's answer without a value", is: isAnswer("etcd", "get", 200, 100, 172), want: false },
-  { name: "etcd's answer with one", is: isAnswer("etcd", "get", 200, 350, 172), want: true },
+  { name: "an error", is: isSuccess("kvorum", "put", 503, 90, 128), want: false },
+  { name: "a put's answer", is: isSuccess("kvorum", "put", 200, 14, 128), want: true },
+  { name: "a value", is: isSuccess("kvorum", "get", 200, 128, 128), want: true },
+  { name: "a value cut short", is: isSuccess("kvorum", "get", 200, 12, 128), want: false },
+  { name: "etcd's answer without a value", is: isSuccess("etcd", "get", 200, 100, 172), want: false },
+  { name: "etcd's answer with one", is: isSuccess("etcd", "get", 200, 350, 172), want: true },
 ])("$name counts as success: $want", ({ is, want }) => {
   expect(is).toBe(want);
 });

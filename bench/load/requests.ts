@@ -134,7 +134,7 @@ function etcdFields(kind: RequestKind, value: string): string {
 }
 
 /** Whether the response is a success and contains any requested value. A fast error must not count as a result. */
-export function isAnswer(
+export function isSuccess(
   system: System,
   kind: RequestKind,
   status: number,

@@ -1,7 +1,7 @@
 export type Progress = "more" | "whole" | "broken";
 
 /** No benchmark requests a larger response. */
-const answerBytesMax = 4 * 2 ** 20;
+const responseBytesMax = 4 * 2 ** 20;
 const headEnd = Buffer.from("\r\n\r\n");
 
 /**
@@ -70,7 +70,7 @@ export class ResponseReader {
   }
 
   #wait(bytes: Buffer): Progress {
-    if (bytes.length > answerBytesMax) return "broken";
+    if (bytes.length > responseBytesMax) return "broken";
     // Copy, because the connection reads the next chunk into the same buffer.
     this.#held = Buffer.from(bytes);
     return "more";

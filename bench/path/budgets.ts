@@ -32,12 +32,12 @@ const loads: readonly Load[] = [
 
 /** Allows only for changes in how work falls into turns: a relative margin, plus the nodes' periodic work. */
 const slack = 1.03;
-const clockwork = (name: CountName): number => (name === "bytes" ? 5 : 0.02);
+const periodicWork = (name: CountName): number => (name === "bytes" ? 5 : 0.02);
 
 export function measureBudgeted(): ReadonlyMap<string, Counts> {
   const found = new Map<string, Counts>();
-  const tell = (cell: Cell, counts: Counts): void => void found.set(nameOf(cell), counts);
-  for (const load of loads) measureCounts(load, tell);
+  const report = (cell: Cell, counts: Counts): void => void found.set(nameOf(cell), counts);
+  for (const load of loads) measureCounts(load, report);
   return found;
 }
 
@@ -45,7 +45,7 @@ export function measureBudgeted(): ReadonlyMap<string, Counts> {
 export function budgetsFor(measured: ReadonlyMap<string, Counts>): Budgets {
   const cells = [...measured].map(([cell, counts]) => {
     const bounds = countNames.map((name) => {
-      const bound = counts[name] * slack + clockwork(name);
+      const bound = counts[name] * slack + periodicWork(name);
       return [name, Math.ceil(bound * 100) / 100] as const;
     });
     return [cell, Object.fromEntries(bounds) as Record<CountName, number>] as const;

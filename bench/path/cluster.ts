@@ -125,8 +125,8 @@ export class PathCluster {
   #isFormed(): boolean {
     return this.members.every(({ node }) => {
       const groups = node.host.groups();
-      const isWhole = groups.every((group) => node.host.view(group)?.conf.voters.length === 3);
-      return isWhole && groups.length === this.#options.shards + 1 && node.ready();
+      const isHealthy = groups.every((group) => node.host.view(group)?.conf.voters.length === 3);
+      return isHealthy && groups.length === this.#options.shards + 1 && node.ready();
     });
   }
 

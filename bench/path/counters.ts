@@ -18,7 +18,7 @@ export interface ProcessCounts {
 type Method = (this: unknown, ...parameters: unknown[]) => unknown;
 
 /** The functions that create byte arrays, by owner. */
-const makers: readonly (readonly [object, readonly string[]])[] = [
+const allocators: readonly (readonly [object, readonly string[]])[] = [
   [Buffer, ["alloc", "allocUnsafe", "allocUnsafeSlow", "from", "concat", "of", "copyBytesFrom"]],
   [Buffer.prototype, ["subarray", "slice"]],
   [Object.getPrototypeOf(Uint8Array.prototype), ["subarray", "slice"]],
@@ -55,7 +55,7 @@ export class Counters {
       counts.batches += 1;
     });
     this.#before(Core.prototype, "step", (input) => this.#stepped(input as Input));
-    for (const [owner, names] of makers) for (const name of names) this.#around(owner, name);
+    for (const [owner, names] of allocators) for (const name of names) this.#around(owner, name);
     this.#aroundConstructor();
   }
 

@@ -23,7 +23,9 @@ interface Settings {
 
 function parseSettings(argv: readonly string[]): Settings {
   return new Command("npm run bench:path --")
-    .description("count what a request costs between the router and the engine, on three nodes in one process")
+    .description(
+      "count what a request costs between the router and the engine, on three nodes in one process",
+    )
     .option("--shards <N,…>", "one cluster for each count", counts, [1, 3, 16, 64, 1000])
     .option("--clients <N,…>", "clients, each with one request in flight", counts, [64, 256])
     .option("--only <OPERATIONS>", `any of ${operations.join(", ")}`, someOf(operations), operations)
@@ -31,11 +33,7 @@ function parseSettings(argv: readonly string[]): Settings {
     .option("--keys <N>", "keys, written beforehand and drawn uniformly", count, 10_000)
     .option("--sync-ms <N>", "duration of a disk sync, in virtual time", positive, 0.3)
     .option("--no-cpu", "skip the CPU measurement, which is faster")
-    .option(
-      "--write-budgets",
-      "only update the budgets that `npm test` enforces",
-      false,
-    )
+    .option("--write-budgets", "only update the budgets that `npm test` enforces", false)
     .option("--profile", "print a CPU profile instead of the table", false)
     .exitOverride()
     .parse(argv, { from: "user" })

@@ -51,7 +51,7 @@ export function nameOf({ shards, clients, operation }: Cell): string {
 const slicesOfCpu = 20;
 
 /** The process's CPU time per request in µs, including GC and JIT compilation. */
-export function measureCpu(load: Load, tell: (cell: Cell, cpuMicros: number) => void): void {
+export function measureCpu(load: Load, report: (cell: Cell, cpuMicros: number) => void): void {
   overCells(load, (cell, clients) => {
     const requests = Math.ceil(load.requests / slicesOfCpu);
     const slices = Array.from({ length: slicesOfCpu }, () => {
@@ -61,19 +61,19 @@ export function measureCpu(load: Load, tell: (cell: Cell, cpuMicros: number) => 
       return (user + system) / requests;
     });
     // Take the lower quartile: other load on the machine only ever makes a slice slower.
-    tell(cell, slices.sort((a, b) => a - b)[slicesOfCpu / 4] ?? 0);
+    report(cell, slices.sort((a, b) => a - b)[slicesOfCpu / 4] ?? 0);
   });
 }
 
 /** Profiles each cell. */
-export function measureProfile(load: Load, tell: (cell: Cell, report: string) => void): void {
+export function measureProfile(load: Load, report: (cell: Cell, report: string) => void): void {
   overCells(load, (cell, clients) => {
     const profile = profiled(() => void clients.run(cell.operation, cell.clients, load.requests));
-    tell(cell, profileReport(profile));
+    report(cell, profileReport(profile));
   });
 }
 
-export function measureCounts(load: Load, tell: (cell: Cell, counts: Counts) => void): void {
+export function measureCounts(load: Load, report: (cell: Cell, counts: Counts) => void): void {
   const counters = new Counters();
   try {
     overCells(load, (cell, clients, cluster) => {
@@ -82,7 +82,7 @@ export function measureCounts(load: Load, tell: (cell: Cell, counts: Counts) => 
       const after = totals(cluster, counters);
       const per = (name: string): number => ((after[name] ?? 0) - (before[name] ?? 0)) / load.requests;
       const kinds = [...counters.counts.messages.keys()].map((kind) => [kind, per(kind)] as const);
-      tell(cell, {
+      report(cell, {
         entries: per("entries"),
         messages: kinds.reduce((sum, [, count]) => sum + count, 0),
         packets: per("packets"),

@@ -23,7 +23,7 @@ export function profiled(work: () => void): Profiler.Profile {
 /** Reports self time by module, then by function. */
 export function profileReport({ nodes, samples = [], timeDeltas = [] }: Profiler.Profile): string {
   const frames = new Map(nodes.map(({ id, callFrame }) => [id, callFrame]));
-  const rooms = new Map<string, number>();
+  const modules = new Map<string, number>();
   const functions = new Map<string, number>();
   let total = 0;
   for (const [at, id] of samples.entries()) {
@@ -35,14 +35,16 @@ export function profileReport({ nodes, samples = [], timeDeltas = [] }: Profiler
     const name = file === "" ? functionName : `${functionName || "(anonymous)"} ${file}:${lineNumber + 1}`;
     total += micros;
     add(functions, name, micros);
-    add(rooms, roomOf(file, functionName), micros);
+    add(modules, moduleOf(file, functionName), micros);
   }
   const list = (shares: ReadonlyMap<string, number>, most: number): string[] =>
     [...shares]
       .sort(([, a], [, b]) => b - a)
       .slice(0, most)
       .map(([name, micros]) => `${((100 * micros) / total).toFixed(1).padStart(5)} %  ${name}`);
-  return ["by module:", ...list(rooms, 20), "", "by function:", ...list(functions, functionsShown)].join("\n");
+  return ["by module:", ...list(modules, 20), "", "by function:", ...list(functions, functionsShown)].join(
+    "\n",
+  );
 }
 
 function add(shares: Map<string, number>, name: string, micros: number): void {
@@ -50,7 +52,7 @@ function add(shares: Map<string, number>, name: string, micros: number): void {
 }
 
 /** Our module, such as `raft/host`, or the npm package that contains the file. */
-function roomOf(file: string, functionName: string): string {
+function moduleOf(file: string, functionName: string): string {
   if (file === "") return functionName.startsWith("(") ? functionName : "V8";
   if (file.startsWith("node:")) return "node";
   const [first = "", second = ""] = file.split("/");

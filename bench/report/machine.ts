@@ -33,6 +33,11 @@ export function describeEnvironment(root: string, dataDirectory: string, seed: n
   };
 }
 
+/** Whether the result names a commit that a reader can check out. */
+export function isReproducible({ commit }: Pick<Environment, "commit">): boolean {
+  return /^[0-9a-f]+$/.test(commit);
+}
+
 export function versionOf(root: string): string {
   const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as { version: string };
   return version;
@@ -43,7 +48,7 @@ function commitOf(root: string): string {
   const git = (...args: string[]): string =>
     execFileSync("git", args, { cwd: root, encoding: "utf8", stdio: ["ignore", "pipe", "ignore"] }).trim();
   try {
-    const changed = git("status", "--porcelain", "--untracked-files=no") !== "";
+    const changed = git("status", "--porcelain", "--untracked-files=no", "--", ":!docs/benchmarks.md") !== "";
     return git("rev-parse", "--short=12", "HEAD") + (changed ? "+changes" : "");
   } catch {
     return "unknown";

@@ -3,6 +3,7 @@ import { besideTable } from "../scenarios/beside.ts";
 import { dataGrowth, growthReport } from "../scenarios/growth.ts";
 import type { Sample } from "../scenarios/throughput.ts";
 import { parseSettings } from "../settings.ts";
+import { isReproducible } from "./machine.ts";
 import { shardsReport, throughputReport, throughputTable } from "./report.ts";
 
 const environment = {
@@ -123,7 +124,7 @@ it("the cost of a write is compared with the smallest data size, and includes ra
 });
 
 it("the table of shards has a column for each cluster", () => {
-  const kill = (gapMs: number) => ({ led: 334, gapMs, medianShardMs: gapMs / 2, wholeMs: gapMs * 10 });
+  const kill = (gapMs: number) => ({ led: 334, gapMs, medianShardMs: gapMs / 2, recoveryMs: gapMs * 10 });
   const failover = { acknowledged: 5000, failed: 12, lost: 0, staleReads: 0 };
   const result = (shards: number) => ({
     shards,
@@ -149,4 +150,9 @@ it("the table of shards has a column for each cluster", () => {
   expect(row("gap of the median shard")).toEqual(["200", "200"]);
   expect(row("until the node is back")).toEqual(["4.0", "4.0"]);
   expect(row("acknowledged writes lost")).toEqual(["0", "0"]);
+});
+
+it("only a result from a clean commit is reproducible", () => {
+  const commits = ["67fb34d816ca", "67fb34d816ca+changes", "unknown"];
+  expect(commits.map((commit) => isReproducible({ commit }))).toEqual([true, false, false]);
 });

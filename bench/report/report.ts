@@ -72,11 +72,11 @@ const throughputColumns: readonly Column[] = [
 
 export function throughputTable(samples: readonly Sample[]): string {
   const rows = groupSamples(samples).map((group) => {
-    const rivals = samples.filter(
+    const baseline = samples.filter(
       ({ system, workload, connections }) =>
         system === "etcd" && workload === group[0]?.workload && connections === group[0]?.connections,
     );
-    return throughputRow(group, group[0]?.system === "etcd" ? [] : rivals);
+    return throughputRow(group, group[0]?.system === "etcd" ? [] : baseline);
   });
   return markdownTable(throughputColumns, rows);
 }
@@ -93,13 +93,13 @@ function groupSamples(samples: readonly Sample[]): readonly (readonly Sample[])[
   return [...groups.values()];
 }
 
-function throughputRow(group: readonly Sample[], rivals: readonly Sample[]): readonly string[] {
+function throughputRow(group: readonly Sample[], baseline: readonly Sample[]): readonly string[] {
   const [first] = group;
   if (first === undefined) return [];
   const all = (of: (sample: Sample) => number): readonly number[] => group.map(of);
   const rates = all(({ perSecond }) => perSecond);
   const ratio = (of: (sample: Sample) => number): string =>
-    rivals.length === 0 ? "" : formatNumber(pairedRatio(group, rivals, of), 2);
+    baseline.length === 0 ? "" : formatNumber(pairedRatio(group, baseline, of), 2);
   return [
     workloadNames[first.workload],
     String(first.connections),
@@ -177,7 +177,7 @@ function shardsTable(results: readonly ShardsResult[]): string {
     ],
     [
       "time to full recovery, median, s",
-      ({ failover }) => formatNumber(median(failover.kills.map(({ wholeMs }) => wholeMs / 1000)), 1),
+      ({ failover }) => formatNumber(median(failover.kills.map(({ recoveryMs }) => recoveryMs / 1000)), 1),
     ],
     ["writes acknowledged", ({ failover }) => formatNumber(failover.acknowledged)],
     ["acknowledged writes lost", ({ failover }) => formatNumber(failover.lost)],

@@ -3,8 +3,8 @@ import type { System } from "../load/requests.ts";
 import { type LoadRun, runLoad } from "../load/run.ts";
 import { median } from "../report/statistics.ts";
 import { formatNumber, markdownTable } from "../report/table.ts";
-import type { Served } from "../servers/served.ts";
-import { demandSuccess, type ThroughputOptions } from "./throughput.ts";
+import type { RunningSystem } from "../servers/served.ts";
+import { assertSuccess, type ThroughputOptions } from "./throughput.ts";
 
 export interface BesideSample {
   readonly system: System;
@@ -16,11 +16,11 @@ export interface BesideSample {
 const writers = 32;
 /** One reader per node, with pauses: the readers observe the write load and must not add to it. */
 const readers = 3;
-const readerRestMs = 2;
+const readerPauseMs = 2;
 
 /** Measures stale reads, which need no disk, while writers keep every disk busy. The keys must already exist. */
 export async function measureBeside(
-  served: readonly Served[],
+  served: readonly RunningSystem[],
   options: ThroughputOptions,
 ): Promise<readonly BesideSample[]> {
   const samples: BesideSample[] = [];
@@ -30,7 +30,7 @@ export async function measureBeside(
       samples.push(sample);
       const [p50, p99] = [sample.readP50Us, sample.readP99Us].map((us) => (us / 1000).toFixed(2));
       const writes = `${Math.round(sample.writesPerSecond)} writes/s`;
-      options.say(
+      options.log(
         `${repetition}/${options.repetitions} beside ${system.system}: p50 ${p50} ms  p99 ${p99} ms  ${writes}`,
       );
     }
@@ -38,17 +38,21 @@ export async function measureBeside(
   return samples;
 }
 
-async function measure(served: Served, seed: string, options: ThroughputOptions): Promise<BesideSample> {
+async function measure(
+  served: RunningSystem,
+  seed: string,
+  options: ThroughputOptions,
+): Promise<BesideSample> {
   const { warmUpMs, measureMs, keys, valueBytes } = options;
   const { system, hosts } = served;
   const common = { system, hosts, keys, valueBytes, seed };
   const run: Omit<LoadRun, "spec"> = { processes: 1, warmUpMs, measureMs, onMeasure: () => {} };
   const [writes, reads] = await Promise.all([
     runLoad({ ...run, spec: { ...common, workload: "put", connections: writers } }),
-    runLoad({ ...run, spec: { ...common, workload: "stale", connections: readers, restMs: readerRestMs } }),
+    runLoad({ ...run, spec: { ...common, workload: "stale", connections: readers, pauseMs: readerPauseMs } }),
   ]);
-  demandSuccess(served, "put", writes);
-  demandSuccess(served, "stale", reads);
+  assertSuccess(served, "put", writes);
+  assertSuccess(served, "stale", reads);
   return {
     system,
     readP50Us: reads.latencies.quantileUs(0.5),

@@ -1,17 +1,17 @@
 /** Failover time after a node is killed. @module */
 import { setTimeout as delay } from "node:timers/promises";
-import { type Audit, Load } from "#test/support";
+import { type Audit, Workload } from "#test/support";
 import { Caller } from "../load/caller.ts";
 import type { HostPort } from "../load/requests.ts";
 import { median } from "../report/statistics.ts";
-import { Admin, findProbeKeys, leadsMost, untilWhole } from "../servers/admin.ts";
+import { Admin, busiestLeader, findProbeKeys, untilHealthy } from "../servers/admin.ts";
 import type { Kvorum } from "../servers/kvorum.ts";
 import { processTree } from "../servers/proc.ts";
 
 export interface FailoverOptions {
   readonly kills: number;
   readonly shards: number;
-  readonly say: (line: string) => void;
+  readonly log: (line: string) => void;
 }
 
 export interface Kill {
@@ -25,7 +25,7 @@ export interface Kill {
   /** The median wait among the shards that the dead node led. */
   readonly medianShardMs: number;
   /** From the kill until the node was back and every shard had all its replicas again, under load. */
-  readonly wholeMs: number;
+  readonly recoveryMs: number;
 }
 
 export interface FailoverResult extends Audit {
@@ -46,31 +46,31 @@ const othersSpreadMs = 250;
 
 /** Repeatedly kills the node that leads the most shards, under load, and waits for it to return. */
 export async function measureFailover(kvorum: Kvorum, options: FailoverOptions): Promise<FailoverResult> {
-  const { kills, shards, say } = options;
+  const { kills, shards, log } = options;
   const admin = new Admin(kvorum);
-  say("finding a key for every shard");
+  log("finding a key for every shard");
   const probes = await findProbeKeys(admin, shards);
-  const load = new Load({ pattern: "readAfterWrite", servers: () => kvorum.clients, clients, pauseMs });
+  const load = new Workload({ pattern: "readAfterWrite", servers: () => kvorum.clients, clients, pauseMs });
   load.start();
   const results: Kill[] = [];
   try {
-    await untilWhole(kvorum, admin, shards);
+    await untilHealthy(kvorum, admin, shards);
     for (let number = 1; number <= kills; number++) {
       await delay(calmMs);
       const kill = await killOnce(kvorum, admin, probes);
       results.push(kill);
-      say(`kill ${number}/${kills}: ${describe(kill)}`);
+      log(`kill ${number}/${kills}: ${describe(kill)}`);
     }
   } finally {
     await load.stop();
   }
-  return { kills: results, ...(await load.audit(say)) };
+  return { kills: results, ...(await load.audit(log)) };
 }
 
 async function killOnce(kvorum: Kvorum, admin: Admin, probes: ReadonlyMap<number, string>): Promise<Kill> {
   const shards = await admin.shards();
   const nodes = await admin.nodes();
-  const victim = leadsMost(nodes, shards);
+  const victim = busiestLeader(nodes, shards);
   // The process id comes from a response, so check that the process is ours before killing it.
   const own = processTree(kvorum.supervisor).find(({ pid }) => pid === victim.pid);
   if (own === undefined) {
@@ -88,19 +88,19 @@ async function killOnce(kvorum: Kvorum, admin: Admin, probes: ReadonlyMap<number
     }),
   );
   for (const { caller } of callers) caller.close();
-  await untilWhole(kvorum, admin, probes.size);
-  const wholeMs = performance.now() - startedMs;
+  await untilHealthy(kvorum, admin, probes.size);
+  const recoveryMs = performance.now() - startedMs;
   const ofLed = gaps.filter(({ shard }) => led.has(shard)).map(({ ms }) => ms);
   return {
     led: led.size,
     gapMs: Math.max(...gaps.map(({ ms }) => ms)),
     medianShardMs: median(ofLed),
-    wholeMs,
+    recoveryMs,
   };
 }
 
-function describe({ led, gapMs, medianShardMs, wholeMs }: Kill): string {
-  const [gap, middle, whole] = [gapMs, medianShardMs, wholeMs].map(Math.round);
+function describe({ led, gapMs, medianShardMs, recoveryMs }: Kill): string {
+  const [gap, middle, whole] = [gapMs, medianShardMs, recoveryMs].map(Math.round);
   return `led ${led}, gap ${gap} ms, median shard ${middle} ms, recovered after ${whole} ms`;
 }
 
@@ -130,7 +130,8 @@ async function gapOf(caller: Caller, key: string): Promise<number> {
     const reply = await caller.call("PUT", `/v1/kv/${key}`, "probe");
     const ms = performance.now() - startedMs;
     if (reply.kind === "answer" && reply.status === 200) return ms;
-    if (ms > gapLimitMs) throw new Error(`no write of ${key} succeeded within ${gapLimitMs} ms after the kill`);
+    if (ms > gapLimitMs)
+      throw new Error(`no write of ${key} succeeded within ${gapLimitMs} ms after the kill`);
     await delay(probeRetryMs);
   }
 }

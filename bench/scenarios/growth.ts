@@ -36,7 +36,7 @@ export interface GrowthSample extends Sample {
 }
 
 /** JIT warm-up time. */
-const compilingMs = 20_000;
+const jitWarmUpMs = 20_000;
 /** A cluster is idle when it uses less than `coreShare` of a core for `forMs`. */
 const rest = { coreShare: 0.25, forMs: 250, looksMax: 240 };
 
@@ -76,12 +76,12 @@ export async function measureGrowth(
   const clusters: { amount: number; kvorum: Kvorum; load: ThroughputOptions }[] = [];
   for (const size of sizes) {
     const { amount, keys } = size;
-    options.say(`${title} ${amount}: writing ${keys} keys`);
+    options.log(`${title} ${amount}: writing ${keys} keys`);
     const kvorum = await start(size);
     const load = { ...options, keys, valueBytes };
-    await keepShape(kvorum);
+    await disableReshaping(kvorum);
     await fill(kvorum, load);
-    await measureWrites(kvorum, 64, 0, { ...load, measureMs: compilingMs });
+    await measureWrites(kvorum, 64, 0, { ...load, measureMs: jitWarmUpMs });
     clusters.push({ amount, kvorum, load });
   }
   const samples: GrowthSample[] = [];
@@ -89,7 +89,7 @@ export async function measureGrowth(
     for (const count of connections) {
       for (const { amount, kvorum, load } of repetition % 2 === 1 ? clusters : clusters.toReversed()) {
         const sample = await measureWrites(kvorum, count, repetition, load);
-        options.say(`${title} ${amount}, ${count} connections: ${Math.round(sample.serverCpuUs)} µs/op`);
+        options.log(`${title} ${amount}, ${count} connections: ${Math.round(sample.serverCpuUs)} µs/op`);
         samples.push({ ...sample, amount });
       }
     }
@@ -98,7 +98,7 @@ export async function measureGrowth(
 }
 
 /** Disables splits and rebalancing, which would distort the results at some sizes only. */
-async function keepShape(kvorum: Kvorum): Promise<void> {
+async function disableReshaping(kvorum: Kvorum): Promise<void> {
   const settings = { split_bytes: 2 ** 40, split_qps: 10_000_000, rebalance_enabled: false };
   const { status, body } = await new Admin(kvorum).send("PATCH", "/v1/admin/config", settings);
   if (status !== 200) throw new Error(`the settings were rejected: ${status} ${body}`);
@@ -112,11 +112,11 @@ async function measureWrites(
   load: ThroughputOptions,
 ): Promise<Sample> {
   const sample = await measure(kvorum, "put", connections, { ...load, repetition, newKeysFrom: load.keys });
-  const behindUs = await cpuUsUntilRest(kvorum.pids());
-  return { ...sample, serverCpuUs: sample.serverCpuUs + behindUs / sample.operations };
+  const compactionUs = await cpuUsUntilIdle(kvorum.pids());
+  return { ...sample, serverCpuUs: sample.serverCpuUs + compactionUs / sample.operations };
 }
 
-async function cpuUsUntilRest(pids: readonly number[]): Promise<number> {
+async function cpuUsUntilIdle(pids: readonly number[]): Promise<number> {
   const startUs = cpuUs(pids);
   for (let look = 0; look < rest.looksMax; look++) {
     const beforeUs = cpuUs(pids);

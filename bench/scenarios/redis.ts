@@ -19,7 +19,7 @@ export interface RedisTarget {
   /** Environment variables for redis-benchmark. */
   readonly environment: Readonly<Record<string, string>>;
   pids(): readonly number[];
-  demandAlive(): void;
+  assertAlive(): void;
 }
 
 export interface RedisOptions {
@@ -28,7 +28,7 @@ export interface RedisOptions {
   readonly requests: number;
   readonly keys: number;
   readonly valueBytes: number;
-  readonly say: (line: string) => void;
+  readonly log: (line: string) => void;
 }
 
 interface Cell {
@@ -62,7 +62,7 @@ export async function measureRedis(
           const sample = await measure(target, { command, pipeline }, options);
           samples.push(sample);
           const rate = `${Math.round(sample.perSecond)}/s  p50 ${sample.p50Ms} ms`;
-          options.say(
+          options.log(
             `${repetition}/${options.repetitions} ${command} × ${pipeline} ${target.system}: ${rate}`,
           );
         }
@@ -89,7 +89,7 @@ async function measure(target: RedisTarget, cell: Cell, options: RedisOptions): 
     { env: { ...process.env, ...environment }, timeout: runLimitMs },
   );
   const serverCpuUs = (cpuUs(pids()) - before) / requests;
-  target.demandAlive();
+  target.assertAlive();
   return { system, ...cell, ...figuresIn(stdout, cell.command), serverCpuUs };
 }
 
@@ -104,7 +104,7 @@ export function figuresIn(csv: string, command: string): Pick<RedisSample, "perS
   return { perSecond, p50Ms, p99Ms };
 }
 
-export interface RedisRun extends Omit<RedisOptions, "say"> {
+export interface RedisRun extends Omit<RedisOptions, "log"> {
   readonly environment: Environment;
   /** Such as "kvorum 1.0.0 with 16 shards". */
   readonly versions: readonly string[];
@@ -135,18 +135,18 @@ export function redisReport({ environment, versions, samples, ...run }: RedisRun
     );
   const rows = commands.flatMap((command) =>
     pipelines.flatMap((pipeline) => {
-      const rivals = of("redis", { command, pipeline });
+      const baseline = of("redis", { command, pipeline });
       const ours = of("kvorum", { command, pipeline });
-      return [rowOf(ours, rivals), ...(rivals.length === 0 ? [] : [rowOf(rivals, [])])];
+      return [rowOf(ours, baseline), ...(baseline.length === 0 ? [] : [rowOf(baseline, [])])];
     }),
   );
   return `${about.join("\n")}\n\n${markdownTable(columns, rows)}`;
 }
 
-function rowOf(group: readonly RedisSample[], rivals: readonly RedisSample[]): readonly string[] {
+function rowOf(group: readonly RedisSample[], baseline: readonly RedisSample[]): readonly string[] {
   const all = (pick: (sample: RedisSample) => number): readonly number[] => group.map(pick);
   const rates = all(({ perSecond }) => perSecond);
-  const theirs = rivals.map(({ perSecond }) => perSecond);
+  const theirs = baseline.map(({ perSecond }) => perSecond);
   return [
     group[0]?.command ?? "",
     String(group[0]?.pipeline),

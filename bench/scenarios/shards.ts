@@ -9,7 +9,7 @@ export interface ShardsOptions {
   readonly shards: number;
   readonly kills: number;
   readonly idleMs: number;
-  readonly say: (line: string) => void;
+  readonly log: (line: string) => void;
 }
 
 export interface ShardsResult {
@@ -28,15 +28,15 @@ export interface ShardsResult {
 const settleMs = 10_000;
 
 export async function measureShards(kvorum: Kvorum, options: ShardsOptions): Promise<ShardsResult> {
-  const { shards, kills, idleMs, say } = options;
-  say(`ready after ${Math.round(kvorum.readyMs)} ms; idle for ${(settleMs + idleMs) / 1000} s`);
+  const { shards, kills, idleMs, log } = options;
+  log(`ready after ${Math.round(kvorum.readyMs)} ms; idle for ${(settleMs + idleMs) / 1000} s`);
   await delay(settleMs);
   const idle = await measureIdle(kvorum, idleMs);
-  say(
+  log(
     `a node: ${Math.round(idle.nodeResidentBytes / 2 ** 20)} MiB, ${idle.nodeIdlePercent.toFixed(1)} % of a core; ` +
       `nats-server: ${Math.round(idle.natsResidentBytes / 2 ** 20)} MiB, ${idle.natsIdlePercent.toFixed(1)} %`,
   );
-  const failover = await measureFailover(kvorum, { kills, shards, say });
+  const failover = await measureFailover(kvorum, { kills, shards, log });
   return { shards, readyMs: kvorum.readyMs, ...idle, failover };
 }
 

@@ -5,7 +5,7 @@ import { mixes, type Workload } from "../load/mixes.ts";
 import type { HostPort, System } from "../load/requests.ts";
 import { type LoadSummary, runLoad } from "../load/run.ts";
 import { cpuUs } from "../servers/proc.ts";
-import type { Served } from "../servers/served.ts";
+import type { RunningSystem } from "../servers/served.ts";
 
 export interface ThroughputOptions {
   readonly workloads: readonly Workload[];
@@ -17,7 +17,7 @@ export interface ThroughputOptions {
   readonly valueBytes: number;
   readonly seed: number;
   readonly loadProcesses: number;
-  readonly say: (line: string) => void;
+  readonly log: (line: string) => void;
 }
 
 /** One measurement. */
@@ -48,12 +48,12 @@ const settleMs = 500;
  * drift affects all alike. All systems run throughout; an idle one costs little.
  */
 export async function measureThroughput(
-  served: readonly Served[],
+  served: readonly RunningSystem[],
   options: ThroughputOptions,
 ): Promise<readonly Sample[]> {
-  const { workloads, connections, repetitions, say } = options;
+  const { workloads, connections, repetitions, log } = options;
   for (const system of served) {
-    say(`${system.system}: writing ${options.keys} keys`);
+    log(`${system.system}: writing ${options.keys} keys`);
     await fill(system, options);
   }
   const samples: Sample[] = [];
@@ -65,7 +65,7 @@ export async function measureThroughput(
         for (const system of order) {
           await delay(settleMs);
           const sample = await measure(system, workload, count, { ...options, repetition, newKeysFrom });
-          say(describe(sample, repetitions));
+          log(describe(sample, repetitions));
           samples.push(sample);
         }
         if (mixes[workload].other?.inserts === true) newKeysFrom += newKeysMax;
@@ -76,7 +76,7 @@ export async function measureThroughput(
 }
 
 /** Writes every key once. */
-export async function fill(system: Served, options: ThroughputOptions): Promise<void> {
+export async function fill(system: RunningSystem, options: ThroughputOptions): Promise<void> {
   const { keys, valueBytes } = options;
   await runLoad({
     spec: {
@@ -96,7 +96,7 @@ export async function fill(system: Served, options: ThroughputOptions): Promise<
 
 /** One measurement of one system. */
 export async function measure(
-  served: Served,
+  served: RunningSystem,
   workload: Workload,
   connections: number,
   options: ThroughputOptions & { readonly repetition: number; readonly newKeysFrom: number },
@@ -115,7 +115,7 @@ export async function measure(
       cpuAt[phase] = cpuUs(pids);
     },
   });
-  demandSuccess(served, workload, summary);
+  assertSuccess(served, workload, summary);
   const { operations, failures, seconds, latencies } = summary;
   return {
     workload,
@@ -132,17 +132,17 @@ export async function measure(
   };
 }
 
-function target(served: Served): { readonly system: System; readonly hosts: readonly HostPort[] } {
+function target(served: RunningSystem): { readonly system: System; readonly hosts: readonly HostPort[] } {
   return { system: served.system, hosts: served.hosts };
 }
 
 /** @throws Error if too many requests failed for the figures to be meaningful */
-export function demandSuccess(served: Served, workload: Workload, summary: LoadSummary): void {
+export function assertSuccess(served: RunningSystem, workload: Workload, summary: LoadSummary): void {
   const { operations, failures, lastFailure } = summary;
   if (operations > 0 && failures <= operations * failureShareMax) return;
-  served.demandAlive();
+  served.assertAlive();
   throw new Error(
-    `${served.system} ${workload}: ${failures} failures and ${operations} successes; last failure: ${lastFailure}\n${served.lastWords()}`,
+    `${served.system} ${workload}: ${failures} failures and ${operations} successes; last failure: ${lastFailure}\n${served.lastOutput()}`,
   );
 }
 

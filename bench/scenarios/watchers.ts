@@ -15,7 +15,7 @@ export interface WatchersOptions {
   readonly watchers: number;
   /** Per measurement. */
   readonly measureMs: number;
-  readonly say: (line: string) => void;
+  readonly log: (line: string) => void;
 }
 
 /** The result for one write pattern. */
@@ -43,21 +43,21 @@ const openAtOnce = 50;
 
 /** Each client watches a private prefix and a shared one. */
 export async function measureWatchers(kvorum: Kvorum, options: WatchersOptions): Promise<WatchersResult> {
-  const { watchers, measureMs, say } = options;
+  const { watchers, measureMs, log } = options;
   const [host] = kvorum.hosts;
   const node = (await new Admin(kvorum).nodes()).find(({ name }) => name === "n1");
   const pid = node?.pid;
   if (host === undefined || typeof pid !== "number") throw new Error("there is no node n1");
-  const audience = new Audience(host);
+  const clients = new Watchers(host);
   try {
-    await audience.open(Math.min(watchers, openAtOnce), 0);
+    await clients.open(Math.min(watchers, openAtOnce), 0);
     await delay(settleMs);
     const before = residentBytes(pid);
-    const first = audience.size;
-    await audience.open(watchers - first, first);
+    const first = clients.size;
+    await clients.open(watchers - first, first);
     await delay(settleMs);
     const bytesPerWatcher = (residentBytes(pid) - before) / (watchers - first);
-    say(`${watchers} watchers; ${Math.round(bytesPerWatcher / 1024)} KiB each`);
+    log(`${watchers} watchers; ${Math.round(bytesPerWatcher / 1024)} KiB each`);
     const samples: WatchersSample[] = [];
     const writes = [
       { name: "no writes", perSecond: 0, keyOf: () => "" },
@@ -69,13 +69,13 @@ export async function measureWatchers(kvorum: Kvorum, options: WatchersOptions):
       { name: "writes to a key that all watch", perSecond: 5, keyOf: () => "all/k" },
     ];
     for (const { name, perSecond, keyOf } of writes) {
-      audience.latency = new Histogram();
-      audience.writes = new Histogram();
+      clients.latency = new Histogram();
+      clients.writes = new Histogram();
       const cpuBeforeUs = cpuUs([pid]);
       const startedMs = performance.now();
-      const written = await audience.write(perSecond, measureMs, keyOf);
+      const written = await clients.write(perSecond, measureMs, keyOf);
       const ms = performance.now() - startedMs;
-      const { latency, writes } = audience;
+      const { latency, writes } = clients;
       const sample = {
         name,
         writesPerSecond: (written / ms) * 1000,
@@ -84,19 +84,19 @@ export async function measureWatchers(kvorum: Kvorum, options: WatchersOptions):
         writes,
         latency,
       };
-      say(
+      log(
         `${name}: ${sample.nodePercent.toFixed(1)} % of a core, ${sample.eventsPerSecond.toFixed(0)} events/s`,
       );
       samples.push(sample);
     }
     return { watchers, bytesPerWatcher, samples };
   } finally {
-    audience.close();
+    clients.close();
   }
 }
 
 /** The watchers and their writer. Each value is the time at which it was sent. */
-class Audience {
+class Watchers {
   latency: Histogram = new Histogram();
   writes: Histogram = new Histogram();
   readonly #host: HostPort;
@@ -155,8 +155,8 @@ class Audience {
   #put(key: string): void {
     const path = `/v1/kv/${key}`;
     const sentMs = performance.now();
-    const outgoing = request({ ...this.#host, method: "PUT", path, agent: this.#agent }, (answer) => {
-      answer.resume();
+    const outgoing = request({ ...this.#host, method: "PUT", path, agent: this.#agent }, (response) => {
+      response.resume();
       this.writes.record((performance.now() - sentMs) * 1000);
     });
     outgoing.on("error", () => {});

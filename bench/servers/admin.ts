@@ -2,10 +2,10 @@
 import { randomUUID } from "node:crypto";
 import { setTimeout as delay } from "node:timers/promises";
 import type { ApiType } from "#proto";
-import { type Served, urlOf } from "./served.ts";
+import { type RunningSystem, urlOf } from "./served.ts";
 
 const attemptsMax = 10;
-const wholeLimitMs = 180_000;
+const recoveryLimitMs = 180_000;
 
 export interface AdminResponse {
   readonly status: number;
@@ -16,14 +16,14 @@ export type NodeRow = ApiType<"Node">;
 export type ShardRow = ApiType<"Shard">;
 
 /** The target cluster. Its hosts may change. */
-export type Asked = Pick<Served, "hosts" | "demandAlive">;
+export type AdminTarget = Pick<RunningSystem, "hosts" | "assertAlive">;
 
 /** Calls the admin API through any node that responds. */
 export class Admin {
-  readonly #kvorum: Asked;
+  readonly #kvorum: AdminTarget;
   #next = 0;
 
-  constructor(kvorum: Asked) {
+  constructor(kvorum: AdminTarget) {
     this.#kvorum = kvorum;
   }
 
@@ -51,11 +51,11 @@ export class Admin {
       const init = { method, signal: AbortSignal.timeout(10_000) };
       try {
         const sent = body === undefined ? { ...init, headers: key } : { ...init, ...json };
-        const answer = await fetch(`${urlOf(host)}${path}`, sent);
-        const told = { status: answer.status, body: await answer.text() };
-        if (answer.status < 500 || attempt === attemptsMax) return told;
+        const response = await fetch(`${urlOf(host)}${path}`, sent);
+        const result = { status: response.status, body: await response.text() };
+        if (response.status < 500 || attempt === attemptsMax) return result;
       } catch (error) {
-        this.#kvorum.demandAlive();
+        this.#kvorum.assertAlive();
         if (attempt === attemptsMax) throw error;
       }
     }
@@ -66,9 +66,10 @@ export class Admin {
     const { hosts } = this.#kvorum;
     const host = hosts[this.#next++ % hosts.length];
     if (host === undefined) throw new Error("the cluster has no hosts");
-    const answer = await fetch(`${urlOf(host)}/v1/kv/${key}?consistency=stale`, { method: "HEAD" });
-    const shard = Number(answer.headers.get("Kvorum-Shard") ?? Number.NaN);
-    if (Number.isNaN(shard)) throw new Error(`no Kvorum-Shard in the response for ${key} (${answer.status})`);
+    const response = await fetch(`${urlOf(host)}/v1/kv/${key}?consistency=stale`, { method: "HEAD" });
+    const shard = Number(response.headers.get("Kvorum-Shard") ?? Number.NaN);
+    if (Number.isNaN(shard))
+      throw new Error(`no Kvorum-Shard in the response for ${key} (${response.status})`);
     return shard;
   }
 
@@ -89,21 +90,21 @@ export class Admin {
     let last = "";
     for (const host of this.#kvorum.hosts) {
       try {
-        const answer = await fetch(`${urlOf(host)}${path}`, { signal: AbortSignal.timeout(5000) });
-        const text = await answer.text();
-        if (answer.ok) return JSON.parse(text);
-        last = `${answer.status} ${text}`;
+        const response = await fetch(`${urlOf(host)}${path}`, { signal: AbortSignal.timeout(5000) });
+        const text = await response.text();
+        if (response.ok) return JSON.parse(text);
+        last = `${response.status} ${text}`;
       } catch (error) {
         last = error instanceof Error ? error.message : String(error);
       }
     }
-    this.#kvorum.demandAlive();
+    this.#kvorum.assertAlive();
     throw new Error(`GET ${path}: ${last}`);
   }
 }
 
 /** Returns the node that leads the most shards. @throws Error if there are no nodes */
-export function leadsMost<Node extends Pick<NodeRow, "name">>(
+export function busiestLeader<Node extends Pick<NodeRow, "name">>(
   nodes: readonly Node[],
   shards: readonly Pick<ShardRow, "leader">[],
 ): Node {
@@ -130,16 +131,17 @@ export async function findProbeKeys(admin: Admin, count: number): Promise<Readon
   return found;
 }
 
-export async function untilWhole(kvorum: Asked, admin: Admin, shards: number): Promise<void> {
-  const giveUpMs = performance.now() + wholeLimitMs;
-  while (!(await isWhole(admin, shards))) {
-    kvorum.demandAlive();
-    if (performance.now() > giveUpMs) throw new Error(`the cluster did not recover within ${wholeLimitMs} ms`);
+export async function untilHealthy(kvorum: AdminTarget, admin: Admin, shards: number): Promise<void> {
+  const giveUpMs = performance.now() + recoveryLimitMs;
+  while (!(await isHealthy(admin, shards))) {
+    kvorum.assertAlive();
+    if (performance.now() > giveUpMs)
+      throw new Error(`the cluster did not recover within ${recoveryLimitMs} ms`);
     await delay(250);
   }
 }
 
-async function isWhole(admin: Admin, count: number): Promise<boolean> {
+async function isHealthy(admin: Admin, count: number): Promise<boolean> {
   const nodes = await admin.nodes();
   if (nodes.length < 3 || nodes.some(({ liveness }) => liveness !== "up")) return false;
   const shards = await admin.shards();

@@ -1,8 +1,8 @@
 import { execFileSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { freePorts, inheritedEnvironment, OwnProcess, type Scope, until } from "#test/support";
-import { type Served, urlOf } from "./served.ts";
+import { freePorts, inheritedEnvironment, ManagedProcess, type Scope, until } from "#test/support";
+import { type RunningSystem, urlOf } from "./served.ts";
 import { slowSyncTracer } from "./slow-sync.ts";
 
 /** @returns undefined if etcd is not installed */
@@ -26,7 +26,7 @@ export interface EtcdOptions {
 }
 
 /** Starts three nodes with etcd's defaults, which sync every commit. Only the log level is changed. */
-export async function startEtcd(options: EtcdOptions, scope: Scope): Promise<Served> {
+export async function startEtcd(options: EtcdOptions, scope: Scope): Promise<RunningSystem> {
   const { directory, version, syncDelayMs } = options;
   const first = await freePorts(6);
   const host = "127.0.0.1";
@@ -51,7 +51,7 @@ export async function startEtcd(options: EtcdOptions, scope: Scope): Promise<Ser
       "--log-level": "error",
     };
     const command = [...slowSyncTracer(syncDelayMs), "etcd", ...Object.entries(flags).flat()];
-    const child = new OwnProcess({
+    const child = new ManagedProcess({
       command,
       environment: inheritedEnvironment(),
       logPath: join(directory, `${name}.log`),
@@ -60,24 +60,24 @@ export async function startEtcd(options: EtcdOptions, scope: Scope): Promise<Ser
     return child;
   });
   const hosts = members.map(({ client }) => client);
-  const lastWords = (): string => children.map((child) => child.logTail).join("\n");
-  const demandAlive = (): void => {
-    for (const child of children) child.demandAlive();
+  const lastOutput = (): string => children.map((child) => child.logTail).join("\n");
+  const assertAlive = (): void => {
+    for (const child of children) child.assertAlive();
   };
   for (const url of hosts.map(urlOf)) {
     await until(
       `etcd at ${url} is healthy`,
       () => children.some(({ running }) => !running) || isHealthy(url),
     );
-    demandAlive();
+    assertAlive();
   }
   return {
     system: "etcd",
     version,
     hosts,
     pids: () => children.map(({ pid }) => pid),
-    demandAlive,
-    lastWords,
+    assertAlive,
+    lastOutput,
   };
 }
 

@@ -1,7 +1,7 @@
 import { mkdirSync } from "node:fs";
 import { Dev, devPorts, type HttpClient, inheritedEnvironment, root, type Scope } from "#test/support";
 import { processTree } from "./proc.ts";
-import type { Served } from "./served.ts";
+import type { RunningSystem } from "./served.ts";
 import { slowSyncEnvironment } from "./slow-sync.ts";
 
 const readyLimitMs = 300_000;
@@ -20,7 +20,7 @@ export interface KvorumOptions {
   readonly redisPort?: number;
 }
 
-export interface Kvorum extends Served {
+export interface Kvorum extends RunningSystem {
   readonly clients: readonly HttpClient[];
   /** From the start of the command until every shard had a leader and all its replicas. */
   readonly readyMs: number;
@@ -53,8 +53,8 @@ export async function startKvorum(options: KvorumOptions, scope: Scope): Promise
     hosts: dev.clients.map(({ host, port }) => ({ host, port })),
     readyMs: performance.now() - startedMs,
     supervisor,
-    demandAlive: () => dev.process.demandAlive(),
-    lastWords: () => [...dev.lines.slice(-20), dev.process.logTail].join("\n"),
+    assertAlive: () => dev.process.assertAlive(),
+    lastOutput: () => [...dev.lines.slice(-20), dev.process.logTail].join("\n"),
     pids: () => serverPids(supervisor),
   };
 }

@@ -1,7 +1,7 @@
 import { execFileSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { freePorts, inheritedEnvironment, OwnProcess, type Scope } from "#test/support";
+import { freePorts, inheritedEnvironment, ManagedProcess, type Scope } from "#test/support";
 
 /** @returns undefined if redis-server or redis-benchmark is not installed */
 export function redisVersion(): string | undefined {
@@ -17,19 +17,23 @@ export function redisVersion(): string | undefined {
 export interface Redis {
   readonly port: number;
   pids(): readonly number[];
-  demandAlive(): void;
+  assertAlive(): void;
 }
 
 /** Starts a primary and a replica. Both sync their log before they respond. */
 export async function startRedis(directory: string, scope: Scope): Promise<Redis> {
   const port = await freePorts(2);
-  const start = (name: string, own: number, flags: readonly string[]): OwnProcess => {
+  const start = (name: string, own: number, flags: readonly string[]): ManagedProcess => {
     const data = join(directory, name);
     mkdirSync(data, { recursive: true });
     const address = ["--bind", "127.0.0.1", "--port", String(own), "--dir", data];
     const durable = ["--appendonly", "yes", "--appendfsync", "always", "--save", ""];
     const command = ["redis-server", ...address, ...durable, ...flags];
-    const child = new OwnProcess({ command, environment: inheritedEnvironment(), logPath: `${data}.log` });
+    const child = new ManagedProcess({
+      command,
+      environment: inheritedEnvironment(),
+      logPath: `${data}.log`,
+    });
     scope.defer(() => child.stop());
     return child;
   };
@@ -41,8 +45,8 @@ export async function startRedis(directory: string, scope: Scope): Promise<Redis
   return {
     port,
     pids: () => children.map(({ pid }) => pid),
-    demandAlive: () => {
-      for (const child of children) child.demandAlive();
+    assertAlive: () => {
+      for (const child of children) child.assertAlive();
     },
   };
 }

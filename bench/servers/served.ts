@@ -1,16 +1,16 @@
 import type { HostPort, System } from "../load/requests.ts";
 
 /** A running three-node cluster. */
-export interface Served {
+export interface RunningSystem {
   readonly system: System;
   readonly version: string;
   readonly hosts: readonly HostPort[];
   /** The ids of its current processes. */
   pids(): readonly number[];
   /** @throws Error with the end of the log if one of its processes has exited */
-  demandAlive(): void;
+  assertAlive(): void;
   /** The last output of its processes. */
-  lastWords(): string;
+  lastOutput(): string;
 }
 
 export function urlOf({ host, port }: HostPort): string {

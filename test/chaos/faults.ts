@@ -8,7 +8,7 @@ export interface Fault {
   /** The relative probability of being drawn. */
   readonly weight: number;
   /** Picks its targets. Two concurrent faults never share a target. */
-  readonly takes: (random: Random, cluster: Cluster) => readonly Target[];
+  readonly pickTargets: (random: Random, cluster: Cluster) => readonly Target[];
   /** Breaks the targets, waits, and restores them. */
   readonly run: (random: Random, targets: readonly Target[], cluster: Cluster) => Promise<void>;
 }
@@ -38,17 +38,17 @@ async function killAndStart(random: Random, targets: readonly Target[]): Promise
 
 /** Faults that need only control over the processes. */
 export const processFaults: readonly Fault[] = [
-  { name: "kill -9", weight: 5, takes: one, run: killAndStart },
+  { name: "kill -9", weight: 5, pickTargets: one, run: killAndStart },
   {
     name: "kill -9 of two at once",
     weight: 2,
-    takes: (random, cluster) => pick(random, cluster.members, 2),
+    pickTargets: (random, cluster) => pick(random, cluster.members, 2),
     run: killAndStart,
   },
   {
     name: "kill -9 during restart",
     weight: 2,
-    takes: one,
+    pickTargets: one,
     run: async (random, targets) => {
       for (let i = 0; i < 3; i++) {
         await killAndStart(random, targets);
@@ -59,7 +59,7 @@ export const processFaults: readonly Fault[] = [
   {
     name: "kill -9 of everything",
     weight: 1,
-    takes: (_, cluster) => [...cluster.members, "nats"],
+    pickTargets: (_, cluster) => [...cluster.members, "nats"],
     run: async (random, targets, cluster) => {
       await cluster.killAll();
       await pause(random, 0, 1000);
@@ -70,7 +70,7 @@ export const processFaults: readonly Fault[] = [
   {
     name: "SIGSTOP",
     weight: 4,
-    takes: one,
+    pickTargets: one,
     run: async (random, targets) => {
       for (const member of membersOf(targets)) member.process.signal("SIGSTOP");
       // Pauses on the scale of the lease, of an election timeout, and of the time after which a node counts as down.
@@ -81,7 +81,7 @@ export const processFaults: readonly Fault[] = [
   {
     name: "SIGSTOP, then kill -9",
     weight: 1,
-    takes: one,
+    pickTargets: one,
     run: async (random, targets) => {
       for (const member of membersOf(targets)) member.process.signal("SIGSTOP");
       await pause(random, 100, 3000);
@@ -91,7 +91,7 @@ export const processFaults: readonly Fault[] = [
   {
     name: "SIGTERM",
     weight: 3,
-    takes: one,
+    pickTargets: one,
     run: async (random, targets) => {
       await Promise.all(membersOf(targets).map((member) => member.terminate()));
       await pause(random, 0, 2000);
@@ -101,7 +101,7 @@ export const processFaults: readonly Fault[] = [
   {
     name: "NATS killed",
     weight: 3,
-    takes: () => ["nats"],
+    pickTargets: () => ["nats"],
     run: async (random, _, { nats }) => {
       await nats.kill();
       await pause(random, 0, [50, 1000, 4000][random.below(3)] ?? 50);
@@ -111,7 +111,7 @@ export const processFaults: readonly Fault[] = [
   {
     name: "a split",
     weight: 4,
-    takes: () => [],
+    pickTargets: () => [],
     run: async (random, _, cluster) => {
       const shards = await cluster.shards().catch(() => []);
       const shard = shards[random.below(shards.length || 1)];

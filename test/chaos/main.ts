@@ -14,13 +14,13 @@ import { until } from "../support/wait.ts";
 import { Watcher } from "../support/workload/watcher.ts";
 import { clocks } from "./environments/clocks.ts";
 import { disks } from "./environments/disks.ts";
-import type { MakeRig } from "./environments/environment.ts";
+import type { CreateEnvironment } from "./environments/environment.ts";
 import { network } from "./environments/network.ts";
 import { power } from "./environments/power.ts";
 import { type Fault, processFaults } from "./faults.ts";
 import { loggedErrors, runRound } from "./round.ts";
 
-const rigs: Readonly<Record<string, MakeRig>> = {
+const environments: Readonly<Record<string, CreateEnvironment>> = {
   processes: () => Promise.resolve({ faults: processFaults }),
   network,
   power,
@@ -45,9 +45,10 @@ async function main(): Promise<number> {
   const minutes = Number(values.minutes);
   const nodes = Number(values.nodes);
   const shards = Number(values.shards);
-  const makeRig = rigs[positionals[0] ?? "processes"];
-  if (makeRig === undefined) throw new Error(`unknown environment ${positionals[0]}`);
-  if (!(minutes > 0) || !(nodes >= 3) || !(shards >= 1)) throw new Error("expected --minutes > 0, --nodes >= 3 and --shards >= 1");
+  const createEnvironment = environments[positionals[0] ?? "processes"];
+  if (createEnvironment === undefined) throw new Error(`unknown environment ${positionals[0]}`);
+  if (!(minutes > 0) || !(nodes >= 3) || !(shards >= 1))
+    throw new Error("expected --minutes > 0, --nodes >= 3 and --shards >= 1");
   const scope = new Scope();
   let failed = true;
   const stop = (): void => void scope.end("chaos").finally(() => process.exit(130));
@@ -57,8 +58,13 @@ async function main(): Promise<number> {
     const folder = scope.folder();
     const defer = (end: () => void | Promise<void>): void => scope.defer(end);
     const names = Array.from({ length: nodes }, (_, i) => `n${i + 1}`);
-    const { faults, ...places } = await makeRig({ folder, names, defer, disksLie: values["disks-lie"] });
-    const cluster = await Cluster.whole({ ...places, nodes, shards, folder, defer });
+    const { faults, ...places } = await createEnvironment({
+      folder,
+      names,
+      defer,
+      disksLie: values["disks-lie"],
+    });
+    const cluster = await Cluster.startHealthy({ ...places, nodes, shards, folder, defer });
     failed = !(await rounds(scope, { cluster, faults, minutes, seed: values.seed }));
   } finally {
     await scope.end(failed ? "chaos" : undefined);
@@ -116,8 +122,8 @@ async function rounds(
     say(
       `round ${number}: ${result.calls} calls, ${result.acknowledged} writes acknowledged; ${result.faults.join(", ")}`,
     );
-    if (result.wrong.length === 0) continue;
-    for (const line of result.wrong) say(`VIOLATION: ${line}`);
+    if (result.violations.length === 0) continue;
+    for (const line of result.violations) say(`VIOLATION: ${line}`);
     return false;
   }
   for (const { name, changes, connections } of watchers)

@@ -4,8 +4,8 @@ import type { Random } from "#runtime";
 import type { Cluster, Member } from "../support/launcher/cluster.ts";
 import { until } from "../support/wait.ts";
 import { Recorder } from "../support/workload/recorder.ts";
-import { acknowledged, complaints, untilLevel, Watcher } from "../support/workload/watcher.ts";
-import { Load } from "../support/workload/workload.ts";
+import { acknowledged, untilCaughtUp, Watcher, watchViolations } from "../support/workload/watcher.ts";
+import { Workload } from "../support/workload/workload.ts";
 import { drawFault, type Fault, type Target } from "./faults.ts";
 
 export interface RoundResult {
@@ -13,7 +13,7 @@ export interface RoundResult {
   readonly calls: number;
   readonly acknowledged: number;
   /** Empty if the round passed. */
-  readonly wrong: readonly string[];
+  readonly violations: readonly string[];
 }
 
 export interface RoundOptions {
@@ -36,9 +36,9 @@ export async function runRound({
   watchers: whole,
 }: RoundOptions): Promise<RoundResult> {
   const recorder = new Recorder();
-  const everybody = [...cluster.clients, router.client];
-  const load = new Load({
-    servers: () => everybody,
+  const servers = [...cluster.clients, router.client];
+  const load = new Workload({
+    servers: () => servers,
     recorder,
     keys: 24,
     prefix: `round${number}`,
@@ -46,10 +46,10 @@ export async function runRound({
     limits: { serverMs: 3000, clientMs: 8000 },
   });
   const injected: string[] = [];
-  const wrong: string[] = [];
+  const violations: string[] = [];
   const late = new Watcher({
     name: "late watcher",
-    servers: () => everybody,
+    servers: () => servers,
     prefix: `round${number}/`,
     initial: true,
     cut: { random: random.fork("cuts"), withinMs: 3_000 },
@@ -64,38 +64,39 @@ export async function runRound({
       faultChain(random.fork(label), { cluster, faults, taken, injected }),
     );
     await Promise.all(chains);
-    await cluster.untilWhole();
+    await cluster.untilHealthy();
     await router.untilReady();
     const healedMs = performance.now();
     await until("the workload has recovered", () => load.succeeded(healedMs) > 200);
   } catch (error) {
-    wrong.push(error instanceof Error ? error.message : String(error));
+    violations.push(error instanceof Error ? error.message : String(error));
   } finally {
     await load.stop();
   }
-  if (wrong.length === 0) wrong.push(...(await complaintsOf([...whole, late], late, load)));
+  if (violations.length === 0) violations.push(...(await checkWatchers([...whole, late], late, load)));
   await late.stop();
-  if (wrong.length === 0) await recorder.readAll(everybody);
-  for (const { surprise } of [...cluster.members, router]) if (surprise !== undefined) wrong.push(surprise);
+  if (violations.length === 0) await recorder.readAll(servers);
+  for (const { unexpectedExit } of [...cluster.members, router])
+    if (unexpectedExit !== undefined) violations.push(unexpectedExit);
   return {
     faults: injected,
     calls: recorder.history.operations.length,
     acknowledged: recorder.acknowledged,
-    wrong: [...wrong, ...recorder.verdict()],
+    violations: [...violations, ...recorder.verdict()],
   };
 }
 
-async function complaintsOf(
+async function checkWatchers(
   watchers: readonly Watcher[],
   late: Watcher,
-  { told }: Load,
+  { results }: Workload,
 ): Promise<readonly string[]> {
-  const done = acknowledged(told);
-  const stuck = await untilLevel(watchers, done).then(
+  const done = acknowledged(results);
+  const stuck = await untilCaughtUp(watchers, done).then(
     () => [],
     (error: Error) => [error.message],
   );
-  return [...stuck, ...watchers.flatMap((watcher) => complaints(watcher, done, watcher !== late))];
+  return [...stuck, ...watchers.flatMap((watcher) => watchViolations(watcher, done, watcher !== late))];
 }
 
 async function faultChain(
@@ -111,7 +112,7 @@ async function faultChain(
   for (let i = random.below(3); i >= 0; i--) {
     await delay(random.below(3000));
     const fault = drawFault(random, faults);
-    const targets = fault.takes(random, cluster);
+    const targets = fault.pickTargets(random, cluster);
     if (targets.some((target) => taken.has(target))) continue;
     for (const target of targets) taken.add(target);
     injected.push(`${fault.name} (${targets.map((t) => (t === "nats" ? t : t.name)).join(" ")})`);

@@ -9,7 +9,7 @@ let port: number;
 
 beforeAll(async () => {
   const folder = scope.folder();
-  const cluster = await Cluster.whole({ folder, shards: 4, defer: (end) => scope.defer(end) });
+  const cluster = await Cluster.startHealthy({ folder, shards: 4, defer: (end) => scope.defer(end) });
   port = cluster.member("n2").client.port;
 });
 

@@ -1,12 +1,12 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { Kvorum } from "#client";
-import { tell } from "../support/figures.ts";
+import { printFigure } from "../support/figures.ts";
 import { browserPath, runPage } from "../support/launcher/browser.ts";
 import { Cluster } from "../support/launcher/cluster.ts";
 import { Scope } from "../support/launcher/scope.ts";
 import { until } from "../support/wait.ts";
-import { complaints, type Done } from "../support/workload/watcher.ts";
+import { type AcknowledgedChange, watchViolations } from "../support/workload/watcher.ts";
 
 /** By default two nodes are killed. With this set, nodes are killed in turn for that long. */
 const killMs = Number(process.env["KILL_SECONDS"] ?? 0) * 1_000;
@@ -17,7 +17,11 @@ let cluster: Cluster;
 let kv: Kvorum;
 
 beforeAll(async () => {
-  cluster = await Cluster.whole({ folder: scope.folder(), shards: 6, defer: (end) => scope.defer(end) });
+  cluster = await Cluster.startHealthy({
+    folder: scope.folder(),
+    shards: 6,
+    defer: (end) => scope.defer(end),
+  });
   kv = new Kvorum({ urls: cluster.clients.map(({ port }) => `http://127.0.0.1:${port}`) });
 });
 
@@ -69,14 +73,14 @@ it("while nodes are killed in turn no call fails: counters are exact, and a watc
   );
   end.abort();
   await watching;
-  const done = new Map<string, Done[]>();
+  const done = new Map<string, AcknowledgedChange[]>();
   for (const [key, revisions] of written)
     done.set(
       key,
       revisions.map((revision) => ({ revision, isDelete: false })),
     );
-  expect(complaints({ name: "the watch", told, wrong: [] }, done, true)).toEqual([]);
-  tell(`${3 * calls} calls; the longest turn of three took ${Math.round(longestMs)} ms`);
+  expect(watchViolations({ name: "the watch", told, violations: [] }, done, true)).toEqual([]);
+  printFigure(`${3 * calls} calls; the longest turn of three took ${Math.round(longestMs)} ms`);
 });
 
 it.skipIf(browserPath === undefined)("a page from another origin gets, puts and watches", async () => {
@@ -113,7 +117,7 @@ async function killInTurn(calls: () => number): Promise<void> {
   const endMs = performance.now() + killMs;
   for (let turn = 0; turn < 2 || performance.now() < endMs; turn++) {
     // The cluster cannot lose two nodes at once.
-    if (turn > 0) await cluster.untilWhole();
+    if (turn > 0) await cluster.untilHealthy();
     const victim = cluster.members[turn % cluster.members.length];
     await victim?.kill();
     const before = calls();

@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { Cluster } from "../support/launcher/cluster.ts";
-import { type Ran, runCommand } from "../support/launcher/command.ts";
+import { type CommandResult, runCommand } from "../support/launcher/command.ts";
 import { kvorumMain } from "../support/launcher/root.ts";
 import { Scope } from "../support/launcher/scope.ts";
 import { until } from "../support/wait.ts";
@@ -17,14 +17,14 @@ beforeAll(async () => {
   folder = scope.folder();
   const command = `#!/bin/sh\nexec "${process.execPath}" "${kvorumMain}" "$@"\n`;
   writeFileSync(join(folder, "kvorum"), command, { mode: 0o755 });
-  cluster = await Cluster.whole({ folder, shards: 4, defer: (end) => scope.defer(end) });
+  cluster = await Cluster.startHealthy({ folder, shards: 4, defer: (end) => scope.defer(end) });
   url = cluster.clients.map(({ port }) => `http://127.0.0.1:${port}`).join(",");
 });
 
 afterAll(() => scope.end());
 
 /** Runs a shell script with `kvorum` on the PATH. */
-const shell = (script: string): Promise<Ran> =>
+const shell = (script: string): Promise<CommandResult> =>
   runCommand("sh", ["-c", script], {
     folder,
     environment: { KVORUM_URL: url, PATH: `${folder}:${process.env["PATH"]}` },
@@ -115,7 +115,7 @@ describe("many keys", () => {
       expires === undefined ? [] : [Date.parse(String(expires))],
     );
     expect(ends.length).toBe(2);
-    // The import passes the remaining TTL in whole milliseconds.
+    // The import sets the remaining TTL, so the two expiry times are close but not equal.
     expect(Math.abs((ends[1] ?? 0) - (ends[0] ?? 0))).toBeLessThan(60_000);
     expect(rows("out").length).toBe(5);
   });

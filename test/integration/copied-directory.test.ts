@@ -5,12 +5,12 @@ import { Cluster } from "../support/launcher/cluster.ts";
 import { kvorum } from "../support/launcher/command.ts";
 import { fileScope } from "../support/launcher/test-scope.ts";
 import { until } from "../support/wait.ts";
-import { Load } from "../support/workload/workload.ts";
+import { Workload } from "../support/workload/workload.ts";
 
 const scope = fileScope();
 
 it("R1: a copy of a data directory exits beside its original and in its place, and no write is lost", async () => {
-  const cluster = await Cluster.whole({
+  const cluster = await Cluster.startHealthy({
     folder: scope.folder(),
     shards: 3,
     defer: (end) => scope.defer(end),
@@ -32,7 +32,7 @@ it("R1: a copy of a data directory exits beside its original and in its place, a
   await n3.untilReady();
 
   const servers = () => cluster.members.filter(({ running }) => running).map(({ client }) => client);
-  const load = new Load({ servers, clients: 3 });
+  const load = new Workload({ servers, clients: 3 });
   scope.defer(() => load.stop());
   load.start();
   const duplicate = await runOn("copy");
@@ -47,7 +47,7 @@ it("R1: a copy of a data directory exits beside its original and in its place, a
 
   n3.start();
   await load.stop();
-  await cluster.untilWhole();
+  await cluster.untilHealthy();
   await load.recorder.readAll(cluster.clients);
   expect(load.recorder.verdict()).toEqual([]);
 });

@@ -8,7 +8,7 @@ import {
   revisionOf,
   textOf,
 } from "../support/client/http.ts";
-import { tell } from "../support/figures.ts";
+import { printFigure } from "../support/figures.ts";
 import { Cluster } from "../support/launcher/cluster.ts";
 import { Scope } from "../support/launcher/scope.ts";
 import { until } from "../support/wait.ts";
@@ -20,7 +20,7 @@ let cluster: Cluster;
 
 beforeAll(async () => {
   const folder = scope.folder();
-  cluster = await Cluster.whole({ folder, shards: 8, defer: (end) => scope.defer(end) });
+  cluster = await Cluster.startHealthy({ folder, shards: 8, defer: (end) => scope.defer(end) });
   n1 = cluster.member("n1").client;
   n2 = cluster.member("n2").client;
 });
@@ -229,7 +229,7 @@ describe("a batch", () => {
     const time = async (what: string, body: object): Promise<{ error?: object; value?: number }[]> => {
       const startMs = performance.now();
       const { results } = jsonOf(await post("/v1/batch?timeout=60s", body));
-      tell(`${what}: ${(performance.now() - startMs).toFixed(0)} ms`);
+      printFigure(`${what}: ${(performance.now() - startMs).toFixed(0)} ms`);
       expect(results.filter(({ error }: { error?: object }) => error !== undefined)).toEqual([]);
       return results;
     };

@@ -6,15 +6,15 @@ import { openDataDirectory } from "#storage";
 import { leadersPerNode, nodesOf, type ShardView } from "../support/client/admin.ts";
 import type { HttpClient } from "../support/client/http.ts";
 import { textOf } from "../support/client/http.ts";
-import { natsStranger } from "../support/client/unauthenticated-nats.ts";
-import { tell } from "../support/figures.ts";
+import { probeWithoutCredentials } from "../support/client/unauthenticated-nats.ts";
+import { printFigure } from "../support/figures.ts";
 import { kvorum } from "../support/launcher/command.ts";
 import { Dev, type DevPorts, devPorts } from "../support/launcher/dev.ts";
 import { isFree } from "../support/launcher/ports.ts";
 import { isAlive, killAll, processesNaming } from "../support/launcher/processes.ts";
 import { fileScope } from "../support/launcher/test-scope.ts";
 import { until } from "../support/wait.ts";
-import { Load } from "../support/workload/workload.ts";
+import { Workload } from "../support/workload/workload.ts";
 
 /** The tests share one directory. Each continues from the state that the previous one left. */
 const scope = fileScope();
@@ -31,7 +31,7 @@ beforeAll(async () => {
   const startMs = performance.now();
   dev = start();
   await dev.untilReady();
-  tell(`ready after ${Math.round(performance.now() - startMs)} ms`);
+  printFigure(`ready after ${Math.round(performance.now() - startMs)} ms`);
   [n1, n2, n3] = dev.clients as [HttpClient, HttpClient, HttpClient];
 });
 
@@ -73,12 +73,14 @@ it("dev from nothing: 16 shards of three voters, every node reads every node's w
     expect(shard.replicas.every(({ role }) => role === "voter")).toBe(true);
     expect(shard.health).toBe("healthy");
   }
-  tell(`leaders: ${[...leadersPerNode(shards)].map(([name, count]) => `${name} ${count}`).join(", ")}`);
+  printFigure(
+    `leaders: ${[...leadersPerNode(shards)].map(([name, count]) => `${name} ${count}`).join(", ")}`,
+  );
   expect([...leadersPerNode(shards).keys()].sort()).toEqual(["n1", "n2", "n3"]);
 });
 
 it("a NATS client without dev's token can neither read nor publish, and a router with a wrong token reports it and exits", async () => {
-  const heard = natsStranger(ports.nats);
+  const heard = probeWithoutCredentials(ports.nats);
   expect((await n1.call("PUT", "/v1/kv/b", { body: "a value to overhear" })).status).toBe(200);
   // The server closes the connection, so this is everything that the client receives.
   const text = await heard;
@@ -149,7 +151,7 @@ it("the next start keeps the data; dev -- CMD runs CMD with KVORUM_URL once read
 it("kill -9 of dev, all nodes and nats-server under load: the next start has every acknowledged write", async () => {
   const first = start({ flags: ["--no-restart"] });
   await first.untilReady();
-  const load = new Load({ servers: () => first.clients, keys: 64 });
+  const load = new Workload({ servers: () => first.clients, keys: 64 });
   load.start();
   scope.defer(() => load.stop());
   await until("the load runs", () => load.recorder.acknowledged > 500);
@@ -163,15 +165,15 @@ it("kill -9 of dev, all nodes and nats-server under load: the next start has eve
   const startMs = performance.now();
   const second = start();
   await second.untilReady();
-  tell(`ready again after ${Math.round(performance.now() - startMs)} ms`);
+  printFigure(`ready again after ${Math.round(performance.now() - startMs)} ms`);
   await load.recorder.readAll(second.clients);
   expect(load.recorder.verdict()).toEqual([]);
-  tell(
+  printFigure(
     `${acknowledged} writes were acknowledged before; ${load.recorder.history.operations.length} calls checked`,
   );
 
   // The restarted cluster also accepts writes.
-  const after = new Load({ servers: () => second.clients, recorder: load.recorder, prefix: "after" });
+  const after = new Workload({ servers: () => second.clients, recorder: load.recorder, prefix: "after" });
   after.start();
   scope.defer(() => after.stop());
   await until("it takes writes", () => after.succeeded() > 200);

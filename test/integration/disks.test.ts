@@ -3,9 +3,9 @@ import { existsSync, readFileSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, expect, it } from "vitest";
 import { header, revisionOf, textOf } from "../support/client/http.ts";
-import { tell } from "../support/figures.ts";
+import { printFigure } from "../support/figures.ts";
 import { Cluster, type Member } from "../support/launcher/cluster.ts";
-import { hindrance, traceSyncs } from "../support/launcher/syncs.ts";
+import { traceSyncs, tracingUnavailable } from "../support/launcher/syncs.ts";
 import { fileScope } from "../support/launcher/test-scope.ts";
 import { until } from "../support/wait.ts";
 
@@ -21,7 +21,7 @@ const timeoutMs = 65_000;
 
 beforeAll(async () => {
   folder = scope.folder();
-  cluster = await Cluster.whole({ folder, shards: 2, defer: (end) => scope.defer(end) });
+  cluster = await Cluster.startHealthy({ folder, shards: 2, defer: (end) => scope.defer(end) });
 });
 
 /** The value of a metric's first series. */
@@ -33,9 +33,9 @@ async function metric(member: Member, name: string): Promise<number> {
 const writes = 60;
 
 it("each acknowledged write was synced on a quorum before its response (R2), and the engine's count of syncs is correct", async (context) => {
-  const why = hindrance();
+  const why = tracingUnavailable();
   if (why !== undefined) {
-    tell(`skipped: ${why}`);
+    printFigure(`skipped: ${why}`);
     context.skip(why);
   }
   const stops = await Promise.all(
@@ -69,12 +69,12 @@ it("each acknowledged write was synced on a quorum before its response (R2), and
   for (const [i, member] of cluster.members.entries()) {
     const counted = after[i]! - before[i]!;
     const logSyncs = seen[i]!.filter(({ path }) => path.endsWith(".journal")).length;
-    tell(`${member.name}: ${counted} synced writes counted, ${logSyncs} syncs of the journal seen`);
+    printFigure(`${member.name}: ${counted} synced writes counted, ${logSyncs} syncs of the journal seen`);
     // The trace may contain a few more syncs from before the first and after the last count, but never fewer.
     expect(logSyncs).toBeGreaterThanOrEqual(counted);
     expect(logSyncs - counted).toBeLessThanOrEqual(counted * 0.2 + 10);
   }
-  tell(`${writes} writes, one after the other, each synced on at least two nodes before its answer`);
+  printFigure(`${writes} writes, one after the other, each synced on at least two nodes before its answer`);
 });
 
 /** The lines of its output that are plain text and not log records. */
@@ -113,11 +113,11 @@ it("an emptied directory under its old name is rejected (R1), as is a second boo
   renameSync(join(folder, "n3"), join(folder, "n3-refused"));
   renameSync(join(folder, "n3-lost"), join(folder, "n3"));
   n3.start();
-  await cluster.untilWhole();
+  await cluster.untilHealthy();
   const n1 = cluster.member("n1");
   await n1.terminate();
   n1.start();
-  await cluster.untilWhole();
+  await cluster.untilHealthy();
   expect(textOf(await n1.client.call("GET", "/v1/kv/a"))).toBe("kept");
 });
 
@@ -146,14 +146,14 @@ it("values of 1 MiB are replicated, and a follower that was down while the log w
     }),
   );
   const wroteMs = performance.now() - startMs;
-  tell(`${4 * each} values of 1 MiB in ${Math.round(wroteMs)} ms, on two nodes`);
+  printFigure(`${4 * each} values of 1 MiB in ${Math.round(wroteMs)} ms, on two nodes`);
 
   n3.start();
   await n3.untilReady();
   const readyMs = performance.now();
-  await cluster.untilLevel();
+  await cluster.untilCaughtUp();
   const installed = await metric(n3, "kvorum_raft_snapshots_installed_total");
-  tell(
+  printFigure(
     `n3 level ${Math.round(performance.now() - readyMs)} ms after it was ready, ${installed} snapshots installed`,
   );
   expect(installed).toBeGreaterThan(0);
@@ -191,7 +191,7 @@ it("values of 8 MiB over NATS, whose packets have 1 MiB: through every node and 
 
   await Promise.all(cluster.members.map((member) => member.kill()));
   for (const member of cluster.members) member.start();
-  await cluster.untilWhole();
+  await cluster.untilHealthy();
   // Read each value through a different server than the one that wrote it.
   for (const [i, value] of values.entries()) {
     const door = doors[(i + 1) % doors.length];

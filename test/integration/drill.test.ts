@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { afterAll, expect, it } from "vitest";
 import { runCommand } from "../support/launcher/command.ts";
 import { freePorts } from "../support/launcher/ports.ts";
-import { demandBuilt, kvorumMain, root } from "../support/launcher/root.ts";
+import { assertBuilt, kvorumMain, root } from "../support/launcher/root.ts";
 import { Scope } from "../support/launcher/scope.ts";
 
 const scope = new Scope();
@@ -19,7 +19,7 @@ function commandsUnder(heading: string): string {
 }
 
 it("the drill of docs/operations.md: a backup, two of three disks lost, recovery of the remaining node, and a restore", async () => {
-  demandBuilt();
+  assertBuilt();
   const folder = scope.folder();
   const command = `#!/bin/sh\nexec "${process.execPath}" "${kvorumMain}" "$@"\n`;
   writeFileSync(join(folder, "kvorum"), command, { mode: 0o755 });

@@ -2,21 +2,21 @@ import { beforeAll, expect, it } from "vitest";
 import type { ApiType } from "#proto";
 import {
   busiestLeader,
-  isLevel,
+  isCaughtUp,
   leadersPerNode,
   nodesOf,
   type ShardView,
   shardsOf,
 } from "../support/client/admin.ts";
 import { problemOf, textOf } from "../support/client/http.ts";
-import { Operator, type PlanView, type Work } from "../support/client/operator.ts";
-import { spread, tell } from "../support/figures.ts";
+import { type OperationRequest, Operator, type PlanView } from "../support/client/operator.ts";
+import { printFigure, spread } from "../support/figures.ts";
 import { Cluster } from "../support/launcher/cluster.ts";
 import { fileScope, testScope } from "../support/launcher/test-scope.ts";
 import { describeMachine, type MachineWatch, watchMachine } from "../support/machine.ts";
 import { until } from "../support/wait.ts";
-import { ShapeWatch } from "../support/workload/shard-monitor.ts";
-import { Load } from "../support/workload/workload.ts";
+import { ShardMonitor } from "../support/workload/shard-monitor.ts";
+import { Workload } from "../support/workload/workload.ts";
 
 /** Both tests share one cluster. The first leaves it healthy, and the second leaves three nodes. */
 const shared = fileScope();
@@ -26,16 +26,16 @@ let machine: MachineWatch;
 
 beforeAll(async () => {
   const folder = shared.folder();
-  cluster = await Cluster.whole({ folder, nodes: 4, shards: 4, defer: (end) => shared.defer(end) });
+  cluster = await Cluster.startHealthy({ folder, nodes: 4, shards: 4, defer: (end) => shared.defer(end) });
   machine = await watchMachine(cluster.folder);
   shared.defer(() => machine.stop());
 });
 
 it("four nodes under mixed load while shards are split, transferred, moved, scattered, rebalanced, and nodes drained and decommissioned: no request fails, the history is linearizable, shards tile the keyspace at every poll (R6, R10, R23)", async () => {
   const operator = new Operator(() => cluster.clients);
-  const shape = new ShapeWatch({ look: () => cluster.shards() });
+  const shape = new ShardMonitor({ poll: () => cluster.shards() });
   // A generous timeout, so that a slow machine causes no failed request.
-  const load = new Load({
+  const load = new Workload({
     servers: () => cluster.clients,
     clients: 32,
     keys: 64,
@@ -46,19 +46,19 @@ it("four nodes under mixed load while shards are split, transferred, moved, scat
   load.start();
   scope.defer(() => Promise.all([load.stop(), shape.stop()]).then(() => {}));
   await until("the load runs", () => load.succeeded() > 500);
-  const before = load.told.map(({ ms }) => ms);
-  tell(`latency before: ${spread(before)}`);
+  const before = load.results.map(({ ms }) => ms);
+  printFigure(`latency before: ${spread(before)}`);
 
   const step = async (what: string, run: () => Promise<number>): Promise<void> => {
-    const from = load.told.length;
+    const from = load.results.length;
     const tookMs = await run();
-    const during = load.told.slice(from).map(({ ms }) => ms);
-    tell(`${what}: ${Math.round(tookMs)} ms; latency meanwhile: ${spread(during)}`);
+    const during = load.results.slice(from).map(({ ms }) => ms);
+    printFigure(`${what}: ${Math.round(tookMs)} ms; latency meanwhile: ${spread(during)}`);
     expect(load.failures(), what).toEqual({});
-    expect(shape.wrong, what).toEqual([]);
+    expect(shape.violations, what).toEqual([]);
   };
   const shardsNow = () => shardsOf(cluster.clients[0]!);
-  const work = (what: string, make: () => Promise<Work>): Promise<void> =>
+  const work = (what: string, make: () => Promise<OperationRequest>): Promise<void> =>
     step(what, () => operator.work(what, make));
   const first = async (): Promise<ShardView> => (await shardsNow())[0]!;
 
@@ -92,16 +92,16 @@ it("four nodes under mixed load while shards are split, transferred, moved, scat
   const endMs = performance.now();
   await until("the load runs on", () => load.succeeded(endMs) > 300);
   await load.stop();
-  await cluster.untilLevel();
+  await cluster.untilCaughtUp();
   await shape.stop();
 
-  tell(describeMachine(machine));
-  tell(`${shape.looks} looks at ${shape.shards.length} shards`);
+  printFigure(describeMachine(machine));
+  printFigure(`${shape.polls} looks at ${shape.shards.length} shards`);
   expect(load.failures()).toEqual({});
-  expect(shape.wrong).toEqual([]);
+  expect(shape.violations).toEqual([]);
   await load.recorder.readAll(cluster.clients);
   expect(load.recorder.verdict()).toEqual([]);
-  tell(
+  printFigure(
     `${load.recorder.history.operations.length} calls checked, ${load.recorder.acknowledged} writes acknowledged`,
   );
 });
@@ -111,17 +111,17 @@ it("one of four nodes lost permanently under load: a dry run says where its repl
   const victim = cluster.member(busiestLeader(await shardsNow()));
   const survivors = cluster.clients.filter(({ name }) => name !== victim.name);
   const operator = new Operator(() => survivors);
-  await operator.ask("PATCH", "config", { down_after_ms: 3000 });
+  await operator.request("PATCH", "config", { down_after_ms: 3000 });
 
   let servers = cluster.clients;
-  const load = new Load({
+  const load = new Workload({
     servers: () => servers,
     prefix: "lost",
     clients: 16,
     pauseMs: 20,
     limits: { serverMs: 10_000 },
   });
-  const shape = new ShapeWatch({ look: () => shardsOf(survivors[0]!) });
+  const shape = new ShardMonitor({ poll: () => shardsOf(survivors[0]!) });
   load.start();
   shape.start();
   scope.defer(() => Promise.all([load.stop(), shape.stop()]).then(() => {}));
@@ -132,14 +132,14 @@ it("one of four nodes lost permanently under load: a dry run says where its repl
   const held = (await shardsNow()).filter(({ replicas }) =>
     replicas.some(({ node }) => node === victim.name),
   );
-  const plan = await operator.ask<PlanView>("POST", `nodes/${victim.name}/decommission?dry_run=true`);
+  const plan = await operator.request<PlanView>("POST", `nodes/${victim.name}/decommission?dry_run=true`);
   expect(plan.blockers).toEqual([]);
   expect(plan.steps.map(({ shard }) => shard).toSorted((a, b) => a - b)).toEqual(held.map(({ id }) => id));
   for (const { from, to } of plan.steps) {
     expect(from).toBe(victim.name);
     expect(survivors.map(({ name }) => name)).toContain(to);
   }
-  tell(`the dry run: ${plan.reason}, ${plan.steps.length} steps, about ${plan.eta_ms} ms`);
+  printFigure(`the dry run: ${plan.reason}, ${plan.steps.length} steps, about ${plan.eta_ms} ms`);
 
   const killedMs = performance.now();
   servers = survivors;
@@ -154,40 +154,40 @@ it("one of four nodes lost permanently under load: a dry run says where its repl
     async () => {
       const shards = await shardsOf(survivors[0]!);
       const left = shards.filter(
-        (shard) => !isLevel([shard]) || shard.replicas.some(({ node }) => node === victim.name),
+        (shard) => !isCaughtUp([shard]) || shard.replicas.some(({ node }) => node === victim.name),
       );
       if (left.length === 0) return true;
       throw new Error(`${left.length} shards are not, such as ${JSON.stringify(left[0])}`);
     },
     { limitMs: 120_000 },
   );
-  const wholeMs = performance.now();
-  tell(
-    `${held.length} of ${before.shards.total} replicas made again ${Math.round(wholeMs - killedMs)} ms after the kill, 3000 ms of them waiting; noticed after ${Math.round(noticedMs - killedMs)} ms`,
+  const recoveryMs = performance.now();
+  printFigure(
+    `${held.length} of ${before.shards.total} replicas made again ${Math.round(recoveryMs - killedMs)} ms after the kill, 3000 ms of them waiting; noticed after ${Math.round(noticedMs - killedMs)} ms`,
   );
   for (const { replicas } of await shardsOf(survivors[0]!)) expect(replicas).toHaveLength(3);
   await until("placement is whole again, too", async () => {
     return (await operator.get<ApiType<"Cluster">>("cluster")).can_lose.nodes === 1;
   });
-  await until("the load runs on", () => load.succeeded(wholeMs) > 300);
-  tell(`calls that failed meanwhile: ${JSON.stringify(load.failures())}`);
+  await until("the load runs on", () => load.succeeded(recoveryMs) > 300);
+  printFigure(`calls that failed meanwhile: ${JSON.stringify(load.failures())}`);
 
   // With three nodes and three replicas no node can be removed. The request is rejected before any operation starts.
   const [first] = survivors;
-  const dry = await operator.ask<PlanView>("POST", `nodes/${first!.name}/decommission?dry_run=true`);
+  const dry = await operator.request<PlanView>("POST", `nodes/${first!.name}/decommission?dry_run=true`);
   expect(dry.blockers.map(({ reason }) => reason).join()).toMatch(/only 2 other nodes can hold them/);
   const refused = await operator.send("POST", `nodes/${first!.name}/decommission`);
   expect([refused.status, problemOf(refused)?.code]).toEqual([409, "blocked"]);
   expect(JSON.parse(textOf(refused)).blockers).toEqual(dry.blockers);
   expect((await nodesOf(first!)).find(({ name }) => name === first!.name)?.state).toBe("up");
-  await operator.ask("DELETE", `nodes/${victim.name}?force=true`);
+  await operator.request("DELETE", `nodes/${victim.name}?force=true`);
 
   await Promise.all([load.stop(), shape.stop()]);
-  tell(describeMachine(machine));
-  expect(shape.wrong).toEqual([]);
+  printFigure(describeMachine(machine));
+  expect(shape.violations).toEqual([]);
   await load.recorder.readAll(survivors);
   expect(load.recorder.verdict()).toEqual([]);
-  tell(
+  printFigure(
     `${load.recorder.history.operations.length} calls checked, ${load.recorder.acknowledged} writes acknowledged`,
   );
 });

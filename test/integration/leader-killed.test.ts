@@ -3,20 +3,20 @@ import { seededRandom } from "#runtime";
 import { busiestLeader, leadersPerNode } from "../support/client/admin.ts";
 import { header } from "../support/client/http.ts";
 import { Operator } from "../support/client/operator.ts";
-import { spread, tell } from "../support/figures.ts";
+import { printFigure, spread } from "../support/figures.ts";
 import { Cluster, type Member } from "../support/launcher/cluster.ts";
 import { fileScope } from "../support/launcher/test-scope.ts";
 import { describeMachine, watchMachine } from "../support/machine.ts";
 import { until } from "../support/wait.ts";
 import { Counting } from "../support/workload/counting.ts";
 import { keyPerShard, Probes } from "../support/workload/probes.ts";
-import { acknowledged, complaints, untilLevel, Watcher } from "../support/workload/watcher.ts";
-import { Load } from "../support/workload/workload.ts";
+import { acknowledged, untilCaughtUp, Watcher, watchViolations } from "../support/workload/watcher.ts";
+import { Workload } from "../support/workload/workload.ts";
 
 const scope = fileScope();
 let cluster: Cluster;
 let victim: Member;
-let load: Load;
+let load: Workload;
 let probes: Probes;
 let counting: Counting;
 
@@ -29,7 +29,7 @@ const late = new Watcher({ ...watch, name: "late", initial: true, cut });
 
 /** Under load, a shard splits, leaders move, and the node that leads the most shards is killed and restarted. */
 beforeAll(async () => {
-  cluster = await Cluster.whole({ folder: scope.folder(), defer: (end) => scope.defer(end) });
+  cluster = await Cluster.startHealthy({ folder: scope.folder(), defer: (end) => scope.defer(end) });
   const servers = () => cluster.clients;
   const operator = new Operator(servers);
   const machine = await watchMachine(cluster.folder);
@@ -46,7 +46,7 @@ beforeAll(async () => {
   victim = cluster.member(busiestLeader(before));
   const survivors = cluster.clients.filter(({ name }) => name !== victim.name);
   const ids = before.map(({ id }) => id);
-  load = new Load({ servers });
+  load = new Workload({ servers });
   const keys = await keyPerShard(survivors[0]!, ids);
   probes = new Probes({ keys, servers: () => survivors, recorder: load.recorder });
   counting = new Counting({ servers, random });
@@ -71,11 +71,11 @@ beforeAll(async () => {
   const gaps = probes.gaps(killedMs);
   const gapsOf = (isLed: boolean): string =>
     spread([...gaps].filter(([shard]) => led.includes(shard) === isLed).map(([, gapMs]) => gapMs));
-  tell(`${victim.name} led ${led.length} of ${before.length} shards when it was killed`);
-  tell(`gap without acknowledged writes, its shards:    ${gapsOf(true)}`);
-  tell(`gap without acknowledged writes, other shards:  ${gapsOf(false)}`);
-  tell(describeMachine(machine));
-  tell(`calls that failed meanwhile: ${JSON.stringify(load.failures(killedMs))}`);
+  printFigure(`${victim.name} led ${led.length} of ${before.length} shards when it was killed`);
+  printFigure(`gap without acknowledged writes, its shards:    ${gapsOf(true)}`);
+  printFigure(`gap without acknowledged writes, other shards:  ${gapsOf(false)}`);
+  printFigure(describeMachine(machine));
+  printFigure(`calls that failed meanwhile: ${JSON.stringify(load.failures(killedMs))}`);
 
   victim.start();
   await victim.untilReady();
@@ -83,8 +83,8 @@ beforeAll(async () => {
   await until("the load goes through all three", () => load.succeeded(backMs) > 300);
   await until("all have counted", () => counting.isOver);
   await Promise.all(all.map((one) => one.stop()));
-  await cluster.untilLevel();
-  tell(`level again ${Math.round(performance.now() - backMs)} ms after it was ready, load included`);
+  await cluster.untilCaughtUp();
+  printFigure(`level again ${Math.round(performance.now() - backMs)} ms after it was ready, load included`);
 });
 
 it("the node catches up: its own replicas have each shard's last write", async () => {
@@ -105,23 +105,27 @@ it("the node catches up: its own replicas have each shard's last write", async (
 it("nothing that was acknowledged is lost", async () => {
   await load.recorder.readAll(cluster.clients);
   expect(load.recorder.verdict()).toEqual([]);
-  tell(
+  printFigure(
     `${load.recorder.history.operations.length} calls checked, ${load.recorder.acknowledged} writes acknowledged`,
   );
-  tell(`leaders at the end: ${JSON.stringify(Object.fromEntries(leadersPerNode(await cluster.shards())))}`);
+  printFigure(
+    `leaders at the end: ${JSON.stringify(Object.fromEntries(leadersPerNode(await cluster.shards())))}`,
+  );
 });
 
 it("200 clients that retry with idempotency keys count exactly, and each value is returned once (R22)", async () => {
-  expect(await counting.complaints()).toEqual([]);
-  tell(`${counting.done} increments by ${counting.sent} requests, ${counting.replayed} answers given again`);
+  expect(await counting.findViolations()).toEqual([]);
+  printFigure(
+    `${counting.done} increments by ${counting.sent} requests, ${counting.replayed} answers given again`,
+  );
 });
 
 it.each([steady, cutOff, late])(
   "a watcher receives every change once, in order (R27): $name",
   async (watcher) => {
-    const done = acknowledged(load.told);
-    await untilLevel([watcher], done);
-    expect(complaints(watcher, done, watcher !== late)).toEqual([]);
-    tell(`${watcher.connections} connections, tokens of up to ${watcher.longestToken} bytes`);
+    const done = acknowledged(load.results);
+    await untilCaughtUp([watcher], done);
+    expect(watchViolations(watcher, done, watcher !== late)).toEqual([]);
+    printFigure(`${watcher.connections} connections, tokens of up to ${watcher.longestToken} bytes`);
   },
 );

@@ -19,7 +19,7 @@ let closed: Member;
 
 beforeAll(async () => {
   const folder = scope.folder();
-  const cluster = await Cluster.whole({ folder, shards: 8, defer: (end) => scope.defer(end) });
+  const cluster = await Cluster.startHealthy({ folder, shards: 8, defer: (end) => scope.defer(end) });
   const tokens = join(folder, "tokens");
   writeFileSync(tokens, "secret admin\n");
   open = cluster.member("n1");

@@ -2,13 +2,13 @@ import { setTimeout as delay } from "node:timers/promises";
 import { beforeAll, expect, it } from "vitest";
 import { busiestLeader, leadersPerNode, nodesOf, type ShardView } from "../support/client/admin.ts";
 import { header, textOf } from "../support/client/http.ts";
-import { spread, tell } from "../support/figures.ts";
+import { printFigure, spread } from "../support/figures.ts";
 import { Cluster } from "../support/launcher/cluster.ts";
 import { fileScope, testScope } from "../support/launcher/test-scope.ts";
 import { describeMachine, type MachineWatch, watchMachine } from "../support/machine.ts";
 import { until } from "../support/wait.ts";
 import { keyPerShard, Probes } from "../support/workload/probes.ts";
-import { isFine, Load } from "../support/workload/workload.ts";
+import { isSuccess, Workload } from "../support/workload/workload.ts";
 
 /** The tests share one cluster, and each leaves it healthy. */
 const shared = fileScope();
@@ -17,7 +17,7 @@ let cluster: Cluster;
 let machine: MachineWatch;
 
 beforeAll(async () => {
-  cluster = await Cluster.whole({ folder: shared.folder(), defer: (end) => shared.defer(end) });
+  cluster = await Cluster.startHealthy({ folder: shared.folder(), defer: (end) => shared.defer(end) });
   machine = await watchMachine(cluster.folder);
   shared.defer(() => machine.stop());
 });
@@ -41,7 +41,7 @@ it("nats-server restarts under load: writes resume, leaders stay (R21), and fail
     cluster.clients[0]!,
     (await cluster.shards()).map(({ id }) => id),
   );
-  const load = new Load({ servers: () => cluster.clients, prefix: "nats" });
+  const load = new Workload({ servers: () => cluster.clients, prefix: "nats" });
   const probes = new Probes({ keys, servers: () => cluster.clients, recorder: load.recorder });
   load.start();
   probes.start();
@@ -63,7 +63,7 @@ it("nats-server restarts under load: writes resume, leaders stay (R21), and fail
     const gaps = [...probes.gaps(killedMs).values()];
     const after = await cluster.shards();
     const moved = changed(before, after);
-    tell(
+    printFigure(
       `outage ${Math.round(outageMs)} ms: ${moved.length} of ${before.length} leaders changed; gap ${spread(gaps)}`,
     );
     if (outageMs > shortOutageMs) continue;
@@ -78,15 +78,17 @@ it("nats-server restarts under load: writes resume, leaders stay (R21), and fail
   await cluster.nats.restart();
   const upMs = performance.now();
   await probes.untilEach("each shard takes writes after the long outage", upMs, 5);
-  tell(`after 3 s without NATS every shard took 5 writes within ${Math.round(performance.now() - upMs)} ms`);
+  printFigure(
+    `after 3 s without NATS every shard took 5 writes within ${Math.round(performance.now() - upMs)} ms`,
+  );
 
   await Promise.all([load.stop(), probes.stop()]);
-  tell(describeMachine(machine));
-  tell(`calls that failed: ${JSON.stringify(load.failures())}`);
-  await cluster.untilLevel();
+  printFigure(describeMachine(machine));
+  printFigure(`calls that failed: ${JSON.stringify(load.failures())}`);
+  await cluster.untilCaughtUp();
   await load.recorder.readAll(cluster.clients);
   expect(load.recorder.verdict()).toEqual([]);
-  tell(
+  printFigure(
     `${load.recorder.history.operations.length} calls checked, ${load.recorder.acknowledged} writes acknowledged`,
   );
 });
@@ -106,7 +108,7 @@ it("a stateless router serves the same API, and a node that gets SIGTERM transfe
   const leaving = cluster.member("n2");
   const servers = [cluster.member("n1").client, cluster.member("n3").client, router.client];
   // A generous timeout, so that a slow machine causes no failed request.
-  const load = new Load({ servers: () => servers, prefix: "leaving", limits: { serverMs: 30_000 } });
+  const load = new Workload({ servers: () => servers, prefix: "leaving", limits: { serverMs: 30_000 } });
   load.start();
   scope.defer(() => load.stop());
   await until("the load runs", () => load.succeeded() > 300);
@@ -114,16 +116,16 @@ it("a stateless router serves the same API, and a node that gets SIGTERM transfe
   const toldMs = performance.now();
   expect(await leaving.terminate()).toEqual({ code: 0, signal: null });
   const goneMs = performance.now();
-  tell(`n2 led ${led} shards, and was gone ${Math.round(goneMs - toldMs)} ms after SIGTERM`);
+  printFigure(`n2 led ${led} shards, and was gone ${Math.round(goneMs - toldMs)} ms after SIGTERM`);
   await until("the load continues", () => load.succeeded(goneMs) > 300);
-  const during = load.told.filter(({ startMs, ms }) => startMs + ms > toldMs && startMs < goneMs);
-  tell(describeMachine(machine));
-  tell(`latency of calls meanwhile: ${spread(during.map(({ ms }) => ms))}`);
+  const during = load.results.filter(({ startMs, ms }) => startMs + ms > toldMs && startMs < goneMs);
+  printFigure(describeMachine(machine));
+  printFigure(`latency of calls meanwhile: ${spread(during.map(({ ms }) => ms))}`);
   expect(load.failures()).toEqual({});
   expect([...leadersPerNode(await cluster.shards()).keys()].sort()).toEqual(["n1", "n3"]);
 
   leaving.start();
-  await cluster.untilWhole();
+  await cluster.untilHealthy();
   await load.stop();
   expect(load.failures()).toEqual({});
   await load.recorder.readAll([...cluster.clients, router.client]);
@@ -141,7 +143,7 @@ it("SIGSTOP of one node for 10 s: the others keep serving, and it rejoins afterw
     others[0]!,
     shards.map(({ id }) => id),
   );
-  const load = new Load({ servers: () => others, prefix: "stopped" });
+  const load = new Workload({ servers: () => others, prefix: "stopped" });
   const probes = new Probes({ keys, servers: () => others, recorder: load.recorder });
   load.start();
   probes.start();
@@ -158,21 +160,21 @@ it("SIGSTOP of one node for 10 s: the others keep serving, and it rejoins afterw
   const backMs = performance.now();
   victim.process.signal("SIGCONT");
 
-  const during = load.told.filter((told) => told.startMs >= failoverMs && told.startMs + told.ms < backMs);
-  const before = load.told.filter(({ startMs, ms }) => startMs >= calmMs && startMs + ms < haltedMs);
-  tell(`gap without acknowledged writes: ${spread(gaps)}`);
-  tell(`latency before the stop:         ${spread(before.map(({ ms }) => ms))}`);
-  tell(`latency after the failover:      ${spread(during.map(({ ms }) => ms))}`);
-  tell(describeMachine(machine));
+  const during = load.results.filter((told) => told.startMs >= failoverMs && told.startMs + told.ms < backMs);
+  const before = load.results.filter(({ startMs, ms }) => startMs >= calmMs && startMs + ms < haltedMs);
+  printFigure(`gap without acknowledged writes: ${spread(gaps)}`);
+  printFigure(`latency before the stop:         ${spread(before.map(({ ms }) => ms))}`);
+  printFigure(`latency after the failover:      ${spread(during.map(({ ms }) => ms))}`);
+  printFigure(describeMachine(machine));
   expect(during.length).toBeGreaterThan(100);
-  expect(during.filter(({ code }) => !isFine(code))).toEqual([]);
+  expect(during.filter(({ code }) => !isSuccess(code))).toEqual([]);
 
   await until("it is up again", async () => {
     const nodes = await nodesOf(others[0]!);
     return nodes.every(({ liveness }) => liveness === "up");
   });
   await victim.untilReady();
-  const through = new Load({
+  const through = new Workload({
     servers: () => [victim.client],
     prefix: "back",
     recorder: load.recorder,
@@ -183,11 +185,11 @@ it("SIGSTOP of one node for 10 s: the others keep serving, and it rejoins afterw
   scope.defer(() => through.stop());
   await until("it serves", () => through.succeeded() > 100);
   await Promise.all([load.stop(), probes.stop(), through.stop()]);
-  await cluster.untilLevel();
-  tell(`calls that failed in all: ${JSON.stringify(load.failures())}`);
+  await cluster.untilCaughtUp();
+  printFigure(`calls that failed in all: ${JSON.stringify(load.failures())}`);
   await load.recorder.readAll(cluster.clients);
   expect(load.recorder.verdict()).toEqual([]);
-  tell(
+  printFigure(
     `${load.recorder.history.operations.length} calls checked, ${load.recorder.acknowledged} writes acknowledged`,
   );
 });

@@ -10,10 +10,10 @@ import {
 } from "node:fs";
 import { basename, join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { tell } from "../support/figures.ts";
+import { printFigure } from "../support/figures.ts";
 import { runCommand } from "../support/launcher/command.ts";
 import { devPorts } from "../support/launcher/dev.ts";
-import { OwnProcess } from "../support/launcher/processes.ts";
+import { ManagedProcess } from "../support/launcher/processes.ts";
 import { root } from "../support/launcher/root.ts";
 import { importsOf } from "../support/source.ts";
 import { until } from "../support/wait.ts";
@@ -146,12 +146,12 @@ describe("the package as it is packed", () => {
     const start = async (
       args: readonly string[],
       isReady: (lines: string) => unknown,
-    ): Promise<OwnProcess> => {
+    ): Promise<ManagedProcess> => {
       ran.add(args[0] ?? "");
       const lines: string[] = [];
       const logPath = join(folder, `${args[0]}.log`);
       const command = [process.execPath, main, ...args];
-      const child = new OwnProcess({ command, environment, logPath, onLine: (line) => lines.push(line) });
+      const child = new ManagedProcess({ command, environment, logPath, onLine: (line) => lines.push(line) });
       onTestFinished(() => child.kill());
       await until(`${args[0]} is ready`, async () => !child.running || (await isReady(lines.join("\n"))));
       expect(child.running, readFileSync(logPath, "utf8")).toBe(true);
@@ -230,7 +230,7 @@ describe("the package as it is packed", () => {
 
     const demo = await kvorum("demo");
     expect(demo).toMatch(/ 0 lost, 0 applied twice, 0 calls failed\nhistory .*: linearizable\n$/);
-    tell(demo.trimEnd().split("\n").slice(-3).join("; "));
+    printFigure(demo.trimEnd().split("\n").slice(-3).join("; "));
 
     const help = await run(process.execPath, [main, "--help"]);
     const commands = [...help.matchAll(/^ {2}([a-z-]+) /gm)].map(([, name]) => name);

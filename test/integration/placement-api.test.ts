@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { nodesOf, shardsOf } from "../support/client/admin.ts";
 import { type HttpClient, header, type Reply } from "../support/client/http.ts";
-import { tell } from "../support/figures.ts";
+import { printFigure } from "../support/figures.ts";
 import { Cluster } from "../support/launcher/cluster.ts";
 import { testScope } from "../support/launcher/test-scope.ts";
 import { until } from "../support/wait.ts";
@@ -40,7 +40,12 @@ async function isHealthy(client: HttpClient): Promise<boolean> {
 
 it("the placement API, over HTTP through any node and a router: responses, waiting, idempotency keys, immediate rejections", async () => {
   const folder = scope.folder();
-  const cluster = await Cluster.whole({ folder, nodes: 4, shards: 4, defer: (end) => scope.defer(end) });
+  const cluster = await Cluster.startHealthy({
+    folder,
+    nodes: 4,
+    shards: 4,
+    defer: (end) => scope.defer(end),
+  });
   const [n1, n2, n3] = cluster.clients as [HttpClient, HttpClient, HttpClient, HttpClient];
   const router = cluster.router(1);
   router.start();
@@ -111,7 +116,7 @@ it("the placement API, over HTTP through any node and a router: responses, waiti
   const beganMs = performance.now();
   const gone = await ask(asker, "POST", `nodes/${going}/decommission?wait=true&timeout=60s`);
   expect(gone.status, gone.body.toString()).toBe(200);
-  tell(`decommissioned the node that led placement in ${Math.round(performance.now() - beganMs)} ms`);
+  printFigure(`decommissioned the node that led placement in ${Math.round(performance.now() - beganMs)} ms`);
   const { json: after } = await ask(asker, "GET", "cluster");
   expect(after["placement"]).toMatchObject({ members: expect.not.arrayContaining([going]) });
   expect((after["placement"] as { members: string[] }).members).toHaveLength(3);

@@ -2,7 +2,7 @@ import { randomBytes } from "node:crypto";
 import { copyFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { type Ran, runCommand } from "../support/launcher/command.ts";
+import { type CommandResult, runCommand } from "../support/launcher/command.ts";
 import { Dev, devPorts } from "../support/launcher/dev.ts";
 import { kvorumMain, root } from "../support/launcher/root.ts";
 import { Scope } from "../support/launcher/scope.ts";
@@ -23,7 +23,7 @@ beforeAll(async () => {
 
 afterAll(() => scope.end());
 
-const run = (command: string): Promise<Ran> =>
+const run = (command: string): Promise<CommandResult> =>
   runCommand(process.execPath, [kvorumMain, ...command.split(" ")], {
     folder,
     environment: { KVORUM_URL: url },

@@ -5,10 +5,10 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 import { silentLogger } from "#runtime";
 import { connectNats, type NatsServer, startNatsServer, type Wire } from "#transport";
 import { type Reply, textOf } from "../support/client/http.ts";
-import { natsStranger } from "../support/client/unauthenticated-nats.ts";
-import { tell } from "../support/figures.ts";
+import { probeWithoutCredentials } from "../support/client/unauthenticated-nats.ts";
+import { printFigure } from "../support/figures.ts";
 import { Member } from "../support/launcher/cluster.ts";
-import { kvorum, type Ran } from "../support/launcher/command.ts";
+import { type CommandResult, kvorum } from "../support/launcher/command.ts";
 import { freePorts } from "../support/launcher/ports.ts";
 import { kvorumMain, root } from "../support/launcher/root.ts";
 import { Scope } from "../support/launcher/scope.ts";
@@ -115,7 +115,7 @@ function ask(at: number, method: string, path: string, token?: string, body?: st
   return member(at).client.call(method, path, { headers, ...(body === undefined ? {} : { body }) });
 }
 
-function command(...args: readonly string[]): Promise<Ran> {
+function command(...args: readonly string[]): Promise<CommandResult> {
   const urls = members.map(({ client }) => client.url).join(",");
   return kvorum([...args, "--url", urls, "--token", "root", "--tls-ca", caFile], folder);
 }
@@ -154,7 +154,9 @@ it("the holder of one node's certificate can neither read other nodes' messages 
 });
 
 it("a client without a certificate receives nothing and blocks no node, however many connections it opens", async () => {
-  const strangers = Array.from({ length: 300 }, (_, i) => natsStranger(nats[i % nats.length]?.port ?? 0));
+  const strangers = Array.from({ length: 300 }, (_, i) =>
+    probeWithoutCredentials(nats[i % nats.length]?.port ?? 0),
+  );
   const heard = Promise.allSettled(strangers);
   for (let i = 0; i < 16; i++) {
     expect((await ask(i % 2, "PUT", `/v1/kv/b/${i}`, "bob", "a value to overhear")).status).toBe(200);
@@ -248,7 +250,9 @@ it("nats-servers may hang, or die, as long as one of the three is left", async (
   b?.signal("SIGSTOP");
   const hungMs = performance.now();
   await written("writes go on while two hang");
-  tell(`each node took a write within ${Math.round(performance.now() - hungMs)} ms after two of three hung`);
+  printFigure(
+    `each node took a write within ${Math.round(performance.now() - hungMs)} ms after two of three hung`,
+  );
   a?.signal("SIGCONT");
   b?.signal("SIGCONT");
   await c?.kill();

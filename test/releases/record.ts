@@ -47,7 +47,7 @@ async function fill({ cluster, client }: SingleNode, hasTransactions: boolean): 
   await write(1);
   await cluster.member("n1").kill();
   cluster.member("n1").start();
-  await cluster.untilWhole();
+  await cluster.untilHealthy();
   await write(2);
   await workload.reshape();
   await write(3);

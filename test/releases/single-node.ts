@@ -18,11 +18,11 @@ export interface SingleNodeOptions {
 /** Starts a cluster of one node, which ends with `scope`, and waits until it serves. */
 export async function startSingleNode(scope: Scope, options: SingleNodeOptions): Promise<SingleNode> {
   const { environment, ...rest } = options;
-  const cluster = await Cluster.whole({
+  const cluster = await Cluster.startHealthy({
     ...rest,
     nodes: 1,
     shards: 2,
-    placeOf: () => ({ environment: { KVORUM_REPLICAS: "1", ...environment } }),
+    environmentOf: () => ({ environment: { KVORUM_REPLICAS: "1", ...environment } }),
     defer: (end) => scope.defer(end),
   });
   return { cluster, client: cluster.member("n1").client };

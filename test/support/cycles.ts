@@ -3,11 +3,11 @@
  * to itself.
  * @module
  */
-export function circlesOf(graph: ReadonlyMap<string, readonly string[]>): string[][] {
+export function cyclesOf(graph: ReadonlyMap<string, readonly string[]>): string[][] {
   /** The order in which each node was first visited. */
   const met = new Map<string, number>();
   const path: string[] = [];
-  const circles: string[][] = [];
+  const cycles: string[][] = [];
 
   /** @returns the earliest node on the path that `node` reaches */
   function visit(node: string): number {
@@ -20,12 +20,12 @@ export function circlesOf(graph: ReadonlyMap<string, readonly string[]>): string
       else if (path.includes(next)) low = Math.min(low, met.get(next) ?? low);
     }
     if (low === order) {
-      const circle = path.splice(path.indexOf(node));
-      if (circle.length > 1 || graph.get(node)?.includes(node) === true) circles.push(circle.sort());
+      const cycle = path.splice(path.indexOf(node));
+      if (cycle.length > 1 || graph.get(node)?.includes(node) === true) cycles.push(cycle.sort());
     }
     return low;
   }
 
   for (const node of graph.keys()) if (!met.has(node)) visit(node);
-  return circles;
+  return cycles;
 }

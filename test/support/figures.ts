@@ -1,5 +1,5 @@
 /** Prints a measurement for the reader. Tests never assert absolute times. */
-export function tell(line: string): void {
+export function printFigure(line: string): void {
   process.stdout.write(`    ${line}\n`);
 }
 

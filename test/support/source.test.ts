@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { importsOf, withoutTexts } from "./source.ts";
+import { importsOf, withoutLiterals } from "./source.ts";
 
 describe("what a source imports", () => {
   it.each([
@@ -31,6 +31,6 @@ describe("code without comments and literals", () => {
     { name: "a quote in a regular expression opens no string", source: 'a = /["/]/g; b', want: 'a = ""g; b' },
     { name: "a division is not a regular expression", source: "a = b / c; d / e", want: "a = b / c; d / e" },
   ])("$name", ({ source, want }) => {
-    expect(withoutTexts(source)).toBe(want);
+    expect(withoutLiterals(source)).toBe(want);
   });
 });

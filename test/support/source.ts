@@ -17,7 +17,7 @@ export function importsOf(source: string): string[] {
 }
 
 /** Blanks comments, strings and regular expressions. The expressions inside templates remain. */
-export function withoutTexts(source: string): string {
+export function withoutLiterals(source: string): string {
   return scan(source, "drop texts");
 }
 

@@ -12,15 +12,15 @@ export interface UntilOptions {
  */
 export async function until<T>(
   what: string,
-  ask: () => T | Promise<T>,
+  poll: () => T | Promise<T>,
   { limitMs = 60_000, everyMs = 50 }: UntilOptions = {},
 ): Promise<Exclude<T, undefined | false>> {
   const endMs = performance.now() + limitMs;
   let last: unknown = "it does not hold";
   for (;;) {
     try {
-      const answer = await ask();
-      if (answer !== undefined && answer !== false) return answer as Exclude<T, undefined | false>;
+      const result = await poll();
+      if (result !== undefined && result !== false) return result as Exclude<T, undefined | false>;
     } catch (error) {
       last = error instanceof Error ? error.message : error;
     }

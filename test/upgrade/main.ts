@@ -16,7 +16,7 @@ import { kvorumMain } from "../support/launcher/root.ts";
 import { Scope } from "../support/launcher/scope.ts";
 import { until } from "../support/wait.ts";
 import { Recorder } from "../support/workload/recorder.ts";
-import { Load } from "../support/workload/workload.ts";
+import { Workload } from "../support/workload/workload.ts";
 
 const usage = "usage: npm run upgrade -- --from FOLDER (a checkout of the older version, built there)";
 
@@ -28,16 +28,16 @@ async function main(): Promise<number> {
   const older = join(resolve(values.from ?? ""), "dist/node/main.js");
   if (values.from === undefined || !existsSync(older)) throw new Error(`${older} does not exist`);
   const scope = new Scope();
-  let wrong: readonly string[] = ["the upgrade did not finish"];
+  let violations: readonly string[] = ["the upgrade did not finish"];
   try {
     const folder = scope.folder();
-    const cluster = await Cluster.whole({ folder, main: older, defer: (end) => scope.defer(end) });
-    wrong = await upgrade(cluster);
+    const cluster = await Cluster.startHealthy({ folder, main: older, defer: (end) => scope.defer(end) });
+    violations = await upgrade(cluster);
   } finally {
-    await scope.end(wrong.length > 0 ? "upgrade" : undefined);
+    await scope.end(violations.length > 0 ? "upgrade" : undefined);
   }
-  for (const line of wrong) say(`VIOLATION: ${line}`);
-  return wrong.length > 0 ? 1 : 0;
+  for (const line of violations) say(`VIOLATION: ${line}`);
+  return violations.length > 0 ? 1 : 0;
 }
 
 /** @returns the violations; empty if the upgrade passed */
@@ -47,7 +47,7 @@ async function upgrade(cluster: Cluster): Promise<readonly string[]> {
   const away = new Set<Member>();
   const servers = (): readonly HttpClient[] =>
     cluster.members.filter((member) => !away.has(member)).map(({ client }) => client);
-  const load = new Load({ servers, recorder, limits: { serverMs: 3000, clientMs: 8000 } });
+  const load = new Workload({ servers, recorder, limits: { serverMs: 3000, clientMs: 8000 } });
   const before = await versionOf(cluster);
   load.start();
   try {
@@ -69,10 +69,10 @@ async function upgrade(cluster: Cluster): Promise<readonly string[]> {
   say(
     `cluster version ${before} → ${await versionOf(cluster)}; calls that failed: ${failed.join("; ") || "none"}`,
   );
-  const wrong = recorder.verdict();
-  if (wrong.length === 0)
-    say(`${load.told.length} calls, ${recorder.acknowledged} writes acknowledged, 0 lost, linearizable`);
-  return wrong;
+  const violations = recorder.verdict();
+  if (violations.length === 0)
+    say(`${load.results.length} calls, ${recorder.acknowledged} writes acknowledged, 0 lost, linearizable`);
+  return violations;
 }
 
 /** Runs the commands of the upgrade guide. */

@@ -29,7 +29,7 @@ export async function fill(options: FillOptions): Promise<ReadonlyMap<number, nu
       const host = hosts[at % hosts.length];
       const value = values[at % valueCount];
       if (host === undefined || value === undefined) throw new Error("hosts and values are needed");
-      const shard = await putForSure(agent, host, `fill/${at}`, value);
+      const shard = await putWithRetries(agent, host, `fill/${at}`, value);
       perShard.set(shard, (perShard.get(shard) ?? 0) + valueBytes);
     }
   };
@@ -39,7 +39,7 @@ export async function fill(options: FillOptions): Promise<ReadonlyMap<number, nu
 }
 
 /** Retries are safe, because they write the same value under the same key. */
-async function putForSure(agent: Agent, host: HostPort, key: string, value: Buffer): Promise<number> {
+async function putWithRetries(agent: Agent, host: HostPort, key: string, value: Buffer): Promise<number> {
   for (let attempt = 1; ; attempt++) {
     try {
       return await put(agent, host, key, value);
@@ -54,10 +54,10 @@ function put(agent: Agent, { host, port }: HostPort, key: string, value: Buffer)
   return new Promise((resolve, reject) => {
     const headers = { "Content-Length": value.length };
     const path = `/v1/kv/${key}?timeout=30s`;
-    const outgoing = request({ agent, host, port, method: "PUT", path, headers }, (answer) => {
-      answer.resume().once("end", () => {
-        if (answer.statusCode === 200) resolve(Number(answer.headers["kvorum-shard"]));
-        else reject(new Error(`PUT ${key}: ${answer.statusCode}`));
+    const outgoing = request({ agent, host, port, method: "PUT", path, headers }, (response) => {
+      response.resume().once("end", () => {
+        if (response.statusCode === 200) resolve(Number(response.headers["kvorum-shard"]));
+        else reject(new Error(`PUT ${key}: ${response.statusCode}`));
       });
     });
     outgoing.once("error", reject);

@@ -1,5 +1,5 @@
 /** Scales a cluster that holds data from three nodes to five and back. @module */
-import { type Audit, type Cluster, Load } from "#test/support";
+import { type Audit, type Cluster, Workload } from "#test/support";
 import { Admin, type ShardRow } from "../../servers/admin.ts";
 import { Operator } from "./operator.ts";
 import { Traffic } from "./traffic.ts";
@@ -9,7 +9,7 @@ export interface GrowthOptions {
   /** Bytes per shard, as counted by the writer. */
   readonly bytesOf: ReadonlyMap<number, number>;
   readonly limitBytesPerS: number;
-  readonly say: (line: string) => void;
+  readonly log: (line: string) => void;
 }
 
 /** One change of the number of nodes. */
@@ -41,12 +41,12 @@ const pauseMs = 50;
 
 /** Starts from three nodes that hold the data. */
 export async function measureGrowth(nodes: Cluster, options: GrowthOptions): Promise<GrowthResult> {
-  const { say, limitBytesPerS, shards } = options;
+  const { log, limitBytesPerS, shards } = options;
   const operator = new Operator(new Admin(nodes));
   await operator.configure({ rebalance_enabled: false, move_bytes_per_s: limitBytesPerS });
-  await operator.untilWhole(shards);
+  await operator.untilHealthy(shards);
   const servers = nodes.clients;
-  const load = new Load({
+  const load = new Workload({
     pattern: "readAfterWrite",
     servers: () => servers,
     clients,
@@ -59,13 +59,13 @@ export async function measureGrowth(nodes: Cluster, options: GrowthOptions): Pro
     const three = nodes.members.map(({ name }) => name);
     const five = [...three, (await nodes.add()).name, (await nodes.add()).name];
     steps.push(await grow(nodes, operator, five, options));
-    say(describe(steps.at(-1)));
+    log(describe(steps.at(-1)));
     steps.push(await shrink(nodes, operator, three, options));
-    say(describe(steps.at(-1)));
+    log(describe(steps.at(-1)));
   } finally {
     await load.stop();
   }
-  return { steps, ...(await load.audit(say)) };
+  return { steps, ...(await load.audit(log)) };
 }
 
 async function grow(
@@ -118,8 +118,8 @@ async function step(
   await traffic.start();
   const startedMs = performance.now();
   await run();
-  await operator.untilWhole(shards);
-  const calmMs = await operator.untilCalm();
+  await operator.untilHealthy(shards);
+  const calmMs = await operator.untilIdle();
   const seconds = (performance.now() - startedMs - calmMs) / 1000;
   await traffic.stop();
   await operator.configure({ rebalance_enabled: false });

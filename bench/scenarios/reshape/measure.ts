@@ -21,7 +21,7 @@ export interface ReshapeOptions {
   readonly shards: number;
   readonly limitBytesPerS: number;
   readonly quietMs: number;
-  readonly say: (line: string) => void;
+  readonly log: (line: string) => void;
   readonly scope: Scope;
 }
 
@@ -47,25 +47,25 @@ export async function measureReshape(options: ReshapeOptions): Promise<ReshapeRe
 }
 
 async function measureFour(options: ReshapeOptions): Promise<ReshapeResult["work"] & object> {
-  const { seed, valueBytes, say, scope } = options;
+  const { seed, valueBytes, log, scope } = options;
   const bytes = Math.ceil(options.bytes / 16);
   const nodes = await begin(options, "work", 4, workShards);
-  say(`four nodes, ${workShards} shards: writing ${mib(bytes)}`);
+  log(`four nodes, ${workShards} shards: writing ${mib(bytes)}`);
   const random = seededRandom(seed).fork("work");
   await fill({ hosts: nodes.hosts, bytes, valueBytes, random });
   const users = await measureWork(nodes, { ...options, shards: workShards });
-  const lostNode = await measureLostNode(nodes, say);
+  const lostNode = await measureLostNode(nodes, log);
   await scope.end();
   return { bytes, users, lostNode };
 }
 
 async function measureThreeToFive(options: ReshapeOptions): Promise<ReshapeResult["growth"] & object> {
-  const { seed, bytes, valueBytes, say, scope } = options;
+  const { seed, bytes, valueBytes, log, scope } = options;
   const nodes = await begin(options, "growth", 3, options.shards);
-  say(`three nodes, ${options.shards} shards: writing ${mib(bytes)}`);
+  log(`three nodes, ${options.shards} shards: writing ${mib(bytes)}`);
   const random = seededRandom(seed).fork("growth");
   const bytesOf = await fill({ hosts: nodes.hosts, bytes, valueBytes, random });
-  say("written");
+  log("written");
   const growth = await measureGrowth(nodes, { ...options, bytesOf });
   await scope.end();
   return { ...growth, bytes: [...bytesOf.values()].reduce((sum, held) => sum + held, 0) };
@@ -77,14 +77,14 @@ async function begin(
   nodes: number,
   shards: number,
 ): Promise<Cluster> {
-  const cluster = await Cluster.whole({
+  const cluster = await Cluster.startHealthy({
     folder: join(directory, name),
     nodes,
     shards,
-    placeOf: () => ({ environment: inheritedEnvironment() }),
+    environmentOf: () => ({ environment: inheritedEnvironment() }),
     defer: (end) => scope.defer(end),
   });
-  await new Operator(new Admin(cluster)).untilWhole(shards);
+  await new Operator(new Admin(cluster)).untilHealthy(shards);
   return cluster;
 }
 

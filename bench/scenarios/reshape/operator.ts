@@ -26,13 +26,13 @@ export class Operator {
   }
 
   async configure(settings: Readonly<Record<string, unknown>>): Promise<void> {
-    demandSuccess("config", await this.#admin.send("PATCH", "/v1/admin/config", settings));
+    assertSuccess("config", await this.#admin.send("PATCH", "/v1/admin/config", settings));
   }
 
   /** @param path - under /v1/admin/ */
   async dryRun(path: string): Promise<Plan> {
-    const told = await this.#admin.send("POST", `/v1/admin/${path}?dry_run=true`);
-    return JSON.parse(demandSuccess(path, told)) as Plan;
+    const response = await this.#admin.send("POST", `/v1/admin/${path}?dry_run=true`);
+    return JSON.parse(assertSuccess(path, response)) as Plan;
   }
 
   /**
@@ -42,9 +42,9 @@ export class Operator {
    */
   async begin(path: string, body?: unknown): Promise<string | undefined> {
     for (;;) {
-      const told = await this.#admin.send("POST", `/v1/admin/${path}`, body);
-      if (told.status !== 409 || !told.body.includes('"conflict"')) {
-        return (JSON.parse(demandSuccess(path, told)) as Partial<Plan>).operation;
+      const response = await this.#admin.send("POST", `/v1/admin/${path}`, body);
+      if (response.status !== 409 || !response.body.includes('"conflict"')) {
+        return (JSON.parse(assertSuccess(path, response)) as Partial<Plan>).operation;
       }
       await delay(askEveryMs);
     }
@@ -74,7 +74,7 @@ export class Operator {
   }
 
   /** Waits until no operation has run for a while. @returns the length of that idle time, ms */
-  async untilCalm(): Promise<number> {
+  async untilIdle(): Promise<number> {
     let sinceMs = performance.now();
     await this.until("no operation is running", async () => {
       const path = "/v1/admin/operations?state=running";
@@ -86,7 +86,7 @@ export class Operator {
   }
 
   /** Waits until every shard is healthy, has a leader and three voters, and has no running operation. */
-  async untilWhole(shards: number): Promise<void> {
+  async untilHealthy(shards: number): Promise<void> {
     await this.until("all shards are healthy", async () => {
       const rows = await this.shards();
       const whole = rows.filter(
@@ -102,7 +102,7 @@ export class Operator {
   }
 }
 
-function demandSuccess(what: string, { status, body }: AdminResponse): string {
+function assertSuccess(what: string, { status, body }: AdminResponse): string {
   if (status >= 300) throw new Error(`${what}: ${status} ${body}`);
   return body;
 }

@@ -9,7 +9,7 @@ import type { Step } from "./growth.ts";
 import type { ReshapeResult } from "./measure.ts";
 import type { Phase } from "./phases.ts";
 import type { WorkRow } from "./work.ts";
-import { loadClients, loadRestMs } from "./work.ts";
+import { loadClients, loadPauseMs } from "./work.ts";
 
 export interface ReshapeRun {
   readonly environment: Environment;
@@ -37,10 +37,10 @@ function workReport(
   { bytes, users, lostNode }: ReshapeResult["work"] & object,
   { quietSeconds }: ReshapeRun,
 ): readonly string[] {
-  const repairMs = lostNode.wholeMs - lostNode.downAfterMs;
+  const repairMs = lostNode.recoveryMs - lostNode.downAfterMs;
   return [
     "### Request latency during admin operations, four nodes",
-    `${mebibytes(bytes)} in three replicas, ${loadClients} clients that write and read small values through all nodes, pausing ${loadRestMs} ms after each request. Each operation is compared with the ${formatNumber(quietSeconds)} s right before it.`,
+    `${mebibytes(bytes)} in three replicas, ${loadClients} clients that write and read small values through all nodes, pausing ${loadPauseMs} ms after each request. Each operation is compared with the ${formatNumber(quietSeconds)} s right before it.`,
     workTable(users.rows),
     summary(users),
     "### Permanent loss of one of four nodes",
@@ -48,7 +48,10 @@ function workReport(
       ["`down_after_ms`", formatNumber(lostNode.downAfterMs)],
       ["replicas lost", `${formatNumber(lostNode.replicas)}, ${mebibytes(lostNode.bytes)}`],
       ["dry run estimate, s", formatNumber(lostNode.plannedMs / 1000, 1)],
-      ["from the kill until each shard had three live voters, s", formatNumber(lostNode.wholeMs / 1000, 1)],
+      [
+        "from the kill until each shard had three live voters, s",
+        formatNumber(lostNode.recoveryMs / 1000, 1),
+      ],
       ["of which after `down_after_ms`, s", formatNumber(repairMs / 1000, 1)],
     ]),
     summary(lostNode),

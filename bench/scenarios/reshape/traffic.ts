@@ -71,8 +71,8 @@ export class Traffic {
 /** Returns undefined if the node is unreachable. The counter is cumulative, so a missed reading loses nothing. */
 async function pageOf(url: string): Promise<string | undefined> {
   try {
-    const answer = await fetch(`${url}/metrics`);
-    return answer.ok ? await answer.text() : undefined;
+    const response = await fetch(`${url}/metrics`);
+    return response.ok ? await response.text() : undefined;
   } catch {
     return undefined;
   }

@@ -1,6 +1,6 @@
 /** How each kind of admin operation affects request latency. @module */
 import { setTimeout as delay } from "node:timers/promises";
-import { type Audit, type Cluster, isFine, Load, Recorder } from "#test/support";
+import { type Audit, type Cluster, isSuccess, Recorder, Workload } from "#test/support";
 import { Admin } from "../../servers/admin.ts";
 import { Operator } from "./operator.ts";
 import { type Phase, Phases } from "./phases.ts";
@@ -9,7 +9,7 @@ export interface WorkOptions {
   readonly shards: number;
   /** The length of the baseline that is measured right before each operation. */
   readonly quietMs: number;
-  readonly say: (line: string) => void;
+  readonly log: (line: string) => void;
 }
 
 export interface WorkRow {
@@ -23,25 +23,25 @@ export interface WorkResult extends Audit {
 }
 
 export const loadClients = 32;
-export const loadRestMs = 20;
+export const loadPauseMs = 20;
 /** Keeps the aftermath of an operation out of the next baseline. */
 const settleMs = 1500;
 
 /** Needs four nodes, and leaves all of them in service. */
 export async function measureWork(cluster: Cluster, options: WorkOptions): Promise<WorkResult> {
-  const { say, quietMs } = options;
+  const { log, quietMs } = options;
   const operator = new Operator(new Admin(cluster));
   const phases = new Phases();
   const recorder = new Recorder(({ call, ms, code, why }) => {
-    phases.record(call.kind === "put" ? "write" : "read", ms * 1000, isFine(code));
-    if (!isFine(code)) say(`a ${call.kind} failed after ${Math.round(ms)} ms: ${why ?? code}`);
+    phases.record(call.kind === "put" ? "write" : "read", ms * 1000, isSuccess(code));
+    if (!isSuccess(code)) log(`a ${call.kind} failed after ${Math.round(ms)} ms: ${why ?? code}`);
   });
-  const load = new Load({
+  const load = new Workload({
     pattern: "readAfterWrite",
     servers: () => cluster.clients,
     recorder,
     clients: loadClients,
-    pauseMs: loadRestMs,
+    pauseMs: loadPauseMs,
     prefix: "work",
   });
   // Only the measured operations may move replicas.
@@ -57,14 +57,14 @@ export async function measureWork(cluster: Cluster, options: WorkOptions): Promi
       const before = phases.cut();
       await run();
       const row = { name, before, during: phases.cut() };
-      say(describe(row));
+      log(describe(row));
       rows.push(row);
     }
   } finally {
     await load.stop();
   }
   await operator.configure({ rebalance_enabled: true });
-  return { rows, ...(await load.audit(say)) };
+  return { rows, ...(await load.audit(log)) };
 }
 
 interface Work {

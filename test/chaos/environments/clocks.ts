@@ -1,6 +1,6 @@
 import type { Random } from "#runtime";
 import { type Fault, membersOf, one, pause, pick } from "../faults.ts";
-import type { MakeRig } from "./environment.ts";
+import type { CreateEnvironment } from "./environment.ts";
 import { makePreloads, type Preload } from "./preload.ts";
 
 /** Near `max_clock_skew_ms` and far beyond it, but below `watch_keep_ms`, which would end watches. */
@@ -10,14 +10,14 @@ const jump = (random: Random): number =>
   (random.chance(0.5) ? 1 : -1) * (jumpsMs[random.below(jumpsMs.length)] ?? 0) * 1000;
 
 /** Wall clocks that jump or drift, and are then corrected (R25). */
-export const clocks: MakeRig = async (setting) => {
+export const clocks: CreateEnvironment = async (setting) => {
   const preloads = await makePreloads(setting);
   const of = (name: string): Preload => preloads.get(name) as Preload;
   const faults: readonly Fault[] = [
     {
       name: "clock jump",
       weight: 3,
-      takes: one,
+      pickTargets: one,
       run: async (random, targets) => {
         for (const { name } of membersOf(targets)) of(name).set("wallOffsetMicros", jump(random));
         await pause(random, 200, 8000);
@@ -27,7 +27,7 @@ export const clocks: MakeRig = async (setting) => {
     {
       name: "clock drift",
       weight: 2,
-      takes: one,
+      pickTargets: one,
       run: async (random, targets) => {
         const stepMicros = (random.below(200) - 100) * 1000;
         for (let i = 1; i <= 40; i++) {
@@ -40,7 +40,7 @@ export const clocks: MakeRig = async (setting) => {
     {
       name: "independent jumps of two clocks",
       weight: 2,
-      takes: (random, cluster) => pick(random, cluster.members, 2),
+      pickTargets: (random, cluster) => pick(random, cluster.members, 2),
       run: async (random, targets) => {
         for (const { name } of membersOf(targets)) of(name).set("wallOffsetMicros", jump(random));
         await pause(random, 200, 4000);
@@ -48,5 +48,5 @@ export const clocks: MakeRig = async (setting) => {
       },
     },
   ];
-  return { faults, placeOf: (name) => preloads.get(name)?.place ?? {} };
+  return { faults, environmentOf: (name) => preloads.get(name)?.place ?? {} };
 };

@@ -1,7 +1,7 @@
 import type { Random } from "#runtime";
 import type { Cluster, Member } from "../../support/launcher/cluster.ts";
 import { type Fault, membersOf, one, pause, pick, type Target } from "../faults.ts";
-import type { MakeRig } from "./environment.ts";
+import type { CreateEnvironment } from "./environment.ts";
 import { makePreloads, type Preload } from "./preload.ts";
 import { makeVolumes } from "./volume.ts";
 
@@ -10,7 +10,7 @@ const oneBeforeAll = (random: Random, { members }: Cluster): readonly Member[] =
   pick(random, members, members.length);
 
 /** Slow syncs and full disks (R36, R39). */
-export const disks: MakeRig = async (setting) => {
+export const disks: CreateEnvironment = async (setting) => {
   const volumes = await makeVolumes(setting);
   const preloads = await makePreloads(setting);
 
@@ -35,17 +35,17 @@ export const disks: MakeRig = async (setting) => {
     await pause(random, 1000, 1000);
   };
   const faults: readonly Fault[] = [
-    { name: "slow syncs", weight: 4, takes: one, run: slow },
-    { name: "slow syncs everywhere", weight: 1, takes: (_, cluster) => cluster.members, run: slow },
+    { name: "slow syncs", weight: 4, pickTargets: one, run: slow },
+    { name: "slow syncs everywhere", weight: 1, pickTargets: (_, cluster) => cluster.members, run: slow },
     ...[
       { name: "low disk space", weight: 3, share: 0.03 },
       { name: "critically low disk space", weight: 3, share: 0.008 },
       { name: "a disk full to the last byte", weight: 1, share: 0 },
     ].map(({ share, ...fault }) => ({
       ...fault,
-      takes: oneBeforeAll,
+      pickTargets: oneBeforeAll,
       run: (random: Random, targets: readonly Target[]) => fill(random, targets, share),
     })),
   ];
-  return { faults, placeOf: (name) => preloads.get(name)?.place ?? {} };
+  return { faults, environmentOf: (name) => preloads.get(name)?.place ?? {} };
 };

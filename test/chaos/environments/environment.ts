@@ -1,14 +1,14 @@
-import type { Place } from "../../support/launcher/cluster.ts";
+import type { NodeEnvironment } from "../../support/launcher/cluster.ts";
 import type { Fault } from "../faults.ts";
 
 /** The infrastructure under a cluster, and the faults that can be injected into it. */
-export interface Rig {
+export interface Environment {
   readonly faults: readonly Fault[];
-  readonly placeOf?: (name: string) => Place;
+  readonly environmentOf?: (name: string) => NodeEnvironment;
   readonly natsConfiguration?: string;
 }
 
-export interface RigSetting {
+export interface EnvironmentOptions {
   /** Contains one directory per node, named after the node. */
   readonly folder: string;
   /** The node names. */
@@ -18,4 +18,4 @@ export interface RigSetting {
   readonly disksLie: boolean;
 }
 
-export type MakeRig = (setting: RigSetting) => Promise<Rig>;
+export type CreateEnvironment = (setting: EnvironmentOptions) => Promise<Environment>;

@@ -2,9 +2,9 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Random } from "#runtime";
 import { findNatsServer } from "#transport";
-import { OwnProcess } from "../../support/launcher/processes.ts";
+import { ManagedProcess } from "../../support/launcher/processes.ts";
 import { type Fault, membersOf, one, pause, pick, type Target } from "../faults.ts";
-import type { MakeRig } from "./environment.ts";
+import type { CreateEnvironment } from "./environment.ts";
 import { Namespaces } from "./namespaces.ts";
 
 const clientPort = 4222;
@@ -27,7 +27,7 @@ cluster {
 const numberOf = (name: string): number => Number(name.slice(1));
 
 /** Network partitions. Each node runs in its own namespace with its own nats-server. */
-export const network: MakeRig = async ({ folder, names, defer }) => {
+export const network: CreateEnvironment = async ({ folder, names, defer }) => {
   const machines = names.map(numberOf);
   const namespaces = await Namespaces.make(names.length);
   defer(() => namespaces.remove());
@@ -37,7 +37,7 @@ export const network: MakeRig = async ({ folder, names, defer }) => {
     mkdirSync(directory);
     const path = join(directory, "nats-server.conf");
     writeFileSync(path, `listen: "127.0.0.1:${clientPort}"\nmax_pending: 268435456\n${mesh(others)}`);
-    const server = new OwnProcess({
+    const server = new ManagedProcess({
       command: ["ip", "netns", "exec", namespaces.name(i), findNatsServer() ?? "nats-server", "-c", path],
       logPath: join(folder, `nats${i}.log`),
     });
@@ -60,7 +60,7 @@ export const network: MakeRig = async ({ folder, names, defer }) => {
     {
       name: "partial partition between two nodes",
       weight: 5,
-      takes: (random, cluster) => pick(random, cluster.members, 2),
+      pickTargets: (random, cluster) => pick(random, cluster.members, 2),
       run: async (random, targets) => {
         const [a = 0, b = 0] = numbers(targets);
         await cut(
@@ -76,7 +76,7 @@ export const network: MakeRig = async ({ folder, names, defer }) => {
     {
       name: "one-way partition",
       weight: 3,
-      takes: (random, cluster) => pick(random, cluster.members, 2),
+      pickTargets: (random, cluster) => pick(random, cluster.members, 2),
       run: async (random, targets) => {
         const [a = 0, b = 0] = numbers(targets);
         await cut(random, [[a, b]], 12_000);
@@ -85,7 +85,7 @@ export const network: MakeRig = async ({ folder, names, defer }) => {
     {
       name: "isolated node",
       weight: 3,
-      takes: one,
+      pickTargets: one,
       run: async (random, targets) => {
         const [alone = 0] = numbers(targets);
         const others = machines.filter((i) => i !== alone);
@@ -99,7 +99,7 @@ export const network: MakeRig = async ({ folder, names, defer }) => {
     {
       name: "flapping link",
       weight: 2,
-      takes: (random, cluster) => pick(random, cluster.members, 2),
+      pickTargets: (random, cluster) => pick(random, cluster.members, 2),
       run: async (random, targets) => {
         const [a = 0, b = 0] = numbers(targets);
         for (let i = 0; i < 8; i++) {
@@ -111,7 +111,7 @@ export const network: MakeRig = async ({ folder, names, defer }) => {
   ];
   return {
     faults,
-    placeOf: (name) => ({
+    environmentOf: (name) => ({
       prefix: ["ip", "netns", "exec", namespaces.name(numberOf(name))],
       host: namespaces.address(numberOf(name)),
       nats: `nats://127.0.0.1:${clientPort}`,

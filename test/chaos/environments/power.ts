@@ -1,11 +1,11 @@
 import type { Random } from "#runtime";
 import { type Fault, membersOf, one, pause, pick, type Target } from "../faults.ts";
-import type { MakeRig } from "./environment.ts";
+import type { CreateEnvironment } from "./environment.ts";
 import { makePreloads } from "./preload.ts";
 import { makeVolumes } from "./volume.ts";
 
 /** Power losses, which discard all data that was not synced. */
-export const power: MakeRig = async (setting) => {
+export const power: CreateEnvironment = async (setting) => {
   const volumes = await makeVolumes(setting);
   const preloads = setting.disksLie ? await makePreloads(setting) : undefined;
   const lie = (isLying: boolean): void => {
@@ -22,7 +22,7 @@ export const power: MakeRig = async (setting) => {
     for (const member of members) member.process.signal("SIGSTOP");
     await Promise.all(members.map(({ name }) => volumes.get(name)?.losePower()));
     await Promise.all(members.map((member) => member.kill()));
-    await Promise.all(members.map(({ name }) => volumes.get(name)?.comeBack()));
+    await Promise.all(members.map(({ name }) => volumes.get(name)?.remount()));
     lie(false);
     await pause(random, 0, 3000);
     for (const member of members) member.start();
@@ -30,15 +30,15 @@ export const power: MakeRig = async (setting) => {
   const everything: Fault = {
     name: "power loss of all nodes",
     weight: 3,
-    takes: (_, cluster) => cluster.members,
+    pickTargets: (_, cluster) => cluster.members,
     run: lose,
   };
   const faults: readonly Fault[] = [
-    { name: "power loss", weight: 4, takes: one, run: lose },
+    { name: "power loss", weight: 4, pickTargets: one, run: lose },
     {
       name: "power loss of two at once",
       weight: 2,
-      takes: (random, cluster) => pick(random, cluster.members, 2),
+      pickTargets: (random, cluster) => pick(random, cluster.members, 2),
       run: lose,
     },
     everything,
@@ -46,6 +46,6 @@ export const power: MakeRig = async (setting) => {
   // With lying disks all nodes must lose power, because the other two replicas would mask the loss of one.
   return {
     faults: setting.disksLie ? [everything] : faults,
-    placeOf: (name) => preloads?.get(name)?.place ?? {},
+    environmentOf: (name) => preloads?.get(name)?.place ?? {},
   };
 };

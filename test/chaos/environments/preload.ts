@@ -1,8 +1,8 @@
 import { closeSync, openSync, writeSync } from "node:fs";
 import { join } from "node:path";
-import type { Place } from "../../support/launcher/cluster.ts";
+import type { NodeEnvironment } from "../../support/launcher/cluster.ts";
 import { root } from "../../support/launcher/root.ts";
-import type { RigSetting } from "./environment.ts";
+import type { EnvironmentOptions } from "./environment.ts";
 import { run } from "./run.ts";
 
 /** Offsets in the control file. They must match preload.c. */
@@ -10,7 +10,7 @@ const offsets = { syncDelayMicros: 0, syncsLie: 8, wallOffsetMicros: 16 } as con
 
 /** Controls a library that is preloaded into one node and injects faults into its libc calls. */
 export class Preload {
-  readonly place: Place;
+  readonly place: NodeEnvironment;
   readonly #file: number;
 
   constructor(library: string, faultsPath: string) {
@@ -35,7 +35,7 @@ export async function makePreloads({
   folder,
   names,
   defer,
-}: RigSetting): Promise<ReadonlyMap<string, Preload>> {
+}: EnvironmentOptions): Promise<ReadonlyMap<string, Preload>> {
   const library = join(folder, "preload.so");
   const source = join(root, "test/chaos/environments/preload.c");
   await run("cc", "-shared", "-fPIC", "-O2", "-Wall", "-o", library, source, "-ldl");

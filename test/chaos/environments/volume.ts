@@ -1,7 +1,7 @@
 import { mkdirSync, rmSync, statfsSync } from "node:fs";
 import { join } from "node:path";
 import { until } from "../../support/wait.ts";
-import type { RigSetting } from "./environment.ts";
+import type { EnvironmentOptions } from "./environment.ts";
 import { run } from "./run.ts";
 
 /** An XFS file system on a loop device. A power loss discards all unsynced data, including renames. */
@@ -43,7 +43,7 @@ export class Volume {
   }
 
   /** Remounts the volume. No process may still use it. */
-  async comeBack(): Promise<void> {
+  async remount(): Promise<void> {
     await this.unmount();
     await this.#mount();
   }
@@ -73,7 +73,7 @@ export async function makeVolumes({
   folder,
   names,
   defer,
-}: RigSetting): Promise<ReadonlyMap<string, Volume>> {
+}: EnvironmentOptions): Promise<ReadonlyMap<string, Volume>> {
   const volumes = new Map<string, Volume>();
   for (const name of names) {
     const volume = await Volume.make(folder, name);

@@ -21,7 +21,7 @@ export async function nodesOf(client: HttpClient): Promise<readonly NodeView[]> 
 }
 
 /** Whether every shard has a leader and all its replicas, and every follower has the leader's whole log. */
-export function isLevel(shards: readonly ShardView[]): boolean {
+export function isCaughtUp(shards: readonly ShardView[]): boolean {
   return shards.every(
     (shard) =>
       shard.health === "healthy" &&

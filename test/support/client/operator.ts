@@ -9,7 +9,7 @@ export type OperationView = ApiType<"Operation">;
 export type PlanView = ApiType<"Plan">;
 
 /** A request that starts an operation. The path is relative to `/v1/admin/`. */
-export interface Work {
+export interface OperationRequest {
   readonly path: string;
   readonly body?: unknown;
 }
@@ -45,7 +45,7 @@ export class Operator {
   }
 
   /** @throws Error if the request is rejected */
-  async ask<T>(method: string, path: string, body?: unknown): Promise<T> {
+  async request<T>(method: string, path: string, body?: unknown): Promise<T> {
     const reply = await this.send(method, path, body);
     if (reply.status >= 300) throw new Error(`${method} ${path}: ${reply.status} ${reply.body.toString()}`);
     return JSON.parse(reply.body.toString()) as T;
@@ -62,7 +62,7 @@ export class Operator {
    * @returns the operation's id, or undefined if there is nothing to do
    * @throws Error if the request is rejected
    */
-  async begin(what: string, make: () => Promise<Work>): Promise<string | undefined> {
+  async begin(what: string, make: () => Promise<OperationRequest>): Promise<string | undefined> {
     for (;;) {
       const { path, body } = await until(`${what} can be requested`, make);
       const key = randomUUID();
@@ -96,7 +96,7 @@ export class Operator {
   }
 
   /** Starts an operation and waits until it is done. @returns its duration, ms */
-  async work(what: string, make: () => Promise<Work>): Promise<number> {
+  async work(what: string, make: () => Promise<OperationRequest>): Promise<number> {
     const startMs = performance.now();
     const id = await this.begin(what, make);
     if (id !== undefined) await this.end(what, id);

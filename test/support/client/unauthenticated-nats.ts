@@ -4,7 +4,7 @@ import { connect } from "node:net";
  * Subscribes to everything and publishes junk to node 1, without credentials.
  * @returns all that the server sent before it closed the connection
  */
-export function natsStranger(port: number): Promise<string> {
+export function probeWithoutCredentials(port: number): Promise<string> {
   return new Promise((resolve, reject) => {
     const socket = connect(port, "127.0.0.1");
     let got = "";

@@ -2,7 +2,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
-import { OwnProcess } from "./processes.ts";
+import { ManagedProcess } from "./processes.ts";
 import { root } from "./root.ts";
 
 const candidates = ["/usr/bin/chromium", "/usr/bin/chromium-browser", "/usr/bin/google-chrome"];
@@ -43,7 +43,7 @@ export async function runPage({ folder, script }: PageOptions): Promise<unknown>
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   const origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   code = await script(origin);
-  const browser = new OwnProcess({
+  const browser = new ManagedProcess({
     command: [browserPath ?? "", ...flags, `--user-data-dir=${join(folder, "browser")}`, origin],
     logPath: join(folder, "browser.log"),
   });

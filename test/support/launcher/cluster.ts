@@ -1,18 +1,18 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { type NatsServer, startNatsServer } from "#transport";
-import { isLevel, type ShardView, shardsOf } from "../client/admin.ts";
+import { isCaughtUp, type ShardView, shardsOf } from "../client/admin.ts";
 import { HttpClient } from "../client/http.ts";
 import { until } from "../wait.ts";
 import { freePorts } from "./ports.ts";
-import { type Exit, OwnProcess } from "./processes.ts";
-import { demandBuilt, kvorumMain } from "./root.ts";
+import { type Exit, ManagedProcess } from "./processes.ts";
+import { assertBuilt, kvorumMain } from "./root.ts";
 
 /** The value that `kvorum dev` uses for both the server and its clients (R28). */
 const maxPendingBytes = 256 * 2 ** 20;
 
 /** Overrides where and how a node runs. */
-export interface Place {
+export interface NodeEnvironment {
   /** A wrapper for the node's command, such as `ip netns exec`. */
   readonly prefix?: readonly string[];
   readonly environment?: Readonly<Record<string, string>>;
@@ -28,7 +28,7 @@ export interface ClusterOptions {
   readonly shards?: number;
   /** The built command of another version. Defaults to this build. */
   readonly main?: string;
-  readonly placeOf?: (name: string) => Place;
+  readonly environmentOf?: (name: string) => NodeEnvironment;
   /** Additional nats-server configuration. */
   readonly natsConfiguration?: string;
   /** Registers a cleanup that runs however the owner ends. */
@@ -41,8 +41,8 @@ export class Member {
   readonly client: HttpClient;
   readonly logPath: string;
   #command: readonly string[];
-  readonly #place: Place;
-  #process: OwnProcess | undefined;
+  readonly #place: NodeEnvironment;
+  #process: ManagedProcess | undefined;
   /** Whether the current or last process was stopped on purpose. */
   #told = false;
 
@@ -52,7 +52,7 @@ export class Member {
     logPath: string,
     command: readonly string[],
     ca?: Buffer,
-    place: Place = {},
+    place: NodeEnvironment = {},
   ) {
     this.name = name;
     this.client = new HttpClient(name, port, ca, place.host);
@@ -61,7 +61,7 @@ export class Member {
     this.#place = place;
   }
 
-  get process(): OwnProcess {
+  get process(): ManagedProcess {
     if (this.#process === undefined) throw new Error(`${this.name} was never started`);
     return this.#process;
   }
@@ -70,12 +70,12 @@ export class Member {
     return this.#process?.running === true;
   }
 
-  start(): OwnProcess {
+  start(): ManagedProcess {
     if (this.running) return this.process;
     this.#told = false;
     const { environment = {} } = this.#place;
     const { logPath } = this;
-    this.#process = new OwnProcess({ command: this.#command, environment, logPath, stopPipe: true });
+    this.#process = new ManagedProcess({ command: this.#command, environment, logPath, stopPipe: true });
     return this.#process;
   }
 
@@ -98,7 +98,7 @@ export class Member {
   }
 
   /** Describes the exit if the process exited without being stopped. */
-  get surprise(): string | undefined {
+  get unexpectedExit(): string | undefined {
     if (this.#process === undefined || this.running || this.#told) return undefined;
     const { code, signal } = this.#process.exit ?? { code: null, signal: null };
     return `${this.name} exited unexpectedly (${signal ?? code}): ${this.process.logTail}`;
@@ -125,7 +125,7 @@ export class Cluster {
   readonly #shards: number;
   readonly #firstPort: number;
   readonly #routers: Member[] = [];
-  readonly #placeOf: (name: string) => Place;
+  readonly #environmentOf: (name: string) => NodeEnvironment;
 
   private constructor(options: ClusterOptions, nats: NatsServer, firstPort: number) {
     this.folder = options.folder;
@@ -133,7 +133,7 @@ export class Cluster {
     this.#main = options.main ?? kvorumMain;
     this.#shards = options.shards ?? 16;
     this.#firstPort = firstPort;
-    this.#placeOf = options.placeOf ?? (() => ({}));
+    this.#environmentOf = options.environmentOf ?? (() => ({}));
     const count = options.nodes ?? 3;
     this.members = Array.from({ length: count }, (_, i) =>
       this.node(`n${i + 1}`, i === 0 ? ["--bootstrap", "--shards", `${this.#shards}`] : []),
@@ -142,7 +142,7 @@ export class Cluster {
 
   /** Starts NATS and all nodes without waiting for them. */
   static async start(options: ClusterOptions): Promise<Cluster> {
-    demandBuilt();
+    assertBuilt();
     const storeDir = join(options.folder, "nats");
     mkdirSync(storeDir, { recursive: true });
     const count = options.nodes ?? 3;
@@ -161,9 +161,9 @@ export class Cluster {
   }
 
   /** Starts a cluster and waits until every shard has a leader and all its replicas. */
-  static async whole(options: ClusterOptions): Promise<Cluster> {
+  static async startHealthy(options: ClusterOptions): Promise<Cluster> {
     const cluster = await Cluster.start(options);
-    await cluster.untilWhole();
+    await cluster.untilHealthy();
     return cluster;
   }
 
@@ -171,7 +171,7 @@ export class Cluster {
   node(name: string, flags: readonly string[] = [], folder: string = name): Member {
     const data = join(this.folder, folder);
     const port = this.#firstPort + Number(name.slice(1)) - 1;
-    const place = this.#placeOf(name);
+    const place = this.#environmentOf(name);
     const command = [
       ...[process.execPath, this.#main, "node", "--name", name, "--data", data],
       ...[...this.#common(port, place), ...flags],
@@ -200,7 +200,7 @@ export class Cluster {
     return router;
   }
 
-  #common(port: number, place: Place = {}): string[] {
+  #common(port: number, place: NodeEnvironment = {}): string[] {
     const { host = "127.0.0.1", nats = this.nats.url } = place;
     return [
       ...(place.host === undefined ? [] : ["--insecure"]),
@@ -225,8 +225,9 @@ export class Cluster {
   }
 
   /** @throws Error if a node has exited by itself */
-  demandAlive(): void {
-    for (const { surprise } of this.members) if (surprise !== undefined) throw new Error(surprise);
+  assertAlive(): void {
+    for (const { unexpectedExit } of this.members)
+      if (unexpectedExit !== undefined) throw new Error(unexpectedExit);
   }
 
   /** The shards, as listed by any running node. */
@@ -245,16 +246,16 @@ export class Cluster {
   }
 
   /** Waits until all nodes are ready, every shard has a leader, and all followers have caught up. */
-  async untilWhole(): Promise<readonly ShardView[]> {
+  async untilHealthy(): Promise<readonly ShardView[]> {
     await Promise.all(this.members.map((member) => member.untilReady()));
-    return await this.untilLevel();
+    return await this.untilCaughtUp();
   }
 
   /** Waits until every shard has a leader and all followers have caught up. */
-  async untilLevel(): Promise<readonly ShardView[]> {
+  async untilCaughtUp(): Promise<readonly ShardView[]> {
     return await until("all shards have caught up", async () => {
       const shards = await this.shards();
-      if (shards.length >= this.#shards && isLevel(shards)) return shards;
+      if (shards.length >= this.#shards && isCaughtUp(shards)) return shards;
       throw new Error(describeLack(shards, this.#shards));
     });
   }
@@ -267,16 +268,18 @@ export class Cluster {
   /** @throws Error if a node or router had exited by itself */
   async end(): Promise<void> {
     const all = [...this.members, ...this.#routers];
-    const surprises = all.flatMap(({ surprise }) => (surprise === undefined ? [] : [surprise]));
+    const unexpectedExits = all.flatMap(({ unexpectedExit }) =>
+      unexpectedExit === undefined ? [] : [unexpectedExit],
+    );
     for (const { client } of all) client.close();
     await Promise.all(all.map((member) => member.kill()));
     await this.nats.stop();
-    if (surprises.length > 0) throw new Error(surprises.join("\n"));
+    if (unexpectedExits.length > 0) throw new Error(unexpectedExits.join("\n"));
   }
 }
 
 function describeLack(shards: readonly ShardView[], wanted: number): string {
-  const lacking = shards.filter((shard) => !isLevel([shard]));
+  const lacking = shards.filter((shard) => !isCaughtUp([shard]));
   const [first] = lacking;
   const example = first === undefined ? "" : `, such as ${JSON.stringify(first)}`;
   return `${shards.length} of ${wanted} shards, ${lacking.length} not caught up${example}`;

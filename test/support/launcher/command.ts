@@ -1,8 +1,8 @@
 import { spawn } from "node:child_process";
 import { cleanEnvironment } from "./processes.ts";
-import { demandBuilt, kvorumMain } from "./root.ts";
+import { assertBuilt, kvorumMain } from "./root.ts";
 
-export interface Ran {
+export interface CommandResult {
   readonly code: number | null;
   readonly out: string;
   readonly err: string;
@@ -15,7 +15,7 @@ export interface RunOptions {
 }
 
 /** Runs the `kvorum` command in `folder` and waits for it to exit. */
-export function kvorum(args: readonly string[], folder: string, input = ""): Promise<Ran> {
+export function kvorum(args: readonly string[], folder: string, input = ""): Promise<CommandResult> {
   return runCommand(process.execPath, [kvorumMain, ...args], { folder, input });
 }
 
@@ -24,8 +24,8 @@ export function runCommand(
   program: string,
   args: readonly string[],
   { folder, input = "", environment }: RunOptions,
-): Promise<Ran> {
-  demandBuilt();
+): Promise<CommandResult> {
+  assertBuilt();
   return new Promise((resolve, reject) => {
     const child = spawn(program, args, { cwd: folder, env: { ...cleanEnvironment(), ...environment } });
     let out = "";

@@ -2,8 +2,8 @@ import { join } from "node:path";
 import { HttpClient } from "../client/http.ts";
 import { until } from "../wait.ts";
 import { freePorts } from "./ports.ts";
-import { OwnProcess, processesNaming } from "./processes.ts";
-import { demandBuilt, kvorumMain } from "./root.ts";
+import { ManagedProcess, processesNaming } from "./processes.ts";
+import { assertBuilt, kvorumMain } from "./root.ts";
 
 export interface DevPorts {
   readonly http: number;
@@ -29,13 +29,13 @@ export interface DevOptions {
 export class Dev {
   readonly data: string;
   readonly lines: string[] = [];
-  readonly process: OwnProcess;
+  readonly process: ManagedProcess;
   readonly clients: readonly HttpClient[];
 
   constructor({ folder, ports, flags = [], command = [], environment = {} }: DevOptions) {
-    demandBuilt();
+    assertBuilt();
     this.data = join(folder, "data");
-    this.process = new OwnProcess({
+    this.process = new ManagedProcess({
       command: [
         ...[process.execPath, kvorumMain, "dev", "--data", this.data],
         ...["--http-port", `${ports.http}`, "--nats-port", `${ports.nats}`, ...flags],

@@ -8,7 +8,7 @@ export interface Exit {
   readonly signal: NodeJS.Signals | null;
 }
 
-export interface OwnProcessOptions {
+export interface ManagedProcessOptions {
   readonly command: readonly string[];
   readonly environment?: Readonly<Record<string, string>>;
   /** Receives stderr, and stdout unless `onLine` is given. */
@@ -22,13 +22,13 @@ const stopFd = 3;
 const stopLimitMs = 15_000;
 
 /** A child process of a test or benchmark, with its output in a log file. */
-export class OwnProcess {
+export class ManagedProcess {
   readonly exited: Promise<Exit>;
   readonly #child: ChildProcess;
   readonly #logPath: string;
   #exit: Exit | undefined;
 
-  constructor(options: OwnProcessOptions) {
+  constructor(options: ManagedProcessOptions) {
     const { command, environment, logPath, onLine, stopPipe = false } = options;
     const [program = "", ...args] = command;
     const log = openSync(logPath, "a");
@@ -75,7 +75,7 @@ export class OwnProcess {
   }
 
   /** @throws Error with the end of the log if the process has exited */
-  demandAlive(): void {
+  assertAlive(): void {
     if (this.#exit === undefined) return;
     const { signal, code } = this.#exit;
     throw new Error(`the process exited (${signal ?? code}); ${this.#logPath} ends with:\n${this.logTail}`);
@@ -85,7 +85,7 @@ export class OwnProcess {
   async untilLogged(pattern: RegExp): Promise<void> {
     const isLogged = (): boolean => pattern.test(readFileSync(this.#logPath, "utf8"));
     await until(`${this.#logPath} matches ${pattern}`, () => !this.running || isLogged());
-    this.demandAlive();
+    this.assertAlive();
   }
 
   /** Sends SIGTERM, and SIGKILL after 15 s. Resolves once the process has exited. */

@@ -19,6 +19,6 @@ function findRoot(folder: string): string {
 }
 
 /** @throws Error if the command has not been built */
-export function demandBuilt(): void {
+export function assertBuilt(): void {
   if (!existsSync(kvorumMain)) throw new Error("dist/ is missing: npm run build");
 }

@@ -6,7 +6,7 @@ import type { Member } from "./cluster.ts";
 import type { Scope } from "./scope.ts";
 
 /** Why tracing is impossible on this machine, or undefined if it works. */
-export function hindrance(): string | undefined {
+export function tracingUnavailable(): string | undefined {
   const tried = spawnSync("strace", ["-qq", "-e", "trace=none", "-o", "/dev/null", "true"]);
   if (tried.error !== undefined) return "strace is not installed";
   return tried.status === 0 ? undefined : `strace may not trace here: ${tried.stderr.toString().trim()}`;

@@ -57,12 +57,13 @@ export class Counting {
   }
 
   /** Checks that each value of a counter was returned to exactly one request, and that the counter holds the last one. */
-  async complaints(): Promise<readonly string[]> {
+  async findViolations(): Promise<readonly string[]> {
     const found = [...this.#wrong];
     for (const [counter, values] of this.#values) {
       const [server] = this.#options.servers();
       const sum = Number(textOf((await server?.call("GET", `/v1/kv/${counter}`)) as Reply));
-      if (sum !== values.length) found.push(`${counter}: ${values.length} increments were acknowledged, but the value is ${sum}`);
+      if (sum !== values.length)
+        found.push(`${counter}: ${values.length} increments were acknowledged, but the value is ${sum}`);
       const inOrder = values.toSorted((a, b) => a - b);
       if (inOrder.some((value, i) => value !== i + 1))
         found.push(`${counter}: not every value was returned exactly once: ${inOrder.join(" ")}`);

@@ -10,7 +10,7 @@ import { type HttpClient, header, NoReply, problemOf, type Reply, revisionOf } f
 /** A call that is a single-key HTTP request. */
 export type PlainCall = Exclude<Call, { kind: "increment" | "touch" | "transaction" }>;
 
-export interface Told {
+export interface CallResult {
   readonly server: string;
   readonly call: Call;
   readonly key: string;
@@ -34,12 +34,12 @@ export interface CallLimits {
 export class Recorder {
   readonly history: History = new History();
   /** Responses that violate the API contract regardless of their order. */
-  readonly complaints: string[] = [];
+  readonly violations: string[] = [];
   readonly shardOf: Map<string, number> = new Map();
-  readonly #onAnswer: (told: Told) => void;
+  readonly #onAnswer: (told: CallResult) => void;
   #values = 0;
 
-  constructor(onAnswer: (told: Told) => void = () => {}) {
+  constructor(onAnswer: (told: CallResult) => void = () => {}) {
     this.#onAnswer = onAnswer;
   }
 
@@ -51,13 +51,13 @@ export class Recorder {
 
   async call(
     client: HttpClient,
-    who: string,
+    clientName: string,
     key: string,
     call: PlainCall,
     { serverMs = 5000, clientMs = serverMs + 10_000 }: CallLimits = {},
-  ): Promise<Told> {
+  ): Promise<CallResult> {
     const startMs = performance.now();
-    const operation = this.history.begin(who, key, call, startMs);
+    const operation = this.history.begin(clientName, key, call, startMs);
     const { method, query, headers, body } = requestOf(call);
     const path = `/v1/kv/${encodeURIComponent(key)}?timeout=${serverMs}ms${query}`;
     const options = { headers, timeoutMs: clientMs, ...(body === undefined ? {} : { body }) };
@@ -113,11 +113,11 @@ export class Recorder {
     const problem = problemOf(reply);
     const what = `${call.kind}: ${reply.status} ${reply.body.toString().slice(0, 300)}`;
     if (problem === undefined || !["unavailable", "timeout", "too_busy"].includes(problem.code)) {
-      this.complaints.push(`unexpected response to ${what}`);
+      this.violations.push(`unexpected response to ${what}`);
     } else if (!isRead(call) && problem.outcome !== "not_applied" && problem.outcome !== "unknown") {
-      this.complaints.push(`a failed write without its outcome: ${what}`);
+      this.violations.push(`a failed write without its outcome: ${what}`);
     } else if (problem.code === "timeout" && !isRead(call) && problem.outcome !== "unknown") {
-      this.complaints.push(`a timeout whose outcome is known: ${what}`);
+      this.violations.push(`a timeout whose outcome is known: ${what}`);
     }
   }
 
@@ -129,7 +129,7 @@ export class Recorder {
           const told = await this.call(client, `final read through ${client.name}`, key, { kind: "get" });
           if (told.answer.kind !== "noAnswer") return;
           const why = told.reply === undefined ? "no response" : told.reply.body.toString();
-          this.complaints.push(`the final read of ${key} through ${client.name} failed: ${why}`);
+          this.violations.push(`the final read of ${key} through ${client.name} failed: ${why}`);
         }),
       );
     }
@@ -137,14 +137,16 @@ export class Recorder {
 
   /** Checks the history. Returns an empty list if it is linearizable and every response kept the contract. */
   verdict(): readonly string[] {
-    const wrong = [...this.complaints];
+    const violations = [...this.violations];
     for (const key of this.history.registers) {
       const verdict = checkRegister(this.history.of(key));
       if (verdict.ok) continue;
       const lines = verdict.around.map((line) => `\n  ${line}`).join("");
-      wrong.push(`${key}: ${verdict.undecided ? "undecided" : "not linearizable"}: ${verdict.why}${lines}`);
+      violations.push(
+        `${key}: ${verdict.undecided ? "undecided" : "not linearizable"}: ${verdict.why}${lines}`,
+      );
     }
-    return wrong;
+    return violations;
   }
 
   /** Writes that were acknowledged. */

@@ -1,9 +1,9 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import type { ShardView } from "../client/admin.ts";
-import { ShapeWatch } from "./shard-monitor.ts";
+import { ShardMonitor } from "./shard-monitor.ts";
 
 /** The tests feed it shard lists that break the rules, to show that it can fail. */
-let watch: ShapeWatch;
+let watch: ShardMonitor;
 
 function shard(id: number, start: string, end: string, more: Partial<ShardView> = {}): ShardView {
   return {
@@ -26,17 +26,17 @@ function shard(id: number, start: string, end: string, more: Partial<ShardView> 
 const version = (v: number, conf = 1) => ({ epoch: { version: v, conf_version: conf } });
 
 beforeEach(() => {
-  watch = new ShapeWatch({ look: async () => [] });
+  watch = new ShardMonitor({ poll: async () => [] });
 });
 
 describe("the epoch rules", () => {
   it("a split and a move that raise the epoch are accepted", () => {
     const moved = [{ node: "n2", replica_id: 2, role: "voter", match_lag: 0, state: "leader" }] as const;
-    watch.see([shard(1, "", "")]);
-    watch.see([shard(1, "", "80", version(2)), shard(2, "80", "", version(2))]);
-    watch.see([shard(1, "", "80", { ...version(2, 2), replicas: moved }), shard(2, "80", "", version(2))]);
-    expect(watch.wrong).toEqual([]);
-    expect(watch.looks).toBe(3);
+    watch.check([shard(1, "", "")]);
+    watch.check([shard(1, "", "80", version(2)), shard(2, "80", "", version(2))]);
+    watch.check([shard(1, "", "80", { ...version(2, 2), replicas: moved }), shard(2, "80", "", version(2))]);
+    expect(watch.violations).toEqual([]);
+    expect(watch.polls).toBe(3);
   });
 
   it.each([
@@ -46,8 +46,8 @@ describe("the epoch rules", () => {
     ["no beginning", [shard(1, "40", "")]],
     ["nothing behind an open end", [shard(1, "", ""), shard(2, "80", "")]],
   ])("the keyspace is not tiled: %s", (_, shards) => {
-    watch.see(shards);
-    expect(watch.wrong).toHaveLength(1);
+    watch.check(shards);
+    expect(watch.violations).toHaveLength(1);
   });
 
   it.each([
@@ -74,8 +74,8 @@ describe("the epoch rules", () => {
       ],
     ],
   ])("%s is reported", (_, before, after) => {
-    watch.see([before]);
-    watch.see(after);
-    expect(watch.wrong).toHaveLength(1);
+    watch.check([before]);
+    watch.check(after);
+    expect(watch.violations).toHaveLength(1);
   });
 });

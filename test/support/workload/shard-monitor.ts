@@ -2,26 +2,26 @@
 import { setTimeout as delay } from "node:timers/promises";
 import type { ShardView } from "../client/admin.ts";
 
-export interface ShapeOptions {
+export interface ShardMonitorOptions {
   /** Fetches the shard list. A failed poll is ignored. */
-  readonly look: () => Promise<readonly ShardView[]>;
+  readonly poll: () => Promise<readonly ShardView[]>;
   readonly everyMs?: number;
 }
 
 /** Polls until it is stopped, and collects `violations`. */
-export class ShapeWatch {
-  readonly wrong: string[] = [];
-  readonly #options: ShapeOptions;
+export class ShardMonitor {
+  readonly violations: string[] = [];
+  readonly #options: ShardMonitorOptions;
   readonly #last = new Map<number, ShardView>();
   #looks = 0;
   #stopped = false;
   #running: Promise<void> = Promise.resolve();
 
-  constructor(options: ShapeOptions) {
+  constructor(options: ShardMonitorOptions) {
     this.#options = options;
   }
 
-  get looks(): number {
+  get polls(): number {
     return this.#looks;
   }
 
@@ -41,22 +41,22 @@ export class ShapeWatch {
 
   async #watch(): Promise<void> {
     while (!this.#stopped) {
-      const shards = await this.#options.look().catch(() => undefined);
-      if (shards !== undefined) this.see(shards);
+      const shards = await this.#options.poll().catch(() => undefined);
+      if (shards !== undefined) this.check(shards);
       await delay(this.#options.everyMs ?? 100);
     }
   }
 
   /** Checks a shard list that is newer than all earlier ones. */
-  see(shards: readonly ShardView[]): void {
+  check(shards: readonly ShardView[]): void {
     this.#looks += 1;
     const gap = findGap(shards);
-    if (gap !== undefined) this.wrong.push(gap);
+    if (gap !== undefined) this.violations.push(gap);
     for (const shard of shards) {
       const before = this.#last.get(shard.id);
       const broken = before === undefined ? this.#birth(shard) : brokenRule(before, shard);
       if (broken !== undefined) {
-        this.wrong.push(`${broken}: ${JSON.stringify(before)} then ${JSON.stringify(shard)}`);
+        this.violations.push(`${broken}: ${JSON.stringify(before)} then ${JSON.stringify(shard)}`);
       }
     }
     const now = new Set(shards.map(({ id }) => id));

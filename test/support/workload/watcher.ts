@@ -4,7 +4,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import type { Random } from "#runtime";
 import type { HttpClient } from "../client/http.ts";
 import { until } from "../wait.ts";
-import type { Told } from "./recorder.ts";
+import type { CallResult } from "./recorder.ts";
 
 /** The watcher leaves a server that is silent for this long. Servers send a progress event every 5 s. */
 const silenceMs = 8_000;
@@ -21,7 +21,7 @@ export interface WatcherOptions {
 }
 
 /** An acknowledged change. */
-export interface Done {
+export interface AcknowledgedChange {
   readonly revision: number;
   readonly isDelete: boolean;
 }
@@ -41,7 +41,7 @@ export class Watcher {
   /** The delivered revisions of each key, in order of arrival. */
   readonly told: Map<string, number[]> = new Map();
   /** Responses that violate the API contract. */
-  readonly wrong: string[] = [];
+  readonly violations: string[] = [];
   connections = 0;
   longestToken = 0;
   /** The outcomes of the last connections, for failure messages. */
@@ -110,7 +110,7 @@ export class Watcher {
         this.#note(`${port}: ${statusCode} ${headers["kvorum-code"] ?? ""}`);
         if (statusCode === 200) this.connections += 1;
         else if (![429, 503, 504].includes(statusCode))
-          this.wrong.push(`${this.name}: ${statusCode} to ${path}`);
+          this.violations.push(`${this.name}: ${statusCode} to ${path}`);
         const lines = createInterface({ input: incoming });
         lines.on("line", (line) => {
           if (incoming.statusCode === 200 && !outgoing.destroyed) this.#take(line);
@@ -127,7 +127,7 @@ export class Watcher {
   }
 
   /** Describes a change that has not been delivered yet, or returns undefined if the watcher has caught up. */
-  lackOf(done: ReadonlyMap<string, readonly Done[]>): string | undefined {
+  describeLag(done: ReadonlyMap<string, readonly AcknowledgedChange[]>): string | undefined {
     for (const [key, changes] of done) {
       const last = changes.reduce((a, b) => (a.revision > b.revision ? a : b));
       const told = this.told.get(key)?.at(-1);
@@ -145,7 +145,7 @@ export class Watcher {
     const { type, token, key, revision, code, detail }: Line = JSON.parse(text);
     if (type === "problem") {
       this.#note(`${code}: ${detail}`);
-      if (code !== "unavailable") this.wrong.push(`${this.name}: ${code}: ${detail}`);
+      if (code !== "unavailable") this.violations.push(`${this.name}: ${code}: ${detail}`);
       return;
     }
     this.#token = token;
@@ -158,9 +158,9 @@ export class Watcher {
 }
 
 export function acknowledged(
-  told: readonly Pick<Told, "key" | "answer">[],
-): ReadonlyMap<string, readonly Done[]> {
-  const found = new Map<string, Done[]>();
+  told: readonly Pick<CallResult, "key" | "answer">[],
+): ReadonlyMap<string, readonly AcknowledgedChange[]> {
+  const found = new Map<string, AcknowledgedChange[]>();
   for (const { key, answer } of told) {
     const isDelete = answer.kind === "deleted" && answer.deleted;
     if (answer.kind !== "put" && !isDelete) continue;
@@ -170,12 +170,12 @@ export function acknowledged(
 }
 
 /** Waits until all watchers have received all acknowledged changes. */
-export async function untilLevel(
+export async function untilCaughtUp(
   watchers: readonly Watcher[],
-  done: ReadonlyMap<string, readonly Done[]>,
+  done: ReadonlyMap<string, readonly AcknowledgedChange[]>,
 ): Promise<void> {
   await until("all watchers have caught up", () => {
-    const lacks = watchers.flatMap((watcher) => watcher.lackOf(done) ?? []);
+    const lacks = watchers.flatMap((watcher) => watcher.describeLag(done) ?? []);
     if (lacks.length === 0) return true;
     throw new Error(lacks.join("\n"));
   });
@@ -183,21 +183,21 @@ export async function untilLevel(
 
 /**
  * Finds events that were delivered out of order, twice or not at all.
- * @param isWhole - whether the watcher started before the first change
+ * @param isFromStart - whether the watcher started before the first change
  */
-export function complaints(
-  { name, told, wrong }: Pick<Watcher, "name" | "told" | "wrong">,
-  done: ReadonlyMap<string, readonly Done[]>,
-  isWhole: boolean,
+export function watchViolations(
+  { name, told, violations }: Pick<Watcher, "name" | "told" | "violations">,
+  done: ReadonlyMap<string, readonly AcknowledgedChange[]>,
+  isFromStart: boolean,
 ): readonly string[] {
-  const found = [...wrong];
+  const found = [...violations];
   for (const [key, revisions] of told) {
     const at = revisions.findIndex((revision, i) => i > 0 && revision <= (revisions[i - 1] ?? 0));
     if (at >= 0) found.push(`${name}: ${key}: ${revisions[at]} was delivered after ${revisions[at - 1]}`);
   }
   for (const [key, changes] of done) {
     const heard = new Set(told.get(key));
-    const first = isWhole ? 0 : (told.get(key)?.[0] ?? Number.POSITIVE_INFINITY);
+    const first = isFromStart ? 0 : (told.get(key)?.[0] ?? Number.POSITIVE_INFINITY);
     const missed = changes
       .map(({ revision }) => revision)
       .filter((revision) => revision >= first && !heard.has(revision));

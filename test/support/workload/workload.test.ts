@@ -4,7 +4,7 @@ import { text } from "node:stream/consumers";
 import { expect, it, onTestFinished } from "vitest";
 import { HttpClient } from "../client/http.ts";
 import { until } from "../wait.ts";
-import { Load } from "./workload.ts";
+import { Workload } from "./workload.ts";
 
 /** Starts a store that acknowledges every write, but applies only the first `appliedMax` of each key. */
 async function startStore(appliedMax: number): Promise<{ client: HttpClient; stop: () => void }> {
@@ -28,8 +28,8 @@ async function startStore(appliedMax: number): Promise<{ client: HttpClient; sto
   return { client: new HttpClient("n1", (server.address() as AddressInfo).port), stop };
 }
 
-async function run(servers: readonly HttpClient[]): Promise<Load> {
-  const load = new Load({ pattern: "readAfterWrite", servers: () => servers, clients: 4, pauseMs: 0 });
+async function run(servers: readonly HttpClient[]): Promise<Workload> {
+  const load = new Workload({ pattern: "readAfterWrite", servers: () => servers, clients: 4, pauseMs: 0 });
   load.start();
   await until("some client has finished a key", () => load.recorder.acknowledged >= 60);
   await load.stop();
@@ -56,6 +56,6 @@ it("clients leave a server that is down, and the audit fails if it cannot read t
   const [up, down] = [await startStore(10), await startStore(10)];
   down.stop();
   const load = await run([up.client, down.client]);
-  expect(load.told.filter(({ code }) => code === "none")).toHaveLength(4);
+  expect(load.results.filter(({ code }) => code === "none")).toHaveLength(4);
   await expect(load.audit(() => {})).rejects.toThrow(/final read/);
 });

@@ -2,9 +2,9 @@ import { setTimeout as delay } from "node:timers/promises";
 import { type Random, seededRandom } from "#runtime";
 import type { Operation } from "#sim/history";
 import type { HttpClient } from "../client/http.ts";
-import { type CallLimits, type PlainCall, Recorder, type Told } from "./recorder.ts";
+import { type CallLimits, type CallResult, type PlainCall, Recorder } from "./recorder.ts";
 
-export interface LoadOptions {
+export interface WorkloadOptions {
   /**
    * - `mixed`, the default: blind and conditional puts, deletes and all kinds of read on a few shared keys, through the
    *   servers in turn. The contention gives the linearizability checker the most to find.
@@ -37,18 +37,18 @@ export interface Audit {
 const writesPerKey = 10;
 
 /** Closed-loop clients whose calls are recorded as a history. The tests and the benchmarks both use it. */
-export class Load {
+export class Workload {
   readonly recorder: Recorder;
   /** Raw responses are dropped, to bound the memory of a long run. */
-  readonly told: Omit<Told, "reply">[] = [];
-  readonly #options: LoadOptions;
+  readonly results: Omit<CallResult, "reply">[] = [];
+  readonly #options: WorkloadOptions;
   readonly #keys: readonly string[];
   /** The highest revision seen for each key. Conditions use it, so that some hold and some fail. */
   readonly #revisions = new Map<string, number>();
   #stopped = false;
   #running: Promise<unknown> = Promise.resolve();
 
-  constructor(options: LoadOptions) {
+  constructor(options: WorkloadOptions) {
     this.#options = options;
     this.recorder = options.recorder ?? new Recorder();
     const { keys = 32, prefix = "load" } = options;
@@ -72,14 +72,14 @@ export class Load {
 
   /** The number of successful calls since `fromMs`. */
   succeeded(fromMs = 0): number {
-    return this.told.filter(({ code, startMs }) => startMs >= fromMs && isFine(code)).length;
+    return this.results.filter(({ code, startMs }) => startMs >= fromMs && isSuccess(code)).length;
   }
 
   /** Counts the failed calls by server and error. */
   failures(fromMs = 0): Readonly<Record<string, number>> {
     const counts: Record<string, number> = {};
-    for (const { server, code, why, answer, startMs } of this.told) {
-      if (isFine(code) || startMs < fromMs) continue;
+    for (const { server, code, why, answer, startMs } of this.results) {
+      if (isSuccess(code) || startMs < fromMs) continue;
       const what = `${server}: ${why ?? code}, ${answer.kind}`;
       counts[what] = (counts[what] ?? 0) + 1;
     }
@@ -100,7 +100,7 @@ export class Load {
     const stale = history.registers.flatMap((key) => staleReadsIn(history.of(key)));
     const lost = new Set(stale.filter(({ id }) => id >= firstFinalRead).map(({ key }) => key)).size;
     const staleReads = stale.filter(({ id }) => id < firstFinalRead).length;
-    const failed = this.told.length - this.succeeded();
+    const failed = this.results.length - this.succeeded();
     report(
       `${acknowledged} writes acknowledged, ${lost} lost, ${staleReads} stale reads, ${failed} requests failed`,
     );
@@ -118,9 +118,9 @@ export class Load {
         const choices = servers();
         const server = choices[serverIndex[call.kind] % choices.length];
         if (server === undefined) throw new Error("the workload has no servers");
-        const told = await this.recorder.call(server, `c${number + 1}`, key, call, limits);
-        this.#learn(told);
-        if (told.code === "none") serverIndex[call.kind] += 1;
+        const results = await this.recorder.call(server, `c${number + 1}`, key, call, limits);
+        this.#learn(results);
+        if (results.code === "none") serverIndex[call.kind] += 1;
         await delay(pauseMs);
       }
     }
@@ -128,14 +128,14 @@ export class Load {
 
   async #client(number: number, random: Random): Promise<void> {
     const { servers, pauseMs = 10, limits } = this.#options;
-    const who = `c${number + 1}`;
+    const clientName = `c${number + 1}`;
     for (let turn = number; !this.#stopped; turn++) {
       const choices = servers();
       const server = choices[turn % choices.length];
       const key = this.#keys[random.below(this.#keys.length)] ?? "";
       if (server !== undefined) {
-        const told = await this.recorder.call(server, who, key, this.#draw(random, key), limits);
-        this.#learn(told);
+        const results = await this.recorder.call(server, clientName, key, this.#draw(random, key), limits);
+        this.#learn(results);
       }
       await delay(random.below(2 * pauseMs + 1));
     }
@@ -154,8 +154,8 @@ export class Load {
     return { kind: "staleGet", ...(random.chance(0.5) && known > 0 ? { minRevision: known } : {}) };
   }
 
-  #learn({ reply: _, ...told }: Told): void {
-    this.told.push(told);
+  #learn({ reply: _, ...told }: CallResult): void {
+    this.results.push(told);
     const { answer, key } = told;
     if (answer.kind !== "put" && answer.kind !== "found" && answer.kind !== "conditionFailed") return;
     if (answer.revision > (this.#revisions.get(key) ?? 0)) this.#revisions.set(key, answer.revision);
@@ -178,6 +178,6 @@ function staleReadsIn(operations: readonly Operation[]): readonly Operation[] {
 }
 
 /** A failed condition and an absent key are normal results. */
-export function isFine(code: string | undefined): boolean {
+export function isSuccess(code: string | undefined): boolean {
   return code === undefined || code === "precondition_failed" || code === "not_found";
 }
