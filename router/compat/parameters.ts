@@ -30,14 +30,14 @@ export class Parameters {
     if (raw === undefined) return undefined;
     const bytes = decodeBytes(raw, true);
     if (bytes !== undefined) return bytes;
-    throw badParameter(name, "a % must be followed by two hex digits");
+    throw badParameter(name, "% must be followed by two hex digits");
   }
 
   /** @throws Problem bad_parameter */
   text(name: string): string | undefined {
     const raw = this.#raw.get(name);
     if (raw === undefined) return undefined;
-    return decodeText(raw, true) ?? fail(name, "it is badly escaped, or not UTF-8");
+    return decodeText(raw, true) ?? fail(name, "must be percent-encoded UTF-8");
   }
 
   /** A whole number, not negative. @throws Problem bad_parameter */
@@ -45,7 +45,7 @@ export class Parameters {
     const text = this.text(name);
     if (text === undefined) return undefined;
     const number = /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
-    return Number.isSafeInteger(number) ? number : fail(name, "it must be a whole number, not negative");
+    return Number.isSafeInteger(number) ? number : fail(name, "must be a non-negative integer");
   }
 }
 

@@ -65,7 +65,9 @@ export class Calls {
       this.#router.execute({ ...intent, timeoutMs: this.leftMs }, done),
     );
     if (answer.kind === "done") return answer;
-    throw new Problem("internal", "the shard did not do it as one", { outcome: "unknown" });
+    throw new Problem("internal", "the shard did not apply the transaction atomically", {
+      outcome: "unknown",
+    });
   }
 
   /** @throws Problem */
@@ -79,7 +81,10 @@ export class Calls {
       this.#router.deleteRange({ ...intent, timeoutMs: this.leftMs }, done),
     );
     if (rest === undefined) return deleted;
-    throw problemOf({ ...outOfTime, detail: `${deleted} keys are deleted, others are left: ask again` }, "");
+    throw problemOf(
+      { ...outOfTime, detail: `deleted ${deleted} keys before the timeout; retry to delete the rest` },
+      "",
+    );
   }
 
   async #ask<Outcome extends { readonly kind: string }>(

@@ -14,8 +14,8 @@ import {
   type Service,
 } from "#router/http";
 import type { ReadOutcome, StepOutcome } from "#router/routing";
-import { Calls, type Succeeded } from "./router-calls.ts";
 import { Parameters } from "./parameters.ts";
+import { Calls, type Succeeded } from "./router-calls.ts";
 
 /** One request of another system's form. */
 export class FormRequest {
@@ -39,7 +39,7 @@ export class FormRequest {
   captured(name: string): Uint8Array {
     const bytes = decodeBytes(this.exchange.target.captured[name] ?? "");
     if (bytes !== undefined) return bytes;
-    throw new Problem("bad_request", "the path is badly escaped: % and two hex digits");
+    throw new Problem("bad_request", "invalid path: % must be followed by two hex digits");
   }
 
   /** The path's part `key`. @throws Problem */

@@ -25,7 +25,9 @@ export class Waits {
    */
   async changed(request: FormRequest, range: KeyRange, after: number, waitMs: number): Promise<boolean> {
     if (this.#ends.size >= waitsMax)
-      throw new Problem("too_busy", `${waitsMax} queries wait on this node`, { retryAfterMs: 1_000 });
+      throw new Problem("too_busy", `${waitsMax} blocking queries are already waiting on this node`, {
+        retryAfterMs: 1_000,
+      });
     const { behind, exchange } = request;
     let close = (): void => {};
     let end = (): void => {};

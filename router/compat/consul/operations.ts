@@ -1,6 +1,6 @@
 import { checkKey, Problem, parseJson } from "#router/http";
-import type { Operation } from "./txn-builder.ts";
 import { flagsMax } from "./entry.ts";
+import type { Operation } from "./txn-builder.ts";
 
 /** As many as Consul takes. */
 const operationsMax = 128;
@@ -23,7 +23,7 @@ export function readOperations(body: Uint8Array): readonly Operation[] {
   const list = parseJson(body);
   if (!Array.isArray(list)) throw new Problem("bad_request", 'the body must be [{"KV":{…}},…]');
   if (list.length > operationsMax)
-    throw new Problem("request_too_large", `a transaction has at most ${operationsMax} operations`);
+    throw new Problem("request_too_large", `a transaction may have at most ${operationsMax} operations`);
   return list.map((item, at) => readOperation(item, at));
 }
 
@@ -35,10 +35,10 @@ function readOperation(item: unknown, at: number): Operation {
   const verb = verbs.find((known) => known === fields.get("verb"));
   if (verb === undefined) {
     if (sessionVerbs.includes(fields.get("verb"))) fail(noSessions);
-    return fail(`it must be {"KV":{"Verb":…,"Key":…}}, with one of ${verbs.join(", ")}`);
+    return fail(`must be {"KV":{"Verb":…,"Key":…}}, where Verb is one of ${verbs.join(", ")}`);
   }
   const text = fields.get("key");
-  if (typeof text !== "string") return fail("Key must be a text");
+  if (typeof text !== "string") return fail("Key must be a string");
   const key = Buffer.from(text);
   const isTree = verb === "get-tree" || verb === "delete-tree";
   if (!isTree) checkKey(key);
@@ -46,13 +46,13 @@ function readOperation(item: unknown, at: number): Operation {
     const value = fields.get(name) ?? 0;
     return typeof value === "number" && Number.isSafeInteger(value) && value >= 0
       ? value
-      : fail(`${name} must be a whole number up to 2^53 - 1`);
+      : fail(`${name} must be an integer from 0 to 2^53 - 1`);
   };
   if (verb === "check-index" || verb === "delete-cas") return { verb, key, index: whole("index") };
   if (verb !== "set" && verb !== "cas") return { verb, key };
   const base64 = fields.get("value") ?? "";
   if (typeof base64 !== "string" || !/^[A-Za-z0-9+/]*={0,2}$/.test(base64))
-    return fail("Value must be in base64");
+    return fail("Value must be base64-encoded");
   const written = { key, value: Buffer.from(base64, "base64"), flags: BigInt(whole("flags")) };
   return verb === "set" ? { verb, ...written } : { verb, ...written, index: whole("index") };
 }
@@ -64,11 +64,11 @@ function fieldsOf(value: unknown): ReadonlyMap<string, unknown> {
 }
 
 export const noSessions =
-  "sessions and their locks are not served here; a lock is a key put only if absent, with a ttl, by /v1/kv of the node's own port";
+  "sessions and session locks are not supported; to take a lock, put a key with a ttl and If-None-Match: * through /v1/kv on the node's main port";
 
 /** @throws Problem bad_parameter */
 export function readFlags(text: string): bigint {
   const flags = /^\d{1,20}$/.test(text) ? BigInt(text) : -1n;
   if (flags >= 0n && flags <= flagsMax) return flags;
-  throw new Problem("bad_parameter", 'parameter "flags": it must be a whole number of 64 bits');
+  throw new Problem("bad_parameter", 'parameter "flags": must be an unsigned 64-bit integer');
 }

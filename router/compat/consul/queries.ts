@@ -1,10 +1,10 @@
 import { consulKeyspace as keyspace } from "#proto";
 import { authoriseRange, badParameter, Problem, sandboxHead } from "#router/http";
 import type { FormRequest } from "../service.ts";
+import type { Waits } from "./blocking-queries.ts";
 import { parseGoDurationMs } from "./duration.ts";
 import { entryJson, entryOf, textJson } from "./entry.ts";
 import { keySelection, prefixSelection, type Selection, type State, sizeOf, stateOf } from "./state.ts";
-import type { Waits } from "./blocking-queries.ts";
 
 /** No request of ours waits for longer: the client asks again, as it does after any wait. */
 const waitMsMax = 60_000;
@@ -104,7 +104,7 @@ function waitMsOf({ parameters }: FormRequest): number {
   const text = parameters.text("wait");
   if (text === undefined || text === "") return waitMsMax;
   const ms = parseGoDurationMs(text);
-  if (ms === undefined) throw badParameter("wait", "it must be a duration such as 30s, 1.5s or 1m30s");
+  if (ms === undefined) throw badParameter("wait", "must be a duration such as 30s, 1.5s or 1m30s");
   // As in Consul, zero or less selects the default.
   return ms <= 0 ? waitMsMax : Math.min(Math.ceil(ms), waitMsMax);
 }

@@ -1,16 +1,16 @@
 import { consulKeyspace as keyspace } from "#proto";
 import { authorise, authoriseRange, type Behind, Problem, type ServerExchange } from "#router/http";
 import { addressesOf } from "../cluster.ts";
-import { type FormRequest, type FormRoute, FormService } from "../service.ts";
 import { isMissingKeyspace, makeKeyspace } from "../keyspaces.ts";
 import { Parameters } from "../parameters.ts";
-import type { Operation, Result } from "./txn-builder.ts";
+import { type FormRequest, type FormRoute, FormService } from "../service.ts";
+import { Waits } from "./blocking-queries.ts";
 import { entryJson } from "./entry.ts";
 import { noSessions, readFlags, readOperations } from "./operations.ts";
 import { query } from "./queries.ts";
 import { prefixSelection } from "./state.ts";
 import { transact } from "./transaction.ts";
-import { Waits } from "./blocking-queries.ts";
+import type { Operation, Result } from "./txn-builder.ts";
 
 const makeTimeoutMs = 10_000;
 const makePauseMs = 500;
@@ -19,7 +19,7 @@ const defaultRequestsMax = 2_000;
 
 /** Consul's key-value API over the keyspace `consul`. */
 export class ConsulService extends FormService {
-  readonly notFoundText = "of Consul's API, /v1/kv, /v1/txn and /v1/status are served here";
+  readonly notFoundText = "this port serves only /v1/kv, /v1/txn and /v1/status of the Consul API";
   readonly #behind: Behind;
   readonly #waits: Waits;
   readonly #requestsMax: number;
@@ -55,7 +55,7 @@ export class ConsulService extends FormService {
     } catch (error) {
       // To a client of Consul 404 would say that its key is absent.
       if (!isMissingKeyspace(error)) throw error;
-      throw new Problem("unavailable", `the keyspace ${keyspace} is being made`, { retryAfterMs: 1_000 });
+      throw new Problem("unavailable", `the keyspace ${keyspace} is being created`, { retryAfterMs: 1_000 });
     } finally {
       this.#requests -= 1;
     }
@@ -80,7 +80,7 @@ export class ConsulService extends FormService {
         return;
       } catch (error) {
         const why = error instanceof Error ? error.message : String(error);
-        if (why !== told) logger.info({ keyspace, why }, "the keyspace cannot be made yet");
+        if (why !== told) logger.info({ keyspace, why }, "cannot create the keyspace yet; retrying");
         told = why;
         await new Promise<void>((resolve) => clock.after(makePauseMs, resolve));
       }

@@ -55,7 +55,7 @@ export async function stateOf(
     const more = page.items.reduce((sum, item) => sum + sizeOf(item), 0);
     bytes += more;
     if (bytes > answerBytesMax)
-      throw new Problem("request_too_large", `the answer would have over ${answerBytesMax} bytes`);
+      throw new Problem("request_too_large", `the response would exceed ${answerBytesMax} bytes`);
     reserve(request, more);
     items.push(...page.items);
     // What changed between two pages may be missing: only what is older than the first is surely there.

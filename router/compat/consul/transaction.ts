@@ -1,9 +1,9 @@
 import { consulKeyspace as keyspace, type Program, type StepResult } from "#proto";
 import { authorise, authoriseRange, Problem } from "#router/http";
 import type { FormRequest } from "../service.ts";
-import { Draft, type Operation, type Refusal, type Result } from "./txn-builder.ts";
 import { type Entry, entryOf } from "./entry.ts";
 import { prefixSelection, reserve, sizeOf, stateOf } from "./state.ts";
+import { Draft, type Operation, type Refusal, type Result } from "./txn-builder.ts";
 
 export type Outcome =
   | { readonly kind: "done"; readonly results: readonly Result[] }
@@ -25,7 +25,11 @@ export async function transact(request: FormRequest, operations: readonly Operat
     const { succeeded, results } = await commit(request, program);
     if (succeeded) return { kind: "done", results: draft.results(results) };
     if (request.calls.leftMs <= 1)
-      throw new Problem("unavailable", "its keys changed all the time", { outcome: "not_applied" });
+      throw new Problem(
+        "unavailable",
+        "concurrent writes conflicted with the transaction until it timed out",
+        { outcome: "not_applied" },
+      );
   }
 }
 

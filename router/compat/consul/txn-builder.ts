@@ -75,7 +75,10 @@ export class Draft {
     const guards = [...this.#guards.values()];
     if (guards.length + this.#steps.length <= programStepsMax)
       return { guards, steps: this.#steps, otherwise: [] };
-    throw new Problem("request_too_large", `a transaction reads and writes at most ${programStepsMax} keys`);
+    throw new Problem(
+      "request_too_large",
+      `a transaction may read and write at most ${programStepsMax} keys`,
+    );
   }
 
   /** @param results - of the program's steps */

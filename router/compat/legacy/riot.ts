@@ -11,8 +11,8 @@ import {
   servedHead,
   textIn,
 } from "#router/http";
-import type { FormRequest, FormRoute } from "../service.ts";
 import { isMissingKeyspace, writeWhereMissing } from "../keyspaces.ts";
+import type { FormRequest, FormRoute } from "../service.ts";
 
 /** `/riot?key=a`: values as they are, in the keyspace `default`. */
 export const riotValue: FormRoute = {
@@ -45,7 +45,7 @@ export const riotBuckets: FormRoute = {
   paths: ["/riot/bucket", "/riot/bucket/"],
   POST: async (request) => {
     const name = textIn(request.body);
-    if (!name) throw new Problem("bad_request", "the body must be the bucket's name, in UTF-8");
+    if (!name) throw new Problem("bad_request", "the body must be the bucket name in UTF-8");
     const key = markerOf(name);
     const marker: Step = { kind: "put", key, value: noBytes, contentType: "text/plain" };
     request.check(keyspace, marker);
@@ -130,7 +130,7 @@ function answer({ exchange }: FormRequest, result: object | undefined): void {
 function bucketOf(request: FormRequest): string {
   const name = decodeText(request.exchange.target.captured["bucket"] ?? "");
   if (name !== undefined) return name;
-  throw new Problem("bad_request", "the bucket's name is badly escaped, or not UTF-8");
+  throw new Problem("bad_request", "the bucket name must be percent-encoded UTF-8");
 }
 
 /** Its braces have the bucket and all its keys share a shard. */

@@ -22,9 +22,9 @@ export const stcacheSet: FormRoute = {
     // An image in any page could ask for this, and the browser would say no Origin.
     const site = exchange.headers["sec-fetch-site"];
     if (site === "cross-site" || site === "same-site")
-      throw new Problem("forbidden", "pages of other sites may not write");
+      throw new Problem("forbidden", "cross-site writes are not allowed");
     const value = parameters.bytes("value");
-    if (value === undefined) throw new Problem("bad_parameter", 'parameter "value": it is missing');
+    if (value === undefined) throw new Problem("bad_parameter", 'parameter "value" is required');
     const contentType = "text/plain; charset=utf-8";
     await request.write("default", { kind: "put", key: request.keyParameter(), value, contentType });
     exchange.answer(200, textHead, "ok\n");

@@ -66,10 +66,10 @@ type Put = Extract<Step, { kind: "put" }>;
 function putsIn(request: FormRequest): readonly Put[] {
   const value = parseJson(request.body);
   if (typeof value !== "object" || value === null || Array.isArray(value))
-    throw new Problem("bad_request", 'the body must be a JSON object of texts: {"key":"value",…}');
+    throw new Problem("bad_request", 'the body must be a JSON object with string values: {"key":"value",…}');
   const entries = Object.entries(value);
   if (entries.length > keysMax)
-    throw new Problem("bad_request", `a request has at most ${keysMax} keys, not ${entries.length}`);
+    throw new Problem("bad_request", `a request may have at most ${keysMax} keys, got ${entries.length}`);
   const steps = entries.map(([name, text]) => putOf(name, text));
   request.check(keyspace, ...steps);
   return steps;
@@ -77,7 +77,7 @@ function putsIn(request: FormRequest): readonly Put[] {
 
 function putOf(name: string, text: unknown): Put {
   if (typeof text !== "string")
-    throw new Problem("bad_parameter", `field ${JSON.stringify(name)}: it must be a text`);
+    throw new Problem("bad_parameter", `field ${JSON.stringify(name)}: must be a string`);
   const key = Buffer.from(name);
   checkKey(key);
   return { kind: "put", key, value: Buffer.from(text), contentType };

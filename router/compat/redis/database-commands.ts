@@ -156,7 +156,7 @@ function scan(
   const range = rangeOf(glob);
   const start = cursor === 0 ? range.start : cursors.find(cursor, database);
   if (start === undefined)
-    throw new ReplyError("ERR this node does not know the cursor (any more): begin again with 0");
+    throw new ReplyError("ERR the cursor has expired or belongs to another node: restart the scan with 0");
   readPage(context, { ...range, start }, { limit }, done, ({ items, rest }) => {
     const next = rest === undefined ? 0 : cursors.add(cursor, database, rest);
     const keys = items.map(({ key }) => key).filter((key) => !isOther && glob.matches(key));

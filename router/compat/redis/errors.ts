@@ -9,7 +9,7 @@ const texts: Partial<Readonly<Record<Code, string>>> = {
   out_of_range: "ERR increment or decrement would overflow",
   cross_shard: "CROSSSLOT Keys in request don't hash to the same slot",
   value_too_large: "ERR string exceeds maximum allowed size (max_value_bytes)",
-  request_too_large: "ERR the values read at once have more than 4 MiB together",
+  request_too_large: "ERR the values read by one transaction exceed 4 MiB in total",
 };
 
 /** Honest about what became of it (R24): `TRYAGAIN` may have been done, `CLUSTERDOWN` surely was not. */

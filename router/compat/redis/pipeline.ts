@@ -235,7 +235,7 @@ function gatherUpTo(pending: Pending, bytes: number): void {
 }
 
 const noRoom: StepOutcome = { kind: "failed", code: "too_busy", detail: tooMuchUnreadText, attempts: 1 };
-const tooMuch = new ReplyError(`ERR the values have more than ${replyBytesMax} bytes together`);
+const tooMuch = new ReplyError(`ERR the values exceed ${replyBytesMax} bytes in total`);
 
 export function replyOf(work: KeyWork, outcomes: readonly StepOutcome[]): Reply {
   const failure = failureIn(outcomes);

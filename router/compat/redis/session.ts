@@ -20,8 +20,8 @@ import { type DatabaseRouter, databasesCount, keyspaceOf } from "./databases.ts"
 import { refusalOf } from "./errors.ts";
 import { keyCommands } from "./key-commands.ts";
 import { integerIn } from "./numbers.ts";
-import { ok, type Reply, ReplyError } from "./reply.ts";
 import { replyOf, ShardWork, type ShardWorkOptions } from "./pipeline.ts";
+import { ok, type Reply, ReplyError } from "./reply.ts";
 import { wrongArity } from "./string-commands.ts";
 import { Transaction } from "./transaction.ts";
 

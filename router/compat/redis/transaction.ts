@@ -43,7 +43,7 @@ export class Transaction {
   #take(steps: number, bytes: number): void {
     if (this.#steps + steps > programStepsMax || this.#bytes + bytes > bytesMax)
       throw new ReplyError(
-        `ERR a transaction has at most ${programStepsMax} keys, watched ones included, and ${bytesMax} bytes`,
+        `ERR a transaction is limited to ${programStepsMax} keys, including watched keys, and ${bytesMax} bytes`,
       );
     this.#steps += steps;
     this.#bytes += bytes;
