@@ -1,8 +1,8 @@
 import { authorise, type Behind } from "#router/http";
 import { encodedIn } from "#router/routing";
-import type { FormRoute } from "./service.ts";
+import type { CompatRoute } from "./service.ts";
 
-/** A node as others ask for it. */
+/** A node as the compatibility APIs report it. */
 interface Peer {
   readonly id: string;
   /** host:port of its HTTP listener. */
@@ -11,40 +11,36 @@ interface Peer {
 
 interface Peers {
   readonly me: Peer;
-  /** Absent while there is none. */
+  /** Absent while there is no leader. */
   readonly leader?: Peer;
   readonly followers: readonly Peer[];
 }
 
 /**
- * The nodes, and one that leads. Here each shard has a leader of its own: what others call the leader of the cluster is that of
- * placement.
+ * Lists the nodes. These APIs assume one leader per cluster, but each shard has its own, so the placement leader is
+ * reported.
  */
 function peersOf({ name, cache }: Pick<Behind, "name" | "cache">): Peers {
   const peers = cache.nodes.map((node) => ({ number: node.id, id: node.name, address: node.http }));
-  const leads = peers.find(({ number }) => number === cache.placementLeader);
+  const leading = peers.find(({ number }) => number === cache.placementLeader);
   const peerOf = ({ id, address }: Peer): Peer => ({ id, address });
   return {
-    // A stateless router is no node.
+    // A stateless router is not in the list of nodes.
     me: peerOf(peers.find(({ id }) => id === name) ?? { id: name, address: "" }),
-    ...(leads === undefined ? {} : { leader: peerOf(leads) }),
-    followers: peers.filter((peer) => peer !== leads).map(peerOf),
+    ...(leading === undefined ? {} : { leader: peerOf(leading) }),
+    followers: peers.filter((peer) => peer !== leading).map(peerOf),
   };
 }
 
-/** Of all nodes, the leader's first; `leader` is empty while there is none. */
+/** Returns the addresses of all nodes, the leader's first. `leader` is empty while there is no leader. */
 export function addressesOf(behind: Behind): { readonly leader: string; readonly peers: readonly string[] } {
   const { leader, followers } = peersOf(behind);
   const peers = [...(leader === undefined ? [] : [leader]), ...followers].map(({ address }) => address);
   return { leader: leader?.address ?? "", peers };
 }
 
-/** The node that leads a key's shard, where that is another one and known. */
-export function leaderElsewhere(
-  { name, cache }: Behind,
-  keyspace: string,
-  key: Uint8Array,
-): Peer | undefined {
+/** Returns the leader of the key's shard, or undefined if it is unknown or this node. */
+export function remoteLeaderOf({ name, cache }: Behind, keyspace: string, key: Uint8Array): Peer | undefined {
   const routes = cache.keyspace(keyspace);
   const leader = routes && cache.lookup(routes, encodedIn(routes, key))?.leader;
   const node = leader === undefined ? undefined : cache.node(leader);
@@ -52,7 +48,7 @@ export function leaderElsewhere(
 }
 
 /** `/riot/admin/…` */
-export const riotAdmin: FormRoute = {
+export const riotAdmin: CompatRoute = {
   paths: ["/riot/admin/:what(leader|peers|states)"],
   GET: ({ exchange, behind }) => {
     authorise(exchange.grant, "read");
@@ -65,7 +61,7 @@ export const riotAdmin: FormRoute = {
 };
 
 /** `/status` */
-export const raftStatus: FormRoute = {
+export const raftStatus: CompatRoute = {
   paths: ["/status"],
   GET: ({ exchange, behind }) => {
     authorise(exchange.grant, "read");

@@ -1,8 +1,8 @@
 import { type Behind, Problem, problemOf } from "#router/http";
 import type { AdminOutcome } from "#router/routing";
-import type { FormRequest } from "./service.ts";
+import type { CompatRequest } from "./service.ts";
 
-/** As placement takes it: what is left out is as at the bootstrap. */
+/** Parameters of `keyspaces.create`. Omitted fields take the values used at bootstrap. */
 export interface NewKeyspace {
   readonly name: string;
   readonly partition?: "hash" | "range";
@@ -10,8 +10,8 @@ export interface NewKeyspace {
 }
 
 /**
- * Makes a keyspace unless it is there.
- * @param done - called once its shards take requests, or with why they do not
+ * Creates a keyspace unless it exists.
+ * @param done - called once its shards accept requests, or with the failure
  */
 export function createKeyspace(
   router: Pick<Behind["router"], "admin">,
@@ -20,14 +20,14 @@ export function createKeyspace(
   done: (failure?: Exclude<AdminOutcome, { kind: "ok" }>) => void,
 ): void {
   router.admin({ operation: "keyspaces.create", parameters }, timeoutMs, (outcome) => {
-    // Another node may have been asked, too.
+    // A conflict means that the keyspace exists: another node may have created it concurrently.
     if (outcome.kind === "ok" || outcome.code === "conflict") done();
     else done(outcome);
   });
 }
 
-/** The same, as a promise. @throws Problem */
-export async function makeKeyspace(
+/** `createKeyspace` as a promise. @throws Problem */
+export async function ensureKeyspace(
   router: Behind["router"],
   keyspace: NewKeyspace,
   timeoutMs: number,
@@ -44,9 +44,9 @@ export function isMissingKeyspace(error: unknown): boolean {
   return error instanceof Problem && error.code === "no_such_keyspace";
 }
 
-/** Writes into a keyspace that is made by the first write. @throws Problem */
-export async function writeWhereMissing<Result>(
-  { behind, calls }: FormRequest,
+/** Runs `write`. If the keyspace is missing, creates it and retries once. @throws Problem */
+export async function writeCreatingKeyspace<Result>(
+  { behind, calls }: CompatRequest,
   keyspace: NewKeyspace,
   write: () => Promise<Result>,
 ): Promise<Result> {
@@ -54,7 +54,7 @@ export async function writeWhereMissing<Result>(
     return await write();
   } catch (error) {
     if (!isMissingKeyspace(error)) throw error;
-    await makeKeyspace(behind.router, keyspace, calls.leftMs);
+    await ensureKeyspace(behind.router, keyspace, calls.leftMs);
     return await write();
   }
 }

@@ -1,8 +1,8 @@
 /**
- * Forms of other systems over the same keys, so that their users can come over. Imports `#router/http`, `#router/routing`,
- * `#proto` and `#runtime` alone.
+ * Compatibility APIs: the protocols of other systems over the same keys, so that their clients work unchanged. Imports
+ * only `#router/http`, `#router/routing`, `#proto` and `#runtime`.
  * @module
  */
 export { ConsulService } from "./consul/service.ts";
-export { type EarlierOptions, earlierForms } from "./legacy/service.ts";
+export { earlierForms, type LegacyOptions } from "./legacy/service.ts";
 export { RedisServer, type RedisServerOptions } from "./redis/server.ts";

@@ -1,12 +1,12 @@
 import { badParameter, decodeBytes, decodeText, Query } from "#router/http";
 
 /**
- * The query of another system's request. As there, what nobody knows is passed over; of a parameter that is given several
- * times the first counts.
+ * The query parameters of a request to a compatibility API. As in the original systems, unknown parameters are ignored
+ * and the first occurrence of a repeated parameter wins.
  */
 export class Parameters {
   readonly #raw = new Map<string, string>();
-  /** How long the client waits: `timeout`, as in the API. */
+  /** The `timeout` parameter, as in the main API. */
   readonly timeoutMs: number;
 
   /** @throws Problem bad_parameter */
@@ -40,8 +40,8 @@ export class Parameters {
     return decodeText(raw, true) ?? fail(name, "must be percent-encoded UTF-8");
   }
 
-  /** A whole number, not negative. @throws Problem bad_parameter */
-  whole(name: string): number | undefined {
+  /** Parses a non-negative integer. @throws Problem bad_parameter */
+  integer(name: string): number | undefined {
     const text = this.text(name);
     if (text === undefined) return undefined;
     const number = /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN;

@@ -15,15 +15,15 @@ import {
 } from "#router/routing";
 import type { Clock } from "#runtime";
 
-/** Of an intent, all but the time: that is what the request has left. */
-type Timeless<Intent> = Omit<Intent, "timeoutMs">;
+/** An intent without its timeout, which is derived from the deadline of the request. */
+type WithoutTimeout<Intent> = Omit<Intent, "timeoutMs">;
 export type Succeeded<Outcome> = Exclude<Outcome, Failure>;
 
 /**
- * What one request asks of the router: often several things, one after the other, within one time limit. Each is a promise;
- * a failure comes as the problem to answer with.
+ * Promise-based router calls for one HTTP request. All calls share one deadline. A failed call rejects with the
+ * `Problem` to respond with.
  */
-export class Calls {
+export class RouterCalls {
   readonly nodeName: NodeName;
   readonly #router: Behind["router"];
   readonly #clock: Clock;
@@ -38,30 +38,30 @@ export class Calls {
     this.#deadlineMs = clock.nowMs() + timeoutMs;
   }
 
-  /** The time begins anew: what is over was waited for on purpose. */
+  /** Restarts the timeout after a deliberate wait, such as a blocking query. */
   restart(): void {
     this.#deadlineMs = this.#clock.nowMs() + this.#timeoutMs;
   }
 
-  /** At least 1. */
+  /** Time until the deadline; at least 1. */
   get leftMs(): number {
     return Math.max(1, Math.floor(this.#deadlineMs - this.#clock.nowMs()));
   }
 
   /** @throws Problem */
-  read(intent: Timeless<ReadIntent>): Promise<Succeeded<ReadOutcome>> {
-    return this.#ask<ReadOutcome>((done) => this.#router.read({ ...intent, timeoutMs: this.leftMs }, done));
+  read(intent: WithoutTimeout<ReadIntent>): Promise<Succeeded<ReadOutcome>> {
+    return this.#call<ReadOutcome>((done) => this.#router.read({ ...intent, timeoutMs: this.leftMs }, done));
   }
 
-  /** One write on its own. @throws Problem */
+  /** Executes a single write. @throws Problem */
   write(keyspace: string, step: Step): Promise<Succeeded<StepOutcome>> {
     const request = { keyspace, steps: [step], timeoutMs: this.leftMs };
-    return this.#ask<StepOutcome>((done) => executeSteps(this.#router, request, done));
+    return this.#call<StepOutcome>((done) => executeSteps(this.#router, request, done));
   }
 
-  /** As one, or not at all. @throws Problem */
-  async run(intent: Timeless<ProgramIntent>): Promise<Extract<ProgramAnswer, { kind: "done" }>> {
-    const { answer } = await this.#ask<ProgramOutcome>((done) =>
+  /** Executes a transaction atomically. @throws Problem */
+  async run(intent: WithoutTimeout<ProgramIntent>): Promise<Extract<ProgramAnswer, { kind: "done" }>> {
+    const { answer } = await this.#call<ProgramOutcome>((done) =>
       this.#router.execute({ ...intent, timeoutMs: this.leftMs }, done),
     );
     if (answer.kind === "done") return answer;
@@ -71,13 +71,13 @@ export class Calls {
   }
 
   /** @throws Problem */
-  scan(intent: Timeless<ScanIntent>): Promise<Succeeded<ScanOutcome>> {
-    return this.#ask<ScanOutcome>((done) => this.#router.scan({ ...intent, timeoutMs: this.leftMs }, done));
+  scan(intent: WithoutTimeout<ScanIntent>): Promise<Succeeded<ScanOutcome>> {
+    return this.#call<ScanOutcome>((done) => this.#router.scan({ ...intent, timeoutMs: this.leftMs }, done));
   }
 
-  /** Removes a range, all of it. @throws Problem */
-  async deleteRange(intent: Timeless<RangeDeleteIntent>): Promise<number> {
-    const { deleted, rest } = await this.#ask<RangeDeleteOutcome>((done) =>
+  /** Deletes a range and returns the number of deleted keys. @throws Problem, also if keys remain at the deadline */
+  async deleteRange(intent: WithoutTimeout<RangeDeleteIntent>): Promise<number> {
+    const { deleted, rest } = await this.#call<RangeDeleteOutcome>((done) =>
       this.#router.deleteRange({ ...intent, timeoutMs: this.leftMs }, done),
     );
     if (rest === undefined) return deleted;
@@ -87,7 +87,7 @@ export class Calls {
     );
   }
 
-  async #ask<Outcome extends { readonly kind: string }>(
+  async #call<Outcome extends { readonly kind: string }>(
     send: (done: (outcome: Outcome) => void) => void,
   ): Promise<Succeeded<Outcome>> {
     const outcome = await new Promise<Outcome>(send);

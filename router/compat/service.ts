@@ -15,15 +15,15 @@ import {
 } from "#router/http";
 import type { ReadOutcome, StepOutcome } from "#router/routing";
 import { Parameters } from "./parameters.ts";
-import { Calls, type Succeeded } from "./router-calls.ts";
+import { RouterCalls, type Succeeded } from "./router-calls.ts";
 
-/** One request of another system's form. */
-export class FormRequest {
+/** A request to a compatibility API. */
+export class CompatRequest {
   readonly exchange: ServerExchange;
   readonly body: Uint8Array;
   readonly behind: Behind;
   readonly parameters: Parameters;
-  readonly calls: Calls;
+  readonly calls: RouterCalls;
 
   /** @throws Problem bad_parameter */
   constructor(exchange: ServerExchange, body: Uint8Array, behind: Behind) {
@@ -32,44 +32,44 @@ export class FormRequest {
     this.behind = behind;
     this.parameters = new Parameters(exchange.target.query);
     exchange.timeoutMs = this.parameters.timeoutMs;
-    this.calls = new Calls(behind, this.parameters.timeoutMs);
+    this.calls = new RouterCalls(behind, this.parameters.timeoutMs);
   }
 
-  /** A part of the path, decoded; empty where there is none. @throws Problem bad_request */
+  /** Returns a decoded path parameter, empty if it is absent. @throws Problem bad_request */
   captured(name: string): Uint8Array {
     const bytes = decodeBytes(this.exchange.target.captured[name] ?? "");
     if (bytes !== undefined) return bytes;
     throw new Problem("bad_request", "invalid path: % must be followed by two hex digits");
   }
 
-  /** The path's part `key`. @throws Problem */
+  /** Returns the validated path parameter `key`. @throws Problem */
   key(): Uint8Array {
     return checked(this.captured("key"));
   }
 
-  /** The parameter `key`. @throws Problem */
+  /** Returns the validated query parameter `key`. @throws Problem */
   keyParameter(): Uint8Array {
     return checked(this.parameters.bytes("key") ?? noBytes);
   }
 
-  /** What the client may do with keys of `keyspace`. @throws Problem forbidden */
+  /** Returns the client's permissions in `keyspace`. @throws Problem forbidden */
   grantIn(keyspace: string): Grant {
     return grantWithin(this.exchange.grant, keyspace);
   }
 
-  /** Whether all of it may be done. @throws Problem */
+  /** Validates and authorises the steps. @throws Problem */
   check(keyspace: string, ...steps: readonly Step[]): void {
     const rules = { grant: this.grantIn(keyspace), valueBytesMax: this.behind.limits().maxValueBytes };
     for (const step of steps) checkStep(step, rules);
   }
 
-  /** One write on its own. @throws Problem */
+  /** Validates, authorises and executes a single write. @throws Problem */
   async write(keyspace: string, step: Step): Promise<Succeeded<StepOutcome>> {
     this.check(keyspace, step);
     return await this.calls.write(keyspace, step);
   }
 
-  /** @returns undefined: the key is absent @throws Problem */
+  /** Authorises and reads a key. @returns undefined if the key is absent @throws Problem */
   async read(
     keyspace: string,
     key: Uint8Array,
@@ -88,19 +88,19 @@ function checked(key: Uint8Array): Uint8Array {
 
 type Method = "GET" | "PUT" | "POST" | "DELETE";
 
-/** One path of a form, by its methods. */
-export interface FormRoute
-  extends Readonly<Partial<Record<Method, (request: FormRequest) => void | Promise<void>>>> {
+/** A route of a compatibility API, with one handler per method. */
+export interface CompatRoute
+  extends Readonly<Partial<Record<Method, (request: CompatRequest) => void | Promise<void>>>> {
   /** In fastify's syntax. A final `*` is captured as `key`. */
   readonly paths: readonly string[];
 }
 
-/** Serves what a table of routes says. Their names are those under which requests are counted. */
-export class FormService implements Service {
-  readonly #routes: ReadonlyMap<string, FormRoute>;
+/** Serves a table of routes. A route's name in the table labels its requests in the metrics. */
+export class CompatService implements Service {
+  readonly #routes: ReadonlyMap<string, CompatRoute>;
   readonly #behind: Behind;
 
-  constructor(routes: Readonly<Record<string, FormRoute>>, behind: Behind) {
+  constructor(routes: Readonly<Record<string, CompatRoute>>, behind: Behind) {
     this.#routes = new Map(Object.entries(routes));
     this.#behind = behind;
   }
@@ -114,7 +114,7 @@ export class FormService implements Service {
           const handler = route[(method === "HEAD" ? "GET" : method) as Method];
           return {
             serve: (exchange, body) =>
-              this.serve(async () => await handler?.(new FormRequest(exchange, body, this.#behind))),
+              this.serve(async () => await handler?.(new CompatRequest(exchange, body, this.#behind))),
           };
         },
       );
@@ -127,7 +127,7 @@ export class FormService implements Service {
   }
 }
 
-function methodsOf(route: FormRoute): readonly string[] {
+function methodsOf(route: CompatRoute): readonly string[] {
   const methods = (["GET", "PUT", "POST", "DELETE"] as const).filter((method) => route[method] !== undefined);
   return methods.flatMap((method) => (method === "GET" ? ["GET", "HEAD"] : method));
 }

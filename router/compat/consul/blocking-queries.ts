@@ -1,29 +1,30 @@
 import { consulKeyspace as keyspace } from "#proto";
 import { Problem } from "#router/http";
 import type { KeyRange } from "#router/routing";
-import type { FormRequest } from "../service.ts";
+import type { CompatRequest } from "../service.ts";
 
 const waitsMax = 5_000;
 
-/** Queries that wait for a change. */
-export class Waits {
+/** The blocking queries that are waiting for a change. */
+export class BlockingQueries {
   readonly #ends = new Set<() => void>();
 
   get count(): number {
     return this.#ends.size;
   }
 
-  /** All are answered with what there is. */
+  /** Ends every wait, so that each query responds with the current state. */
   close(): void {
     for (const end of [...this.#ends]) end();
   }
 
   /**
-   * Resolves when something in `range` has changed behind the revision `after`, or may have, as nobody knows any more.
-   * @returns false: nothing has, and the time is over, the server is stopping, or nobody waits any more
+   * Waits for a change in `range` after the revision `after`.
+   * @returns true if the range has changed, or may have because the watch failed; false if the wait timed out, the
+   * server is stopping or the client has disconnected
    * @throws Problem too_busy
    */
-  async changed(request: FormRequest, range: KeyRange, after: number, waitMs: number): Promise<boolean> {
+  async changed(request: CompatRequest, range: KeyRange, after: number, waitMs: number): Promise<boolean> {
     if (this.#ends.size >= waitsMax)
       throw new Problem("too_busy", `${waitsMax} blocking queries are already waiting on this node`, {
         retryAfterMs: 1_000,

@@ -1,13 +1,13 @@
 import type { StoredValue } from "#proto";
 import { base64OfBytes, bufferOf } from "#router/http";
 
-/** A key as Consul knows it. */
+/** A key-value pair with Consul's metadata. */
 export interface Entry {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
-  /** Of 64 bits. */
+  /** An unsigned 64-bit integer. */
   readonly flags: bigint;
-  /** Revision with which the key came into being. */
+  /** The revision that created the key. */
   readonly createIndex: number;
   readonly modifyIndex: number;
   /** The key was given a TTL through another API. A Consul write removes it. */
@@ -15,8 +15,8 @@ export interface Entry {
 }
 
 /**
- * Consul's fields without a place of their own stand in the content type, where they go with the value: whoever reads the key
- * by another way gets the value as it is.
+ * Encodes Consul's flags and creation index as parameters of the content type. They are stored with the value, and
+ * other APIs still read the value unchanged.
  */
 export function contentTypeOf({ flags, createIndex }: { flags: bigint; createIndex?: number }): string {
   const created = createIndex === undefined ? "" : `; created=${createIndex}`;
@@ -38,7 +38,10 @@ export function entryOf(key: Uint8Array, { value, revision, contentType, expires
 
 export const flagsMax: bigint = 2n ** 64n - 1n;
 
-/** By hand: flags may be larger than any number of JavaScript's JSON. @param withValue - else it is null */
+/**
+ * Serialises an entry by hand, because flags can exceed the range of a JavaScript number.
+ * @param withValue - if false, `Value` is null
+ */
 export function entryJson(
   { key, value, flags, createIndex, modifyIndex }: Entry,
   withValue: boolean,

@@ -1,8 +1,8 @@
 import { checkKey, Problem, parseJson } from "#router/http";
 import { flagsMax } from "./entry.ts";
-import type { Operation } from "./txn-builder.ts";
+import type { ConsulOperation } from "./txn-builder.ts";
 
-/** As many as Consul takes. */
+/** Consul's limit. */
 const operationsMax = 128;
 const verbs = [
   "set",
@@ -15,11 +15,11 @@ const verbs = [
   "delete",
   "delete-tree",
   "delete-cas",
-] as const satisfies readonly Operation["verb"][];
+] as const satisfies readonly ConsulOperation["verb"][];
 const sessionVerbs: readonly unknown[] = ["lock", "unlock", "check-session"];
 
-/** The body of `/v1/txn`. @throws Problem that names the operation */
-export function readOperations(body: Uint8Array): readonly Operation[] {
+/** Parses the body of `/v1/txn`. @throws Problem that names the invalid operation */
+export function readOperations(body: Uint8Array): readonly ConsulOperation[] {
   const list = parseJson(body);
   if (!Array.isArray(list)) throw new Problem("bad_request", 'the body must be [{"KV":{…}},…]');
   if (list.length > operationsMax)
@@ -27,7 +27,7 @@ export function readOperations(body: Uint8Array): readonly Operation[] {
   return list.map((item, at) => readOperation(item, at));
 }
 
-function readOperation(item: unknown, at: number): Operation {
+function readOperation(item: unknown, at: number): ConsulOperation {
   const fields = fieldsOf(fieldsOf(item).get("kv"));
   const fail = (why: string): never => {
     throw new Problem("bad_request", `operation ${at}: ${why}`);
@@ -42,22 +42,22 @@ function readOperation(item: unknown, at: number): Operation {
   const key = Buffer.from(text);
   const isTree = verb === "get-tree" || verb === "delete-tree";
   if (!isTree) checkKey(key);
-  const whole = (name: string): number => {
+  const integer = (name: string): number => {
     const value = fields.get(name) ?? 0;
     return typeof value === "number" && Number.isSafeInteger(value) && value >= 0
       ? value
       : fail(`${name} must be an integer from 0 to 2^53 - 1`);
   };
-  if (verb === "check-index" || verb === "delete-cas") return { verb, key, index: whole("index") };
+  if (verb === "check-index" || verb === "delete-cas") return { verb, key, index: integer("index") };
   if (verb !== "set" && verb !== "cas") return { verb, key };
   const base64 = fields.get("value") ?? "";
   if (typeof base64 !== "string" || !/^[A-Za-z0-9+/]*={0,2}$/.test(base64))
     return fail("Value must be base64-encoded");
-  const written = { key, value: Buffer.from(base64, "base64"), flags: BigInt(whole("flags")) };
-  return verb === "set" ? { verb, ...written } : { verb, ...written, index: whole("index") };
+  const written = { key, value: Buffer.from(base64, "base64"), flags: BigInt(integer("flags")) };
+  return verb === "set" ? { verb, ...written } : { verb, ...written, index: integer("index") };
 }
 
-/** By lower-case names: Consul does not tell cases apart. */
+/** Indexes an object's fields by lower-case name, because Consul's field names are case-insensitive. */
 function fieldsOf(value: unknown): ReadonlyMap<string, unknown> {
   if (typeof value !== "object" || value === null) return new Map();
   return new Map(Object.entries(value).map(([name, field]) => [name.toLowerCase(), field]));

@@ -1,21 +1,21 @@
 import { consulKeyspace as keyspace } from "#proto";
 import { authoriseRange, badParameter, Problem, sandboxHead } from "#router/http";
-import type { FormRequest } from "../service.ts";
-import type { Waits } from "./blocking-queries.ts";
+import type { CompatRequest } from "../service.ts";
+import type { BlockingQueries } from "./blocking-queries.ts";
 import { parseGoDurationMs } from "./duration.ts";
 import { entryJson, entryOf, textJson } from "./entry.ts";
 import { keySelection, prefixSelection, type Selection, type State, sizeOf, stateOf } from "./state.ts";
 
-/** No request of ours waits for longer: the client asks again, as it does after any wait. */
+/** Maximum and default wait of a blocking query. The client then repeats the query, as after any wait. */
 const waitMsMax = 60_000;
 
 /** `GET /v1/kv/…` */
-export async function query(request: FormRequest, waits: Waits): Promise<void> {
+export async function query(request: CompatRequest, blocking: BlockingQueries): Promise<void> {
   const { parameters, exchange } = request;
   const key = request.captured("key");
   const selection = selectionOf(request, key);
   authoriseRange(request.grantIn(keyspace), "read", selection.range);
-  const { state, index } = await settled(request, selection, waits);
+  const { state, index } = await runQuery(request, selection, blocking);
   if (!exchange.admitRead(state.items.reduce((sum, item) => sum + sizeOf(item), 0))) return;
   const head = [
     `X-Consul-Index: ${index}`,
@@ -33,44 +33,52 @@ export async function query(request: FormRequest, waits: Waits): Promise<void> {
   }
 }
 
-function selectionOf({ parameters }: FormRequest, key: Uint8Array): Selection {
+function selectionOf({ parameters }: CompatRequest, key: Uint8Array): Selection {
   if (parameters.has("keys")) return prefixSelection(key, true);
   if (parameters.has("recurse")) return prefixSelection(key);
   if (key.length === 0) throw new Problem("key_empty", "Missing key name");
   return keySelection(key);
 }
 
-interface Settled {
+interface QueryResult {
   readonly state: State;
   /** `X-Consul-Index` */
   readonly index: number;
 }
 
-/** At once, or where the client knows an index, when there is something behind that. */
-async function settled(request: FormRequest, selection: Selection, waits: Waits): Promise<Settled> {
-  const known = request.parameters.whole("index") ?? 0;
+/** Reads the selection. If the client passed an index, first blocks until a later change or the end of the wait. */
+async function runQuery(
+  request: CompatRequest,
+  selection: Selection,
+  blocking: BlockingQueries,
+): Promise<QueryResult> {
+  const known = request.parameters.integer("index") ?? 0;
   const waitMs = waitMsOf(request);
-  const first = await look(request, selection, known);
+  const first = await readIfChanged(request, selection, known);
   if (typeof first !== "number") return first;
-  // Who waits holds nothing: neither what was read, which `look` has let go of, nor room for it.
+  // A blocked query holds no memory: `readIfChanged` has dropped the data, and this releases its reservation.
   request.exchange.release();
   request.exchange.followRights();
-  const isChanged = await waits.changed(request, selection.range, first, waitMs);
+  const isChanged = await blocking.changed(request, selection.range, first, waitMs);
   request.calls.restart();
   const state = await stateOf(request, selection);
   // A present key always reports its own revision: `known` may come from another cluster, and must not vouch for the value.
-  const isSame = !isChanged && !hasNews(state, known) && !isPresentKey(state, selection);
+  const isSame = !isChanged && !hasNewerItem(state, known) && !isPresentKey(state, selection);
   return { state, index: isSame ? known : indexOf(state, selection) };
 }
 
-/** @returns a number: there is nothing new; wait for what comes behind this revision */
-async function look(request: FormRequest, selection: Selection, known: number): Promise<Settled | number> {
+/** @returns the result, or, if nothing has changed, the revision after which to wait for a change */
+async function readIfChanged(
+  request: CompatRequest,
+  selection: Selection,
+  known: number,
+): Promise<QueryResult | number> {
   const consistency = request.parameters.has("stale") ? "stale" : "linearizable";
   const state = await stateOf(request, selection, consistency);
   const index = indexOf(state, selection);
-  if (known === 0 || hasNews(state, known)) return { state, index };
+  if (known === 0 || hasNewerItem(state, known)) return { state, index };
   if (known !== index && mayBeLost(request, state, known)) return { state, index };
-  // A key that is there as it was cannot have been away: nothing that old needs to be known of it.
+  // A key with an unchanged revision cannot have been deleted in between, so the watch needs no older history.
   return isPresentKey(state, selection) ? state.clockMicros : known;
 }
 
@@ -82,25 +90,25 @@ function isPresentKey({ items }: State, { isSingle }: Selection): boolean {
  * Whether the index may describe a state that a recovery has undone (R43). The shard's clock bounds the comparison: an idle
  * shard's can stay below the time of the recovery, and the index that it issues must block.
  */
-function mayBeLost({ behind }: FormRequest, { clockMicros }: State, known: number): boolean {
+function mayBeLost({ behind }: CompatRequest, { clockMicros }: State, known: number): boolean {
   const recoveredMicros = behind.cache.keyspace(keyspace)?.descriptor.recoveredMicros ?? 0;
   return known < Math.min(recoveredMicros, clockMicros);
 }
 
-function hasNews({ items }: State, known: number): boolean {
+function hasNewerItem({ items }: State, known: number): boolean {
   return items.some(({ stored }) => stored.revision > known);
 }
 
 /**
- * Of a key that is there its own revision, as Consul has it. Of all else the state's: what is gone has none, and an index that
- * stayed the same when a key went would hide it.
+ * Returns the index to report: for a single existing key its revision, as in Consul, otherwise the shard's clock. A
+ * deleted key has no revision, and an index that stayed the same would hide the deletion.
  */
 function indexOf({ items: [first], clockMicros }: State, { isSingle }: Selection): number {
   return isSingle && first !== undefined ? first.stored.revision : clockMicros;
 }
 
 /** @throws Problem bad_parameter */
-function waitMsOf({ parameters }: FormRequest): number {
+function waitMsOf({ parameters }: CompatRequest): number {
   const text = parameters.text("wait");
   if (text === undefined || text === "") return waitMsMax;
   const ms = parseGoDurationMs(text);
@@ -113,12 +121,12 @@ function entries({ items }: State): readonly string[] {
   return items.map(({ key, stored }) => entryJson(entryOf(key, stored), true));
 }
 
-/** Consul once misspelt it, and takes both. */
-function separatorOf({ parameters }: FormRequest): Uint8Array {
+/** Consul also accepts its former misspelling of this parameter. */
+function separatorOf({ parameters }: CompatRequest): Uint8Array {
   return parameters.bytes("separator") ?? parameters.bytes("seperator") ?? new Uint8Array();
 }
 
-/** Keys behind a separator are told as one, which ends with it. */
+/** Lists the key names. Keys with a separator after the prefix collapse into one name that ends with the separator. */
 function keyNames({ items }: State, prefix: Uint8Array, separator: Uint8Array): readonly string[] {
   const names = items.map(({ key }) => {
     const at = separator.length === 0 ? -1 : Buffer.from(key).indexOf(separator, prefix.length);

@@ -1,50 +1,50 @@
 import { consulKeyspace as keyspace } from "#proto";
 import { authorise, authoriseRange, type Behind, Problem, type ServerExchange } from "#router/http";
 import { addressesOf } from "../cluster.ts";
-import { isMissingKeyspace, makeKeyspace } from "../keyspaces.ts";
+import { ensureKeyspace, isMissingKeyspace } from "../keyspaces.ts";
 import { Parameters } from "../parameters.ts";
-import { type FormRequest, type FormRoute, FormService } from "../service.ts";
-import { Waits } from "./blocking-queries.ts";
+import { type CompatRequest, type CompatRoute, CompatService } from "../service.ts";
+import { BlockingQueries } from "./blocking-queries.ts";
 import { entryJson } from "./entry.ts";
 import { noSessions, readFlags, readOperations } from "./operations.ts";
 import { query } from "./queries.ts";
 import { prefixSelection } from "./state.ts";
 import { transact } from "./transaction.ts";
-import type { Operation, Result } from "./txn-builder.ts";
+import type { ConsulOperation, Result } from "./txn-builder.ts";
 
-const makeTimeoutMs = 10_000;
-const makePauseMs = 500;
-/** Limit of requests in flight besides the queries that wait. Each holds memory even after its client has gone (R41). */
+const createTimeoutMs = 10_000;
+const createRetryMs = 500;
+/** Limit of requests in flight, excluding blocked queries. Each holds memory even after its client disconnects (R41). */
 const defaultRequestsMax = 2_000;
 
 /** Consul's key-value API over the keyspace `consul`. */
-export class ConsulService extends FormService {
+export class ConsulService extends CompatService {
   readonly notFoundText = "this port serves only /v1/kv, /v1/txn and /v1/status of the Consul API";
   readonly #behind: Behind;
-  readonly #waits: Waits;
+  readonly #blocking: BlockingQueries;
   readonly #requestsMax: number;
   #isClosed = false;
-  /** In flight, blocking queries included. */
+  /** Requests in flight, including blocked queries. */
   #requests = 0;
 
   constructor(behind: Behind, requestsMax: number = defaultRequestsMax) {
-    const waits = new Waits();
-    const consulKv: FormRoute = {
+    const blocking = new BlockingQueries();
+    const consulKv: CompatRoute = {
       paths: ["/v1/kv", "/v1/kv/", "/v1/kv/*"],
-      GET: (request) => query(request, waits),
+      GET: (request) => query(request, blocking),
       PUT: put,
       DELETE: remove,
     };
     super({ consulKv, consulTxn, consulStatus }, behind);
-    this.#waits = waits;
+    this.#blocking = blocking;
     this.#requestsMax = requestsMax;
     this.#behind = behind;
-    void this.#makeKeyspace();
+    void this.#createKeyspace();
   }
 
   /** @throws Problem */
   protected override async serve(handle: () => Promise<void>): Promise<void> {
-    if (this.#requests - this.#waits.count >= this.#requestsMax)
+    if (this.#requests - this.#blocking.count >= this.#requestsMax)
       throw new Problem("too_busy", `${this.#requestsMax} Consul requests are in flight on this node`, {
         retryAfterMs: 1_000,
         close: true,
@@ -53,7 +53,7 @@ export class ConsulService extends FormService {
     try {
       await handle();
     } catch (error) {
-      // To a client of Consul 404 would say that its key is absent.
+      // A missing keyspace must not yield 404, which a Consul client reads as "key absent".
       if (!isMissingKeyspace(error)) throw error;
       throw new Problem("unavailable", `the keyspace ${keyspace} is being created`, { retryAfterMs: 1_000 });
     } finally {
@@ -68,43 +68,43 @@ export class ConsulService extends FormService {
 
   close(): void {
     this.#isClosed = true;
-    this.#waits.close();
+    this.#blocking.close();
   }
 
-  /** The cluster may only be coming up. */
-  async #makeKeyspace(): Promise<void> {
+  /** Creates the keyspace, retrying until it succeeds, because the cluster may still be starting. */
+  async #createKeyspace(): Promise<void> {
     const { router, clock, logger } = this.#behind;
-    for (let told = ""; !this.#isClosed; ) {
+    for (let logged = ""; !this.#isClosed; ) {
       try {
-        await makeKeyspace(router, { name: keyspace, partition: "range", shards: 1 }, makeTimeoutMs);
+        await ensureKeyspace(router, { name: keyspace, partition: "range", shards: 1 }, createTimeoutMs);
         return;
       } catch (error) {
         const why = error instanceof Error ? error.message : String(error);
-        if (why !== told) logger.info({ keyspace, why }, "cannot create the keyspace yet; retrying");
-        told = why;
-        await new Promise<void>((resolve) => clock.after(makePauseMs, resolve));
+        if (why !== logged) logger.info({ keyspace, why }, "cannot create the keyspace yet; retrying");
+        logged = why;
+        await new Promise<void>((resolve) => clock.after(createRetryMs, resolve));
       }
     }
   }
 }
 
 /** `PUT /v1/kv/{key}` */
-async function put(request: FormRequest): Promise<void> {
+async function put(request: CompatRequest): Promise<void> {
   const { parameters, body } = request;
-  refuseSessions(request);
+  rejectSessions(request);
   const key = request.key();
   const value = { key, value: body, flags: readFlags(parameters.text("flags") ?? "0") };
-  const index = parameters.whole("cas");
-  await answerOne(
+  const index = parameters.integer("cas");
+  await serveOperation(
     request,
     index === undefined ? { verb: "set", ...value } : { verb: "cas", index, ...value },
   );
 }
 
 /** `DELETE /v1/kv/{key}` */
-async function remove(request: FormRequest): Promise<void> {
+async function remove(request: CompatRequest): Promise<void> {
   const { parameters, exchange, calls } = request;
-  const index = parameters.whole("cas");
+  const index = parameters.integer("cas");
   if (parameters.has("recurse")) {
     if (index !== undefined) throw new Problem("bad_request", "Conflicting flags: recurse and cas");
     const { range } = prefixSelection(request.captured("key"));
@@ -114,23 +114,23 @@ async function remove(request: FormRequest): Promise<void> {
     return;
   }
   const key = request.key();
-  await answerOne(
+  await serveOperation(
     request,
     index === undefined ? { verb: "delete", key } : { verb: "delete-cas", key, index },
   );
 }
 
-async function answerOne(request: FormRequest, operation: Operation): Promise<void> {
+async function serveOperation(request: CompatRequest, operation: ConsulOperation): Promise<void> {
   const { kind } = await transact(request, [operation]);
   request.exchange.json(200, "", kind === "done");
 }
 
-function refuseSessions({ parameters }: FormRequest): void {
+function rejectSessions({ parameters }: CompatRequest): void {
   for (const name of ["acquire", "release"])
     if (parameters.has(name)) throw new Problem("bad_parameter", `parameter "${name}": ${noSessions}`);
 }
 
-const consulTxn: FormRoute = {
+const consulTxn: CompatRoute = {
   paths: ["/v1/txn"],
   PUT: async (request) => {
     const outcome = await transact(request, readOperations(request.body));
@@ -140,7 +140,7 @@ const consulTxn: FormRoute = {
       request.exchange.answer(200, head, `{"Results":[${results}],"Errors":null}`);
       return;
     }
-    const errors = outcome.refusals.map(({ at, why }) => ({ OpIndex: at, What: why }));
+    const errors = outcome.rejections.map(({ at, why }) => ({ OpIndex: at, What: why }));
     request.exchange.json(409, "", { Results: null, Errors: errors });
   },
 };
@@ -149,7 +149,7 @@ function resultJson({ entry, withValue }: Result): string {
   return `{"KV":${entryJson(entry, withValue)}}`;
 }
 
-const consulStatus: FormRoute = {
+const consulStatus: CompatRoute = {
   paths: ["/v1/status/:what(leader|peers)"],
   GET: ({ exchange, behind }) => {
     authorise(exchange.grant, "read");

@@ -1,29 +1,29 @@
 import { type Consistency, keyBehind, consulKeyspace as keyspace, noBytes, prefixEnd } from "#proto";
 import { Problem } from "#router/http";
 import type { KeyRange, ScannedItem } from "#router/routing";
-import type { FormRequest } from "../service.ts";
+import type { CompatRequest } from "../service.ts";
 
-/** What a query is about. */
+/** The keys that a query selects. */
 export interface Selection {
   readonly range: KeyRange;
-  /** One key, and not all that begin with it. */
+  /** True for a single key, false for a prefix. */
   readonly isSingle: boolean;
   readonly keysOnly: boolean;
 }
 
-/** What there was of a selection. */
+/** The result of reading a selection. */
 export interface State {
   readonly items: readonly ScannedItem[];
-  /** Every change up to this revision is in it. */
+  /** The result includes every change up to this revision. */
   readonly clockMicros: number;
   readonly stalenessMs: number;
 }
 
-/** Consul has no pages: an answer that would be larger is refused. */
-const answerBytesMax = 16 * 1024 * 1024;
+/** Consul's API has no pagination, so a larger response is rejected. */
+const responseBytesMax = 16 * 1024 * 1024;
 const pageBytesMax = 4 * 1024 * 1024;
 const pageItemsMax = 10_000;
-/** Of an item in the answer, besides key and value. */
+/** Overhead of an item in the response, besides its key and value. */
 const itemBytes = 128;
 
 export function keySelection(key: Uint8Array): Selection {
@@ -36,13 +36,13 @@ export function prefixSelection(prefix: Uint8Array, keysOnly = false): Selection
 
 /** @throws Problem */
 export async function stateOf(
-  request: FormRequest,
+  request: CompatRequest,
   { range, keysOnly }: Selection,
   consistency: Consistency = "linearizable",
 ): Promise<State> {
   const items: ScannedItem[] = [];
   let [bytes, clockMicros, stalenessMs] = [0, Number.MAX_SAFE_INTEGER, 0];
-  const wish = {
+  const intent = {
     keyspace,
     consistency,
     keysOnly,
@@ -51,14 +51,14 @@ export async function stateOf(
     maxBytes: pageBytesMax,
   };
   for (let rest: KeyRange | undefined = range; rest !== undefined; ) {
-    const page = await request.calls.scan({ ...wish, range: rest });
+    const page = await request.calls.scan({ ...intent, range: rest });
     const more = page.items.reduce((sum, item) => sum + sizeOf(item), 0);
     bytes += more;
-    if (bytes > answerBytesMax)
-      throw new Problem("request_too_large", `the response would exceed ${answerBytesMax} bytes`);
+    if (bytes > responseBytesMax)
+      throw new Problem("request_too_large", `the response would exceed ${responseBytesMax} bytes`);
     reserve(request, more);
     items.push(...page.items);
-    // What changed between two pages may be missing: only what is older than the first is surely there.
+    // A change between two pages may be missed, so only the earliest clock of all pages is guaranteed.
     clockMicros = Math.min(clockMicros, page.clockMicros);
     stalenessMs = Math.max(stalenessMs, page.stalenessMs ?? 0);
     rest = page.rest === undefined ? undefined : { start: page.rest, end: range.end };
@@ -66,13 +66,13 @@ export async function stateOf(
   return { items, clockMicros, stalenessMs };
 }
 
-/** Takes room for a part of the response (R41). @throws Problem too_busy */
-export function reserve({ exchange, behind }: FormRequest, bytes: number): void {
+/** Reserves memory for a part of the response (R41). @throws Problem too_busy */
+export function reserve({ exchange, behind }: CompatRequest, bytes: number): void {
   if (!exchange.reserve(bytes, behind.limits().maxInflightBytes))
     throw new Problem("too_busy", "too many bytes are in flight on this node", { retryAfterMs: 200 });
 }
 
-/** The item's size in a response: in base64 a value is longer by a third. */
+/** Estimates the item's size in a response. Base64 makes a value a third longer. */
 export function sizeOf({ key, stored }: ScannedItem): number {
   return itemBytes + key.length + Math.ceil(stored.value.length * 1.34);
 }

@@ -1,29 +1,33 @@
 import { consulKeyspace as keyspace, type Program, type StepResult } from "#proto";
 import { authorise, authoriseRange, Problem } from "#router/http";
-import type { FormRequest } from "../service.ts";
+import type { CompatRequest } from "../service.ts";
 import { type Entry, entryOf } from "./entry.ts";
 import { prefixSelection, reserve, sizeOf, stateOf } from "./state.ts";
-import { Draft, type Operation, type Refusal, type Result } from "./txn-builder.ts";
+import { type ConsulOperation, type Rejection, type Result, TxnBuilder } from "./txn-builder.ts";
 
 export type Outcome =
   | { readonly kind: "done"; readonly results: readonly Result[] }
-  | { readonly kind: "refused"; readonly refusals: readonly Refusal[] };
+  | { readonly kind: "rejected"; readonly rejections: readonly Rejection[] };
 
 /**
- * Does all of them or none. What they name is read and decided upon, and the shard does it if that is still so; if not, it
- * begins anew: then somebody else got something done. A tree is the keys that are in it when it is read.
+ * Executes the operations atomically, with optimistic concurrency control: reads their keys, evaluates them locally,
+ * and commits on condition that the keys they depend on are unchanged. On a conflict, which means that another writer
+ * made progress, it retries until the deadline. A tree operation covers the keys that exist when the tree is read.
  * @throws Problem
  */
-export async function transact(request: FormRequest, operations: readonly Operation[]): Promise<Outcome> {
+export async function transact(
+  request: CompatRequest,
+  operations: readonly ConsulOperation[],
+): Promise<Outcome> {
   for (const operation of operations) check(request, operation);
   for (;;) {
-    const draft = new Draft(await entriesFor(request, operations));
-    for (const [at, operation] of operations.entries()) draft.add(operation, at);
-    if (draft.refusals.length > 0) return { kind: "refused", refusals: draft.refusals };
-    const program = draft.program();
+    const builder = new TxnBuilder(await entriesFor(request, operations));
+    for (const [at, operation] of operations.entries()) builder.add(operation, at);
+    if (builder.rejections.length > 0) return { kind: "rejected", rejections: builder.rejections };
+    const program = builder.program();
     request.check(keyspace, ...program.steps);
     const { succeeded, results } = await commit(request, program);
-    if (succeeded) return { kind: "done", results: draft.results(results) };
+    if (succeeded) return { kind: "done", results: builder.results(results) };
     if (request.calls.leftMs <= 1)
       throw new Problem(
         "unavailable",
@@ -34,11 +38,11 @@ export async function transact(request: FormRequest, operations: readonly Operat
 }
 
 /**
- * Runs the program. One that writes nothing is validated by reads where possible, because every log entry raises the index
- * of prefix queries. A revision never returns, so keys that are still at theirs all had them at one moment; an absent key
- * gives no such proof.
+ * Commits the transaction. A read-only transaction is validated by reads where possible, because every log entry raises
+ * the index of prefix queries. Revisions never repeat, so keys whose revisions are unchanged all had them at one
+ * moment. An absent key gives no such proof.
  */
-async function commit({ calls }: FormRequest, program: Program): Promise<Committed> {
+async function commit({ calls }: CompatRequest, program: Program): Promise<Committed> {
   const { guards, steps } = program;
   if (steps.length > 0 || guards.some((guard) => guard.kind !== "revision" || guard.revision === 0))
     return await calls.run({ keyspace, program });
@@ -57,7 +61,7 @@ interface Committed {
   readonly results: readonly StepResult[];
 }
 
-const reading: readonly Operation["verb"][] = [
+const reading: readonly ConsulOperation["verb"][] = [
   "get",
   "get-or-empty",
   "get-tree",
@@ -66,18 +70,21 @@ const reading: readonly Operation["verb"][] = [
 ];
 
 /** @throws Problem */
-function check(request: FormRequest, { verb, key }: Operation): void {
+function check(request: CompatRequest, { verb, key }: ConsulOperation): void {
   const grant = request.grantIn(keyspace);
   const level = reading.includes(verb) ? "read" : "write";
   if (isOfTree(verb)) authoriseRange(grant, level, prefixSelection(key).range);
   else authorise(grant, level, key);
 }
 
-function isOfTree(verb: Operation["verb"]): boolean {
+function isOfTree(verb: ConsulOperation["verb"]): boolean {
   return verb === "get-tree" || verb === "delete-tree";
 }
 
-async function entriesFor(request: FormRequest, operations: readonly Operation[]): Promise<readonly Entry[]> {
+async function entriesFor(
+  request: CompatRequest,
+  operations: readonly ConsulOperation[],
+): Promise<readonly Entry[]> {
   const found = await Promise.all(
     operations.map(async ({ verb, key }) => {
       if (isOfTree(verb)) return (await stateOf(request, prefixSelection(key))).items;

@@ -18,8 +18,8 @@ interface Value {
   readonly flags: bigint;
 }
 
-/** Consul's verbs but those for sessions. */
-export type Operation = Keyed &
+/** An operation of a Consul transaction. The session verbs are not supported. */
+export type ConsulOperation = Keyed &
   (
     | ({ readonly verb: "set" } & Value)
     | ({ readonly verb: "cas"; readonly index: number } & Value)
@@ -27,47 +27,48 @@ export type Operation = Keyed &
     | { readonly verb: "check-index" | "delete-cas"; readonly index: number }
   );
 
-/** What an operation gives back; those that delete give nothing. */
+/** The result of an operation. Deletes have none. */
 export interface Result {
   readonly entry: Entry;
   readonly withValue: boolean;
 }
 
-export interface Refusal {
-  /** Place of the operation. */
+export interface Rejection {
+  /** Index of the operation. */
   readonly at: number;
   readonly why: string;
 }
 
-/** An entry as the transaction has it by now. */
-type Drafted = Omit<Entry, "createIndex" | "modifyIndex"> & {
-  /** Undefined: this transaction makes it. */
+/** An entry as modified by the operations so far. */
+type PendingEntry = Omit<Entry, "createIndex" | "modifyIndex"> & {
+  /** Undefined if this transaction creates the key. */
   readonly createIndex: number | undefined;
-  /** Undefined: this transaction has changed it. */
+  /** Undefined if this transaction has modified the key. */
   readonly modifyIndex: number | undefined;
-  /** The step that wrote it last. */
+  /** Index of the last step that wrote the key. */
   readonly step?: number;
 };
 
 /**
- * A transaction worked out on what there was when it was read. `program` does it where all that was decided upon is still so.
+ * Evaluates Consul operations against entries that were read beforehand, and builds the equivalent shard transaction.
+ * Its guards ensure that it commits only if every entry that the evaluation depended on is unchanged.
  */
-export class Draft {
-  readonly refusals: Refusal[] = [];
-  /** By `latin1Of` their keys, as are the others here. */
-  readonly #entries: Map<string, Drafted>;
+export class TxnBuilder {
+  readonly rejections: Rejection[] = [];
+  /** Keyed by `latin1Of(key)`, like `#guards` and `#changed`. */
+  readonly #entries: Map<string, PendingEntry>;
   readonly #guards = new Map<string, Guard>();
   readonly #changed = new Set<string>();
   readonly #steps: Step[] = [];
-  readonly #results: { readonly entry: Drafted; readonly withValue: boolean }[] = [];
+  readonly #results: { readonly entry: PendingEntry; readonly withValue: boolean }[] = [];
 
   constructor(present: readonly Entry[]) {
     this.#entries = new Map(present.map((entry) => [latin1Of(entry.key), entry]));
   }
 
-  add(operation: Operation, at: number): void {
-    const why = this.#carryOut(operation);
-    if (why !== undefined) this.refusals.push({ at, why });
+  add(operation: ConsulOperation, at: number): void {
+    const why = this.#evaluate(operation);
+    if (why !== undefined) this.rejections.push({ at, why });
   }
 
   /** @throws Problem request_too_large */
@@ -81,7 +82,7 @@ export class Draft {
     );
   }
 
-  /** @param results - of the program's steps */
+  /** @param results - the results of the transaction's steps */
   results(results: readonly StepResult[]): readonly Result[] {
     return this.#results.map(({ entry, withValue }) => {
       const result = entry.step === undefined ? undefined : results[entry.step];
@@ -93,8 +94,8 @@ export class Draft {
     });
   }
 
-  /** @returns why it cannot be done */
-  #carryOut(operation: Operation): string | undefined {
+  /** @returns the reason for rejection, or undefined on success */
+  #evaluate(operation: ConsulOperation): string | undefined {
     const { verb, key } = operation;
     const name = JSON.stringify(Buffer.from(key).toString());
     switch (verb) {
@@ -104,22 +105,22 @@ export class Draft {
         if (!this.#isAt(key, operation.index)) return `failed to set key ${name}, index is stale`;
         return this.#put(operation);
       case "get":
-        return this.#tell(this.#decideOn(key), true) ? undefined : `key ${name} doesn't exist`;
+        return this.#addResult(this.#readGuarded(key), true) ? undefined : `key ${name} doesn't exist`;
       case "get-or-empty":
-        this.#tell(this.#decideOn(key) ?? { ...nothing, key }, true);
+        this.#addResult(this.#readGuarded(key) ?? { ...emptyEntry, key }, true);
         return undefined;
       case "get-tree":
-        for (const entry of this.#tree(key)) this.#tell(this.#decideOn(entry.key), true);
+        for (const entry of this.#tree(key)) this.#addResult(this.#readGuarded(entry.key), true);
         return undefined;
       case "check-index":
         if (operation.index === 0 || !this.#isAt(key, operation.index))
           return `key ${name} is not at index ${operation.index}`;
-        this.#tell(this.#decideOn(key), false);
+        this.#addResult(this.#readGuarded(key), false);
         return undefined;
       case "check-not-exists":
-        return this.#decideOn(key) === undefined ? undefined : `key ${name} exists`;
+        return this.#readGuarded(key) === undefined ? undefined : `key ${name} exists`;
       case "delete-cas":
-        if (this.#decideOn(key) === undefined) return undefined;
+        if (this.#readGuarded(key) === undefined) return undefined;
         if (!this.#isAt(key, operation.index)) return `failed to delete key ${name}, index is stale`;
         return this.#delete(key);
       case "delete-tree":
@@ -130,8 +131,8 @@ export class Draft {
     }
   }
 
-  /** What there is of a key; the transaction holds only where that is still so. */
-  #decideOn(key: Uint8Array): Drafted | undefined {
+  /** Returns the current entry of a key, and makes the transaction conditional on its revision. */
+  #readGuarded(key: Uint8Array): PendingEntry | undefined {
     const name = latin1Of(key);
     const entry = this.#entries.get(name);
     if (!this.#changed.has(name))
@@ -139,13 +140,13 @@ export class Draft {
     return entry;
   }
 
-  /** @param index - 0: absent */
+  /** @param index - 0 means that the key must be absent */
   #isAt(key: Uint8Array, index: number): boolean {
-    const entry = this.#decideOn(key);
+    const entry = this.#readGuarded(key);
     return entry === undefined ? index === 0 : entry.modifyIndex === index;
   }
 
-  #tree(prefix: Uint8Array): readonly Drafted[] {
+  #tree(prefix: Uint8Array): readonly PendingEntry[] {
     const start = latin1Of(prefix);
     const names = [...this.#entries.keys()].filter((name) => name.startsWith(start)).sort();
     return names.flatMap((name) => this.#entries.get(name) ?? []);
@@ -156,7 +157,7 @@ export class Draft {
     const present = this.#entries.get(name);
     // As in Consul, a write that changes nothing keeps the index and wakes no blocking query.
     if (present?.flags === flags && present.hasTtl !== true && equalBytes(present.value, value)) {
-      this.#tell(this.#decideOn(key), false);
+      this.#addResult(this.#readGuarded(key), false);
       return;
     }
     const createIndex = present?.createIndex;
@@ -165,7 +166,7 @@ export class Draft {
     const entry = { key, value, flags, createIndex, modifyIndex: undefined, step };
     this.#entries.set(name, entry);
     this.#changed.add(name);
-    this.#tell(entry, false);
+    this.#addResult(entry, false);
   }
 
   #delete(key: Uint8Array): undefined {
@@ -174,11 +175,11 @@ export class Draft {
     this.#changed.add(latin1Of(key));
   }
 
-  /** @returns false: there is nothing to tell */
-  #tell(entry: Drafted | undefined, withValue: boolean): boolean {
+  /** @returns false if the entry is absent */
+  #addResult(entry: PendingEntry | undefined, withValue: boolean): boolean {
     if (entry !== undefined) this.#results.push({ entry, withValue });
     return entry !== undefined;
   }
 }
 
-const nothing = { value: new Uint8Array(), flags: 0n, createIndex: 0, modifyIndex: 0 };
+const emptyEntry = { value: new Uint8Array(), flags: 0n, createIndex: 0, modifyIndex: 0 };

@@ -1,4 +1,4 @@
-/** `/riot` and its buckets. @module */
+/** The API of riot: plain values and buckets. @module */
 import { type Guard, noBytes, prefixEnd, type Step } from "#proto";
 import {
   authoriseRange,
@@ -11,11 +11,11 @@ import {
   servedHead,
   textIn,
 } from "#router/http";
-import { isMissingKeyspace, writeWhereMissing } from "../keyspaces.ts";
-import type { FormRequest, FormRoute } from "../service.ts";
+import { isMissingKeyspace, writeCreatingKeyspace } from "../keyspaces.ts";
+import type { CompatRequest, CompatRoute } from "../service.ts";
 
-/** `/riot?key=a`: values as they are, in the keyspace `default`. */
-export const riotValue: FormRoute = {
+/** `/riot?key=a`: raw values in the keyspace `default`. */
+export const riotValue: CompatRoute = {
   paths: ["/riot"],
   GET: async (request) => {
     const { exchange, calls } = request;
@@ -40,8 +40,8 @@ export const riotValue: FormRoute = {
 const keyspace = "riot";
 const missing = { ret: 4 };
 
-/** `/riot/bucket`, whose body is a name. */
-export const riotBuckets: FormRoute = {
+/** `/riot/bucket`: creates the bucket that the body names. */
+export const riotBuckets: CompatRoute = {
   paths: ["/riot/bucket", "/riot/bucket/"],
   POST: async (request) => {
     const name = textIn(request.body);
@@ -49,18 +49,18 @@ export const riotBuckets: FormRoute = {
     const key = markerOf(name);
     const marker: Step = { kind: "put", key, value: noBytes, contentType: "text/plain" };
     request.check(keyspace, marker);
-    await writeWhereMissing(request, { name: keyspace }, () => request.calls.write(keyspace, marker));
+    await writeCreatingKeyspace(request, { name: keyspace }, () => request.calls.write(keyspace, marker));
     request.exchange.json(200, "", { ret: 0 });
   },
 };
 
 /** `/riot/bucket/{bucket}` */
-export const riotBucket: FormRoute = {
+export const riotBucket: CompatRoute = {
   paths: ["/riot/bucket/:bucket"],
   GET: async (request) => {
     const name = bucketOf(request);
     const found = await inBuckets(() => request.read(keyspace, markerOf(name)));
-    answer(request, found === undefined ? undefined : { data: name });
+    respond(request, found === undefined ? undefined : { data: name });
   },
   DELETE: async (request) => {
     const name = bucketOf(request);
@@ -70,23 +70,24 @@ export const riotBucket: FormRoute = {
     request.check(keyspace, marker);
     authoriseRange(request.grantIn(keyspace), "write", range);
     const deleted = await inBuckets(async () => {
-      // Without its marker nothing more is written into it. Who is told that keys are left may delete it again.
+      // Deleting the marker first blocks further writes to the bucket. If keys remain, the client can repeat the
+      // request.
       const outcome = await request.calls.write(keyspace, marker);
       const keys = await request.calls.deleteRange({ keyspace, range });
       return keys > 0 || (outcome.kind === "deleted" && outcome.deleted) ? {} : undefined;
     });
-    answer(request, deleted);
+    respond(request, deleted);
   },
 };
 
 /** `/riot/bucket/{bucket}/key/{key}` */
-export const riotBucketKey: FormRoute = {
+export const riotBucketKey: CompatRoute = {
   paths: ["/riot/bucket/:bucket/key/*"],
   GET: async (request) => {
     const key = keyIn(bucketOf(request), request.key());
     const consistency = request.parameters.text("qs") === "0" ? "stale" : "linearizable";
     const found = await inBuckets(() => request.read(keyspace, key, consistency));
-    answer(request, found === undefined ? undefined : { data: jsonOfBytes(found.stored.value) });
+    respond(request, found === undefined ? undefined : { data: jsonOfBytes(found.stored.value) });
   },
   POST: async (request) => {
     const contentType = readContentType(request.exchange);
@@ -99,8 +100,8 @@ export const riotBucketKey: FormRoute = {
   },
 };
 
-/** Only where the bucket is there, which one shard knows: a bucket's keys are all in one. */
-async function writeIn(request: FormRequest, step: Step, guards: readonly Guard[]): Promise<void> {
+/** Writes only if the bucket exists. The check is atomic because a bucket's marker and keys share a shard. */
+async function writeIn(request: CompatRequest, step: Step, guards: readonly Guard[]): Promise<void> {
   request.check(keyspace, step);
   const marker: Guard = { kind: "exists", key: markerOf(bucketOf(request)), exists: true };
   const program = { guards: [marker, ...guards], steps: [step], otherwise: [] };
@@ -108,32 +109,32 @@ async function writeIn(request: FormRequest, step: Step, guards: readonly Guard[
     const { succeeded } = await request.calls.run({ keyspace, program });
     return succeeded ? {} : undefined;
   });
-  answer(request, done);
+  respond(request, done);
 }
 
-/** Before the first bucket there is no keyspace either. */
-async function inBuckets<Result>(ask: () => Promise<Result>): Promise<Result | undefined> {
+/** Runs `call` and maps a missing keyspace to undefined: the keyspace is created with the first bucket. */
+async function inBuckets<Result>(call: () => Promise<Result>): Promise<Result | undefined> {
   try {
-    return await ask();
+    return await call();
   } catch (error) {
     if (isMissingKeyspace(error)) return undefined;
     throw error;
   }
 }
 
-function answer({ exchange }: FormRequest, result: object | undefined): void {
+function respond({ exchange }: CompatRequest, result: object | undefined): void {
   if (result === undefined) exchange.json(404, "", missing);
   else exchange.json(200, "", { ...result, ret: 0 });
 }
 
 /** @throws Problem */
-function bucketOf(request: FormRequest): string {
+function bucketOf(request: CompatRequest): string {
   const name = decodeText(request.exchange.target.captured["bucket"] ?? "");
   if (name !== undefined) return name;
   throw new Problem("bad_request", "the bucket name must be percent-encoded UTF-8");
 }
 
-/** Its braces have the bucket and all its keys share a shard. */
+/** The key that marks a bucket as existing. The braces are a hash tag, so the bucket and its keys share a shard. */
 function markerOf(bucket: string): Uint8Array {
   return Buffer.from(`{${encodeURIComponent(bucket)}}`);
 }

@@ -1,20 +1,20 @@
 import type { Behind, Service } from "#router/http";
 import { raftStatus, riotAdmin } from "../cluster.ts";
-import { FormService } from "../service.ts";
+import { CompatService } from "../service.ts";
 import { riotBucket, riotBucketKey, riotBuckets, riotValue } from "./riot.ts";
 import { stcacheGet, stcacheSet } from "./stcache.ts";
-import { keyForm, rastoreForm } from "./text-maps.ts";
+import { keyRoute, rastoreRoute } from "./text-maps.ts";
 
-export interface EarlierOptions {
-  /** Answers absent keys as those systems do, and has paths that others may want for themselves. */
+export interface LegacyOptions {
+  /** Reports absent keys as the original systems do, and adds the generic paths `/get`, `/set` and `/status`. */
   readonly isStrict: boolean;
 }
 
-/** `/key`, `/rastore` and `/riot`, beside the API. */
-export function earlierForms({ isStrict }: EarlierOptions): (behind: Behind) => Service {
+/** Creates the service for the legacy APIs (`/key`, `/rastore`, `/riot`), which share the port of the main API. */
+export function earlierForms({ isStrict }: LegacyOptions): (behind: Behind) => Service {
   const routes = {
-    textKey: keyForm(isStrict),
-    rastore: rastoreForm(isStrict),
+    textKey: keyRoute(isStrict),
+    rastore: rastoreRoute(isStrict),
     riot: riotValue,
     riotBuckets,
     riotBucket,
@@ -22,5 +22,5 @@ export function earlierForms({ isStrict }: EarlierOptions): (behind: Behind) => 
     riotAdmin,
   };
   const strict = { stcacheGet, stcacheSet, raftStatus };
-  return (behind) => new FormService(isStrict ? { ...routes, ...strict } : routes, behind);
+  return (behind) => new CompatService(isStrict ? { ...routes, ...strict } : routes, behind);
 }

@@ -1,12 +1,12 @@
-/** `/get` and `/set`, texts in the keyspace `default`. @module */
+/** The API of stcache: `/get` and `/set` on strings in the keyspace `default`. @module */
 import { noBytes } from "#proto";
 import { Problem } from "#router/http";
-import type { FormRoute } from "../service.ts";
+import type { CompatRoute } from "../service.ts";
 
 const textHead = "Content-Type: text/plain; charset=utf-8\r\nX-Content-Type-Options: nosniff\r\n";
 
-/** An absent key is an empty line. */
-export const stcacheGet: FormRoute = {
+/** Responds with an empty line for an absent key. */
+export const stcacheGet: CompatRoute = {
   paths: ["/get"],
   GET: async (request) => {
     const found = await request.read("default", request.keyParameter());
@@ -15,11 +15,11 @@ export const stcacheGet: FormRoute = {
   },
 };
 
-export const stcacheSet: FormRoute = {
+export const stcacheSet: CompatRoute = {
   paths: ["/set"],
   GET: async (request) => {
     const { exchange, parameters } = request;
-    // An image in any page could ask for this, and the browser would say no Origin.
+    // CSRF protection: any page can send this GET through an image tag, which carries no Origin header.
     const site = exchange.headers["sec-fetch-site"];
     if (site === "cross-site" || site === "same-site")
       throw new Problem("forbidden", "cross-site writes are not allowed");

@@ -1,17 +1,17 @@
-/** `/key` and `/rastore`: JSON objects whose values are texts, over the keyspace `default`. @module */
+/** `/key` and `/rastore`: JSON objects with string values, stored in the keyspace `default`. @module */
 import type { Consistency, Step } from "#proto";
 import { checkKey, fieldValue, jsonOfBytes, Problem, parseJson, servedHead } from "#router/http";
-import { leaderElsewhere } from "../cluster.ts";
-import type { FormRequest, FormRoute } from "../service.ts";
+import { remoteLeaderOf } from "../cluster.ts";
+import type { CompatRequest, CompatRoute } from "../service.ts";
 
 const keyspace = "default";
 const contentType = "text/plain; charset=utf-8";
-/** Keys of one request. */
+/** Maximum number of keys per request. */
 const keysMax = 1_000;
 const levels: Readonly<Record<string, Consistency>> = { stale: "stale", consistent: "linearizable" };
 
-/** @param isStrict - an absent key is `{"foo":""}` */
-export function keyForm(isStrict: boolean): FormRoute {
+/** @param isStrict - report an absent key as `{"foo":""}` instead of 404 */
+export function keyRoute(isStrict: boolean): CompatRoute {
   return {
     paths: ["/key", "/key/", "/key/*"],
     GET: async (request) => {
@@ -32,8 +32,8 @@ export function keyForm(isStrict: boolean): FormRoute {
   };
 }
 
-/** @param isStrict - an absent key is an empty text */
-export function rastoreForm(isStrict: boolean): FormRoute {
+/** @param isStrict - report an absent key as an empty string instead of 404 */
+export function rastoreRoute(isStrict: boolean): CompatRoute {
   return {
     paths: ["/rastore", "/rastore/", "/rastore/*"],
     GET: async (request) => {
@@ -47,7 +47,7 @@ export function rastoreForm(isStrict: boolean): FormRoute {
 
 /** @throws Problem not_found */
 async function textOf(
-  request: FormRequest,
+  request: CompatRequest,
   key: Uint8Array,
   consistency: Consistency,
   isStrict: boolean,
@@ -62,8 +62,8 @@ async function textOf(
 
 type Put = Extract<Step, { kind: "put" }>;
 
-/** All of them are looked at before the first is written. @throws Problem */
-function putsIn(request: FormRequest): readonly Put[] {
+/** Parses and validates all puts before any is executed. @throws Problem */
+function putsIn(request: CompatRequest): readonly Put[] {
   const value = parseJson(request.body);
   if (typeof value !== "object" || value === null || Array.isArray(value))
     throw new Problem("bad_request", 'the body must be a JSON object with string values: {"key":"value",…}');
@@ -83,23 +83,23 @@ function putOf(name: string, text: unknown): Put {
   return { kind: "put", key, value: Buffer.from(text), contentType };
 }
 
-/** Each key on its own: where some cannot be written, others may be. @throws Problem the first one's */
-async function putAll({ exchange, calls }: FormRequest, steps: readonly Put[]): Promise<void> {
+/** Writes the keys independently, so a failure may leave some of them written. @throws Problem of the first failure */
+async function putAll({ exchange, calls }: CompatRequest, steps: readonly Put[]): Promise<void> {
   const results = await Promise.allSettled(steps.map((step) => calls.write(keyspace, step)));
   const failures = results.flatMap((result) => (result.status === "rejected" ? [result.reason] : []));
   const [first] = failures;
   if (first === undefined) return exchange.answer(200, "", "");
-  const isWhole = failures.length === steps.length;
-  const areRefused = failures.every((failure) => failure instanceof Problem && isRefusal(failure));
-  if (!(first instanceof Problem) || (isWhole && areRefused)) throw first;
+  const allFailed = failures.length === steps.length;
+  const areRejected = failures.every((failure) => failure instanceof Problem && isRejection(failure));
+  if (!(first instanceof Problem) || (allFailed && areRejected)) throw first;
   throw new Problem(first.code, first.message, { ...first.more, outcome: "unknown" });
 }
 
-function isRefusal({ more }: Problem): boolean {
+function isRejection({ more }: Problem): boolean {
   return more.outcome === "not_applied";
 }
 
-async function remove(request: FormRequest): Promise<void> {
+async function remove(request: CompatRequest): Promise<void> {
   await request.write(keyspace, { kind: "delete", key: request.key() });
   request.exchange.answer(200, "", "");
 }
@@ -107,14 +107,14 @@ async function remove(request: FormRequest): Promise<void> {
 /** A request whose `Location` would be longer is served here: a response head must stay below 4 KiB. */
 const locationBytesMax = 2_048;
 
-/** With `redirect=true` another node's keys are asked for there, and not from here. */
-function redirects({ exchange, behind, parameters }: FormRequest, key: Uint8Array): boolean {
+/** With `redirect=true`, redirects to the leader of the key's shard if that is another node. @returns whether it did */
+function redirects({ exchange, behind, parameters }: CompatRequest, key: Uint8Array): boolean {
   if (parameters.text("redirect") !== "true") return false;
-  const leader = leaderElsewhere(behind, keyspace, key);
+  const leader = remoteLeaderOf(behind, keyspace, key);
   if (leader === undefined) return false;
   const { captured, query } = exchange.target;
   const path = captured["key"] === undefined ? "/key" : `/key/${captured["key"]}`;
-  // Whoever is asked then answers, even if another one leads by that time.
+  // Drop the parameter to prevent a redirect loop: the target serves the request even if the leader has changed.
   const rest = query.split("&").filter((part) => part !== "redirect=true");
   const scheme = "encrypted" in exchange.request.socket ? "https" : "http";
   const url = `${scheme}://${leader.address}${path}${rest.length === 0 ? "" : `?${rest.join("&")}`}`;

@@ -1,28 +1,28 @@
 import { latin1Of } from "#proto";
 import type { ClientState } from "./client-state.ts";
-import { type Arguments, type CommandFacts, noKeys, noValue } from "./command.ts";
+import { type Arguments, type CommandSpec, noKeys, noValue } from "./command.ts";
 import { databasesCount } from "./databases.ts";
 import { readGlob } from "./glob.ts";
 import { bulk, ok, type Reply, ReplyError, syntaxError } from "./reply.ts";
 
-/** Clients ask for it to find out what they may use. */
+/** The Redis version to report. Clients use it for feature detection. */
 export const redisVersion = "7.4.0";
 
 export interface ClientContext {
   readonly client: ClientState;
-  /** Whether tokens are asked for. */
-  readonly isLocked: boolean;
+  /** Whether authentication is enabled. */
+  readonly requiresAuth: boolean;
   readonly version: string;
-  /** All that there are. */
-  readonly commands: ReadonlyMap<string, CommandFacts>;
+  /** All supported commands. */
+  readonly commands: ReadonlyMap<string, CommandSpec>;
 }
 
-/** Something about the connection or the server: answered at once, whatever is under way. */
-export interface ClientCommand extends CommandFacts {
-  /** Without a token, too. */
-  readonly isOpen?: true;
+/** A command about the connection or the server. It executes immediately, regardless of commands in flight. */
+export interface ClientCommand extends CommandSpec {
+  /** The command is allowed before authentication. */
+  readonly allowsAnonymous?: true;
   /** @throws ReplyError */
-  answer(args: Arguments, context: ClientContext): Reply;
+  reply(args: Arguments, context: ClientContext): Reply;
 }
 
 export const clientCommands: Readonly<Record<string, ClientCommand>> = {
@@ -31,21 +31,21 @@ export const clientCommands: Readonly<Record<string, ClientCommand>> = {
     return message ?? "PONG";
   }),
   ECHO: plain(2, ([, message]) => message ?? null),
-  HELLO: { ...plain(-1, hello), isOpen: true },
-  AUTH: { ...plain(-2, auth), isOpen: true },
+  HELLO: { ...plain(-1, hello), allowsAnonymous: true },
+  AUTH: { ...plain(-2, auth), allowsAnonymous: true },
   CLIENT: plain(-2, clientInfo),
   COMMAND: plain(-1, commandInfo),
   CONFIG: plain(-2, config),
   FUNCTION: plain(-2, ([, subcommand]) => {
-    // There are none, so they are gone.
+    // Functions are not supported, so there is nothing to flush.
     if (nameIn(subcommand) === "FLUSH") return ok;
     throw unknownSubcommand("FUNCTION", subcommand);
   }),
   INFO: plain(-1, ([, ...sections], context) => bulk(info(sections.map(nameIn), context))),
 };
 
-function plain(arity: number, answer: ClientCommand["answer"]): ClientCommand {
-  return { arity, flags: ["fast", "loading", "stale"], keys: noKeys, answer };
+function plain(arity: number, reply: ClientCommand["reply"]): ClientCommand {
+  return { arity, flags: ["fast", "loading", "stale"], keys: noKeys, reply };
 }
 
 function nameIn(argument: Uint8Array | undefined): string {
@@ -57,15 +57,15 @@ function unknownSubcommand(command: string, subcommand: Uint8Array = noValue): R
   return new ReplyError(`ERR unknown subcommand '${name}'. Try ${command} HELP.`);
 }
 
-/** `AUTH token`, or with any user name before it. */
-function auth([, ...words]: Arguments, { client, isLocked }: ClientContext): Reply {
+/** `AUTH [user] token`. The user name is ignored. */
+function auth([, ...words]: Arguments, { client, requiresAuth }: ClientContext): Reply {
   if (words.length > 2) throw syntaxError();
-  if (!isLocked)
-    // Clients know these words, and go on.
+  if (!requiresAuth)
+    // Clients recognise this exact text and continue.
     throw new ReplyError(
       "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?",
     );
-  if (!client.enter(latin1Of(words.at(-1) ?? noValue)))
+  if (!client.authenticate(latin1Of(words.at(-1) ?? noValue)))
     throw new ReplyError("WRONGPASS invalid username-password pair or user is disabled.");
   return ok;
 }
@@ -123,7 +123,7 @@ function clientInfo([, subcommand, first]: Arguments, { client }: ClientContext)
     case "SETNAME":
       client.name = readName(first ?? noValue);
       return ok;
-    // What the client's library is called, and hints to a cache that is none.
+    // Accepted and ignored: the name of the client library, and eviction hints.
     case "SETINFO":
     case "NO-EVICT":
     case "NO-TOUCH":
@@ -138,20 +138,20 @@ function clientInfo([, subcommand, first]: Arguments, { client }: ClientContext)
 
 function commandInfo([, subcommand, ...names]: Arguments, { commands }: ClientContext): Reply {
   const all = [...commands.keys()];
-  const tell = (name: string): Reply => {
-    const facts = commands.get(name);
-    if (facts === undefined) return null;
-    return [bulk(name.toLowerCase()), facts.arity, facts.flags, ...facts.keys, [], [], [], []];
+  const describe = (name: string): Reply => {
+    const spec = commands.get(name);
+    if (spec === undefined) return null;
+    return [bulk(name.toLowerCase()), spec.arity, spec.flags, ...spec.keys, [], [], [], []];
   };
   switch (nameIn(subcommand)) {
     case "":
-      return all.map(tell);
+      return all.map(describe);
     case "COUNT":
       return all.length;
     case "LIST":
       return all.map((name) => bulk(name.toLowerCase()));
     case "INFO":
-      return (names.length === 0 ? all : names.map(nameIn)).map(tell);
+      return (names.length === 0 ? all : names.map(nameIn)).map(describe);
     case "DOCS":
       return new Map();
     default:
@@ -159,7 +159,7 @@ function commandInfo([, subcommand, ...names]: Arguments, { commands }: ClientCo
   }
 }
 
-/** What programs look at before they trust a server; it cannot be set. */
+/** Read-only settings that applications check before they use a server. */
 const settings: Readonly<Record<string, string>> = {
   appendfsync: "always",
   appendonly: "yes",

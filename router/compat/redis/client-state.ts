@@ -2,47 +2,47 @@ import { isDeepStrictEqual } from "node:util";
 import { fullGrant, type Grant, ruleOfToken, type TokenRule } from "#router/http";
 import type { Protocol } from "./reply.ts";
 
-/** The tokens that are known; others take their place while clients are connected. Undefined: none are asked for. */
-export interface Door {
+/** The current token rules, replaceable while clients are connected. `rules` is undefined if authentication is disabled. */
+export interface TokenStore {
   rules: readonly TokenRule[] | undefined;
 }
 
-/** What a connection has been told, and `RESET` makes anew. */
+/** The per-connection settings, which `RESET` discards. */
 export class ClientState {
   readonly id: number;
   protocol: Protocol = 2;
   database = 0;
   name = "";
-  /** After `READONLY`. */
+  /** Set by `READONLY`. */
   readsStale = false;
-  readonly #door: Door;
-  /** Of the token that it has given. */
+  readonly #tokens: TokenStore;
+  /** The rule of the token with which the client authenticated. */
   #rule: TokenRule | undefined;
-  /** Among these it was last. */
-  #among: Door["rules"];
+  /** The rule list in which `#rule` was last found. */
+  #checkedRules: TokenStore["rules"];
 
-  constructor(id: number, door: Door) {
+  constructor(id: number, tokens: TokenStore) {
     this.id = id;
-    this.#door = door;
+    this.#tokens = tokens;
   }
 
-  /** @returns false: the token is not known */
-  enter(token: string): boolean {
-    const { rules = [] } = this.#door;
+  /** @returns false if the token is unknown */
+  authenticate(token: string): boolean {
+    const { rules = [] } = this.#tokens;
     const rule = ruleOfToken(rules, token);
     if (rule === undefined) return false;
     this.#rule = rule;
-    this.#among = rules;
+    this.#checkedRules = rules;
     return true;
   }
 
-  /** Undefined: it has given no token, or that one is gone. */
+  /** The client's permissions; undefined if it has not authenticated or its token was removed. */
   get grant(): Grant | undefined {
-    const { rules } = this.#door;
+    const { rules } = this.#tokens;
     if (rules === undefined) return fullGrant;
-    if (rules !== this.#among) {
+    if (rules !== this.#checkedRules) {
       this.#rule = rules.find((rule) => isDeepStrictEqual(rule, this.#rule));
-      this.#among = rules;
+      this.#checkedRules = rules;
     }
     return this.#rule;
   }

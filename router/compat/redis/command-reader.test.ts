@@ -4,7 +4,7 @@ import { type Command, CommandReader } from "./command-reader.ts";
 
 const limit = 10_000;
 
-/** Each command's arguments as text, one character a byte; what ended it last. */
+/** Returns each command's arguments as Latin-1 strings, followed by the error that ended parsing, if any. */
 function read(reader: CommandReader, ...chunks: readonly (string | Buffer)[]): unknown[] {
   const found: unknown[] = [];
   try {
@@ -40,7 +40,7 @@ const line = fc.array(fc.stringMatching(/^[A-Za-z0-9:]{1,9}$/), { maxLength: 4 }
   texts,
 }));
 
-it("however the bytes are cut, the commands are the same", () => {
+it("parses the same commands however the input is split", () => {
   fc.assert(
     fc.property(
       fc.array(fc.oneof(array, line)),
@@ -61,7 +61,7 @@ it("however the bytes are cut, the commands are the same", () => {
   );
 });
 
-it("any bytes at all are commands, or end in an error, and are never held beyond the limits", () => {
+it("arbitrary input yields commands or an error, within the memory limits", () => {
   const pieces = fc.oneof(
     fc.uint8Array({ maxLength: 9 }).map((bytes) => Buffer.from(bytes)),
     fc
@@ -88,17 +88,17 @@ describe("limits", () => {
     ["*1\r\nabc\r\n", "expected '$', got 'a'"],
     ['get "a\r\n', "unbalanced quotes in request"],
     ["a".repeat(70_000), "too big inline request"],
-  ])("%.30j is refused as Redis does", (text, why) => {
+  ])("%.30j is rejected as in Redis", (text, why) => {
     expect(read(reader(), text)).toEqual([`ERR Protocol error: ${why}`]);
   });
 
-  it("R41: what is announced takes no room", () => {
+  it("R41: an announced length allocates no memory", () => {
     const one = reader();
     read(one, "*1048576\r\n$536870912\r\nabc");
     expect(one.heldBytes).toBeLessThan(100);
   });
 
-  it("a command that is too long is thrown away as it comes, and the next one is read", () => {
+  it("a command that is too long is discarded as it arrives, and the next one is read", () => {
     const one = reader();
     const value = "v".repeat(limit);
     expect(read(one, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n", `$${limit * 9}\r\n`)).toEqual([]);
@@ -107,7 +107,7 @@ describe("limits", () => {
     expect(read(one, "\r\nPING\r\n")).toEqual([{ tooLarge: ["SET"] }, ["PING"]]);
   });
 
-  it("many small arguments count for what they cost", () => {
+  it("counts the overhead of many small arguments", () => {
     const many = `*${limit / 10}\r\n${"$0\r\n\r\n".repeat(limit / 10)}`;
     expect(read(reader(), many)).toEqual([{ tooLarge: [""] }]);
   });
@@ -117,11 +117,11 @@ it.each([
   ["set a b", ["set", "a", "b"]],
   ["  set \"a b\\n\\x01\\\"\" 'c\\'d\\n'  ", ["set", 'a b\n\x01"', "c'd\\n"]],
   ['set ""', ["set", ""]],
-])("a typed line %j is %j", (text, args) => {
+])("the inline command %j is %j", (text, args) => {
   expect(read(reader(), `${text}\r\n`)).toEqual([args]);
 });
 
-it("R41: a command that is not whole counts with all that it keeps in memory, and a silent client with nothing", () => {
+it("R41: reports all memory that an incomplete command retains, and none for an idle client", () => {
   const one = reader();
   const pings = "PING\r\n".repeat(5_000);
   read(one, `${pings}*2\r\n$3\r\nGET\r\n$1\r\n`);

@@ -2,11 +2,11 @@ import { noBytes } from "#proto";
 import { splitLine } from "./inline.ts";
 import { ReplyError } from "./reply.ts";
 
-/** As Redis has them. */
+/** The limits of Redis. */
 const argumentsMax = 1024 * 1024;
 const bulkBytesMax = 512 * 1024 * 1024;
 const lineBytesMax = 64 * 1024;
-/** What an argument costs besides its bytes. */
+/** Estimated memory overhead of one argument. */
 const argumentBytes = 64;
 
 const lineEnd = 10;
@@ -14,42 +14,42 @@ const star = 42;
 const dollar = 36;
 
 export interface Command {
-  /** The first one is its name; views into what came. */
+  /** The command name and its arguments, as views into the received chunks. */
   readonly args: readonly Buffer[];
-  /** What it holds in memory, roughly. */
+  /** Estimated memory use. */
   readonly bytes: number;
-  /** It was longer than allowed, and thrown away as it came: only its name is left, where that came first. */
+  /** The command exceeded the size limit and was discarded as it arrived. At most its name is kept. */
   readonly isTooLarge: boolean;
 }
 
 /**
- * Takes apart what a client sends: commands as arrays of bulk strings (RESP), or as lines for people. However the bytes are
- * cut, the commands are the same. Memory is taken as bytes arrive, never as they are announced (R41).
+ * Incremental parser of commands, both RESP arrays of bulk strings and inline commands. The result does not depend on
+ * how the input is split into chunks. Memory is allocated as bytes arrive, never for an announced length (R41).
  */
 export class CommandReader {
   readonly #commandBytesMax: () => number;
   #buffer: Buffer = noBuffer;
   #at = 0;
-  /** Of the command under way. */
+  /** Size limit of the current command. */
   #bytesMax = 0;
-  /** Its arguments that are still to come; 0: none is under way. */
-  #open = 0;
+  /** Arguments of the current command that have not arrived yet; 0 between commands. */
+  #argumentsLeft = 0;
   #args: Buffer[] = [];
   #bytes = 0;
-  /** What stood before it in what it came with, and stays in memory with it. */
+  /** Bytes that precede the current command in its first chunk, which the command keeps in memory. */
   #bytesBefore = 0;
-  /** Bytes of the argument under way that are still to come, its line end included; 0: its length comes first. */
+  /** Bytes of the current argument that have not arrived yet, including CRLF; 0 if its length comes next. */
   #missing = 0;
   #pieces: Buffer[] = [];
 
-  /** @param commandBytesMax - of a command's arguments together; asked when one begins */
+  /** @param commandBytesMax - limit on the total size of a command's arguments; called at the start of each command */
   constructor(commandBytesMax: () => number) {
     this.#commandBytesMax = commandBytesMax;
   }
 
-  /** What waits here keeps so much memory. */
+  /** The memory that buffered input keeps alive. */
   get heldBytes(): number {
-    if (this.#open === 0) return this.#buffer.length;
+    if (this.#argumentsLeft === 0) return this.#buffer.length;
     return this.#bytesBefore + (this.#isTooLarge ? 0 : this.#bytes) + this.#buffer.length - this.#at;
   }
 
@@ -59,49 +59,52 @@ export class CommandReader {
     this.#at = 0;
   }
 
-  /** @returns undefined: more must come first. @throws ReplyError: nothing behind it can be understood */
+  /**
+   * @returns undefined if more input is needed @throws ReplyError on a protocol error, after which parsing cannot
+   * resume
+   */
   next(): Command | undefined {
     while (this.#at < this.#buffer.length) {
-      if (this.#open === 0) {
+      if (this.#argumentsLeft === 0) {
         const inline = this.#begin();
         if (inline === undefined) return undefined;
         if (inline.args.length > 0) return inline;
         continue;
       }
       if (!this.#readArgument()) break;
-      if (this.#open === 0) return this.#finish();
+      if (this.#argumentsLeft === 0) return this.#finish();
     }
-    // A client that is silent now keeps nothing of what it has said.
+    // Release the consumed chunk, so that an idle client holds no memory.
     if (this.#at === this.#buffer.length) this.push(noBuffer);
     return undefined;
   }
 
-  /** Reads the first line of a command. @returns one without arguments: there is nothing to do for the line alone */
+  /** Reads the first line of a command. @returns a command without arguments for an array header or an empty line */
   #begin(): Command | undefined {
     if (this.#buffer[this.#at] === star) {
       this.#bytesBefore = this.#at;
       const count = this.#readNumber("invalid multibulk length");
       if (count === undefined) return undefined;
-      if (count > argumentsMax) throw broken("invalid multibulk length");
-      this.#open = Math.max(0, count);
+      if (count > argumentsMax) throw protocolError("invalid multibulk length");
+      this.#argumentsLeft = Math.max(0, count);
       this.#bytesMax = this.#commandBytesMax();
-      return nothing;
+      return emptyCommand;
     }
     const line = this.#readLine("too big inline request");
     if (line === undefined) return undefined;
     const args = splitLine(line);
-    if (args === undefined) throw broken("unbalanced quotes in request");
+    if (args === undefined) throw protocolError("unbalanced quotes in request");
     return { args, bytes: line.length + args.length * argumentBytes, isTooLarge: false };
   }
 
-  /** @returns false: more must come first */
+  /** @returns false if more input is needed */
   #readArgument(): boolean {
     if (this.#missing === 0) {
       const first = this.#buffer[this.#at] ?? dollar;
-      if (first !== dollar) throw broken(`expected '$', got '${String.fromCharCode(first)}'`);
+      if (first !== dollar) throw protocolError(`expected '$', got '${String.fromCharCode(first)}'`);
       const length = this.#readNumber("invalid bulk length");
       if (length === undefined) return false;
-      if (length < 0 || length > bulkBytesMax) throw broken("invalid bulk length");
+      if (length < 0 || length > bulkBytesMax) throw protocolError("invalid bulk length");
       this.#missing = length + 2;
     }
     const end = this.#at + this.#missing;
@@ -109,14 +112,14 @@ export class CommandReader {
     this.#at += piece.length;
     this.#missing -= piece.length;
     this.#bytes += piece.length;
-    // Nearly all come in one piece.
+    // Most arguments arrive in one piece and need no list.
     if (this.#missing > 0 || this.#pieces.length > 0) this.#pieces.push(piece);
     if (this.#isTooLarge) {
       this.#pieces = [];
       this.#args.length = Math.min(this.#args.length, 1);
     }
     if (this.#missing > 0) return false;
-    this.#open -= 1;
+    this.#argumentsLeft -= 1;
     this.#bytes += argumentBytes;
     if (!this.#isTooLarge) this.#args.push(this.#join(piece).subarray(0, -2));
     return true;
@@ -126,7 +129,7 @@ export class CommandReader {
     return this.#bytes > this.#bytesMax;
   }
 
-  /** @param last - all of it, unless pieces have been kept */
+  /** @param last - the complete argument, unless earlier pieces were kept */
   #join(last: Buffer): Buffer {
     if (this.#pieces.length === 0) return last;
     const whole = Buffer.concat(this.#pieces);
@@ -142,8 +145,8 @@ export class CommandReader {
     return command;
   }
 
-  /** The number behind a line's first character. */
-  #readNumber(complaint: string): number | undefined {
+  /** Parses the number after the type byte of a line. */
+  #readNumber(errorText: string): number | undefined {
     const start = this.#at + 1;
     const buffer = this.#buffer;
     let at = start;
@@ -151,24 +154,24 @@ export class CommandReader {
     for (let digit = (buffer[at] ?? 0) - 48; digit >= 0 && digit <= 9; digit = (buffer[at] ?? 0) - 48) {
       value = value * 10 + digit;
       at += 1;
-      if (at - start > 15) throw broken(complaint);
+      if (at - start > 15) throw protocolError(errorText);
     }
-    // By far the most are this: digits and a line end.
+    // Fast path: digits followed by CRLF.
     if (at > start && buffer[at] === 13 && buffer[at + 1] === lineEnd) {
       this.#at = at + 2;
       return value;
     }
-    const line = this.#readLine(complaint);
+    const line = this.#readLine(errorText);
     if (line === undefined) return undefined;
     const text = line.toString("latin1", 1);
-    if (!/^-?\d{1,15}$/.test(text)) throw broken(complaint);
+    if (!/^-?\d{1,15}$/.test(text)) throw protocolError(errorText);
     return Number(text);
   }
 
-  /** Without its end. */
-  #readLine(complaint: string): Buffer | undefined {
+  /** Returns the next line without its terminator. */
+  #readLine(errorText: string): Buffer | undefined {
     const end = this.#buffer.indexOf(lineEnd, this.#at);
-    if ((end < 0 ? this.#buffer.length : end) - this.#at > lineBytesMax) throw broken(complaint);
+    if ((end < 0 ? this.#buffer.length : end) - this.#at > lineBytesMax) throw protocolError(errorText);
     if (end < 0) return undefined;
     const line = this.#buffer.subarray(
       this.#at,
@@ -180,8 +183,8 @@ export class CommandReader {
 }
 
 const noBuffer = Buffer.from(noBytes);
-const nothing: Command = { args: [], bytes: 0, isTooLarge: false };
+const emptyCommand: Command = { args: [], bytes: 0, isTooLarge: false };
 
-function broken(why: string): ReplyError {
+function protocolError(why: string): ReplyError {
   return new ReplyError(`ERR Protocol error: ${why}`);
 }

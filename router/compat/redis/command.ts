@@ -2,51 +2,51 @@ import type { Step } from "#proto";
 import type { StepOutcome } from "#router/routing";
 import type { Reply } from "./reply.ts";
 
-/** The name first. Its arity says how many there are at least. */
+/** The command name, then its arguments. Their number has been checked against the arity. */
 export type Arguments = readonly Buffer[];
-/** For one that is not there: only the compiler can think so. */
+/** Default for destructured arguments. It only satisfies the compiler, because the arity was checked. */
 export const noValue: Buffer = Buffer.alloc(0);
 
-/** Who waits for the reply to one command. */
-export interface Asker {
-  /** Called once. */
-  answer(reply: Reply): void;
-  /** So many bytes more wait here for the rest of the reply. */
-  gather(bytes: number): void;
+/** Receives the reply to one command. */
+export interface Responder {
+  /** Called exactly once. */
+  respond(reply: Reply): void;
+  /** Accounts for additional bytes that are held until the reply is complete. */
+  reserve(bytes: number): void;
   /** Whether a large reply to a later command waits for this one. */
   isBlocking(): boolean;
 }
 
-/** What one reply may hold. */
+/** Size limit of one reply. */
 export const replyBytesMax: number = 64 * 1024 * 1024;
 
-/** Steps that the shards of their keys do, and the reply that their outcomes make. */
+/** The steps that a command executes on the shards, and the function that builds its reply from their outcomes. */
 export interface KeyWork {
   readonly steps: readonly Step[];
-  /** They are on one key, and nobody may come between them. */
-  readonly isWhole?: true;
+  /** The steps are on one key and must execute atomically. */
+  readonly isAtomic?: true;
   reply(outcomes: readonly StepOutcome[]): Reply;
 }
 
-/** What Redis tells of a command (`COMMAND INFO`). */
-export interface CommandFacts {
-  /** Arguments, its name included; negative: at least so many. */
+/** The metadata that `COMMAND INFO` reports. */
+export interface CommandSpec {
+  /** Number of arguments, including the name. A negative arity is a minimum. */
   readonly arity: number;
   readonly flags: readonly ("readonly" | "write" | "fast" | "admin" | "loading" | "stale")[];
-  /** Where its keys stand: the first, the last (negative: from the end), and the step between them. */
+  /** Positions of the keys: first, last (negative counts from the end) and stride. */
   readonly keys: readonly [first: number, last: number, step: number];
 }
 
 export interface WorkContext {
-  /** In lower case. */
+  /** The command name in lower case. */
   readonly name: string;
   readonly valueBytesMax: number;
-  /** Now, since 1970. */
+  /** The current Unix time. */
   readonly wallMs: () => number;
 }
 
-export interface KeyCommand extends CommandFacts {
-  /** @throws ReplyError for what is wrong with the arguments */
+export interface KeyCommand extends CommandSpec {
+  /** @throws ReplyError if the arguments are invalid */
   work(args: Arguments, context: WorkContext): KeyWork;
 }
 

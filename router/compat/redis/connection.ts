@@ -1,30 +1,33 @@
 import type { Socket } from "node:net";
 import { stalledMs, type UnreadAnswers, unreadBytesSoftMax } from "#router/http";
 import { CommandReader } from "./command-reader.ts";
-import { refusalOf } from "./errors.ts";
+import { rejectionOf } from "./errors.ts";
 import { type Protocol, type Reply, ReplyWriter } from "./reply.ts";
 import { nameOf, Session, type SessionOptions } from "./session.ts";
 
-/** So many commands may wait for their replies before more are read, and so many bytes of them. */
+/** Reading pauses when this many commands, or bytes of them, await their replies. */
 const waitingMax = 1_024;
 const waitingBytesMax = 4 * 1024 * 1024;
-/** Of one command besides its largest value. */
-const commandBytesMore = 4 * 1024 * 1024;
-/** As Redis has it, for who has not given a token. */
-const strangerBytesMax = 16 * 1024;
-/** Of all clients together. */
-const pressedBytes = unreadBytesSoftMax * 0.75;
-/** A connection that holds less is not counted. */
+/** Size limit of a command, in addition to `max_value_bytes`. */
+const commandOverheadBytes = 4 * 1024 * 1024;
+/** Size limit of a command from an unauthenticated client, as in Redis. */
+const unauthenticatedBytesMax = 16 * 1024;
+/** Above this total over all clients, pipelining is suspended. */
+const pressureBytes = unreadBytesSoftMax * 0.75;
+/** A connection that holds less is not accounted for. */
 const smallBytesMax = 16 * 1024;
 
-/** In the order of the commands. */
+/** Holds the place of one command in the order of replies. */
 interface Slot {
   reply: Reply | undefined;
   protocol: Protocol;
   bytes: number;
 }
 
-/** A client's socket: commands are read as far as there is room for their replies, which leave once a turn, in order. */
+/**
+ * One client connection. Reads commands as long as there is memory for their replies (backpressure), and writes the
+ * replies in command order, batched per tick.
+ */
 export class Connection {
   readonly #socket: Socket;
   readonly #unread: UnreadAnswers;
@@ -33,17 +36,17 @@ export class Connection {
   readonly #writer = new ReplyWriter();
   readonly #slots: Slot[] = [];
   #slotBytes = 0;
-  /** The last thing said to `#unread`. */
-  #toldBytes = 0;
-  /** Silence ends the connection. */
-  #isTimed = false;
-  /** Read, and waiting for all before it. */
+  /** The byte count last reported to `#unread`. */
+  #reportedBytes = 0;
+  /** Whether the inactivity timeout is armed. */
+  #hasTimeout = false;
+  /** A parsed command that cannot start yet. */
   #next: ReturnType<CommandReader["next"]>;
   #isReading = false;
   #isFlushing = false;
-  /** The client sends no more; what it has sent is done. */
-  #hasAll = false;
-  /** Nothing more is read; it ends with the last reply. */
+  /** The client has half-closed. The commands that it has sent are still executed. */
+  #isInputEnded = false;
+  /** No further commands are read, and the connection closes after the last reply. */
   #isEnding = false;
 
   constructor(socket: Socket, id: number, options: SessionOptions) {
@@ -52,8 +55,8 @@ export class Connection {
     this.#session = new Session(id, options);
     this.#reader = new CommandReader(() =>
       this.#session.client.grant === undefined
-        ? strangerBytesMax
-        : options.limits().maxValueBytes + commandBytesMore,
+        ? unauthenticatedBytesMax
+        : options.limits().maxValueBytes + commandOverheadBytes,
     );
     socket.setNoDelay(true);
     socket.setKeepAlive(true, 300_000);
@@ -64,17 +67,17 @@ export class Connection {
     socket.on("drain", () => this.#read());
     socket.on("timeout", () => socket.destroy());
     socket.on("end", () => {
-      this.#hasAll = true;
+      this.#isInputEnded = true;
       this.#read();
     });
     socket.on("error", () => {});
     socket.on("close", () => {
       this.#session.isClosed = true;
     });
-    this.#tellHeld();
+    this.#reportMemory();
   }
 
-  /** Answers what is under way, and ends. */
+  /** Closes the connection after the commands in flight have been replied to. */
   end(): void {
     this.#isEnding = true;
     this.#read();
@@ -83,57 +86,57 @@ export class Connection {
   get #mayRead(): boolean {
     const { length } = this.#slots;
     const isFull = length >= waitingMax || this.#slotBytes >= waitingBytesMax;
-    // Where all together hold much, each has one command at a time: better than to cut some.
-    const mustWait = length > 0 && this.#unread.bytes > pressedBytes;
+    // Under memory pressure each client runs one command at a time, which is better than closing connections.
+    const mustWait = length > 0 && this.#unread.bytes > pressureBytes;
     return (
       !isFull && !mustWait && !this.#isEnding && !this.#socket.writableNeedDrain && !this.#socket.destroyed
     );
   }
 
-  /** Takes all commands that are there; their shards are asked together, at the end. */
+  /** Parses the buffered commands, then sends them to their shards together. */
   #read(): void {
     if (this.#isReading) return;
     this.#isReading = true;
     while (this.#mayRead && this.#readOne());
     this.#isReading = false;
-    this.#session.go(!this.#socket.writableNeedDrain);
+    this.#session.dispatch(!this.#socket.writableNeedDrain);
     const wantsMore = this.#mayRead && this.#next === undefined;
-    if (wantsMore && this.#hasAll) this.#isEnding = true;
-    if (wantsMore && !this.#hasAll) this.#socket.resume();
+    if (wantsMore && this.#isInputEnded) this.#isEnding = true;
+    if (wantsMore && !this.#isInputEnded) this.#socket.resume();
     else this.#socket.pause();
     this.#endIfDone();
-    this.#tellHeld();
+    this.#reportMemory();
   }
 
-  /** Destroyed once all is sent: a client that keeps its side open would keep the socket, too. */
+  /** Destroys the socket after the last write. Otherwise a client that keeps its side open would keep the socket alive. */
   #endIfDone(): void {
     if (this.#isEnding && this.#slots.length === 0) this.#socket.destroySoon();
   }
 
-  /** @returns false: the next one is not whole, or must wait */
+  /** @returns false if the next command is incomplete or must wait */
   #readOne(): boolean {
     try {
       this.#next ??= this.#reader.next();
     } catch (error) {
       this.#isEnding = true;
-      this.#answer(this.#newSlot(0), refusalOf(error));
+      this.#respond(this.#newSlot(0), rejectionOf(error));
       return false;
     }
     const command = this.#next;
-    if (command === undefined || !this.#session.mayBegin(command)) return false;
+    if (command === undefined || !this.#session.mayStart(command)) return false;
     this.#next = undefined;
     const name = nameOf(command.args[0]);
-    // A browser's page may send HTTP to this port, with commands for lines.
+    // Cross-protocol attack: a web page can send an HTTP request to this port, with commands as its body lines.
     if (name === "POST" || name === "HOST:") {
       this.#socket.destroy();
       return false;
     }
     const slot = this.#newSlot(command.bytes);
     this.#session.serve(command, {
-      answer: (reply) => this.#answer(slot, reply),
-      gather: (more) => {
+      respond: (reply) => this.#respond(slot, reply),
+      reserve: (more) => {
         this.#count(slot, more);
-        this.#tellHeld();
+        this.#reportMemory();
       },
       isBlocking: () =>
         this.#slots
@@ -156,18 +159,18 @@ export class Connection {
     this.#slotBytes += bytes;
   }
 
-  #answer(slot: Slot, reply: Reply): void {
+  #respond(slot: Slot, reply: Reply): void {
     slot.reply = reply;
-    // Of HELLO, the one that it has chosen.
+    // The reply to HELLO uses the protocol that it selected.
     if (this.#isReading) slot.protocol = this.#session.client.protocol;
     this.#count(slot, bytesOf(reply) - slot.bytes);
     if (this.#isFlushing) return;
     this.#isFlushing = true;
-    // Others may be answered in this turn, too.
+    // Batch this reply with others that complete in the same tick.
     process.nextTick(() => this.#flush());
   }
 
-  /** Sends the replies whose turn it is. */
+  /** Writes the completed replies at the head of the queue. */
   #flush(): void {
     this.#isFlushing = false;
     const socket = this.#socket;
@@ -188,19 +191,19 @@ export class Connection {
     this.#read();
   }
 
-  #tellHeld(): void {
+  #reportMemory(): void {
     const socket = this.#socket;
     const { queuedBytes } = this.#session;
     const bytes = this.#reader.heldBytes + this.#slotBytes + queuedBytes + socket.writableLength;
-    // What waits in the socket must be enough for a `drain`, which says that it waits no more.
+    // Account only above the high-water mark: below it, no `drain` event would signal that the bytes have left.
     const isLarge = bytes > Math.max(smallBytesMax, socket.writableHighWaterMark);
-    const told = isLarge && !socket.destroyed ? bytes : 0;
-    const isTimed = told > 0 || this.#session.client.grant === undefined;
-    if (isTimed !== this.#isTimed) socket.setTimeout(isTimed ? stalledMs : 0);
-    this.#isTimed = isTimed;
-    if (told === this.#toldBytes) return;
-    this.#toldBytes = told;
-    this.#unread.count(socket, told);
+    const reported = isLarge && !socket.destroyed ? bytes : 0;
+    const hasTimeout = reported > 0 || this.#session.client.grant === undefined;
+    if (hasTimeout !== this.#hasTimeout) socket.setTimeout(hasTimeout ? stalledMs : 0);
+    this.#hasTimeout = hasTimeout;
+    if (reported === this.#reportedBytes) return;
+    this.#reportedBytes = reported;
+    this.#unread.count(socket, reported);
   }
 }
 

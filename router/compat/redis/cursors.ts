@@ -1,42 +1,43 @@
 import type { Random } from "#runtime";
 
 const cursorsMax = 4_096;
-/** Clients take a cursor for a number, some of them for a double. */
+/** Clients parse a cursor as a number, some as a double. */
 const cursorBound = 2 ** 48;
 
-interface Place {
+interface Position {
   readonly database: number;
-  /** The next page begins with it. */
+  /** The first key of the next page. */
   readonly start: Uint8Array;
-  /** Of the page before, which somebody may ask for again. */
-  readonly former: number;
+  /** The cursor of the previous page, kept so that the client can retry it. */
+  readonly previous: number;
 }
 
 /**
- * Where scans go on. A cursor of Redis is a number and a place is a key, so this process remembers which is which: two for
- * each scan, as many as were used last. Random ones, since another node must not take them for its own.
+ * Maps `SCAN` cursors, which must be numbers, to scan positions, which are keys. Keeps the last two cursors of each
+ * scan and evicts the oldest beyond a limit. Cursors are random, so that a node does not mistake another node's for its
+ * own.
  */
 export class Cursors {
   readonly #random: Pick<Random, "below">;
-  readonly #places = new Map<number, Place>();
+  readonly #positions = new Map<number, Position>();
 
   constructor(random: Pick<Random, "below">) {
     this.#random = random;
   }
 
   find(cursor: number, database: number): Uint8Array | undefined {
-    const place = this.#places.get(cursor);
-    return place?.database === database ? place.start : undefined;
+    const position = this.#positions.get(cursor);
+    return position?.database === database ? position.start : undefined;
   }
 
   /** @param from - the cursor of the page that ends before `start`, 0 for the first one */
   add(from: number, database: number, start: Uint8Array): number {
-    const former = this.#places.get(from)?.former;
-    if (former !== undefined) this.#places.delete(former);
+    const previous = this.#positions.get(from)?.previous;
+    if (previous !== undefined) this.#positions.delete(previous);
     const cursor = 1 + this.#random.below(cursorBound - 1);
-    this.#places.set(cursor, { database, start, former: from });
-    const [oldest] = this.#places.keys();
-    if (this.#places.size > cursorsMax && oldest !== undefined) this.#places.delete(oldest);
+    this.#positions.set(cursor, { database, start, previous: from });
+    const [oldest] = this.#positions.keys();
+    if (this.#positions.size > cursorsMax && oldest !== undefined) this.#positions.delete(oldest);
     return cursor;
   }
 }

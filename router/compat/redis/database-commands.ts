@@ -2,7 +2,14 @@ import { latin1Of, noBytes, prefixEnd } from "#proto";
 import { authoriseRange, type Grant, grantWithin } from "#router/http";
 import type { KeyRange, ReadSpec, ScannedItem } from "#router/routing";
 import type { Random } from "#runtime";
-import { type Arguments, type Asker, type CommandFacts, noKeys, noValue, replyBytesMax } from "./command.ts";
+import {
+  type Arguments,
+  type CommandSpec,
+  noKeys,
+  noValue,
+  type Responder,
+  replyBytesMax,
+} from "./command.ts";
 import type { Cursors } from "./cursors.ts";
 import { type DatabaseRouter, databasesCount, isMissing, keyspaceOf, timeoutMs } from "./databases.ts";
 import { errorOf } from "./errors.ts";
@@ -17,21 +24,21 @@ export interface DatabaseContext {
   readonly database: number;
   readonly grant: Grant;
   readonly freshness: ReadSpec;
-  /** Nobody waits for the answer any more. */
+  /** Whether the client has disconnected. */
   isClosed(): boolean;
-  gather: Asker["gather"];
+  reserve: Responder["reserve"];
 }
 
-/** Something about all keys of a database: it has the connection to itself. */
-export interface DatabaseCommand extends CommandFacts {
-  /** @throws ReplyError or Problem for what is wrong with the arguments, or not allowed */
+/** A command on an entire database. No other command of the connection runs concurrently. */
+export interface DatabaseCommand extends CommandSpec {
+  /** @throws ReplyError or Problem if the arguments are invalid or the command is not permitted */
   run(args: Arguments, context: DatabaseContext, done: (reply: Reply) => void): void;
 }
 
 const pageKeys = 10_000;
 const pageBytesMax = 4 * 1024 * 1024;
-const randomAmong = 1_000;
-/** What a key in a list costs besides its bytes. */
+const randomSampleKeys = 1_000;
+/** Estimated memory overhead of one key in a reply. */
 const keyBytes = 64;
 
 export const databaseCommands: Readonly<Record<string, DatabaseCommand>> = {
@@ -47,7 +54,7 @@ export const databaseCommands: Readonly<Record<string, DatabaseCommand>> = {
         found.push(key);
         bytes += key.length + keyBytes;
       }
-      context.gather(bytes - before);
+      context.reserve(bytes - before);
       return bytes > replyBytesMax ? new ReplyError("ERR too many keys for one reply: use SCAN") : undefined;
     };
     walk(context, rangeOf(glob), take, (failure) => done(failure ?? found));
@@ -93,20 +100,20 @@ function flushing(run: (context: DatabaseContext, done: (reply: Reply) => void) 
   };
 }
 
-/** All that match begin alike. */
+/** The range of keys that start with the pattern's literal prefix. */
 function rangeOf({ prefix }: Glob): KeyRange {
   return { start: prefix, end: prefixEnd(prefix) ?? noBytes };
 }
 
 interface Page {
   readonly items: readonly ScannedItem[];
-  /** Where the next one begins; undefined: this was the last. */
+  /** The start of the next page; undefined on the last page. */
   readonly rest?: Uint8Array;
 }
 
 /**
- * @param fail - hears why there is no page
- * @throws Problem for keys that the client may not read
+ * @param fail - called if the page cannot be read
+ * @throws Problem if the client may not read the range
  */
 function readPage(
   context: DatabaseContext,
@@ -117,21 +124,21 @@ function readPage(
 ): void {
   const { router, database, freshness } = context;
   authoriseRange(grantHere(context), "read", range);
-  const wish = {
+  const intent = {
     keyspace: keyspaceOf(database),
     range,
     keysOnly: true,
     reverse: false,
     maxBytes: pageBytesMax,
   };
-  router.scan({ ...wish, timeoutMs, ...freshness, ...how }, (outcome) => {
+  router.scan({ ...intent, timeoutMs, ...freshness, ...how }, (outcome) => {
     if (isMissing(outcome)) take({ items: [] });
     else if (outcome.kind === "failed") fail(errorOf(outcome));
     else take(outcome);
   });
 }
 
-/** @param take - hears of each page, and may say why to stop */
+/** Reads all pages of a range. @param take - called for each page; returns an error to stop */
 function walk(
   context: DatabaseContext,
   range: KeyRange,
@@ -151,7 +158,7 @@ function scan(
   done: (reply: Reply) => void,
 ): void {
   const { cursors, database } = context;
-  const { glob, limit, isOther } = readScanOptions(options);
+  const { glob, limit, isOtherType } = readScanOptions(options);
   const cursor = cursorIn(from);
   const range = rangeOf(glob);
   const start = cursor === 0 ? range.start : cursors.find(cursor, database);
@@ -159,7 +166,7 @@ function scan(
     throw new ReplyError("ERR the cursor has expired or belongs to another node: restart the scan with 0");
   readPage(context, { ...range, start }, { limit }, done, ({ items, rest }) => {
     const next = rest === undefined ? 0 : cursors.add(cursor, database, rest);
-    const keys = items.map(({ key }) => key).filter((key) => !isOther && glob.matches(key));
+    const keys = items.map(({ key }) => key).filter((key) => !isOtherType && glob.matches(key));
     done([bulk(String(next)), keys]);
   });
 }
@@ -173,19 +180,20 @@ function cursorIn(argument: Uint8Array): number {
 interface ScanOptions {
   readonly glob: Glob;
   readonly limit: number;
-  /** Values of another type are asked for: there are none. */
-  readonly isOther: boolean;
+  /** `TYPE` named a type other than string, so no key matches. */
+  readonly isOtherType: boolean;
 }
 
 /** @throws ReplyError */
 function readScanOptions(args: readonly Uint8Array[]): ScanOptions {
-  let options: ScanOptions = { glob: readGlob(Buffer.from("*")), limit: 10, isOther: false };
+  let options: ScanOptions = { glob: readGlob(Buffer.from("*")), limit: 10, isOtherType: false };
   for (let i = 0; i < args.length; i += 2) {
     const name = latin1Of(args[i] ?? noBytes).toUpperCase();
     const value = args[i + 1];
     if (value === undefined) throw syntaxError();
     if (name === "MATCH") options = { ...options, glob: readGlob(value) };
-    else if (name === "TYPE") options = { ...options, isOther: latin1Of(value).toLowerCase() !== "string" };
+    else if (name === "TYPE")
+      options = { ...options, isOtherType: latin1Of(value).toLowerCase() !== "string" };
     else if (name === "COUNT" && integerIn(value) >= 1)
       options = { ...options, limit: Math.min(integerIn(value), pageKeys) };
     else throw syntaxError();
@@ -193,15 +201,15 @@ function readScanOptions(args: readonly Uint8Array[]): ScanOptions {
   return options;
 }
 
-/** Any key may come, though in a large database not each as often. */
+/** Picks a random key. Every key can be chosen, but in a large database the distribution is not uniform. */
 function randomKey(context: DatabaseContext, done: (reply: Reply) => void): void {
   const pick = (items: readonly ScannedItem[]): Reply =>
     items[context.random.below(Math.max(1, items.length))]?.key ?? null;
-  readPage(context, everything, { limit: randomAmong }, done, (first) => {
+  readPage(context, everything, { limit: randomSampleKeys }, done, (first) => {
     if (first.rest === undefined) return done(pick(first.items));
     readPage(context, everything, { limit: 1, reverse: true }, done, ({ items: [last] }) => {
       const start = pointBetween(first.items[0]?.key ?? noBytes, last?.key ?? noBytes, context.random);
-      readPage(context, { start, end: noBytes }, { limit: randomAmong }, done, ({ items }) =>
+      readPage(context, { start, end: noBytes }, { limit: randomSampleKeys }, done, ({ items }) =>
         done(pick(items.length === 0 ? first.items : items)),
       );
     });
@@ -216,7 +224,7 @@ function pointBetween(first: Uint8Array, last: Uint8Array, random: Pick<Random, 
   return Buffer.concat([first.subarray(0, common), Buffer.from(more)]);
 }
 
-/** However long it takes: Redis would not stop halfway either. */
+/** Deletes all keys of the databases. As in Redis, there is no overall timeout. */
 function flush(
   context: DatabaseContext,
   [database, ...others]: readonly number[],

@@ -11,12 +11,12 @@ import {
 } from "#router/routing";
 import { createKeyspace } from "../keyspaces.ts";
 
-/** As Redis has by default. */
+/** The default of Redis. */
 export const databasesCount = 16;
-/** For one request to a shard, retries included, ms: as the HTTP API has by default. */
+/** Timeout of one shard request, including retries. Equals the default of the HTTP API. */
 export const timeoutMs = 5_000;
-/** A keyspace takes requests once its shards have their replicas, ms. */
-const makeTimeoutMs = 30_000;
+/** Timeout for creating a keyspace, which accepts requests only once its shards have their replicas. */
+const createTimeoutMs = 30_000;
 
 export type DatabaseRouter = Pick<Router, "read" | "execute" | "scan" | "deleteRange" | "admin">;
 
@@ -24,17 +24,17 @@ export function keyspaceOf(database: number): string {
   return database === 0 ? "default" : `redis-${database}`;
 }
 
-/** Databases are keyspaces: 0 is the default one, others are made by the first write to them. */
+/** Maps databases to keyspaces. Database 0 is `default`; the others are created by their first write. */
 export class Databases {
   readonly #router: DatabaseRouter;
-  /** Keyspaces being made, and who waits for them. */
-  readonly #making = new Map<string, ((failure: Failure | undefined) => void)[]>();
+  /** The keyspaces being created, with the callbacks that wait for each. */
+  readonly #creating = new Map<string, ((failure: Failure | undefined) => void)[]>();
 
   constructor(router: DatabaseRouter) {
     this.#router = router;
   }
 
-  /** Has steps on one key done, each on its own. @param done - called for each */
+  /** Executes steps on one key independently of each other. @param done - called once per step */
   perform(
     database: number,
     request: Omit<StepsRequest, "keyspace" | "timeoutMs">,
@@ -43,14 +43,14 @@ export class Databases {
     const keyspace = keyspaceOf(database);
     const { steps } = request;
     const isRead = steps.every(({ kind }) => kind === "get");
-    let isMade = false;
+    let isCreating = false;
     executeSteps(this.#router, { ...request, keyspace, timeoutMs }, (outcome, index) => {
       if (!isMissing(outcome)) return done(outcome, index);
       if (isRead) return done(absent, index);
-      // They have failed as one.
-      if (isMade) return;
-      isMade = true;
-      this.#make(keyspace, (failure) => {
+      // All steps fail together, so create the keyspace and retry only once.
+      if (isCreating) return;
+      isCreating = true;
+      this.#create(keyspace, (failure) => {
         if (failure === undefined) executeSteps(this.#router, { ...request, keyspace, timeoutMs }, done);
         else for (const place of steps.keys()) done(failure, place);
       });
@@ -58,8 +58,8 @@ export class Databases {
   }
 
   /**
-   * Has steps done as one change, where all guards hold; one that cannot be done keeps no other from it.
-   * @param done - told the outcome of each; undefined: a guard did not hold
+   * Executes steps as one transaction if all guards hold. A step that fails does not prevent the others.
+   * @param done - receives the outcome of each step, or undefined if a guard failed
    */
   transact(
     database: number,
@@ -80,28 +80,28 @@ export class Databases {
     };
     this.#router.execute(intent, (outcome) => {
       if (!isMissing(outcome)) return finish(outcome);
-      this.#make(keyspace, (failure) => {
+      this.#create(keyspace, (failure) => {
         if (failure === undefined) this.#router.execute(intent, finish);
         else done(failure);
       });
     });
   }
 
-  #make(keyspace: string, made: (failure: Failure | undefined) => void): void {
-    const waiting = this.#making.get(keyspace);
+  #create(keyspace: string, done: (failure: Failure | undefined) => void): void {
+    const waiting = this.#creating.get(keyspace);
     if (waiting !== undefined) {
-      waiting.push(made);
+      waiting.push(done);
       return;
     }
-    this.#making.set(keyspace, [made]);
-    createKeyspace(this.#router, { name: keyspace }, makeTimeoutMs, (refused) => {
-      const failure: Failure | undefined = refused && {
-        ...{ kind: "failed", code: refused.code, detail: refused.detail },
+    this.#creating.set(keyspace, [done]);
+    createKeyspace(this.#router, { name: keyspace }, createTimeoutMs, (rejection) => {
+      const failure: Failure | undefined = rejection && {
+        ...{ kind: "failed", code: rejection.code, detail: rejection.detail },
         ...{ outcome: "not_applied", attempts: 0 },
       };
-      const all = this.#making.get(keyspace) ?? [];
-      this.#making.delete(keyspace);
-      for (const told of all) told(failure);
+      const all = this.#creating.get(keyspace) ?? [];
+      this.#creating.delete(keyspace);
+      for (const notify of all) notify(failure);
     });
   }
 }

@@ -3,7 +3,7 @@ import { Problem } from "#router/http";
 import type { Failure, StepOutcome } from "#router/routing";
 import { ReplyError } from "./reply.ts";
 
-/** What lies in the request or the value, as Redis says it. All else lies in the cluster. */
+/** Error replies for failures caused by the request or the value. All other failures are caused by the cluster. */
 const texts: Partial<Readonly<Record<Code, string>>> = {
   not_a_number: "ERR value is not an integer or out of range",
   out_of_range: "ERR increment or decrement would overflow",
@@ -12,15 +12,18 @@ const texts: Partial<Readonly<Record<Code, string>>> = {
   request_too_large: "ERR the values read by one transaction exceed 4 MiB in total",
 };
 
-/** Honest about what became of it (R24): `TRYAGAIN` may have been done, `CLUSTERDOWN` surely was not. */
+/**
+ * Maps a failure to an error reply (R24). After `TRYAGAIN` the write may have been applied; after `CLUSTERDOWN` it was
+ * not.
+ */
 export function errorOf({ code, detail, outcome }: Failure): ReplyError {
   if (outcome === "unknown") return new ReplyError(`TRYAGAIN outcome unknown: ${detail}`);
   return new ReplyError(texts[code] ?? `CLUSTERDOWN ${detail}`);
 }
 
 /**
- * Of a command's steps on several keys: where some were done and others not, nobody may take it for undone. That a key to
- * touch is absent is no failure here.
+ * Returns the error for a command with several steps, if any failed. A partial success is reported as an unknown
+ * outcome, never as not applied. `not_found`, from touching an absent key, is not a failure.
  */
 export function failureIn(outcomes: readonly StepOutcome[]): ReplyError | undefined {
   let worst: Failure | undefined;
@@ -40,8 +43,8 @@ function isWritten({ kind }: StepOutcome): boolean {
   return kind === "put" || kind === "deleted" || kind === "counted" || kind === "touched";
 }
 
-/** What a check of the HTTP front refuses. Anything else is a fault, and thrown on. */
-export function refusalOf(error: unknown): ReplyError {
+/** Converts a validation or authorisation error to a reply. Any other error is a bug and is rethrown. */
+export function rejectionOf(error: unknown): ReplyError {
   if (error instanceof ReplyError) return error;
   if (!(error instanceof Problem)) throw error;
   return new ReplyError(`${error.code === "forbidden" ? "NOPERM" : "ERR"} ${error.message}`);

@@ -1,11 +1,11 @@
-/** A pattern as Redis has them: `*`, `?`, `[a-c]`, `[^a]`, and `\` before what is meant as it is. */
+/** A Redis glob pattern: `*`, `?`, `[a-c]`, `[^a]`, and `\` to escape a character. */
 export interface Glob {
-  /** What all that match begin with. */
+  /** The literal prefix of every match. */
   readonly prefix: Uint8Array;
   matches(key: Uint8Array): boolean;
 }
 
-/** Does one byte fit? */
+/** Matches one byte. */
 type Part = (byte: number) => boolean;
 const star = 42;
 const question = 63;
@@ -21,7 +21,7 @@ export function readGlob(pattern: Uint8Array): Glob {
   for (let at = 0; at < pattern.length; at++) {
     const byte = pattern[at] ?? 0;
     if (byte === star) {
-      // Several mean what one does.
+      // Consecutive stars are equivalent to one.
       if (parts.at(-1) !== star) parts.push(star);
     } else if (byte === question) parts.push(() => true);
     else if (byte === open) {
@@ -38,7 +38,7 @@ export function readGlob(pattern: Uint8Array): Glob {
   return { prefix: Uint8Array.from(prefix), matches: (key) => matches(parts, key) };
 }
 
-/** In a time that grows with pattern times key, whatever they are: only the last star is ever tried anew. */
+/** Runs in O(pattern length × key length) for any input, because it backtracks only to the last star. */
 function matches(parts: readonly (Part | typeof star)[], key: Uint8Array): boolean {
   let [part, at] = [0, 0];
   let [lastStar, taken] = [-1, 0];
@@ -59,7 +59,7 @@ function matches(parts: readonly (Part | typeof star)[], key: Uint8Array): boole
   return part === parts.length;
 }
 
-/** @param start - behind the bracket @returns where it is closed, or the pattern ends */
+/** @param start - the index after `[` @returns the matcher, and the index of `]` or of the end of the pattern */
 function readSet(pattern: Uint8Array, start: number): { readonly fits: Part; readonly end: number } {
   const isInverted = pattern[start] === caret;
   const ranges: [from: number, to: number][] = [];

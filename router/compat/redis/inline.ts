@@ -2,8 +2,8 @@ const space = /[\s\0]/;
 const escapes: Readonly<Record<string, string>> = { n: "\n", r: "\r", t: "\t", b: "\b", a: "\x07" };
 
 /**
- * The words of a command that a person has typed, `"…"` with escapes (`\n`, `\x00`) and `'…'` included.
- * @returns undefined: a quote is not closed, or something stands right behind it
+ * Splits an inline command into words. Supports `"…"` with escapes (`\n`, `\x00`) and `'…'`.
+ * @returns undefined if a quote is not closed, or a closing quote is not followed by a space
  */
 export function splitLine(line: Buffer): Buffer[] | undefined {
   const text = line.toString("latin1");

@@ -15,7 +15,7 @@ const remove: KeyCommand = {
   }),
 };
 
-/** Everything that shards do for keys. */
+/** All commands that execute as steps on the shards. */
 export const keyCommands: Readonly<Record<string, KeyCommand>> = {
   ...stringCommands,
   DEL: remove,
@@ -30,22 +30,22 @@ export const keyCommands: Readonly<Record<string, KeyCommand>> = {
     steps: [{ kind: "expire", key, lifetime: { kind: "endless" }, ifEnding: true }],
     reply: ([done]) => Number(isDone(done)),
   })),
-  TTL: telling((expiresMs, nowMs) => Math.round(Math.max(0, expiresMs - nowMs) / 1000)),
-  PTTL: telling((expiresMs, nowMs) => Math.max(0, expiresMs - nowMs)),
-  EXPIRETIME: telling((expiresMs) => Math.round(expiresMs / 1000)),
-  PEXPIRETIME: telling((expiresMs) => expiresMs),
+  TTL: expiryQuery((expiresMs, nowMs) => Math.round(Math.max(0, expiresMs - nowMs) / 1000)),
+  PTTL: expiryQuery((expiresMs, nowMs) => Math.max(0, expiresMs - nowMs)),
+  EXPIRETIME: expiryQuery((expiresMs) => Math.round(expiresMs / 1000)),
+  PEXPIRETIME: expiryQuery((expiresMs) => expiresMs),
 };
 
 function count(outcomes: readonly StepOutcome[], counts: (outcome: StepOutcome) => boolean): number {
   return outcomes.filter(counts).length;
 }
 
-/** @param tell - the time at which a key goes, as the command has it */
-function telling(tell: (expiresMs: number, nowMs: number) => number): KeyCommand {
+/** Defines a command that reports a key's expiry. @param format - converts the expiry to the command's unit */
+function expiryQuery(format: (expiresMs: number, nowMs: number) => number): KeyCommand {
   return reading(oneKey, 2, ([value], { wallMs }): Reply => {
     if (value?.kind !== "found") return -2;
     const { expiresMs } = value.stored;
-    return expiresMs === undefined ? -1 : tell(expiresMs, wallMs());
+    return expiresMs === undefined ? -1 : format(expiresMs, wallMs());
   });
 }
 

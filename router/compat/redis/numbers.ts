@@ -13,7 +13,7 @@ export function integerIn(argument: Uint8Array): number {
 }
 
 export interface TimeUnit {
-  /** `for`: from now on; `until`: since 1970. */
+  /** `for` is relative to now; `until` is a Unix time. */
   readonly kind: "for" | "until";
   readonly ms: 1 | 1000;
 }

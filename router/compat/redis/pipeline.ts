@@ -12,59 +12,59 @@ import {
 } from "#router/http";
 import type { ReadSpec, StepOutcome } from "#router/routing";
 import type { Clock } from "#runtime";
-import { type Asker, type KeyWork, replyBytesMax } from "./command.ts";
+import { type KeyWork, type Responder, replyBytesMax } from "./command.ts";
 import { type Databases, timeoutMs } from "./databases.ts";
-import { errorOf, failureIn, refusalOf } from "./errors.ts";
-import { noArray, type Reply, ReplyError } from "./reply.ts";
+import { errorOf, failureIn, rejectionOf } from "./errors.ts";
+import { nullArray, type Reply, ReplyError } from "./reply.ts";
 
-/** What a program may read (`request_too_large`), and what it should put at once. */
-const programReadBytesMax = 4 * 1024 * 1024;
-const joinedBytesMax = 256 * 1024;
+/** The most that one transaction may read (`request_too_large`), and the most that a batch of writes should carry. */
+const txnReadBytesMax = 4 * 1024 * 1024;
+const batchBytesMax = 256 * 1024;
 
-export interface ShardWorkOptions {
+export interface PipelineOptions {
   readonly databases: Databases;
   readonly clock: Clock;
   readonly limits: () => HttpLimits;
-  /** Bytes that wait for clients: of commands that are not whole, or not answered, and of replies that are not read. */
+  /** Accounts for the memory held for clients: incomplete commands, commands in flight and unread replies. */
   readonly unread: UnreadAnswers;
-  /** What the client has chosen; it does not change while something is under way. */
+  /** The client's settings. They do not change while commands are in flight. */
   readonly choice: () => { readonly database: number; readonly freshness: ReadSpec };
 }
 
-/** A command whose steps are on their way. */
+/** A command whose steps are in flight. */
 interface Pending {
   readonly work: KeyWork;
   readonly outcomes: StepOutcome[];
   open: number;
-  /** Of the values that were read for it. */
+  /** Total size of the values read so far. */
   bytes: number;
-  /** What the connection counts for its reply so far. */
-  gatheredBytes: number;
-  /** Room for its reply has been taken. */
+  /** Bytes that the connection has accounted for this reply so far. */
+  reservedBytes: number;
+  /** Memory for the reply has been reserved. */
   isAdmitted: boolean;
-  readonly asker: Asker;
+  readonly responder: Responder;
 }
 
-/** Where the outcome of a step belongs; or something that has its keys to itself. */
+/** The destination of a step's outcome, or a transaction that needs exclusive use of its keys. */
 type Place =
   | { readonly pending: Pending; readonly index: number }
   | { readonly run: (finished: () => void) => void };
 
-/** What must hold for a transaction to be done; undefined: nobody knows whether it does. */
+/** Returns the conditions of a transaction, or undefined if they are unknown and it must abort. */
 export type Guards = () => readonly Guard[] | undefined;
 
 /**
- * What one client wants of the shards: they are asked side by side, but for one key in the order of the commands. What stands
- * behind each other on a key goes as one request.
+ * Executes the key commands of one client: concurrently across keys, and in command order on each key. Consecutive
+ * steps on one key are batched into one request.
  */
-export class ShardWork {
-  readonly #options: ShardWorkOptions;
+export class Pipeline {
+  readonly #options: PipelineOptions;
   readonly #readsMax: number;
   readonly #sequence: Sequence<Place>;
   /** How many reads may be in flight. */
   #window = firstReadWindow;
 
-  constructor(options: ShardWorkOptions) {
+  constructor(options: PipelineOptions) {
     this.#options = options;
     this.#readsMax = readsMaxOf(options.limits());
     this.#sequence = new Sequence({
@@ -79,13 +79,13 @@ export class ShardWork {
     return this.#sequence.pendingReads >= this.#window;
   }
 
-  /** It begins with `go`. */
-  add(work: KeyWork, asker: Asker): void {
-    const { steps, isWhole } = work;
+  /** Queues a command until the next `dispatch`. */
+  add(work: KeyWork, responder: Responder): void {
+    const { steps, isAtomic: isWhole } = work;
     if (isWhole === true) {
       const keys = steps.map(({ key }) => key);
       this.transact([work], { keys, guards: () => [] }, (reply) =>
-        asker.answer(Array.isArray(reply) ? (reply[0] as Reply) : reply),
+        responder.respond(Array.isArray(reply) ? (reply[0] as Reply) : reply),
       );
       return;
     }
@@ -94,16 +94,17 @@ export class ShardWork {
       outcomes: new Array(steps.length),
       open: steps.length,
       bytes: 0,
-      gatheredBytes: 0,
+      reservedBytes: 0,
       isAdmitted: false,
-      asker,
+      responder,
     };
     for (const [index, step] of steps.entries()) this.#sequence.add(step, { pending, index });
   }
 
   /**
-   * Has commands done as one change. Begins with `go`, when all before it on its keys is done.
-   * @param done - told their replies; `noArray`: a guard did not hold
+   * Queues commands as one atomic transaction. It starts after `dispatch`, once all earlier work on its keys has
+   * finished.
+   * @param done - receives the replies, or `nullArray` if a guard failed
    */
   transact(
     works: readonly KeyWork[],
@@ -116,10 +117,10 @@ export class ShardWork {
         finished();
       };
       const conditions = guards();
-      if (conditions === undefined) return end(noArray);
+      if (conditions === undefined) return end(nullArray);
       const steps = works.flatMap((work) => work.steps);
       this.#options.databases.transact(this.#options.choice().database, conditions, steps, (result) => {
-        if (result === undefined) end(noArray);
+        if (result === undefined) end(nullArray);
         else if ("kind" in result) end(errorOf(result));
         else end(repliesOf(works, result));
       });
@@ -127,21 +128,24 @@ export class ShardWork {
     this.#sequence.addWhole(keys, { run });
   }
 
-  /** @param mayRead - the client takes what is read for it */
-  go(mayRead: boolean): void {
+  /** Sends the queued work. @param mayRead - false while the client is not consuming its replies, which pauses reads */
+  dispatch(mayRead: boolean): void {
     this.#sequence.readsMax = mayRead ? this.#window : 0;
     this.#sequence.go();
   }
 
-  /** Gets alone are one read, as many as the window allows. With writes they are read in the shard's log, which keeps what it tells. */
+  /**
+   * Whether `step` may join the batch `task`. A batch of only gets is a single read, limited by the window. Gets mixed
+   * with writes go through the shard's log, and the shard retains their results, so fewer are allowed.
+   */
   #joins(task: Task<Place>, step: Step): boolean {
     const reads = task.reads + (step.kind === "get" ? 1 : 0);
     if (reads > task.steps.length) return reads <= this.#window;
-    const readsMax = Math.floor(programReadBytesMax / this.#options.limits().maxValueBytes);
+    const readsMax = Math.floor(txnReadBytesMax / this.#options.limits().maxValueBytes);
     if (reads > readsMax || task.steps.length >= programStepsMax) return false;
     let bytes = "value" in step ? step.value.length : 0;
     if (bytes > 0) for (const one of task.steps) bytes += "value" in one ? one.value.length : 0;
-    return bytes <= joinedBytesMax;
+    return bytes <= batchBytesMax;
   }
 
   #begin(task: Task<Place>): void {
@@ -153,7 +157,7 @@ export class ShardWork {
     this.#perform(task);
   }
 
-  /** @param deadlineMs - until when a read waits for room; set by its first deferral */
+  /** @param deadlineMs - until when a read may wait for memory; set by its first deferral */
   #perform(task: Task<Place>, deadlineMs?: number): void {
     const { databases, choice } = this.#options;
     const { database, freshness } = choice();
@@ -172,8 +176,8 @@ export class ShardWork {
   }
 
   /**
-   * Takes room for the replies that a value goes into, or defers its read (R41). A command is admitted once, as if all its
-   * remaining values had this size: commands that each hold a part of their reply must not wait for each other.
+   * Reserves memory for the replies that will contain a value, or defers the read (R41). A command is admitted once, as
+   * if all its remaining values had this size. Otherwise commands that each hold a partial reply could deadlock.
    */
   #admit(task: Task<Place>, outcome: StepOutcome, deadlineMs: number | undefined): boolean {
     const valueBytes = outcome.kind === "found" ? outcome.stored.value.length : 0;
@@ -190,7 +194,7 @@ export class ShardWork {
     if (isBlocking(task) || unread.admits(bytes)) {
       for (const pending of commands) {
         pending.isAdmitted = true;
-        gatherUpTo(pending, pending.bytes + estimate(pending));
+        reserveUpTo(pending, pending.bytes + estimate(pending));
       }
       return true;
     }
@@ -198,10 +202,11 @@ export class ShardWork {
     return false;
   }
 
-  /** A method of its own: closures created in `#admit` would keep the dropped value alive. */
+  /** A separate method, because closures created in `#admit` would keep the dropped value alive. */
   #defer(task: Task<Place>, bytes: number, deadlineMs: number): void {
     const reject = (): void => {
-      for (const place of task.places) if ("pending" in place) take(place.pending, place.index, noRoom);
+      for (const place of task.places)
+        if ("pending" in place) take(place.pending, place.index, memoryExhausted);
       this.#sequence.finished(task);
     };
     this.#options.unread.defer({
@@ -215,27 +220,32 @@ export class ShardWork {
 }
 
 function isBlocking({ places }: Task<Place>): boolean {
-  return places.some((place) => "pending" in place && place.pending.asker.isBlocking());
+  return places.some((place) => "pending" in place && place.pending.responder.isBlocking());
 }
 
 function take(pending: Pending, index: number, outcome: StepOutcome): void {
-  const { work, outcomes, asker } = pending;
+  const { work, outcomes, responder } = pending;
   pending.open -= 1;
   if (outcome.kind === "found") pending.bytes += outcome.stored.value.length;
-  const isTooMuch = pending.bytes > replyBytesMax;
-  if (!isTooMuch) outcomes[index] = outcome;
-  if (pending.open === 0) asker.answer(isTooMuch ? tooMuch : replyOf(work, outcomes));
-  else if (!isTooMuch) gatherUpTo(pending, pending.bytes);
+  const isTooLarge = pending.bytes > replyBytesMax;
+  if (!isTooLarge) outcomes[index] = outcome;
+  if (pending.open === 0) responder.respond(isTooLarge ? replyTooLarge : replyOf(work, outcomes));
+  else if (!isTooLarge) reserveUpTo(pending, pending.bytes);
 }
 
-function gatherUpTo(pending: Pending, bytes: number): void {
-  if (bytes <= pending.gatheredBytes) return;
-  pending.asker.gather(bytes - pending.gatheredBytes);
-  pending.gatheredBytes = bytes;
+function reserveUpTo(pending: Pending, bytes: number): void {
+  if (bytes <= pending.reservedBytes) return;
+  pending.responder.reserve(bytes - pending.reservedBytes);
+  pending.reservedBytes = bytes;
 }
 
-const noRoom: StepOutcome = { kind: "failed", code: "too_busy", detail: tooMuchUnreadText, attempts: 1 };
-const tooMuch = new ReplyError(`ERR the values exceed ${replyBytesMax} bytes in total`);
+const memoryExhausted: StepOutcome = {
+  kind: "failed",
+  code: "too_busy",
+  detail: tooMuchUnreadText,
+  attempts: 1,
+};
+const replyTooLarge = new ReplyError(`ERR the values exceed ${replyBytesMax} bytes in total`);
 
 export function replyOf(work: KeyWork, outcomes: readonly StepOutcome[]): Reply {
   const failure = failureIn(outcomes);
@@ -243,7 +253,7 @@ export function replyOf(work: KeyWork, outcomes: readonly StepOutcome[]): Reply 
   try {
     return work.reply(outcomes);
   } catch (error) {
-    return refusalOf(error);
+    return rejectionOf(error);
   }
 }
 

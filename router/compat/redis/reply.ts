@@ -3,21 +3,21 @@ import { latin1Of } from "#proto";
 /** RESP2, or RESP3 after `HELLO 3`. */
 export type Protocol = 2 | 3;
 
-/** An error as clients get it: it begins with a word in capitals by which programs know it. */
+/** An error reply. The message starts with an upper-case code by which clients classify it. */
 export class ReplyError extends Error {
   override readonly name = "ReplyError";
 }
 
-/** What RESP2 tells as an array that is not there: the answer to a transaction that was not carried out. */
-export const noArray: unique symbol = Symbol("no array");
+/** RESP2's null array: the reply to an aborted transaction. */
+export const nullArray: unique symbol = Symbol("no array");
 
-/** Bytes are a bulk string, a text is a simple one. */
+/** Bytes are encoded as a bulk string, and a string as a simple string. */
 export type Reply =
   | string
   | number
   | Uint8Array
   | null
-  | typeof noArray
+  | typeof nullArray
   | ReplyError
   | readonly Reply[]
   | ReadonlyMap<string, Reply>;
@@ -25,18 +25,18 @@ export type Reply =
 export const ok = "OK";
 export const syntaxError = (): ReplyError => new ReplyError("ERR syntax error");
 
-/** A text that may hold anything. */
+/** Wraps a string that may contain any character. */
 export function bulk(text: string): Uint8Array {
   return Buffer.from(text);
 }
 
-/** Longer ones are handed to the socket as they are: a copy costs more than a second piece. */
+/** Longer values are passed to the socket without a copy, which would cost more than an extra piece. */
 const copiedBytesMax = 8 * 1024;
 
-/** Writes replies behind each other, to be sent in one go. */
+/** Encodes a series of replies for one socket write. */
 export class ReplyWriter {
   #pieces: (string | Uint8Array)[] = [];
-  /** One character a byte. */
+  /** Latin-1: one character per byte. */
   #text = "";
 
   write(reply: Reply, protocol: Protocol): void {
@@ -44,13 +44,13 @@ export class ReplyWriter {
     else if (typeof reply === "number") this.#text += `:${reply}\r\n`;
     else if (reply instanceof Uint8Array) this.#bulk(reply);
     else if (reply === null) this.#text += protocol === 3 ? "_\r\n" : "$-1\r\n";
-    else if (reply === noArray) this.#text += protocol === 3 ? "_\r\n" : "*-1\r\n";
+    else if (reply === nullArray) this.#text += protocol === 3 ? "_\r\n" : "*-1\r\n";
     else if (reply instanceof ReplyError) this.#text += `-${oneLine(reply.message)}\r\n`;
     else if (reply instanceof Map) this.#map(reply, protocol);
     else this.#list(reply as readonly Reply[], protocol);
   }
 
-  /** What was written since the last time. */
+  /** Returns and clears the encoded output. */
   take(): readonly (string | Uint8Array)[] {
     if (this.#text !== "") this.#pieces.push(this.#text);
     const pieces = this.#pieces;
@@ -81,7 +81,7 @@ export class ReplyWriter {
   }
 }
 
-/** As bytes: errors may quote what a client has sent. */
+/** Encodes an error message as one line of UTF-8 bytes. The message may quote client input. */
 function oneLine(text: string): string {
   return latin1Of(Buffer.from(text.replace(/[\r\n]/g, " ")));
 }

@@ -18,25 +18,25 @@ import { RedisServer } from "./server.ts";
 
 const done = { kind: "put", revision: 7, attempts: 1 } as const;
 const absent = { kind: "absent", attempts: 1 } as const;
-const refused: Failure = {
+const rejected: Failure = {
   kind: "failed",
   code: "unavailable",
   detail: "no leader",
   outcome: "not_applied",
   attempts: 3,
 };
-const silent: Failure = { ...refused, code: "timeout", detail: "no answer in time", outcome: "unknown" };
+const timedOut: Failure = { ...rejected, code: "timeout", detail: "no answer in time", outcome: "unknown" };
 
-/** A server over shards that answer as told. */
-class Bench {
-  readonly asked: (ReadIntent | ProgramIntent)[] = [];
-  /** Undefined: no answer. */
+/** A server over a fake router with scripted outcomes. */
+class Fixture {
+  readonly requests: (ReadIntent | ProgramIntent)[] = [];
+  /** Returns undefined to leave the write pending. */
   onWrite: (key: string) => WriteOutcome | undefined = () => done;
   value: Uint8Array | undefined;
   clusterVersion = 4;
   /** What each read returned. */
   readonly found: WeakRef<object>[] = [];
-  /** How many had been asked for when a range was cleared. */
+  /** The number of requests at the time of each range deletion. */
   readonly cleared: number[] = [];
   readonly unread = new UnreadAnswers(realClock());
   readonly clock = realClock();
@@ -45,23 +45,23 @@ class Bench {
 
   constructor(tokens?: string, tls?: TlsIdentity) {
     const router: DatabaseRouter = {
-      execute: (intent, tell) => {
-        this.asked.push(intent);
+      execute: (intent, respond) => {
+        this.requests.push(intent);
         const write = plainWriteOf(intent);
-        const outcome = write === undefined ? refused : this.onWrite(Buffer.from(write.key).toString());
-        if (outcome !== undefined) setImmediate(tell, txnOutcomeOf(outcome));
+        const outcome = write === undefined ? rejected : this.onWrite(Buffer.from(write.key).toString());
+        if (outcome !== undefined) setImmediate(respond, txnOutcomeOf(outcome));
       },
-      read: (intent, tell) => {
-        this.asked.push(intent);
+      read: (intent, respond) => {
+        this.requests.push(intent);
         const stored = { revision: 7, contentType: "a/b", value: this.value ?? Buffer.alloc(0) };
         this.found.push(new WeakRef(stored));
-        setImmediate(tell, this.value === undefined ? absent : { kind: "found", stored, attempts: 1 });
+        setImmediate(respond, this.value === undefined ? absent : { kind: "found", stored, attempts: 1 });
       },
-      scan: (_, tell) => setImmediate(tell, refused),
-      deleteRange: (_, tell) => {
+      scan: (_, respond) => setImmediate(respond, rejected),
+      deleteRange: (_, respond) => {
         setImmediate(() => {
-          this.cleared.push(this.asked.length);
-          tell(refused);
+          this.cleared.push(this.requests.length);
+          respond(rejected);
         });
       },
       admin: () => {},
@@ -96,48 +96,52 @@ class Bench {
     return socket;
   }
 
-  /** Sends all, and ends: what comes back until the server ends, too. */
-  async say(...lines: readonly string[]): Promise<string[]> {
+  /** Sends the lines, half-closes, and returns the lines received until the server closes. */
+  async send(...lines: readonly string[]): Promise<string[]> {
     const socket = await this.connect();
     socket.end(lines.map((line) => `${line}\r\n`).join(""));
-    let heard = "";
+    let received = "";
     socket.on("data", (part) => {
-      heard += part.toString("latin1");
+      received += part.toString("latin1");
     });
     await once(socket, "close");
-    return heard.split("\r\n").slice(0, -1);
+    return received.split("\r\n").slice(0, -1);
   }
 }
 
-it("all that was sent is done, though the client has closed its side", async () => {
-  const bench = new Bench();
+it("executes all commands that a client sent before it half-closed", async () => {
+  const fixture = new Fixture();
   const count = 3_000;
-  const replies = await bench.say(...Array.from({ length: count }, (_, i) => `SET key${i} x`));
+  const replies = await fixture.send(...Array.from({ length: count }, (_, i) => `SET key${i} x`));
   expect(replies).toEqual(Array(count).fill("+OK"));
-  expect(bench.asked).toHaveLength(count);
+  expect(fixture.requests).toHaveLength(count);
 });
 
-it("what concerns all keys waits for those before it, and those behind wait for it", async () => {
-  const bench = new Bench();
-  expect(await bench.say("SET a 1", "FLUSHDB", "SET a 2")).toEqual(["+OK", "-CLUSTERDOWN no leader", "+OK"]);
-  expect(bench.cleared).toEqual([1]);
+it("a database command waits for earlier commands and blocks later ones", async () => {
+  const fixture = new Fixture();
+  expect(await fixture.send("SET a 1", "FLUSHDB", "SET a 2")).toEqual([
+    "+OK",
+    "-CLUSTERDOWN no leader",
+    "+OK",
+  ]);
+  expect(fixture.cleared).toEqual([1]);
 });
 
 describe("outcomes (R24)", () => {
   it.each([
-    ["SET a 1", "-CLUSTERDOWN no leader", refused, refused],
-    ["SET a 1", "-TRYAGAIN outcome unknown: no answer in time", silent, silent],
-    ["MSET a 1 b 2", "-CLUSTERDOWN no leader", refused, refused],
-    ["MSET a 1 b 2", "-TRYAGAIN outcome unknown: no answer in time", refused, silent],
-    ["MSET a 1 b 2", "-TRYAGAIN outcome unknown: done for 1 of 2 keys: no leader", refused, done],
+    ["SET a 1", "-CLUSTERDOWN no leader", rejected, rejected],
+    ["SET a 1", "-TRYAGAIN outcome unknown: no answer in time", timedOut, timedOut],
+    ["MSET a 1 b 2", "-CLUSTERDOWN no leader", rejected, rejected],
+    ["MSET a 1 b 2", "-TRYAGAIN outcome unknown: no answer in time", rejected, timedOut],
+    ["MSET a 1 b 2", "-TRYAGAIN outcome unknown: done for 1 of 2 keys: no leader", rejected, done],
   ])("%s: %s", async (command, reply, a, b) => {
-    const bench = new Bench();
-    bench.onWrite = (key) => (key === "a" ? a : b);
-    expect(await bench.say(command)).toEqual([reply]);
+    const fixture = new Fixture();
+    fixture.onWrite = (key) => (key === "a" ? a : b);
+    expect(await fixture.send(command)).toEqual([reply]);
   });
 
-  it("a transaction of which nothing was done says so", async () => {
-    expect(await new Bench().say("MULTI", "SET a 1", "EXEC")).toEqual([
+  it("a transaction that was not applied fails with CLUSTERDOWN", async () => {
+    expect(await new Fixture().send("MULTI", "SET a 1", "EXEC")).toEqual([
       "+OK",
       "+QUEUED",
       "-CLUSTERDOWN no leader",
@@ -177,42 +181,48 @@ describe("tokens", () => {
       ],
     ],
   ])("%j: %j", async (commands, replies) => {
-    expect(await new Bench(tokens).say(...commands)).toEqual(replies);
+    expect(await new Fixture(tokens).send(...commands)).toEqual(replies);
   });
 
-  it("one that is gone opens nothing from then on; others stay", async () => {
-    const bench = new Bench(tokens);
-    const [kept, gone] = [await bench.connect(), await bench.connect()];
-    const ask = async (socket: Socket, line: string): Promise<string> => {
-      const heard = once(socket, "data");
+  it("a revoked token stops working immediately, and other tokens keep working", async () => {
+    const fixture = new Fixture(tokens);
+    const [kept, gone] = [await fixture.connect(), await fixture.connect()];
+    const request = async (socket: Socket, line: string): Promise<string> => {
+      const received = once(socket, "data");
       socket.write(`${line}\r\n`);
-      return String((await heard)[0]);
+      return String((await received)[0]);
     };
-    expect([await ask(kept, "AUTH all"), await ask(gone, "AUTH look")]).toEqual(["+OK\r\n", "+OK\r\n"]);
-    bench.server.replaceTokens(parseTokenFile("all admin") as TokenRule[]);
-    expect([await ask(kept, "GET a"), await ask(gone, "GET a")]).toEqual(["$-1\r\n", `${noAuth}\r\n`]);
+    expect([await request(kept, "AUTH all"), await request(gone, "AUTH look")]).toEqual([
+      "+OK\r\n",
+      "+OK\r\n",
+    ]);
+    fixture.server.replaceTokens(parseTokenFile("all admin") as TokenRule[]);
+    expect([await request(kept, "GET a"), await request(gone, "GET a")]).toEqual([
+      "$-1\r\n",
+      `${noAuth}\r\n`,
+    ]);
   });
 
-  it("one for a keyspace is for its database alone", async () => {
+  it("a keyspace token is limited to its database", async () => {
     const there = ["SELECT 1", "SET a 1", "DBSIZE", "FLUSHALL"];
     const other = "-NOPERM the token is restricted to the keyspace redis-1";
-    expect(await new Bench("one write@redis-1").say("AUTH one", "SET a 1", "FLUSHDB", ...there)).toEqual([
+    expect(await new Fixture("one write@redis-1").send("AUTH one", "SET a 1", "FLUSHDB", ...there)).toEqual([
       ...["+OK", other, other, "+OK", "+OK", "-CLUSTERDOWN no leader"],
       "-NOPERM the token is restricted to keys of the keyspace redis-1",
     ]);
   });
 
-  it("HELLO may bring one; without one it says nothing", async () => {
-    const [refusal] = await new Bench(tokens).say("HELLO 3");
-    expect(refusal).toMatch(/^-NOAUTH HELLO must be called/);
-    const replies = await new Bench(tokens).say("HELLO 3 AUTH default all", "GET a");
+  it("HELLO accepts a token, and reveals nothing without one", async () => {
+    const [rejection] = await new Fixture(tokens).send("HELLO 3");
+    expect(rejection).toMatch(/^-NOAUTH HELLO must be called/);
+    const replies = await new Fixture(tokens).send("HELLO 3 AUTH default all", "GET a");
     expect([replies[0], replies.at(-1)]).toEqual(["%7", "_"]);
   });
 
-  it("R41: a stranger's long command is thrown away as it comes", async () => {
+  it("R41: a long command from an unauthenticated client is discarded as it arrives", async () => {
     const value = "v".repeat(20_000);
     const command = `*3\r\n$3\r\nSET\r\n$1\r\na\r\n$${value.length}\r\n${value}`;
-    expect(await new Bench(tokens).say(command)).toEqual([
+    expect(await new Fixture(tokens).send(command)).toEqual([
       "-ERR the command is too long: see max_value_bytes",
     ]);
   });
@@ -223,9 +233,9 @@ describe("TLS", () => {
     readFileSync(new URL(`../../../transport/testing/${name}.pem`, import.meta.url), "utf8");
   const [ca, cert, key] = [pem("authority"), pem("certificate"), pem("key")];
 
-  /** What comes back for a command, or why nothing does. */
-  async function ask(bench: Bench, shown: ConnectionOptions = {}): Promise<string> {
-    const socket = connectSecurely({ host: "127.0.0.1", port: await bench.port, ca, ...shown });
+  /** Returns the reply to one command, or the connection error. */
+  async function request(fixture: Fixture, shown: ConnectionOptions = {}): Promise<string> {
+    const socket = connectSecurely({ host: "127.0.0.1", port: await fixture.port, ca, ...shown });
     // A reset may follow the TLS alert.
     socket.on("error", () => {});
     onTestFinished(() => void socket.destroy());
@@ -237,30 +247,30 @@ describe("TLS", () => {
     }
   }
 
-  it("is all that is spoken where there is a certificate, and the next one may be another", async () => {
-    const bench = new Bench(undefined, { cert, key });
-    expect(await ask(bench)).toBe("+OK\r\n");
-    expect(await bench.say("SET a 1")).toEqual([]);
+  it("is required once a certificate is set, and the certificate can be replaced", async () => {
+    const fixture = new Fixture(undefined, { cert, key });
+    expect(await request(fixture)).toBe("+OK\r\n");
+    expect(await fixture.send("SET a 1")).toEqual([]);
     const renewed = pem("renewed");
-    bench.server.replaceTls({ cert: renewed, key: renewed });
-    expect(await ask(bench)).toMatch(/certificate/);
-    expect(await ask(bench, { ca: renewed })).toBe("+OK\r\n");
+    fixture.server.replaceTls({ cert: renewed, key: renewed });
+    expect(await request(fixture)).toMatch(/certificate/);
+    expect(await request(fixture, { ca: renewed })).toBe("+OK\r\n");
   });
 
-  it("whoever shows no certificate where one is asked for gets nothing done", async () => {
-    const bench = new Bench(undefined, { cert, key, clientCa: ca });
-    expect(await ask(bench)).toMatch(/certificate required/);
-    expect(bench.asked).toEqual([]);
-    expect(await ask(bench, { cert, key })).toBe("+OK\r\n");
+  it("rejects a client without a certificate when one is required", async () => {
+    const fixture = new Fixture(undefined, { cert, key, clientCa: ca });
+    expect(await request(fixture)).toMatch(/certificate required/);
+    expect(fixture.requests).toEqual([]);
+    expect(await request(fixture, { cert, key })).toBe("+OK\r\n");
   });
 
   it("a connection that sends nothing delays a stop by the grace period of 2 s only", async () => {
-    const bench = new Bench(undefined, { cert, key });
-    const idle = await bench.connect();
+    const fixture = new Fixture(undefined, { cert, key });
+    const idle = await fixture.connect();
     // Connections are accepted in order, so the server holds the idle one after this round trip.
-    expect(await ask(bench)).toBe("+OK\r\n");
-    const after = vi.spyOn(bench.clock, "after").mockReturnValue(() => {});
-    const closed = bench.server.close();
+    expect(await request(fixture)).toBe("+OK\r\n");
+    const after = vi.spyOn(fixture.clock, "after").mockReturnValue(() => {});
+    const closed = fixture.server.close();
     const [graceMs, expire] = after.mock.lastCall ?? [];
     after.mockRestore();
     expect(graceMs).toBe(2_000);
@@ -271,31 +281,31 @@ describe("TLS", () => {
 });
 
 it("R11: WATCH marks its key from cluster version 5 on, and compares revisions before", async () => {
-  const bench = new Bench("look read");
-  await bench.say("AUTH look", "WATCH a", "MULTI", "EXEC");
-  bench.clusterVersion = 5;
-  // The mark fails, so nothing is known of the key and EXEC aborts.
-  expect((await bench.say("AUTH look", "WATCH a", "MULTI", "EXEC")).at(-1)).toBe("*-1");
-  expect(bench.asked).toMatchObject([
+  const fixture = new Fixture("look read");
+  await fixture.send("AUTH look", "WATCH a", "MULTI", "EXEC");
+  fixture.clusterVersion = 5;
+  // The mark fails, so the key's state is unknown and EXEC aborts.
+  expect((await fixture.send("AUTH look", "WATCH a", "MULTI", "EXEC")).at(-1)).toBe("*-1");
+  expect(fixture.requests).toMatchObject([
     { consistency: "linearizable" },
     { program: { guards: [{ kind: "revision", revision: 0 }] } },
     { program: { steps: [{ kind: "mark" }] } },
   ]);
 });
 
-it("UNWATCH frees the room of its keys", async () => {
+it("UNWATCH releases its keys from the transaction's limits", async () => {
   const watch = `WATCH ${Array.from({ length: 600 }, (_, i) => `k${i}`).join(" ")}`;
-  expect(await new Bench().say(watch, "UNWATCH", watch)).toEqual(["+OK", "+OK", "+OK"]);
+  expect(await new Fixture().send(watch, "UNWATCH", watch)).toEqual(["+OK", "+OK", "+OK"]);
 });
 
 describe("freshness", () => {
   const consistencies = async (...commands: readonly string[]): Promise<unknown[]> => {
-    const bench = new Bench();
-    await bench.say(...commands);
-    return bench.asked.map((one) => "consistency" in one && one.consistency);
+    const fixture = new Fixture();
+    await fixture.send(...commands);
+    return fixture.requests.map((one) => "consistency" in one && one.consistency);
   };
 
-  it("reads are stale from READONLY to READWRITE, however close they stand", async () => {
+  it("reads are stale from READONLY to READWRITE, even in one pipeline", async () => {
     expect(await consistencies("GET a", "READONLY", "GET a", "READWRITE", "GET a")).toEqual([
       "linearizable",
       "stale",
@@ -303,28 +313,28 @@ describe("freshness", () => {
     ]);
   });
 
-  it("but not while something is watched: what a client then writes rests on what it has read", async () => {
+  it("reads are linearizable during a WATCH, because the client's writes depend on them", async () => {
     expect(await consistencies("READONLY", "WATCH a", "GET b")).toEqual(["linearizable", "linearizable"]);
   });
 });
 
-it("R41: a client that does not read its replies is served no further; others are", async () => {
-  const bench = new Bench();
-  bench.value = Buffer.alloc(2 ** 20);
-  const socket = await bench.connect();
+it("R41: a client that does not read its replies is paused, and other clients are still served", async () => {
+  const fixture = new Fixture();
+  fixture.value = Buffer.alloc(2 ** 20);
+  const socket = await fixture.connect();
   socket.pause();
   socket.write("GET a\r\n".repeat(20_000));
-  for (let i = 0; i < 50; i++) expect(await bench.say("SET b 1")).toEqual(["+OK"]);
-  expect(bench.asked.length).toBeLessThan(1_000);
+  for (let i = 0; i < 50; i++) expect(await fixture.send("SET b 1")).toEqual(["+OK"]);
+  expect(fixture.requests.length).toBeLessThan(1_000);
 });
 
-it("R41: where clients hold much already, one that sends many commands has one done after the other", async () => {
-  const bench = new Bench();
+it("R41: under memory pressure, pipelined commands run one at a time", async () => {
+  const fixture = new Fixture();
   const other = new Socket();
-  bench.unread.add(other, unreadBytesSoftMax);
+  fixture.unread.add(other, unreadBytesSoftMax);
   const many = Array.from({ length: 9 }, (_, i) => `SET key${i} x`);
   let [open, most] = [0, 0];
-  bench.onWrite = () => {
+  fixture.onWrite = () => {
     open += 1;
     most = Math.max(most, open);
     setImmediate(() => {
@@ -332,39 +342,39 @@ it("R41: where clients hold much already, one that sends many commands has one d
     });
     return done;
   };
-  expect(await bench.say(...many)).toEqual(many.map(() => "+OK"));
+  expect(await fixture.send(...many)).toEqual(many.map(() => "+OK"));
   expect(most).toBe(1);
 });
 
-it("R41: a large read waits for room without holding its value, and keeps its place", async () => {
-  const bench = new Bench();
-  bench.value = Buffer.alloc(20_000, "x");
-  const admits = vi.spyOn(bench.unread, "admits").mockReturnValue(false);
-  const defer = vi.spyOn(bench.unread, "defer").mockImplementation(() => {});
-  const replies = bench.say("MGET a b", "SET c 1");
+it("R41: a large read waits for memory without holding its value, and keeps its place", async () => {
+  const fixture = new Fixture();
+  fixture.value = Buffer.alloc(20_000, "x");
+  const admits = vi.spyOn(fixture.unread, "admits").mockReturnValue(false);
+  const defer = vi.spyOn(fixture.unread, "defer").mockImplementation(() => {});
+  const replies = fixture.send("MGET a b", "SET c 1");
   await expect.poll(() => defer.mock.calls.length).toBe(2);
-  await expect.poll(() => countAlive(bench.found)).toBe(0);
+  await expect.poll(() => countAlive(fixture.found)).toBe(0);
   admits.mockRestore();
   for (const [read] of defer.mock.calls) read.retry();
-  const bulk = ["$20000", String(bench.value)];
+  const bulk = ["$20000", String(fixture.value)];
   expect(await replies).toEqual(["*2", ...bulk, ...bulk, "+OK"]);
 });
 
-it("R41: a large read for which no room comes in time is an error, and the connection goes on", async () => {
-  const bench = new Bench();
-  bench.value = Buffer.alloc(20_000, "x");
-  vi.spyOn(bench.unread, "admits").mockReturnValue(false);
-  vi.spyOn(bench.unread, "defer").mockImplementation((read) => void setImmediate(read.reject));
-  expect(await bench.say("GET a", "SET b 1")).toEqual([
+it("R41: a large read that gets no memory in time fails, and the connection stays usable", async () => {
+  const fixture = new Fixture();
+  fixture.value = Buffer.alloc(20_000, "x");
+  vi.spyOn(fixture.unread, "admits").mockReturnValue(false);
+  vi.spyOn(fixture.unread, "defer").mockImplementation((read) => void setImmediate(read.reject));
+  expect(await fixture.send("GET a", "SET b 1")).toEqual([
     expect.stringMatching(/^-CLUSTERDOWN too many response bytes/),
     "+OK",
   ]);
 });
 
 it("R41: a client that reads its replies may pipeline more than the limits hold", async () => {
-  const bench = new Bench();
-  bench.value = Buffer.alloc(2 ** 20);
-  const socket = await bench.connect();
+  const fixture = new Fixture();
+  fixture.value = Buffer.alloc(2 ** 20);
+  const socket = await fixture.connect();
   const keys = Array.from({ length: 200 }, (_, i) => (i < 100 ? i % 60 : 1));
   socket.end(keys.map((key) => `GET ${key}\r\n`).join("")).resume();
   await once(socket, "close");
@@ -372,31 +382,31 @@ it("R41: a client that reads its replies may pipeline more than the limits hold"
 });
 
 it("R41: commands after a full read window are not parsed until it opens", async () => {
-  const bench = new Bench();
-  await bench.say("GET a", "GET b", "SET c 1");
+  const fixture = new Fixture();
+  await fixture.send("GET a", "GET b", "SET c 1");
   expect(
-    bench.asked.map((intent) => String("key" in intent ? intent.key : plainWriteOf(intent)?.key)),
+    fixture.requests.map((intent) => String("key" in intent ? intent.key : plainWriteOf(intent)?.key)),
   ).toEqual(["a", "c", "b"]);
 });
 
-it("a browser's page that sends commands as a form gets nothing done", async () => {
-  const bench = new Bench();
-  expect(await bench.say("POST / HTTP/1.1", "Host: 127.0.0.1", "", "SET a 1")).toEqual([]);
-  expect(bench.asked).toEqual([]);
+it("executes no commands from the body of an HTTP request", async () => {
+  const fixture = new Fixture();
+  expect(await fixture.send("POST / HTTP/1.1", "Host: 127.0.0.1", "", "SET a 1")).toEqual([]);
+  expect(fixture.requests).toEqual([]);
 });
 
-it("answers what is under way before it closes", async () => {
-  const bench = new Bench();
-  let answer: (() => void) | undefined;
-  bench.onWrite = () => {
-    answer = () => {};
+it("replies to commands in flight before it closes", async () => {
+  const fixture = new Fixture();
+  let finish: (() => void) | undefined;
+  fixture.onWrite = () => {
+    finish = () => {};
     return done;
   };
-  const socket = await bench.connect();
-  const heard = once(socket, "data");
+  const socket = await fixture.connect();
+  const received = once(socket, "data");
   socket.write("SET a 1\r\n");
-  await expect.poll(() => answer).toBeDefined();
-  const closed = bench.server.close();
-  expect(String((await heard)[0])).toBe("+OK\r\n");
+  await expect.poll(() => finish).toBeDefined();
+  const closed = fixture.server.close();
+  expect(String((await received)[0])).toBe("+OK\r\n");
   await closed;
 });

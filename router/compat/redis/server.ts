@@ -9,57 +9,57 @@ import {
   type TokenRule,
 } from "#router/http";
 import type { Clock, Logger, Random } from "#runtime";
-import type { Door } from "./client-state.ts";
+import type { TokenStore } from "./client-state.ts";
 import { Connection } from "./connection.ts";
 import { Cursors } from "./cursors.ts";
 import { type DatabaseRouter, Databases } from "./databases.ts";
 import type { SessionOptions } from "./session.ts";
 
-/** What is under way when the server closes has this long, ms. */
-const closeMs = 2_000;
+/** Grace period for commands in flight when the server closes. */
+const closeGraceMs = 2_000;
 
 export interface RedisServerOptions {
   readonly router: DatabaseRouter;
   readonly random: Random;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Of Kvorum. */
+  /** Kvorum's version. */
   readonly version: string;
-  /** Absent: no tokens are asked for. */
+  /** If absent, authentication is disabled. */
   readonly tokens?: readonly TokenRule[];
-  /** Absent: what is said can be read and changed on the way. */
+  /** If absent, connections are not encrypted. */
   readonly tls?: TlsIdentity;
-  /** Asked again and again: these settings change while the server runs. */
+  /** Called on every use, because these settings change at run time. */
   readonly limits: SessionOptions["limits"];
-  /** Asked for each `WATCH`. */
+  /** Called for each `WATCH`. */
   readonly clusterVersion: () => number;
-  /** What is held for clients of all kinds, together. */
+  /** Accounts for the memory held for clients, shared by all listeners. */
   readonly unread: SessionOptions["unread"];
 }
 
-/** A listener that speaks Redis' protocol: databases are keyspaces, and every command goes to the shards of its keys. */
+/** A listener for the Redis protocol. Databases map to keyspaces, and each command is routed to the shards of its keys. */
 export class RedisServer {
-  readonly #door: Door;
+  readonly #tokens: TokenStore;
   readonly #server: Server;
   readonly #connections = new Set<Connection>();
-  /** Those besides that have not spoken TLS yet. */
+  /** All sockets, including those that have not completed the TLS handshake. */
   readonly #sockets = new Set<Socket>();
   readonly #clock: Clock;
   readonly #logger: Logger;
 
-  /** @throws Error when certificate and key are none, or no pair */
+  /** @throws Error if the certificate or key is invalid, or they do not match */
   constructor(options: RedisServerOptions) {
     const { router, random, clock, logger, version, clusterVersion, tokens, tls, limits, unread } = options;
     this.#clock = clock;
     this.#logger = logger;
-    this.#door = { rules: tokens };
+    this.#tokens = { rules: tokens };
     const shared: SessionOptions = {
       router,
       random,
       clock,
       version,
       clusterVersion,
-      door: this.#door,
+      tokens: this.#tokens,
       limits,
       databases: new Databases(router),
       cursors: new Cursors(random),
@@ -98,21 +98,21 @@ export class RedisServer {
     return server.address() as AddressInfo;
   }
 
-  /** Whoever came in with one that is gone must give another. */
+  /** Replaces the tokens. A client whose token was removed must authenticate again. */
   replaceTokens(tokens: readonly TokenRule[]): void {
-    this.#door.rules = tokens;
+    this.#tokens.rules = tokens;
   }
 
-  /** For connections that come from now on. @throws Error when certificate and key are none, or no pair */
+  /** Replaces the certificate for new connections. @throws Error if it or its key is invalid, or they do not match */
   replaceTls(tls: TlsIdentity): void {
     renewIdentity(this.#server, tls);
   }
 
-  /** What is under way is answered first, for a moment. */
+  /** Stops listening, and closes each connection after its pending replies or at the end of the grace period. */
   async close(): Promise<void> {
     const closed = new Promise((resolve) => this.#server.close(resolve));
     for (const connection of this.#connections) connection.end();
-    const cancel = this.#clock.after(closeMs, () => {
+    const cancel = this.#clock.after(closeGraceMs, () => {
       for (const socket of this.#sockets) socket.destroy();
     });
     await closed;

@@ -3,86 +3,91 @@ import { authorise, checkKey, type Grant, grantWithin } from "#router/http";
 import type { ReadSpec } from "#router/routing";
 import type { Clock, Random } from "#runtime";
 import { type ClientContext, clientCommands } from "./client-commands.ts";
-import { ClientState, type Door } from "./client-state.ts";
+import { ClientState, type TokenStore } from "./client-state.ts";
 import {
   type Arguments,
-  type Asker,
   allKeys,
-  type CommandFacts,
+  type CommandSpec,
   type KeyWork,
   noKeys,
   noValue,
+  type Responder,
 } from "./command.ts";
 import type { Command } from "./command-reader.ts";
 import type { Cursors } from "./cursors.ts";
 import { databaseCommands } from "./database-commands.ts";
 import { type DatabaseRouter, databasesCount, keyspaceOf } from "./databases.ts";
-import { refusalOf } from "./errors.ts";
+import { rejectionOf } from "./errors.ts";
 import { keyCommands } from "./key-commands.ts";
 import { integerIn } from "./numbers.ts";
-import { replyOf, ShardWork, type ShardWorkOptions } from "./pipeline.ts";
+import { Pipeline, type PipelineOptions, replyOf } from "./pipeline.ts";
 import { ok, type Reply, ReplyError } from "./reply.ts";
 import { wrongArity } from "./string-commands.ts";
 import { Transaction } from "./transaction.ts";
 
-/** What all sessions share. */
+/** Dependencies that all sessions share. */
 export interface SessionOptions
   extends Pick<ClientContext, "version">,
-    Pick<ShardWorkOptions, "databases" | "limits" | "unread"> {
+    Pick<PipelineOptions, "databases" | "limits" | "unread"> {
   readonly router: DatabaseRouter;
-  readonly door: Door;
+  readonly tokens: TokenStore;
   readonly clusterVersion: () => number;
   readonly cursors: Cursors;
   readonly random: Random;
   readonly clock: Clock;
 }
 
-const sessionFacts = {
-  SELECT: facts(2),
-  READONLY: facts(1),
-  READWRITE: facts(1),
-  MULTI: facts(1),
-  EXEC: facts(1),
-  DISCARD: facts(1),
-  WATCH: { ...facts(-2), keys: allKeys },
-  UNWATCH: facts(1),
-  RESET: facts(1),
-  QUIT: facts(-1),
+const sessionCommands = {
+  SELECT: sessionCommand(2),
+  READONLY: sessionCommand(1),
+  READWRITE: sessionCommand(1),
+  MULTI: sessionCommand(1),
+  EXEC: sessionCommand(1),
+  DISCARD: sessionCommand(1),
+  WATCH: { ...sessionCommand(-2), keys: allKeys },
+  UNWATCH: sessionCommand(1),
+  RESET: sessionCommand(1),
+  QUIT: sessionCommand(-1),
 } as const;
-type SessionCommand = keyof typeof sessionFacts;
-/** What is under way was asked for under the old state. */
-const settling: readonly string[] = ["SELECT", "READONLY", "READWRITE", "RESET"] satisfies SessionCommand[];
+type SessionCommand = keyof typeof sessionCommands;
+/** These commands change state that commands in flight depend on, so they wait for those to finish. */
+const barrierCommands: readonly string[] = [
+  "SELECT",
+  "READONLY",
+  "READWRITE",
+  "RESET",
+] satisfies SessionCommand[];
 
-export const allCommands: ReadonlyMap<string, CommandFacts> = new Map<string, CommandFacts>([
+export const allCommands: ReadonlyMap<string, CommandSpec> = new Map<string, CommandSpec>([
   ...Object.entries(keyCommands),
   ...Object.entries(databaseCommands),
   ...Object.entries(clientCommands),
-  ...Object.entries(sessionFacts),
+  ...Object.entries(sessionCommands),
 ]);
 
 /**
- * One client's commands. They go to the shards as they come (`ShardWork`); what concerns a whole database, or changes what
- * commands mean, waits for all before it.
+ * Dispatches the commands of one client. Key commands run concurrently through the `Pipeline`. A command on an entire
+ * database, or one that changes the session's settings, waits for all earlier commands.
  */
 export class Session {
-  /** No command follows. */
+  /** The client has sent `QUIT`. */
   hasQuit = false;
   isClosed = false;
   readonly #options: SessionOptions;
   #client: ClientState;
-  readonly #work: ShardWork;
+  readonly #pipeline: Pipeline;
   #transaction = new Transaction();
-  /** Commands that are not answered. */
-  #open = 0;
-  /** One of them is about all keys of a database. */
-  #isOnDatabase = false;
+  /** Number of commands in flight. */
+  #inFlight = 0;
+  /** A command on an entire database is in flight. */
+  #isExclusive = false;
 
   constructor(id: number, options: SessionOptions) {
     this.#options = options;
-    this.#client = new ClientState(id, options.door);
+    this.#client = new ClientState(id, options.tokens);
     const { databases, limits, unread, clock } = options;
     const choice = () => ({ database: this.#client.database, freshness: this.#freshness });
-    this.#work = new ShardWork({ databases, limits, unread, clock, choice });
+    this.#pipeline = new Pipeline({ databases, limits, unread, clock, choice });
   }
 
   readonly #wallMs = (): number => Math.floor(this.#options.clock.wallMicros() / 1000);
@@ -91,80 +96,86 @@ export class Session {
     return this.#client;
   }
 
-  /** What a transaction that is not complete holds in memory. */
+  /** Memory held by the pending transaction. */
   get queuedBytes(): number {
     return this.#transaction.bytes;
   }
 
-  /** Whether it can begin now: some commands wait for all before them, and those behind wait for some. */
-  mayBegin({ args: [first] }: Command): boolean {
-    if (this.#open === 0) return true;
-    if (this.#isOnDatabase || this.#work.isReadWindowFull) return false;
+  /** Whether the command may start now. Some commands wait for all earlier ones, and some block all later ones. */
+  mayStart({ args: [first] }: Command): boolean {
+    if (this.#inFlight === 0) return true;
+    if (this.#isExclusive || this.#pipeline.isReadWindowFull) return false;
     const name = nameOf(first);
-    return !settling.includes(name) && (this.#transaction.isOpen || !(name in databaseCommands));
+    return !barrierCommands.includes(name) && (this.#transaction.isOpen || !(name in databaseCommands));
   }
 
-  /** @param asker - answered once, also before it returns; what was taken on its way begins with `go` */
-  serve(command: Command, asker: Asker): void {
-    this.#open += 1;
-    const answer = (reply: Reply): void => {
-      this.#open -= 1;
-      if (this.#open === 0) this.#isOnDatabase = false;
-      asker.answer(reply);
+  /**
+   * Accepts a command. Its shard requests are sent by the next `dispatch`.
+   * @param responder - receives exactly one reply, possibly before this method returns
+   */
+  serve(command: Command, responder: Responder): void {
+    this.#inFlight += 1;
+    const respond = (reply: Reply): void => {
+      this.#inFlight -= 1;
+      if (this.#inFlight === 0) this.#isExclusive = false;
+      responder.respond(reply);
     };
     try {
-      this.#serve(command, { answer, gather: asker.gather, isBlocking: asker.isBlocking });
+      this.#serve(command, { respond, reserve: responder.reserve, isBlocking: responder.isBlocking });
     } catch (error) {
-      const refusal = refusalOf(error);
-      // What was to be queued is missing.
-      if (this.#transaction.isOpen && !direct.includes(nameOf(command.args[0]))) this.#transaction.break();
-      answer(refusal);
+      const rejection = rejectionOf(error);
+      // A command that could not be queued makes `EXEC` abort.
+      if (this.#transaction.isOpen && !unqueuedCommands.includes(nameOf(command.args[0])))
+        this.#transaction.break();
+      respond(rejection);
     }
   }
 
-  /** @param mayRead - the client takes what is read for it */
-  go(mayRead: boolean): void {
-    this.#work.go(mayRead);
+  /** @param mayRead - false while the client is not consuming its replies */
+  dispatch(mayRead: boolean): void {
+    this.#pipeline.dispatch(mayRead);
   }
 
   /** @throws ReplyError, Problem */
-  #serve({ args, bytes, isTooLarge }: Command, asker: Asker): void {
+  #serve({ args, bytes, isTooLarge }: Command, responder: Responder): void {
     const name = nameOf(args[0]);
     const known = allCommands.get(name);
     if (known === undefined) throw unknownCommand(args);
     if (isTooLarge) throw new ReplyError("ERR the command is too long: see max_value_bytes");
     if (known.arity < 0 ? args.length < -known.arity : args.length !== known.arity)
       throw wrongArity(name.toLowerCase());
-    const isOpen = name === "QUIT" || name === "RESET" || clientCommands[name]?.isOpen === true;
-    if (!isOpen) this.#grant();
-    if (this.#transaction.isOpen && !direct.includes(name)) asker.answer(this.#queue(name, args, bytes));
-    else if (isSessionCommand(name)) this.#serveSession(name, args, asker);
-    else if (name in databaseCommands) this.#serveDatabase(name, args, asker);
-    else if (name in clientCommands) asker.answer(this.#answerTo(name, args));
+    const allowsAnonymous =
+      name === "QUIT" || name === "RESET" || clientCommands[name]?.allowsAnonymous === true;
+    if (!allowsAnonymous) this.#grant();
+    if (this.#transaction.isOpen && !unqueuedCommands.includes(name))
+      responder.respond(this.#queue(name, args, bytes));
+    else if (isSessionCommand(name)) this.#serveSession(name, args, responder);
+    else if (name in databaseCommands) this.#serveDatabase(name, args, responder);
+    else if (name in clientCommands) responder.respond(this.#replyTo(name, args));
     else {
       const work = this.#workOf(name, args);
       this.#check(work);
-      this.#work.add(work, asker);
+      this.#pipeline.add(work, responder);
     }
   }
 
-  #serveDatabase(name: string, args: Arguments, { answer, gather }: Asker): void {
+  #serveDatabase(name: string, args: Arguments, { respond, reserve }: Responder): void {
     const { router, cursors, random } = this.#options;
     const grant = this.#grant();
     const { database } = this.#client;
     const isClosed = (): boolean => this.isClosed;
     const freshness = this.#freshness;
-    const context = { router, cursors, random, database, grant, freshness, isClosed, gather };
-    this.#isOnDatabase = true;
-    databaseCommands[name]?.run(args, context, answer);
+    const context = { router, cursors, random, database, grant, freshness, isClosed, reserve };
+    this.#isExclusive = true;
+    databaseCommands[name]?.run(args, context, respond);
   }
 
   /** @throws ReplyError */
-  #answerTo(name: string, args: Arguments): Reply {
-    const { door, version } = this.#options;
-    const isLocked = door.rules !== undefined;
-    const context = { client: this.#client, isLocked, version, commands: allCommands };
-    return clientCommands[name]?.answer(args, context) ?? null;
+  #replyTo(name: string, args: Arguments): Reply {
+    const { tokens, version } = this.#options;
+    const requiresAuth = tokens.rules !== undefined;
+    const context = { client: this.#client, requiresAuth, version, commands: allCommands };
+    return clientCommands[name]?.reply(args, context) ?? null;
   }
 
   /** @throws ReplyError */
@@ -172,7 +183,7 @@ export class Session {
     const valueBytesMax = this.#options.limits().maxValueBytes;
     const context = { name: name.toLowerCase(), valueBytesMax, wallMs: this.#wallMs };
     const work = keyCommands[name]?.work(args, context);
-    return work ?? { steps: [], reply: () => (name === "UNWATCH" ? ok : this.#answerTo(name, args)) };
+    return work ?? { steps: [], reply: () => (name === "UNWATCH" ? ok : this.#replyTo(name, args)) };
   }
 
   /** @throws ReplyError, Problem */
@@ -187,23 +198,23 @@ export class Session {
     }
   }
 
-  /** @throws ReplyError: it has given no token */
+  /** @throws ReplyError if the client has not authenticated */
   #grant(): Grant {
     const { grant } = this.#client;
     if (grant === undefined) throw new ReplyError("NOAUTH Authentication required.");
     return grant;
   }
 
-  /** What a client watches it must not see older than it is: it would change what it has not seen. */
+  /** Reads are linearizable during a `WATCH`: after a stale read the client could overwrite a change that it never saw. */
   get #freshness(): ReadSpec {
     const isStale = this.#client.readsStale && !this.#transaction.isWatching;
     return { consistency: isStale ? "stale" : "linearizable" };
   }
 
-  // ---- What changes the session itself
+  // ---- Commands that change the session
 
   /** @throws ReplyError, Problem */
-  #serveSession(name: SessionCommand, args: Arguments, asker: Asker): void {
+  #serveSession(name: SessionCommand, args: Arguments, responder: Responder): void {
     const transaction = this.#transaction;
     switch (name) {
       case "MULTI":
@@ -211,14 +222,14 @@ export class Session {
         transaction.isOpen = true;
         break;
       case "EXEC":
-        this.#exec(asker);
+        this.#exec(responder);
         return;
       case "DISCARD":
         if (!transaction.isOpen) throw new ReplyError("ERR DISCARD without MULTI");
         this.#transaction = new Transaction();
         break;
       case "WATCH":
-        this.#watch(args, asker);
+        this.#watch(args, responder);
         return;
       case "UNWATCH":
         transaction.unwatch();
@@ -232,13 +243,13 @@ export class Session {
         break;
       case "RESET":
         this.#transaction = new Transaction();
-        this.#client = new ClientState(this.#client.id, this.#options.door);
-        asker.answer("RESET");
+        this.#client = new ClientState(this.#client.id, this.#options.tokens);
+        responder.respond("RESET");
         return;
       default:
         this.hasQuit = true;
     }
-    asker.answer(ok);
+    responder.respond(ok);
   }
 
   /** @throws ReplyError */
@@ -251,24 +262,24 @@ export class Session {
   }
 
   /** @throws ReplyError, Problem */
-  #watch([, ...keys]: Arguments, asker: Asker): void {
+  #watch([, ...keys]: Arguments, responder: Responder): void {
     const transaction = this.#transaction;
     if (transaction.isOpen) throw new ReplyError("ERR WATCH inside MULTI is not allowed");
-    // Until every node knows marks (R11), the key's revision is all that can be compared.
+    // Until every node supports the `mark` step (R11), only the key's revision can be compared.
     const kind = this.#options.clusterVersion() >= marksSince ? "mark" : "get";
     const steps = keys.map((key) => ({ kind, key }) as const);
     this.#check({ steps });
     const reply = transaction.watch(keys);
-    this.#work.add({ steps, reply }, asker);
+    this.#pipeline.add({ steps, reply }, responder);
   }
 
   /** @throws ReplyError, Problem */
   #queue(name: string, args: Arguments, bytes: number): Reply {
     const isChange = isSessionCommand(name) && name !== "UNWATCH";
-    if (isChange || name in databaseCommands || clientCommands[name]?.isOpen === true)
+    if (isChange || name in databaseCommands || clientCommands[name]?.allowsAnonymous === true)
       throw new ReplyError("ERR Command not allowed inside a transaction");
-    // What it came in may be much longer than it is.
-    const work = this.#lateWorkOf(
+    // Copy the arguments, because they are views that would keep a much larger chunk alive.
+    const work = this.#queuedWorkOf(
       name,
       args.map((argument) => Buffer.from(argument)),
     );
@@ -277,30 +288,30 @@ export class Session {
     return "QUEUED";
   }
 
-  /** As in Redis, wrong arguments are told when the transaction is carried out, and stop nothing else. */
-  #lateWorkOf(name: string, args: Arguments): KeyWork {
+  /** As in Redis, invalid arguments are reported by `EXEC` and do not affect the other commands. */
+  #queuedWorkOf(name: string, args: Arguments): KeyWork {
     try {
       return this.#workOf(name, args);
     } catch (error) {
-      const refusal = refusalOf(error);
-      return { steps: [], reply: () => refusal };
+      const rejection = rejectionOf(error);
+      return { steps: [], reply: () => rejection };
     }
   }
 
   /** @throws ReplyError */
-  #exec({ answer }: Asker): void {
+  #exec({ respond }: Responder): void {
     const transaction = this.#transaction;
     if (!transaction.isOpen) throw new ReplyError("ERR EXEC without MULTI");
     this.#transaction = new Transaction();
     transaction.check();
     const { works, keys } = transaction;
-    if (keys.length === 0) answer(works.map((work) => replyOf(work, [])));
-    else this.#work.transact(works, { keys, guards: () => transaction.guards }, answer);
+    if (keys.length === 0) respond(works.map((work) => replyOf(work, [])));
+    else this.#pipeline.transact(works, { keys, guards: () => transaction.guards }, respond);
   }
 }
 
-/** Inside a transaction these are not queued. */
-const direct: readonly string[] = [
+/** These commands execute immediately inside a transaction instead of being queued. */
+const unqueuedCommands: readonly string[] = [
   "MULTI",
   "EXEC",
   "DISCARD",
@@ -309,12 +320,12 @@ const direct: readonly string[] = [
   "QUIT",
 ] satisfies SessionCommand[];
 
-function facts(arity: number): CommandFacts {
+function sessionCommand(arity: number): CommandSpec {
   return { arity, flags: ["fast", "loading", "stale"], keys: noKeys };
 }
 
 function isSessionCommand(name: string): name is SessionCommand {
-  return Object.hasOwn(sessionFacts, name);
+  return Object.hasOwn(sessionCommands, name);
 }
 
 export function nameOf(argument: Uint8Array | undefined): string {

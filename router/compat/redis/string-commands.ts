@@ -24,10 +24,10 @@ interface Options {
   readonly lifetime?: Lifetime;
   readonly condition?: Condition;
   readonly compare?: { readonly value: Uint8Array; readonly equal: boolean };
-  readonly tellsOld: boolean;
+  readonly returnsOld: boolean;
 }
 
-/** `SET key value …`, and its older forms. */
+/** `SET key value …`. `SETEX` and `PSETEX` are built on it. */
 const set: KeyCommand = {
   arity: -3,
   flags: ["write"],
@@ -35,8 +35,8 @@ const set: KeyCommand = {
   work([, key = noValue, value = noValue, ...rest], context) {
     const options = readOptions(rest, context);
     const put = putStep(key, value, options);
-    if (!options.tellsOld) return { steps: [put], reply: ([done]) => (isDone(done) ? ok : null) };
-    return tellingOld(key, put);
+    if (!options.returnsOld) return { steps: [put], reply: ([done]) => (isDone(done) ? ok : null) };
+    return returningOld(key, put);
   },
 };
 
@@ -51,14 +51,14 @@ export const stringCommands: Readonly<Record<string, KeyCommand>> = {
     steps: [plainPut(key, value, { noneMatch: "any" })],
     reply: ([done]) => Number(isDone(done)),
   })),
-  GETSET: writing(3, ([, key = noValue, value = noValue]) => tellingOld(key, plainPut(key, value))),
-  GETDEL: writing(2, ([, key = noValue]) => tellingOld(key, { kind: "delete", key })),
+  GETSET: writing(3, ([, key = noValue, value = noValue]) => returningOld(key, plainPut(key, value))),
+  GETDEL: writing(2, ([, key = noValue]) => returningOld(key, { kind: "delete", key })),
   GETEX: writing(-2, ([, key = noValue, ...rest], context) => {
     const lifetime = readGetexOptions(rest, context);
     return lifetime === undefined
       ? { steps: [{ kind: "get", key }], reply: ([value]) => valueIn(value) }
       : // Removing a TTL that is not there must not count as a modification for WATCH.
-        tellingOld(key, {
+        returningOld(key, {
           kind: "expire",
           key,
           lifetime,
@@ -95,7 +95,7 @@ export function writing(arity: number, work: KeyCommand["work"]): KeyCommand {
   return { arity, flags: ["write", "fast"], keys: oneKey, work };
 }
 
-/** Of a command whose arguments are all keys, and read. */
+/** Defines a command that reads each of its arguments as a key. */
 export function reading(
   keys: KeyCommand["keys"],
   arity: number,
@@ -112,14 +112,14 @@ export function valueIn(outcome: StepOutcome | undefined): Uint8Array | null {
   return outcome?.kind === "found" ? outcome.stored.value : null;
 }
 
-/** Or a condition did not hold, or there was nothing to do it to. */
+/** False if a condition failed or the key was absent. */
 export function isDone(outcome: StepOutcome | undefined): boolean {
   return outcome !== undefined && outcome.kind !== "precondition_failed" && outcome.kind !== "failed";
 }
 
-/** What was there before, which nobody else can have changed in between. */
-function tellingOld(key: Uint8Array, step: Step): KeyWork {
-  return { steps: [{ kind: "get", key }, step], isWhole: true, reply: ([old]) => valueIn(old) };
+/** Executes `step` and replies with the previous value, atomically. */
+function returningOld(key: Uint8Array, step: Step): KeyWork {
+  return { steps: [{ kind: "get", key }, step], isAtomic: true, reply: ([old]) => valueIn(old) };
 }
 
 function increment(key: Uint8Array = noValue, by: number): KeyWork {
@@ -140,7 +140,7 @@ function plainPut(key: Uint8Array, value: Uint8Array, condition?: Condition): St
   return condition === undefined ? put : { ...put, condition };
 }
 
-/** What a plain put can say goes as one: every cluster knows it, and it costs least. */
+/** Prefers a plain put where it suffices: every cluster version supports it, and it is the cheapest. */
 function putStep(key: Uint8Array, value: Uint8Array, { lifetime, condition, compare }: Options): Step {
   if (compare === undefined) {
     const put = plainPut(key, value, condition) as Extract<Step, { kind: "put" }>;
@@ -165,10 +165,10 @@ const conditions: Readonly<Record<string, (value: Buffer) => Partial<Options>>> 
   IFNE: (value) => ({ compare: { value, equal: false } }),
 };
 
-/** @throws ReplyError; of the syntax first, whatever the values are */
+/** @throws ReplyError; a syntax error takes precedence over an invalid value */
 function readOptions(args: readonly Buffer[], context: WorkContext): Options {
-  // As nearly all have it.
-  if (args.length === 0) return { tellsOld: false };
+  // Fast path for the common case.
+  if (args.length === 0) return { returnsOld: false };
   const found = new Map<string, Buffer>();
   for (let i = 0; i < args.length; i++) {
     const name = latin1Of(args[i] ?? noValue).toUpperCase();
@@ -185,7 +185,7 @@ function readOptions(args: readonly Buffer[], context: WorkContext): Options {
   const lifetime: Lifetime =
     unit === undefined ? { kind: "kept" } : futureIn(time?.[1] ?? noValue, unit, context);
   return {
-    tellsOld: found.has("GET"),
+    returnsOld: found.has("GET"),
     ...(time === undefined ? {} : { lifetime }),
     ...(condition === undefined ? {} : conditions[condition[0]]?.(condition[1])),
   };
@@ -204,7 +204,7 @@ function readGetexOptions(
   return futureIn(value, time, context);
 }
 
-/** @throws ReplyError: 0 and less are no times here */
+/** @throws ReplyError if the time is invalid or not positive */
 function futureIn(value: Uint8Array, time: TimeUnit, context: WorkContext): Lifetime {
   const lifetime = lifetimeIn(value, time, context);
   if ("ms" in lifetime && lifetime.ms === 0) throw badTime(context.name);

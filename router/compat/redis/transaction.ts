@@ -3,15 +3,15 @@ import type { StepOutcome } from "#router/routing";
 import type { KeyWork } from "./command.ts";
 import { ok, type Reply, ReplyError } from "./reply.ts";
 
-/** What the commands of one transaction may hold in memory. */
+/** Memory limit of one transaction. */
 const bytesMax = 4 * 1024 * 1024;
 
 interface Watched {
-  /** Undefined until the shard has answered `WATCH`. */
+  /** Undefined until the shard has responded to `WATCH`. */
   guard: Guard | undefined;
 }
 
-/** What a client has asked for since `WATCH` or `MULTI`. */
+/** The keys that a client has watched and the commands that it has queued since `MULTI`. */
 export class Transaction {
   /** Between `MULTI` and `EXEC`. */
   isOpen = false;
@@ -20,14 +20,14 @@ export class Transaction {
   readonly #watched = new Map<string, Watched>();
   #steps = 0;
   #bytes = 0;
-  /** A command could not even be queued. */
-  #isBroken = false;
+  /** A command was rejected instead of queued. */
+  #isAborted = false;
 
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** All that it is about. */
+  /** The watched keys and the keys of all queued commands. */
   get keys(): readonly Uint8Array[] {
     const watched = [...this.#watched.keys()].map(keyOf);
     return [...watched, ...this.works.flatMap(({ steps }) => steps.map(({ key }) => key))];
@@ -35,12 +35,12 @@ export class Transaction {
 
   /** @throws ReplyError */
   queue(work: KeyWork, bytes: number): void {
-    this.#take(work.steps.length, bytes);
+    this.#reserve(work.steps.length, bytes);
     this.works.push(work);
   }
 
   /** @throws ReplyError */
-  #take(steps: number, bytes: number): void {
+  #reserve(steps: number, bytes: number): void {
     if (this.#steps + steps > programStepsMax || this.#bytes + bytes > bytesMax)
       throw new ReplyError(
         `ERR a transaction is limited to ${programStepsMax} keys, including watched keys, and ${bytesMax} bytes`,
@@ -50,25 +50,25 @@ export class Transaction {
   }
 
   break(): void {
-    this.#isBroken = true;
+    this.#isAborted = true;
   }
 
   /** @throws ReplyError */
   check(): void {
-    if (this.#isBroken) throw new ReplyError("EXECABORT Transaction discarded because of previous errors.");
+    if (this.#isAborted) throw new ReplyError("EXECABORT Transaction discarded because of previous errors.");
   }
 
   /**
-   * A key that is watched already keeps its earlier guard.
-   * @returns makes the reply from the outcomes of a `mark`, or of a `get`, of each key
+   * Adds keys to watch. A key that is already watched keeps its earlier guard.
+   * @returns a function that builds the reply from the outcome of a `mark` or `get` of each key
    * @throws ReplyError
    */
   watch(keys: readonly Uint8Array[]): (outcomes: readonly StepOutcome[]) => Reply {
     const names = keys.map(latin1Of);
-    // The reply fills in these entries: after a pipelined UNWATCH and WATCH the names belong to others.
+    // Capture the entries: after a pipelined UNWATCH and WATCH, the same names refer to different entries.
     const entries = new Map<string, Watched>();
     for (const name of names) if (!this.#watched.has(name)) entries.set(name, { guard: undefined });
-    this.#take(entries.size, bytesOf([...entries.keys()]));
+    this.#reserve(entries.size, bytesOf([...entries.keys()]));
     for (const [name, entry] of entries) this.#watched.set(name, entry);
     return (outcomes) => {
       for (const [i, outcome] of outcomes.entries()) {
@@ -90,7 +90,7 @@ export class Transaction {
     return this.#watched.size > 0;
   }
 
-  /** @returns undefined: what was to be watched could not be read, so nobody knows whether it has changed */
+  /** @returns undefined if a watched key could not be read, so that it is unknown whether it has changed */
   get guards(): readonly Guard[] | undefined {
     const guards: Guard[] = [];
     for (const { guard } of this.#watched.values()) {
