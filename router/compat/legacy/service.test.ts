@@ -65,7 +65,7 @@ describe("/key", () => {
   });
 
   it.each([
-    { name: "no JSON", payload: "{", names: "not JSON" },
+    { name: "no JSON", payload: "{", names: "not valid JSON" },
     { name: "a list", payload: "[]", names: "JSON object" },
     { name: "a number as a value", payload: '{"ok":"1","foo":1}', names: "foo" },
     { name: "an empty key", payload: '{"ok":"1","":"x"}', names: "at least one byte" },
