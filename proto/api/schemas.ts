@@ -6,8 +6,8 @@ import { requestSchemas } from "./request-schemas.ts";
 type Schemas = typeof adminSchemas & typeof dataSchemas & typeof operationSchemas & typeof requestSchemas;
 
 /**
- * Every JSON object of the HTTP API, as a JSON Schema (2020-12): requests are checked against them, handlers and
- * clients take their types from them, and the OpenAPI document shows them.
+ * Every JSON object of the HTTP API, as a JSON Schema (2020-12). The server validates requests against these schemas,
+ * handlers and clients derive their types from them, and the OpenAPI document includes them.
  */
 export const apiSchemas: Schemas = {
   ...dataSchemas,
@@ -18,7 +18,7 @@ export const apiSchemas: Schemas = {
 
 export type SchemaName = keyof Schemas;
 
-/** The type of what a schema describes. */
+/** The TypeScript type that a schema describes. */
 export type ApiType<Name extends SchemaName> = Described<Schemas[Name]>;
 
 type Described<Schema> = Schema extends { readonly $ref: `#/components/schemas/${infer Name}` }

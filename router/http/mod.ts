@@ -1,6 +1,5 @@
 /**
- * The HTTP front: what /openapi.json describes, over a `Router`. Imports `#router/routing`, `#proto`, `#runtime`,
- * fastify and prom-client alone.
+ * The HTTP server of a node or stateless router: the API that /openapi.json describes, on top of a `Router`.
  * @module
  */
 

@@ -6,11 +6,11 @@ import { keyTarget, type Target } from "./request/target.ts";
 import { ClientErrors } from "./server/client-errors.ts";
 import { benches, rawRequest } from "./testing/fixture.ts";
 
-const bench = benches(onTestFinished);
+const createFixture = benches(onTestFinished);
 
 /** Starts a server. @returns a function that reports how fastify routes a raw URL */
 async function startRouter(): Promise<(url: string) => Promise<Target>> {
-  const { port } = await bench().server.listen("127.0.0.1", 0);
+  const { port } = await createFixture().server.listen("127.0.0.1", 0);
   const requests = vi.spyOn(ClientErrors.prototype, "follow");
   onTestFinished(() => requests.mockRestore());
   return async (url) => {
@@ -84,7 +84,7 @@ describe("routing", () => {
   it.each(["TRACE", "PROPFIND", "PURGE"])(
     "%s gets 405 on a known path, and 404 on any other",
     async (method) => {
-      const { port } = await bench().server.listen("127.0.0.1", 0);
+      const { port } = await createFixture().server.listen("127.0.0.1", 0);
       const send = (path: string) =>
         rawRequest(port, `${method} ${path} HTTP/1.1\r\nHost: localhost\r\n\r\n`);
       const known = await send("/v1/scan");
@@ -95,7 +95,7 @@ describe("routing", () => {
   );
 
   it("a value keeps a Content-Type that is not a media type", async () => {
-    const { server, writes } = bench();
+    const { server, writes } = createFixture();
     const headers = { host: "localhost", "content-type": "not a type" };
     expect((await server.inject({ method: "PUT", url: "/v1/kv/k", headers, payload: "v" })).statusCode).toBe(
       200,
@@ -104,7 +104,9 @@ describe("routing", () => {
   });
 
   it("a plain fastify route gets the same origin checks and error format", async () => {
-    const { server } = bench({ forms: () => ({ register: (app) => void app.get("/page", () => "hello") }) });
+    const { server } = createFixture({
+      forms: () => ({ register: (app) => void app.get("/page", () => "hello") }),
+    });
     expect((await server.inject({ url: "/page", headers: { host: "localhost" } })).body).toBe("hello");
     const foreign = await server.inject({ url: "/page", headers: { host: "other.example" } });
     expect(foreign.json()).toMatchObject({ code: "forbidden" });

@@ -6,13 +6,13 @@
  */
 import type { FastifyInstance } from "fastify";
 import { noBytes, type SchemaName } from "#proto";
-import { type OwnName, operationOf, resourceNames, resources, variantsOf } from "./api/resources.ts";
+import { type HandledName, operationOf, resourceNames, resources, variantsOf } from "./api/resources.ts";
 import { AdminHandlers, type JsonObject, readAdminHead } from "./handlers/admin.ts";
 import { BackupHandler } from "./handlers/backup.ts";
 import { BatchHandler } from "./handlers/batch.ts";
 import { nodeNames } from "./handlers/failures.ts";
-import { DataHandlers } from "./handlers/key.ts";
-import { type OwnCounts, Pages, type PagesOptions } from "./handlers/pages.ts";
+import { KeyHandlers } from "./handlers/key.ts";
+import { type HttpGauges, Pages, type PagesOptions } from "./handlers/pages.ts";
 import { ScanHandler } from "./handlers/scan.ts";
 import { TransactionHandler } from "./handlers/transaction.ts";
 import { WatchHandler } from "./handlers/watch.ts";
@@ -24,8 +24,8 @@ import type { Behind, Service } from "./server/service.ts";
 
 export class ApiService implements Service {
   /** The fast path calls these handlers directly. */
-  readonly keys: DataHandlers;
-  readonly #handlers: Readonly<Record<OwnName, Handler>>;
+  readonly keys: KeyHandlers;
+  readonly #handlers: Readonly<Record<HandledName, Handler>>;
   readonly #admin: AdminHandlers;
   readonly #watch: WatchHandler;
   readonly #scan: ScanHandler;
@@ -34,12 +34,12 @@ export class ApiService implements Service {
   /** @param compat - a compatibility API that shares the port */
   constructor(
     options: Behind & PagesOptions,
-    counts: Omit<OwnCounts, "streams">,
+    counts: Omit<HttpGauges, "streams">,
     compat: Service | undefined,
   ) {
     const { router, cache, name, limits, clock } = options;
     const nodeName = nodeNames(name, cache);
-    this.keys = new DataHandlers({ router, nodeName });
+    this.keys = new KeyHandlers({ router, nodeName });
     this.#admin = new AdminHandlers({ router, nodeName, clock });
     this.#watch = new WatchHandler({ router, ownName: name, clock });
     this.#scan = new ScanHandler({ router, nodeName });
@@ -72,7 +72,8 @@ export class ApiService implements Service {
       const resource = resources[name];
       const paths = variantsOf(resource).flatMap(({ path }) => fastifyPaths(path));
       const route = { name, paths, methods: resource.methods };
-      if (resource.kind !== "admin") addRoute(app, route, () => ({ serve: this.#handlers[name as OwnName] }));
+      if (resource.kind !== "admin")
+        addRoute(app, route, () => ({ serve: this.#handlers[name as HandledName] }));
       else addRoute(app, route, (method) => this.#adminEndpoint(method, operationOf(resource, method)?.body));
     }
     this.#compat?.register(app);

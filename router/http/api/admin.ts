@@ -1,35 +1,45 @@
-/** Placement's API. */
+/** The admin API. Every operation is forwarded to the placement leader. */
 export const adminResources = {
   cluster: {
     path: "/v1/admin/cluster",
     GET: {
       id: "getCluster",
       summary: "Get the cluster's status",
-      asks: "cluster.get",
-      answers: { 200: "Cluster" },
+      placementOperation: "cluster.get",
+      responses: { 200: "Cluster" },
     },
   },
   nodes: {
     path: "/v1/admin/nodes",
-    GET: { id: "listNodes", summary: "List nodes", asks: "nodes.list", answers: { 200: "Node[]" } },
+    GET: {
+      id: "listNodes",
+      summary: "List nodes",
+      placementOperation: "nodes.list",
+      responses: { 200: "Node[]" },
+    },
   },
   node: {
     path: "/v1/admin/nodes/{name}",
-    GET: { id: "getNode", summary: "Get a node", asks: "nodes.get", answers: { 200: "Node" } },
+    GET: {
+      id: "getNode",
+      summary: "Get a node",
+      placementOperation: "nodes.get",
+      responses: { 200: "Node" },
+    },
     PATCH: {
       id: "changeNode",
       summary: "Replace a node's labels or set its weight",
-      asks: "nodes.patch",
+      placementOperation: "nodes.patch",
       query: ["wait"],
       body: "NodeChange",
-      answers: { 202: "Begun", 200: "Operation" },
+      responses: { 202: "Begun", 200: "Operation" },
     },
     DELETE: {
       id: "removeNode",
       summary: "Remove a decommissioned node or, with `force`, a node that is down",
-      asks: "nodes.delete",
+      placementOperation: "nodes.delete",
       query: ["force"],
-      answers: { 200: "RemovedNode" },
+      responses: { 200: "RemovedNode" },
     },
   },
   nodeDrain: {
@@ -37,10 +47,10 @@ export const adminResources = {
     POST: {
       id: "drainNode",
       summary: "Drain a node: transfer its leaderships away but keep its replicas",
-      asks: "nodes.drain",
+      placementOperation: "nodes.drain",
       query: ["wait"],
       body: "Drain",
-      answers: { 202: "Begun", 200: "Operation" },
+      responses: { 202: "Begun", 200: "Operation" },
       codes: ["blocked"],
     },
   },
@@ -49,9 +59,9 @@ export const adminResources = {
     POST: {
       id: "undrainNode",
       summary: "End a node's drain",
-      asks: "nodes.undrain",
+      placementOperation: "nodes.undrain",
       query: ["wait"],
-      answers: { 202: "Begun", 200: "Operation" },
+      responses: { 202: "Begun", 200: "Operation" },
     },
   },
   nodeDecommission: {
@@ -59,10 +69,10 @@ export const adminResources = {
     POST: {
       id: "decommissionNode",
       summary: "Decommission a node: move all its replicas to other nodes",
-      asks: "nodes.decommission",
+      placementOperation: "nodes.decommission",
       query: ["dry_run", "wait"],
       body: "PlanChoice",
-      answers: { 200: ["Plan", "Operation"], 202: "Plan" },
+      responses: { 200: ["Plan", "Operation"], 202: "Plan" },
       codes: ["blocked"],
     },
   },
@@ -71,9 +81,9 @@ export const adminResources = {
     POST: {
       id: "recommissionNode",
       summary: "Return a decommissioning or decommissioned node to service",
-      asks: "nodes.recommission",
+      placementOperation: "nodes.recommission",
       query: ["wait"],
-      answers: { 202: "Begun", 200: "Operation" },
+      responses: { 202: "Begun", 200: "Operation" },
     },
   },
   shards: {
@@ -81,25 +91,30 @@ export const adminResources = {
     GET: {
       id: "listShards",
       summary: "List shards",
-      asks: "shards.list",
+      placementOperation: "shards.list",
       query: ["node", "keyspace", "state", "limit", "cursor"],
-      answers: { 200: "Shard[]" },
+      responses: { 200: "Shard[]" },
       codes: ["not_found", "no_such_keyspace"],
     },
   },
   shard: {
     path: "/v1/admin/shards/{id}",
-    GET: { id: "getShard", summary: "Get a shard", asks: "shards.get", answers: { 200: "Shard" } },
+    GET: {
+      id: "getShard",
+      summary: "Get a shard",
+      placementOperation: "shards.get",
+      responses: { 200: "Shard" },
+    },
   },
   shardSplit: {
     path: "/v1/admin/shards/{id}/split",
     POST: {
       id: "splitShard",
       summary: "Split a shard at a key (`at`) or into parts of equal size (`ways`)",
-      asks: "shards.split",
+      placementOperation: "shards.split",
       query: ["wait"],
       body: "Split",
-      answers: { 202: "Begun", 200: "Operation" },
+      responses: { 202: "Begun", 200: "Operation" },
       codes: ["blocked"],
     },
   },
@@ -108,10 +123,10 @@ export const adminResources = {
     POST: {
       id: "mergeShards",
       summary: "Merge an adjacent shard into this one",
-      asks: "shards.merge",
+      placementOperation: "shards.merge",
       query: ["wait"],
       body: "Merge",
-      answers: { 202: "Begun", 200: "Operation" },
+      responses: { 202: "Begun", 200: "Operation" },
     },
   },
   shardTransferLeader: {
@@ -119,10 +134,10 @@ export const adminResources = {
     POST: {
       id: "transferLeader",
       summary: "Transfer a shard's leadership",
-      asks: "shards.transferLeader",
+      placementOperation: "shards.transferLeader",
       query: ["wait"],
       body: "LeaderTransfer",
-      answers: { 202: "Begun", 200: "Operation" },
+      responses: { 202: "Begun", 200: "Operation" },
     },
   },
   shardMove: {
@@ -130,10 +145,10 @@ export const adminResources = {
     POST: {
       id: "moveReplica",
       summary: "Move a replica to another node",
-      asks: "shards.move",
+      placementOperation: "shards.move",
       query: ["wait"],
       body: "Move",
-      answers: { 202: "Begun", 200: "Operation" },
+      responses: { 202: "Begun", 200: "Operation" },
     },
   },
   shardScatter: {
@@ -141,9 +156,9 @@ export const adminResources = {
     POST: {
       id: "scatterShard",
       summary: "Redistribute a shard's replicas and leader",
-      asks: "shards.scatter",
+      placementOperation: "shards.scatter",
       query: ["wait"],
-      answers: { 202: "Begun", 200: "Operation" },
+      responses: { 202: "Begun", 200: "Operation" },
     },
   },
   shardEvents: {
@@ -151,10 +166,10 @@ export const adminResources = {
     GET: {
       id: "listShardEvents",
       summary: "List or stream the events of a shard",
-      asks: "events.list",
+      placementOperation: "events.list",
       query: ["since"],
       headers: ["Last-Event-ID"],
-      answers: { 200: ["EventStream", "Event[]"] },
+      responses: { 200: ["EventStream", "Event[]"] },
     },
   },
   locate: {
@@ -162,9 +177,9 @@ export const adminResources = {
     GET: {
       id: "locateKey",
       summary: "Locate the shard and replicas of a key",
-      asks: "locate",
+      placementOperation: "locate",
       query: ["key", "keyspace"],
-      answers: { 200: "Location" },
+      responses: { 200: "Location" },
       codes: ["key_empty", "key_too_large", "no_such_keyspace"],
     },
   },
@@ -173,9 +188,9 @@ export const adminResources = {
     GET: {
       id: "explainKey",
       summary: "Explain the placement decisions for a key's shard",
-      asks: "shards.why",
+      placementOperation: "shards.why",
       query: ["key", "keyspace"],
-      answers: { 200: "Why" },
+      responses: { 200: "Why" },
       codes: ["key_empty", "key_too_large", "no_such_keyspace"],
     },
   },
@@ -184,10 +199,10 @@ export const adminResources = {
     POST: {
       id: "rebalance",
       summary: "Rebalance the cluster or, with `dry_run`, only plan it",
-      asks: "rebalance",
+      placementOperation: "rebalance",
       query: ["dry_run", "wait"],
       body: "PlanChoice",
-      answers: { 200: ["Plan", "Operation"], 202: "Plan" },
+      responses: { 200: ["Plan", "Operation"], 202: "Plan" },
       codes: ["not_found"],
     },
   },
@@ -196,9 +211,9 @@ export const adminResources = {
     GET: {
       id: "listOperations",
       summary: "List running and recent operations",
-      asks: "operations.list",
+      placementOperation: "operations.list",
       query: ["state"],
-      answers: { 200: "Operation[]" },
+      responses: { 200: "Operation[]" },
     },
   },
   operation: {
@@ -206,14 +221,14 @@ export const adminResources = {
     GET: {
       id: "getOperation",
       summary: "Get an operation",
-      asks: "operations.get",
-      answers: { 200: "Operation" },
+      placementOperation: "operations.get",
+      responses: { 200: "Operation" },
     },
     DELETE: {
       id: "cancelOperation",
       summary: "Cancel an operation at a safe point",
-      asks: "operations.cancel",
-      answers: { 200: "Operation" },
+      placementOperation: "operations.cancel",
+      responses: { 200: "Operation" },
     },
   },
   config: {
@@ -221,15 +236,15 @@ export const adminResources = {
     GET: {
       id: "getSettings",
       summary: "Get the cluster settings",
-      asks: "config.get",
-      answers: { 200: "Settings" },
+      placementOperation: "config.get",
+      responses: { 200: "Settings" },
     },
     PATCH: {
       id: "changeSettings",
       summary: "Change cluster settings atomically",
-      asks: "config.set",
+      placementOperation: "config.set",
       body: "Settings",
-      answers: { 200: "Settings" },
+      responses: { 200: "Settings" },
     },
   },
   keyspaces: {
@@ -237,15 +252,15 @@ export const adminResources = {
     GET: {
       id: "listKeyspaces",
       summary: "List keyspaces",
-      asks: "keyspaces.list",
-      answers: { 200: "Keyspace[]" },
+      placementOperation: "keyspaces.list",
+      responses: { 200: "Keyspace[]" },
     },
     POST: {
       id: "createKeyspace",
       summary: "Create a keyspace and wait until its shards accept requests",
-      asks: "keyspaces.create",
+      placementOperation: "keyspaces.create",
       body: "NewKeyspace",
-      answers: { 201: "Keyspace" },
+      responses: { 201: "Keyspace" },
       codes: ["blocked"],
     },
   },
@@ -254,9 +269,9 @@ export const adminResources = {
     DELETE: {
       id: "removeKeyspace",
       summary: "Delete a keyspace and all its data",
-      asks: "keyspaces.delete",
+      placementOperation: "keyspaces.delete",
       query: ["wait"],
-      answers: { 202: "Begun", 200: "Operation" },
+      responses: { 202: "Begun", 200: "Operation" },
       codes: ["no_such_keyspace"],
     },
   },
@@ -265,9 +280,9 @@ export const adminResources = {
     POST: {
       id: "compactLogs",
       summary: "Take snapshots and compact the Raft logs",
-      asks: "snapshot",
+      placementOperation: "snapshot",
       query: ["shard"],
-      answers: { 200: "Snapshots" },
+      responses: { 200: "Snapshots" },
       codes: ["not_found"],
     },
   },
@@ -276,10 +291,10 @@ export const adminResources = {
     GET: {
       id: "listEvents",
       summary: "List or stream the last 10,000 cluster events",
-      asks: "events.list",
+      placementOperation: "events.list",
       query: ["since"],
       headers: ["Last-Event-ID"],
-      answers: { 200: ["EventStream", "Event[]"] },
+      responses: { 200: ["EventStream", "Event[]"] },
     },
   },
 } as const;

@@ -2,7 +2,7 @@ import type { Code } from "#proto";
 import type { Operation } from "./operation.ts";
 import type { Registered } from "./resources.ts";
 
-/** Of anything that is asked. */
+/** Errors that any request can get. */
 export const commonCodes: readonly Code[] = [
   "forbidden",
   "headers_too_large",
@@ -11,7 +11,7 @@ export const commonCodes: readonly Code[] = [
   "uri_too_long",
 ];
 
-/** Every error that an operation can end in: those that all of its kind share, and its own. */
+/** All errors that an operation can return: its own, and those common to its kind of resource. */
 export function codesOf(
   { kind, isOpen, path }: Registered,
   method: string,

@@ -1,4 +1,6 @@
-/** Many keys at once. Served under `/v1/ks/{keyspace}/…` too. */
+/**
+ * Resources for several keys at once. Each is also served under `/v1/ks/{keyspace}/…`. routes.ts names their handlers.
+ */
 export const dataResources = {
   batch: {
     path: "/v1/batch",
@@ -8,7 +10,7 @@ export const dataResources = {
       query: ["consistency", "max_staleness", "min_revision"],
       headers: ["Idempotency-Key"],
       body: "Batch",
-      answers: { 200: "BatchResults" },
+      responses: { 200: "BatchResults" },
       formats: ["application/json", "application/msgpack"],
     },
   },
@@ -19,7 +21,7 @@ export const dataResources = {
       summary: "Run a transaction atomically on keys of one shard",
       headers: ["Idempotency-Key"],
       body: "Transaction",
-      answers: { 200: "TransactionResults" },
+      responses: { 200: "TransactionResults" },
       formats: ["application/json", "application/msgpack"],
       codes: [
         "key_empty",
@@ -42,7 +44,7 @@ export const dataResources = {
       query: ["prefix", "key", "start", "end", "from", "initial", "values"],
       repeats: ["prefix", "key"],
       headers: ["Last-Event-ID"],
-      answers: { 200: ["WatchEvents", "WatchLines"] },
+      responses: { 200: ["WatchEvents", "WatchLines"] },
       codes: ["key_empty", "key_too_large", "compacted", "too_slow"],
     },
   },
@@ -64,13 +66,13 @@ export const dataResources = {
         "max_staleness",
         "min_revision",
       ],
-      answers: { 200: ["ScannedItem[]", "ScannedLines"] },
+      responses: { 200: ["ScannedItem[]", "ScannedLines"] },
     },
     DELETE: {
       id: "deleteRange",
       summary: "Delete a range of keys, not atomically; returns a cursor if the timeout expires first",
       query: ["prefix", "start", "end", "all", "cursor"],
-      answers: { 200: "DeletedRange" },
+      responses: { 200: "DeletedRange" },
     },
   },
   backup: {
@@ -79,7 +81,7 @@ export const dataResources = {
       id: "backUp",
       summary: "Back up one shard at a single revision",
       query: ["part"],
-      answers: { 200: "BackupPart" },
+      responses: { 200: "BackupPart" },
     },
   },
 } as const;

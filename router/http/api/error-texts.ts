@@ -1,6 +1,6 @@
 import { type Code, errorCodes } from "#proto";
 
-/** What an error means and what to do about it, for people. docs/errors.md and /docs/errors are made of it. */
+/** The meaning of each error and what to do about it. The error reference and /docs/errors are generated from this. */
 export const errorTexts: Readonly<Record<Code, string>> = {
   bad_request:
     "The request is malformed: for example a badly escaped path, an unquoted condition or an unexpected body. `detail` names the part.",
@@ -57,7 +57,7 @@ export const errorTexts: Readonly<Record<Code, string>> = {
     "Too few replicas of the shard have free disk space to form a quorum. Writes that add data are rejected; reads and deletes still work. Free up space or add a node.",
 };
 
-/** One section a code, in the order of the table. */
+/** The error reference in Markdown, with one section per code. */
 export function errorsMarkdown(): string {
   const sections = codes().map(({ code, status, title, retryable }) =>
     [

@@ -1,4 +1,4 @@
-/** One key, its value as it is. Served under `/v1/ks/{keyspace}/…` too, and with the key in the query. */
+/** The resource for a single key. It is also served under `/v1/ks/{keyspace}/…`, and with the key in the query. */
 export const keyResources = {
   key: {
     path: "/v1/kv/{key}",
@@ -7,7 +7,7 @@ export const keyResources = {
       summary: "Get a key",
       query: ["consistency", "max_staleness", "min_revision"],
       headers: ["If-Match", "If-None-Match"],
-      answers: { 200: "Value", 304: null },
+      responses: { 200: "Value", 304: null },
       codes: ["not_found", "precondition_failed"],
     },
     PUT: {
@@ -16,7 +16,7 @@ export const keyResources = {
       query: ["ttl", "keep_ttl"],
       headers: ["If-Match", "If-None-Match", "Idempotency-Key"],
       body: "Value",
-      answers: { 200: "Written" },
+      responses: { 200: "Written" },
       codes: ["precondition_failed", "unsupported_media_type", "storage_full"],
     },
     POST: {
@@ -24,14 +24,14 @@ export const keyResources = {
       summary: "Increment a counter (`increment`), or set a new TTL (`touch=true` with `ttl`)",
       query: ["increment", "touch", "ttl"],
       headers: ["If-Match", "If-None-Match", "Idempotency-Key"],
-      answers: { 200: ["Counted", "Touched"] },
+      responses: { 200: ["Counted", "Touched"] },
       codes: ["not_found", "not_a_number", "out_of_range", "precondition_failed", "storage_full"],
     },
     DELETE: {
       id: "deleteKey",
       summary: "Delete a key",
       headers: ["If-Match", "If-None-Match", "Idempotency-Key"],
-      answers: { 200: "Deleted" },
+      responses: { 200: "Deleted" },
       codes: ["precondition_failed"],
     },
   },

@@ -1,18 +1,18 @@
 import { apiSchemas, defaultSettings, errorCodes, type SchemaName } from "#proto";
-import type { AnswerBody } from "./operation.ts";
+import type { ResponseBody } from "./operation.ts";
 import {
-  answerHeaders,
   pathKinds,
   type QueryKind,
   type QueryName,
   queryKinds,
   repeatsMax,
   requestHeaders,
+  responseHeaders,
 } from "./parameters.ts";
 
 export type Json = Readonly<Record<string, unknown>>;
 
-/** What operations refer to, but for `responses`: those are known when all operations are described. */
+/** The document's `components`, except for `responses`, which are collected while the operations are described. */
 export function components(): Json {
   return {
     securitySchemes: { token: { type: "http", scheme: "bearer" } },
@@ -26,33 +26,33 @@ export function components(): Json {
         ]),
       ),
     },
-    headers: mapped(answerHeaders, (description) => ({ description, schema: text })),
+    headers: mapped(responseHeaders, (description) => ({ description, schema: text })),
     schemas: { ...apiSchemas, Settings: settings(), Problem: problem() },
   };
 }
 
 const text: Json = { type: "string" };
 
-function queryParameter(wanted: QueryKind, name: string): Json {
-  const { description, example } = wanted;
+function queryParameter(spec: QueryKind, name: string): Json {
+  const { description, example } = spec;
   const needed = example === undefined ? {} : { required: true, example };
-  return { name, in: "query", description, ...needed, schema: schemaOfKind(wanted) };
+  return { name, in: "query", description, ...needed, schema: schemaOfKind(spec) };
 }
 
-/** One that may be given several times. */
+/** Describes a query parameter that may be repeated. */
 export function repeatedParameter(name: QueryName): Json {
   const kind = queryKinds[name];
   const schema = { type: "array", maxItems: repeatsMax, items: schemaOfKind(kind) };
   return { name, in: "query", description: kind.description, schema };
 }
 
-function schemaOfKind(wanted: QueryKind): Json {
-  switch (wanted.kind) {
+function schemaOfKind(spec: QueryKind): Json {
+  switch (spec.kind) {
     case "choice":
-      return { type: "string", enum: wanted.choices };
-    case "whole":
-      return { type: "integer", minimum: wanted.min, maximum: wanted.max };
-    case "truth":
+      return { type: "string", enum: spec.choices };
+    case "integer":
+      return { type: "integer", minimum: spec.min, maximum: spec.max };
+    case "boolean":
       return { type: "boolean", default: false };
     case "duration":
       return { type: "string", pattern: "^\\d+(ms|s|m|h|d)$" };
@@ -61,7 +61,7 @@ function schemaOfKind(wanted: QueryKind): Json {
   }
 }
 
-/** Those of this build, with their defaults. */
+/** The schema of this build's cluster settings, with their defaults. */
 function settings(): Json {
   const properties = mapped(defaultSettings, (value: number | boolean) => ({
     type: typeof value === "boolean" ? "boolean" : "integer",
@@ -78,9 +78,12 @@ function problem(): Json {
   };
 }
 
-/** Bodies by media type. @param formats - of JSON bodies */
+/**
+ * An OpenAPI `content` object: schemas by media type.
+ * @param formats - the media types of structured bodies
+ */
 export function contentOf(
-  bodies: readonly AnswerBody[],
+  bodies: readonly ResponseBody[],
   formats: readonly string[] = ["application/json"],
 ): Json {
   const found: Record<string, { schema: Json }> = {};
@@ -96,12 +99,12 @@ export function contentOf(
   return found;
 }
 
-/** Pages that send requests offer a field for text only where it is named. */
+/** Interactive documentation offers a text field for the body only if `text/plain` is listed explicitly. */
 function typesOf(type: string): readonly string[] {
   return type === "*/*" ? ["text/plain", type] : [type];
 }
 
-function schemaOf(body: AnswerBody): Json {
+function schemaOf(body: ResponseBody): Json {
   if (!isList(body)) return ref("schemas", body);
   return {
     type: "object",
@@ -116,11 +119,11 @@ function schemaOf(body: AnswerBody): Json {
   };
 }
 
-export function isList(body: AnswerBody): boolean {
+export function isList(body: ResponseBody): boolean {
   return body.endsWith("[]");
 }
 
-export function itemOf(body: AnswerBody): SchemaName {
+export function itemOf(body: ResponseBody): SchemaName {
   return body.replace("[]", "") as SchemaName;
 }
 

@@ -1,11 +1,11 @@
 import { apiSchemas, type Code, errorCodes, type SchemaName } from "#proto";
 import { commonCodes } from "./codes.ts";
 import { contentOf, isList, itemOf, type Json, ref } from "./openapi-parts.ts";
-import type { AnswerBody } from "./operation.ts";
-import type { AnswerHeader } from "./parameters.ts";
+import type { ResponseBody } from "./operation.ts";
+import type { ResponseHeader } from "./parameters.ts";
 
-/** What comes with a body, besides what comes with all. */
-const headersOf: Readonly<Partial<Record<SchemaName, readonly AnswerHeader[]>>> = {
+/** Headers that accompany a response body, in addition to those of every response. */
+const headersOf: Readonly<Partial<Record<SchemaName, readonly ResponseHeader[]>>> = {
   Value: ["ETag", "Kvorum-Expires", "Kvorum-Staleness-Ms"],
   ScannedItem: ["Kvorum-Staleness-Ms", "Kvorum-Shard-Count"],
   Written: ["ETag", "Idempotent-Replay"],
@@ -17,7 +17,7 @@ const headersOf: Readonly<Partial<Record<SchemaName, readonly AnswerHeader[]>>> 
   Plan: ["Location", "Idempotent-Replay"],
 };
 
-/** The answers in a document: those that are alike stand there once, and operations refer to them. */
+/** Collects the document's responses. Identical ones are stored once and referenced. */
 export class Responses {
   readonly #found: Record<string, Json> = {};
 
@@ -25,9 +25,12 @@ export class Responses {
     return this.#found;
   }
 
-  /** @param answer - null: without a body */
-  answer(answer: AnswerBody | readonly AnswerBody[] | null, formats: readonly string[] | undefined): Json {
-    const bodies = answer === null ? [] : [answer].flat();
+  /** @param success - the possible bodies, or null for none */
+  success(
+    success: ResponseBody | readonly ResponseBody[] | null,
+    formats: readonly string[] | undefined,
+  ): Json {
+    const bodies = success === null ? [] : [success].flat();
     const [first] = bodies;
     const headers = first === undefined ? (["ETag"] as const) : (headersOf[itemOf(first)] ?? []);
     return this.#add(bodies.map((body) => body.replace("[]", ".page")).join(".") || "Unchanged", {
@@ -43,18 +46,18 @@ export class Responses {
     });
   }
 
-  /** Errors by status; `default` stands for those that everything may end in. */
-  refusals(codes: ReadonlySet<Code>): Json {
+  /** Error responses by status code. `default` covers the errors that any request can get. */
+  errors(codes: ReadonlySet<Code>): Json {
     const own = [...codes].filter((code) => !commonCodes.includes(code)).sort();
     const statuses = new Set(own.map((code) => errorCodes[code].status));
     const refs = [...statuses].map((status) => [
       status,
-      this.#refusal(own.filter((code) => errorCodes[code].status === status)),
+      this.#error(own.filter((code) => errorCodes[code].status === status)),
     ]);
-    return { ...Object.fromEntries(refs), default: this.#refusal(commonCodes) };
+    return { ...Object.fromEntries(refs), default: this.#error(commonCodes) };
   }
 
-  #refusal(codes: readonly Code[]): Json {
+  #error(codes: readonly Code[]): Json {
     return this.#add(codes === commonCodes ? "default" : codes.join("."), {
       description: `\`${codes.join("`, `")}\``,
       headers: headerRefs("Kvorum-Code", "Retry-After"),
@@ -68,11 +71,11 @@ export class Responses {
   }
 }
 
-function describe(body: AnswerBody): string {
+function describe(body: ResponseBody): string {
   const { description } = apiSchemas[itemOf(body)] as { readonly description?: string };
   return isList(body) ? `A page of items. ${description}` : `${description}`;
 }
 
-function headerRefs(...names: readonly AnswerHeader[]): Json {
+function headerRefs(...names: readonly ResponseHeader[]): Json {
   return Object.fromEntries(names.map((name) => [name, ref("headers", name)]));
 }

@@ -5,7 +5,7 @@ import { Responses } from "./openapi-responses.ts";
 import type { Operation } from "./operation.ts";
 import { operationOf, resources, type Variant, variantsOf } from "./resources.ts";
 
-/** The HTTP API as an OpenAPI 3.1 document, made of the tables that the server itself works by. */
+/** Generates the OpenAPI 3.1 document from the same tables from which the server registers its routes. */
 export function openApi(version: string): Json {
   const responses = new Responses();
   const paths = Object.values(resources).flatMap((resource) =>
@@ -54,10 +54,14 @@ function isByQuery({ suffix }: Variant): boolean {
 }
 
 function describe(variant: Variant, method: string, operation: Operation, responses: Responses): Json {
-  const { id, summary, query = [], repeats = [], headers = [], body, formats, answers } = operation;
+  const { id, summary, query = [], repeats = [], headers = [], body, formats } = operation;
   const single = query.filter((name) => !repeats.includes(name));
-  const once = variant.kind === "admin" && !["GET", "HEAD"].includes(method) ? ["Idempotency-Key"] : [];
-  const good = Object.entries(answers).map(([status, bodies]) => [status, responses.answer(bodies, formats)]);
+  const idempotency =
+    variant.kind === "admin" && !["GET", "HEAD"].includes(method) ? ["Idempotency-Key"] : [];
+  const successes = Object.entries(operation.responses).map(([status, bodies]) => [
+    status,
+    responses.success(bodies, formats),
+  ]);
   const notes = [
     ...(method === "HEAD" ? ["headers only"] : []),
     ...(isByQuery(variant) ? ["key in the query"] : []),
@@ -69,11 +73,11 @@ function describe(variant: Variant, method: string, operation: Operation, respon
     ...(variant.isOpen === true ? { security: [] } : {}),
     parameters: [
       ...repeats.map(repeatedParameter),
-      ...[...single, ...headers, ...once].map((name) => ref("parameters", name)),
+      ...[...single, ...headers, ...idempotency].map((name) => ref("parameters", name)),
     ],
     ...(body === undefined
       ? {}
       : { requestBody: { required: "required" in apiSchemas[body], content: contentOf([body], formats) } }),
-    responses: { ...Object.fromEntries(good), ...responses.refusals(codesOf(variant, method, operation)) },
+    responses: { ...Object.fromEntries(successes), ...responses.errors(codesOf(variant, method, operation)) },
   };
 }

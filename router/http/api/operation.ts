@@ -4,33 +4,33 @@ import type { QueryName, RequestHeader } from "./parameters.ts";
 /** HEAD is served wherever GET is. */
 export type Method = "GET" | "PUT" | "POST" | "PATCH" | "DELETE";
 
-/** One method of one resource: all that the server checks and the OpenAPI document says of it. */
+/** One method of one resource. The server's checks and the OpenAPI document are both derived from this. */
 export interface Operation {
-  /** Its `operationId`: programs may be made from it, so that it stays. */
+  /** The OpenAPI `operationId`. It must not change, because generated clients use it. */
   readonly id: string;
   readonly summary: string;
-  /** `timeout` goes without saying wherever there is something to wait for. */
+  /** Query parameters. `timeout` is added automatically, except for pages. */
   readonly query?: readonly QueryName[];
-  /** Of these parameters, those that may be given several times. */
+  /** The query parameters that may be repeated. */
   readonly repeats?: readonly QueryName[];
   readonly headers?: readonly RequestHeader[];
   readonly body?: SchemaName;
-  /** By status. Several: the client chooses by `Accept`. null: no body. */
-  readonly answers: Readonly<Record<number, AnswerBody | readonly AnswerBody[] | null>>;
-  /** Media types of JSON bodies, both ways; `application/json` unless said. */
+  /** Response bodies by status code; null for none. An array lists alternatives, for example by `Accept`. */
+  readonly responses: Readonly<Record<number, ResponseBody | readonly ResponseBody[] | null>>;
+  /** Media types of structured request and response bodies. Default: `application/json`. */
   readonly formats?: readonly string[];
-  /** Errors of its own; `openapi.ts` knows those that all share. */
+  /** Errors specific to this operation. `codes.ts` adds the common ones. */
   readonly codes?: readonly Code[];
-  /** Placement's name for it, where placement answers. */
-  readonly asks?: string;
+  /** For the admin API: the placement operation to which the request is forwarded. */
+  readonly placementOperation?: string;
 }
 
-/** `Node[]` is a page of a list. */
-export type AnswerBody = SchemaName | `${SchemaName}[]`;
+/** A schema name. `Node[]` stands for one page of a list of nodes. */
+export type ResponseBody = SchemaName | `${SchemaName}[]`;
 
 export interface Resource extends Readonly<Partial<Record<Method, Operation>>> {
   /** `{key}` takes the rest of the path, slashes included; other names take one segment. */
   readonly path: string;
-  /** Also without a token. */
+  /** Whether the resource is accessible without a token. */
   readonly isOpen?: boolean;
 }

@@ -1,14 +1,14 @@
-/** What operators and readers of the documentation ask for. */
+/** Health checks, metrics and documentation. routes.ts names their handlers. */
 export const pageResources = {
   start: {
     path: "/",
     isOpen: true,
-    GET: { id: "getStart", summary: "Redirect to the documentation", answers: { 307: "Text" } },
+    GET: { id: "getStart", summary: "Redirect to the documentation", responses: { 307: "Text" } },
   },
   healthz: {
     path: "/healthz",
     isOpen: true,
-    GET: { id: "getHealth", summary: "Check that the process is alive", answers: { 200: "Status" } },
+    GET: { id: "getHealth", summary: "Check that the process is alive", responses: { 200: "Status" } },
   },
   readyz: {
     path: "/readyz",
@@ -16,12 +16,12 @@ export const pageResources = {
     GET: {
       id: "getReadiness",
       summary: "Check that the node has joined, has routes, and has leaders for its groups",
-      answers: { 200: "Status" },
+      responses: { 200: "Status" },
     },
   },
   metrics: {
     path: "/metrics",
-    GET: { id: "getMetrics", summary: "Get Prometheus metrics", answers: { 200: "Text" } },
+    GET: { id: "getMetrics", summary: "Get Prometheus metrics", responses: { 200: "Text" } },
   },
   local: {
     path: "/v1/local",
@@ -29,7 +29,7 @@ export const pageResources = {
       id: "getLocalView",
       summary: "Get this node's own view of the cluster, which needs no quorum",
       query: ["timeout"],
-      answers: { 200: "LocalView" },
+      responses: { 200: "LocalView" },
     },
   },
   openapi: {
@@ -38,7 +38,7 @@ export const pageResources = {
     GET: {
       id: "getOpenApi",
       summary: "Get this OpenAPI document",
-      answers: { 200: "OpenApi" },
+      responses: { 200: "OpenApi" },
       codes: ["not_acceptable"],
     },
   },
@@ -48,7 +48,7 @@ export const pageResources = {
     GET: {
       id: "getDocs",
       summary: "Browse the API documentation",
-      answers: { 200: "Page" },
+      responses: { 200: "Page" },
       codes: ["not_acceptable"],
     },
   },
@@ -58,7 +58,7 @@ export const pageResources = {
     GET: {
       id: "getDocsScript",
       summary: "Get the script that renders /docs",
-      answers: { 200: "Script" },
+      responses: { 200: "Script" },
       codes: ["not_acceptable"],
     },
   },
@@ -68,7 +68,7 @@ export const pageResources = {
     GET: {
       id: "getErrorTexts",
       summary: "Browse the error codes",
-      answers: { 200: "Page" },
+      responses: { 200: "Page" },
       codes: ["not_acceptable"],
     },
   },

@@ -1,24 +1,24 @@
-/** What a parameter in the query may be; `Query` reads it by this, and the OpenAPI document describes it. */
+/** The type of a query parameter. `Query` parses by it, and the OpenAPI document describes it. */
 export type QueryKind = {
   readonly description: string;
-  /** Of one that is needed, where it does not repeat. */
+  /** Marks the parameter as required, except where it may be repeated. */
   readonly example?: string;
 } & (
-  | { readonly kind: "bytes" | "text" | "truth" }
+  | { readonly kind: "bytes" | "text" | "boolean" }
   | { readonly kind: "choice"; readonly choices: readonly string[] }
-  | { readonly kind: "whole"; readonly min: number; readonly max: number }
+  | { readonly kind: "integer"; readonly min: number; readonly max: number }
   | { readonly kind: "duration"; readonly minMs: number; readonly maxMs: number }
 );
 
 export const queryKinds = {
-  all: { kind: "truth", description: "Confirms that a request with an empty `prefix` deletes every key" },
+  all: { kind: "boolean", description: "Confirms that a request with an empty `prefix` deletes every key" },
   consistency: {
     kind: "choice",
     choices: ["linearizable", "leader", "stale"],
     description: "The consistency level of reads. Default: `linearizable`",
   },
   cursor: { kind: "text", description: "The `cursor` of the previous page" },
-  dry_run: { kind: "truth", description: "Returns the plan without changing anything" },
+  dry_run: { kind: "boolean", description: "Returns the plan without changing anything" },
   encoding: {
     kind: "choice",
     choices: ["base64"],
@@ -26,23 +26,26 @@ export const queryKinds = {
       "Returns all keys and values in base64. By default only those that are not valid UTF-8 are encoded",
   },
   end: { kind: "bytes", description: "The end of the range, exclusive. Default: unbounded" },
-  force: { kind: "truth", description: "Also removes a node that is down. Its voters then count as missing" },
+  force: {
+    kind: "boolean",
+    description: "Also removes a node that is down. Its voters then count as missing",
+  },
   from: {
     kind: "text",
     description: "Resumes after the event with this id. The Last-Event-ID header takes precedence",
   },
   increment: {
-    kind: "whole",
+    kind: "integer",
     min: -9_007_199_254_740_991,
     max: 9_007_199_254_740_991,
     description: "The amount to add. The value must be a decimal integer; an absent key counts as 0",
   },
   initial: {
-    kind: "truth",
+    kind: "boolean",
     description: "Sends the current keys first, followed by a `progress` event with `ready`",
   },
   keep_ttl: {
-    kind: "truth",
+    kind: "boolean",
     description: "Keeps the key's current expiry time. Cannot be combined with `ttl`",
   },
   key: {
@@ -52,8 +55,8 @@ export const queryKinds = {
     example: "greeting",
   },
   keyspace: { kind: "text", description: "The keyspace. A key is looked up in `default` if this is omitted" },
-  keys_only: { kind: "truth", description: "Omits the values" },
-  limit: { kind: "whole", min: 1, max: 10_000, description: "The maximum number of items per page" },
+  keys_only: { kind: "boolean", description: "Omits the values" },
+  limit: { kind: "integer", min: 1, max: 10_000, description: "The maximum number of items per page" },
   max_staleness: {
     kind: "duration",
     minMs: 0,
@@ -62,7 +65,7 @@ export const queryKinds = {
       "The staleness to tolerate, such as 500ms. Implies `stale`; falls back to a linearizable read if no replica is fresh enough",
   },
   min_revision: {
-    kind: "whole",
+    kind: "integer",
     min: 0,
     max: 9_007_199_254_740_991,
     description: "Reads from a replica that has reached this revision. Implies `stale`",
@@ -70,15 +73,15 @@ export const queryKinds = {
   node: { kind: "text", description: "Lists only shards with a replica on this node" },
   part: { kind: "text", description: "The `end` of the previous part. Default: the first part" },
   prefix: { kind: "bytes", description: "Selects the keys with this prefix" },
-  reverse: { kind: "truth", description: "Returns keys in descending order" },
+  reverse: { kind: "boolean", description: "Returns keys in descending order" },
   shard: {
-    kind: "whole",
+    kind: "integer",
     min: 1,
     max: 9_007_199_254_740_991,
     description: "Restricts the request to this shard",
   },
   since: {
-    kind: "whole",
+    kind: "integer",
     min: 0,
     max: 9_007_199_254_740_991,
     description: "Returns the events after the one with this id. The Last-Event-ID header takes precedence",
@@ -91,7 +94,7 @@ export const queryKinds = {
     maxMs: 60_000,
     description: "The request's time limit, including retries. Default: 5s",
   },
-  touch: { kind: "truth", description: "Sets a new TTL without changing the value or the revision" },
+  touch: { kind: "boolean", description: "Sets a new TTL without changing the value or the revision" },
   ttl: {
     kind: "duration",
     minMs: 1,
@@ -99,19 +102,19 @@ export const queryKinds = {
     description: "The time to live, such as 30s. With `increment` it applies only if the key is created",
   },
   values: { kind: "choice", choices: ["true", "false"], description: "`false` omits the values from events" },
-  wait: { kind: "truth", description: "Waits for the operation to finish, at most until the timeout" },
+  wait: { kind: "boolean", description: "Waits for the operation to finish, at most until the timeout" },
 } as const;
 
-/** How often one may be given that may be repeated. */
+/** The maximum number of occurrences of a repeatable parameter. */
 export const repeatsMax = 16;
 
 export type QueryName = keyof typeof queryKinds;
 
 type ValueOf<Kind> = Kind extends { readonly choices: readonly (infer Choice)[] }
   ? Choice
-  : Kind extends { readonly kind: "whole" | "duration" }
+  : Kind extends { readonly kind: "integer" | "duration" }
     ? number
-    : Kind extends { readonly kind: "truth" }
+    : Kind extends { readonly kind: "boolean" }
       ? boolean
       : Kind extends { readonly kind: "bytes" }
         ? Buffer
@@ -120,7 +123,7 @@ type ValueOf<Kind> = Kind extends { readonly choices: readonly (infer Choice)[] 
 /** Durations are in ms. */
 export type QueryValue<Name extends QueryName> = ValueOf<(typeof queryKinds)[Name]>;
 
-/** What stands in the place of `{…}`. */
+/** Path parameters. */
 export const pathKinds = {
   id: { type: "integer", description: "The numeric id", example: 7 },
   key: {
@@ -133,7 +136,7 @@ export const pathKinds = {
   name: { type: "string", description: "The name of the node or keyspace", example: "n1" },
 } as const;
 
-/** What a request's headers may ask for. */
+/** Request headers, with their descriptions. */
 export const requestHeaders = {
   "Idempotency-Key":
     "Makes the request safe to retry: a repeat with the same key returns the first response and changes nothing",
@@ -147,7 +150,7 @@ export const requestHeaders = {
 
 export type RequestHeader = keyof typeof requestHeaders;
 
-export const answerHeaders = {
+export const responseHeaders = {
   ETag: "The key's revision, in quotes",
   "Idempotent-Replay":
     "`true` if this is the stored response of an earlier request with the same Idempotency-Key",
@@ -163,4 +166,4 @@ export const answerHeaders = {
   "Server-Timing": "The server's time for the request, if it has Kvorum-Trace: 1",
 } as const;
 
-export type AnswerHeader = keyof typeof answerHeaders;
+export type ResponseHeader = keyof typeof responseHeaders;

@@ -1,13 +1,13 @@
 import { type Code, errorCodes, type Outcome } from "#proto";
 
-/** An answer that is an error, before it is written. Thrown by what reads requests, caught by the server. */
+/** An error response (RFC 9457). Request parsers and handlers throw it, and the server sends it. */
 export class Problem extends Error {
   override readonly name = "Problem";
   readonly code: Code;
   readonly more: ProblemMore;
 
   constructor(code: Code, detail: string, more: ProblemMore = {}) {
-    // It is an answer, not a fault of ours: nobody reads its stack, which would be a tenth of a GET's price.
+    // This is an expected response and not a bug. Capturing a stack trace would add a tenth to the cost of a GET.
     const { stackTraceLimit } = Error;
     Error.stackTraceLimit = 0;
     super(detail);
@@ -18,18 +18,18 @@ export class Problem extends Error {
 }
 
 export interface ProblemMore {
-  /** On failed data writes; without it they say `not_applied`, which holds for all that is refused here. */
+  /** The outcome of a failed write. Default: `not_applied`, which is true of every request that this layer rejects. */
   readonly outcome?: Outcome;
   readonly retryAfterMs?: number;
-  /** Further header fields, each line with its CRLF. */
+  /** Additional header lines, each ending in CRLF. */
   readonly head?: string;
-  /** Further fields of the body. */
+  /** Additional fields of the body. */
   readonly fields?: Readonly<Record<string, unknown>>;
-  /** What follows on the connection is not to be read. */
+  /** Closes the connection after the response, without reading further requests. */
   readonly close?: boolean;
 }
 
-/** The body of RFC 9457. `outcome` undefined: the request was no data write. */
+/** The response body. `outcome` is undefined if the request was not a write. */
 export function problemJson(problem: Problem, requestId: string, outcome: Outcome | undefined): string {
   return JSON.stringify(problemFields(problem, requestId, outcome));
 }

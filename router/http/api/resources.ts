@@ -5,8 +5,8 @@ import type { Method, Operation, Resource } from "./operation.ts";
 import { pageResources } from "./pages.ts";
 
 /**
- * `key`: one key, its value as it is; `data`: many, in JSON. Reading needs a token of `read`, writing either one of
- * `write`, all other changes one of `admin`.
+ * `key` is a single key with its raw value; `data` is several keys in JSON. Reads need `read` access, writes to either
+ * of these kinds need `write` access, and all other changes need `admin` access.
  */
 export type Kind = "key" | "data" | "admin" | "page";
 
@@ -17,23 +17,20 @@ const kinds: Readonly<Record<Kind, Readonly<Record<string, Resource>>>> = {
   page: pageResources,
 };
 
-/** Those whose handlers `server.ts` names; placement answers the others. */
-export type OwnName = keyof typeof keyResources | keyof typeof dataResources | keyof typeof pageResources;
-export type ResourceName = OwnName | keyof typeof adminResources;
+/** Resources that have a handler in routes.ts. The others are forwarded to placement. */
+export type HandledName = keyof typeof keyResources | keyof typeof dataResources | keyof typeof pageResources;
+export type ResourceName = HandledName | keyof typeof adminResources;
 
-/** A resource as the server works with it. */
+/** A resource with the properties that are derived from its table. */
 export interface Registered extends Resource {
   readonly kind: Kind;
-  /** HEAD included. */
+  /** Includes HEAD. */
   readonly methods: readonly string[];
 }
 
 const order: readonly Method[] = ["GET", "PUT", "DELETE", "POST", "PATCH"];
 
-/**
- * Every resource there is: what the server registers, what `405` lists, what requests may say, and what the OpenAPI
- * document describes.
- */
+/** All resources. Routes, `Allow` headers, parameter checks and the OpenAPI document are derived from them. */
 export const resources: Readonly<Record<ResourceName, Registered>> = Object.fromEntries(
   Object.entries(kinds).flatMap(([kind, table]) =>
     Object.entries(table).map(([name, resource]) => [name, register(kind as Kind, resource)]),
@@ -53,7 +50,7 @@ function register(kind: Kind, resource: Resource): Registered {
   };
 }
 
-/** Wherever there is something to wait for. */
+/** Adds the `timeout` parameter to every operation that can wait for another node. */
 function withTimeout(kind: Kind, operation: Operation | undefined): Operation | undefined {
   if (operation === undefined || kind === "page") return operation;
   return { ...operation, query: [...(operation.query ?? []), "timeout"] };

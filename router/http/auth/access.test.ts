@@ -2,11 +2,11 @@ import { expect, it, onTestFinished } from "vitest";
 import { benches } from "../testing/fixture.ts";
 import { parseTokenFile, type TokenRule } from "./access.ts";
 
-const bench = benches(onTestFinished);
+const createFixture = benches(onTestFinished);
 
 it("a token for one keyspace opens nothing else, whatever is asked", async () => {
-  const made = bench({ tokens: parseTokenFile("t write@users\np write a") as TokenRule[] });
-  made.onWatch = (listener) => listener.ended("unavailable", "enough");
+  const fixture = createFixture({ tokens: parseTokenFile("t write@users\np write a") as TokenRule[] });
+  fixture.onWatch = (listener) => listener.ended("unavailable", "enough");
   const json = { "content-type": "application/json" };
   const requests = [
     { method: "GET", path: "/kv/a" },
@@ -18,23 +18,23 @@ it("a token for one keyspace opens nothing else, whatever is asked", async () =>
     { method: "POST", path: "/txn", payload: '{"then":[{"delete":{"key":"a"}}]}', headers: json },
     { method: "GET", path: "/watch?prefix=a" },
   ] as const;
-  const ask = async (token: string, base: string): Promise<number[]> => {
+  const send = async (token: string, base: string): Promise<number[]> => {
     const statuses: number[] = [];
     for (const { path, ...request } of requests) {
       const headers = { ...("headers" in request ? request.headers : {}), authorization: `Bearer ${token}` };
-      statuses.push((await made.server.inject({ ...request, url: base + path, headers })).statusCode);
+      statuses.push((await fixture.server.inject({ ...request, url: base + path, headers })).statusCode);
     }
     return statuses;
   };
   const allowed = [200, 200, 200, 200, 200, 200, 200, 503];
   const forbidden = requests.map(() => 403);
-  expect(await ask("t", "/v1/ks/users")).toEqual(allowed);
-  expect(await ask("t", "/v1")).toEqual(forbidden);
+  expect(await send("t", "/v1/ks/users")).toEqual(allowed);
+  expect(await send("t", "/v1")).toEqual(forbidden);
   // A prefix alone is one of the keyspace `default`.
-  expect(await ask("p", "/v1")).toEqual(allowed);
-  expect(await ask("p", "/v1/ks/users")).toEqual(forbidden);
+  expect(await send("p", "/v1")).toEqual(allowed);
+  expect(await send("p", "/v1/ks/users")).toEqual(forbidden);
   for (const url of ["/metrics", "/v1/admin/nodes"]) {
-    const { statusCode } = await made.server.inject({ url, headers: { authorization: "Bearer t" } });
+    const { statusCode } = await fixture.server.inject({ url, headers: { authorization: "Bearer t" } });
     expect(statusCode, url).toBe(403);
   }
 });

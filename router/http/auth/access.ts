@@ -6,12 +6,12 @@ import { Problem } from "../api/problem.ts";
 export type { AccessLevel };
 
 export interface TokenRule {
-  /** SHA-256 of the token: the token itself is not kept. */
+  /** SHA-256 of the token. The token itself is not kept. */
   readonly digest: Buffer;
   readonly level: AccessLevel;
-  /** Keys must be of it; absent: of any, and the resources that are not keys. */
+  /** Restricts the token to this keyspace. If absent, it covers all keyspaces and the resources that are not keys. */
   readonly keyspace?: string;
-  /** Keys must begin with it. */
+  /** Restricts the token to keys with this prefix. */
   readonly prefix?: Buffer;
 }
 
@@ -26,10 +26,10 @@ export function parseTokenFile(text: string): TokenRule[] | string {
   }));
 }
 
-/** What a request's token lets it do. */
+/** The permissions of a request. */
 export type Grant = Omit<TokenRule, "digest">;
 
-/** Without a token file anybody may do all. */
+/** The grant of every request if the server has no token file. */
 export const fullGrant: Grant = { level: "admin" };
 
 /** @throws Problem unauthenticated */
@@ -46,7 +46,7 @@ export function authenticate(rules: readonly TokenRule[], authorization: string 
   return found;
 }
 
-/** Whether a token is known to both, for the same. */
+/** Whether both sets of rules give the token the same permissions. */
 export function hasSameRights(
   before: readonly TokenRule[],
   now: readonly TokenRule[],
@@ -60,7 +60,7 @@ function tokenIn(authorization = ""): string | undefined {
   return /^bearer +(\S+) *$/i.exec(authorization)?.[1];
 }
 
-/** Compares with every rule, in a time that does not depend on which one it is. */
+/** Finds a token's rule in constant time, so that timing does not reveal which rule matched. */
 export function ruleOfToken(rules: readonly TokenRule[], token: string | undefined): TokenRule | undefined {
   if (token === undefined) return undefined;
   const digest = digestOf(token);
@@ -70,8 +70,8 @@ export function ruleOfToken(rules: readonly TokenRule[], token: string | undefin
 }
 
 /**
- * What is left of a grant for requests that touch nothing but keys of `keyspace`. Until this was asked, a grant for one
- * keyspace allows nothing.
+ * Narrows a grant for a request that touches only keys of `keyspace`. A grant that is restricted to a keyspace allows
+ * nothing until it has passed through this function, so a handler that forgets to call it fails closed.
  * @throws Problem forbidden
  */
 export function grantWithin(grant: Grant, keyspace: string): Grant {
@@ -84,7 +84,8 @@ export function grantWithin(grant: Grant, keyspace: string): Grant {
 }
 
 /**
- * @param key - the key that is touched; absent for what is no key, which a token for some keys alone may not see
+ * Checks that the grant allows the wanted access.
+ * @param key - absent for a resource that is not a key, which a restricted token may not access
  * @throws Problem forbidden
  */
 export function authorise(grant: Grant, wanted: AccessLevel, key?: Uint8Array): void {
@@ -104,7 +105,7 @@ export function authorise(grant: Grant, wanted: AccessLevel, key?: Uint8Array): 
 }
 
 /**
- * Likewise, for all keys from `start` up to, but without, `end`; an empty `end` is open.
+ * Like `authorise`, for all keys in [`start`, `end`). An empty `end` is unbounded.
  * @throws Problem forbidden
  */
 export function authoriseRange(

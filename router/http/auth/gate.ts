@@ -3,16 +3,16 @@ import { Problem } from "../api/problem.ts";
 import { authenticate, fullGrant, type Grant, hasSameRights, type TokenRule } from "./access.ts";
 import { OriginGuard, type OriginRules } from "./origin.ts";
 
-/** Request line, and headers: each at most this. */
+/** The size limit of the request line, and separately of the headers. */
 export const partBytesMax: number = 64 * 1024;
 
 export interface GateRules extends OriginRules {
-  /** Absent: no tokens are asked for. */
+  /** If absent, requests need no token. */
   readonly tokens?: readonly TokenRule[];
 }
 
-/** What is asked of every request before anything is done for it. */
-export class Gate {
+/** The checks of host, origin and token that every request must pass before it is served. */
+export class RequestGate {
   readonly #guard: OriginGuard;
   #tokens: readonly TokenRule[] | undefined;
 
@@ -21,12 +21,15 @@ export class Gate {
     this.#tokens = rules.tokens;
   }
 
-  /** One more name of this server. */
+  /** Adds a name under which this server may be addressed. */
   allow(host: string): void {
     this.#guard.allow(host);
   }
 
-  /** Others from now on. @returns whether who came in by such an `Authorization` may still do just what it could */
+  /**
+   * Replaces the token rules.
+   * @returns a function that tests whether an `Authorization` value has the same permissions as before
+   */
   replaceTokens(tokens: readonly TokenRule[]): (authorization: string | undefined) => boolean {
     const before = this.#tokens ?? [];
     this.#tokens = tokens;
@@ -34,8 +37,8 @@ export class Gate {
   }
 
   /**
-   * @param localAddress - where the connection came in
-   * @returns the origin of a page that may read the answer
+   * @param localAddress - the address on which the connection was accepted
+   * @returns the origin to allow in the CORS headers, if the request has one
    * @throws Problem forbidden
    */
   checkOrigin({ host, origin }: IncomingHttpHeaders, localAddress: string | undefined): string | undefined {
@@ -43,7 +46,7 @@ export class Gate {
     return origin === undefined ? undefined : this.#guard.checkOrigin(origin, host ?? "");
   }
 
-  /** For all but what is open to anybody. @throws Problem unauthenticated */
+  /** Authenticates a request for a resource that is not public. @throws Problem unauthenticated */
   grantOf(authorization: string | undefined): Grant {
     return this.#tokens === undefined ? fullGrant : authenticate(this.#tokens, authorization);
   }
@@ -60,7 +63,7 @@ export function checkHead({ url = "", rawHeaders }: IncomingMessage): void {
     bytes += part.length + 2;
     if (i % 2 === 0 && part.length === 4 && part.toLowerCase() === "host") hosts += 1;
   }
-  // Proxies on the way may have gone by the other one (RFC 9112, 3.2).
+  // A proxy may have routed the request by the other Host header (RFC 9112, 3.2).
   if (hosts > 1) throw new Problem("bad_request", "there is more than one Host header");
   if (bytes > partBytesMax) {
     throw new Problem("headers_too_large", `the headers have more than ${partBytesMax} bytes`);

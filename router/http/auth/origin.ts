@@ -2,53 +2,53 @@ import { isIP } from "node:net";
 import { Problem } from "../api/problem.ts";
 
 export interface OriginRules {
-  /** Names or addresses, with or without a port, under which this listener is asked for besides loopback. */
+  /** Allowed values of `Host` besides loopback: names or addresses, with or without a port. */
   readonly hosts: readonly string[];
   /** Allowed values of `Origin`; `*` allows all. */
   readonly corsOrigins: readonly string[];
 }
 
-/** Remembered verdicts: clients send few different ones. */
-const rememberedMax = 256;
+/** Size of the cache of `Host` checks. Clients send few distinct values. */
+const cachedHostsMax = 256;
 /** An allowed origin is echoed in the response. This fits a scheme, the longest DNS name and a port. */
 const originBytesMax = 300;
 
 /**
- * Keeps web pages of others away from a server on loopback: a `Host` that is no name of ours means that a
- * name was re-bound to our address, a foreign `Origin` that another site's page is asking.
+ * Protects a server on a private address from foreign web pages. An unknown `Host` indicates DNS rebinding, and an
+ * unknown `Origin` a cross-site request.
  */
 export class OriginGuard {
   readonly #hosts: Set<string>;
   readonly #origins: ReadonlySet<string>;
-  readonly #remembered = new Map<string, boolean>();
+  readonly #cache = new Map<string, boolean>();
 
   constructor(rules: OriginRules) {
     this.#hosts = new Set(rules.hosts.map(canonical));
     this.#origins = new Set(rules.corsOrigins.map((origin) => origin.toLowerCase().replace(/\/$/, "")));
   }
 
-  /** One more name of this server. */
+  /** Adds a name under which this server may be addressed. */
   allow(host: string): void {
     this.#hosts.add(canonical(host));
-    this.#remembered.clear();
+    this.#cache.clear();
   }
 
   /**
-   * @param localAddress - where the connection came in: asking for that very address is no re-binding
+   * @param localAddress - the address on which the connection was accepted; using it as `Host` is not rebinding
    * @throws Problem forbidden
    */
   checkHost(host: string, localAddress: string | undefined): void {
-    let ours = this.#remembered.get(host);
-    if (ours === undefined) {
-      ours = this.#isOurs(canonical(host));
-      if (this.#remembered.size >= rememberedMax) this.#remembered.clear();
-      this.#remembered.set(host, ours);
+    let isAllowed = this.#cache.get(host);
+    if (isAllowed === undefined) {
+      isAllowed = this.#isAllowed(canonical(host));
+      if (this.#cache.size >= cachedHostsMax) this.#cache.clear();
+      this.#cache.set(host, isAllowed);
     }
-    if (ours || isLocalAddress(host, localAddress)) return;
+    if (isAllowed || isLocalAddress(host, localAddress)) return;
     throw new Problem("forbidden", `the Host ${JSON.stringify(host)} is not allowed; allow it with --host`);
   }
 
-  /** @returns the origin to allow in the answer @throws Problem forbidden */
+  /** @returns the origin to allow in the response @throws Problem forbidden */
   checkOrigin(origin: string, host: string): string {
     if (origin.length > originBytesMax)
       throw new Problem("forbidden", `the Origin header has more than ${originBytesMax} bytes`);
@@ -61,13 +61,13 @@ export class OriginGuard {
     );
   }
 
-  #isOurs(host: string): boolean {
+  #isAllowed(host: string): boolean {
     const name = nameOf(host);
     return isLoopback(name) || this.#hosts.has(host) || this.#hosts.has(name);
   }
 }
 
-/** One spelling for each host: lower case, an IPv6 address in its shortest form, and in brackets only before a port. */
+/** Normalises a host: lower case, with an IPv6 address in its shortest form and in brackets only before a port. */
 function canonical(host: string): string {
   const [, literal = host, port] = /^\[([^\]]*)\](:\d*)?$/.exec(host) ?? [];
   if (isIP(literal) !== 6) return host.toLowerCase();
@@ -75,7 +75,7 @@ function canonical(host: string): string {
   return port === undefined ? bracketed.slice(1, -1) : bracketed + port;
 }
 
-/** Without port and brackets. */
+/** The host without its port and brackets. */
 function nameOf(host: string): string {
   const match = /^\[([^\]]*)\](?::\d*)?$/.exec(host) ?? /^([^:]*)(?::\d*)?$/.exec(host);
   return match?.[1] ?? host;

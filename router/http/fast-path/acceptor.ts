@@ -2,24 +2,24 @@ import type { Server } from "node:http";
 import type { Socket } from "node:net";
 import { type Cancel, invariant } from "#runtime";
 import { connectionEvent } from "../server/tls.ts";
-import { DirectConnection, type DirectService } from "./connection.ts";
+import { FastConnection, type FastPathService } from "./connection.ts";
 import { keepAliveMs } from "./exchange.ts";
 
-/** How often connections are looked at, ms. */
-const lookMs = 5_000;
-/** A request that has been coming for longer is left to node:http, which has limits for it. */
+/** The interval at which connections are checked for timeouts. */
+const sweepMs = 5_000;
+/** A request that takes longer to arrive is handed over to node:http, which enforces the timeouts. */
 const requestMs = 5_000;
 
 /**
- * Takes the connections of an HTTP server before node:http does, and gives it back those that want more than
- * plain requests for keys (ADR 6).
+ * Intercepts an HTTP server's new connections and puts them on the fast path. A connection is handed over to node:http
+ * at its first request that is not a plain key request (ADR 6).
  */
-export class DirectFront {
-  readonly #connections = new Set<DirectConnection>();
-  readonly #service: DirectService;
-  #cancelLook: Cancel = () => {};
+export class FastPathAcceptor {
+  readonly #connections = new Set<FastConnection>();
+  readonly #service: FastPathService;
+  #cancelSweep: Cancel = () => {};
 
-  constructor(server: Server, service: DirectService) {
+  constructor(server: Server, service: FastPathService) {
     this.#service = service;
     const event = connectionEvent(server);
     const [accept, ...others] = server.listeners(event) as ((socket: Socket) => void)[];
@@ -27,32 +27,32 @@ export class DirectFront {
     server.removeAllListeners(event);
     server.on(event, (socket: Socket) => this.#take(socket, (taken) => accept.call(server, taken)));
     server.once("listening", () => {
-      this.#lookLater();
-      server.once("close", () => this.#cancelLook());
+      this.#scheduleSweep();
+      server.once("close", () => this.#cancelSweep());
     });
   }
 
-  /** Connections without a request under way are closed. To be called once the server is closing. */
+  /** Closes idle connections. Call it once the server is shutting down. */
   close(): void {
     for (const connection of this.#connections) if (connection.isIdle) connection.destroy();
   }
 
-  /** What was found out of who clients are is no longer true. */
-  admitAnew(): void {
-    for (const connection of this.#connections) connection.admitAnew();
+  /** Discards cached authentication results, after the tokens have changed. */
+  reauthenticate(): void {
+    for (const connection of this.#connections) connection.reauthenticate();
   }
 
-  /** Cuts those that are left. */
+  /** Destroys all remaining connections. */
   closeAll(): void {
     for (const connection of this.#connections) connection.destroy();
   }
 
   #take(socket: Socket, accept: (socket: Socket) => void): void {
-    const connection = new DirectConnection(socket, this.#service, (rest) => {
+    const connection = new FastConnection(socket, this.#service, (rest) => {
       this.#connections.delete(connection);
       accept(socket);
       if (socket.readableEnded) {
-        // A stream takes nothing back after its end, and node:http has missed that event.
+        // `unshift` is not allowed after the end of a stream, and node:http has missed the `end` event.
         socket.emit("data", rest);
         socket.emit("end");
         return;
@@ -64,14 +64,14 @@ export class DirectFront {
     socket.once("close", () => this.#connections.delete(connection));
   }
 
-  #lookLater(): void {
-    this.#cancelLook = this.#service.shared.clock.after(lookMs, () => {
-      this.#lookLater();
-      this.#look();
+  #scheduleSweep(): void {
+    this.#cancelSweep = this.#service.shared.clock.after(sweepMs, () => {
+      this.#scheduleSweep();
+      this.#sweep();
     });
   }
 
-  #look(): void {
-    for (const connection of this.#connections) connection.look(keepAliveMs / lookMs, requestMs / lookMs);
+  #sweep(): void {
+    for (const connection of this.#connections) connection.sweep(keepAliveMs / sweepMs, requestMs / sweepMs);
   }
 }

@@ -7,23 +7,23 @@ import { keyTarget, type Target } from "../request/target.ts";
 import type { Exchange, ExchangeOptions } from "../server/exchange.ts";
 import { firstReadWindow, nextReadWindow } from "../server/read-window.ts";
 import { countedBytesMin, stalledMs } from "../server/unread.ts";
-import { DirectExchange } from "./exchange.ts";
-import { type DirectFields, DirectHead } from "./head-parser.ts";
+import { FastExchange } from "./exchange.ts";
+import { HeadParser, type ParsedFields } from "./head-parser.ts";
 
-/** So many requests may wait for their answers before more are read. */
-const waitingMax = 256;
+/** The maximum number of pipelined requests in flight. Further ones are not parsed yet. */
+const pendingMax = 256;
 
-/** What the server does for its direct connections. */
-export interface DirectService {
+/** What a fast-path connection needs from the server. */
+export interface FastPathService {
   readonly shared: ExchangeOptions;
   limits(): BodyLimits;
-  requestId(fields: DirectFields): string;
-  /** What the fields entitle to, on this connection. @throws Problem */
-  admit(fields: DirectFields, socket: Socket): Admission;
-  /** Answers the exchange, now or later, whatever goes wrong. */
+  requestId(fields: ParsedFields): string;
+  /** Checks host, origin and token for these headers on this connection. @throws Problem */
+  admit(fields: ParsedFields, socket: Socket): Admission;
+  /** Responds to the request, at once or later. Never throws. */
   serve(exchange: Exchange, body: Uint8Array): void;
-  /** The client has ended in the middle of a request. */
-  cutShort(socket: Socket): void;
+  /** Called if the client closes its side in the middle of a request. */
+  onTruncated(socket: Socket): void;
 }
 
 export interface Admission {
@@ -32,46 +32,46 @@ export interface Admission {
 }
 
 /**
- * A client's connection as long as it sends nothing but plain requests for keys: read and answered here, without
- * node:http's objects and events for each. What is anything else is left to node:http, with the connection, once
- * all before it is answered; so nothing has two readers that could understand it differently.
+ * A connection on the fast path. Parses plain key requests and writes their responses directly, without the objects and
+ * events that node:http creates per request. At any other request it sends the outstanding responses and then hands the
+ * socket over to node:http permanently, so no request is interpreted by two parsers that could disagree.
  */
-export class DirectConnection implements Receiver {
-  /** Bytes taken from the budget for a request that is not whole yet. */
+export class FastConnection implements Receiver {
+  /** Bytes reserved in the body budget for a partially received request. */
   reservedBytes = 0;
   readonly #socket: Socket;
-  readonly #service: DirectService;
-  readonly #onLeave: (rest: Buffer) => void;
-  readonly #head = new DirectHead();
+  readonly #service: FastPathService;
+  readonly #onHandOver: (rest: Buffer) => void;
+  readonly #head = new HeadParser();
   #admission: Admission = { grant: fullGrant, allowedOrigin: undefined };
-  /** Those that `#admission` was given for. */
-  #admitted: DirectFields | undefined;
-  /** In the order of their answers. */
-  readonly #waiting: DirectExchange[] = [];
+  /** The headers for which `#admission` was computed. */
+  #admitted: ParsedFields | undefined;
+  /** Requests whose responses have not been sent, in order. */
+  readonly #pending: FastExchange[] = [];
   /** How many requests may be in flight. */
   #window = firstReadWindow;
-  /** A request that is not whole yet. */
+  /** The chunks of a partially received request. */
   #pieces: Buffer[] = [];
   #pieceBytes = 0;
   #wantedBytes = 0;
-  /** Of answers that wait for those before them. */
+  /** The size of finished responses that wait for an earlier one. */
   #readyBytes = 0;
-  /** What came and must not be read yet. */
+  /** Received bytes that must not be parsed yet. */
   #held: Buffer | undefined;
-  #isLeaving = false;
+  #isHandingOver = false;
   #isFlushing = false;
   /** Held requests are being parsed. */
   #isReading = false;
   /** The client has closed its side. Its complete requests are still served. */
   #hasClientEnded = false;
-  /** Looks at this connection since it became idle, or since a request began to come that is not whole yet. */
-  #quietLooks = 0;
+  /** Sweeps since the connection became idle, or since a partial request began to arrive. */
+  #quietSweeps = 0;
 
-  /** @param onLeave - called at most once: node:http goes on with the socket, beginning with `rest` */
-  constructor(socket: Socket, service: DirectService, onLeave: (rest: Buffer) => void) {
+  /** @param onHandOver - called at most once, to give node:http the socket and the unparsed bytes */
+  constructor(socket: Socket, service: FastPathService, onHandOver: (rest: Buffer) => void) {
     this.#socket = socket;
     this.#service = service;
-    this.#onLeave = onLeave;
+    this.#onHandOver = onHandOver;
     socket.on("data", this.#onData);
     socket.on("drain", this.#onDrain);
     socket.on("timeout", this.#onStalled);
@@ -81,26 +81,26 @@ export class DirectConnection implements Receiver {
   }
 
   get isIdle(): boolean {
-    return this.#waiting.length === 0 && this.#pieces.length === 0 && this.#held === undefined;
+    return this.#pending.length === 0 && this.#pieces.length === 0 && this.#held === undefined;
   }
 
   /**
-   * To be called every now and then.
-   * @param looksMax - a connection that was idle for so many is closed
-   * @param looksOfRequestMax - a request that has been coming for so many is left to node:http, which has limits
+   * Enforces timeouts. Called periodically.
+   * @param idleSweepsMax - a connection that is idle for more sweeps than this is closed
+   * @param partialSweepsMax - a request that is incomplete for more sweeps than this is handed over to node:http
    */
-  look(looksMax: number, looksOfRequestMax: number): void {
-    this.#quietLooks += 1;
+  sweep(idleSweepsMax: number, partialSweepsMax: number): void {
+    this.#quietSweeps += 1;
     if (this.#socket.writableNeedDrain && !this.#socket.timeout) this.#socket.setTimeout(stalledMs);
     this.#countUnread();
     if (this.#pieces.length > 0) {
-      if (this.#quietLooks > looksOfRequestMax) this.#leave(this.#join());
-    } else if (!this.isIdle) this.#quietLooks = 0;
-    else if (this.#quietLooks > looksMax) this.#socket.destroy();
+      if (this.#quietSweeps > partialSweepsMax) this.#startHandOver(this.#join());
+    } else if (!this.isIdle) this.#quietSweeps = 0;
+    else if (this.#quietSweeps > idleSweepsMax) this.#socket.destroy();
   }
 
-  /** The next request is asked again what it is entitled to. */
-  admitAnew(): void {
+  /** Makes the next request authenticate again. */
+  reauthenticate(): void {
     this.#admitted = undefined;
   }
 
@@ -110,34 +110,34 @@ export class DirectConnection implements Receiver {
 
   readonly #onData = (chunk: Buffer): void => {
     if (this.#pieces.length === 0) {
-      this.#quietLooks = 0;
+      this.#quietSweeps = 0;
       this.#read(chunk, false);
       return;
     }
-    this.#keep(chunk);
+    this.#buffer(chunk);
     if (this.#pieceBytes >= this.#wantedBytes) this.#read(this.#join(), true);
   };
 
-  /** @param isJoined - its first request came in pieces */
+  /** @param isJoined - whether the first request in `bytes` arrived in several chunks */
   #read(bytes: Buffer, isJoined: boolean): void {
     const head = this.#head;
     let at = 0;
     while (at < bytes.length) {
-      if (this.#waiting.length >= this.#window || this.#socket.writableNeedDrain) {
+      if (this.#pending.length >= this.#window || this.#socket.writableNeedDrain) {
         this.#hold(bytes.subarray(at));
         return;
       }
-      const verdict = head.read(bytes, at);
-      const target = verdict === "whole" ? this.#target() : undefined;
-      // A head that is still not whole is no longer a plain one: joining it again and again would take long.
-      if (target === undefined && (verdict !== "part" || (isJoined && at === 0))) {
-        this.#leave(bytes.subarray(at));
+      const parsed = head.read(bytes, at);
+      const target = parsed === "complete" ? this.#target() : undefined;
+      // Hand over a head that is still incomplete after one join: joining it repeatedly would take quadratic time.
+      if (target === undefined && (parsed !== "partial" || (isJoined && at === 0))) {
+        this.#startHandOver(bytes.subarray(at));
         return;
       }
       const end = target === undefined ? bytes.length + 1 : head.end + head.fields.contentLength;
       if (target === undefined || end > bytes.length) {
         this.#wantedBytes = end - at;
-        this.#keep(bytes.subarray(at));
+        this.#buffer(bytes.subarray(at));
         return;
       }
       if (this.#mustWait()) {
@@ -149,13 +149,13 @@ export class DirectConnection implements Receiver {
     }
   }
 
-  /** Only reads are done side by side: what comes behind a write may count on it (RFC 9112, 9.3.2). */
+  /** Only reads run concurrently, because a request after a write may depend on it (RFC 9112, 9.3.2). */
   #mustWait(): boolean {
-    const [first] = this.#waiting;
+    const [first] = this.#pending;
     return first !== undefined && !(isRead(first.method) && isRead(this.#head.method));
   }
 
-  /** @returns undefined: not for this way */
+  /** @returns undefined if the fast path does not serve this request */
   #target(): Target | undefined {
     const { method, url, fields } = this.#head;
     const target = keyTarget(url);
@@ -166,8 +166,8 @@ export class DirectConnection implements Receiver {
     return this.#isAdmitted(fields) ? target : undefined;
   }
 
-  /** All that depends on the fields and the connection alone is found out when they are first seen. */
-  #isAdmitted(fields: DirectFields): boolean {
+  /** The checks depend only on the headers and the connection, so their result is cached until the headers change. */
+  #isAdmitted(fields: ParsedFields): boolean {
     if (fields === this.#admitted) return true;
     try {
       this.#admission = this.#service.admit(fields, this.#socket);
@@ -182,26 +182,26 @@ export class DirectConnection implements Receiver {
     const { method, fields } = this.#head;
     const service = this.#service;
     const id = service.requestId(fields);
-    const exchange = new DirectExchange(method, fields, target, id, service.shared, this.#onAnswer);
+    const exchange = new FastExchange(method, fields, target, id, service.shared, this.#onResponse);
     exchange.grant = this.#admission.grant;
     exchange.allowedOrigin = this.#admission.allowedOrigin;
     exchange.isBlocking = this.#hasBlockedResponses;
-    this.#waiting.push(exchange);
+    this.#pending.push(exchange);
     service.serve(exchange, body);
   }
 
   readonly #hasBlockedResponses = (): boolean => this.#readyBytes >= countedBytesMin;
 
-  #keep(piece: Buffer): void {
+  #buffer(piece: Buffer): void {
     this.#pieces.push(piece);
     this.#pieceBytes += piece.length;
     const { shared, limits } = this.#service;
-    if (!shared.budget.receive(this, piece.length, limits().inflightBytes)) this.giveWay();
+    if (!shared.budget.receive(this, piece.length, limits().inflightBytes)) this.evict();
   }
 
-  /** To be told there why. */
-  giveWay(): void {
-    this.#leave(this.#join());
+  /** Hands the connection over, so that node:http's path sends the error response. */
+  evict(): void {
+    this.#startHandOver(this.#join());
   }
 
   #join(): Buffer {
@@ -217,20 +217,20 @@ export class DirectConnection implements Receiver {
     this.#socket.pause();
   }
 
-  #leave(rest: Buffer): void {
-    this.#isLeaving = true;
+  #startHandOver(rest: Buffer): void {
+    this.#isHandingOver = true;
     this.#hold(rest);
-    this.#goOn();
+    this.#resume();
   }
 
-  /** Reads on, or leaves, where that had to wait for answers. */
-  readonly #goOn = (): void => {
+  /** Resumes parsing, or the handover, if it was waiting for responses to be sent. */
+  readonly #resume = (): void => {
     const held = this.#held;
     if (held === undefined || !this.#socket.writable || this.#socket.writableNeedDrain) return;
-    if (this.#isLeaving) {
-      // All that is being read now must have come: what node:http reads goes past the socket's own buffer.
-      if (this.#waiting.length === 0) this.#service.shared.clock.soon(this.#handOver);
-    } else if (this.#waiting.length < this.#window) {
+    if (this.#isHandingOver) {
+      // Wait until the current read has been delivered, because node:http bypasses the socket's own buffer.
+      if (this.#pending.length === 0) this.#service.shared.clock.soon(this.#handOver);
+    } else if (this.#pending.length < this.#window) {
       this.#held = undefined;
       this.#socket.resume();
       // A request that is rejected at once is flushed from within `#read`, while later ones are still unparsed.
@@ -251,26 +251,26 @@ export class DirectConnection implements Receiver {
     socket.off("error", ignore);
     socket.off("close", this.#onClose);
     const buffered = socket.read() as Buffer | null;
-    this.#onLeave(buffered === null ? rest : Buffer.concat([rest, buffered]));
+    this.#onHandOver(buffered === null ? rest : Buffer.concat([rest, buffered]));
   };
 
   readonly #onDrain = (): void => {
     if (this.#socket.timeout) this.#socket.setTimeout(0);
     this.#countUnread();
-    this.#goOn();
+    this.#resume();
     this.#endIfDone();
   };
 
-  /** Nothing was read for too long. */
+  /** The client has read nothing for too long. */
   readonly #onStalled = (): void => {
     this.#socket.destroy();
   };
 
-  /** Where others may be answered in this turn, too, they go out together. */
-  readonly #onAnswer = ({ bytes, isOverload }: DirectExchange): void => {
+  /** Responses that finish in the same iteration of the event loop are sent in one write. */
+  readonly #onResponse = ({ bytes, isOverload }: FastExchange): void => {
     this.#readyBytes += bytes;
-    this.#window = isOverload ? 1 : nextReadWindow(this.#window, bytes, waitingMax);
-    if (this.#waiting.length === 1) this.#flush();
+    this.#window = isOverload ? 1 : nextReadWindow(this.#window, bytes, pendingMax);
+    if (this.#pending.length === 1) this.#flush();
     else if (!this.#isFlushing) {
       this.#isFlushing = true;
       process.nextTick(this.#flush);
@@ -281,7 +281,7 @@ export class DirectConnection implements Receiver {
     this.#isFlushing = false;
     this.#sendReady();
     this.#countUnread();
-    this.#goOn();
+    this.#resume();
     this.#endIfDone();
   };
 
@@ -290,14 +290,14 @@ export class DirectConnection implements Receiver {
     this.#service.shared.unread.count(this.#socket, bytes);
   }
 
-  /** Sends the answers whose turn it is. */
+  /** Sends the finished responses at the front of the queue. */
   #sendReady(): void {
     const socket = this.#socket;
     let text = "";
     for (;;) {
-      const next = this.#waiting[0];
+      const next = this.#pending[0];
       if (next?.text === undefined || !socket.writable) break;
-      this.#waiting.shift();
+      this.#pending.shift();
       this.#readyBytes -= next.bytes;
       text += next.text;
       const { body } = next;
@@ -324,15 +324,15 @@ export class DirectConnection implements Receiver {
 
   /** Closes a half-closed connection after its last response. */
   #endIfDone(): void {
-    if (!this.#hasClientEnded || this.#isLeaving || this.#isReading || !this.#socket.writable) return;
-    if (this.#waiting.length > 0 || this.#held !== undefined) return;
-    if (this.#pieces.length > 0) this.#service.cutShort(this.#socket);
+    if (!this.#hasClientEnded || this.#isHandingOver || this.#isReading || !this.#socket.writable) return;
+    if (this.#pending.length > 0 || this.#held !== undefined) return;
+    if (this.#pieces.length > 0) this.#service.onTruncated(this.#socket);
     else this.#socket.end();
   }
 
   readonly #onClose = (): void => {
     this.#service.shared.budget.received(this);
-    for (const exchange of this.#waiting.splice(0)) exchange.release();
+    for (const exchange of this.#pending.splice(0)) exchange.release();
   };
 }
 
@@ -340,5 +340,5 @@ function isRead(method: string): boolean {
   return method === "GET" || method === "HEAD";
 }
 
-/** What is wrong with a socket ends it: `close` follows. */
+/** A socket error is always followed by `close`, which cleans up. */
 function ignore(): void {}

@@ -2,53 +2,53 @@ import { STATUS_CODES } from "node:http";
 import type { Clock } from "#runtime";
 import type { Target } from "../request/target.ts";
 import { Exchange, type ExchangeOptions } from "../server/exchange.ts";
-import type { DirectFields } from "./head-parser.ts";
+import type { ParsedFields } from "./head-parser.ts";
 
-/** How long a connection may rest between two requests, ms. */
+/** How long a connection may be idle between requests. */
 export const keepAliveMs: number = 75_000;
-/** A body up to this leaves in one piece with its head: copying a longer one costs more than a second piece. */
+/** A body up to this size is copied into one write with its head. For a larger one, a second write is cheaper. */
 const smallBytesMax = 8 * 1024;
 
-/** An exchange whose answer this room writes itself: the same on the wire as node:http's. */
-export class DirectExchange extends Exchange {
-  /** The answer once it is known, one character a byte. */
+/** An exchange on the fast path. It serialises its own response, to the same bytes as node:http would. */
+export class FastExchange extends Exchange {
+  /** The serialised response as Latin-1, once it is ready. */
   text: string | undefined = undefined;
-  /** A body that is not in `text`. */
+  /** A large body, which is sent separately from `text`. */
   body: Uint8Array | undefined = undefined;
   isLast = false;
-  /** The request failed for load or for time, so the size of its response says nothing. */
+  /** The request failed from overload or a timeout, so the size of its response does not predict later ones. */
   isOverload = false;
 
-  /** Of the answer, once it is known. */
+  /** The size of the response, once it is ready. */
   get bytes(): number {
     return (this.text?.length ?? 0) + (this.body?.length ?? 0);
   }
 
-  readonly #answered: (exchange: DirectExchange) => void;
+  readonly #onResponse: (exchange: FastExchange) => void;
 
-  /** @param answered - called once, when `text` is there */
+  /** @param onResponse - called once, when `text` is set */
   constructor(
     method: string,
-    fields: DirectFields,
+    fields: ParsedFields,
     target: Target,
     requestId: string,
     options: ExchangeOptions,
-    answered: (exchange: DirectExchange) => void,
+    onResponse: (exchange: FastExchange) => void,
   ) {
     super(method, fields, target, requestId, options);
-    this.#answered = answered;
+    this.#onResponse = onResponse;
   }
 
   protected override send(status: number, head: string, body: Uint8Array | string, last: boolean): void {
     const connection = last ? "Connection: close" : keepAliveFields;
-    const whole = `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${head}${dateField(this.clock)}${connection}\r\n\r\n`;
+    const completeHead = `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${head}${dateField(this.clock)}${connection}\r\n\r\n`;
     if (body.length > smallBytesMax) {
-      this.text = whole;
+      this.text = completeHead;
       this.body = typeof body === "string" ? Buffer.from(body) : body;
-    } else this.text = whole + textOf(body);
+    } else this.text = completeHead + textOf(body);
     this.isLast = last;
     this.isOverload = status === 429 || status >= 500;
-    this.#answered(this);
+    this.#onResponse(this);
   }
 }
 
@@ -57,7 +57,7 @@ const keepAliveFields = `Connection: keep-alive\r\nKeep-Alive: timeout=${keepAli
 let date = "";
 let dateSecond = 0;
 
-/** Made once a second. */
+/** The `Date` header, formatted at most once per second. */
 function dateField(clock: Clock): string {
   const second = Math.floor(clock.wallMicros() / 1_000_000);
   if (second !== dateSecond) {
@@ -67,7 +67,7 @@ function dateField(clock: Clock): string {
   return date;
 }
 
-/** One character a byte. */
+/** The bytes as Latin-1: one character per byte. */
 function textOf(body: Uint8Array | string): string {
   if (typeof body !== "string") {
     const bytes = Buffer.isBuffer(body) ? body : Buffer.from(body.buffer, body.byteOffset, body.length);

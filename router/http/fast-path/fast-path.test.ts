@@ -15,10 +15,10 @@ import { BodyBudget } from "../request/body.ts";
 import { HttpMetrics } from "../server/metrics.ts";
 import { stalledMs, UnreadAnswers } from "../server/unread.ts";
 import { benches, type HttpBench } from "../testing/fixture.ts";
-import { DirectConnection, type DirectService } from "./connection.ts";
-import { DirectHead } from "./head-parser.ts";
+import { FastConnection, type FastPathService } from "./connection.ts";
+import { HeadParser } from "./head-parser.ts";
 
-const bench = benches(onTestFinished);
+const createFixture = benches(onTestFinished);
 
 const pem = (name: string): string =>
   readFileSync(fileURLToPath(new URL(`../../../transport/testing/${name}.pem`, import.meta.url)), "utf8");
@@ -30,13 +30,13 @@ const ways = [
 
 async function serve(
   ...args: ConstructorParameters<typeof HttpBench>
-): Promise<{ made: HttpBench; port: number; dial: () => Socket; talk: Talk }> {
-  const made = bench(...args);
-  const { port } = await made.server.listen("127.0.0.1", 0);
+): Promise<{ fixture: HttpBench; port: number; dial: () => Socket; talk: Talk }> {
+  const fixture = createFixture(...args);
+  const { port } = await fixture.server.listen("127.0.0.1", 0);
   const options = { host: "127.0.0.1", port, allowHalfOpen: true };
   const dial = (): Socket =>
     args[0]?.tls === undefined ? connect(options) : connectSecurely({ ...options, ca });
-  return { made, port, dial, talk: (pieces, ends) => talkOver(dial().setNoDelay(), pieces, ends) };
+  return { fixture, port, dial, talk: (pieces, ends) => talkOver(dial().setNoDelay(), pieces, ends) };
 }
 
 /** Requests that node:http has read since the test's beginning. */
@@ -78,15 +78,15 @@ async function talkOver(socket: Socket, pieces: readonly (string | Buffer)[], en
   return Buffer.concat(chunks).toString("latin1");
 }
 
-interface Answer {
+interface ParsedResponse {
   readonly line: string;
   readonly fields: readonly string[];
   readonly body: string;
 }
 
 /** Answers one after the other, each with its fields in alphabetical order, without what differs each time. */
-function answersOf(text: string): Answer[] {
-  const answers: Answer[] = [];
+function responsesOf(text: string): ParsedResponse[] {
+  const responses: ParsedResponse[] = [];
   for (let rest = text; rest !== ""; ) {
     const blank = rest.indexOf("\r\n\r\n");
     const [line = "", ...fields] = rest.slice(0, blank).split("\r\n");
@@ -95,7 +95,7 @@ function answersOf(text: string): Answer[] {
       / (1\d\d|204|304) /.test(line) || /^Kvorum-Request-Id: head/m.test(rest.slice(0, blank));
     const length = Number(/^Content-Length: (\d+)/m.exec(rest.slice(0, blank))?.[1] ?? 0);
     const end = blank + 4 + (isBodiless ? 0 : length);
-    answers.push({
+    responses.push({
       line,
       fields: fields
         .map((field) => field.replace(own, "OWN"))
@@ -106,7 +106,7 @@ function answersOf(text: string): Answer[] {
     });
     rest = rest.slice(end);
   }
-  return answers;
+  return responses;
 }
 
 interface Row {
@@ -269,7 +269,7 @@ const rows: readonly Row[] = [
   { name: "TLS", left: true, text: Buffer.from("160301020001000001fc0303", "hex") },
 ];
 
-function answering({ made, absent }: { made: HttpBench; absent: boolean }): void {
+function respondWith({ fixture: made, absent }: { fixture: HttpBench; absent: boolean }): void {
   made.onRead = ({ key }) => {
     if (absent) return { kind: "absent", stalenessMs: 0, ...served };
     const name = Buffer.from(key).toString();
@@ -284,25 +284,27 @@ describe.each(ways)(
   "what is answered directly over $over is answered as node:http and fastify do",
   ({ way }) => {
     it.each(rows)("$name", async ({ text, left = false, absent = false }) => {
-      const { made, talk } = await serve({ corsOrigins: ["https://app.example"], ...way });
-      answering({ made, absent });
-      const direct = answersOf(await talk([text, last]));
+      const { fixture: made, talk } = await serve({ corsOrigins: ["https://app.example"], ...way });
+      respondWith({ fixture: made, absent });
+      const direct = responsesOf(await talk([text, last]));
       if (!left) expect(readByNode).toBe(0);
-      const asked = [...made.reads.splice(0), ...made.writes.splice(0)];
-      const [first, ...others] = answersOf(await talk([`GET /healthz HTTP/1.1\r\n${host}\r\n`, text, last]));
+      const requested = [...made.reads.splice(0), ...made.writes.splice(0)];
+      const [first, ...others] = responsesOf(
+        await talk([`GET /healthz HTTP/1.1\r\n${host}\r\n`, text, last]),
+      );
       expect(first?.line).toBe("HTTP/1.1 200 OK");
       expect(direct).toEqual(others);
-      expect(asked).toEqual([...made.reads, ...made.writes]);
+      expect(requested).toEqual([...made.reads, ...made.writes]);
     });
   },
 );
 
 // node:http forgets what came in one piece with such a request, so that it cannot say how the next one is answered.
 it("an offer to go on in HTTP/2 is passed over", async () => {
-  const { made, talk } = await serve();
+  const { fixture: made, talk } = await serve();
   const offer = "Connection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABkAAQ\r\n";
-  const answers = answersOf(await talk([`GET /v1/kv/k HTTP/1.1\r\n${host}${offer}\r\n`, last]));
-  expect(answers.map(({ line }) => line)).toEqual(["HTTP/1.1 200 OK", "HTTP/1.1 200 OK"]);
+  const responses = responsesOf(await talk([`GET /v1/kv/k HTTP/1.1\r\n${host}${offer}\r\n`, last]));
+  expect(responses.map(({ line }) => line)).toEqual(["HTTP/1.1 200 OK", "HTTP/1.1 200 OK"]);
   expect([readByNode, made.reads.length]).toEqual([0, 2]);
 });
 
@@ -318,24 +320,24 @@ describe.each(ways)("on one connection over $over", ({ way }) => {
   ];
 
   it("answers come in the order of the requests, however those arrive", async () => {
-    const { made, talk } = await serve(way);
-    answering({ made, absent: false });
+    const { fixture: made, talk } = await serve(way);
+    respondWith({ fixture: made, absent: false });
     const text = requests.join("");
-    const want = answersOf(await talk([text]));
+    const want = responsesOf(await talk([text]));
     const ids = want.map(({ fields }) => /Request-Id: (\w+)/.exec(fields.join("\n"))?.[1]);
     expect(ids).toEqual(["OWN", "b", "c", "d", "e", "f", "last"]);
     await fc.assert(
       fc.asyncProperty(fc.uniqueArray(fc.nat(text.length - 1), { maxLength: 6 }), async (cuts) => {
         const at = [0, ...cuts.sort((a, b) => a - b), text.length];
         const pieces = at.slice(1).map((end, i) => text.slice(at[i], end));
-        expect(answersOf(await talk(pieces))).toEqual(want);
+        expect(responsesOf(await talk(pieces))).toEqual(want);
       }),
       { numRuns: 25 },
     );
   });
 
   it("a quick answer waits for the slow one before it", async () => {
-    const { made, talk } = await serve(way);
+    const { fixture: made, talk } = await serve(way);
     made.onRead = ({ key }) =>
       Buffer.from(key).toString() === "k" ? undefined : { kind: "absent", ...served };
     // The first response opens the connection's read window.
@@ -346,7 +348,7 @@ describe.each(ways)("on one connection over $over", ({ way }) => {
       stored: { revision: 1, contentType: "a/b", value: new Uint8Array(1) },
       ...served,
     });
-    expect(answersOf(await talking).map(({ line }) => line)).toEqual([
+    expect(responsesOf(await talking).map(({ line }) => line)).toEqual([
       "HTTP/1.1 404 Not Found",
       "HTTP/1.1 200 OK",
       "HTTP/1.1 404 Not Found",
@@ -354,7 +356,7 @@ describe.each(ways)("on one connection over $over", ({ way }) => {
   });
 
   it("a write is done after all before it, and before all behind it", async () => {
-    const { made, talk } = await serve(way);
+    const { fixture: made, talk } = await serve(way);
     const open: string[] = [];
     const begun: string[] = [];
     const begin = (what: string): void => {
@@ -380,10 +382,10 @@ describe.each(ways)("on one connection over $over", ({ way }) => {
     { name: "directly", first: "" },
     { name: "through node:http", first: `GET /healthz HTTP/1.1\r\n${host}\r\n` },
   ])("what is damaged behind a good request has an answer of its own, $name", async ({ first }) => {
-    const { made, talk } = await serve(way);
+    const { fixture: made, talk } = await serve(way);
     const put = `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Length: 3\r\n\r\nabc`;
-    const answers = answersOf(await talk([`${first}${put}damaged\r\n\r\n`]));
-    expect(answers.slice(first === "" ? 0 : 1).map(({ line }) => line)).toEqual([
+    const responses = responsesOf(await talk([`${first}${put}damaged\r\n\r\n`]));
+    expect(responses.slice(first === "" ? 0 : 1).map(({ line }) => line)).toEqual([
       "HTTP/1.1 200 OK",
       "HTTP/1.1 400 Bad Request",
     ]);
@@ -393,7 +395,7 @@ describe.each(ways)("on one connection over $over", ({ way }) => {
   it("a request that ends too early is told so", async () => {
     const { talk } = await serve(way);
     for (const part of [get.slice(0, 30), `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Length: 3\r\n\r\nab`]) {
-      expect(answersOf(await talk([part], true)).map(({ line }) => line)).toEqual([
+      expect(responsesOf(await talk([part], true)).map(({ line }) => line)).toEqual([
         "HTTP/1.1 400 Bad Request",
       ]);
     }
@@ -416,15 +418,15 @@ describe.each(ways)("on one connection over $over", ({ way }) => {
     { name: "a write and half a request", parts: [put, put.slice(0, -1)], statuses: [200, 400] },
     { name: "the same for node:http", parts: [scan, put, get.slice(0, 30)], statuses: [200, 200, 400] },
   ])("a client that half-closes after $name gets every response", async ({ parts, statuses }) => {
-    const { made, talk } = await serve(way);
+    const { fixture: made, talk } = await serve(way);
     // The client's FIN arrives before the first response is ready.
     made.delayMs = 10;
-    const answers = answersOf(await talk([parts.join("")], true));
-    expect(answers.map(({ line }) => Number(line.split(" ")[1]))).toEqual(statuses);
+    const responses = responsesOf(await talk([parts.join("")], true));
+    expect(responses.map(({ line }) => Number(line.split(" ")[1]))).toEqual(statuses);
   });
 
   it("a watch whose client half-closes ends with the reason, and frees its slot", async () => {
-    const { made, talk } = await serve(way);
+    const { fixture: made, talk } = await serve(way);
     let isClosed = false;
     made.onWatch = (listener) => {
       const close = (): void => {
@@ -444,13 +446,20 @@ describe.each(ways)("on one connection over $over", ({ way }) => {
     const put = (token: string) =>
       `PUT /v1/kv/k HTTP/1.1\r\n${host}Authorization: Bearer ${token}\r\nContent-Length: 1\r\n\r\na`;
     const text = [put("writer"), put("reader"), put("writer"), put("nobody"), put("writer"), last].join("");
-    const answers = answersOf(await talk([text]));
-    expect(answers.map(({ line }) => line.split(" ")[1])).toEqual(["200", "403", "200", "401", "200", "401"]);
+    const responses = responsesOf(await talk([text]));
+    expect(responses.map(({ line }) => line.split(" ")[1])).toEqual([
+      "200",
+      "403",
+      "200",
+      "401",
+      "200",
+      "401",
+    ]);
   });
 
   it("a client that reads nothing is not read from for ever (R41)", async () => {
-    const { made, dial } = await serve(way);
-    answering({ made, absent: false });
+    const { fixture: made, dial } = await serve(way);
+    respondWith({ fixture: made, absent: false });
     const socket = dial().pause();
     const asking = `GET /v1/kv/large HTTP/1.1\r\n${host}\r\n`.repeat(3_000);
     socket.write(asking);
@@ -484,7 +493,7 @@ describe("connections that do nothing", () => {
     });
     await expect.poll(() => readByNode).toBe(8);
     const put = `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Length: 900000\r\n\r\n${"x".repeat(900_000)}`;
-    expect(answersOf(await talk([put, last])).map(({ line }) => line)).toEqual([
+    expect(responsesOf(await talk([put, last])).map(({ line }) => line)).toEqual([
       "HTTP/1.1 200 OK",
       "HTTP/1.1 200 OK",
     ]);
@@ -492,7 +501,7 @@ describe("connections that do nothing", () => {
   });
 
   it("are closed with the server, at once", async () => {
-    const { made, port } = await serve();
+    const { fixture: made, port } = await serve();
     const socket = connect({ host: "127.0.0.1", port });
     socket.write(get);
     await once(socket, "data");
@@ -505,7 +514,7 @@ describe("connections that do nothing", () => {
   async function connection(): Promise<{
     client: Socket;
     socket: Socket;
-    direct: DirectConnection;
+    direct: FastConnection;
     left: Buffer[];
   }> {
     const clock = realClock();
@@ -525,20 +534,20 @@ describe("connections that do nothing", () => {
       closing: false,
     };
     const left: Buffer[] = [];
-    const service: DirectService = {
+    const service: FastPathService = {
       shared,
       limits: () => ({ bodyBytes: 1_000, inflightBytes: 1_000 }),
       requestId: () => "id",
       admit: () => ({ grant: fullGrant, allowedOrigin: undefined }),
       serve: () => {},
-      cutShort: () => {},
+      onTruncated: () => {},
     };
     const listener = createNetServer().listen(0, "127.0.0.1");
     await once(listener, "listening");
     const client = connect((listener.address() as AddressInfo).port, "127.0.0.1");
     const [socket]: [Socket] = (await once(listener, "connection")) as [Socket];
     listener.close();
-    return { client, socket, left, direct: new DirectConnection(socket, service, (rest) => left.push(rest)) };
+    return { client, socket, left, direct: new FastConnection(socket, service, (rest) => left.push(rest)) };
   }
 
   it("are closed after a while, but not while a request is under way", async () => {
@@ -546,7 +555,7 @@ describe("connections that do nothing", () => {
     const busy = await connection();
     busy.client.write(get);
     await expect.poll(() => busy.direct.isIdle).toBe(false);
-    for (let i = 0; i < 4; i++) for (const { direct } of [idle, busy]) direct.look(3, 1);
+    for (let i = 0; i < 4; i++) for (const { direct } of [idle, busy]) direct.sweep(3, 1);
     await once(idle.client.resume(), "close");
     expect(busy.client.destroyed).toBe(false);
     busy.client.destroy();
@@ -555,17 +564,17 @@ describe("connections that do nothing", () => {
   it("are cut when they read nothing of what they asked for (R41)", async () => {
     const { client, direct, socket } = await connection();
     client.pause();
-    direct.look(3, 1);
+    direct.sweep(3, 1);
     expect(socket.timeout).toBeFalsy();
     while (socket.write(Buffer.alloc(2 ** 20)));
-    direct.look(3, 1);
+    direct.sweep(3, 1);
     expect(socket.timeout).toBe(stalledMs);
     client.resume();
     await once(socket, "drain");
     expect(socket.timeout).toBe(0);
     client.pause();
     while (socket.write(Buffer.alloc(2 ** 20)));
-    direct.look(3, 1);
+    direct.sweep(3, 1);
     socket.emit("timeout");
     expect(socket.destroyed).toBe(true);
     client.destroy();
@@ -576,9 +585,9 @@ describe("connections that do nothing", () => {
     const start = `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Length: 3\r\n\r\na`;
     client.write(start);
     await expect.poll(() => direct.isIdle).toBe(false);
-    direct.look(3, 1);
+    direct.sweep(3, 1);
     expect(left).toEqual([]);
-    direct.look(3, 1);
+    direct.sweep(3, 1);
     await expect.poll(() => left.map(String)).toEqual([start]);
     client.destroy();
   });
@@ -629,8 +638,8 @@ describe("DirectHead", () => {
           plain,
         );
         const request = Buffer.from(`${text}${" ".repeat(20)}`, "latin1");
-        const head = new DirectHead();
-        if (head.read(request, 0) !== "whole" || head.end + head.fields.contentLength > request.length)
+        const head = new HeadParser();
+        if (head.read(request, 0) !== "complete" || head.end + head.fields.contentLength > request.length)
           return;
         taken += 1;
         const { method, url, fields } = head;

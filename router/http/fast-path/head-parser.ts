@@ -1,56 +1,56 @@
 import type { IncomingHttpHeaders } from "node:http";
 import type { RequestFields } from "../server/exchange.ts";
 
-/** Connections remember what they read last: so it must not be much. */
+/** Each connection caches its last head, so these limits are small. */
 const lineBytesMax = 16 * 1024;
 const fieldsBytesMax = 8 * 1024;
 
-/** What this reader makes of the bytes it is shown. */
-export type HeadVerdict =
-  /** A request's head, all of it. */
-  | "whole"
-  /** The beginning of one. */
-  | "part"
-  /** Anything else: node:http shall read it. */
-  | "odd";
+export type ParseResult =
+  /** A complete request head. */
+  | "complete"
+  /** The beginning of a head. */
+  | "partial"
+  /** Anything else. node:http must parse it. */
+  | "unsupported";
 
-export interface DirectFields extends RequestFields {
-  /** Of the body; 0 where none is announced. */
+export interface ParsedFields extends RequestFields {
+  /** 0 if the request has no `Content-Length`. */
   readonly contentLength: number;
 }
 
 /**
- * Reads heads of plain requests: a strict part of HTTP/1.1 that all readers understand alike. Whatever is
- * unusual, wrong or would change how the connection goes on is `odd`, and never judged here.
+ * Parses the heads of plain requests: a strict subset of HTTP/1.1 on which all parsers agree. Anything unusual or
+ * invalid, or anything that changes the state of the connection, is `unsupported`; this parser never rejects a request.
  *
- * Clients send the same fields with each request on a connection; so what was read of them last is kept, and
- * taken again where the bytes are the same.
+ * Clients usually repeat the same headers on a connection, so the parsed headers are cached and reused while their
+ * bytes are identical.
  */
-export class DirectHead {
+export class HeadParser {
   method = "";
-  /** As it came. */
+  /** Not decoded. */
   url = "";
-  fields: DirectFields = { headers: {}, contentType: undefined, contentLength: 0 };
-  /** Where the head ends. */
+  fields: ParsedFields = { headers: {}, contentType: undefined, contentLength: 0 };
+  /** The offset just after the head. */
   end = 0;
-  /** Fields as they came last, from the end of the request line to that of the blank line. */
-  #known: Buffer = Buffer.alloc(0);
+  /** The bytes of the last headers, from the end of the request line to the end of the blank line. */
+  #cachedFields: Buffer = Buffer.alloc(0);
 
-  read(bytes: Buffer, at: number): HeadVerdict {
+  read(bytes: Buffer, at: number): ParseResult {
     const lineEnd = bytes.indexOf(carriageReturn, at);
-    if (lineEnd < 0) return isStartOfLine(bytes, at) ? "part" : "odd";
-    if (lineEnd - at > lineBytesMax || !this.#readLine(bytes.toString("latin1", at, lineEnd))) return "odd";
-    if (!this.#isKnown(bytes, lineEnd)) {
+    if (lineEnd < 0) return isStartOfLine(bytes, at) ? "partial" : "unsupported";
+    if (lineEnd - at > lineBytesMax || !this.#readLine(bytes.toString("latin1", at, lineEnd)))
+      return "unsupported";
+    if (!this.#matchesCache(bytes, lineEnd)) {
       const blank = bytes.indexOf("\r\n\r\n", lineEnd, "latin1");
-      if ((blank < 0 ? bytes.length : blank) - lineEnd > fieldsBytesMax) return "odd";
-      if (blank < 0) return "part";
+      if ((blank < 0 ? bytes.length : blank) - lineEnd > fieldsBytesMax) return "unsupported";
+      if (blank < 0) return "partial";
       const fields = readFields(bytes.toString("latin1", lineEnd, blank));
-      if (fields === undefined) return "odd";
+      if (fields === undefined) return "unsupported";
       this.fields = fields;
-      this.#known = Buffer.from(bytes.subarray(lineEnd, blank + 4));
+      this.#cachedFields = Buffer.from(bytes.subarray(lineEnd, blank + 4));
     }
-    this.end = lineEnd + this.#known.length;
-    return "whole";
+    this.end = lineEnd + this.#cachedFields.length;
+    return "complete";
   }
 
   #readLine(line: string): boolean {
@@ -61,8 +61,8 @@ export class DirectHead {
     return plainUrl.test(this.url);
   }
 
-  #isKnown(bytes: Buffer, at: number): boolean {
-    const known = this.#known;
+  #matchesCache(bytes: Buffer, at: number): boolean {
+    const known = this.#cachedFields;
     const { length } = known;
     if (length === 0 || at + length > bytes.length) return false;
     for (let i = 0; i < length; i++) if (bytes[at + i] !== known[i]) return false;
@@ -76,48 +76,48 @@ const version = " HTTP/1.1";
 const methods = ["GET", "PUT", "DELETE", "HEAD"];
 const plainUrl = /^\/[!-~]*$/;
 
-/** Whether more bytes may make a plain request of it. */
+/** Whether the bytes could be the beginning of a plain request. */
 function isStartOfLine(bytes: Buffer, at: number): boolean {
   const start = bytes.toString("latin1", at, at + 16);
   return /^(GET|PUT|DELETE|HEAD) \/v1\/k/.test(start) && bytes.length - at <= lineBytesMax;
 }
 
 const plainName = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/;
-/** Also an end of a line that is not CRLF. */
-const oddCharacter = /[^\t\r\n\x20-\x7e\x80-\xff]|\r(?!\n)|(?<!\r)\n/;
-/** They ask for more than an answer, or say in another way how long the body is. */
-const oddNames: ReadonlySet<string> = new Set(["expect", "transfer-encoding", "trailer"]);
+/** Also matches a line ending other than CRLF. */
+const unsupportedCharacter = /[^\t\r\n\x20-\x7e\x80-\xff]|\r(?!\n)|(?<!\r)\n/;
+/** These headers require an interim response or change how the body is framed. */
+const unsupportedNames: ReadonlySet<string> = new Set(["expect", "transfer-encoding", "trailer"]);
 
-/** In lower case, by how clients write them; "" for those that are odd. Clients write few different ones. */
+/** Cache of header names, from the client's spelling to lower case, or to "" if the name is unsupported. */
 const knownNames = new Map<string, string>();
 const knownNamesMax = 256;
 
-function nameOf(written: string): string {
-  let name = knownNames.get(written);
+function nameOf(spelling: string): string {
+  let name = knownNames.get(spelling);
   if (name === undefined) {
-    const lower = written.toLowerCase();
-    name = plainName.test(written) && !oddNames.has(lower) ? lower : "";
+    const lower = spelling.toLowerCase();
+    name = plainName.test(spelling) && !unsupportedNames.has(lower) ? lower : "";
     if (knownNames.size >= knownNamesMax) knownNames.clear();
-    knownNames.set(written, name);
+    knownNames.set(spelling, name);
   }
   return name;
 }
 
 /**
- * @param text - lines with CRLF before each, none behind the last
- * @returns undefined where there is anything to think about
+ * @param text - the header lines, each preceded by CRLF
+ * @returns undefined if the fast path does not support these headers
  */
-function readFields(text: string): DirectFields | undefined {
-  if (oddCharacter.test(text)) return undefined;
+function readFields(text: string): ParsedFields | undefined {
+  if (unsupportedCharacter.test(text)) return undefined;
   const headers: IncomingHttpHeaders = {};
   const [start, ...lines] = text.split("\r\n");
   if (start !== "") return undefined;
   for (const line of lines) {
     const colon = line.indexOf(":");
     const name = colon < 0 ? "" : nameOf(line.slice(0, colon));
-    // Some may stand twice, each with rules of its own.
+    // Repeated headers are left to node:http, because each has its own rule for merging.
     if (name === "" || headers[name] !== undefined) return undefined;
-    // node:http refuses it behind the number.
+    // node:http rejects a tab after the number.
     if (name === "content-length" && line.includes("\t")) return undefined;
     headers[name] = trimBlanks(line, colon + 1);
   }
@@ -126,7 +126,7 @@ function readFields(text: string): DirectFields | undefined {
   return { headers, contentType: headers["content-type"], contentLength: Number(length) };
 }
 
-/** Without blanks and tabs around: `trim` would take more than those. */
+/** Trims spaces and tabs only. `trim` would remove other characters too. */
 function trimBlanks(line: string, from: number): string {
   let start = from;
   let end = line.length;

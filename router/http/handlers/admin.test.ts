@@ -6,7 +6,7 @@ import type { AdminOutcome } from "#router/routing";
 import { parseTokenFile, type TokenRule } from "../auth/access.ts";
 import { benches, type HttpBench } from "../testing/fixture.ts";
 
-const bench = benches(onTestFinished);
+const createFixture = benches(onTestFinished);
 
 type Method = "GET" | "HEAD" | "POST" | "PATCH" | "DELETE";
 interface Sent {
@@ -16,9 +16,9 @@ interface Sent {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-function send(made: HttpBench, { method = "POST", url, body, headers }: Sent) {
+function send(fixture: HttpBench, { method = "POST", url, body, headers }: Sent) {
   const payload = body === undefined || typeof body === "string" ? body : JSON.stringify(body);
-  return made.server.inject({
+  return fixture.server.inject({
     method,
     url,
     headers: {
@@ -159,21 +159,21 @@ describe("what is asked of placement", () => {
     { url: "/v1/admin/snapshot?shard=3", operation: "snapshot", parameters: { shard: 3 } },
     { url: "/v1/admin/snapshot", operation: "snapshot", parameters: {} },
   ])("$method $url $body: $operation", async ({ operation, parameters, ...sent }) => {
-    const made = bench();
-    const answer = await send(made, sent);
+    const fixture = createFixture();
+    const answer = await send(fixture, sent);
     expect(answer.statusCode).toBe(200);
-    expect(made.adminRequests).toEqual([{ operation, parameters }]);
+    expect(fixture.adminRequests).toEqual([{ operation, parameters }]);
   });
 
   it("an answer that was given before says so, to who gave the key", async () => {
-    const made = bench();
-    made.onAdmin = () => ({ kind: "ok", status: 202, body: { operation: "5" }, replayed: true });
+    const fixture = createFixture();
+    fixture.onAdmin = () => ({ kind: "ok", status: 202, body: { operation: "5" }, replayed: true });
     const url = "/v1/admin/shards/7/scatter";
-    const repeated = await send(made, { url, headers: { "idempotency-key": "abc" } });
+    const repeated = await send(fixture, { url, headers: { "idempotency-key": "abc" } });
     expect(repeated.headers["idempotent-replay"]).toBe("true");
-    const own = await send(made, { url });
+    const own = await send(fixture, { url });
     expect(own.headers["idempotent-replay"]).toBeUndefined();
-    made.onAdmin = ({ operation }) =>
+    fixture.onAdmin = ({ operation }) =>
       operation === "operations.get"
         ? { kind: "ok", status: 200, body: { id: "5", state: "done" } }
         : { kind: "ok", status: 202, body: { operation: "5" }, replayed: true };
@@ -181,17 +181,17 @@ describe("what is asked of placement", () => {
       [{ "idempotency-key": "abc" }, "true"],
       [{}, undefined],
     ] as const) {
-      const waited = await send(made, { url: `${url}?wait=true`, headers });
+      const waited = await send(fixture, { url: `${url}?wait=true`, headers });
       expect([waited.statusCode, waited.headers["idempotent-replay"]]).toEqual([200, want]);
     }
   });
 
   it("an Idempotency-Key goes along, but not with a dry run", async () => {
-    const made = bench();
+    const fixture = createFixture();
     const headers = { "idempotency-key": '"abc"' };
-    await send(made, { url: "/v1/admin/rebalance", headers });
-    await send(made, { url: "/v1/admin/rebalance?dry_run=true", headers });
-    expect(made.adminRequests.map(({ parameters }) => parameters["idempotency_key"])).toEqual([
+    await send(fixture, { url: "/v1/admin/rebalance", headers });
+    await send(fixture, { url: "/v1/admin/rebalance?dry_run=true", headers });
+    expect(fixture.adminRequests.map(({ parameters }) => parameters["idempotency_key"])).toEqual([
       "abc",
       undefined,
     ]);
@@ -462,27 +462,27 @@ describe("changes that cannot be meant", () => {
       code: "request_too_large",
     },
   ])("$name: $status $code", async ({ name: _, status, code, detail, ...sent }) => {
-    const made = bench();
-    const answer = await send(made, sent);
+    const fixture = createFixture();
+    const answer = await send(fixture, sent);
     expect({ status: answer.statusCode, code: answer.json().code }).toEqual({ status, code });
     if (detail !== undefined) expect(answer.json().detail).toContain(detail);
     const noWrite = sent.method === "GET" || code === "no_such_route";
     expect(answer.json().outcome).toBe(noWrite ? undefined : "not_applied");
-    expect(made.adminRequests).toEqual([]);
+    expect(fixture.adminRequests).toEqual([]);
   });
 
   it("need the right to administer", async () => {
     const tokens = parseTokenFile(
       "reader read\nwriter write\nchief admin\nlimited admin users/\n",
     ) as TokenRule[];
-    const made = bench({ tokens });
+    const fixture = createFixture({ tokens });
     const status = async (token: string) =>
-      (await send(made, { url: "/v1/admin/rebalance", headers: { authorization: `Bearer ${token}` } }))
+      (await send(fixture, { url: "/v1/admin/rebalance", headers: { authorization: `Bearer ${token}` } }))
         .statusCode;
     expect(await Promise.all(["reader", "writer", "limited", "chief"].map(status))).toEqual([
       403, 403, 403, 200,
     ]);
-    expect(made.adminRequests).toHaveLength(1);
+    expect(fixture.adminRequests).toHaveLength(1);
   });
 });
 
@@ -490,61 +490,61 @@ describe("operations", () => {
   const split = { url: "/v1/admin/shards/7/split" };
 
   it("begin with 202 and a Location", async () => {
-    const made = bench();
-    made.onAdmin = () => ok(202, { operation: "5" });
-    const answer = await send(made, split);
+    const fixture = createFixture();
+    fixture.onAdmin = () => ok(202, { operation: "5" });
+    const answer = await send(fixture, split);
     expect(answer.statusCode).toBe(202);
     expect(answer.headers).toMatchObject({ location: "/v1/admin/operations/5", "kvorum-served-by": "n2" });
     expect(answer.json()).toEqual({ operation: "5" });
   });
 
   it.each(["done", "failed", "cancelled"])("wait=true answers when it is %s", async (state) => {
-    const made = bench();
-    let looks = 0;
-    made.onAdmin = ({ operation }) => {
+    const fixture = createFixture();
+    let polls = 0;
+    fixture.onAdmin = ({ operation }) => {
       if (operation !== "operations.get") return ok(202, { operation: "5" });
-      looks += 1;
+      polls += 1;
       // One look fails on the way: the operation goes on all the same.
-      if (looks === 1) return { kind: "error", code: "unavailable", detail: "no leader" };
-      return ok(200, { id: "5", state: looks < 3 ? "running" : state });
+      if (polls === 1) return { kind: "error", code: "unavailable", detail: "no leader" };
+      return ok(200, { id: "5", state: polls < 3 ? "running" : state });
     };
-    const answer = await send(made, { url: `${split.url}?wait=true` });
+    const answer = await send(fixture, { url: `${split.url}?wait=true` });
     expect(answer.statusCode).toBe(200);
     expect(answer.json()).toEqual({ id: "5", state });
   });
 
   it("wait=true past the timeout is 202", async () => {
-    const made = bench();
-    made.onAdmin = ({ operation }) =>
+    const fixture = createFixture();
+    fixture.onAdmin = ({ operation }) =>
       operation === "operations.get" ? ok(200, { id: "5", state: "running" }) : ok(202, { operation: "5" });
-    const answer = await send(made, { url: `${split.url}?wait=true&timeout=200ms` });
+    const answer = await send(fixture, { url: `${split.url}?wait=true&timeout=200ms` });
     expect(answer.statusCode).toBe(202);
     expect(answer.headers["location"]).toBe("/v1/admin/operations/5");
   });
 
   it("wait=true changes nothing where there is nothing to wait for", async () => {
-    const made = bench();
-    made.onAdmin = () => ok(200, { plan: "1", steps: [], reason: "balanced" });
-    const answer = await send(made, { url: "/v1/admin/rebalance?wait=true" });
+    const fixture = createFixture();
+    fixture.onAdmin = () => ok(200, { plan: "1", steps: [], reason: "balanced" });
+    const answer = await send(fixture, { url: "/v1/admin/rebalance?wait=true" });
     expect(answer.json()).toMatchObject({ reason: "balanced" });
-    expect(made.adminRequests).toHaveLength(1);
+    expect(fixture.adminRequests).toHaveLength(1);
   });
 
   it("failures say what became of them, blockers and all", async () => {
-    const made = bench();
+    const fixture = createFixture();
     const blockers = [{ node: "n1", reason: "the last voter" }];
-    made.onAdmin = () => ({
+    fixture.onAdmin = () => ({
       kind: "error",
       code: "blocked",
       detail: "no",
       extra: { blockers },
       outcome: "not_applied",
     });
-    const blocked = await send(made, { url: "/v1/admin/nodes/n1/decommission" });
+    const blocked = await send(fixture, { url: "/v1/admin/nodes/n1/decommission" });
     expect(blocked.statusCode).toBe(409);
     expect(blocked.json()).toMatchObject({ code: "blocked", blockers, outcome: "not_applied" });
-    made.onAdmin = () => ({ kind: "error", code: "timeout", detail: "silence", outcome: "unknown" });
-    expect((await send(made, split)).json()).toMatchObject({ code: "timeout", outcome: "unknown" });
+    fixture.onAdmin = () => ({ kind: "error", code: "timeout", detail: "silence", outcome: "unknown" });
+    expect((await send(fixture, split)).json()).toMatchObject({ code: "timeout", outcome: "unknown" });
   });
 });
 
@@ -557,36 +557,36 @@ const event = (id: number, shard?: number) => ({
 });
 
 /** Opens a stream and collects its text. */
-async function listen(made: HttpBench, path: string, headers: Readonly<Record<string, string>> = {}) {
-  const { port } = await made.server.listen("127.0.0.1", 0);
+async function listen(fixture: HttpBench, path: string, headers: Readonly<Record<string, string>> = {}) {
+  const { port } = await fixture.server.listen("127.0.0.1", 0);
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
     httpGet({ host: "127.0.0.1", port, path, headers, agent: false }, resolve).on("error", reject);
   });
-  const heard = { response, text: "", ended: false };
+  const received = { response, text: "", ended: false };
   response.setEncoding("utf8");
   response.on("data", (chunk: string) => {
-    heard.text += chunk;
+    received.text += chunk;
   });
   response.on("close", () => {
-    heard.ended = true;
+    received.ended = true;
   });
-  return heard;
+  return received;
 }
 
 describe("events", () => {
   it("as JSON are what there is by now", async () => {
-    const made = bench();
-    made.onAdmin = () => ok(200, { items: [event(1)], cursor: null });
+    const fixture = createFixture();
+    fixture.onAdmin = () => ok(200, { items: [event(1)], cursor: null });
     const headers = { accept: "application/json" };
-    const all = await send(made, { method: "GET", url: "/v1/admin/events", headers });
+    const all = await send(fixture, { method: "GET", url: "/v1/admin/events", headers });
     expect(all.json().items).toEqual([event(1)]);
-    await send(made, { method: "GET", url: "/v1/admin/shards/7/events?since=5", headers });
-    await send(made, {
+    await send(fixture, { method: "GET", url: "/v1/admin/shards/7/events?since=5", headers });
+    await send(fixture, {
       method: "GET",
       url: "/v1/admin/events?since=5",
       headers: { ...headers, "last-event-id": "9" },
     });
-    expect(made.adminRequests.map(({ parameters }) => parameters)).toEqual([
+    expect(fixture.adminRequests.map(({ parameters }) => parameters)).toEqual([
       { since: 0 },
       { since: 5, shard: 7 },
       { since: 9 },
@@ -594,55 +594,55 @@ describe("events", () => {
   });
 
   it("as a stream go on with what comes, each once and with its id", async () => {
-    const made = bench();
+    const fixture = createFixture();
     let events = [event(1), event(2, 7)];
-    made.onAdmin = ({ parameters }) =>
+    fixture.onAdmin = ({ parameters }) =>
       ok(200, { items: events.filter(({ id }) => id > Number(parameters["since"])), cursor: null });
-    const heard = await listen(made, "/v1/admin/events?since=1");
-    expect(heard.response.headers).toMatchObject({
+    const received = await listen(fixture, "/v1/admin/events?since=1");
+    expect(received.response.headers).toMatchObject({
       "content-type": "text/event-stream",
       "cache-control": "no-store",
     });
-    await expect.poll(() => heard.text).toContain("id: 2\ndata: {");
+    await expect.poll(() => received.text).toContain("id: 2\ndata: {");
     events = [...events, event(3), event(4, 7)];
-    await expect.poll(() => heard.text, { timeout: 5_000 }).toContain("id: 4\n");
-    expect(heard.text.match(/^id: \d+$/gm)).toEqual(["id: 2", "id: 3", "id: 4"]);
-    heard.response.destroy();
-    await expect.poll(() => heard.ended).toBe(true);
+    await expect.poll(() => received.text, { timeout: 5_000 }).toContain("id: 4\n");
+    expect(received.text.match(/^id: \d+$/gm)).toEqual(["id: 2", "id: 3", "id: 4"]);
+    received.response.destroy();
+    await expect.poll(() => received.ended).toBe(true);
   });
 
   it("of one shard are its own", async () => {
-    const made = bench();
+    const fixture = createFixture();
     let events = [event(1, 7)];
-    made.onAdmin = () => ok(200, { items: events, cursor: null });
-    const heard = await listen(made, "/v1/admin/shards/7/events");
+    fixture.onAdmin = () => ok(200, { items: events, cursor: null });
+    const received = await listen(fixture, "/v1/admin/shards/7/events");
     events = [...events, event(2, 8), event(3), event(4, 7)];
-    await expect.poll(() => heard.text, { timeout: 5_000 }).toContain("id: 4\n");
-    expect(heard.text.match(/^id: \d+$/gm)).toEqual(["id: 1", "id: 4"]);
-    heard.response.destroy();
+    await expect.poll(() => received.text, { timeout: 5_000 }).toContain("id: 4\n");
+    expect(received.text.match(/^id: \d+$/gm)).toEqual(["id: 1", "id: 4"]);
+    received.response.destroy();
   });
 
   it("end with a word when the node stops", async () => {
-    const made = bench();
-    made.onAdmin = () => ok(200, { items: [], cursor: null });
-    const heard = await listen(made, "/v1/admin/events");
-    made.server.drain();
-    await expect.poll(() => heard.ended).toBe(true);
-    expect(heard.text).toMatch(/^event: problem\ndata: .*"unavailable"/m);
+    const fixture = createFixture();
+    fixture.onAdmin = () => ok(200, { items: [], cursor: null });
+    const received = await listen(fixture, "/v1/admin/events");
+    fixture.server.drain();
+    await expect.poll(() => received.ended).toBe(true);
+    expect(received.text).toMatch(/^event: problem\ndata: .*"unavailable"/m);
   });
 
   it("where placement cannot be reached are a problem, not an empty stream", async () => {
-    const made = bench();
-    made.onAdmin = () => ({ kind: "error", code: "unavailable", detail: "no leader" });
-    const answer = await send(made, { method: "GET", url: "/v1/admin/events" });
+    const fixture = createFixture();
+    fixture.onAdmin = () => ({ kind: "error", code: "unavailable", detail: "no leader" });
+    const answer = await send(fixture, { method: "GET", url: "/v1/admin/events" });
     expect(answer.statusCode).toBe(503);
-    const bad = await send(made, {
+    const bad = await send(fixture, {
       method: "GET",
       url: "/v1/admin/events",
       headers: { "last-event-id": "x" },
     });
     expect(bad.json()).toMatchObject({ code: "bad_parameter" });
-    const image = await send(made, {
+    const image = await send(fixture, {
       method: "GET",
       url: "/v1/admin/events",
       headers: { accept: "image/png" },
@@ -651,9 +651,9 @@ describe("events", () => {
   });
 
   it("keep to their number, however many are asked for at once", async () => {
-    const made = bench();
-    made.onAdmin = () => undefined;
-    const { port } = await made.server.listen("127.0.0.1", 0);
+    const fixture = createFixture();
+    fixture.onAdmin = () => undefined;
+    const { port } = await fixture.server.listen("127.0.0.1", 0);
     const request = "GET /v1/admin/events HTTP/1.1\r\nHost: localhost\r\n\r\n";
     const sockets = Array.from({ length: 260 }, () => connect(port, "127.0.0.1"));
     onTestFinished(() => {
@@ -665,17 +665,17 @@ describe("events", () => {
       socket.write(request);
     }
     await expect.poll(() => codes.length).toBe(4);
-    made.answerAdmin(ok(200, { items: [], cursor: null }));
+    fixture.respondToAdmin(ok(200, { items: [], cursor: null }));
     await expect.poll(() => codes.length).toBe(260);
     expect([codes.slice(0, 4), new Set(codes.slice(4))]).toEqual([Array(4).fill("429"), new Set(["200"])]);
   });
 
   it("are counted while nobody reads them, and cut when that is too much (R41)", async () => {
-    const made = bench();
+    const fixture = createFixture();
     const detail = "x".repeat(1_000);
     let events = Array.from({ length: 2_000 }, (_, i) => ({ ...event(i + 1), detail }));
-    made.onAdmin = () => ok(200, { items: events, cursor: null });
-    const { port } = await made.server.listen("127.0.0.1", 0);
+    fixture.onAdmin = () => ok(200, { items: events, cursor: null });
+    const { port } = await fixture.server.listen("127.0.0.1", 0);
     const socket = connect(port, "127.0.0.1").pause();
     const closed = once(
       socket.on("error", () => {}),
@@ -683,7 +683,7 @@ describe("events", () => {
     );
     socket.write("GET /v1/admin/events HTTP/1.1\r\nHost: localhost\r\n\r\n");
     const unread = async (): Promise<number> => {
-      const { body } = await send(made, { method: "GET", url: "/metrics" });
+      const { body } = await send(fixture, { method: "GET", url: "/metrics" });
       return Number(/^kvorum_http_unread_bytes (\S+)$/m.exec(body)?.[1]);
     };
     const more = setInterval(() => {

@@ -16,7 +16,7 @@ import { type Exchange, fieldValue } from "../server/exchange.ts";
 import type { ServerExchange } from "../server/server-exchange.ts";
 import { EventStreams } from "./event-streams.ts";
 
-/** Pauses between two looks at an operation that somebody waits for, ms. */
+/** Bounds of the backoff between polls of an operation, for `wait=true`. */
 const waitMinMs = 50;
 const waitMaxMs = 1_000;
 const streamsMax = 256;
@@ -26,15 +26,15 @@ export type JsonObject = Readonly<Record<string, unknown>>;
 export interface AdminOptions {
   readonly router: Pick<Router, "admin">;
   readonly clock: Clock;
-  /** Undefined: this one, for answers that none gave. */
+  /** Returns this node's name for undefined, that is, if no other node responded. */
   readonly nodeName: (node: NodeId | undefined) => string;
 }
 
-/** Placement's API: decoded, checked, forwarded to placement's leader, passed back. */
+/** The admin API. Decodes each request, forwards it to the placement leader, and returns the result. */
 export class AdminHandlers {
   readonly #options: AdminOptions;
   readonly #streams: EventStreams;
-  /** Event streams whose first events are being asked for. */
+  /** The number of event streams that are still fetching their first events. */
   #opening = 0;
 
   constructor(options: AdminOptions) {
@@ -42,7 +42,7 @@ export class AdminHandlers {
     this.#streams = new EventStreams(options.router, options.clock);
   }
 
-  /** Event streams that are open. */
+  /** The number of open event streams. */
   get streams(): number {
     return this.#streams.count;
   }
@@ -57,7 +57,7 @@ export class AdminHandlers {
    * @throws Problem
    */
   serve(exchange: ServerExchange, body: JsonObject): void {
-    if (exchange.operation?.asks === "events.list") {
+    if (exchange.operation?.placementOperation === "events.list") {
       this.#events(exchange);
       return;
     }
@@ -67,26 +67,26 @@ export class AdminHandlers {
     const deadlineMs = this.#options.clock.nowMs() + timeoutMs;
     this.#options.router.admin(request, timeoutMs, (outcome) => {
       const id = operationOf(outcome);
-      if (id === undefined || query.take("wait") !== true) this.#answer(exchange, outcome);
+      if (id === undefined || query.take("wait") !== true) this.#respond(exchange, outcome);
       else this.#wait(exchange, { id, outcome, deadlineMs, pauseMs: waitMinMs });
     });
   }
 
-  /** Looks at an operation until it is over; past the deadline the answer is the one at its beginning. */
+  /** Polls an operation until it finishes. At the deadline, sends the response with which the operation started. */
   #wait(exchange: ServerExchange, waiting: Waiting): void {
     const { id, outcome, deadlineMs, pauseMs } = waiting;
     const { clock, router } = this.#options;
     const leftMs = deadlineMs - clock.nowMs();
     if (exchange.response.destroyed) return;
     if (leftMs < waitMinMs) {
-      this.#answer(exchange, outcome);
+      this.#respond(exchange, outcome);
       return;
     }
     const request = { operation: "operations.get", parameters: { id } };
     router.admin(request, leftMs, (now) => {
       if (now.kind === "ok" && stateOf(now.body) !== "running") {
         const replayed = outcome.kind === "ok" && outcome.replayed === true;
-        this.#answer(exchange, { ...now, status: 200, replayed });
+        this.#respond(exchange, { ...now, status: 200, replayed });
         return;
       }
       const next = { ...waiting, pauseMs: Math.min(waitMaxMs, pauseMs * 2) };
@@ -94,7 +94,7 @@ export class AdminHandlers {
     });
   }
 
-  /** As a stream, or what there is by now as JSON. */
+  /** Sends events as a stream or, as JSON, the events so far. */
   #events(exchange: ServerExchange): void {
     const { headers, method, response } = exchange;
     authorise(exchange.grant, "read");
@@ -114,7 +114,7 @@ export class AdminHandlers {
     this.#options.router.admin({ operation: "events.list", parameters }, timeoutMs, (outcome) => {
       if (streams) this.#opening -= 1;
       if (!streams || outcome.kind !== "ok") {
-        this.#answer(exchange, outcome);
+        this.#respond(exchange, outcome);
         return;
       }
       if (response.destroyed) return;
@@ -132,11 +132,11 @@ export class AdminHandlers {
     return `Kvorum-Served-By: ${this.#options.nodeName(node)}\r\n`;
   }
 
-  #answer(exchange: Exchange, outcome: AdminOutcome): void {
+  #respond(exchange: Exchange, outcome: AdminOutcome): void {
     if (outcome.kind === "ok") {
       let head = this.#head(outcome);
       const id = operationOf(outcome);
-      // A key that the router itself had made is no concern of the caller's.
+      // Do not report a replay under an idempotency key that the router generated for its own retries.
       const keyed = exchange.headers["idempotency-key"] !== undefined;
       if (outcome.replayed === true && keyed) head += "Idempotent-Replay: true\r\n";
       if (outcome.status === 202 && id !== undefined) {
@@ -145,11 +145,11 @@ export class AdminHandlers {
       exchange.json(outcome.status, head, outcome.body);
       return;
     }
-    const { code, detail, extra, outcome: became } = outcome;
+    const { code, detail, extra, outcome: writeOutcome } = outcome;
     exchange.fail(
       new Problem(code, detail, {
         head: this.#servedHead(outcome.servedBy),
-        ...(became === undefined ? {} : { outcome: became }),
+        ...(writeOutcome === undefined ? {} : { outcome: writeOutcome }),
         ...(extra === undefined ? {} : { fields: extra }),
         ...(code === "unavailable" ? { retryAfterMs: 1_000 } : {}),
       }),
@@ -159,7 +159,7 @@ export class AdminHandlers {
 
 interface Waiting {
   readonly id: string;
-  /** What the change itself was answered with. */
+  /** The outcome of the request that started the operation. */
   readonly outcome: AdminOutcome;
   readonly deadlineMs: number;
   readonly pauseMs: number;
@@ -188,12 +188,13 @@ export function readAdminHead(exchange: Exchange): {
 /** @throws Problem */
 function readRequest(exchange: Exchange, fromUrl: JsonObject, body: JsonObject): AdminRequest {
   const { isWrite, operation } = exchange;
-  if (operation?.asks === undefined) throw new Error("an admin operation must name its placement operation");
+  if (operation?.placementOperation === undefined)
+    throw new Error("an admin operation must name its placement operation");
   const parameters: Record<string, unknown> = { ...fromUrl, ...bodyParameters(operation, body) };
   const key = idempotencyKey(exchange);
-  // A dry run changes nothing: there is nothing to keep a record of.
+  // A dry run changes nothing, so it needs no idempotency record.
   if (isWrite && key !== undefined && parameters["dry_run"] !== true) parameters["idempotency_key"] = key;
-  return { operation: operation.asks, parameters };
+  return { operation: operation.placementOperation, parameters };
 }
 
 interface PathParameters {
@@ -217,7 +218,7 @@ function segment(raw: string): string {
   return text;
 }
 
-/** All but what is for this router alone. @throws Problem */
+/** The query parameters to forward: all except `timeout` and `wait`, which are handled here. @throws Problem */
 function queryParameters(names: readonly QueryName[], query: Query): Record<string, unknown> {
   const parameters: Record<string, unknown> = {};
   for (const name of names) {
@@ -236,7 +237,7 @@ function bodyParameters({ body: schema }: Operation, body: JsonObject): JsonObje
   return at === undefined ? rest : { at: keyOf("at", at) };
 }
 
-/** What an EventSource sends when it comes back. @throws Problem bad_parameter */
+/** Parses the header that an EventSource sends when it reconnects. @throws Problem bad_parameter */
 function lastEventId(header: string | readonly string[] | undefined): number | undefined {
   if (header === undefined || header === "") return undefined;
   const id = /^\d{1,16}$/.test(String(header)) ? Number(header) : Number.NaN;

@@ -5,10 +5,10 @@ import type { ViewPage } from "#router/routing";
 import { parseTokenFile, type TokenRule } from "../auth/access.ts";
 import { benches, type HttpBench } from "../testing/fixture.ts";
 
-const bench = benches(onTestFinished);
+const createFixture = benches(onTestFinished);
 
-function ask(made: HttpBench, url: string, headers: object = {}) {
-  return made.server.inject({ method: "GET", url, headers: { host: "localhost", ...headers } });
+function send(fixture: HttpBench, url: string, headers: object = {}) {
+  return fixture.server.inject({ method: "GET", url, headers: { host: "localhost", ...headers } });
 }
 
 const row = (key: string, value: string | Uint8Array, expiresMs?: number): ScannedRow => ({
@@ -21,9 +21,9 @@ const row = (key: string, value: string | Uint8Array, expiresMs?: number): Scann
   },
 });
 
-function answering(made: HttpBench, pages: ViewPage[]): { closed: number } {
+function respondWith(fixture: HttpBench, pages: ViewPage[]): { closed: number } {
   const seen = { closed: 0 };
-  made.onView = () => ({
+  fixture.onView = () => ({
     kind: "opened",
     keyspace: { id: 1, name: "default", partition: "hash", slots: 256, replicas: 3 },
     origin: 77,
@@ -41,13 +41,13 @@ function answering(made: HttpBench, pages: ViewPage[]): { closed: number } {
 }
 
 it("gives a shard as lines: what it is, its keys with all that is theirs, and what all before adds up to", async () => {
-  const made = bench();
-  const seen = answering(made, [
+  const fixture = createFixture();
+  const seen = respondWith(fixture, [
     { kind: "page", rows: [row("a", "1", 1_900_000_000_000)], isLast: false },
     { kind: "page", rows: [row("b", Uint8Array.of(0xff))], isLast: true },
   ]);
-  const { body, headers } = await ask(made, "/v1/ks/default/backup?part=0040");
-  expect(made.views).toMatchObject([{ keyspace: "default", start: Buffer.from([0, 64]) }]);
+  const { body, headers } = await send(fixture, "/v1/ks/default/backup?part=0040");
+  expect(fixture.views).toMatchObject([{ keyspace: "default", start: Buffer.from([0, 64]) }]);
   expect(headers).toMatchObject({ "content-type": "application/x-ndjson", "kvorum-shard": "7" });
   const lines = body.split("\n");
   expect(lines.slice(0, 3).map((line) => JSON.parse(line))).toEqual([
@@ -68,20 +68,20 @@ it("gives a shard as lines: what it is, its keys with all that is theirs, and wh
 });
 
 it("ends with the error where the state is gone on the way: nobody takes it for whole", async () => {
-  const made = bench();
-  answering(made, [{ kind: "gone", detail: "the replica does not answer any more" }]);
-  const { body } = await ask(made, "/v1/backup");
-  expect(made.views).toMatchObject([{ start: Uint8Array.of(0) }]);
+  const fixture = createFixture();
+  respondWith(fixture, [{ kind: "gone", detail: "the replica does not answer any more" }]);
+  const { body } = await send(fixture, "/v1/backup");
+  expect(fixture.views).toMatchObject([{ start: Uint8Array.of(0) }]);
   expect(JSON.parse(body.trim().split("\n").at(-1) ?? "")).toMatchObject({
     error: { code: "unavailable", detail: "the replica does not answer any more" },
   });
 });
 
 it("is for tokens of all keys alone, and names a bad part", async () => {
-  const made = bench({ tokens: parseTokenFile("all read\nsome admin users/") as TokenRule[] });
-  expect((await ask(made, "/v1/backup", { authorization: "Bearer some" })).statusCode).toBe(403);
-  const bad = await ask(made, "/v1/backup?part=xyz", { authorization: "Bearer all" });
+  const fixture = createFixture({ tokens: parseTokenFile("all read\nsome admin users/") as TokenRule[] });
+  expect((await send(fixture, "/v1/backup", { authorization: "Bearer some" })).statusCode).toBe(403);
+  const bad = await send(fixture, "/v1/backup?part=xyz", { authorization: "Bearer all" });
   expect(bad.json()).toMatchObject({ status: 400, code: "bad_parameter" });
   expect(bad.json().detail).toContain("part");
-  expect(made.views).toEqual([]);
+  expect(fixture.views).toEqual([]);
 });

@@ -10,7 +10,7 @@ import type { ServerExchange } from "../server/server-exchange.ts";
 import { type NodeName, problemOf, servedHead } from "./failures.ts";
 import { headFields } from "./results.ts";
 
-/** Before every key that there can be, as an encoded one is never empty. */
+/** Sorts before every encoded key, since none is empty. */
 const firstKey = Uint8Array.of(0);
 const linesType = "application/x-ndjson";
 
@@ -23,8 +23,9 @@ export interface BackupOptions {
 type Opened = Exclude<ViewOutcome, { kind: "failed" }>;
 
 /**
- * `/v1/backup`: all that one shard holds, as of one revision. The first line says what it is and where the next part
- * begins, then comes a key a line, and the last line has their number and the SHA-256 of all before it.
+ * `GET /v1/backup`: the contents of one shard at a single revision, as NDJSON. The first line describes the part and
+ * says where the next one begins. Each key takes one line. The last line has the number of keys and the SHA-256 of all
+ * preceding lines.
  */
 export class BackupHandler {
   readonly #options: BackupOptions;
@@ -33,7 +34,7 @@ export class BackupHandler {
     this.#options = options;
   }
 
-  /** @throws Problem for what is wrong with the request itself */
+  /** @throws Problem if the request is invalid */
   serve(exchange: ServerExchange): void {
     requireType(exchange, linesType);
     const { keyspace, grant, query, timeoutMs } = readRequest(exchange);
@@ -52,7 +53,7 @@ export class BackupHandler {
   }
 }
 
-/** One part as lines. Nothing is read before the client has taken what was. */
+/** Streams one part. It applies backpressure: the next page is read only after the previous one has been written. */
 class BackupLines {
   readonly #exchange: ServerExchange;
   readonly #opened: Opened;
@@ -66,7 +67,7 @@ class BackupLines {
     this.#start = start;
   }
 
-  /** @param shards - of the keyspace, as far as this router knows them */
+  /** @param shards - the number of shards of the keyspace, according to the route cache */
   begin(head: string, shards: number | undefined): void {
     const { method, response } = this.#exchange;
     const { view, revision, keyspace, origin, end } = this.#opened;
@@ -83,7 +84,8 @@ class BackupLines {
     const shape = {
       slots: partition === "hash" ? keyspace.slots : undefined,
       shards: shards === 0 ? undefined : shards,
-      // A keyspace that follows the cluster's `replicas` follows that of the cluster it is restored into.
+      // A keyspace that inherits the cluster's `replicas` must also inherit it in the cluster into which it is
+      // restored.
       replicas: keyspace.ownReplicas === true ? keyspace.replicas : undefined,
     };
     const at = new Date().toISOString();

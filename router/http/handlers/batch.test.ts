@@ -5,19 +5,24 @@ import type { Failure } from "#router/routing";
 import { parseTokenFile, type TokenRule } from "../auth/access.ts";
 import { benches, type HttpBench } from "../testing/fixture.ts";
 
-const bench = benches(onTestFinished);
+const createFixture = benches(onTestFinished);
 
 const served = { shard: 7, servedBy: 2, attempts: 1 };
 const local = { host: "localhost", "content-type": "application/json" };
 
-function post(made: HttpBench, payload: object | string | Buffer, headers: object = {}, url = "/v1/batch") {
-  return made.server.inject({ method: "POST", url, headers: { ...local, ...headers }, payload });
+function post(
+  fixture: HttpBench,
+  payload: object | string | Buffer,
+  headers: object = {},
+  url = "/v1/batch",
+) {
+  return fixture.server.inject({ method: "POST", url, headers: { ...local, ...headers }, payload });
 }
 
 describe("a batch", () => {
   it("has each operation done, in its way, and answers in their order", async () => {
-    const made = bench();
-    made.onRun = ({ program }) => {
+    const fixture = createFixture();
+    fixture.onRun = ({ program }) => {
       const [step] = program.steps;
       const result =
         step?.kind === "touch"
@@ -31,7 +36,7 @@ describe("a batch", () => {
         shard: 9,
       };
     };
-    made.onWrite = ({ operation }) =>
+    fixture.onWrite = ({ operation }) =>
       operation.kind === "put"
         ? { kind: "put", revision: 1, ...served }
         : { kind: "deleted", deleted: true, revision: 2, ...served, servedBy: 1 };
@@ -42,9 +47,9 @@ describe("a batch", () => {
       { touch: { key: "d", ttl: "1s" } },
       { increment: { key: "e", by: 8 } },
     ];
-    const answer = await post(made, { ops }, {}, "/v1/ks/other/batch?timeout=2s");
-    expect(answer.statusCode).toBe(200);
-    expect(answer.json()).toEqual({
+    const response = await post(fixture, { ops }, {}, "/v1/ks/other/batch?timeout=2s");
+    expect(response.statusCode).toBe(200);
+    expect(response.json()).toEqual({
       results: [
         { revision: 1 },
         { value: "value", revision: 42, content_type: "text/plain" },
@@ -53,41 +58,41 @@ describe("a batch", () => {
         { value: 8, revision: 4 },
       ],
     });
-    expect(answer.headers).toMatchObject({ "kvorum-shard": "7, 9", "kvorum-served-by": "n1, n2" });
-    for (const { keyspace, timeoutMs } of [...made.writes, ...made.reads, ...made.programs]) {
+    expect(response.headers).toMatchObject({ "kvorum-shard": "7, 9", "kvorum-served-by": "n1, n2" });
+    for (const { keyspace, timeoutMs } of [...fixture.writes, ...fixture.reads, ...fixture.programs]) {
       expect(keyspace).toBe("other");
       expect(timeoutMs).toBeGreaterThan(1_000);
       expect(timeoutMs).toBeLessThanOrEqual(2_000);
     }
-    expect([made.writes.length, made.reads.length, made.programs.length]).toEqual([2, 1, 2]);
+    expect([fixture.writes.length, fixture.reads.length, fixture.programs.length]).toEqual([2, 1, 2]);
   });
 
   it("reads as fresh as it is asked to", async () => {
-    const made = bench();
-    await post(made, { ops: [{ get: { key: "a" } }] }, {}, "/v1/batch?max_staleness=500ms");
-    await post(made, { ops: [{ get: { key: "a" } }] });
-    expect(made.reads).toMatchObject([
+    const fixture = createFixture();
+    await post(fixture, { ops: [{ get: { key: "a" } }] }, {}, "/v1/batch?max_staleness=500ms");
+    await post(fixture, { ops: [{ get: { key: "a" } }] });
+    expect(fixture.reads).toMatchObject([
       { consistency: "stale", maxStalenessMs: 500 },
       { consistency: "linearizable" },
     ]);
   });
 
   it("what fails fails alone, with a problem of its own", async () => {
-    const made = bench({ tokens: parseTokenFile("writer write u/\n") as TokenRule[] });
-    made.onWrite = ({ key }) => {
+    const fixture = createFixture({ tokens: parseTokenFile("writer write u/\n") as TokenRule[] });
+    fixture.onWrite = ({ key }) => {
       const name = Buffer.from(key).toString();
       if (name === "u/412") return { kind: "precondition_failed", revision: 9, ...served };
       if (name === "u/504")
         return { kind: "failed", code: "timeout", detail: "d", outcome: "unknown", attempts: 1 };
       return { kind: "put", revision: 1, ...served };
     };
-    made.onRun = () => ({
+    fixture.onRun = () => ({
       kind: "ran",
       replayed: false,
       answer: { kind: "series", results: [{ kind: "refused", reason: "not_a_number", revision: 5 }] },
       ...served,
     });
-    made.onRead = () => ({ kind: "absent", ...served });
+    fixture.onRead = () => ({ kind: "absent", ...served });
     const ops = [
       { put: { key: "u/good", value: "" } },
       { put: { key: "", value: "" } },
@@ -101,9 +106,9 @@ describe("a batch", () => {
       { get: { key: "foreign" } },
     ];
     const headers = { authorization: "Bearer writer", "x-request-id": "me-1" };
-    const answer = await post(made, { ops }, headers);
-    const { results } = answer.json() as { results: { error?: { code: string; outcome?: string } }[] };
-    expect(answer.statusCode).toBe(200);
+    const response = await post(fixture, { ops }, headers);
+    const { results } = response.json() as { results: { error?: { code: string; outcome?: string } }[] };
+    expect(response.statusCode).toBe(200);
     expect(results.map(({ error }) => `${error?.code} ${error?.outcome}`)).toEqual([
       "undefined undefined",
       "key_empty not_applied",
@@ -126,21 +131,21 @@ describe("a batch", () => {
   });
 
   it("operations on one key wait for each other, others do not", async () => {
-    const made = bench();
+    const fixture = createFixture();
     const begun: string[] = [];
-    made.onWrite = ({ key, operation }) => {
+    fixture.onWrite = ({ key, operation }) => {
       begun.push(`${operation.kind} ${Buffer.from(key)}`);
       return { kind: "put", revision: begun.length, ...served };
     };
-    made.onRead = ({ key }) => {
+    fixture.onRead = ({ key }) => {
       begun.push(`get ${Buffer.from(key)}`);
       return undefined;
     };
     const ops = [{ get: { key: "a" } }, { put: { key: "a", value: "" } }, { put: { key: "b", value: "" } }];
-    const answer = post(made, { ops });
+    const response = post(fixture, { ops });
     await expect.poll(() => begun).toEqual(["put b", "get a"]);
-    made.answerRead({ kind: "absent", ...served });
-    expect((await answer).json().results).toEqual([
+    fixture.answerRead({ kind: "absent", ...served });
+    expect((await response).json().results).toEqual([
       { value: null, revision: 0 },
       { revision: 3 },
       { revision: 1 },
@@ -148,8 +153,8 @@ describe("a batch", () => {
   });
 
   it("writes of one key that stand behind each other are one request to its shard", async () => {
-    const made = bench();
-    made.onRun = () => ({
+    const fixture = createFixture();
+    fixture.onRun = () => ({
       kind: "ran",
       replayed: false,
       answer: {
@@ -169,7 +174,7 @@ describe("a batch", () => {
       { delete: { key: "a" } },
       { get: { key: "a" } },
     ];
-    const { results } = (await post(made, { ops })).json();
+    const { results } = (await post(fixture, { ops })).json();
     expect(results).toMatchObject([
       { revision: 1 },
       { revision: 42 },
@@ -177,61 +182,63 @@ describe("a batch", () => {
       { deleted: true, revision: 2 },
       { value: "value" },
     ]);
-    expect([made.programs.length, made.writes.length, made.reads.length]).toEqual([1, 1, 1]);
-    expect(made.programs[0]?.program).toMatchObject({ isSeries: true, steps: [{}, {}, {}] });
+    expect([fixture.programs.length, fixture.writes.length, fixture.reads.length]).toEqual([1, 1, 1]);
+    expect(fixture.programs[0]?.program).toMatchObject({ isSeries: true, steps: [{}, {}, {}] });
   });
 
   it("under an Idempotency-Key each write has its own, by its place; gets are read anew", async () => {
-    const made = bench();
-    made.onRun = ({ id }) => ({
+    const fixture = createFixture();
+    fixture.onRun = ({ id }) => ({
       kind: "ran",
       replayed: id === "x 3",
       answer: { kind: "series", results: [{ kind: "put", revision: 1 }] },
       ...served,
     });
     const put = { put: { key: "a", value: "" } };
-    const answer = await post(
-      made,
+    const response = await post(
+      fixture,
       { ops: [put, { get: { key: "a" } }, put, put] },
       { "idempotency-key": "x" },
     );
-    expect(made.programs.map(({ id }) => id)).toEqual(["x 0", "x 2", "x 3"]);
-    expect(answer.headers["idempotent-replay"]).toBe("true");
-    expect(answer.json().results).toHaveLength(4);
-    const bad = await post(made, { ops: [put] }, { "idempotency-key": "x y" });
+    expect(fixture.programs.map(({ id }) => id)).toEqual(["x 0", "x 2", "x 3"]);
+    expect(response.headers["idempotent-replay"]).toBe("true");
+    expect(response.json().results).toHaveLength(4);
+    const bad = await post(fixture, { ops: [put] }, { "idempotency-key": "x y" });
     expect(bad.json()).toMatchObject({ status: 400, code: "bad_parameter" });
   });
 
   it("gets beyond 16 MiB of answer fail, each of them; the others do not", async () => {
-    const made = bench({ limits: () => ({ maxValueBytes: 8 * 2 ** 20, maxInflightBytes: 64 * 2 ** 20 }) });
+    const fixture = createFixture({
+      limits: () => ({ maxValueBytes: 8 * 2 ** 20, maxInflightBytes: 64 * 2 ** 20 }),
+    });
     const value = Buffer.alloc(6 * 2 ** 20, "x");
-    made.onRead = ({ key }) => ({
+    fixture.onRead = ({ key }) => ({
       kind: "found",
       stored: { revision: 1, contentType: "a/b", value: key[0] === 0x73 ? Buffer.of(0x78) : value },
       ...served,
     });
     const ops = ["1", "2", "3", "4", "small"].map((key) => ({ get: { key } }));
-    const { results } = (await post(made, { ops })).json() as { results: { error?: object }[] };
+    const { results } = (await post(fixture, { ops })).json() as { results: { error?: object }[] };
     expect(results.map(({ error }) => error === undefined)).toEqual([true, true, false, false, true]);
     expect(results[2]?.error).toMatchObject({ code: "request_too_large", status: 413 });
     expect(results[2]?.error).not.toHaveProperty("outcome");
   });
 
   it("values that are read count as bytes in flight", async () => {
-    const made = bench({ limits: () => ({ maxValueBytes: 3_000, maxInflightBytes: 8_000 }) });
+    const fixture = createFixture({ limits: () => ({ maxValueBytes: 3_000, maxInflightBytes: 8_000 }) });
     const stored = { revision: 1, contentType: "a/b", value: Buffer.alloc(1_000, "x") };
-    made.onRead = () => ({ kind: "found", stored, ...served });
-    made.onWrite = () => undefined;
+    fixture.onRead = () => ({ kind: "found", stored, ...served });
+    fixture.onWrite = () => undefined;
     const ops = Array.from({ length: 8 }, (_, i) => ({ get: { key: String(i) } }));
-    const { port } = await made.server.listen("127.0.0.1", 0);
+    const { port } = await fixture.server.listen("127.0.0.1", 0);
     const put = `PUT /v1/kv/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 3000\r\n\r\n${"x".repeat(3_000)}`;
     const other = connect({ host: "127.0.0.1", port }, () => other.write(put));
-    await expect.poll(() => made.writes.length).toBe(1);
-    const { results } = (await post(made, { ops })).json() as { results: { error?: { code: string } }[] };
+    await expect.poll(() => fixture.writes.length).toBe(1);
+    const { results } = (await post(fixture, { ops })).json() as { results: { error?: { code: string } }[] };
     expect(results.filter(({ error }) => error === undefined)).toHaveLength(4);
     expect(results.at(-1)?.error).toMatchObject({ code: "too_busy", retryable: true, retry_after_ms: 200 });
     // What was held is free again with the answer.
-    expect((await post(made, { ops: ops.slice(0, 4) })).json().results[3]).not.toHaveProperty("error");
+    expect((await post(fixture, { ops: ops.slice(0, 4) })).json().results[3]).not.toHaveProperty("error");
     other.destroy();
   });
 
@@ -252,22 +259,22 @@ describe("a batch", () => {
       status: 404,
     },
   ])("fails as a whole where no shard was asked: $failure.code", async ({ failure, status }) => {
-    const made = bench();
-    made.onWrite = () => failure;
-    const answer = await post(made, { ops: [{ delete: { key: "a" } }, { delete: { key: "b" } }] });
-    expect(answer.statusCode).toBe(status);
-    expect(answer.json()).toMatchObject({ code: failure.code, outcome: "not_applied" });
-    expect(answer.headers["retry-after"]).toBe(failure.retryAfterMs === undefined ? undefined : "1");
+    const fixture = createFixture();
+    fixture.onWrite = () => failure;
+    const response = await post(fixture, { ops: [{ delete: { key: "a" } }, { delete: { key: "b" } }] });
+    expect(response.statusCode).toBe(status);
+    expect(response.json()).toMatchObject({ code: failure.code, outcome: "not_applied" });
+    expect(response.headers["retry-after"]).toBe(failure.retryAfterMs === undefined ? undefined : "1");
   });
 
   it("nothing to do is done", async () => {
-    const answer = await post(bench(), { ops: [] });
-    expect([answer.statusCode, answer.json()]).toEqual([200, { results: [] }]);
+    const response = await post(createFixture(), { ops: [] });
+    expect([response.statusCode, response.json()]).toEqual([200, { results: [] }]);
   });
 
   it("speaks MessagePack, both ways, and whatever Accept prefers", async () => {
-    const made = bench();
-    made.onRead = () => ({
+    const fixture = createFixture();
+    fixture.onRead = () => ({
       kind: "found",
       stored: { revision: 2 ** 50, contentType: "a/b", value: Buffer.of(0xff) },
       ...served,
@@ -279,17 +286,17 @@ describe("a batch", () => {
     ];
     const type = "application/msgpack";
     const payload = Buffer.from(encode({ ops }));
-    const answer = await post(made, payload, { "content-type": type });
-    expect(answer.headers["content-type"]).toBe(type);
-    expect(decode(answer.rawPayload)).toEqual({
+    const response = await post(fixture, payload, { "content-type": type });
+    expect(response.headers["content-type"]).toBe(type);
+    expect(decode(response.rawPayload)).toEqual({
       results: [
         { revision: 42 },
         { value: new Uint8Array([0xff]), revision: 2 ** 50, content_type: "a/b" },
         { error: expect.objectContaining({ code: "key_empty" }) },
       ],
     });
-    expect([...made.writes[0]!.key]).toEqual([0xff, 0]);
-    const asJson = await post(made, payload, { "content-type": type, accept: "application/json" });
+    expect([...fixture.writes[0]!.key]).toEqual([0xff, 0]);
+    const asJson = await post(fixture, payload, { "content-type": type, accept: "application/json" });
     expect(asJson.json().results[1]).toEqual({
       value: { base64: "/w==" },
       revision: 2 ** 50,
@@ -299,14 +306,14 @@ describe("a batch", () => {
 });
 
 it("texts in MessagePack are kept byte for byte, be they UTF-8 or not", async () => {
-  const made = bench();
+  const fixture = createFixture();
   const value = Buffer.from(`\ufeff${"é".repeat(200)}`);
   const put = { key: "k", value: value.toString(), content_type: "a/b", ttl: "5s" };
   const ops = [{ put }, { delete: { key: "~" } }, { delete: { key: { base64: "/w==" } } }];
   const payload = Buffer.from(encode({ ops }));
   payload[payload.indexOf("~")] = 0xff;
-  await post(made, payload, { "content-type": "application/msgpack" });
-  const [[step] = [], deletions] = made.programs.map(({ program }) => program.steps);
+  await post(fixture, payload, { "content-type": "application/msgpack" });
+  const [[step] = [], deletions] = fixture.programs.map(({ program }) => program.steps);
   expect(step).toMatchObject({ kind: "put", contentType: "a/b", ttlMs: 5_000 });
   expect(step?.kind === "put" && value.equals(step.value)).toBe(true);
   expect(deletions?.map(({ key }) => [...key])).toEqual([[0xff], [0xff]]);
@@ -376,32 +383,32 @@ describe("a batch that is refused as a whole", () => {
       code: "no_such_keyspace",
     },
   ])("$name: $status $code", async ({ payload, type = json, encoding, accept, url, status, code }) => {
-    const made = bench();
+    const fixture = createFixture();
     const headers = {
       "content-type": type,
       ...(encoding === undefined ? {} : { "content-encoding": encoding }),
       ...(accept === undefined ? {} : { accept }),
     };
-    const answer = await post(made, payload, headers, url);
-    expect({ status: answer.statusCode, ...answer.json() }).toMatchObject({
+    const response = await post(fixture, payload, headers, url);
+    expect({ status: response.statusCode, ...response.json() }).toMatchObject({
       status,
       code,
       outcome: "not_applied",
     });
-    expect([...made.reads, ...made.writes]).toEqual([]);
+    expect([...fixture.reads, ...fixture.writes]).toEqual([]);
   });
 
   it("takes no conditions in headers, which a client could count on", async () => {
-    const made = bench();
+    const fixture = createFixture();
     for (const url of ["/v1/batch", "/v1/txn"]) {
-      const answer = await post(made, { then: [{ delete: { key: "k" } }] }, { "if-match": "*" }, url);
-      expect(answer.json()).toMatchObject({ status: 400, code: "bad_parameter" });
+      const response = await post(fixture, { then: [{ delete: { key: "k" } }] }, { "if-match": "*" }, url);
+      expect(response.json()).toMatchObject({ status: 400, code: "bad_parameter" });
     }
-    expect(made.programs).toEqual([]);
+    expect(fixture.programs).toEqual([]);
   });
 
   it("only POST is there", async () => {
-    const answer = await bench().server.inject({ method: "GET", url: "/v1/batch", headers: local });
-    expect([answer.statusCode, answer.headers["allow"]]).toEqual([405, "POST, OPTIONS"]);
+    const response = await createFixture().server.inject({ method: "GET", url: "/v1/batch", headers: local });
+    expect([response.statusCode, response.headers["allow"]]).toEqual([405, "POST, OPTIONS"]);
   });
 });

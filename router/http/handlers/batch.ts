@@ -2,7 +2,7 @@ import { idInBatch, type StepResult } from "#proto";
 import { executeSteps, type Failure, type ReadSpec, type Router, type StepOutcome } from "#router/routing";
 import type { Clock } from "#runtime";
 import { Problem, problemFields } from "../api/problem.ts";
-import { noRoom } from "../request/body.ts";
+import { overBudget } from "../request/body.ts";
 import { readFreshness } from "../request/data-request.ts";
 import type { Format } from "../request/formats.ts";
 import { idempotencyKey } from "../request/idempotency-key.ts";
@@ -14,7 +14,7 @@ import { resultFields } from "./results.ts";
 import { readsMaxOf, Sequence, type Task } from "./sequence.ts";
 
 const operationsMax = 1_000;
-/** What gets of one batch may bring together, as the answer has it. */
+/** The limit on the total encoded size of the values that one batch reads. */
 const readBytesMax = 16 * 1024 * 1024;
 
 export interface BatchOptions {
@@ -24,7 +24,7 @@ export interface BatchOptions {
   readonly limits: () => { readonly maxValueBytes: number; readonly maxInflightBytes: number };
 }
 
-/** `POST /v1/batch`: many operations in one request, each on its own. */
+/** `POST /v1/batch`: many independent operations in one request. */
 export class BatchHandler {
   readonly #options: BatchOptions;
 
@@ -32,7 +32,7 @@ export class BatchHandler {
     this.#options = options;
   }
 
-  /** @throws Problem for what is wrong with the request as a whole */
+  /** @throws Problem if the request as a whole is invalid */
   serve(exchange: Exchange, body: Uint8Array): void {
     const { maxValueBytes } = this.#options.limits();
     const { keyspace, query, timeoutMs, format, rules, parse } = readOperationsRequest(
@@ -67,19 +67,19 @@ interface BatchRequest {
   readonly freshness: ReadSpec;
 }
 
-/** One on its way to its answer. */
+/** One batch in flight. */
 class Batch {
   readonly #options: BatchOptions;
   readonly #request: BatchRequest;
   readonly #deadlineMs: number;
   readonly #sequence: Sequence<number>;
-  /** Written as the answer has them. */
+  /** Already encoded in the response's format. */
   readonly #results: (string | Uint8Array)[];
   readonly #served = new ServedByMany();
   #failure: Failure | undefined;
-  #open: number;
+  #remaining: number;
   #readBytes = 0;
-  /** There is no room for the response. Another `Batch` serves the request later. */
+  /** The response does not fit the memory limit. A new `Batch` serves the request later. */
   #isDeferred = false;
 
   constructor(options: BatchOptions, request: BatchRequest) {
@@ -87,10 +87,11 @@ class Batch {
     this.#request = request;
     this.#deadlineMs = options.clock.nowMs() + request.timeoutMs;
     this.#results = new Array(request.operations.length);
-    this.#open = request.operations.length;
+    this.#remaining = request.operations.length;
     this.#sequence = new Sequence({
       readsMax: readsMaxOf(options.limits()),
-      // What comes under an id has a record of its own, so that a repeat may find some done and others not.
+      // With an idempotency key each operation needs its own record, because a retry may find only some of them
+      // applied.
       joins: (task, { kind }) => request.id === undefined && !task.isRead && kind !== "get",
       begin: (task) => this.#begin(task),
     });
@@ -98,18 +99,18 @@ class Batch {
 
   start(): void {
     const { operations } = this.#request;
-    for (const [place, { step }] of operations.entries()) {
-      if (step instanceof Problem) this.#fail(place, step);
-      else this.#sequence.add(step, place);
+    for (const [position, { step }] of operations.entries()) {
+      if (step instanceof Problem) this.#fail(position, step);
+      else this.#sequence.add(step, position);
     }
     this.#sequence.go();
-    if (operations.length === 0) this.#answer();
+    if (operations.length === 0) this.#respond();
   }
 
   #begin(task: Task<number>): void {
     if (this.#isDeferred) return;
     const { router, clock } = this.#options;
-    const { keyspace, id: whole, freshness } = this.#request;
+    const { keyspace, id: batchId, freshness } = this.#request;
     const timeoutMs = Math.floor(this.#deadlineMs - clock.nowMs());
     const { steps, places } = task;
     let open = steps.length;
@@ -118,7 +119,7 @@ class Batch {
       open -= 1;
       if (open === 0) this.#sequence.finished(task);
     };
-    const id = whole === undefined ? undefined : idInBatch(whole, places[0] ?? 0);
+    const id = batchId === undefined ? undefined : idInBatch(batchId, places[0] ?? 0);
     if (timeoutMs >= 1) executeSteps(router, { keyspace, steps, timeoutMs, id, freshness }, done);
     else for (const index of steps.keys()) done(noTimeLeft, index);
   }
@@ -153,7 +154,7 @@ class Batch {
         return;
       }
       if (!exchange.reserve(written.length, limits().maxInflightBytes)) {
-        this.#fail(index, noRoom());
+        this.#fail(index, overBudget());
         return;
       }
     }
@@ -169,21 +170,21 @@ class Batch {
 
   #finish(index: number, written: string | Uint8Array): void {
     this.#results[index] = written;
-    this.#open -= 1;
-    if (this.#open === 0) this.#answer();
+    this.#remaining -= 1;
+    if (this.#remaining === 0) this.#respond();
   }
 
-  #answer(): void {
+  #respond(): void {
     const { exchange, format } = this.#request;
     const head = this.#served.head(this.#options.nodeName);
-    // Where no shard was asked, it is the request that failed: a keyspace that does not exist, a node that stops.
+    // If no shard was contacted, the whole request fails: for example, the keyspace is missing or the node is stopping.
     if (this.#failure !== undefined && this.#served.attempts === 0)
       exchange.fail(problemOf(this.#failure, head));
     else exchange.answer(200, `${head}Content-Type: ${format.type}\r\n`, format.results(this.#results));
   }
 }
 
-/** Those before it on its key took it all. */
+/** The outcome of an operation whose predecessors on the same key used up the timeout. */
 const noTimeLeft: StepOutcome = {
   kind: "failed",
   code: "unavailable",

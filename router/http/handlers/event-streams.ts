@@ -3,15 +3,15 @@ import type { Cancel, Clock } from "#runtime";
 import { Problem, problemJson } from "../api/problem.ts";
 import { clientEndedText, type ServerExchange } from "../server/server-exchange.ts";
 
-/** How often placement is asked for news while somebody listens, ms. */
+/** The interval at which placement is polled while any stream is open. */
 const pollMs = 500;
-/** A comment so often tells both ends that the stream lives, ms. */
-const pulseMs = 5_000;
-const askMs = 5_000;
-/** A client that leaves this much unread gets no more. */
+/** The interval between keep-alive comments, which show both ends that the connection works. */
+const keepAliveMs = 5_000;
+const pollTimeoutMs = 5_000;
+/** A client with more unread bytes than this is disconnected. */
 const unreadBytesMax = 4 * 1024 * 1024;
-/** Whoever has something unread at so many pulses in a row does not read, or too slowly: a minute. */
-const behindPulsesMax = 12;
+/** A client that has unread bytes at this many consecutive keep-alives (one minute) is disconnected. */
+const laggingTicksMax = 12;
 
 interface Event {
   readonly id: number;
@@ -21,23 +21,23 @@ interface Event {
 interface Stream {
   readonly exchange: ServerExchange;
   readonly shard: number | undefined;
-  /** Pulses in a row that found something unread. */
-  behindPulses: number;
-  /** Id of the last event that was seen, sent or not. */
+  /** Consecutive keep-alives at which the client had unread bytes. */
+  laggingTicks: number;
+  /** The id of the last event processed, including events that the shard filter dropped. */
   since: number;
 }
 
 /**
- * Placement's events as text/event-streams. However many listen, placement's leader is asked by one poll; a
- * stream outlives any leader, since ids grow from one to the next.
+ * Streams cluster events as server-sent events. All streams share one poll of the placement leader. A stream survives
+ * leader changes, because event ids keep increasing across them.
  */
 export class EventStreams {
   readonly #router: Pick<Router, "admin">;
   readonly #clock: Clock;
   readonly #streams = new Set<Stream>();
   #cancelPoll: Cancel | undefined;
-  #asking = false;
-  #nextPulseMs = 0;
+  #isPolling = false;
+  #nextKeepAliveMs = 0;
 
   constructor(router: Pick<Router, "admin">, clock: Clock) {
     this.#router = router;
@@ -48,42 +48,42 @@ export class EventStreams {
     return this.#streams.size;
   }
 
-  /** @param first - what placement gave for `since`, to be sent at once */
+  /** @param first - placement's response for `since`, which is sent at once */
   add(exchange: ServerExchange, since: number, shard: number | undefined, first: unknown): void {
     const { response } = exchange;
-    const stream: Stream = { exchange, shard, behindPulses: 0, since };
+    const stream: Stream = { exchange, shard, laggingTicks: 0, since };
     this.#streams.add(stream);
     response.once("close", () => this.#remove(stream));
     response.on("error", () => this.#remove(stream));
     exchange.whenClientEnds(() => this.#end(stream, new Problem("bad_request", clientEndedText)));
     response.write("retry: 1000\n\n");
     this.#send(stream, eventsOf(first));
-    this.#later();
+    this.#schedulePoll();
   }
 
-  /** Ends all streams; their clients find another node. */
+  /** Ends all streams, so that their clients reconnect to another node. */
   close(): void {
     const problem = new Problem("unavailable", "this node is shutting down");
     for (const stream of [...this.#streams]) this.#end(stream, problem);
   }
 
-  #later(): void {
-    if (this.#asking || this.#cancelPoll !== undefined || this.#streams.size === 0) return;
+  #schedulePoll(): void {
+    if (this.#isPolling || this.#cancelPoll !== undefined || this.#streams.size === 0) return;
     this.#cancelPoll = this.#clock.after(pollMs, () => {
       this.#cancelPoll = undefined;
-      this.#ask();
+      this.#poll();
     });
   }
 
-  #ask(): void {
+  #poll(): void {
     const since = Math.min(...[...this.#streams].map((stream) => stream.since));
-    this.#asking = true;
-    this.#router.admin({ operation: "events.list", parameters: { since } }, askMs, (outcome) => {
-      this.#asking = false;
+    this.#isPolling = true;
+    this.#router.admin({ operation: "events.list", parameters: { since } }, pollTimeoutMs, (outcome) => {
+      this.#isPolling = false;
       const found = outcome.kind === "ok" ? eventsOf(outcome.body) : [];
       for (const stream of [...this.#streams]) this.#send(stream, found);
-      this.#pulse();
-      this.#later();
+      this.#sendKeepAlives();
+      this.#schedulePoll();
     });
   }
 
@@ -96,26 +96,26 @@ export class EventStreams {
       text.push(`id: ${event.id}\ndata: ${JSON.stringify(event)}\n\n`);
     }
     if (text.length === 0) return;
-    if (stream.exchange.response.writableLength > unreadBytesMax) this.#cut(stream);
+    if (stream.exchange.response.writableLength > unreadBytesMax) this.#disconnect(stream);
     else stream.exchange.write(text.join(""), () => {});
   }
 
-  #pulse(): void {
+  #sendKeepAlives(): void {
     const nowMs = this.#clock.nowMs();
-    if (nowMs < this.#nextPulseMs) return;
-    this.#nextPulseMs = nowMs + pulseMs;
+    if (nowMs < this.#nextKeepAliveMs) return;
+    this.#nextKeepAliveMs = nowMs + keepAliveMs;
     for (const stream of [...this.#streams]) {
       const { response } = stream.exchange;
-      stream.behindPulses = response.writableLength > 0 ? stream.behindPulses + 1 : 0;
-      if (stream.behindPulses > behindPulsesMax) this.#cut(stream);
+      stream.laggingTicks = response.writableLength > 0 ? stream.laggingTicks + 1 : 0;
+      if (stream.laggingTicks > laggingTicksMax) this.#disconnect(stream);
       else response.write(":\n\n");
     }
   }
 
-  /** Its client does not read: a word would only join what waits for it. */
-  #cut(stream: Stream): void {
+  /** Sends no error event: the client is not reading, so it would only add to the backlog. */
+  #disconnect(stream: Stream): void {
     this.#remove(stream);
-    stream.exchange.cut();
+    stream.exchange.disconnect();
   }
 
   #end(stream: Stream, problem: Problem): void {
@@ -133,7 +133,7 @@ export class EventStreams {
   }
 }
 
-/** What the answer to `events.list` holds; a newer placement may say more of each. */
+/** Extracts the events from a response to `events.list`. Fields added by a newer build are passed through. */
 function eventsOf(body: unknown): Event[] {
   const items: unknown =
     typeof body === "object" && body !== null && "items" in body ? body.items : undefined;

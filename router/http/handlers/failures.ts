@@ -8,7 +8,7 @@ import {
 } from "#router/routing";
 import { Problem } from "../api/problem.ts";
 
-/** Undefined: this one, for answers that no shard's node gave. */
+/** Returns a node's name, or this node's name for undefined, that is, if no replica responded. */
 export type NodeName = (node: NodeId | undefined) => string;
 
 export function nodeNames(ownName: string, cache: Pick<RouteCache, "node">): NodeName {
@@ -22,10 +22,10 @@ export function servedHead({ shard, servedBy, replayed }: Served, nodeName: Node
 
 const replayHead = "Idempotent-Replay: true\r\n";
 
-/** Who had a part in an answer that several shards may have given. */
+/** Collects the shards and nodes that contributed to one response. */
 export class ServedByMany {
   readonly #contributions = new Contributions();
-  /** Requests sent for it, all together. */
+  /** The total number of RPCs sent. */
   attempts = 0;
   #isReplayed = false;
 
@@ -67,7 +67,7 @@ function byNumber(a: number, b: number): number {
   return a - b;
 }
 
-/** @param revision - the key's present one, 0 when absent */
+/** @param revision - the key's current revision, or 0 if it does not exist */
 export function preconditionFailed(revision: number, head: string): Problem {
   const fields = { revision };
   if (revision === 0) return new Problem("precondition_failed", "the key does not exist", { head, fields });

@@ -3,21 +3,21 @@ import type { Code, ProgramResult, Step } from "#proto";
 import type { ProgramOutcome } from "#router/routing";
 import { benches, type HttpBench } from "../testing/fixture.ts";
 
-const bench = benches(onTestFinished);
+const createFixture = benches(onTestFinished);
 
 const served = { shard: 7, servedBy: 2, attempts: 1 };
 const key = Buffer.from("k");
 const at = 1_700_000_000_000;
 const iso = "2023-11-14T22:13:20.000Z";
 
-/** @param answer - the shard's */
-function benchWith(answer: ProgramResult | ProgramOutcome): HttpBench {
-  const made = bench();
-  made.onRun = () =>
-    answer.kind === "ran" || (answer.kind === "failed" && "code" in answer)
-      ? answer
-      : { kind: "ran", answer, replayed: false, ...served };
-  return made;
+/** @param response - the shard's */
+function fixtureWith(response: ProgramResult | ProgramOutcome): HttpBench {
+  const fixture = createFixture();
+  fixture.onRun = () =>
+    response.kind === "ran" || (response.kind === "failed" && "code" in response)
+      ? response
+      : { kind: "ran", answer: response, replayed: false, ...served };
+  return fixture;
 }
 
 function done(result: Extract<ProgramResult, { kind: "series" }>["results"][number]): ProgramResult {
@@ -28,7 +28,7 @@ interface GoodRow {
   readonly request: string;
   readonly headers?: Record<string, string>;
   readonly step: Partial<Step>;
-  readonly answer: ProgramResult;
+  readonly response: ProgramResult;
   readonly body: object;
 }
 
@@ -40,14 +40,14 @@ describe("changes of one key that go as a program", () => {
     {
       request: "PUT /v1/kv/k?ttl=30s",
       step: { kind: "put", value: Buffer.from("v"), contentType: "a/b", ttlMs: 30_000 },
-      answer: put,
+      response: put,
       body: { revision: 42 },
     },
     {
       request: "PUT /v1/ks/other/kv?key=k&ttl=2h&timeout=1s",
       headers: { "if-none-match": '"1", "2"' },
       step: { kind: "put", ttlMs: 7_200_000, condition: { noneMatch: [1, 2] } },
-      answer: put,
+      response: put,
       body: { revision: 42 },
     },
     {
@@ -59,49 +59,49 @@ describe("changes of one key that go as a program", () => {
         lifetime: { kind: "kept" },
         condition: { match: [41] },
       },
-      answer: put,
+      response: put,
       body: { revision: 42 },
     },
     {
       request: "POST /v1/kv/k?increment=-3",
       step: { kind: "increment", key, by: -3 },
-      answer: counted,
+      response: counted,
       body: { value: -3, revision: 42 },
     },
     {
       request: "POST /v1/kv/k?increment=9007199254740991&ttl=1d",
       step: { kind: "increment", key, by: Number.MAX_SAFE_INTEGER, ttlMs: 86_400_000 },
-      answer: done({ kind: "counted", value: 1, revision: 42, expiresMs: at }),
+      response: done({ kind: "counted", value: 1, revision: 42, expiresMs: at }),
       body: { value: 1, revision: 42, expires: iso },
     },
     {
       request: "POST /v1/kv/k?touch=true&ttl=500ms",
       step: { kind: "touch", key, ttlMs: 500 },
-      answer: touched,
+      response: touched,
       body: { revision: 42, expires: iso },
     },
     {
       request: "POST /v1/kv/k?touch=true&ttl=1m",
       headers: { "if-match": '"42"' },
       step: { kind: "touch", key, ttlMs: 60_000, condition: { match: [42] } },
-      answer: touched,
+      response: touched,
       body: { revision: 42, expires: iso },
     },
-  ])("$request", async ({ request, headers, step, answer, body }) => {
-    const made = benchWith(answer);
+  ])("$request", async ({ request, headers, step, response: answer, body }) => {
+    const fixture = fixtureWith(answer);
     const [method, url = ""] = request.split(" ") as ["PUT" | "POST", string];
     const payload = method === "PUT" ? { payload: "v" } : {};
     const type = method === "PUT" ? { "content-type": "a/b" } : {};
-    const told = await made.server.inject({
+    const received = await fixture.server.inject({
       method,
       url,
       headers: { host: "localhost", ...type, ...headers },
       ...payload,
     });
-    expect(told.json()).toEqual(body);
-    expect(told.headers).toMatchObject({ etag: '"42"', "kvorum-shard": "7", "kvorum-served-by": "n2" });
-    expect(made.writes).toEqual([]);
-    const [intent] = made.programs;
+    expect(received.json()).toEqual(body);
+    expect(received.headers).toMatchObject({ etag: '"42"', "kvorum-shard": "7", "kvorum-served-by": "n2" });
+    expect(fixture.writes).toEqual([]);
+    const [intent] = fixture.programs;
     expect(intent?.program).toMatchObject({ guards: [], otherwise: [], steps: [step] });
     expect(intent).toMatchObject({
       keyspace: url.includes("other") ? "other" : "default",
@@ -115,16 +115,16 @@ describe("changes of one key that go as a program", () => {
     { reason: "out_of_range", status: 409 },
     { reason: "precondition_failed", status: 412, etag: '"9"' },
   ])("$reason: $status, not applied", async ({ reason, status, etag }) => {
-    const made = benchWith(done({ kind: "refused", reason, revision: 9 }));
+    const fixture = fixtureWith(done({ kind: "refused", reason, revision: 9 }));
     const url = "/v1/kv/k?increment=1";
-    const told = await made.server.inject({ method: "POST", url, headers: { host: "localhost" } });
-    expect(told.statusCode).toBe(status);
-    expect(told.headers["etag"]).toBe(etag);
-    expect(told.json()).toMatchObject({ code: reason, retryable: false, outcome: "not_applied" });
+    const received = await fixture.server.inject({ method: "POST", url, headers: { host: "localhost" } });
+    expect(received.statusCode).toBe(status);
+    expect(received.headers["etag"]).toBe(etag);
+    expect(received.json()).toMatchObject({ code: reason, retryable: false, outcome: "not_applied" });
   });
 
   it("what the router says of a failure is told as with plain writes", async () => {
-    const made = benchWith({
+    const fixture = fixtureWith({
       kind: "failed",
       code: "timeout",
       detail: "d",
@@ -132,9 +132,9 @@ describe("changes of one key that go as a program", () => {
       attempts: 2,
     });
     const url = "/v1/kv/k?ttl=1s";
-    const told = await made.server.inject({ method: "PUT", url, headers: { host: "localhost" } });
-    expect(told.statusCode).toBe(504);
-    expect(told.json()).toMatchObject({ code: "timeout", retryable: true, outcome: "unknown" });
+    const received = await fixture.server.inject({ method: "PUT", url, headers: { host: "localhost" } });
+    expect(received.statusCode).toBe(504);
+    expect(received.json()).toMatchObject({ code: "timeout", retryable: true, outcome: "unknown" });
   });
 
   const bad: readonly { request: string; headers?: Record<string, string>; payload?: string; code?: Code }[] =
@@ -160,23 +160,23 @@ describe("changes of one key that go as a program", () => {
       { request: "POST /v1/kv/k?touch=true&ttl=1s", headers: { "if-match": "5" }, code: "bad_request" },
     ];
   it.each(bad)("$request $headers: nothing is sent", async ({ request, headers, payload = "", code }) => {
-    const made = benchWith(done({ kind: "absent" }));
+    const fixture = fixtureWith(done({ kind: "absent" }));
     const [method, url = ""] = request.split(" ") as ["PUT" | "POST", string];
-    const told = await made.server.inject({
+    const received = await fixture.server.inject({
       method,
       url,
       headers: { host: "localhost", ...headers },
       payload,
     });
-    expect(told.statusCode).toBe(400);
-    expect(told.json()).toMatchObject({ code: code ?? "bad_parameter", outcome: "not_applied" });
-    expect([...made.programs, ...made.writes]).toEqual([]);
+    expect(received.statusCode).toBe(400);
+    expect(received.json()).toMatchObject({ code: code ?? "bad_parameter", outcome: "not_applied" });
+    expect([...fixture.programs, ...fixture.writes]).toEqual([]);
   });
 });
 
 describe("a write with an Idempotency-Key", () => {
-  const send = (made: HttpBench, method: "PUT" | "DELETE" | "POST", url: string, id: string) =>
-    made.server.inject({
+  const send = (fixture: HttpBench, method: "PUT" | "DELETE" | "POST", url: string, id: string) =>
+    fixture.server.inject({
       method,
       url,
       headers: { host: "localhost", "idempotency-key": id, "if-match": '"5"' },
@@ -198,38 +198,38 @@ describe("a write with an Idempotency-Key", () => {
       body: { revision: 42, expires: iso },
     },
   ] as const)("$method is a program under it, answered as without", async ({ method, url, result, body }) => {
-    const made = benchWith({ kind: "ran", replayed: false, answer: done(result), ...served });
-    made.onWrite = () => ({ kind: "put", revision: 42, ...served });
+    const fixture = fixtureWith({ kind: "ran", replayed: false, answer: done(result), ...served });
+    fixture.onWrite = () => ({ kind: "put", revision: 42, ...served });
     if (method === "DELETE")
-      made.onWrite = () => ({ kind: "deleted", deleted: true, revision: 42, ...served });
-    const under = await send(made, method, url, '"a-1"');
+      fixture.onWrite = () => ({ kind: "deleted", deleted: true, revision: 42, ...served });
+    const under = await send(fixture, method, url, '"a-1"');
     expect(under.json()).toEqual(body);
     expect(under.headers["idempotent-replay"]).toBeUndefined();
-    expect(made.programs[0]).toMatchObject({
+    expect(fixture.programs[0]).toMatchObject({
       id: "a-1",
       program: { steps: [{ condition: { match: [5] } }] },
     });
-    expect(made.writes).toEqual([]);
+    expect(fixture.writes).toEqual([]);
     if (method === "POST") return;
-    const plain = await made.server.inject({
+    const plain = await fixture.server.inject({
       method,
       url,
       headers: { host: "localhost", "x-request-id": "one" },
       ...(method === "PUT" ? { payload: "v" } : {}),
     });
     const namesOf = ({ headers }: typeof plain): string[] => Object.keys(headers).sort();
-    expect([made.writes.length, plain.body]).toEqual([1, under.body]);
+    expect([fixture.writes.length, plain.body]).toEqual([1, under.body]);
     expect(namesOf(plain)).toEqual(namesOf(under));
   });
 
   it("says when the answer is that of an earlier request, a refusal too", async () => {
-    const made = benchWith({
+    const fixture = fixtureWith({
       kind: "ran",
       replayed: true,
       answer: done({ kind: "refused", reason: "precondition_failed", revision: 9 }),
       ...served,
     });
-    const replayed = await send(made, "PUT", "/v1/kv/k", "a");
+    const replayed = await send(fixture, "PUT", "/v1/kv/k", "a");
     expect([replayed.statusCode, replayed.headers["idempotent-replay"]]).toEqual([412, "true"]);
     expect(replayed.headers["etag"]).toBe('"9"');
   });
@@ -239,16 +239,16 @@ describe("a write with an Idempotency-Key", () => {
     { code: "idempotency_expired", status: 409, outcome: "unknown" },
     { code: "bad_parameter", status: 400, outcome: "not_applied" },
   ] as const)("$code is told as $status", async ({ code, status, outcome }) => {
-    const made = benchWith({ kind: "failed", code, detail: "d", outcome, ...served });
-    const answer = await send(made, "DELETE", "/v1/kv/k", "a");
-    expect(answer.statusCode).toBe(status);
-    expect(answer.json()).toMatchObject({ code, outcome, retryable: false });
+    const fixture = fixtureWith({ kind: "failed", code, detail: "d", outcome, ...served });
+    const response = await send(fixture, "DELETE", "/v1/kv/k", "a");
+    expect(response.statusCode).toBe(status);
+    expect(response.json()).toMatchObject({ code, outcome, retryable: false });
   });
 
   it.each(["", "a b", "\u00e9", '""', "x".repeat(129)])("%j is none", async (id) => {
-    const made = benchWith(done({ kind: "put", revision: 1 }));
-    const answer = await send(made, "PUT", "/v1/kv/k", id);
-    expect([answer.statusCode, answer.json().code]).toEqual([400, "bad_parameter"]);
-    expect(made.programs).toEqual([]);
+    const fixture = fixtureWith(done({ kind: "put", revision: 1 }));
+    const response = await send(fixture, "PUT", "/v1/kv/k", id);
+    expect([response.statusCode, response.json().code]).toEqual([400, "bad_parameter"]);
+    expect(fixture.programs).toEqual([]);
   });
 });

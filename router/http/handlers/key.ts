@@ -11,20 +11,20 @@ import { announcesBody } from "../server/linger.ts";
 import { type NodeName, preconditionFailed, problemOf, servedHead } from "./failures.ts";
 import { resultFields } from "./results.ts";
 
-export interface DataOptions {
+export interface KeyOptions {
   readonly router: Pick<Router, "read" | "execute">;
   readonly nodeName: NodeName;
 }
 
-/** One key: `GET`, `HEAD`, `PUT`, `DELETE`, and `POST` for what changes it where it is. */
-export class DataHandlers {
-  readonly #options: DataOptions;
+/** Requests for a single key: `GET`, `HEAD`, `PUT`, `DELETE`, and `POST` for increment and touch. */
+export class KeyHandlers {
+  readonly #options: KeyOptions;
 
-  constructor(options: DataOptions) {
+  constructor(options: KeyOptions) {
     this.#options = options;
   }
 
-  /** @throws Problem for what is wrong with the request itself */
+  /** @throws Problem if the request is invalid */
   serve(exchange: Exchange, body: Uint8Array): void {
     if (exchange.method === "PUT") this.#put(exchange, body);
     else if (exchange.method === "DELETE") this.#delete(exchange);
@@ -38,7 +38,7 @@ export class DataHandlers {
     const condition = parseConditions(exchange.headers);
     const { consistency, maxStalenessMs, minRevision } = readFreshness(query);
     const intent = { keyspace, key, timeoutMs, consistency, maxStalenessMs, minRevision };
-    this.#options.router.read(intent, (outcome) => this.#answerRead(exchange, condition, outcome));
+    this.#options.router.read(intent, (outcome) => this.#respondToRead(exchange, condition, outcome));
   }
 
   #put(exchange: Exchange, value: Uint8Array): void {
@@ -51,10 +51,10 @@ export class DataHandlers {
       if (ttlMs !== undefined)
         throw new Problem("bad_parameter", "ttl cannot be combined with keep_ttl=true");
       const step = { kind: "replace", key, value, contentType, lifetime: { kind: "kept" } } as const;
-      this.#perform(exchange, request, { ...step, ...conditionField(exchange) });
+      this.#execute(exchange, request, { ...step, ...conditionField(exchange) });
       return;
     }
-    this.#perform(exchange, request, {
+    this.#execute(exchange, request, {
       kind: "put",
       key,
       value,
@@ -68,7 +68,7 @@ export class DataHandlers {
     const request = readKeyed(exchange);
     const { grant, key } = request;
     authorise(grant, "write", key);
-    this.#perform(exchange, request, { kind: "delete", key, ...conditionField(exchange) });
+    this.#execute(exchange, request, { kind: "delete", key, ...conditionField(exchange) });
   }
 
   #post(exchange: Exchange): void {
@@ -77,17 +77,17 @@ export class DataHandlers {
     if (announcesBody(exchange.headers)) {
       throw new Problem("bad_request", "a POST to a key takes no body; use PUT to write a value");
     }
-    this.#perform(exchange, request, readChange(request, exchange));
+    this.#execute(exchange, request, readChange(request, exchange));
   }
 
-  #perform(exchange: Exchange, { keyspace, timeoutMs }: KeyedRequest, step: Step): void {
+  #execute(exchange: Exchange, { keyspace, timeoutMs }: KeyedRequest, step: Step): void {
     const id = idempotencyKey(exchange);
     executeSteps(this.#options.router, { keyspace, steps: [step], timeoutMs, id }, (outcome) =>
-      this.#answerWrite(exchange, outcome),
+      this.#respondToWrite(exchange, outcome),
     );
   }
 
-  #answerWrite(exchange: Exchange, outcome: StepOutcome): void {
+  #respondToWrite(exchange: Exchange, outcome: StepOutcome): void {
     const head = servedHead(outcome, this.#options.nodeName);
     switch (outcome.kind) {
       case "put": {
@@ -115,7 +115,7 @@ export class DataHandlers {
     }
   }
 
-  #answerRead(exchange: Exchange, condition: Condition | undefined, outcome: ReadOutcome): void {
+  #respondToRead(exchange: Exchange, condition: Condition | undefined, outcome: ReadOutcome): void {
     let head = servedHead(outcome, this.#options.nodeName);
     if (outcome.kind === "failed") {
       exchange.fail(problemOf(outcome, head));
@@ -145,11 +145,11 @@ export class DataHandlers {
 }
 
 const jsonHead = "Content-Type: application/json\r\n";
-/** The value is whatever somebody wrote: a browser must not take it for a page of ours. */
+/** Values are untrusted content. These headers keep a browser from running one as a page of this origin. */
 export const sandboxHead: string =
   "X-Content-Type-Options: nosniff\r\nContent-Security-Policy: sandbox; default-src 'none'\r\n";
 
-/** What a `POST` asks for. @throws Problem */
+/** Parses the increment or touch of a `POST`. @throws Problem */
 function readChange({ key, query }: KeyedRequest, exchange: Exchange): Step {
   const by = query.take("increment");
   const ttlMs = query.take("ttl");

@@ -13,7 +13,7 @@ import { type HttpMetrics, routerValues } from "../server/metrics.ts";
 
 export interface Readiness {
   readonly ready: boolean;
-  /** What it waits for; empty when ready. */
+  /** Why the node is not ready; empty if it is. */
   readonly reasons: readonly string[];
 }
 
@@ -22,31 +22,31 @@ export interface PagesOptions {
   readonly router: Pick<Router, "stats" | "inFlight" | "inFlightBytes">;
   readonly cache: Pick<RouteCache, "stats">;
   readonly readiness: () => Readiness;
-  /** Undefined for a router without data, which knows nothing by itself. */
+  /** Returns undefined on a stateless router. */
   readonly localView: () => ApiType<"LocalView"> | undefined;
-  /** Further values for `/metrics`. */
+  /** Values for `/metrics` from the other modules of the process. */
   readonly collect: () => readonly MetricValues[];
 }
 
-/** What this room knows itself, for `/metrics`. */
-export interface OwnCounts {
+/** The HTTP server's own values for `/metrics`. */
+export interface HttpGauges {
   readonly metrics: HttpMetrics;
   readonly streams: () => number;
   readonly bodyBytes: () => number;
   readonly unreadBytes: () => number;
 }
 
-/** What operators and readers of the documentation ask for. All throw Problem. */
+/** Health checks, metrics and documentation. All methods can throw `Problem`. */
 export class Pages {
   readonly #options: PagesOptions;
-  readonly #own: OwnCounts;
+  readonly #own: HttpGauges;
 
-  constructor(options: PagesOptions, own: OwnCounts) {
+  constructor(options: PagesOptions, own: HttpGauges) {
     this.#options = options;
     this.#own = own;
   }
 
-  /** Browsers go on to the documentation; whoever does not reads where it is. */
+  /** Redirects to the documentation. The body is for clients that do not follow redirects. */
   start(exchange: Exchange): void {
     exchange.query();
     const text = `Kvorum ${this.#options.version}: see /docs, or /openapi.json for the OpenAPI document\n`;
@@ -99,7 +99,7 @@ export class Pages {
     page(exchange, reference, referencePolicy);
   }
 
-  /** Read when somebody asks for it. */
+  /** The script is read from disk for each request instead of being kept in memory. */
   async docsScript(exchange: Exchange): Promise<void> {
     exchange.query();
     requireType(exchange, "text/javascript");
@@ -115,7 +115,7 @@ export class Pages {
 
 const noStore = "Cache-Control: no-store\r\n";
 
-/** RapiDoc makes it of /openapi.json, in the reader's browser. */
+/** RapiDoc renders /openapi.json in the browser. */
 const reference = `<!doctype html><html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width">
 <title>Kvorum: HTTP API</title><script type="module" src="/docs/rapidoc.js"></script>
 <rapi-doc spec-url="/openapi.json" color-scheme="system" render-style="focused" show-header="false"

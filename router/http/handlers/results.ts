@@ -1,8 +1,8 @@
 import type { StepResult, StoredValue } from "#proto";
 
 /**
- * What a step came to, as answers of the API have it.
- * @param bytes - how the answer holds a value
+ * The result of an operation, with the field names of the API.
+ * @param bytes - encodes a value for the response's format
  */
 export function resultFields(
   result: StepResult,
@@ -26,7 +26,7 @@ export function resultFields(
   }
 }
 
-/** All of a value but the value. */
+/** A value's metadata. */
 export function headFields({
   revision,
   contentType,

@@ -4,33 +4,36 @@ import { cursorOf } from "../request/key-range.ts";
 import type { ServerExchange } from "../server/server-exchange.ts";
 import { headOfMany, type NodeName, problemOf, servedHead } from "./failures.ts";
 
-/** What is read, written and taken at a time. */
-const portion = { limit: 1_000, maxBytes: 1024 * 1024 };
+/** The size of the chunks in which a stream is read and written. */
+const chunkLimits = { limit: 1_000, maxBytes: 1024 * 1024 };
 
-/** What of a scan is the same for all of its lines. */
-export type ScanTerms = Omit<ScanIntent, "limit" | "maxBytes">;
+/** A scan without its per-chunk limits. */
+export type ScanSpec = Omit<ScanIntent, "limit" | "maxBytes">;
 
 export interface LinesOptions {
   readonly router: Pick<Router, "scan">;
   readonly nodeName: NodeName;
   readonly isClosing: () => boolean;
-  /** As a line, without its end. */
+  /** Formats an item as one line, without the newline. */
   readonly write: (item: ScannedItem) => string;
 }
 
-/** A scan as lines. Nothing is read before the client has taken what was: between two portions it keeps only a key. */
+/**
+ * Streams a scan as NDJSON. It applies backpressure: the next chunk is read only after the previous one has been
+ * written, and only a key is kept in between.
+ */
 export class ScanLines {
   readonly #options: LinesOptions;
   readonly #exchange: ServerExchange;
-  #terms: ScanTerms;
+  #spec: ScanSpec;
   #left: number;
   #isOpen = false;
 
-  /** @param limit - of lines */
-  constructor(options: LinesOptions, exchange: ServerExchange, terms: ScanTerms, limit: number) {
+  /** @param limit - the maximum number of items */
+  constructor(options: LinesOptions, exchange: ServerExchange, spec: ScanSpec, limit: number) {
     this.#options = options;
     this.#exchange = exchange;
-    this.#terms = terms;
+    this.#spec = spec;
     this.#left = limit;
   }
 
@@ -38,8 +41,8 @@ export class ScanLines {
     if (this.#exchange.response.destroyed) return;
     if (this.#options.isClosing())
       return this.#fail(new Problem("unavailable", "this node is shutting down"));
-    const limit = Math.min(this.#left, portion.limit);
-    this.#options.router.scan({ ...this.#terms, ...portion, limit }, (outcome) => this.#take(outcome));
+    const limit = Math.min(this.#left, chunkLimits.limit);
+    this.#options.router.scan({ ...this.#spec, ...chunkLimits, limit }, (outcome) => this.#take(outcome));
   }
 
   #take(outcome: ScanOutcome): void {
@@ -56,8 +59,8 @@ export class ScanLines {
       response.end();
       return;
     }
-    const { range, reverse } = this.#terms;
-    this.#terms = { ...this.#terms, range: reverse ? { ...range, end: rest } : { ...range, start: rest } };
+    const { range, reverse } = this.#spec;
+    this.#spec = { ...this.#spec, range: reverse ? { ...range, end: rest } : { ...range, start: rest } };
     this.#exchange.write(text, () => this.next());
   }
 
@@ -67,11 +70,11 @@ export class ScanLines {
     return this.#isOpen;
   }
 
-  /** Before the first line it is an answer like any other. */
+  /** An error before the first line is an ordinary error response. A later one becomes the last line. */
   #fail(problem: Problem): void {
     const { requestId, response } = this.#exchange;
     if (!this.#isOpen) return this.#exchange.fail(problem);
-    const { range, reverse } = this.#terms;
+    const { range, reverse } = this.#spec;
     const error = problemFields(problem, requestId, undefined);
     response.end(`${JSON.stringify({ error, cursor: cursorOf(reverse ? range.end : range.start) })}\n`);
   }
@@ -82,7 +85,7 @@ export function bytesOfItems(items: readonly ScannedItem[]): number {
   return items.reduce((sum, { key, stored }) => sum + key.length + stored.value.length, 0);
 }
 
-/** Of answers to scans, all but their type. */
+/** The headers of a scan response, except for `Content-Type`. */
 export function scannedHead(outcome: Exclude<ScanOutcome, { kind: "failed" }>, nodeName: NodeName): string {
   const { stalenessMs } = outcome;
   const staleness = stalenessMs === undefined ? "" : `Kvorum-Staleness-Ms: ${Math.ceil(stalenessMs)}\r\n`;

@@ -8,12 +8,12 @@ import { parseTokenFile, type TokenRule } from "../auth/access.ts";
 import { cursorOf } from "../request/key-range.ts";
 import { benches, type HttpBench } from "../testing/fixture.ts";
 
-const bench = benches(onTestFinished);
+const createFixture = benches(onTestFinished);
 
 type Method = "GET" | "HEAD" | "DELETE" | "POST";
 
-function ask(made: HttpBench, url: string, headers: object = {}, method: Method = "GET") {
-  return made.server.inject({ method, url, headers: { host: "localhost", ...headers } });
+function send(fixture: HttpBench, url: string, headers: object = {}, method: Method = "GET") {
+  return fixture.server.inject({ method, url, headers: { host: "localhost", ...headers } });
 }
 
 const item = (
@@ -31,9 +31,16 @@ const item = (
 });
 
 /** Answers with these items, and another page behind them where `rest` is given. */
-function answering(made: HttpBench, items: readonly ScannedItem[], rest?: Uint8Array): void {
+function respondWith(fixture: HttpBench, items: readonly ScannedItem[], rest?: Uint8Array): void {
   const more = rest === undefined ? {} : { rest };
-  made.onScan = () => ({ kind: "scanned", items, clockMicros: 99, ...more, shards: [8, 7], nodes: [2, 1] });
+  fixture.onScan = () => ({
+    kind: "scanned",
+    items,
+    clockMicros: 99,
+    ...more,
+    shards: [8, 7],
+    nodes: [2, 1],
+  });
 }
 
 const text = (bytes: Uint8Array | undefined): string => Buffer.from(bytes ?? noBytes).toString("latin1");
@@ -51,11 +58,11 @@ const unavailable: Failure = {
 
 describe("GET /v1/scan", () => {
   it("gives items in JSON, with who had a part in them", async () => {
-    const made = bench();
-    answering(made, [item("a", "1"), item("b", Buffer.from([255, 0]), 0)]);
-    const answer = await ask(made, "/v1/scan");
-    expect(answer.statusCode).toBe(200);
-    expect(answer.json()).toEqual({
+    const fixture = createFixture();
+    respondWith(fixture, [item("a", "1"), item("b", Buffer.from([255, 0]), 0)]);
+    const response = await send(fixture, "/v1/scan");
+    expect(response.statusCode).toBe(200);
+    expect(response.json()).toEqual({
       items: [
         { key: "a", value: "1", revision: 5, content_type: "text/plain" },
         {
@@ -68,12 +75,12 @@ describe("GET /v1/scan", () => {
       ],
       cursor: null,
     });
-    expect(answer.headers).toMatchObject({
+    expect(response.headers).toMatchObject({
       "content-type": "application/json",
       "kvorum-shard": "7, 8",
       "kvorum-served-by": "n1, n2",
     });
-    expect(made.scans).toMatchObject([
+    expect(fixture.scans).toMatchObject([
       {
         keyspace: "default",
         limit: 100,
@@ -98,10 +105,10 @@ describe("GET /v1/scan", () => {
     { query: "max_staleness=1s", want: { consistency: "stale", maxStalenessMs: 1_000 } },
     { query: "min_revision=7&consistency=leader", want: { consistency: "leader", minRevision: 7 } },
   ])("hands on what is asked for: $query", async ({ query, want, bounds }) => {
-    const made = bench();
-    expect((await ask(made, `/v1/ks/other/scan?${query}`)).statusCode).toBe(200);
-    expect(made.scans).toMatchObject([{ keyspace: "other", ...want }]);
-    if (bounds !== undefined) expect(boundsOf(made.scans[0]!)).toEqual(bounds);
+    const fixture = createFixture();
+    expect((await send(fixture, `/v1/ks/other/scan?${query}`)).statusCode).toBe(200);
+    expect(fixture.scans).toMatchObject([{ keyspace: "other", ...want }]);
+    if (bounds !== undefined) expect(boundsOf(fixture.scans[0]!)).toEqual(bounds);
   });
 
   it.each([
@@ -117,25 +124,25 @@ describe("GET /v1/scan", () => {
     { query: `cursor=${cursorOf(Buffer.from("key"))?.slice(0, -2)}`, names: "cursor" },
     { query: `cursor=${cursorOf(Buffer.from("key"))}=`, names: "cursor" },
   ])("refuses $query", async ({ query, names }) => {
-    const made = bench();
-    const answer = await ask(made, `/v1/scan?${query}`);
-    expect(answer.json()).toMatchObject({ status: 400, code: "bad_parameter" });
-    expect(answer.json().detail).toContain(names);
-    expect(made.scans).toEqual([]);
+    const fixture = createFixture();
+    const response = await send(fixture, `/v1/scan?${query}`);
+    expect(response.json()).toMatchObject({ status: 400, code: "bad_parameter" });
+    expect(response.json().detail).toContain(names);
+    expect(fixture.scans).toEqual([]);
   });
 
   it("goes on at the cursor, in either direction, inside what is selected", async () => {
-    const made = bench();
-    answering(made, [item("k")], Buffer.from("k\xff\0", "latin1"));
-    const { cursor } = (await ask(made, "/v1/scan?prefix=k")).json();
+    const fixture = createFixture();
+    respondWith(fixture, [item("k")], Buffer.from("k\xff\0", "latin1"));
+    const { cursor } = (await send(fixture, "/v1/scan?prefix=k")).json();
     for (const url of [
       `/v1/scan?prefix=k&cursor=${cursor}`,
       `/v1/scan?prefix=k&reverse=true&cursor=${cursor}`,
       `/v1/scan?start=m&cursor=${cursor}`,
       `/v1/scan?end=b&reverse=true&cursor=${cursor}`,
     ])
-      expect((await ask(made, url)).statusCode).toBe(200);
-    expect(made.scans.slice(1).map(boundsOf)).toEqual([
+      expect((await send(fixture, url)).statusCode).toBe(200);
+    expect(fixture.scans.slice(1).map(boundsOf)).toEqual([
       ["k\xff\0", "l"],
       ["k", "k\xff\0"],
       ["m", ""],
@@ -144,15 +151,15 @@ describe("GET /v1/scan", () => {
   });
 
   it("has values left out, and all bytes in base64, where it is asked for", async () => {
-    const made = bench();
-    answering(made, [item("ä")]);
-    const { items } = (await ask(made, "/v1/scan?keys_only=true&encoding=base64")).json();
+    const fixture = createFixture();
+    respondWith(fixture, [item("ä")]);
+    const { items } = (await send(fixture, "/v1/scan?keys_only=true&encoding=base64")).json();
     expect(items).toEqual([{ key: { base64: "w6Q=" }, revision: 5, content_type: "text/plain" }]);
   });
 
   it("tells how stale it may be, and failures as reads do", async () => {
-    const made = bench();
-    made.onScan = () => ({
+    const fixture = createFixture();
+    fixture.onScan = () => ({
       kind: "scanned",
       items: [],
       clockMicros: 99,
@@ -160,22 +167,22 @@ describe("GET /v1/scan", () => {
       shards: [7],
       nodes: [2],
     });
-    expect((await ask(made, "/v1/scan?consistency=stale")).headers["kvorum-staleness-ms"]).toBe("2");
-    made.onScan = () => unavailable;
-    const failed = await ask(made, "/v1/scan");
+    expect((await send(fixture, "/v1/scan?consistency=stale")).headers["kvorum-staleness-ms"]).toBe("2");
+    fixture.onScan = () => unavailable;
+    const failed = await send(fixture, "/v1/scan");
     expect(failed.json()).toMatchObject({ status: 503, code: "unavailable", retry_after_ms: 1_000 });
     expect(failed.json().outcome).toBeUndefined();
   });
 
   it("HEAD has the headers alone; other methods and types are refused", async () => {
-    const made = bench();
-    const head = await ask(made, "/v1/scan", {}, "HEAD");
+    const fixture = createFixture();
+    const head = await send(fixture, "/v1/scan", {}, "HEAD");
     expect([head.statusCode, head.payload, head.headers["kvorum-shard"]]).toEqual([200, "", "7, 8"]);
-    const post = await ask(made, "/v1/scan", {}, "POST");
+    const post = await send(fixture, "/v1/scan", {}, "POST");
     expect([post.statusCode, post.headers["allow"]]).toEqual([405, "GET, HEAD, DELETE, OPTIONS"]);
-    expect((await ask(made, "/v1/scan", { accept: "text/html" })).json().code).toBe("not_acceptable");
+    expect((await send(fixture, "/v1/scan", { accept: "text/html" })).json().code).toBe("not_acceptable");
     const lines = { accept: "application/x-ndjson" };
-    expect((await ask(made, "/v1/scan?prefix=a", lines, "DELETE")).json().code).toBe("not_acceptable");
+    expect((await send(fixture, "/v1/scan?prefix=a", lines, "DELETE")).json().code).toBe("not_acceptable");
   });
 });
 
@@ -193,10 +200,10 @@ describe("a token for a prefix", () => {
     { query: "prefix=a", allowed: false },
     { query: "", allowed: false },
   ])("may scan and delete inside it only: $query", async ({ query, allowed }) => {
-    const made = bench({ tokens });
-    const answer = await ask(made, `/v1/scan?${query}`, headers);
-    expect(answer.statusCode).toBe(allowed ? 200 : 403);
-    const deleted = await ask(made, `/v1/scan?${query}`, headers, "DELETE");
+    const fixture = createFixture({ tokens });
+    const response = await send(fixture, `/v1/scan?${query}`, headers);
+    expect(response.statusCode).toBe(allowed ? 200 : 403);
+    const deleted = await send(fixture, `/v1/scan?${query}`, headers, "DELETE");
     expect(deleted.statusCode).toBe(allowed ? 200 : query === "" ? 400 : 403);
   });
 });
@@ -218,38 +225,40 @@ describe("lines", () => {
   };
 
   it("give one item each, without a limit unless there is one", async () => {
-    const made = bench();
-    made.onScan = (intent) => {
+    const fixture = createFixture();
+    fixture.onScan = (intent) => {
       const { rest, ...page } = endless(intent);
-      return made.scans.length === 3 ? page : { ...page, rest };
+      return fixture.scans.length === 3 ? page : { ...page, rest };
     };
-    const answer = await ask(made, "/v1/scan", lines);
-    expect(answer.headers).toMatchObject({ "content-type": "application/x-ndjson", "kvorum-shard": "7" });
-    const rows = answer.payload.trimEnd().split("\n");
+    const response = await send(fixture, "/v1/scan", lines);
+    expect(response.headers).toMatchObject({ "content-type": "application/x-ndjson", "kvorum-shard": "7" });
+    const rows = response.payload.trimEnd().split("\n");
     expect(rows.map((row) => JSON.parse(row).key)).toEqual(
       Array.from({ length: 3_000 }, (_, i) => String(i)),
     );
-    const some = bench();
+    const some = createFixture();
     some.onScan = endless;
-    expect((await ask(some, "/v1/scan?limit=1500", lines)).payload.trimEnd().split("\n")).toHaveLength(1_500);
-    expect((await ask(some, "/v1/scan", lines, "HEAD")).payload).toBe("");
+    expect((await send(some, "/v1/scan?limit=1500", lines)).payload.trimEnd().split("\n")).toHaveLength(
+      1_500,
+    );
+    expect((await send(some, "/v1/scan", lines, "HEAD")).payload).toBe("");
   });
 
   it("end with the error and where it met it; before the first one it is an answer", async () => {
-    const made = bench();
-    made.onScan = (intent) => (made.scans.length === 2 ? unavailable : endless(intent));
-    const rows = (await ask(made, "/v1/scan", lines)).payload.trimEnd().split("\n");
+    const fixture = createFixture();
+    fixture.onScan = (intent) => (fixture.scans.length === 2 ? unavailable : endless(intent));
+    const rows = (await send(fixture, "/v1/scan", lines)).payload.trimEnd().split("\n");
     const last = JSON.parse(rows.at(-1) ?? "");
     expect(last).toMatchObject({ error: { code: "unavailable", status: 503, retryable: true } });
     expect(Object.keys(last)).toEqual(["error", "cursor"]);
-    await ask(made, `/v1/scan?cursor=${last.cursor}&limit=1`);
-    expect(text(made.scans.at(-1)?.range.start)).toBe("1000");
-    made.onScan = () => unavailable;
-    expect((await ask(made, "/v1/scan", lines)).statusCode).toBe(503);
+    await send(fixture, `/v1/scan?cursor=${last.cursor}&limit=1`);
+    expect(text(fixture.scans.at(-1)?.range.start)).toBe("1000");
+    fixture.onScan = () => unavailable;
+    expect((await send(fixture, "/v1/scan", lines)).statusCode).toBe(503);
   });
 
   it("wait for a client that does not read, and end with it (R41)", async () => {
-    const made = bench();
+    const fixture = createFixture();
     let served: Socket | undefined;
     const onAccept = (message: unknown): void => {
       served = (message as { socket: Socket }).socket;
@@ -257,66 +266,66 @@ describe("lines", () => {
     subscribe("net.server.socket", onAccept);
     onTestFinished(() => void unsubscribe("net.server.socket", onAccept));
     const unsentBytesAtScan = new Set<number | undefined>();
-    made.onScan = (intent) => {
+    fixture.onScan = (intent) => {
       unsentBytesAtScan.add(served?.writableLength);
       return endless(intent);
     };
-    const { port } = await made.server.listen("127.0.0.1", 0);
+    const { port } = await fixture.server.listen("127.0.0.1", 0);
     const socket = connect(port, "127.0.0.1");
     socket.pause().on("error", () => {});
     socket.write("GET /v1/scan HTTP/1.1\r\nHost: localhost\r\nAccept: application/x-ndjson\r\n\r\n");
     // The kernel's buffers are full once the server's socket holds bytes that it cannot send.
     await expect.poll(() => served?.writableLength, { timeout: 30_000 }).toBeGreaterThan(0);
-    const unread = made.scans.length;
+    const unread = fixture.scans.length;
     expect(unread).toBeLessThan(40);
     await new Promise((resolve) => {
-      socket.on("data", () => made.scans.length > unread + 20 && resolve(undefined)).resume();
+      socket.on("data", () => fixture.scans.length > unread + 20 && resolve(undefined)).resume();
     });
     socket.destroy();
     await expect.poll(() => served?.closed, { timeout: 30_000 }).toBe(true);
     expect([...unsentBytesAtScan]).toEqual([0]);
     // The mock router responds within one iteration of the event loop, so a scan that went on would show.
-    const total = made.scans.length;
+    const total = fixture.scans.length;
     for (let i = 0; i < 10; i++) await setImmediate();
-    expect(made.scans).toHaveLength(total);
+    expect(fixture.scans).toHaveLength(total);
   });
 
   it("end when the node does, and say where to go on", async () => {
-    const made = bench();
-    made.onScan = (intent) => {
-      if (made.scans.length === 2) made.server.drain();
+    const fixture = createFixture();
+    fixture.onScan = (intent) => {
+      if (fixture.scans.length === 2) fixture.server.drain();
       return endless(intent);
     };
-    const rows = (await ask(made, "/v1/scan", lines)).payload.trimEnd().split("\n");
+    const rows = (await send(fixture, "/v1/scan", lines)).payload.trimEnd().split("\n");
     expect(rows).toHaveLength(2_001);
     expect(JSON.parse(rows.at(-1) ?? "")).toMatchObject({ error: { code: "unavailable" } });
   });
 });
 
 describe("DELETE /v1/scan", () => {
-  const remove = (made: HttpBench, query: string, headers: object = {}) =>
-    ask(made, `/v1/scan?${query}`, headers, "DELETE");
+  const remove = (fixture: HttpBench, query: string, headers: object = {}) =>
+    send(fixture, `/v1/scan?${query}`, headers, "DELETE");
 
   it("says how many keys are gone, and where to go on", async () => {
-    const made = bench();
-    const done = await remove(made, "prefix=a&timeout=1s");
+    const fixture = createFixture();
+    const done = await remove(fixture, "prefix=a&timeout=1s");
     expect(done.json()).toEqual({ deleted: 3, cursor: null });
     expect(done.headers).toMatchObject({ "kvorum-shard": "7, 8", "kvorum-served-by": "n2" });
-    made.onRangeDelete = () => ({
+    fixture.onRangeDelete = () => ({
       kind: "range_deleted",
       deleted: 9,
       rest: Buffer.from("ab"),
       shards: [],
       nodes: [],
     });
-    const { cursor } = (await remove(made, "prefix=a")).json();
-    await remove(made, `prefix=a&cursor=${cursor}`);
-    expect(made.rangeDeletes.map(boundsOf)).toEqual([
+    const { cursor } = (await remove(fixture, "prefix=a")).json();
+    await remove(fixture, `prefix=a&cursor=${cursor}`);
+    expect(fixture.rangeDeletes.map(boundsOf)).toEqual([
       ["a", "b"],
       ["a", "b"],
       ["ab", "b"],
     ]);
-    expect(made.rangeDeletes[0]).toMatchObject({ keyspace: "default", timeoutMs: 1_000 });
+    expect(fixture.rangeDeletes[0]).toMatchObject({ keyspace: "default", timeoutMs: 1_000 });
   });
 
   it.each([
@@ -328,26 +337,26 @@ describe("DELETE /v1/scan", () => {
     { query: "prefix=a&limit=5", names: "limit" },
     { query: "prefix=a&all=maybe", names: "all" },
   ])("does not delete everything by mistake: $query", async ({ query, names }) => {
-    const made = bench();
-    const answer = await remove(made, query);
-    expect(answer.json()).toMatchObject({ status: 400, code: "bad_parameter", outcome: "not_applied" });
-    expect(answer.json().detail).toContain(names);
-    expect(made.rangeDeletes).toEqual([]);
-    expect((await remove(made, "prefix=&all=true")).statusCode).toBe(200);
+    const fixture = createFixture();
+    const response = await remove(fixture, query);
+    expect(response.json()).toMatchObject({ status: 400, code: "bad_parameter", outcome: "not_applied" });
+    expect(response.json().detail).toContain(names);
+    expect(fixture.rangeDeletes).toEqual([]);
+    expect((await remove(fixture, "prefix=&all=true")).statusCode).toBe(200);
   });
 
   it.each(["if-match", "if-none-match", "idempotency-key"])(
     "takes no %s: it is for one key",
     async (name) => {
-      const made = bench();
-      expect((await remove(made, "prefix=a", { [name]: "*" })).statusCode).toBe(400);
-      expect(made.rangeDeletes).toEqual([]);
+      const fixture = createFixture();
+      expect((await remove(fixture, "prefix=a", { [name]: "*" })).statusCode).toBe(400);
+      expect(fixture.rangeDeletes).toEqual([]);
     },
   );
 
   it("tells an honest outcome (R24)", async () => {
-    const made = bench();
-    made.onRangeDelete = () => ({ ...unavailable, code: "timeout", outcome: "unknown" });
-    expect((await remove(made, "prefix=a")).json()).toMatchObject({ status: 504, outcome: "unknown" });
+    const fixture = createFixture();
+    fixture.onRangeDelete = () => ({ ...unavailable, code: "timeout", outcome: "unknown" });
+    expect((await remove(fixture, "prefix=a")).json()).toMatchObject({ status: 504, outcome: "unknown" });
   });
 });

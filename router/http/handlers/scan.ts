@@ -3,7 +3,7 @@ import { Problem } from "../api/problem.ts";
 import { authoriseRange } from "../auth/access.ts";
 import { requireType } from "../request/accept.ts";
 import { base64OfBytes, jsonOfBytes } from "../request/byte-values.ts";
-import { refuseConditions } from "../request/conditions.ts";
+import { rejectConditions } from "../request/conditions.ts";
 import { readFreshness, readRequest } from "../request/data-request.ts";
 import { cursorOf, readKeyRange } from "../request/key-range.ts";
 import type { Query } from "../request/query.ts";
@@ -21,7 +21,7 @@ export interface ScanOptions {
   readonly nodeName: NodeName;
 }
 
-/** `/v1/scan`: keys in their order, as pages or as lines, and their removal. */
+/** `/v1/scan`: reads a range of keys in order, as a page or as a stream, or deletes the range. */
 export class ScanHandler {
   readonly #options: ScanOptions;
   #isClosing = false;
@@ -30,12 +30,12 @@ export class ScanHandler {
     this.#options = options;
   }
 
-  /** Lines end where they are, and say where that is. */
+  /** Makes each running stream end with an error and a cursor from which to resume. */
   close(): void {
     this.#isClosing = true;
   }
 
-  /** @throws Problem for what is wrong with the request itself */
+  /** @throws Problem if the request is invalid */
   serve(exchange: ServerExchange): void {
     const offered = exchange.isWrite ? [types.page] : Object.values(types);
     const type = requireType(exchange, ...offered);
@@ -51,13 +51,13 @@ export class ScanHandler {
     const keysOnly = query.take("keys_only") === true;
     const write = writerFor(query, keysOnly);
     const limit = query.take("limit");
-    const terms = { keyspace, range, reverse, keysOnly, timeoutMs, ...readFreshness(query) };
+    const spec = { keyspace, range, reverse, keysOnly, timeoutMs, ...readFreshness(query) };
     if (asLines) {
       const options = { ...this.#options, write, isClosing: () => this.#isClosing };
-      new ScanLines(options, exchange, terms, limit ?? Number.POSITIVE_INFINITY).next();
+      new ScanLines(options, exchange, spec, limit ?? Number.POSITIVE_INFINITY).next();
       return;
     }
-    const intent = { ...terms, ...pageSize, ...(limit === undefined ? {} : { limit }) };
+    const intent = { ...spec, ...pageSize, ...(limit === undefined ? {} : { limit }) };
     this.#options.router.scan(intent, (outcome) => {
       if (outcome.kind === "failed") return this.#fail(exchange, outcome);
       if (!exchange.admitRead(bytesOfItems(outcome.items))) return;
@@ -69,7 +69,7 @@ export class ScanHandler {
   }
 
   #delete(exchange: Exchange): void {
-    refuseConditions(exchange.headers, "idempotency-key");
+    rejectConditions(exchange.headers, "idempotency-key");
     const { keyspace, grant, query, timeoutMs } = readRequest(exchange);
     checkSelector(query);
     const range = readKeyRange(query, false);

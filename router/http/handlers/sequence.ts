@@ -1,21 +1,21 @@
 import { latin1Of, type Step } from "#proto";
 import type { HttpLimits } from "../server/service.ts";
 
-/** So much is under way at once, at most. */
+/** The maximum number of tasks in flight. */
 const openMax = 1_000;
 
-/** What is sent as one: steps on one key that stand behind each other, or something that wants several keys to itself. */
-export class Task<Place> {
+/** The unit of scheduling: consecutive operations on one key, or a job that needs exclusive access to several keys. */
+export class Task<Slot> {
   readonly names: readonly string[];
   readonly steps: Step[] = [];
-  /** Where the outcome of each step belongs. */
-  readonly places: Place[] = [];
+  /** For each operation, the caller's slot for its outcome. */
+  readonly places: Slot[] = [];
   /** How many steps are gets. */
   reads = 0;
-  isBegun = false;
-  /** So many tasks before it, on its keys, are not finished. */
+  isStarted = false;
+  /** The number of unfinished earlier tasks on the same keys. */
   waitsFor = 0;
-  readonly next: Task<Place>[] = [];
+  readonly next: Task<Slot>[] = [];
 
   constructor(names: readonly string[]) {
     this.names = names;
@@ -25,40 +25,40 @@ export class Task<Place> {
     return this.reads > 0 && this.reads === this.steps.length;
   }
 
-  take(step: Step, place: Place): void {
+  take(step: Step, place: Slot): void {
     this.steps.push(step);
     this.places.push(place);
     if (step.kind === "get") this.reads += 1;
   }
 }
 
-/** How many reads may be under way at once: all of them together hold no more than may be in flight. */
+/** The number of concurrent reads whose values fit the in-flight limit even if each has the maximum size. */
 export function readsMaxOf({ maxValueBytes, maxInflightBytes }: HttpLimits): number {
   return Math.max(2, Math.floor(maxInflightBytes / maxValueBytes));
 }
 
-export interface SequenceOptions<Place> {
-  /** So many reads are under way at once, since nobody knows how large the values will be (R41). */
+export interface SequenceOptions<Slot> {
+  /** Limits concurrent reads, because the sizes of their values are not known in advance (R41). */
   readonly readsMax: number;
-  /** May `step` go with `task`, the last on its key, which has not begun? */
-  joins(task: Task<Place>, step: Step): boolean;
-  /** `finished` is to be called for each, also before it returns. */
-  begin(task: Task<Place>): void;
+  /** Whether `step` may be added to `task`, which is the last task on its key and has not started. */
+  joins(task: Task<Slot>, step: Step): boolean;
+  /** Starts a task. The callee must call `finished` for it, and may do so synchronously. */
+  begin(task: Task<Slot>): void;
 }
 
-/** When steps are begun: side by side, but those on one key one after the other. */
-export class Sequence<Place> {
+/** Schedules operations: concurrently across keys, and in order on each key. */
+export class Sequence<Slot> {
   readsMax: number;
-  readonly #options: SequenceOptions<Place>;
-  /** Of each key with something unfinished. */
-  readonly #lastOf = new Map<string, Task<Place>>();
-  readonly #reads = new Queue<Task<Place>>();
-  readonly #writes = new Queue<Task<Place>>();
+  readonly #options: SequenceOptions<Slot>;
+  /** The last task of each key that has unfinished tasks. */
+  readonly #lastOf = new Map<string, Task<Slot>>();
+  readonly #reads = new Queue<Task<Slot>>();
+  readonly #writes = new Queue<Task<Slot>>();
   #open = 0;
   #readsOpen = 0;
-  #isGoing = false;
+  #isDispatching = false;
 
-  constructor(options: SequenceOptions<Place>) {
+  constructor(options: SequenceOptions<Slot>) {
     this.readsMax = options.readsMax;
     this.#options = options;
   }
@@ -68,27 +68,27 @@ export class Sequence<Place> {
     return this.#readsOpen + this.#reads.length;
   }
 
-  /** It begins with `go`, at the earliest. */
-  add(step: Step, place: Place): void {
+  /** Queues an operation. Nothing starts before the next call of `startReady`. */
+  add(step: Step, place: Slot): void {
     const name = latin1Of(step.key);
     const last = this.#lastOf.get(name);
-    if (last !== undefined && !last.isBegun && last.steps.length > 0 && this.#options.joins(last, step)) {
+    if (last !== undefined && !last.isStarted && last.steps.length > 0 && this.#options.joins(last, step)) {
       last.take(step, place);
       return;
     }
-    const task = new Task<Place>([name]);
+    const task = new Task<Slot>([name]);
     task.take(step, place);
     this.#enter(task);
   }
 
-  /** A task without steps: only whoever begins it knows what it is. */
-  addWhole(keys: readonly Uint8Array[], place: Place): void {
-    const task = new Task<Place>([...new Set(keys.map(latin1Of))]);
+  /** Queues a task without operations, which holds its keys exclusively. The caller identifies it by its slot. */
+  addWhole(keys: readonly Uint8Array[], place: Slot): void {
+    const task = new Task<Slot>([...new Set(keys.map(latin1Of))]);
     task.places.push(place);
     this.#enter(task);
   }
 
-  finished(task: Task<Place>): void {
+  finished(task: Task<Slot>): void {
     this.#open -= 1;
     if (task.isRead) this.#readsOpen -= 1;
     for (const name of task.names) if (this.#lastOf.get(name) === task) this.#lastOf.delete(name);
@@ -99,20 +99,23 @@ export class Sequence<Place> {
     this.go();
   }
 
-  /** A loop, as a task may be finished while it is begun: a thousand of them would fill the stack. */
+  /**
+   * Starts all runnable tasks. A task may finish synchronously, so this loops instead of recursing, which could
+   * overflow the stack.
+   */
   go(): void {
-    if (this.#isGoing) return;
-    this.#isGoing = true;
+    if (this.#isDispatching) return;
+    this.#isDispatching = true;
     for (let task = this.#take(); task !== undefined; task = this.#take()) {
-      task.isBegun = true;
+      task.isStarted = true;
       this.#open += 1;
       if (task.isRead) this.#readsOpen += 1;
       this.#options.begin(task);
     }
-    this.#isGoing = false;
+    this.#isDispatching = false;
   }
 
-  #enter(task: Task<Place>): void {
+  #enter(task: Task<Slot>): void {
     for (const name of task.names) {
       const last = this.#lastOf.get(name);
       this.#lastOf.set(name, task);
@@ -123,17 +126,17 @@ export class Sequence<Place> {
     if (task.waitsFor === 0) this.#admit(task);
   }
 
-  #admit(task: Task<Place>): void {
+  #admit(task: Task<Slot>): void {
     (task.isRead ? this.#reads : this.#writes).push(task);
   }
 
-  #take(): Task<Place> | undefined {
+  #take(): Task<Slot> | undefined {
     if (this.#open >= openMax) return undefined;
     return this.#writes.shift() ?? (this.#readsOpen < this.readsMax ? this.#reads.shift() : undefined);
   }
 }
 
-/** However long it is, the first one is taken in the same time: an array's own `shift` moves all others. */
+/** A FIFO queue with amortised constant-time `shift`. An array's `shift` moves all remaining items. */
 class Queue<Item> {
   #items: (Item | undefined)[] = [];
   #at = 0;

@@ -3,28 +3,28 @@ import type { Program, ProgramResult } from "#proto";
 import { parseTokenFile, type TokenRule } from "../auth/access.ts";
 import { benches, type HttpBench } from "../testing/fixture.ts";
 
-const bench = benches(onTestFinished);
+const createFixture = benches(onTestFinished);
 
 const served = { shard: 7, servedBy: 2, attempts: 1 };
 const local = { host: "localhost", "content-type": "application/json" };
 
-function post(made: HttpBench, payload: object | string, headers: object = {}, url = "/v1/txn") {
-  return made.server.inject({ method: "POST", url, headers: { ...local, ...headers }, payload });
+function post(fixture: HttpBench, payload: object | string, headers: object = {}, url = "/v1/txn") {
+  return fixture.server.inject({ method: "POST", url, headers: { ...local, ...headers }, payload });
 }
 
 const key = Buffer.from("k");
 
 describe("a transaction", () => {
   it("is one program, and answers what came of it", async () => {
-    const made = bench();
-    made.onRun = () => ({
+    const fixture = createFixture();
+    fixture.onRun = () => ({
       kind: "ran",
       replayed: false,
       answer: { kind: "done", succeeded: false, results: [{ kind: "put", revision: 5 }, { kind: "absent" }] },
       ...served,
     });
     const answer = await post(
-      made,
+      fixture,
       {
         if: [
           { key: "k", revision: 0 },
@@ -61,7 +61,7 @@ describe("a transaction", () => {
         { kind: "get", key },
       ],
     };
-    expect(made.programs).toEqual([{ keyspace: "other", timeoutMs: 3_000, program }]);
+    expect(fixture.programs).toEqual([{ keyspace: "other", timeoutMs: 3_000, program }]);
   });
 
   type Failed = Extract<ProgramResult, { kind: "failed" }>;
@@ -92,9 +92,9 @@ describe("a transaction", () => {
       detail: "then[3]",
     },
   ])("one that cannot be done fails it all: $answer.reason", async ({ answer, status, detail }) => {
-    const made = bench();
-    made.onRun = () => ({ kind: "ran", replayed: false, answer, ...served });
-    const told = await post(made, { then: [{ get: { key: "k" } }] });
+    const fixture = createFixture();
+    fixture.onRun = () => ({ kind: "ran", replayed: false, answer, ...served });
+    const told = await post(fixture, { then: [{ get: { key: "k" } }] });
     expect(told.json()).toMatchObject({
       status,
       code: answer.reason,
@@ -108,19 +108,25 @@ describe("a transaction", () => {
   });
 
   it("goes under its Idempotency-Key, and says when it was done before", async () => {
-    const made = bench();
+    const fixture = createFixture();
     const answer = { kind: "done", succeeded: true, results: [] } as const;
-    made.onRun = () => ({ kind: "ran", replayed: true, answer, ...served });
-    const told = await post(made, { then: [{ get: { key: "k" } }] }, { "idempotency-key": "a" });
+    fixture.onRun = () => ({ kind: "ran", replayed: true, answer, ...served });
+    const told = await post(fixture, { then: [{ get: { key: "k" } }] }, { "idempotency-key": "a" });
     expect([told.statusCode, told.headers["idempotent-replay"]]).toEqual([200, "true"]);
-    expect(made.programs[0]?.id).toBe("a");
+    expect(fixture.programs[0]?.id).toBe("a");
   });
 
   it("keys in several shards: the router's word is told", async () => {
-    const made = bench();
+    const fixture = createFixture();
     const detail = "the keys are in the shards 3, 7";
-    made.onRun = () => ({ kind: "failed", code: "cross_shard", detail, outcome: "not_applied", ...served });
-    const told = await post(made, { then: [{ get: { key: "k" } }] });
+    fixture.onRun = () => ({
+      kind: "failed",
+      code: "cross_shard",
+      detail,
+      outcome: "not_applied",
+      ...served,
+    });
+    const told = await post(fixture, { then: [{ get: { key: "k" } }] });
     expect(told.json()).toMatchObject({ status: 409, code: "cross_shard", detail, outcome: "not_applied" });
   });
 
@@ -153,9 +159,9 @@ describe("a transaction", () => {
     { name: "a condition's bad truth", body: { if: [{ key: "k", exists: 1 }] }, code: "bad_parameter" },
     { name: "a condition's bad value", body: { if: [{ key: "k", value: null }] }, code: "bad_parameter" },
   ])("$name: $code, nothing is sent", async ({ body, code, op }) => {
-    const made = bench();
-    const told = await post(made, JSON.stringify(body));
-    expect([told.statusCode, made.programs]).toEqual([400, []]);
+    const fixture = createFixture();
+    const told = await post(fixture, JSON.stringify(body));
+    expect([told.statusCode, fixture.programs]).toEqual([400, []]);
     expect(told.json()).toMatchObject({ code, outcome: "not_applied" });
     expect(told.json().op).toBe(op);
   });
@@ -171,15 +177,17 @@ describe("a transaction", () => {
       status: 403,
     },
   ])("$token may $body: $status", async ({ token, body, status }) => {
-    const made = bench({ tokens: parseTokenFile("reader read\nwriter write u/\n") as TokenRule[] });
-    const told = await post(made, body, { authorization: `Bearer ${token}` });
-    expect([told.statusCode, made.programs.length]).toEqual([status, status === 200 ? 1 : 0]);
+    const fixture = createFixture({
+      tokens: parseTokenFile("reader read\nwriter write u/\n") as TokenRule[],
+    });
+    const told = await post(fixture, body, { authorization: `Bearer ${token}` });
+    expect([told.statusCode, fixture.programs.length]).toEqual([status, status === 200 ? 1 : 0]);
   });
 
   it("a value that is too large is refused before anything is sent", async () => {
-    const made = bench();
+    const fixture = createFixture();
     const body = { then: [get, { put: { key: "k", value: "x".repeat(2 ** 20 + 1) } }] };
-    expect((await post(made, body)).json()).toMatchObject({ status: 413, code: "value_too_large", op: 1 });
-    expect(made.programs).toEqual([]);
+    expect((await post(fixture, body)).json()).toMatchObject({ status: 413, code: "value_too_large", op: 1 });
+    expect(fixture.programs).toEqual([]);
   });
 });

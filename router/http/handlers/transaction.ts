@@ -16,7 +16,7 @@ export interface TransactionOptions {
   readonly limits: () => { readonly maxValueBytes: number };
 }
 
-/** `POST /v1/txn`: operations that are done as one, or not at all. */
+/** `POST /v1/txn`: operations that are applied atomically. */
 export class TransactionHandler {
   readonly #options: TransactionOptions;
 
@@ -24,7 +24,7 @@ export class TransactionHandler {
     this.#options = options;
   }
 
-  /** @throws Problem for what is wrong with the request itself */
+  /** @throws Problem if the request is invalid */
   serve(exchange: Exchange, body: Uint8Array): void {
     const { maxValueBytes } = this.#options.limits();
     const { keyspace, timeoutMs, format, rules, parse } = readOperationsRequest(
@@ -32,13 +32,13 @@ export class TransactionHandler {
       body,
       maxValueBytes,
     );
-    const program = readProgram(parse(), rules);
+    const program = readTransaction(parse(), rules);
     const id = idempotencyKey(exchange);
     const intent = { keyspace, program, timeoutMs, ...(id === undefined ? {} : { id }) };
-    this.#options.router.execute(intent, (outcome) => this.#answer(exchange, format, outcome));
+    this.#options.router.execute(intent, (outcome) => this.#respond(exchange, format, outcome));
   }
 
-  #answer(exchange: Exchange, format: Format, outcome: ProgramOutcome): void {
+  #respond(exchange: Exchange, format: Format, outcome: ProgramOutcome): void {
     const head = servedHead(outcome, this.#options.nodeName);
     if (outcome.kind === "failed") {
       exchange.fail(problemOf(outcome, head));
@@ -46,7 +46,7 @@ export class TransactionHandler {
     }
     const { answer } = outcome;
     if (answer.kind !== "done") {
-      exchange.fail(problemOfAnswer(answer, head));
+      exchange.fail(problemOfResult(answer, head));
       return;
     }
     const { succeeded } = answer;
@@ -55,7 +55,7 @@ export class TransactionHandler {
   }
 }
 
-function problemOfAnswer(answer: Exclude<ProgramResult, { kind: "done" }>, head: string): Problem {
+function problemOfResult(answer: Exclude<ProgramResult, { kind: "done" }>, head: string): Problem {
   if (answer.kind === "series")
     return new Problem("internal", "the shard did not apply the transaction atomically", { head });
   const { step, reason, revision, succeeded } = answer;
@@ -69,8 +69,8 @@ function problemOfAnswer(answer: Exclude<ProgramResult, { kind: "done" }>, head:
 
 const parts = ["if", "then", "else"];
 
-/** @throws Problem; nothing was sent */
-function readProgram(value: unknown, rules: OperationRules): Program {
+/** @throws Problem if any part is invalid */
+function readTransaction(value: unknown, rules: OperationRules): Program {
   if (!isObject(value) || !Object.keys(value).every((name) => parts.includes(name)))
     throw new Problem("bad_request", 'the body must be {"if":[…],"then":[…],"else":[…]}');
   const [guards = [], steps = [], otherwise = []] = parts.map((name) => listIn(value, name));
@@ -82,7 +82,7 @@ function readProgram(value: unknown, rules: OperationRules): Program {
     );
   }
   return {
-    guards: guards.map((guard, i) => within(`if[${i}]`, {}, () => readGuard(guard, rules))),
+    guards: guards.map((guard, i) => within(`if[${i}]`, {}, () => readCompare(guard, rules))),
     steps: steps.map((step, i) => readStep(step, `then[${i}]`, i, rules)),
     otherwise: otherwise.map((step, i) => readStep(step, `else[${i}]`, i, rules)),
   };
@@ -102,7 +102,7 @@ function readStep(value: unknown, where: string, op: number, rules: OperationRul
   });
 }
 
-/** What is wrong with a part, told with its place. */
+/** Runs `read`, and prefixes any `Problem` with the position in the transaction. */
 function within<T>(where: string, fields: Readonly<Record<string, unknown>>, read: () => T): T {
   try {
     return read();
@@ -113,21 +113,21 @@ function within<T>(where: string, fields: Readonly<Record<string, unknown>>, rea
 }
 
 /** @throws Problem */
-function readGuard(value: unknown, { grant }: OperationRules): Guard {
-  const fields = new OperationFields(value, ["key", ...guardKinds]);
+function readCompare(value: unknown, { grant }: OperationRules): Guard {
+  const fields = new OperationFields(value, ["key", ...compareKinds]);
   const key = fields.key();
   authorise(grant, "read", key);
-  const [kind, ...others] = guardKinds.filter((name) => fields.has(name));
+  const [kind, ...others] = compareKinds.filter((name) => fields.has(name));
   if (kind === undefined || others.length > 0) {
     throw new Problem(
       "bad_request",
-      `a condition must have a key and exactly one of ${guardKinds.join(", ")}`,
+      `a condition must have a key and exactly one of ${compareKinds.join(", ")}`,
     );
   }
   if (kind === "revision") return { kind, key, revision: fields.integer(kind) };
   return kind === "value"
     ? { kind, key, value: fields.bytes(kind) }
-    : { kind, key, exists: fields.truth(kind) };
+    : { kind, key, exists: fields.boolean(kind) };
 }
 
-const guardKinds = ["revision", "value", "exists"] as const;
+const compareKinds = ["revision", "value", "exists"] as const;

@@ -7,9 +7,9 @@ import { clientEndedText, type ServerExchange } from "../server/server-exchange.
 import { shardsHead } from "./failures.ts";
 import { headFields } from "./results.ts";
 
-/** A client that leaves so much unread gets no more before it has read it, bytes. */
+/** Above this many unread bytes the watch pauses until the client catches up. */
 const unreadBytesMax = 256 * 1024;
-/** A connection whose stream has ended is cut if the rest is not read by then, ms. */
+/** How long a client has to read the rest of an ended stream before it is disconnected. */
 const lingerMs = 5_000;
 
 export const watchTypes = { events: "text/event-stream", lines: "application/x-ndjson" } as const;
@@ -17,17 +17,17 @@ export const watchTypes = { events: "text/event-stream", lines: "application/x-n
 export interface StreamOptions {
   /** One of `watchTypes`. */
   readonly type: string;
-  /** Where its token came from: a parameter or a header. */
+  /** The parameter or header that supplied the token, for error messages. */
   readonly source: string;
   readonly values: boolean;
   readonly ownName: string;
   readonly clock: Clock;
-  /** It takes no more, or takes more again. */
+  /** Called when backpressure starts or ends. */
   readonly onFull: (isFull: boolean) => void;
   readonly onEnd: () => void;
 }
 
-/** One client's watch as it goes over the wire. */
+/** Writes one watch to its HTTP response. */
 export class WatchStream implements WatchListener {
   readonly #exchange: ServerExchange;
   readonly #options: StreamOptions;
@@ -40,8 +40,8 @@ export class WatchStream implements WatchListener {
   constructor(exchange: ServerExchange, options: StreamOptions) {
     this.#exchange = exchange;
     this.#options = options;
-    exchange.response.once("close", () => this.#leave());
-    exchange.response.on("error", () => this.#leave());
+    exchange.response.once("close", () => this.#release());
+    exchange.response.on("error", () => this.#release());
     exchange.response.on("drain", () => {
       if (!this.#isFull) return;
       this.#setFull(false);
@@ -49,7 +49,7 @@ export class WatchStream implements WatchListener {
     });
   }
 
-  /** Sent, but not taken yet. */
+  /** Bytes that were written but that the client has not read yet. */
   get unreadBytes(): number {
     return this.#exchange.response.writableLength;
   }
@@ -75,14 +75,14 @@ export class WatchStream implements WatchListener {
     return false;
   }
 
-  /** Before the first event it is an answer like any other. */
+  /** An error before the first event is an ordinary error response. A later one becomes the last event. */
   ended(code: Code, detail: string): void {
     const retryAfterMs = code === "unavailable" ? { retryAfterMs: 1_000 } : {};
     const named = code === "bad_parameter" ? `${this.#options.source}: ${detail}` : detail;
     const problem = new Problem(code, named, retryAfterMs);
     if (!this.#isOpen) {
       this.#exchange.fail(problem);
-      this.#leave();
+      this.#release();
       return;
     }
     const { response, requestId } = this.#exchange;
@@ -95,10 +95,10 @@ export class WatchStream implements WatchListener {
     );
     const cancel = this.#options.clock.after(lingerMs, () => response.destroy());
     response.once("close", cancel);
-    this.#leave();
+    this.#release();
   }
 
-  /** Ends it from this side. */
+  /** Ends the watch from the server's side. */
   end(code: Code, detail: string): void {
     if (this.#isEnded) return;
     this.#watch?.close();
@@ -111,7 +111,7 @@ export class WatchStream implements WatchListener {
       `Content-Type: ${type}`,
       `Kvorum-Served-By: ${ownName}`,
       "Cache-Control: no-store",
-      // Else some proxies keep the events back until there are many.
+      // Without this header some proxies buffer the events.
       "X-Accel-Buffering: no",
       "",
     ];
@@ -120,7 +120,7 @@ export class WatchStream implements WatchListener {
     return this.#isOpen;
   }
 
-  #leave(): void {
+  #release(): void {
     if (this.#isEnded) return;
     this.#isEnded = true;
     this.#watch?.close();
@@ -146,7 +146,7 @@ export class WatchStream implements WatchListener {
   }
 }
 
-/** @param fields - an object in JSON, without line ends */
+/** @param fields - a JSON object without newlines */
 function message(type: string, token: string, fields: string): string {
   return `event: ${type}\nid: ${token}\ndata: ${fields}\n\n`;
 }
@@ -160,5 +160,5 @@ function describeProgress({ ready }: Extract<WatchEvent, { kind: "progress" }>):
   return ["progress", ready ? '{"ready":true}' : "{}"];
 }
 
-/** Many may watch the same keys: what they are told of a change is made once. */
+/** Many clients may watch the same key, so each change is serialised only once. */
 const textsOfPuts = new WeakMap<Change, string>();

@@ -7,7 +7,7 @@ import { realClock, VirtualClock } from "#runtime";
 import { parseTokenFile } from "../auth/access.ts";
 import { benches } from "../testing/fixture.ts";
 
-const bench = benches(onTestFinished);
+const createFixture = benches(onTestFinished);
 
 const bytes = (text: string): Buffer => Buffer.from(text);
 const host = { host: "localhost" };
@@ -21,7 +21,7 @@ function change(kind: "put" | "delete" | "expire", key: string | Buffer, value?:
 }
 
 /** Tells these events and ends. */
-function telling(...events: readonly WatchEvent[]): (listener: WatchListener) => void {
+function emitting(...events: readonly WatchEvent[]): (listener: WatchListener) => void {
   return (listener) => {
     listener.begun({ shards: [3, 4], resume: () => {}, close: () => {} });
     for (const [i, event] of events.entries()) listener.event(event, `t${i}`);
@@ -61,12 +61,12 @@ describe("what is watched", () => {
       intent: { ...basic, from: "later", ranges: [all] },
     },
   ])("$query $headers", async ({ query, headers, intent }) => {
-    const made = bench();
-    made.onWatch = telling();
-    await made.server.inject({ url: `/v1/watch${query}`, headers: { ...host, ...headers } });
-    expect(made.watches).toEqual([intent]);
-    await made.server.inject({ url: `/v1/ks/other/watch${query}`, headers: { ...host, ...headers } });
-    expect(made.watches[1]).toEqual({ ...intent, keyspace: "other" });
+    const fixture = createFixture();
+    fixture.onWatch = emitting();
+    await fixture.server.inject({ url: `/v1/watch${query}`, headers: { ...host, ...headers } });
+    expect(fixture.watches).toEqual([intent]);
+    await fixture.server.inject({ url: `/v1/ks/other/watch${query}`, headers: { ...host, ...headers } });
+    expect(fixture.watches[1]).toEqual({ ...intent, keyspace: "other" });
   });
 
   const manyKeys = Array.from({ length: 17 }, (_, i) => `key=${i}`).join("&");
@@ -81,11 +81,11 @@ describe("what is watched", () => {
     { query: "?prefix=a&values=no", code: "bad_parameter", says: /"values"/ },
     { query: "?prefix=a&nonsense=1", code: "bad_parameter", says: /"nonsense"/ },
   ])("$query is refused", async ({ query, code, says }) => {
-    const made = bench();
-    const answer = await made.server.inject({ url: `/v1/watch${query}`, headers: host });
-    expect(answer.statusCode).toBe(400);
-    expect(answer.json()).toMatchObject({ code, detail: expect.stringMatching(says) });
-    expect(made.watches).toEqual([]);
+    const fixture = createFixture();
+    const response = await fixture.server.inject({ url: `/v1/watch${query}`, headers: host });
+    expect(response.statusCode).toBe(400);
+    expect(response.json()).toMatchObject({ code, detail: expect.stringMatching(says) });
+    expect(fixture.watches).toEqual([]);
   });
 
   it.each([
@@ -99,10 +99,10 @@ describe("what is watched", () => {
   ])("a token for a/ and $query: $status", async ({ query, status }) => {
     const tokens = parseTokenFile("secret read a/");
     if (typeof tokens === "string") throw new Error(tokens);
-    const made = bench({ tokens });
-    made.onWatch = telling();
+    const fixture = createFixture({ tokens });
+    fixture.onWatch = emitting();
     const headers = { ...host, authorization: "Bearer secret" };
-    expect((await made.server.inject({ url: `/v1/watch${query}`, headers })).statusCode).toBe(status);
+    expect((await fixture.server.inject({ url: `/v1/watch${query}`, headers })).statusCode).toBe(status);
   });
 });
 
@@ -117,16 +117,16 @@ describe("what is told", () => {
   ];
 
   it("server-sent events, with their ids", async () => {
-    const made = bench();
-    made.onWatch = telling(...events);
-    const answer = await made.server.inject({ url: "/v1/watch?prefix=", headers: host });
-    expect(answer.headers).toMatchObject({
+    const fixture = createFixture();
+    fixture.onWatch = emitting(...events);
+    const response = await fixture.server.inject({ url: "/v1/watch?prefix=", headers: host });
+    expect(response.headers).toMatchObject({
       "content-type": "text/event-stream",
       "kvorum-shard": "3, 4",
       "kvorum-served-by": "n1",
       "cache-control": "no-store",
     });
-    const messages = answer.body.split("\n\n");
+    const messages = response.body.split("\n\n");
     expect(messages.slice(0, 6)).toEqual([
       "event: progress\nid: t0\ndata: {}",
       'event: put\nid: t1\ndata: {"key":"a","value":"1\\n2","revision":7,"content_type":"text/plain"}',
@@ -139,22 +139,22 @@ describe("what is told", () => {
   });
 
   it("when the TTL of a value ends", async () => {
-    const made = bench();
+    const fixture = createFixture();
     const put = { kind: "put", key: bytes("a"), revision: 7, value: bytes("x"), contentType: "a/b" } as const;
-    made.onWatch = telling({ kind: "change", key: put.key, change: { ...put, expiresMs: 1_000 } });
-    const answer = await made.server.inject({ url: "/v1/watch?prefix=", headers: host });
-    expect(answer.body).toContain(
+    fixture.onWatch = emitting({ kind: "change", key: put.key, change: { ...put, expiresMs: 1_000 } });
+    const response = await fixture.server.inject({ url: "/v1/watch?prefix=", headers: host });
+    expect(response.body).toContain(
       '{"key":"a","value":"x","revision":7,"content_type":"a/b","expires":"1970-01-01T00:00:01.000Z"}',
     );
   });
 
   it("lines of JSON", async () => {
-    const made = bench();
-    made.onWatch = telling(...events);
+    const fixture = createFixture();
+    fixture.onWatch = emitting(...events);
     const headers = { ...host, accept: "application/x-ndjson" };
-    const answer = await made.server.inject({ url: "/v1/watch?prefix=&values=false", headers });
-    expect(answer.headers["content-type"]).toBe("application/x-ndjson");
-    const lines = answer.body.trimEnd().split("\n");
+    const response = await fixture.server.inject({ url: "/v1/watch?prefix=&values=false", headers });
+    expect(response.headers["content-type"]).toBe("application/x-ndjson");
+    const lines = response.body.trimEnd().split("\n");
     expect(lines.map((text) => JSON.parse(text))).toEqual([
       { type: "progress", token: "t0" },
       { type: "put", token: "t1", key: "a", revision: 7 },
@@ -168,7 +168,7 @@ describe("what is told", () => {
 
   it("other types are not there", async () => {
     const headers = { ...host, accept: "text/html" };
-    expect((await bench().server.inject({ url: "/v1/watch?prefix=", headers })).statusCode).toBe(406);
+    expect((await createFixture().server.inject({ url: "/v1/watch?prefix=", headers })).statusCode).toBe(406);
   });
 
   it.each([
@@ -177,11 +177,11 @@ describe("what is told", () => {
     { code: "timeout", status: 504 },
     { code: "no_such_keyspace", status: 404 },
   ] as const)("what ends before the first event is an answer: $code", async ({ code, status }) => {
-    const made = bench();
-    made.onWatch = (listener) => listener.ended(code, "why");
-    const answer = await made.server.inject({ url: "/v1/watch?prefix=&from=x", headers: host });
-    expect(answer.statusCode).toBe(status);
-    expect(answer.json()).toMatchObject({ code, detail: expect.stringContaining("why") });
+    const fixture = createFixture();
+    fixture.onWatch = (listener) => listener.ended(code, "why");
+    const response = await fixture.server.inject({ url: "/v1/watch?prefix=&from=x", headers: host });
+    expect(response.statusCode).toBe(status);
+    expect(response.json()).toMatchObject({ code, detail: expect.stringContaining("why") });
   });
 });
 
@@ -193,31 +193,31 @@ describe("clients", () => {
   }
 
   it("one that leaves ends its watch", async () => {
-    const made = bench();
+    const fixture = createFixture();
     const closed = new Promise<void>((resolve) => {
-      made.onWatch = (listener) => {
+      fixture.onWatch = (listener) => {
         listener.begun({ shards: [], resume: () => {}, close: resolve });
         listener.event(progress, "t");
       };
     });
-    const { port } = await made.server.listen("127.0.0.1", 0);
+    const { port } = await fixture.server.listen("127.0.0.1", 0);
     (await connect(port)).destroy();
     await closed;
   });
 
   it("one that does not read gets no more until it does", async () => {
-    const made = bench();
+    const fixture = createFixture();
     const large = change("put", "a", "x".repeat(100_000));
-    const told = { events: 0 };
+    const received = { events: 0 };
     const resumed = new Promise<void>((resolve) => {
-      made.onWatch = (listener) => {
+      fixture.onWatch = (listener) => {
         listener.begun({ shards: [], resume: resolve, close: () => {} });
-        while (listener.event(large, "t")) told.events += 1;
+        while (listener.event(large, "t")) received.events += 1;
       };
     });
-    const { port } = await made.server.listen("127.0.0.1", 0);
+    const { port } = await fixture.server.listen("127.0.0.1", 0);
     const client = await connect(port);
-    expect(told.events).toBeLessThan(200);
+    expect(received.events).toBeLessThan(200);
     client.resume();
     await resumed;
     client.destroy();
@@ -226,14 +226,16 @@ describe("clients", () => {
   /** A client that has been sent more than the kernels of both sides take, and has read nothing. */
   async function flooded() {
     const clock = new VirtualClock();
-    const made = bench({ clock: { ...realClock(), after: (delayMs, run) => clock.after(delayMs, run) } });
+    const fixture = createFixture({
+      clock: { ...realClock(), after: (delayMs, run) => clock.after(delayMs, run) },
+    });
     const large = change("put", "a", "x".repeat(100_000));
     const watch = { shards: [], resume: vi.fn(), close: vi.fn() };
-    made.onWatch = (listener) => {
+    fixture.onWatch = (listener) => {
       listener.begun(watch);
       for (let i = 0; i < 300; i++) listener.event(large, "t");
     };
-    const { port } = await made.server.listen("127.0.0.1", 0);
+    const { port } = await fixture.server.listen("127.0.0.1", 0);
     const client = await connect(port);
     onTestFinished(() => void client.destroy());
     return { clock, watch, client };

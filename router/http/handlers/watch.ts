@@ -10,9 +10,9 @@ import type { ServerExchange } from "../server/server-exchange.ts";
 import { WatchStream, watchTypes } from "./watch-stream.ts";
 
 const streamsMax = 5_000;
-/** A client may take nothing for so long, ms. */
-const patienceMs = 60_000;
-/** Of all streams whose clients take nothing at present. */
+/** How long a client may read nothing before its stream is ended. */
+const stalledTimeoutMs = 60_000;
+/** The limit on the unread bytes of all blocked streams together. */
 const unreadBytesMax = 64 * 1024 * 1024;
 const types = Object.values(watchTypes);
 
@@ -22,11 +22,11 @@ export interface WatchOptions {
   readonly clock: Clock;
 }
 
-/** `GET /v1/watch`: reads what is asked for, and keeps an eye on clients that do not read. */
+/** `GET /v1/watch`: starts watches, and ends those whose clients stop reading. */
 export class WatchHandler {
   readonly #options: WatchOptions;
   readonly #streams = new Set<WatchStream>();
-  /** Those that take nothing, the longest first, each with the timer that ends it. */
+  /** Blocked streams, longest blocked first, each with the function that cancels its timeout. */
   readonly #full = new Map<WatchStream, Cancel>();
 
   constructor(options: WatchOptions) {
@@ -37,7 +37,7 @@ export class WatchHandler {
     return this.#streams.size;
   }
 
-  /** Ends all; their clients go on at another node. */
+  /** Ends all watches, so that their clients resume on another node. */
   close(): void {
     for (const stream of [...this.#streams]) stream.end("unavailable", "this node is shutting down");
   }
@@ -60,10 +60,10 @@ export class WatchHandler {
       values,
       ownName: this.#options.ownName,
       clock: this.#options.clock,
-      onFull: (isFull) => this.#note(stream, isFull),
+      onFull: (isFull) => this.#setBlocked(stream, isFull),
       onEnd: () => {
         this.#streams.delete(stream);
-        this.#note(stream, false);
+        this.#setBlocked(stream, false);
       },
     });
     this.#streams.add(stream);
@@ -72,12 +72,12 @@ export class WatchHandler {
     this.#options.router.watch(from === undefined ? intent : { ...intent, from }, stream);
   }
 
-  #note(stream: WatchStream, isFull: boolean): void {
+  #setBlocked(stream: WatchStream, isFull: boolean): void {
     this.#full.get(stream)?.();
     this.#full.delete(stream);
     if (!isFull) return;
     const giveUp = (): void => stream.end("too_slow", "the client read nothing for a minute");
-    this.#full.set(stream, this.#options.clock.after(patienceMs, giveUp));
+    this.#full.set(stream, this.#options.clock.after(stalledTimeoutMs, giveUp));
     let unread = 0;
     for (const full of this.#full.keys()) unread += full.unreadBytes;
     for (const [full] of this.#full) {
@@ -88,7 +88,7 @@ export class WatchHandler {
   }
 }
 
-/** Of up to 16 prefixes and keys, or one range. @throws Problem */
+/** The ranges to watch: up to 16 prefixes and 16 keys, or one range. @throws Problem */
 function readRanges(query: Query): readonly KeyRange[] {
   const keys = query.takeAll("key");
   for (const key of keys) checkKey(key);

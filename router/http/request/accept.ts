@@ -13,9 +13,9 @@ export function requireType({ headers }: Exchange, ...offered: readonly string[]
 }
 
 /**
- * Which of `offered` (best first) an Accept header allows (RFC 9110, 12.5.1): the one it weighs highest, of
- * equals the first. Parameters other than `q` are ignored.
- * @returns undefined when it allows none
+ * Chooses the offered type to which an `Accept` header gives the highest weight (RFC 9110, 12.5.1). Ties go to the
+ * earlier type. Parameters other than `q` are ignored.
+ * @returns undefined if no type is acceptable
  */
 export function negotiate(accept: string | undefined, offered: readonly string[]): string | undefined {
   if (accept === undefined || accept === "*/*") return offered[0];
@@ -44,7 +44,7 @@ function readRange(text: string): Range {
   return { type, weight: weight >= 0 && weight <= 1 ? weight : 0 };
 }
 
-/** By the most specific range that covers the type. */
+/** The weight of the most specific range that matches the type. */
 function weightOf(type: string, ranges: readonly Range[]): number {
   const wider = `${type.slice(0, type.indexOf("/"))}/*`;
   for (const name of [type, wider, "*/*"]) {

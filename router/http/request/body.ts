@@ -4,34 +4,34 @@ import type { Clock } from "#runtime";
 import { Problem } from "../api/problem.ts";
 import type { Registered } from "../api/resources.ts";
 
-/** Who holds room in the budget. */
+/** Holds a reservation in the budget. */
 export interface Holder {
   reservedBytes: number;
 }
 
-/** Whose bytes are still coming. */
+/** A holder whose body is still arriving. */
 export interface Receiver extends Holder {
-  /** Others need its room, and have it already: what it got so far is to be forgotten. */
-  giveWay(): void;
+  /** Called after the reservation was revoked in favour of other requests. The partial body must be dropped. */
+  evict(): void;
 }
 
-/** The request that has the body in the end. */
-interface BodyOf extends Holder {
+/** The request that takes over the reservation once the body is complete. */
+interface BodyOwner extends Holder {
   readonly resource: Registered | undefined;
 }
 
-/** So long nobody has to give way, ms. */
+/** A receiver is not evicted during this initial period. */
 const graceMs = 1_000;
 const largeBytesMin = 64 * 1024;
-/** Of the limit; the rest is for small bodies, which else found no room for as long as large ones wait for theirs. */
+/** The share of the limit that large bodies may use. The rest is reserved so that they cannot starve small ones. */
 const largeShare = 7 / 8;
 
-/** Memory for bodies of requests that are being read or carried out, over all connections. */
+/** Limits the memory of request bodies that are being received or served, across all connections. */
 export class BodyBudget {
   readonly #clock: Clock;
   #usedBytes = 0;
-  /** Since when they have been coming, ms. */
-  readonly #coming = new Map<Receiver, number>();
+  /** The time at which each incomplete body began to arrive, in ms. */
+  readonly #receiving = new Map<Receiver, number>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -42,15 +42,15 @@ export class BodyBudget {
   }
 
   /**
-   * A body larger than the whole limit may come alone.
-   * @param ownBytes - what the one who asks holds already
+   * A body that exceeds the whole limit is admitted if it is the only one.
+   * @param ownBytes - what the requester has already reserved
    */
   fits(bytes: number, limitBytes: number, ownBytes = 0): boolean {
     const share = ownBytes + bytes > largeBytesMin ? largeShare : 1;
     return this.#usedBytes === ownBytes || this.#usedBytes + bytes <= limitBytes * share;
   }
 
-  /** @returns false: there is no room */
+  /** @returns false if the bytes do not fit */
   reserve(holder: Holder, bytes: number, limitBytes: number): boolean {
     if (!this.fits(bytes, limitBytes, holder.reservedBytes)) return false;
     this.take(holder, bytes);
@@ -58,44 +58,44 @@ export class BodyBudget {
   }
 
   /**
-   * Takes room for a part of what is still coming.
-   * @returns false: there is none, nor anybody who has to give way
+   * Reserves memory for one chunk of an incomplete body.
+   * @returns false if the chunk does not fit, even after evictions
    */
   receive(receiver: Receiver, bytes: number, limitBytes: number): boolean {
-    if (!this.#coming.has(receiver)) this.#coming.set(receiver, this.#clock.nowMs());
-    if (!this.makeRoom(bytes, limitBytes, receiver)) return false;
+    if (!this.#receiving.has(receiver)) this.#receiving.set(receiver, this.#clock.nowMs());
+    if (!this.makeSpace(bytes, limitBytes, receiver)) return false;
     this.take(receiver, bytes);
     return true;
   }
 
-  /** All of it is here, or no more is wanted: gives its room back. */
+  /** Releases a receiver's reservation, when its body is complete or abandoned. */
   received(receiver: Receiver): void {
-    this.#coming.delete(receiver);
+    this.#receiving.delete(receiver);
     this.release(receiver);
   }
 
   /**
-   * Where there is no room the slowest of those that are still coming give way: so nobody holds any for long by sending
-   * most of a body, and then nothing (R41).
-   * @param asking - gives way to those that are faster
-   * @returns whether there is room now
+   * Evicts the slowest receivers until the bytes fit, so that a client cannot hold memory by sending most of a body and
+   * then stalling (R41).
+   * @param requester - may evict only receivers that are slower than itself
+   * @returns whether the bytes fit now
    */
-  makeRoom(bytes: number, limitBytes: number, asking?: Receiver): boolean {
-    const fits = (): boolean => this.fits(bytes, limitBytes, asking?.reservedBytes);
+  makeSpace(bytes: number, limitBytes: number, requester?: Receiver): boolean {
+    const fits = (): boolean => this.fits(bytes, limitBytes, requester?.reservedBytes);
     if (fits()) return true;
     for (const receiver of this.#slowest()) {
-      if (receiver === asking) return false;
+      if (receiver === requester) return false;
       this.received(receiver);
-      receiver.giveWay();
+      receiver.evict();
       if (fits()) return true;
     }
     return false;
   }
 
-  /** Of those that have been coming for a while, by the bytes they bring in a time. */
+  /** The receivers past their grace period, in ascending order of throughput. */
   #slowest(): Receiver[] {
     const nowMs = this.#clock.nowMs();
-    const late = [...this.#coming].filter(([, sinceMs]) => nowMs - sinceMs > graceMs);
+    const late = [...this.#receiving].filter(([, sinceMs]) => nowMs - sinceMs > graceMs);
     const rates = late.map(([receiver, sinceMs]) => ({
       receiver,
       bytesPerMs: receiver.reservedBytes / (nowMs - sinceMs),
@@ -103,7 +103,7 @@ export class BodyBudget {
     return rates.sort((a, b) => a.bytesPerMs - b.bytesPerMs).map(({ receiver }) => receiver);
   }
 
-  /** For bytes that are here, not for those that are only announced (R41). */
+  /** Reserves unconditionally. Only for bytes that have arrived, never for an announced length (R41). */
   take(holder: Holder, bytes: number): void {
     this.#usedBytes += bytes;
     holder.reservedBytes += bytes;
@@ -120,13 +120,13 @@ export interface BodyLimits {
   readonly inflightBytes: number;
 }
 
-export function tooLarge({ resource }: Pick<BodyOf, "resource">, limitBytes: number): Problem {
+export function tooLarge({ resource }: Pick<BodyOwner, "resource">, limitBytes: number): Problem {
   return resource === undefined || resource.kind === "key"
     ? new Problem("value_too_large", `a value can have at most ${limitBytes} bytes`, { close: true })
     : new Problem("request_too_large", `the body can have at most ${limitBytes} bytes`, { close: true });
 }
 
-export function noRoom(): Problem {
+export function overBudget(): Problem {
   return new Problem("too_busy", "too many request bytes are in flight on this node", {
     retryAfterMs: 200,
     close: true,
@@ -134,25 +134,25 @@ export function noRoom(): Problem {
 }
 
 /**
- * Collects a body, taking room for it as it comes; `request` has it in the end. `done` is called once.
- * A body of one piece is handed on as it is: nobody writes into a received buffer again.
+ * Collects a body, reserving memory for each chunk, and transfers the reservation to `request`. Calls `done` once. A
+ * body of one chunk is not copied, because a received buffer is never reused.
  */
 export function collectBody(
   stream: Readable,
-  request: BodyOf,
+  request: BodyOwner,
   budget: BodyBudget,
   limits: () => BodyLimits,
   done: (body: Uint8Array | Problem) => void,
 ): void {
   const chunks: Buffer[] = [];
   let bytes = 0;
-  const receiver: Receiver = { reservedBytes: 0, giveWay: () => stop(noRoom()) };
+  const receiver: Receiver = { reservedBytes: 0, evict: () => stop(overBudget()) };
   const stop = (result: Uint8Array | Problem): void => {
     stream.off("data", onData);
     stream.off("end", onEnd);
     stream.off("error", onError);
     budget.received(receiver);
-    // What still comes is thrown away, but an error of it must find a listener.
+    // Discard the rest of the body. An error on the stream still needs a listener.
     if (result instanceof Problem) stream.on("error", () => {}).resume();
     else budget.take(request, bytes);
     done(result);
@@ -162,7 +162,7 @@ export function collectBody(
     const { bodyBytes, inflightBytes } = limits();
     if (bytes > bodyBytes) stop(tooLarge(request, bodyBytes));
     else if (budget.receive(receiver, chunk.length, inflightBytes)) chunks.push(chunk);
-    else stop(noRoom());
+    else stop(overBudget());
   };
   const onEnd = (): void => {
     const [first] = chunks;

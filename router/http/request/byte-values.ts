@@ -1,28 +1,28 @@
 import { isUtf8 } from "node:buffer";
 
 /**
- * Bytes as requests hold keys and values: text, `{"base64":"…"}`, or in MessagePack bytes themselves.
- * @returns undefined when it is none of these
+ * Decodes a key or value from a request body: a string, `{"base64":"…"}`, or MessagePack binary.
+ * @returns undefined for anything else
  */
 export function bytesIn(value: unknown): Uint8Array | undefined {
-  // Half of a surrogate pair has no UTF-8: it would become other bytes.
+  // A lone surrogate has no UTF-8 encoding, and would silently turn into different bytes.
   if (typeof value === "string") return /\p{Surrogate}/u.test(value) ? undefined : Buffer.from(value, "utf8");
   if (value instanceof Uint8Array) return value;
   if (typeof value !== "object" || value === null || Object.keys(value).length !== 1) return undefined;
   const base64 = textIn((value as { readonly base64?: unknown }).base64);
   if (base64 === undefined || !/^[A-Za-z0-9+/]*={0,2}$/.test(base64)) return undefined;
-  // One digit more than whole bytes: some are missing.
+  // A single leftover digit cannot encode a byte, so the text is truncated.
   if (base64.replace(/=+$/, "").length % 4 === 1) return undefined;
   return Buffer.from(base64, "base64");
 }
 
-/** Text as requests hold it: in MessagePack it comes as its bytes. @returns undefined when it is none */
+/** Decodes a string from a request body. MessagePack strings arrive as bytes. @returns undefined if it is not text */
 export function textIn(value: unknown): string | undefined {
   if (!(value instanceof Uint8Array)) return typeof value === "string" ? value : undefined;
   return isUtf8(value) ? Buffer.from(value).toString("utf8") : undefined;
 }
 
-/** Bytes as JSON answers hold them: text where they are UTF-8. */
+/** Encodes bytes for a JSON response: as a string if they are valid UTF-8, otherwise as base64. */
 export function jsonOfBytes(bytes: Uint8Array): string | { readonly base64: string } {
   const buffer = bufferOf(bytes);
   return isUtf8(buffer) ? buffer.toString("utf8") : base64OfBytes(bytes);
@@ -32,7 +32,7 @@ export function base64OfBytes(bytes: Uint8Array): { readonly base64: string } {
   return { base64: bufferOf(bytes).toString("base64") };
 }
 
-/** The same bytes, not copied. */
+/** A `Buffer` view of the bytes, without a copy. */
 export function bufferOf(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }

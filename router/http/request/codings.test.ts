@@ -1,14 +1,17 @@
 import { expect, it, onTestFinished } from "vitest";
 import { benches, rawRequest } from "../testing/fixture.ts";
 
-const bench = benches(onTestFinished);
+const createFixture = benches(onTestFinished);
 
 async function send(line: string, header: string, body: string) {
-  const made = bench();
-  const { port } = await made.server.listen("127.0.0.1", 0);
+  const fixture = createFixture();
+  const { port } = await fixture.server.listen("127.0.0.1", 0);
   const head = `${line} HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n${header}\r\n\r\n`;
   const response = await rawRequest(port, head + body);
-  return { ...response, calls: made.writes.length + made.programs.length + made.adminRequests.length };
+  return {
+    ...response,
+    calls: fixture.writes.length + fixture.programs.length + fixture.adminRequests.length,
+  };
 }
 
 const chunks = "2\r\n{}\r\n0\r\n\r\n";

@@ -3,10 +3,10 @@ import { type Condition, conditionRevisionsMax } from "#proto";
 import { Problem } from "../api/problem.ts";
 
 /**
- * `If-Match` and `If-None-Match` (RFC 9110, 13.1): `*`, or a list of quoted revisions; `W/` in front of one
- * is ignored, since revisions are exact. An entity tag that is no revision is allowed and matches nothing.
- * Revision 0 stands for "absent", as everywhere in the API.
- * @throws Problem bad_request where a value has no quotes, or the list is none
+ * Parses `If-Match` and `If-None-Match` (RFC 9110, 13.1): `*`, or a list of quoted revisions. A `W/` prefix is ignored,
+ * since revisions are exact. An entity tag that is not a revision is allowed and matches nothing. Revision 0 means
+ * "absent", as everywhere in the API.
+ * @throws Problem bad_request if a tag is unquoted or the list is malformed
  */
 export function parseConditions(headers: IncomingHttpHeaders): Condition | undefined {
   const match = headers["if-match"];
@@ -19,17 +19,17 @@ export function parseConditions(headers: IncomingHttpHeaders): Condition | undef
 }
 
 /**
- * For requests that are about more than one key.
- * @param more - further headers that make no sense there, in lower case
+ * Rejects conditional headers on a request for several keys.
+ * @param more - further headers to reject, in lower case
  * @throws Problem bad_parameter
  */
-export function refuseConditions(headers: IncomingHttpHeaders, ...more: readonly string[]): void {
+export function rejectConditions(headers: IncomingHttpHeaders, ...more: readonly string[]): void {
   for (const name of ["if-match", "if-none-match", ...more])
     if (headers[name] !== undefined)
       throw new Problem("bad_parameter", `header ${name}: only allowed on single-key requests`);
 }
 
-/** Does `revision` (0: absent) satisfy one header's list? */
+/** Whether `revision` (0 for an absent key) matches one header's list. */
 export function matches(tags: "any" | readonly number[], revision: number): boolean {
   return tags === "any" ? revision !== 0 : tags.includes(revision);
 }

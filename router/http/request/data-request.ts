@@ -6,10 +6,10 @@ import type { Exchange } from "../server/exchange.ts";
 import { decodeBytes, decodeText } from "./escapes.ts";
 import type { Query } from "./query.ts";
 
-/** Of a value that came without one. */
+/** The content type of a value that was written without one. */
 export const defaultContentType = "application/octet-stream";
 
-/** What requests about data say in path and query, whatever else they want. */
+/** The parts of the path and query that all data requests share. */
 export interface DataRequest {
   readonly keyspace: string;
   /** What the request's token allows in this keyspace. */
@@ -22,7 +22,7 @@ export interface KeyedRequest extends DataRequest {
   readonly key: Uint8Array;
 }
 
-/** Of a resource that is no key's. @throws Problem */
+/** Parses a request that does not name a single key. @throws Problem */
 export function readRequest(exchange: Exchange): DataRequest {
   return requestOf(exchange, exchange.query());
 }
@@ -47,7 +47,7 @@ function requestOf(exchange: Exchange, query: Query): DataRequest {
   return { keyspace, grant, query, timeoutMs: exchange.timeoutMs };
 }
 
-/** How fresh what is read must be. @throws Problem bad_parameter */
+/** Parses the consistency parameters of a read. @throws Problem bad_parameter */
 export function readFreshness(query: Query): ReadSpec {
   const maxStalenessMs = query.take("max_staleness");
   const minRevision = query.take("min_revision");
@@ -64,7 +64,7 @@ export function checkKey(key: Uint8Array): void {
   }
 }
 
-/** Of a body that is a value, as it is to be kept with it. @throws Problem */
+/** The content type to store with the request's value. @throws Problem */
 export function readContentType({ headers, contentType }: Exchange): string {
   if (headers["content-range"] !== undefined) {
     throw new Problem("bad_request", "Content-Range is not supported: a PUT replaces the whole value");

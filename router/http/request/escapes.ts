@@ -1,8 +1,7 @@
 /**
- * The bytes of a percent-encoded text. Node hands URLs over one byte a character, so what stands unescaped is
- * taken as it is.
- * @param plusIsSpace - in queries
- * @returns undefined where a `%` is not followed by two hex digits
+ * Percent-decodes a part of a URL. Node delivers URLs as Latin-1, so each unescaped character is one byte.
+ * @param plusIsSpace - true for query strings
+ * @returns undefined if a `%` is not followed by two hex digits
  */
 export function decodeBytes(text: string, plusIsSpace = false): Buffer | undefined {
   if (!text.includes("%") && !(plusIsSpace && text.includes("+"))) return Buffer.from(text, "latin1");
@@ -22,9 +21,9 @@ export function decodeBytes(text: string, plusIsSpace = false): Buffer | undefin
   return bytes.subarray(0, length);
 }
 
-/** `decodeBytes` as text; undefined where the bytes are not UTF-8. */
+/** Percent-decodes to text. @returns undefined if an escape is invalid or the bytes are not UTF-8 */
 export function decodeText(text: string, plusIsSpace = false): string | undefined {
-  // Most names and values are such, and say what they mean.
+  // Most names and values need no decoding.
   if (/^[\w.~-]*$/.test(text)) return text;
   const bytes = decodeBytes(text, plusIsSpace);
   if (bytes === undefined) return undefined;
@@ -40,7 +39,7 @@ const plus = 0x2b;
 const space = 0x20;
 const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** Of a character code; -1 when it is none. NaN, behind the end, is none either. */
+/** The value of a hex digit's character code, or -1 for any other code, including the NaN past the end of a string. */
 function hexValue(code: number): number {
   if (code >= 0x30 && code <= 0x39) return code - 0x30;
   const lower = code | 0x20;

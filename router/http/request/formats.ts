@@ -5,15 +5,15 @@ import { requireType } from "./accept.ts";
 import { chunkOf, jsonOfBytes } from "./byte-values.ts";
 import { mediaType, parseJson } from "./json-body.ts";
 
-/** How many keys and values stand in one body. */
+/** An encoding of bodies that contain several keys and values: JSON or MessagePack. */
 export interface Format {
   readonly type: string;
   /** @throws Problem */
   parse(body: Uint8Array): unknown;
-  /** A key or value, as a part of what `write` gets. */
+  /** Converts a key or value for use in the argument of `write`. */
   bytes(bytes: Uint8Array): unknown;
   write(value: unknown): string | Uint8Array;
-  /** `{"results":[…]}` of what `write` gave for each. */
+  /** Builds `{"results":[…]}` from results that `write` has already encoded. */
   results(written: readonly (string | Uint8Array)[]): string | Uint8Array;
 }
 
@@ -63,8 +63,8 @@ export function formatOfBody({ contentType }: Exchange): Format {
   throw new Problem("unsupported_media_type", `the body must be ${json.type}, in UTF-8, or ${msgpack.type}`);
 }
 
-/** The request's own unless another one is asked for. @throws Problem not_acceptable */
-export function formatOfAnswer(exchange: Exchange, own: Format): Format {
+/** The request's format, unless `Accept` prefers the other. @throws Problem not_acceptable */
+export function formatOfResponse(exchange: Exchange, own: Format): Format {
   const other = own === json ? msgpack : json;
   return requireType(exchange, own.type, other.type) === own.type ? own : other;
 }

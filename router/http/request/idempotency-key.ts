@@ -2,7 +2,7 @@ import { isRequestId } from "#proto";
 import { Problem } from "../api/problem.ts";
 import type { Exchange } from "../server/exchange.ts";
 
-/** The id under which a write is done once, however often it is sent; quotes around it are allowed. @throws Problem */
+/** Parses the `Idempotency-Key` header, which may be quoted. @throws Problem */
 export function idempotencyKey({ headers }: Exchange): string | undefined {
   const header = headers["idempotency-key"];
   if (header === undefined) return undefined;

@@ -3,9 +3,9 @@ import { Problem } from "../api/problem.ts";
 import type { Exchange } from "../server/exchange.ts";
 import { bytesIn } from "./byte-values.ts";
 
-/** Bodies of the admin API: settings, labels, one key. */
+/** The size limit of admin API bodies, which hold settings, labels or one key. */
 export const jsonBytesMax: number = 64 * 1024;
-/** Bodies that hold keys and values in JSON or MessagePack. */
+/** The size limit of batch and transaction bodies. */
 export const operationsBytesMax: number = 4 * 1024 * 1024;
 
 /**
@@ -22,7 +22,7 @@ export function parseJsonObject({ contentType }: Exchange, body: Uint8Array): ob
   throw new Problem("bad_request", "the body must be a JSON object");
 }
 
-/** In lower case, without parameters; undefined where those name another charset than UTF-8. */
+/** The media type in lower case and without parameters, or undefined if its charset is not UTF-8. */
 export function mediaType(contentType = ""): string | undefined {
   const [type, ...parameters] = contentType.split(";").map((part) => part.trim().toLowerCase());
   return parameters.some((part) => /^charset=(?!"?utf-8"?$)/.test(part)) ? undefined : type;

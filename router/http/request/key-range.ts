@@ -4,7 +4,9 @@ import type { KeyRange } from "#router/routing";
 import { Problem } from "../api/problem.ts";
 import type { Query } from "./query.ts";
 
-/** The keys that `prefix`, or `start` and `end`, select, all unless said; a cursor leaves the rest of them. */
+/**
+ * The range selected by `prefix`, or by `start` and `end`; all keys by default. A cursor narrows it to the remainder.
+ */
 export function readKeyRange(query: Query, reverse: boolean): KeyRange {
   const [prefix, start, end] = [query.take("prefix"), query.take("start"), query.take("end")];
   if (prefix !== undefined && (start !== undefined || end !== undefined))
@@ -23,24 +25,26 @@ export function readKeyRange(query: Query, reverse: boolean): KeyRange {
 }
 
 /**
- * A position between keys, and nothing else: it never ages. What was changed or cut off on the way is told by the
- * check in front.
+ * Encodes a cursor. It holds only a position between keys, so it never expires. A leading checksum detects a cursor
+ * that was altered or truncated.
  */
 export function cursorOf(position: Uint8Array | undefined): string | null {
-  return position === undefined ? null : Buffer.concat([checkOf(position), position]).toString("base64url");
+  return position === undefined
+    ? null
+    : Buffer.concat([checksumOf(position), position]).toString("base64url");
 }
 
 /** @throws Problem bad_parameter */
 function positionOf(cursor: string): Uint8Array {
   const bytes = Buffer.from(cursor, "base64url");
-  const position = bytes.subarray(checkBytes);
-  const isWhole = bytes.toString("base64url") === cursor && bytes.length >= checkBytes;
-  if (isWhole && checkOf(position).equals(bytes.subarray(0, checkBytes))) return position;
+  const position = bytes.subarray(checksumBytes);
+  const isCanonical = bytes.toString("base64url") === cursor && bytes.length >= checksumBytes;
+  if (isCanonical && checksumOf(position).equals(bytes.subarray(0, checksumBytes))) return position;
   throw new Problem("bad_parameter", 'parameter "cursor": invalid or truncated');
 }
 
-const checkBytes = 4;
+const checksumBytes = 4;
 
-function checkOf(position: Uint8Array): Buffer {
-  return createHash("sha256").update(position).digest().subarray(0, checkBytes);
+function checksumOf(position: Uint8Array): Buffer {
+  return createHash("sha256").update(position).digest().subarray(0, checksumBytes);
 }

@@ -3,12 +3,12 @@ import { Problem } from "../api/problem.ts";
 import { bytesIn, textIn } from "./byte-values.ts";
 import { checkKey } from "./data-request.ts";
 
-/** A map of JSON or MessagePack. */
+/** Whether the value is a JSON object or a MessagePack map. */
 export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === "object" && value !== null && !Array.isArray(value) && !ArrayBuffer.isView(value);
 }
 
-/** The fields of one operation or condition, each read once. All methods throw a `Problem` that names the field. */
+/** Reads the fields of one operation or condition. Each method throws a `Problem` that names the invalid field. */
 export class OperationFields {
   readonly #fields: Readonly<Record<string, unknown>>;
 
@@ -33,7 +33,7 @@ export class OperationFields {
     return bytesIn(this.#fields[name]) ?? bad(name, 'must be text or {"base64":"…"}');
   }
 
-  truth(name: string): boolean {
+  boolean(name: string): boolean {
     const value = this.#fields[name];
     return typeof value === "boolean" ? value : bad(name, "must be true or false");
   }
@@ -44,7 +44,6 @@ export class OperationFields {
     return bad(name, `must be an integer from ${min} to ${Number.MAX_SAFE_INTEGER}`);
   }
 
-  /** In ms. */
   ttlMs(): number {
     const text = textIn(this.#fields["ttl"]);
     const ms = text === undefined ? undefined : parseDurationMs(text);
@@ -52,7 +51,7 @@ export class OperationFields {
     return bad("ttl", "must be a positive integer with a unit (ms, s, m, h or d), at most 3650d");
   }
 
-  /** Goes out as a header with the value. */
+  /** Only characters that are valid in a header are allowed, because a GET returns this as `Content-Type`. */
   contentType(bytesMax: number): string {
     const text = textIn(this.#fields["content_type"]);
     const fits = text !== undefined && text.length <= bytesMax && /^[\t\x20-\x7e]*$/.test(text);

@@ -2,9 +2,9 @@ import { apiSchemas, type Condition, contentTypeBytesMax, type Step } from "#pro
 import { Problem } from "../api/problem.ts";
 import { authorise, type Grant } from "../auth/access.ts";
 import type { Exchange } from "../server/exchange.ts";
-import { refuseConditions } from "./conditions.ts";
+import { rejectConditions } from "./conditions.ts";
 import { type DataRequest, defaultContentType, readRequest } from "./data-request.ts";
-import { type Format, formatOfAnswer, formatOfBody } from "./formats.ts";
+import { type Format, formatOfBody, formatOfResponse } from "./formats.ts";
 import { isObject, OperationFields } from "./operation-fields.ts";
 
 export type OperationName = keyof typeof apiSchemas.DataOperation.properties;
@@ -17,12 +17,12 @@ export interface OperationRules {
   readonly valueBytesMax: number;
 }
 
-/** A request whose body holds operations, apart from these. */
+/** A batch or transaction request whose body has not been parsed yet. */
 export interface OperationsRequest extends DataRequest {
-  /** The answer's. */
+  /** The format of the response. */
   readonly format: Format;
   readonly rules: OperationRules;
-  /** What the body says. @throws Problem */
+  /** Decodes the body. @throws Problem */
   readonly parse: () => unknown;
 }
 
@@ -33,21 +33,21 @@ export function readOperationsRequest(
   valueBytesMax: number,
 ): OperationsRequest {
   const request = readRequest(exchange);
-  refuseConditions(exchange.headers);
+  rejectConditions(exchange.headers);
   const own = formatOfBody(exchange);
-  const format = formatOfAnswer(exchange, own);
+  const format = formatOfResponse(exchange, own);
   const rules = { grant: request.grant, valueBytesMax };
   return { ...request, format, rules, parse: () => own.parse(body) };
 }
 
-/** One operation as a request has it, `{"put":{…}}`, and what is to be done for it. */
+/** One parsed operation, such as `{"put":{…}}`. */
 export interface Operation {
   readonly name: OperationName;
-  /** A problem: what is wrong with it, where one can tell at least what it would be. */
+  /** A `Problem` if the kind of operation is known but its fields are invalid or not allowed. */
   readonly step: Step | Problem;
 }
 
-/** @throws Problem where one cannot tell what it would be */
+/** @throws Problem if even the kind of operation cannot be determined */
 export function readOperation(value: unknown, where: string, rules: OperationRules): Operation {
   const [name = "", ...others] = isObject(value) ? Object.keys(value) : [];
   if (!isObject(value) || others.length > 0 || !isOperationName(name)) {
@@ -94,12 +94,12 @@ function ttlField(fields: OperationFields): { ttlMs?: number } {
   return fields.has("ttl") ? { ttlMs: fields.ttlMs() } : {};
 }
 
-/** Revision 0 is that of an absent key. */
+/** `if_revision: 0` requires the key to be absent. */
 function conditionField(fields: OperationFields): { condition?: Condition } {
   return fields.has("if_revision") ? { condition: { match: [fields.integer("if_revision")] } } : {};
 }
 
-/** Whether it may be done, and its value is not too large. @throws Problem */
+/** Checks that the grant allows the operation and that its value is within the size limit. @throws Problem */
 export function checkStep(step: Step, { grant, valueBytesMax }: OperationRules): void {
   authorise(grant, step.kind === "get" ? "read" : "write", step.key);
   if (step.kind === "put" && step.value.length > valueBytesMax) {

@@ -9,7 +9,10 @@ import {
 import { Problem } from "../api/problem.ts";
 import { decodeBytes, decodeText } from "./escapes.ts";
 
-/** A request's parameters, each at most once unless its operation says otherwise. Values stay raw until asked for: keys are bytes, the rest text. */
+/**
+ * A parsed query string. A parameter may appear only once unless its operation allows repeats. Values are decoded on
+ * access, by their declared type: keys as bytes, everything else as text.
+ */
 export class Query {
   readonly #raw: ReadonlyMap<string, readonly string[]>;
 
@@ -18,10 +21,10 @@ export class Query {
   }
 
   /**
-   * @param text - what stands behind the `?`, undecoded
-   * @param known - the parameters this resource has
-   * @param repeated - those of them that may be given several times
-   * @throws Problem bad_parameter: unknown, repeated, badly escaped
+   * @param text - the raw query string, without the `?`
+   * @param known - the parameters of the operation
+   * @param repeated - those that may be repeated
+   * @throws Problem bad_parameter if a name is unknown, repeated or badly escaped
    */
   static parse(text: string, known: readonly string[], repeated: readonly string[] = []): Query {
     if (text === "") return empty;
@@ -56,42 +59,42 @@ export class Query {
     return new Query(raw);
   }
 
-  /** What a parameter says, as its kind is read; absent: undefined. @throws Problem bad_parameter */
+  /** The decoded value of a parameter, or undefined if it is absent. @throws Problem bad_parameter */
   take<Name extends QueryName>(name: Name): QueryValue<Name> | undefined {
     const raw = this.#raw.get(name)?.[0];
     return raw === undefined ? undefined : (read(name, raw) as QueryValue<Name>);
   }
 
-  /** As often as it was given. @throws Problem bad_parameter */
+  /** All values of a repeatable parameter. @throws Problem bad_parameter */
   takeAll<Name extends QueryName>(name: Name): readonly QueryValue<Name>[] {
     return (this.#raw.get(name) ?? []).map((raw) => read(name, raw) as QueryValue<Name>);
   }
 
-  /** How long the client waits: the parameter `timeout`. @throws Problem bad_parameter */
+  /** The `timeout` parameter, or its default. @throws Problem bad_parameter */
   timeoutMs(): number {
     return this.take("timeout") ?? defaultTimeoutMs;
   }
 }
 
 function read(name: QueryName, raw: string): Buffer | string | number | boolean {
-  const wanted: QueryKind = queryKinds[name];
-  if (wanted.kind === "bytes") {
+  const spec: QueryKind = queryKinds[name];
+  if (spec.kind === "bytes") {
     return decodeBytes(raw, true) ?? fail(name, "a % must be followed by two hex digits");
   }
   const text = decodeText(raw, true) ?? fail(name, "invalid escape or invalid UTF-8");
-  switch (wanted.kind) {
-    case "truth":
+  switch (spec.kind) {
+    case "boolean":
       return oneOf(name, text, ["true", "false"]) === "true";
     case "choice":
-      return oneOf(name, text, wanted.choices);
-    case "whole": {
-      const { min, max } = wanted;
+      return oneOf(name, text, spec.choices);
+    case "integer": {
+      const { min, max } = spec;
       const number = /^-?\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
       const fits = Number.isSafeInteger(number) && number >= min && number <= max;
       return fits ? number : fail(name, `must be an integer from ${min} to ${max}`);
     }
     case "duration": {
-      const { minMs, maxMs } = wanted;
+      const { minMs, maxMs } = spec;
       const ms = parseDurationMs(text) ?? fail(name, "must be an integer with a unit (ms, s, m, h or d)");
       return ms >= minMs && ms <= maxMs ? ms : fail(name, `must be from ${minMs}ms to ${maxMs}ms`);
     }
@@ -113,6 +116,6 @@ function fail(name: string, why: string): never {
   throw badParameter(name, why);
 }
 
-/** Clients ask the same of many keys. */
+/** A one-entry cache, because clients send the same query string for many keys. */
 let latest: { readonly text: string; readonly known: readonly string[]; readonly query: Query } | undefined;
 const empty: Query = Query.parse("&", []);

@@ -1,15 +1,19 @@
 import type { ResourceName } from "../api/resources.ts";
 
-/** The route that a request matched, with the raw parts of its URL. Nothing is decoded yet, because keys are bytes. */
-export interface Target {
+/** Identifies a route. Metrics count requests under this name. */
+export interface RouteName {
   /** The resource of Kvorum's own API. Undefined for any other path. */
   readonly name: ResourceName | undefined;
+  /** The route of a compatibility API. */
+  readonly form?: string;
+}
+
+/** The route that a request matched, with the raw parts of its URL. Nothing is decoded yet, because keys are bytes. */
+export interface Target extends RouteName {
   /** Path parameters. A key request without `key` names its key in the query. */
   readonly captured: Readonly<Record<string, string>>;
   /** The query string, without the `?`. */
   readonly query: string;
-  /** The route of a compatibility API. Metrics count the request under this name. */
-  readonly form?: string;
 }
 
 const none: Readonly<Record<string, string>> = {};

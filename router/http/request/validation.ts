@@ -2,7 +2,7 @@ import { Ajv, type AnySchemaObject, type ErrorObject, type ValidateFunction } fr
 import { apiSchemas, isName, parseDurationMs, type SchemaName } from "#proto";
 import { Problem } from "../api/problem.ts";
 
-/** A drain's. */
+/** The longest allowed drain. */
 const timeSpanMsMax = 365 * 86_400_000;
 
 /** Created for the first JSON body, which keeps schema compilation out of start-up. */
@@ -47,16 +47,16 @@ function describe({ instancePath, keyword, message, params, parentSchema }: Erro
   if (keyword === "required") return `${field(params["missingProperty"])}: required`;
   if (keyword === "additionalProperties") {
     const known = Object.keys(parentSchema?.["properties"] ?? {});
-    const there =
+    const hint =
       known.length === 0 ? "this route takes no fields" : `unknown; expected one of ${known.join(", ")}`;
-    return `${field(params["additionalProperty"].slice(0, 128))}: ${there}`;
+    return `${field(params["additionalProperty"].slice(0, 128))}: ${hint}`;
   }
   const what = within.length === 0 ? "the body" : `${field()}:`;
-  const wanted = wantedBy(parentSchema);
+  const wanted = expectationOf(parentSchema);
   return wanted === undefined ? `${what} ${message}` : `${what} must be ${wanted}`;
 }
 
-function wantedBy({
+function expectationOf({
   description,
   enum: choices,
   type,

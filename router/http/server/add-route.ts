@@ -3,11 +3,9 @@ import type { IncomingMessage } from "node:http";
 import type { FastifyInstance, FastifyRequest, RouteHandlerMethod, RouteShorthandOptions } from "fastify";
 import { noBytes } from "#proto";
 import { Problem } from "../api/problem.ts";
-import { splitUrl, type Target } from "../request/target.ts";
+import { type RouteName, splitUrl, type Target } from "../request/target.ts";
 import { type Exchange, fieldValue } from "./exchange.ts";
 import type { Handler, ServerExchange } from "./server-exchange.ts";
-
-type RouteName = Pick<Target, "name" | "form">;
 
 export interface Route extends RouteName {
   /** In fastify's syntax. A final `*` is captured as `key`. No parameter matches the empty string. */

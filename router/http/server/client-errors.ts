@@ -5,10 +5,10 @@ import { Problem, problemJson } from "../api/problem.ts";
 import { partBytesMax } from "../auth/gate.ts";
 import type { ServerExchange } from "./server-exchange.ts";
 
-/** To be a proxy: node:http makes no request of it. */
+/** The error code used for a CONNECT request, for which node:http creates no response object. */
 export const connectCode = "CONNECT";
 
-/** Of Node's parser, or `connectCode`. */
+/** An error from node:http's parser, or one with `connectCode`. */
 export interface ClientError extends Error {
   readonly code?: string | undefined;
   readonly rawPacket?: unknown;
@@ -19,44 +19,44 @@ export interface ClientErrorOptions {
   readonly requestId: () => string;
 }
 
-/** Answers what Node's parser refused: there is no request then, only a socket. */
+/** Responds to input that node:http rejects. There is no request object then, so the response goes to the socket. */
 export class ClientErrors {
   readonly #options: ClientErrorOptions;
-  /** The last request that was read on a socket. */
+  /** The most recent request on each socket. */
   readonly #last = new WeakMap<Socket, ServerExchange>();
 
   constructor(options: ClientErrorOptions) {
     this.#options = options;
   }
 
-  /** To be told of each request. */
+  /** Must be called for every request. */
   follow(exchange: ServerExchange): void {
     this.#last.set(exchange.request.socket, exchange);
   }
 
-  answer(error: ClientError, socket: Socket): void {
+  respond(error: ClientError, socket: Socket): void {
     const last = this.#last.get(socket);
     if (error.code === "ECONNRESET" || last === undefined || last.response.writableFinished) {
-      this.#answer(error, socket);
+      this.#respond(error, socket);
       return;
     }
     const { request, response } = last;
     if (request.complete && (response.writableEnded || !response.headersSent)) {
-      // What is damaged came behind a good request, whose answer comes first.
+      // The malformed input follows a valid request, whose response must be sent first.
       socket.pause();
-      response.once("close", () => this.#answer(error, socket));
+      response.once("close", () => this.#respond(error, socket));
     } else if (response.headersSent || response.socket === null) socket.destroy();
-    else this.#answer(error, socket);
+    else this.#respond(error, socket);
   }
 
-  #answer(error: ClientError, socket: Socket): void {
+  #respond(error: ClientError, socket: Socket): void {
     if (error.code === "ECONNRESET" || !socket.writable) {
       socket.destroy();
       return;
     }
     const problem = problemOf(error);
     const id = this.#options.requestId();
-    // Whether it was to be a write cannot always be told; nothing was done for it in any case.
+    // The request may have been a write. In any case nothing was applied.
     const body = problemJson(problem, id, "not_applied");
     const { status } = errorCodes[problem.code];
     socket.end(
@@ -85,7 +85,7 @@ function problemOf(error: ClientError): Problem {
   if (error.code !== "HPE_HEADER_OVERFLOW")
     return new Problem("bad_request", "the request is not valid HTTP/1.1");
   const { rawPacket } = error;
-  // The last piece that was read: without the end of a line it is most likely of the first.
+  // `rawPacket` is the last chunk read. If it has no newline, the overflow is most likely in the request line.
   return rawPacket instanceof Uint8Array && rawPacket.includes(0x0a)
     ? new Problem("headers_too_large", `the headers have more than ${partBytesMax} bytes`)
     : new Problem("uri_too_long", `the request line has more than ${partBytesMax} bytes`);

@@ -2,15 +2,18 @@ import type { Clock } from "#runtime";
 
 const pollMs = 100;
 
-/** A read whose response was dropped for lack of room. Exactly one of its callbacks is called. */
+/**
+ * A read whose response was dropped because it did not fit the memory limit. Either `retry` or `reject` is called,
+ * once.
+ */
 export interface DeferredRead {
   /** Size of the dropped response. */
   readonly bytes: number;
-  /** Monotonic. */
+  /** On the monotonic clock. */
   readonly deadlineMs: number;
   /**
-   * Whether finished responses of its connection wait for an earlier one. The read then needs no room: the room that it
-   * would wait for may be theirs.
+   * Whether finished responses on its connection wait for an earlier one. Such a read is admitted regardless of the
+   * limit, because the memory that it would wait for may be held by those responses.
    */
   isBlocking(): boolean;
   /** Performs the read again. */
@@ -20,19 +23,19 @@ export interface DeferredRead {
 }
 
 /**
- * Reads that wait for room without holding their responses (R41). The newest and the oldest are retried alternately, so
- * that a burst from clients that read nothing does not keep later clients waiting until their deadlines.
+ * Reads that wait for memory without holding their responses (R41). The newest and the oldest are retried alternately,
+ * so that a burst from clients that read nothing does not keep later clients waiting until their deadlines.
  */
 export class DeferredReads {
   readonly #clock: Clock;
-  readonly #makeRoom: (bytes: number) => boolean;
+  readonly #makeSpace: (bytes: number) => boolean;
   readonly #reads: DeferredRead[] = [];
   #isNewestNext = true;
   #isPolling = false;
 
-  constructor(clock: Clock, makeRoom: (bytes: number) => boolean) {
+  constructor(clock: Clock, makeSpace: (bytes: number) => boolean) {
     this.#clock = clock;
-    this.#makeRoom = makeRoom;
+    this.#makeSpace = makeSpace;
   }
 
   add(read: DeferredRead): void {
@@ -43,7 +46,7 @@ export class DeferredReads {
   #pollLater(): void {
     if (this.#isPolling || this.#reads.length === 0) return;
     this.#isPolling = true;
-    // After a stall of the event loop, sockets get their turn before any is judged as stalled (R15).
+    // After a stall of the event loop, poll the sockets before judging any of them as stalled (R15).
     this.#clock.after(pollMs, () => this.#clock.soon(() => this.#poll()));
   }
 
@@ -63,13 +66,13 @@ export class DeferredReads {
     for (const read of admitted) read.retry();
   }
 
-  /** Removes as many reads as there is room for together. */
+  /** Removes and returns as many reads as fit the memory limit together. */
   #takeAdmitted(): readonly DeferredRead[] {
     const admitted: DeferredRead[] = [];
     for (let bytes = 0; ; this.#isNewestNext = !this.#isNewestNext) {
       const at = this.#isNewestNext ? -1 : 0;
       const read = this.#reads.at(at);
-      if (read === undefined || !this.#makeRoom(bytes + read.bytes)) return admitted;
+      if (read === undefined || !this.#makeSpace(bytes + read.bytes)) return admitted;
       bytes += read.bytes;
       admitted.push(...this.#reads.splice(at, 1));
     }

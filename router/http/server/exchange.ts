@@ -2,7 +2,7 @@ import type { IncomingHttpHeaders } from "node:http";
 import { errorCodes, noBytes, type Outcome } from "#proto";
 import type { Clock, Logger } from "#runtime";
 import type { Operation } from "../api/operation.ts";
-import { answerHeaders, type QueryName } from "../api/parameters.ts";
+import { type QueryName, responseHeaders } from "../api/parameters.ts";
 import { Problem, problemJson } from "../api/problem.ts";
 import { operationOf, type Registered, resources } from "../api/resources.ts";
 import { fullGrant, type Grant } from "../auth/access.ts";
@@ -12,40 +12,41 @@ import type { Target } from "../request/target.ts";
 import type { HttpMetrics } from "./metrics.ts";
 import { tooMuchUnreadText, type UnreadAnswers } from "./unread.ts";
 
-/** What all exchanges of a server share. */
+/** State that all exchanges of a server share. */
 export interface ExchangeOptions {
-  /** Named in answers that no shard's node gave. */
+  /** The value of `Kvorum-Served-By` if no replica served the request. */
   readonly ownName: string;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: HttpMetrics;
   readonly budget: BodyBudget;
   readonly unread: UnreadAnswers;
-  /** What has no end, or waits for something to happen. */
+  /** Open streams and long polls. */
   readonly streams: Set<OpenStream>;
-  /** The server is stopping: no connection is kept. */
+  /** Set while the server shuts down. Every response then closes its connection. */
   closing: boolean;
 }
 
 export interface OpenStream {
-  /** What it came in by. */
+  /** The credentials with which it was opened. */
   readonly authorization: string | undefined;
-  /** Ends it with its connection; the client may ask again. */
-  cut(): void;
+  /** Destroys its connection. The client can reconnect. */
+  disconnect(): void;
 }
 
-/** What a request says of itself besides method and target. */
+/** The headers of a request. */
 export interface RequestFields {
-  /** By lower-case names. */
+  /** Keyed by lower-case name. */
   readonly headers: IncomingHttpHeaders;
   readonly contentType: string | undefined;
 }
 
 /**
- * One request and its answer: what is known of it all the way, and the only place where answers are made.
+ * One request and its response. Handlers respond only through this class, so they work alike under fastify and on the
+ * fast path.
  *
- * A `head` is header fields as they go on the wire, each line with its CRLF. What comes from outside goes into one
- * through `fieldValue`.
+ * A `head` is a string of header lines in wire format, each ending in CRLF. Untrusted text must pass through
+ * `fieldValue` before it is added to one.
  */
 export abstract class Exchange {
   readonly method: string;
@@ -54,9 +55,9 @@ export abstract class Exchange {
   readonly target: Target;
   readonly requestId: string;
   grant: Grant = fullGrant;
-  /** The origin of a page that may read the answer. */
+  /** The origin to allow in the CORS headers. */
   allowedOrigin: string | undefined = undefined;
-  /** Bytes taken from the budget for bodies, to be given back. */
+  /** Bytes reserved in the body budget. */
   reservedBytes = 0;
   /** Runs the handler again; absent if the request may change something. */
   serveAgain: (() => void) | undefined = undefined;
@@ -68,7 +69,7 @@ export abstract class Exchange {
   readonly #options: ExchangeOptions;
   readonly #startMs: number;
   #ended = false;
-  /** The connection ends with this answer. */
+  /** Whether the connection closes after this response. */
   #closing = false;
 
   constructor(
@@ -88,9 +89,9 @@ export abstract class Exchange {
   }
 
   /**
-   * Puts the answer on its way.
-   * @param body - empty where none may follow
-   * @param last - the connection ends with it
+   * Sends the response.
+   * @param body - empty if the response must have none
+   * @param last - whether to close the connection afterwards
    */
   protected abstract send(status: number, head: string, body: Uint8Array | string, last: boolean): void;
 
@@ -102,31 +103,35 @@ export abstract class Exchange {
     return operationOf(this.resource, this.method);
   }
 
-  /** What the query says. @param more - parameters besides the operation's own @throws Problem bad_parameter */
+  /**
+   * Parses the query string.
+   * @param more - parameters to allow in addition to the operation's own
+   * @throws Problem bad_parameter
+   */
   query(...more: readonly QueryName[]): Query {
     const { query = [], repeats } = this.operation ?? {};
     return Query.parse(this.target.query, more.length === 0 ? query : [...more, ...query], repeats);
   }
 
-  /** Of data or of the cluster: a failed one says what became of it. */
+  /** Whether the request changes data or the cluster. The error response to such a request includes an `outcome`. */
   get isWrite(): boolean {
     const { method, target } = this;
     const kind = this.resource?.kind;
-    const isAboutState = kind === "key" || kind === "data" || kind === "admin" || target.form !== undefined;
-    return isAboutState && method !== "GET" && method !== "HEAD" && method !== "OPTIONS";
+    const isStateful = kind === "key" || kind === "data" || kind === "admin" || target.form !== undefined;
+    return isStateful && method !== "GET" && method !== "HEAD" && method !== "OPTIONS";
   }
 
-  /** @param body - left out for HEAD, but its length is told */
+  /** Sends the response, unless one was already sent. For HEAD only the length of the body is sent. */
   answer(status: number, head: string, body: Uint8Array | string): void {
     if (this.#ended) return;
     if (status === 204 || status === 304) {
-      this.send(status, this.begin(status, head), noBytes, this.last);
+      this.send(status, this.completeResponseHead(status, head), noBytes, this.last);
       return;
     }
     const bytes = typeof body === "string" ? Buffer.byteLength(body) : body.length;
     if (status === 200 && this.#readsData && !this.admitRead(bytes)) return;
-    const whole = this.begin(status, `${head}Content-Length: ${bytes}\r\n`);
-    this.send(status, whole, this.method === "HEAD" ? noBytes : body, this.last);
+    const completeHead = this.completeResponseHead(status, `${head}Content-Length: ${bytes}\r\n`);
+    this.send(status, completeHead, this.method === "HEAD" ? noBytes : body, this.last);
   }
 
   json(status: number, head: string, value: unknown): void {
@@ -157,8 +162,8 @@ export abstract class Exchange {
   }
 
   /**
-   * Checks that clients have not left too much unread for a response of this size (R41). If they have, the request is
-   * served again later, or fails with `too_busy` after its timeout. `answer` checks this itself; a handler calls it earlier
+   * Checks that a response of this size fits the limit on unread responses (R41). If it does not, the request is served
+   * again later, or fails with `too_busy` after its timeout. `respond` checks this itself; a handler calls it earlier
    * to avoid building a response in vain.
    * @returns false if the caller must drop its response
    */
@@ -173,13 +178,13 @@ export abstract class Exchange {
     return false;
   }
 
-  /** Takes room for what the answer gathers, until it is given. @returns false: there is none */
+  /** Reserves memory for partial results until the response is sent. @returns false if the bytes do not fit */
   reserve(bytes: number, limitBytes: number): boolean {
     // Nothing would release a reservation made after the response.
     return !this.#ended && this.#options.budget.reserve(this, bytes, limitBytes);
   }
 
-  /** Gives back what was taken for its body: it is answered, or its client has gone. */
+  /** Releases the request's reservation, after the response or a disconnect. */
   release(): void {
     if (this.reservedBytes > 0) this.#options.budget.release(this);
   }
@@ -192,16 +197,19 @@ export abstract class Exchange {
     return this.#closing || this.#options.closing;
   }
 
-  /** Once an answer; of a stream, when its head is sent. @returns the head with what all answers have */
-  protected begin(status: number, head: string): string {
+  /**
+   * Marks the request as responded to and records its metrics. Called once, when the head is sent.
+   * @returns `head` plus the headers that every response has
+   */
+  protected completeResponseHead(status: number, head: string): string {
     this.#ended = true;
     const ms = this.#options.clock.nowMs() - this.#startMs;
     this.#options.metrics.count(this.target.name ?? this.target.form ?? "none", this.method, status, ms);
     this.release();
-    let whole = `${head}Kvorum-Request-Id: ${this.requestId}\r\n`;
-    if (this.allowedOrigin !== undefined) whole += originHead(this.allowedOrigin);
-    if (this.headers["kvorum-trace"] === "1") whole += timingHead(ms, head);
-    return whole;
+    let completeHead = `${head}Kvorum-Request-Id: ${this.requestId}\r\n`;
+    if (this.allowedOrigin !== undefined) completeHead += originHead(this.allowedOrigin);
+    if (this.headers["kvorum-trace"] === "1") completeHead += timingHead(ms, head);
+    return completeHead;
   }
 
   protected get ended(): boolean {
@@ -214,7 +222,7 @@ export abstract class Exchange {
     return this.method === "GET" && kind !== "page" && kind !== "admin";
   }
 
-  /** On failed writes only; what was refused before it reached the router was not applied. */
+  /** Only failed writes have an outcome. A write that was rejected before it reached the router was not applied. */
   #outcomeOf(problem: Problem): Outcome | undefined {
     if (!this.isWrite) return problem.more.outcome;
     return problem.more.outcome ?? (problem.code === "internal" ? "unknown" : "not_applied");
@@ -223,13 +231,13 @@ export abstract class Exchange {
 
 const never = (): boolean => false;
 
-/** @throws Error where a line could end in it: what follows would become a field of its own */
+/** Guards against header injection. @throws Error if the text has a character that is invalid in a header value */
 export function fieldValue(text: string): string {
   if (/[^\t\x20-\x7e\x80-\xff]/.test(text)) throw new Error("invalid character in a header value");
   return text;
 }
 
-const exposedHeaders = ["Date", ...Object.keys(answerHeaders)].join(", ");
+const exposedHeaders = ["Date", ...Object.keys(responseHeaders)].join(", ");
 
 function originHead(origin: string): string {
   return `Access-Control-Allow-Origin: ${fieldValue(origin)}\r\nAccess-Control-Expose-Headers: ${exposedHeaders}\r\nVary: Origin\r\n`;

@@ -9,15 +9,17 @@ const mebibyte = 2 ** 20;
 const host = "Host: localhost\r\n";
 const served = { shard: 7, servedBy: 2, attempts: 1 };
 
-let made: HttpBench;
+let fixture: HttpBench;
 let port: number;
 const sockets: Socket[] = [];
 
 beforeEach(async () => {
-  made = new HttpBench({ limits: () => ({ maxValueBytes: 8 * mebibyte, maxInflightBytes: 64 * mebibyte }) });
+  fixture = new HttpBench({
+    limits: () => ({ maxValueBytes: 8 * mebibyte, maxInflightBytes: 64 * mebibyte }),
+  });
   // One for all: what they would take is counted, not taken.
   const value = Buffer.alloc(8 * mebibyte, "x");
-  made.onRead = ({ key }) => ({
+  fixture.onRead = ({ key }) => ({
     kind: "found",
     stored: {
       revision: 1,
@@ -26,12 +28,12 @@ beforeEach(async () => {
     },
     ...served,
   });
-  port = (await made.server.listen("127.0.0.1", 0)).port;
+  port = (await fixture.server.listen("127.0.0.1", 0)).port;
 });
 
 afterEach(async () => {
   for (const socket of sockets.splice(0)) socket.destroy();
-  await made.server.close(100);
+  await fixture.server.close(100);
 });
 
 function client(text: string): Socket {
@@ -52,7 +54,7 @@ describe("a client that reads nothing of what it asks for (R41)", () => {
     { name: "through node:http", text: `GET /healthz HTTP/1.1\r\n${host}\r\n${get.repeat(8)}` },
   ])("$name: its responses stay near the soft limit, and others are served", async ({ text }) => {
     const greedy = Array.from({ length: 10 }, () => client(text).pause());
-    await expect.poll(() => made.reads.length).toBeGreaterThanOrEqual(10);
+    await expect.poll(() => fixture.reads.length).toBeGreaterThanOrEqual(10);
     await expect.poll(unreadBytes).toBeGreaterThan(unreadBytesSoftMax / 2);
     expect(await unreadBytes()).toBeLessThanOrEqual(unreadBytesSoftMax + 10 * mebibyte);
     const small = await rawRequest(port, `GET /v1/kv/small HTTP/1.1\r\n${host}\r\n`);
@@ -72,36 +74,36 @@ describe("a client that reads nothing of what it asks for (R41)", () => {
     const value = Buffer.alloc(100_000, "x");
     const stored = { revision: 1, contentType: "a/b", value };
     const items = [{ key: Buffer.from("k"), stored }];
-    made.onRead = () => ({ kind: "found", stored, ...served });
-    made.onScan = () => ({ kind: "scanned", items, clockMicros: 1, shards: [7], nodes: [2] });
-    const { unread } = made.server;
+    fixture.onRead = () => ({ kind: "found", stored, ...served });
+    fixture.onScan = () => ({ kind: "scanned", items, clockMicros: 1, shards: [7], nodes: [2] });
+    const { unread } = fixture.server;
     const admits = vi.spyOn(unread, "admits").mockReturnValueOnce(false);
-    const rejected = await made.server.inject(request);
+    const rejected = await fixture.server.inject(request);
     expect([rejected.statusCode, rejected.json().code]).toEqual([429, "too_busy"]);
     admits.mockReturnValueOnce(false);
-    const retried = await made.server.inject({ ...request, url: request.url.replace("50ms", "60s") });
+    const retried = await fixture.server.inject({ ...request, url: request.url.replace("50ms", "60s") });
     expect([retried.statusCode, retried.body.includes(String(value))]).toEqual([200, true]);
-    expect(made.reads.length + made.scans.length).toBe(3);
+    expect(fixture.reads.length + fixture.scans.length).toBe(3);
   });
 
   it("a read is not deferred while a later response of its connection waits for it", async () => {
     const stored = { revision: 1, contentType: "a/b", value: Buffer.alloc(100_000) };
-    made.onRead = () => (made.reads.length === 2 ? undefined : { kind: "found", stored, ...served });
+    fixture.onRead = () => (fixture.reads.length === 2 ? undefined : { kind: "found", stored, ...served });
     const socket = client("").once("connect", () => socket.end(get + get + get));
     const text = textOf(socket);
-    await expect.poll(() => made.reads.length).toBe(3);
+    await expect.poll(() => fixture.reads.length).toBe(3);
     await expect.poll(unreadBytes).toBeGreaterThan(100_000);
-    vi.spyOn(made.server.unread, "admits").mockReturnValue(false);
-    made.answerRead({ kind: "found", stored, ...served });
+    vi.spyOn(fixture.server.unread, "admits").mockReturnValue(false);
+    fixture.answerRead({ kind: "found", stored, ...served });
     expect((await text).match(/HTTP\/1.1 \d+/g)).toEqual(Array(3).fill("HTTP/1.1 200"));
-    expect(made.reads).toHaveLength(3);
+    expect(fixture.reads).toHaveLength(3);
   });
 
   it("a batch with a write is never repeated", async () => {
-    made.server.unread.add(new Socket(), unreadBytesSoftMax);
+    fixture.server.unread.add(new Socket(), unreadBytesSoftMax);
     const payload = { ops: [{ put: { key: "a", value: "x" } }, { get: { key: "large" } }] };
-    expect((await made.server.inject({ method: "POST", url: "/v1/batch", payload })).statusCode).toBe(200);
-    expect([made.writes.length, made.reads.length]).toEqual([1, 1]);
+    expect((await fixture.server.inject({ method: "POST", url: "/v1/batch", payload })).statusCode).toBe(200);
+    expect([fixture.writes.length, fixture.reads.length]).toEqual([1, 1]);
   });
 
   it("its pipelined requests are freed with its connection, although a read is still in flight", async () => {
@@ -110,9 +112,9 @@ describe("a client that reads nothing of what it asks for (R41)", () => {
       void requests.push(new WeakRef((message as { request: object }).request));
     subscribe("http.server.request.start", note);
     onTestFinished(() => void unsubscribe("http.server.request.start", note));
-    made.onRead = () => undefined;
+    fixture.onRead = () => undefined;
     const socket = client(`GET /healthz HTTP/1.1\r\n${host}\r\n${get.repeat(100)}`);
-    await expect.poll(() => [requests.length, made.reads.length]).toEqual([101, 1]);
+    await expect.poll(() => [requests.length, fixture.reads.length]).toEqual([101, 1]);
     socket.resetAndDestroy();
     await expect.poll(() => countAlive(requests)).toBeLessThan(10);
   });
@@ -122,7 +124,7 @@ describe("a client that reads nothing of what it asks for (R41)", () => {
     { name: "through node:http", first: `GET /healthz HTTP/1.1\r\n${host}\r\n` },
   ])("$name: many small answers count as few large ones do", async ({ first }) => {
     const value = Buffer.alloc(8_000, "x");
-    made.onRead = () => ({ kind: "found", stored: { revision: 1, contentType: "a/b", value }, ...served });
+    fixture.onRead = () => ({ kind: "found", stored: { revision: 1, contentType: "a/b", value }, ...served });
     const socket = client(first + `GET /v1/kv/k HTTP/1.1\r\n${host}\r\n`.repeat(3_000)).pause();
     await expect.poll(unreadBytes).toBeGreaterThan(100_000);
     socket.destroy();
@@ -176,8 +178,8 @@ it("a thousand clients that do nothing, or send a byte now and then, keep nobody
   await expect.poll(() => idle.every(({ readyState }) => readyState === "open")).toBe(true);
   for (const byte of "UT /v1/kv/k HTTP/1.1\r\n") {
     for (const [i, socket] of idle.entries()) if (i % 2 === 1) socket.write(byte);
-    const answer = await rawRequest(port, `GET /v1/kv/small HTTP/1.1\r\n${host}\r\n`);
-    expect(answer.status).toBe(200);
+    const response = await rawRequest(port, `GET /v1/kv/small HTTP/1.1\r\n${host}\r\n`);
+    expect(response.status).toBe(200);
   }
   expect(idle.filter(({ destroyed }) => destroyed)).toEqual([]);
   // Both ends are in this process.
@@ -189,9 +191,9 @@ it("keys of 4,096 bytes of any kind, and values of 8 MiB, go through whole", asy
   const path = [...key].map((byte) => `%${byte.toString(16).padStart(2, "0")}`).join("");
   const value = Buffer.alloc(8 * mebibyte, "0123456789");
   const head = `PUT /v1/kv/${path} HTTP/1.1\r\n${host}Content-Length: ${value.length}\r\n\r\n`;
-  const answer = await rawRequest(port, Buffer.concat([Buffer.from(head), value]));
-  expect(answer.status).toBe(200);
-  const [write] = made.writes;
+  const response = await rawRequest(port, Buffer.concat([Buffer.from(head), value]));
+  expect(response.status).toBe(200);
+  const [write] = fixture.writes;
   expect(Buffer.from(write!.key).equals(key)).toBe(true);
   expect(write?.operation.kind === "put" && value.equals(write.operation.value)).toBe(true);
 });

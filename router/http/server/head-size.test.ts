@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished } from "vitest";
 import { benches } from "../testing/fixture.ts";
 
-const bench = benches(onTestFinished);
+const createFixture = benches(onTestFinished);
 /** nginx's default `proxy_buffer_size`, less the status line and the connection's own headers. */
 const headBytesMax = 4_096 - 200;
 const many = Array.from({ length: 1_000 }, (_, i) => 1_000_000 + i);
@@ -13,20 +13,20 @@ const headers = {
 };
 
 function serve() {
-  const made = bench({ corsOrigins: ["*"] });
+  const fixture = createFixture({ corsOrigins: ["*"] });
   const served = { shards: many, nodes: many };
-  made.onScan = () => ({ kind: "scanned", items: [], clockMicros: 99, ...served });
-  made.onRangeDelete = () => ({ kind: "range_deleted", deleted: 0, ...served });
-  made.onRead = () => {
-    const id = many[made.reads.length - 1] ?? 0;
+  fixture.onScan = () => ({ kind: "scanned", items: [], clockMicros: 99, ...served });
+  fixture.onRangeDelete = () => ({ kind: "range_deleted", deleted: 0, ...served });
+  fixture.onRead = () => {
+    const id = many[fixture.reads.length - 1] ?? 0;
     return { kind: "absent", shard: id, servedBy: id, attempts: 1 };
   };
-  made.onWatch = (listener) => {
+  fixture.onWatch = (listener) => {
     listener.begun({ shards: many, resume: () => {}, close: () => {} });
     listener.event({ kind: "progress", ready: false }, "token");
     listener.ended("unavailable", "the test is over");
   };
-  return made.server;
+  return fixture.server;
 }
 
 function bytesOf(fields: object): number {

@@ -3,18 +3,18 @@ import { createServer, type Server } from "node:http";
 import { type AddressInfo, connect } from "node:net";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { VirtualClock } from "#runtime";
-import { answerWhileBodyComes, bodyIsComing } from "./linger.ts";
+import { isBodyPending, respondAndLinger } from "./linger.ts";
 
 const clock = new VirtualClock();
 let server: Server;
-let wasComing: boolean[];
+let wasPending: boolean[];
 
 beforeEach(async () => {
-  wasComing = [];
+  wasPending = [];
   server = createServer((request, response) => {
-    wasComing.push(bodyIsComing(request));
+    wasPending.push(isBodyPending(request));
     response.writeHead(413, { "Content-Length": 9, Connection: "close" });
-    answerWhileBodyComes(request, response, "too large", clock);
+    respondAndLinger(request, response, "too large", clock);
   });
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
 });
@@ -45,14 +45,14 @@ function putAll(bytes: number): Promise<string> {
 
 it("a client that sends all of a large body first still reads why it was refused", async () => {
   for (let i = 0; i < 5; i++) expect(await putAll(8 * 1024 * 1024)).toMatch(/^HTTP\/1\.1 413 .*too large$/s);
-  expect(wasComing).toEqual([true, true, true, true, true]);
+  expect(wasPending).toEqual([true, true, true, true, true]);
 });
 
 it("no body is awaited where none was announced", async () => {
   const { port } = server.address() as AddressInfo;
   const reply = await fetch(`http://127.0.0.1:${port}/`);
   expect(await reply.text()).toBe("too large");
-  expect(wasComing).toEqual([false]);
+  expect(wasPending).toEqual([false]);
 });
 
 it("a body that never comes is awaited for two seconds", async () => {

@@ -1,7 +1,7 @@
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
 import type { Clock } from "#runtime";
 
-/** What is thrown away of a refused body before the connection may be cut. */
+/** Limits on draining a rejected body. After either, the connection may be closed. */
 const bytesMax = 64 * 1024 * 1024;
 const timeMaxMs = 2_000;
 
@@ -9,17 +9,17 @@ export function announcesBody(headers: IncomingHttpHeaders): boolean {
   return headers["transfer-encoding"] !== undefined || Number(headers["content-length"] ?? 0) > 0;
 }
 
-/** Whether more of the body may come: answered now, it would still be on its way. */
-export function bodyIsComing(request: IncomingMessage): boolean {
+/** Whether part of the request's body has yet to arrive. */
+export function isBodyPending(request: IncomingMessage): boolean {
   if (request.complete || request.readableEnded || request.destroyed) return false;
   return announcesBody(request.headers);
 }
 
 /**
- * Sends the answer at once, and its end only after the body: closing a socket with unread bytes resets it,
- * and a reset throws away what the client has not read yet, the answer itself.
+ * Lingering close: sends the response at once, but ends it only after the body has been drained. Closing a socket with
+ * unread input resets the connection, and the client would lose the response.
  */
-export function answerWhileBodyComes(
+export function respondAndLinger(
   request: IncomingMessage,
   response: ServerResponse,
   body: Uint8Array | string,

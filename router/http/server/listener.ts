@@ -13,9 +13,9 @@ import {
 import { noBytes } from "#proto";
 import { Problem } from "../api/problem.ts";
 import type { Registered } from "../api/resources.ts";
-import { checkHead, type Gate } from "../auth/gate.ts";
+import { checkHead, type RequestGate } from "../auth/gate.ts";
 import { keepAliveMs } from "../fast-path/exchange.ts";
-import { type BodyLimits, collectBody, noRoom, tooLarge } from "../request/body.ts";
+import { type BodyLimits, collectBody, overBudget, tooLarge } from "../request/body.ts";
 import { checkContentEncoding, checkTransferEncoding } from "../request/codings.ts";
 import { jsonBytesMax, operationsBytesMax } from "../request/json-body.ts";
 import { compileValidator } from "../request/validation.ts";
@@ -23,34 +23,34 @@ import { exchangeOf, maskForRouting, unmaskTarget, unnamedTarget } from "./add-r
 import { type ClientErrors, connectCode } from "./client-errors.ts";
 import type { Exchange, ExchangeOptions } from "./exchange.ts";
 import { announcesBody } from "./linger.ts";
-import { Turns } from "./pipeline-queue.ts";
+import { PipelineQueue } from "./pipeline-queue.ts";
 import { ServerExchange } from "./server-exchange.ts";
 import type { HttpLimits, Service } from "./service.ts";
 import { renewIdentity, secureServer, type TlsIdentity } from "./tls.ts";
 import { stalledMs, type UnreadAnswers } from "./unread.ts";
 
-/** What Node's parser takes at all; between this and `partBytesMax` the answer can say which part is too large. */
+/** The limit of node:http's parser. It exceeds `partBytesMax` so that the error can usually name the oversized part. */
 const headBytesMax = 256 * 1024;
-/** Bodies of refused requests up to this are read and thrown away, so that the connection can go on. */
+/** The body of a rejected request is drained up to this size, so that the connection can be reused. */
 const discardedBytesMax = 4 * 1024 * 1024;
-/** A request must have come in whole within this, ms. */
+/** The time within which a request must arrive completely. */
 const requestTimeoutMs = 300_000;
-/** Of one port, whoever is served there. */
+/** Per port, for any protocol. */
 export const connectionsMax = 10_000;
 export const backlog = 4_096;
 
-/** What all listeners of a server have in common. */
+/** State that all listeners of a server share. */
 export interface ListenerOptions {
-  readonly gate: Gate;
+  readonly gate: RequestGate;
   readonly shared: ExchangeOptions;
   /** Requests that wait for earlier ones. Not part of `shared.unread`, where they would defer the very reads they wait for. */
   readonly pipelined: UnreadAnswers;
   readonly clientErrors: ClientErrors;
-  /** Asked for each request: these settings change while the server runs. */
+  /** Called for each request, because these settings can change at run time. */
   readonly limits: () => HttpLimits;
-  /** @param asked - the caller's own, which is taken where it will do */
-  readonly requestId: (asked: string | string[] | undefined) => string;
-  /** Absent: what is said can be read and changed on the way. */
+  /** @param supplied - the client's `X-Request-Id`, which is used if it is valid */
+  readonly requestId: (supplied: string | string[] | undefined) => string;
+  /** If absent, the port serves plain HTTP. */
   readonly tls: TlsIdentity | undefined;
 }
 
@@ -62,16 +62,16 @@ export class HttpListener {
   readonly #service: Service;
   readonly #options: ListenerOptions;
   readonly #app: FastifyInstance;
-  readonly #turns: Turns;
-  /** Their clients send the body once they are told that it will be read. */
-  readonly #expectant = new WeakSet<IncomingMessage>();
+  readonly #pipeline: PipelineQueue;
+  /** Requests with `Expect: 100-continue`, whose clients wait for the interim response before they send the body. */
+  readonly #expectsContinue = new WeakSet<IncomingMessage>();
   /** Requests that fastify has routed although a path parameter is empty. */
   readonly #unmatched = new WeakSet<ServerExchange>();
 
   constructor(service: Service, options: ListenerOptions) {
     this.#service = service;
     this.#options = options;
-    this.#turns = new Turns(options.pipelined);
+    this.#pipeline = new PipelineQueue(options.pipelined);
     this.#app = this.#createApp();
     this.#addLifecycle(this.#app);
     service.register(this.#app);
@@ -81,7 +81,7 @@ export class HttpListener {
     return this.#app.server;
   }
 
-  /** @param port - 0 for any free one */
+  /** @param port - 0 for any free port */
   async listen(host: string, port: number): Promise<{ host: string; port: number }> {
     await this.#app.listen({ host, port, backlog });
     this.#options.gate.allow(host);
@@ -91,33 +91,33 @@ export class HttpListener {
       : { host, port };
   }
 
-  /** For connections that come from now on. @throws Error when certificate and key are none, or no pair */
+  /** Applies to new connections. @throws Error if the certificate or key is invalid, or they do not match */
   replaceTls(tls: TlsIdentity): void {
     renewIdentity(this.server, tls);
   }
 
-  /** Nothing new is served; whoever waits for something is answered. */
+  /** Ends the service's streams and long polls. */
   drain(): void {
     this.#service.close?.();
   }
 
-  /** Resolves when all is answered, or cut. */
+  /** Resolves when all connections have closed. */
   async close(): Promise<void> {
     await this.#app.close();
   }
 
-  /** Cuts the connections that are left. */
+  /** Destroys all remaining connections. */
   closeAll(): void {
     this.server.closeAllConnections();
   }
 
-  /** A request without a socket, for tests. */
+  /** Serves a request without a socket, for tests and the simulator. */
   inject(request: InjectOptions): Promise<LightMyRequestResponse> {
     return this.#app.inject(request);
   }
 
-  /** For a request that did not come through node:http. */
-  serveWhole(exchange: Exchange, body: Uint8Array, serve: () => void): void {
+  /** Applies the body checks to a request from the fast path, and then serves it. Never throws. */
+  serveFastPath(exchange: Exchange, body: Uint8Array, serve: () => void): void {
     try {
       if (body.length > 0) checkContentEncoding(exchange.headers);
       this.#checkLength(exchange, body.length);
@@ -137,7 +137,7 @@ export class HttpListener {
   #createApp(): FastifyInstance {
     const { clientErrors, tls } = this.#options;
     const timeouts = { keepAliveTimeout: keepAliveMs, requestTimeout: requestTimeoutMs };
-    // A missing Host is refused by this server with a problem of its own.
+    // `#check` rejects a missing Host header, in the API's error format.
     const http = { maxHeaderSize: headBytesMax, requireHostHeader: false };
     const app = fastify({
       logger: false,
@@ -147,21 +147,21 @@ export class HttpListener {
       return503OnClosing: false,
       exposeHeadRoutes: false,
       http,
-      ...(tls === undefined ? {} : { serverFactory: secureBy(tls, { ...http, ...timeouts }) }),
+      ...(tls === undefined ? {} : { serverFactory: tlsServerFactory(tls, { ...http, ...timeouts }) }),
       rewriteUrl: maskForRouting,
       routerOptions: { maxParamLength: headBytesMax },
-      clientErrorHandler: (error, socket) => clientErrors.answer(error, socket),
+      clientErrorHandler: (error, socket) => clientErrors.respond(error, socket),
     });
     app.server.on("checkContinue", (request, response) => {
-      this.#expectant.add(request);
+      this.#expectsContinue.add(request);
       app.server.emit("request", request, response);
     });
-    // Node would refuse what it does not know without a problem; to ignore it is allowed (RFC 9110, 10.1.1).
+    // node:http would reject an unknown expectation in its own format. Ignoring it is allowed (RFC 9110, 10.1.1).
     app.server.on("checkExpectation", (request, response) => app.server.emit("request", request, response));
     app.server.on("connect", (_request, socket) => {
       // node:http has removed its own listener, so a reset by the client would end the process.
       socket.on("error", () => {});
-      clientErrors.answer(Object.assign(new Error(), { code: connectCode }), socket as Socket);
+      clientErrors.respond(Object.assign(new Error(), { code: connectCode }), socket as Socket);
     });
     // By default node:http closes a connection at the client's FIN, and drops the responses that are still due.
     Object.assign(app.server, { httpAllowHalfOpen: true });
@@ -208,7 +208,7 @@ export class HttpListener {
     // fastify would reject a malformed Content-Type, but a value may have any. The exchange keeps the real one.
     request.headers = { "content-type": "application/octet-stream" };
     clientErrors.follow(exchange);
-    this.#turns.take(request.raw, reply.raw, done);
+    this.#pipeline.enqueue(request.raw, reply.raw, done);
   }
 
   #notFound(): Problem {
@@ -238,26 +238,26 @@ export class HttpListener {
     const { request, headers } = exchange;
     checkContentEncoding(headers);
     this.#checkLength(exchange, Number(headers["content-length"] ?? 0));
-    if (this.#expectant.has(request)) exchange.response.writeContinue();
+    if (this.#expectsContinue.has(request)) exchange.response.writeContinue();
     const limits = (): BodyLimits => this.bodyLimits(exchange);
     collectBody(request, exchange, this.#options.shared.budget, limits, done);
   }
 
-  /** What is announced as too large need not be read first. */
+  /** Rejects a body by its announced length, before it is read. */
   #checkLength(exchange: Exchange, bytes: number): void {
     if (bytes === 0) return;
     const { bodyBytes, inflightBytes } = this.bodyLimits(exchange);
-    if (bytes > bodyBytes) throw closing(tooLarge(exchange, bodyBytes), bytes);
-    if (!this.#options.shared.budget.makeRoom(bytes, inflightBytes)) throw closing(noRoom(), bytes);
+    if (bytes > bodyBytes) throw closeIfLarge(tooLarge(exchange, bodyBytes), bytes);
+    if (!this.#options.shared.budget.makeSpace(bytes, inflightBytes)) throw closeIfLarge(overBudget(), bytes);
   }
 }
 
-/** fastify leaves all options of such a server to whoever makes it. */
-function secureBy(tls: TlsIdentity, options: ServerOptions): FastifyServerFactory {
+/** fastify applies none of its server options to a server from a factory. */
+function tlsServerFactory(tls: TlsIdentity, options: ServerOptions): FastifyServerFactory {
   return (handler) => secureServer(tls, options, handler).setTimeout(stalledMs);
 }
 
-/** A form of another system has values and JSON side by side: its handlers say which is too large. */
+/** A compatibility API takes both values and JSON, so it gets the larger limit and its handlers check the exact one. */
 function bodyBytesMax(
   { resource, target }: Pick<Exchange, "resource" | "target">,
   maxValueBytes: number,
@@ -270,7 +270,7 @@ function bodyBytesMax(
   return (resource && ownBytes[resource.kind]) ?? maxValueBytes;
 }
 
-/** Of others it is neither kept nor waited for, and takes no room from anybody (R41). */
+/** Whether the route uses a body. Any other body is not buffered or awaited, so it uses none of the budget (R41). */
 function takesBody({ headers, target, resource, operation }: ServerExchange): boolean {
   if (!announcesBody(headers)) return false;
   if (target.form !== undefined) return true;
@@ -281,8 +281,8 @@ export function missingHost(): Problem {
   return new Problem("bad_request", "the Host header is missing");
 }
 
-/** Such a body may be thrown away as it comes, unless it is very long. */
-function closing(problem: Problem, bytes: number): Problem {
+/** Keeps the connection open and drains the rejected body, unless the body is very large. */
+function closeIfLarge(problem: Problem, bytes: number): Problem {
   const close = bytes > discardedBytesMax;
   return new Problem(problem.code, problem.message, { ...problem.more, close });
 }

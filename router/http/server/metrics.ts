@@ -22,14 +22,14 @@ interface Series {
 }
 
 interface Durations {
-  /** Few: methods and statuses are. */
+  /** Searched linearly, because there are few combinations of method and status. */
   readonly series: Series[];
   readonly counts: number[];
   sumSeconds: number;
   count: number;
 }
 
-/** Counts requests in plain numbers; the registry's own counters hash their labels at each step. */
+/** Counts requests in plain numbers, because prom-client's counters hash their labels on every increment. */
 export class HttpMetrics {
   readonly #durations = new Map<string, Durations>();
 
@@ -39,7 +39,7 @@ export class HttpMetrics {
       durations = { series: [], counts: buckets.map(() => 0), sumSeconds: 0, count: 0 };
       this.#durations.set(resource, durations);
     }
-    countIn(durations.series, resource, known(method), status);
+    countIn(durations.series, resource, methodLabel(method), status);
     const seconds = ms / 1000;
     durations.sumSeconds += seconds;
     durations.count += 1;
@@ -121,8 +121,8 @@ function countIn(all: Series[], resource: string, method: string, status: number
 
 const knownMethods = ["GET", "HEAD", "PUT", "DELETE", "POST", "PATCH", "OPTIONS"];
 
-/** Labels must stay few whatever clients send. */
-function known(method: string): string {
+/** Bounds the cardinality of the label, whatever clients send. */
+function methodLabel(method: string): string {
   return knownMethods.includes(method) ? method : "other";
 }
 

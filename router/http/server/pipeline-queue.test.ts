@@ -2,7 +2,7 @@ import { connect } from "node:net";
 import { expect, it, onTestFinished } from "vitest";
 import { benches } from "../testing/fixture.ts";
 
-const bench = benches(onTestFinished);
+const createFixture = benches(onTestFinished);
 const host = "Host: localhost\r\n";
 /** What only node:http reads: from then on it has the connection. */
 const scan = `GET /v1/scan?prefix=a HTTP/1.1\r\n${host}\r\n`;
@@ -12,32 +12,32 @@ const get = `GET /v1/kv/k HTTP/1.1\r\n${host}\r\n`;
 /** Sends all of `texts` at once. @returns the status of each answer, in their order */
 function statuses(port: number, texts: readonly string[]): Promise<number[]> {
   return new Promise((resolve, reject) => {
-    let answers = "";
+    let responses = "";
     const socket = connect(port, "127.0.0.1", () => socket.write(texts.join("")));
     socket.setEncoding("latin1").on("data", (part) => {
-      answers += part;
-      const found = [...answers.matchAll(/HTTP\/1\.1 (\d{3}) /g)].map(([, status]) => Number(status));
+      responses += part;
+      const found = [...responses.matchAll(/HTTP\/1\.1 (\d{3}) /g)].map(([, status]) => Number(status));
       if (found.length < texts.length) return;
       socket.destroy();
       resolve(found);
     });
-    socket.once("error", reject).once("end", () => reject(new Error(answers)));
+    socket.once("error", reject).once("end", () => reject(new Error(responses)));
   });
 }
 
 it("what comes behind a write on one connection is done after it, also once node:http reads there", async () => {
-  const made = bench();
-  const { port } = await made.server.listen("127.0.0.1", 0);
+  const fixture = createFixture();
+  const { port } = await fixture.server.listen("127.0.0.1", 0);
   let done = 0;
   const seen: number[] = [];
-  const { onRead, onWrite } = made;
-  made.onWrite = (intent) => {
+  const { onRead, onWrite } = fixture;
+  fixture.onWrite = (intent) => {
     setImmediate(() => {
       done += 1;
     });
     return onWrite(intent);
   };
-  made.onRead = (intent) => {
+  fixture.onRead = (intent) => {
     seen.push(done);
     return onRead(intent);
   };
@@ -47,22 +47,22 @@ it("what comes behind a write on one connection is done after it, also once node
 });
 
 it("nothing is served after a response that closes the connection", async () => {
-  const made = bench();
-  const { port } = await made.server.listen("127.0.0.1", 0);
+  const fixture = createFixture();
+  const { port } = await fixture.server.listen("127.0.0.1", 0);
   const coded = `PUT /v1/kv/k HTTP/1.1\r\n${host}Transfer-Encoding: gzip, chunked\r\n\r\n0\r\n\r\n`;
   await expect(statuses(port, [scan, coded, put])).rejects.toThrow(/200 OK.*501 Not Implemented/s);
-  expect(made.writes).toEqual([]);
+  expect(fixture.writes).toEqual([]);
 });
 
 it("nothing is served any more once the client has gone", async () => {
-  const made = bench();
-  const { port } = await made.server.listen("127.0.0.1", 0);
-  made.onRead = () => undefined;
+  const fixture = createFixture();
+  const { port } = await fixture.server.listen("127.0.0.1", 0);
+  fixture.onRead = () => undefined;
   const socket = connect(port, "127.0.0.1", () => socket.write(scan + get + put));
-  await expect.poll(() => made.reads.length).toBe(1);
+  await expect.poll(() => fixture.reads.length).toBe(1);
   socket.resetAndDestroy();
   expect(await statuses(port, [scan, scan])).toEqual([200, 200]);
-  made.answerRead({ kind: "absent", shard: 7, servedBy: 2, attempts: 1 });
+  fixture.answerRead({ kind: "absent", shard: 7, servedBy: 2, attempts: 1 });
   expect(await statuses(port, [scan, scan])).toEqual([200, 200]);
-  expect(made.writes).toHaveLength(0);
+  expect(fixture.writes).toHaveLength(0);
 });

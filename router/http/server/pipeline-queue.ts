@@ -2,14 +2,14 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { UnreadAnswers } from "./unread.ts";
 
-/** What a request costs while it waits: about 4 KiB of objects, on a heap that grows to four times what is alive. */
+/** The cost of a queued request: about 4 KiB of objects, on a heap that grows to four times its live size. */
 const requestBytes = 16 * 1024;
 
 /**
- * Requests that came on one connection without waiting for answers are served one after the other: what comes behind a
- * write may count on it (RFC 9112, 9.3.2).
+ * Serves the pipelined requests of a connection one at a time, because a request after a write may depend on it (RFC
+ * 9112, 9.3.2).
  */
-export class Turns {
+export class PipelineQueue {
   readonly #last = new WeakMap<Socket, ServerResponse>();
   readonly #unread: UnreadAnswers;
 
@@ -18,8 +18,11 @@ export class Turns {
     this.#unread = unread;
   }
 
-  /** Runs `serve` once all before it on its connection is answered, or never, should the connection end. */
-  take({ socket }: IncomingMessage, response: ServerResponse, serve: () => void): void {
+  /**
+   * Calls `serve` after all earlier responses on the connection have been sent, or never if the connection closes
+   * first.
+   */
+  enqueue({ socket }: IncomingMessage, response: ServerResponse, serve: () => void): void {
     const before = this.#last.get(socket);
     this.#last.set(socket, response);
     if (before === undefined || before.writableFinished) {

@@ -1,4 +1,4 @@
-/** How many reads a new connection may have in flight. Its values may all be as large as a value can be. */
+/** The number of reads that a new connection may have in flight. Any of its values may have the maximum size. */
 export const firstReadWindow = 1;
 const windowBytes = 1024 * 1024;
 

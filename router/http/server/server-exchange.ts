@@ -3,13 +3,13 @@ import { Socket } from "node:net";
 import { chunkOf } from "../request/byte-values.ts";
 import type { Target } from "../request/target.ts";
 import { Exchange, type ExchangeOptions, type OpenStream, type RequestFields } from "./exchange.ts";
-import { answerWhileBodyComes, bodyIsComing } from "./linger.ts";
+import { isBodyPending, respondAndLinger } from "./linger.ts";
 import type { UnreadAnswers } from "./unread.ts";
 
-/** What an answer takes besides its own bytes, about. */
-const answerBytes = 1_024;
-/** The same for one part of a stream. */
-const partBytes = 256;
+/** The approximate memory overhead of a queued response. */
+const responseOverheadBytes = 1_024;
+/** The approximate memory overhead of a queued chunk of a stream. */
+const chunkOverheadBytes = 256;
 
 /** The reason with which an endless stream ends after a half-close. */
 export const clientEndedText = "the client has closed its side of the connection";
@@ -20,14 +20,14 @@ export const clientEndedText = "the client has closed its side of the connection
  */
 export type Handler<Body = Uint8Array> = (exchange: ServerExchange, body: Body) => void | Promise<void>;
 
-/** An exchange whose request node:http has read, and whose answer it sends. */
+/** An exchange that is served through node:http and fastify. Unlike one on the fast path, it can stream. */
 export class ServerExchange extends Exchange implements OpenStream {
   request: IncomingMessage;
   response: ServerResponse;
   authorization: string | undefined = undefined;
   readonly #unread: UnreadAnswers;
   readonly #streams: Set<OpenStream>;
-  /** What the client has not taken yet. */
+  /** Bytes of the response that the client has not read yet. */
   #unreadBytes = 0;
   #isCounted = false;
 
@@ -64,16 +64,16 @@ export class ServerExchange extends Exchange implements OpenStream {
     serve();
   }
 
-  /** The head of an answer without an end; the caller writes on. @returns false: there was an answer already */
+  /** Sends the head of a streamed response. @returns false if a response was already sent */
   open(status: number, head: string): boolean {
     if (this.ended) return false;
-    this.#writeHead(status, this.begin(status, head), this.last);
+    this.#writeHead(status, this.completeResponseHead(status, head), this.last);
     this.response.flushHeaders();
     this.followRights();
     return true;
   }
 
-  /** It may last for long: should its token lose rights, it is cut. */
+  /** Registers a long-lived request, so that it is disconnected if its token's permissions change. */
   followRights(): void {
     if (this.response.destroyed) return;
     this.#streams.add(this);
@@ -81,8 +81,8 @@ export class ServerExchange extends Exchange implements OpenStream {
   }
 
   /**
-   * Calls `stop` once the client has closed its side, unless the response is complete by then. For streams and long polls:
-   * a half-close cannot be told from a client that has gone, which must not keep its slot.
+   * Calls `stop` once the client has closed its side, unless the response is complete by then. Streams and long polls
+   * need this: a half-close is indistinguishable from a client that has gone, which must not keep its slot.
    */
   whenClientEnds(stop: () => void): void {
     const { socket } = this.request;
@@ -104,7 +104,7 @@ export class ServerExchange extends Exchange implements OpenStream {
     this.response = new ServerResponse(this.request).destroy();
   }
 
-  cut(): void {
+  disconnect(): void {
     this.request.socket.destroy();
   }
 
@@ -112,19 +112,19 @@ export class ServerExchange extends Exchange implements OpenStream {
     this.#writeHead(status, head, last);
     const { request, response } = this;
     const chunk = chunkOf(body);
-    if (bodyIsComing(request)) answerWhileBodyComes(request, response, chunk, this.clock);
+    if (isBodyPending(request)) respondAndLinger(request, response, chunk, this.clock);
     else response.end(chunk);
-    if (!response.writableFinished) this.#count(answerBytes + head.length + chunk.length);
+    if (!response.writableFinished) this.#count(responseOverheadBytes + head.length + chunk.length);
   }
 
-  /** One more part of an answer that was opened. @param taken - called when the next one may follow */
-  write(part: string, taken: () => void): void {
+  /** Writes a chunk of a streamed response. @param onWritten - called when the next chunk may be written */
+  write(part: string, onWritten: () => void): void {
     const chunk = chunkOf(part);
-    const bytes = partBytes + chunk.length;
+    const bytes = chunkOverheadBytes + chunk.length;
     this.#count(bytes);
     this.response.write(chunk, () => {
       this.#uncount(bytes);
-      taken();
+      onWritten();
     });
   }
 
@@ -137,7 +137,7 @@ export class ServerExchange extends Exchange implements OpenStream {
     this.#unread.add(request.socket, bytes);
   }
 
-  /** They have left, or never will. */
+  /** Called when the bytes have been sent or discarded. */
   #uncount(bytes: number): void {
     this.#unreadBytes -= bytes;
     this.#unread.remove(this.request.socket, bytes);
@@ -150,7 +150,7 @@ export class ServerExchange extends Exchange implements OpenStream {
   }
 }
 
-/** Names and values in turn. */
+/** Splits a head into alternating names and values. */
 function fieldsOf(head: string): string[] {
   const fields: string[] = [];
   for (const line of head.split("\r\n")) {

@@ -10,30 +10,30 @@ import { silentLogger } from "#runtime";
 import { parseTokenFile, type TokenRule } from "../auth/access.ts";
 import { benches, rawRequest, type WriteOutcome } from "../testing/fixture.ts";
 
-const bench = benches(onTestFinished);
+const createFixture = benches(onTestFinished);
 
 const local = { host: "localhost:7401" };
 const served = { shard: 7, servedBy: 2, attempts: 1 };
 
 describe("PUT", () => {
   it("hands key, value, type and condition on, and answers revision and ETag", async () => {
-    const { server, writes } = bench();
-    const answer = await server.inject({
+    const { server, writes } = createFixture();
+    const response = await server.inject({
       method: "PUT",
       url: "/v1/kv/a/b%00?timeout=2s",
       headers: { ...local, "content-type": "text/weird; x=y", "if-match": '"5"' },
       payload: "hello",
     });
-    expect(answer.statusCode).toBe(200);
-    expect(answer.json()).toEqual({ revision: 42 });
-    expect(answer.headers).toMatchObject({
+    expect(response.statusCode).toBe(200);
+    expect(response.json()).toEqual({ revision: 42 });
+    expect(response.headers).toMatchObject({
       etag: '"42"',
       "kvorum-shard": "7",
       "kvorum-served-by": "n2",
       "content-type": "application/json",
     });
-    expect(answer.headers["kvorum-request-id"]).toBeTruthy();
-    expect(answer.headers["date"]).toBeTruthy();
+    expect(response.headers["kvorum-request-id"]).toBeTruthy();
+    expect(response.headers["date"]).toBeTruthy();
     const [intent] = writes;
     expect(intent).toMatchObject({ keyspace: "default", timeoutMs: 2_000 });
     expect(Buffer.from(intent!.key).toString()).toBe("a/b\0");
@@ -70,31 +70,35 @@ describe("PUT", () => {
       bytes: 4,
     },
   ])("$name", async ({ headers, payload, type, bytes }) => {
-    const { server, writes } = bench();
+    const { server, writes } = createFixture();
     const { port } = await server.listen("127.0.0.1", 0);
     const head = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`);
-    const answer = await rawRequest(
+    const response = await rawRequest(
       port,
       `PUT /v1/kv/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${bytes}\r\n${head.join("")}\r\n${payload}`,
     );
-    expect(answer.status).toBe(200);
+    expect(response.status).toBe(200);
     expect(writes[0]?.operation).toMatchObject({ kind: "put", contentType: type });
     expect((writes[0]!.operation as { value: Uint8Array }).value).toHaveLength(bytes);
   });
 
   it("the condition that did not hold is told with the present revision, or none", async () => {
-    const made = bench();
-    const { server } = made;
-    made.onWrite = () => ({ kind: "precondition_failed", revision: 9, ...served });
-    const answer = await server.inject({
+    const fixture = createFixture();
+    const { server } = fixture;
+    fixture.onWrite = () => ({ kind: "precondition_failed", revision: 9, ...served });
+    const response = await server.inject({
       method: "PUT",
       url: "/v1/kv/k",
       headers: { ...local, "if-match": "*" },
     });
-    expect(answer.statusCode).toBe(412);
-    expect(answer.headers["etag"]).toBe('"9"');
-    expect(answer.json()).toMatchObject({ code: "precondition_failed", revision: 9, outcome: "not_applied" });
-    made.onWrite = () => ({ kind: "precondition_failed", revision: 0, ...served });
+    expect(response.statusCode).toBe(412);
+    expect(response.headers["etag"]).toBe('"9"');
+    expect(response.json()).toMatchObject({
+      code: "precondition_failed",
+      revision: 9,
+      outcome: "not_applied",
+    });
+    fixture.onWrite = () => ({ kind: "precondition_failed", revision: 0, ...served });
     const absent = await server.inject({ method: "PUT", url: "/v1/kv/k", headers: local });
     expect(absent.headers["etag"]).toBeUndefined();
   });
@@ -137,19 +141,19 @@ describe("PUT", () => {
       want: { outcome: "not_applied" },
     },
   ])("a failure with code $outcome.code is told whole", async ({ outcome, status, want, retryAfter }) => {
-    const made = bench();
-    made.onWrite = () => outcome;
-    const answer = await made.server.inject({
+    const fixture = createFixture();
+    fixture.onWrite = () => outcome;
+    const response = await fixture.server.inject({
       method: "PUT",
       url: "/v1/kv/k",
       headers: { ...local, "x-request-id": "me-1" },
     });
-    expect(answer.statusCode).toBe(status);
-    expect(answer.headers["content-type"]).toBe("application/problem+json");
-    expect(answer.headers["retry-after"]).toBe(retryAfter);
+    expect(response.statusCode).toBe(status);
+    expect(response.headers["content-type"]).toBe("application/problem+json");
+    expect(response.headers["retry-after"]).toBe(retryAfter);
     const { code } = outcome as { code: Code };
-    expect(answer.headers["kvorum-code"]).toBe(code);
-    expect(answer.json()).toMatchObject({
+    expect(response.headers["kvorum-code"]).toBe(code);
+    expect(response.json()).toMatchObject({
       type: `/docs/errors#${code}`,
       title: errorCodes[code].title,
       status,
@@ -163,25 +167,25 @@ describe("PUT", () => {
 
 describe("DELETE", () => {
   it("answers whether something was there, and its own stamp", async () => {
-    const made = bench();
-    made.onWrite = () => ({ kind: "deleted", deleted: true, revision: 50, ...served });
-    const answer = await made.server.inject({
+    const fixture = createFixture();
+    fixture.onWrite = () => ({ kind: "deleted", deleted: true, revision: 50, ...served });
+    const response = await fixture.server.inject({
       method: "DELETE",
       url: "/v1/kv/k",
       headers: { ...local, "if-match": '"4"' },
     });
-    expect(answer.json()).toEqual({ deleted: true, revision: 50 });
-    expect(made.writes[0]?.operation).toMatchObject({ kind: "delete", condition: { match: [4] } });
+    expect(response.json()).toEqual({ deleted: true, revision: 50 });
+    expect(fixture.writes[0]?.operation).toMatchObject({ kind: "delete", condition: { match: [4] } });
   });
 });
 
 describe("GET and HEAD", () => {
   it("the value with its type, revision and the headers that keep browsers from running it", async () => {
-    const { server, reads } = bench();
-    const answer = await server.inject({ method: "GET", url: "/v1/kv/k", headers: local });
-    expect(answer.statusCode).toBe(200);
-    expect(answer.body).toBe("value");
-    expect(answer.headers).toMatchObject({
+    const { server, reads } = createFixture();
+    const response = await server.inject({ method: "GET", url: "/v1/kv/k", headers: local });
+    expect(response.statusCode).toBe(200);
+    expect(response.body).toBe("value");
+    expect(response.headers).toMatchObject({
       etag: '"42"',
       "content-type": "text/plain",
       "content-length": "5",
@@ -200,28 +204,28 @@ describe("GET and HEAD", () => {
   });
 
   it("HEAD has the same headers and no body, for errors the code in a header", async () => {
-    const made = bench();
-    const answer = await made.server.inject({ method: "HEAD", url: "/v1/kv/k", headers: local });
-    expect(answer.body).toBe("");
-    expect(answer.headers).toMatchObject({ etag: '"42"', "content-length": "5" });
-    made.onRead = () => ({ kind: "absent", ...served });
-    const absent = await made.server.inject({ method: "HEAD", url: "/v1/kv/k", headers: local });
+    const fixture = createFixture();
+    const response = await fixture.server.inject({ method: "HEAD", url: "/v1/kv/k", headers: local });
+    expect(response.body).toBe("");
+    expect(response.headers).toMatchObject({ etag: '"42"', "content-length": "5" });
+    fixture.onRead = () => ({ kind: "absent", ...served });
+    const absent = await fixture.server.inject({ method: "HEAD", url: "/v1/kv/k", headers: local });
     expect(absent.statusCode).toBe(404);
     expect(absent.body).toBe("");
     expect(absent.headers["kvorum-code"]).toBe("not_found");
   });
 
   it("a missing key is a problem without an outcome", async () => {
-    const made = bench();
-    made.onRead = () => ({ kind: "absent", ...served });
-    const answer = await made.server.inject({ method: "GET", url: "/v1/kv/k", headers: local });
-    expect(answer.statusCode).toBe(404);
-    expect(answer.json()).not.toHaveProperty("outcome");
-    expect(answer.headers["kvorum-shard"]).toBe("7");
+    const fixture = createFixture();
+    fixture.onRead = () => ({ kind: "absent", ...served });
+    const response = await fixture.server.inject({ method: "GET", url: "/v1/kv/k", headers: local });
+    expect(response.statusCode).toBe(404);
+    expect(response.json()).not.toHaveProperty("outcome");
+    expect(response.headers["kvorum-shard"]).toBe("7");
   });
 
   it("reads from another keyspace, by query, with + as a space", async () => {
-    const { server, reads } = bench();
+    const { server, reads } = createFixture();
     await server.inject({ method: "GET", url: "/v1/ks/other/kv?key=a+b%2B", headers: local });
     expect(reads[0]).toMatchObject({ keyspace: "other" });
     expect(Buffer.from(reads[0]!.key).toString()).toBe("a b+");
@@ -235,9 +239,9 @@ describe("GET and HEAD", () => {
     { query: "consistency=linearizable&min_revision=7", want: { consistency: "linearizable" } },
     { query: "timeout=60s", want: { timeoutMs: 60_000 } },
   ])("$query", async ({ query, want }) => {
-    const { server, reads } = bench();
-    const answer = await server.inject({ method: "GET", url: `/v1/kv/k?${query}`, headers: local });
-    expect(answer.statusCode).toBe(200);
+    const { server, reads } = createFixture();
+    const response = await server.inject({ method: "GET", url: `/v1/kv/k?${query}`, headers: local });
+    expect(response.statusCode).toBe(200);
     expect(reads[0]).toMatchObject(want);
   });
 
@@ -257,35 +261,35 @@ describe("GET and HEAD", () => {
       status: 200,
     },
   ])("$name: $status", async ({ headers, found, status }) => {
-    const made = bench();
-    if (!found) made.onRead = () => ({ kind: "absent", ...served });
-    const answer = await made.server.inject({
+    const fixture = createFixture();
+    if (!found) fixture.onRead = () => ({ kind: "absent", ...served });
+    const response = await fixture.server.inject({
       method: "GET",
       url: "/v1/kv/k",
       headers: { ...local, ...headers },
     });
-    expect(answer.statusCode).toBe(status);
+    expect(response.statusCode).toBe(status);
     if (status === 304) {
-      expect(answer.body).toBe("");
-      expect(answer.headers["etag"]).toBe('"42"');
+      expect(response.body).toBe("");
+      expect(response.headers["etag"]).toBe('"42"');
     }
   });
 
   it("a stale read says how stale, a value with a TTL when it ends, a traced one how long it took", async () => {
-    const made = bench();
+    const fixture = createFixture();
     const stored = { revision: 1, contentType: "a/b", value: Buffer.alloc(0), expiresMs: 1_700_000_000_000 };
-    made.onRead = (): ReadOutcome => ({ kind: "found", stored, stalenessMs: 12.3, ...served });
-    const answer = await made.server.inject({
+    fixture.onRead = (): ReadOutcome => ({ kind: "found", stored, stalenessMs: 12.3, ...served });
+    const response = await fixture.server.inject({
       method: "GET",
       url: "/v1/kv/k",
       headers: { ...local, "kvorum-trace": "1" },
     });
-    expect(answer.headers).toMatchObject({
+    expect(response.headers).toMatchObject({
       "kvorum-staleness-ms": "13",
       "kvorum-expires": "2023-11-14T22:13:20.000Z",
       "content-length": "0",
     });
-    expect(answer.headers["server-timing"]).toMatch(/^total;dur=[\d.]+, shard;desc="7"$/);
+    expect(response.headers["server-timing"]).toMatch(/^total;dur=[\d.]+, shard;desc="7"$/);
   });
 });
 
@@ -488,38 +492,43 @@ describe("bad input", () => {
     { name: "a bad limit", request: { url: "/v1/admin/shards?limit=0" }, status: 400, code: "bad_parameter" },
     { name: "locate without a key", request: { url: "/v1/admin/locate" }, status: 400, code: "key_empty" },
   ])("$name: $status $code", async ({ request, status, code, detail, headers }) => {
-    const made = bench();
+    const fixture = createFixture();
     const method = request.method ?? "GET";
-    const answer = await made.server.inject({
+    const response = await fixture.server.inject({
       ...request,
       method,
       headers: { ...local, ...request.headers },
     });
-    expect({ status: answer.statusCode, code: answer.json().code }).toEqual({ status, code });
-    expect(answer.headers["kvorum-code"]).toBe(code);
-    expect(answer.headers["kvorum-served-by"]).toBe("n1");
-    if (detail !== undefined) expect(answer.json().detail).toContain(detail);
-    if (headers !== undefined) expect(answer.headers).toMatchObject(headers);
+    expect({ status: response.statusCode, code: response.json().code }).toEqual({ status, code });
+    expect(response.headers["kvorum-code"]).toBe(code);
+    expect(response.headers["kvorum-served-by"]).toBe("n1");
+    if (detail !== undefined) expect(response.json().detail).toContain(detail);
+    if (headers !== undefined) expect(response.headers).toMatchObject(headers);
     const isWrite = method !== "GET" && /^\/v1\/(kv|ks|admin)\b/.test(String(request.url));
-    expect(answer.json().outcome).toBe(isWrite ? "not_applied" : undefined);
-    expect([...made.writes, ...made.reads]).toEqual([]);
+    expect(response.json().outcome).toBe(isWrite ? "not_applied" : undefined);
+    expect([...fixture.writes, ...fixture.reads]).toEqual([]);
   });
 
   it("a fault inside is a problem of code internal, outcome unknown", async () => {
-    const made = bench();
-    made.onWrite = () => {
+    const fixture = createFixture();
+    fixture.onWrite = () => {
       throw new Error("oops");
     };
-    const answer = await made.server.inject({ method: "PUT", url: "/v1/kv/k", headers: local, payload: "v" });
-    expect(answer.json()).toMatchObject({ code: "internal", outcome: "unknown" });
-    expect(answer.body).not.toContain("oops");
+    const response = await fixture.server.inject({
+      method: "PUT",
+      url: "/v1/kv/k",
+      headers: local,
+      payload: "v",
+    });
+    expect(response.json()).toMatchObject({ code: "internal", outcome: "unknown" });
+    expect(response.body).not.toContain("oops");
   });
 });
 
 describe("over a socket", () => {
   it("survives a client that resets its connection after a CONNECT", async () => {
-    const made = bench();
-    const { port } = await made.server.listen("127.0.0.1", 0);
+    const fixture = createFixture();
+    const { port } = await fixture.server.listen("127.0.0.1", 0);
     const socket = connect({ host: "127.0.0.1", port, allowHalfOpen: true });
     socket.write("CONNECT localhost:80 HTTP/1.1\r\nHost: localhost\r\n\r\n");
     await once(socket, "data");
@@ -530,14 +539,16 @@ describe("over a socket", () => {
 
   it("R12: every other method is refused, and none by a fault of the server", async () => {
     const faults: unknown[] = [];
-    const made = bench({ logger: { ...silentLogger, error: (...fault) => void faults.push(fault) } });
-    const { port } = await made.server.listen("127.0.0.1", 0);
+    const fixture = createFixture({
+      logger: { ...silentLogger, error: (...fault) => void faults.push(fault) },
+    });
+    const { port } = await fixture.server.listen("127.0.0.1", 0);
     const served = ["GET", "HEAD", "DELETE", "OPTIONS"];
     for (const method of [...METHODS, "BREW"].filter((name) => !served.includes(name))) {
-      const answer = await rawRequest(port, `${method} /v1/scan HTTP/1.1\r\nHost: localhost\r\n\r\n`);
+      const response = await rawRequest(port, `${method} /v1/scan HTTP/1.1\r\nHost: localhost\r\n\r\n`);
       const want =
         method === "BREW" || method === "CONNECT" ? [400, undefined] : [405, "GET, HEAD, DELETE, OPTIONS"];
-      expect([answer.status, answer.headers["allow"]], method).toEqual(want);
+      expect([response.status, response.headers["allow"]], method).toEqual(want);
     }
     expect(faults).toEqual([]);
   });
@@ -553,11 +564,11 @@ describe("over a socket", () => {
     { name: "a very long URL", path: `/v1/kv/${"x".repeat(400_000)}`, status: 414, code: "uri_too_long" },
     { name: "a space in it", path: "/v1/kv/a b", status: 400, code: "bad_request" },
   ])("$name: $status", async ({ path, status, code }) => {
-    const { server, reads } = bench();
+    const { server, reads } = createFixture();
     const { port } = await server.listen("127.0.0.1", 0);
     const text = Buffer.from(`GET ${path} HTTP/1.1\r\nHost: localhost\r\n\r\n`, "latin1");
-    const answer = await rawRequest(port, text);
-    expect({ status: answer.status, code: answer.headers["kvorum-code"] }).toEqual({ status, code });
+    const response = await rawRequest(port, text);
+    expect({ status: response.status, code: response.headers["kvorum-code"] }).toEqual({ status, code });
     expect(reads).toHaveLength(status === 200 ? 1 : 0);
     if (path.endsWith("%00")) expect([...reads[0]!.key]).toEqual([0xff, 0]);
     if (path.includes("..")) expect(Buffer.from(reads[0]!.key).toString()).toBe("../../x");
@@ -586,15 +597,15 @@ describe("over a socket", () => {
     },
     { name: "two hosts", text: "hOST: localhost\r\n", status: 400, code: "bad_request" },
   ])("$name: $status", async ({ text, status, code }) => {
-    const { server } = bench();
+    const { server } = createFixture();
     const { port } = await server.listen("127.0.0.1", 0);
-    const answer = await rawRequest(port, `PUT /v1/kv/k HTTP/1.1\r\nHost: localhost\r\n${text}\r\n`);
-    expect({ status: answer.status, code: answer.headers["kvorum-code"] }).toEqual({ status, code });
-    expect(JSON.parse(answer.body)).toMatchObject({ code, status, outcome: "not_applied" });
+    const response = await rawRequest(port, `PUT /v1/kv/k HTTP/1.1\r\nHost: localhost\r\n${text}\r\n`);
+    expect({ status: response.status, code: response.headers["kvorum-code"] }).toEqual({ status, code });
+    expect(JSON.parse(response.body)).toMatchObject({ code, status, outcome: "not_applied" });
   });
 
   it("a client that asks before it sends the body hears 100, or at once why not", async () => {
-    const { server, writes } = bench();
+    const { server, writes } = createFixture();
     const { port } = await server.listen("127.0.0.1", 0);
     const head = (bytes: number): string =>
       `PUT /v1/kv/k HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\nContent-Length: ${bytes}\r\n\r\n`;
@@ -607,29 +618,29 @@ describe("over a socket", () => {
   });
 
   it("an expectation that nobody knows is ignored", async () => {
-    const { server } = bench();
+    const { server } = createFixture();
     const { port } = await server.listen("127.0.0.1", 0);
     const head = "GET /v1/kv/k HTTP/1.1\r\nHost: localhost\r\nExpect: a miracle\r\n";
     expect((await rawRequest(port, `${head}\r\n`)).status).toBe(200);
   });
 
   it("without Host: refused in HTTP/1.1, served in 1.0", async () => {
-    const { server } = bench();
+    const { server } = createFixture();
     const { port } = await server.listen("127.0.0.1", 0);
     expect((await rawRequest(port, "GET /v1/kv/k HTTP/1.1\r\n\r\n")).status).toBe(400);
     expect((await rawRequest(port, "GET /v1/kv/k HTTP/1.0\r\n\r\n")).status).toBe(200);
   });
 
   it("what is no HTTP at all gets a problem", async () => {
-    const { server } = bench();
+    const { server } = createFixture();
     const { port } = await server.listen("127.0.0.1", 0);
-    const answer = await rawRequest(port, "hello\r\n\r\n");
-    expect(answer.status).toBe(400);
-    expect(JSON.parse(answer.body)).toMatchObject({ code: "bad_request" });
+    const response = await rawRequest(port, "hello\r\n\r\n");
+    expect(response.status).toBe(400);
+    expect(JSON.parse(response.body)).toMatchObject({ code: "bad_request" });
   });
 
   it("a value announced as too large is refused before it comes, and so is one that turns out so", async () => {
-    const { server, writes } = bench();
+    const { server, writes } = createFixture();
     const { port } = await server.listen("127.0.0.1", 0);
     const head = "PUT /v1/kv/k HTTP/1.1\r\nHost: localhost\r\n";
     const announced = await rawRequest(port, `${head}Content-Length: 9000000\r\n\r\n`);
@@ -648,59 +659,61 @@ describe("over a socket", () => {
   });
 
   it("bodies in flight have a budget; it comes back when they are answered", async () => {
-    const made = bench({ limits: () => ({ maxValueBytes: 1_000_000, maxInflightBytes: 1_500_000 }) });
-    const { port } = await made.server.listen("127.0.0.1", 0);
+    const fixture = createFixture({
+      limits: () => ({ maxValueBytes: 1_000_000, maxInflightBytes: 1_500_000 }),
+    });
+    const { port } = await fixture.server.listen("127.0.0.1", 0);
     const put = `PUT /v1/kv/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1000000\r\n\r\n${"x".repeat(1_000_000)}`;
-    made.onWrite = () => undefined;
+    fixture.onWrite = () => undefined;
     const socket = connect({ host: "127.0.0.1", port }, () => socket.write(put));
-    await expect.poll(() => made.writes.length).toBe(1);
+    await expect.poll(() => fixture.writes.length).toBe(1);
     const refused = await rawRequest(port, put);
     expect(refused.status).toBe(429);
     expect(JSON.parse(refused.body)).toMatchObject({ code: "too_busy", outcome: "not_applied" });
-    made.onWrite = () => ({ kind: "put", revision: 1, ...served });
+    fixture.onWrite = () => ({ kind: "put", revision: 1, ...served });
     // The first client goes away: what it held is free again.
     socket.resetAndDestroy();
     await expect.poll(async () => (await rawRequest(port, put)).status).toBe(200);
   });
 
   it("while draining everything but /healthz is 503 on a connection that ends", async () => {
-    const made = bench();
-    const { port } = await made.server.listen("127.0.0.1", 0);
-    made.server.drain();
+    const fixture = createFixture();
+    const { port } = await fixture.server.listen("127.0.0.1", 0);
+    fixture.server.drain();
     const get = (path: string) => rawRequest(port, `GET ${path} HTTP/1.1\r\nHost: localhost\r\n\r\n`);
-    const answer = await rawRequest(
+    const response = await rawRequest(
       port,
       "PUT /v1/kv/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\nx",
     );
-    expect(answer).toMatchObject({ status: 503, headers: { connection: "close", "retry-after": "1" } });
-    expect(JSON.parse(answer.body)).toMatchObject({ code: "unavailable", outcome: "not_applied" });
+    expect(response).toMatchObject({ status: 503, headers: { connection: "close", "retry-after": "1" } });
+    expect(JSON.parse(response.body)).toMatchObject({ code: "unavailable", outcome: "not_applied" });
     expect((await get("/healthz")).status).toBe(200);
     expect((await get("/readyz")).status).toBe(503);
   });
 
   it("a request under way while the server stops is answered, then its connection ends", async () => {
-    const made = bench();
-    const { port } = await made.server.listen("127.0.0.1", 0);
-    made.onRead = () => undefined;
+    const fixture = createFixture();
+    const { port } = await fixture.server.listen("127.0.0.1", 0);
+    fixture.onRead = () => undefined;
     const pending = rawRequest(port, "GET /v1/kv/k HTTP/1.1\r\nHost: localhost\r\n\r\n");
-    await expect.poll(() => made.reads.length).toBe(1);
-    const closed = made.server.close(10_000);
-    made.answerRead({ kind: "absent", ...served });
+    await expect.poll(() => fixture.reads.length).toBe(1);
+    const closed = fixture.server.close(10_000);
+    fixture.answerRead({ kind: "absent", ...served });
     expect(await pending).toMatchObject({ status: 404, headers: { connection: "close" } });
     await closed;
   });
 
   it("many requests on one connection are answered in their order", async () => {
-    const made = bench();
-    const { port } = await made.server.listen("127.0.0.1", 0);
+    const fixture = createFixture();
+    const { port } = await fixture.server.listen("127.0.0.1", 0);
     const one = "GET /v1/kv/k HTTP/1.1\r\nHost: localhost\r\n\r\n";
     const put = "PUT /v1/kv/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 3\r\n\r\nabc";
     const last = "GET /healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
     const socket = connect(port, "127.0.0.1");
     socket.write(put + one + put + one + last);
-    const answers = await text(socket);
-    expect(answers.match(/HTTP\/1\.1 \d+/g)).toEqual(Array.from({ length: 5 }, () => "HTTP/1.1 200"));
-    expect([made.reads.length, made.writes.length]).toEqual([2, 2]);
+    const responses = await text(socket);
+    expect(responses.match(/HTTP\/1\.1 \d+/g)).toEqual(Array.from({ length: 5 }, () => "HTTP/1.1 200"));
+    expect([fixture.reads.length, fixture.writes.length]).toEqual([2, 2]);
   });
 });
 
@@ -729,27 +742,27 @@ describe("access", () => {
     { token: undefined, method: "GET", url: "/readyz", status: 200 },
     { token: undefined, method: "OPTIONS", url: "/v1/kv/k", status: 204 },
   ] as const)("$token $method $url: $status", async ({ token, method, url, status }) => {
-    const { server } = bench({ tokens });
+    const { server } = createFixture({ tokens });
     const authorization = token === undefined ? {} : { authorization: `Bearer ${token}` };
-    const answer = await server.inject({ method, url, headers: { ...local, ...authorization } });
-    expect(answer.statusCode).toBe(status);
-    if (status === 401) expect(answer.headers["www-authenticate"]).toBe("Bearer");
+    const response = await server.inject({ method, url, headers: { ...local, ...authorization } });
+    expect(response.statusCode).toBe(status);
+    if (status === 401) expect(response.headers["www-authenticate"]).toBe("Bearer");
   });
 });
 
 describe("browsers", () => {
   it("a page of an allowed origin may read answers, errors too, and ask what it may send", async () => {
-    const made = bench({ corsOrigins: ["https://app.example"] });
+    const fixture = createFixture({ corsOrigins: ["https://app.example"] });
     const headers = { ...local, origin: "https://app.example" };
-    const get = await made.server.inject({ method: "GET", url: "/v1/kv/k", headers });
+    const get = await fixture.server.inject({ method: "GET", url: "/v1/kv/k", headers });
     expect(get.headers).toMatchObject({
       "access-control-allow-origin": "https://app.example",
       vary: "Origin",
     });
     expect(get.headers["access-control-expose-headers"]).toContain("ETag");
-    const bad = await made.server.inject({ method: "GET", url: "/v1/kv", headers });
+    const bad = await fixture.server.inject({ method: "GET", url: "/v1/kv", headers });
     expect(bad.headers["access-control-allow-origin"]).toBe("https://app.example");
-    const preflight = await made.server.inject({
+    const preflight = await fixture.server.inject({
       method: "OPTIONS",
       url: "/v1/kv/k",
       headers: {
@@ -767,9 +780,9 @@ describe("browsers", () => {
   });
 
   it("without an origin nothing is said of it", async () => {
-    const { server } = bench();
-    const answer = await server.inject({ method: "GET", url: "/v1/kv/k", headers: local });
-    expect(answer.headers["access-control-allow-origin"]).toBeUndefined();
+    const { server } = createFixture();
+    const response = await server.inject({ method: "GET", url: "/v1/kv/k", headers: local });
+    expect(response.headers["access-control-allow-origin"]).toBeUndefined();
   });
 });
 
@@ -789,36 +802,40 @@ describe("placement's API", () => {
     { url: "/v1/admin/keyspaces", want: { operation: "keyspaces.list", parameters: {} } },
     { url: "/v1/admin/config", want: { operation: "config.get", parameters: {} } },
   ])("$url", async ({ url, want }) => {
-    const { server, adminRequests } = bench();
-    const answer = await server.inject({ method: "GET", url, headers: local });
-    expect(answer.statusCode).toBe(200);
-    expect(answer.headers["kvorum-served-by"]).toBe("n1");
+    const { server, adminRequests } = createFixture();
+    const response = await server.inject({ method: "GET", url, headers: local });
+    expect(response.statusCode).toBe(200);
+    expect(response.headers["kvorum-served-by"]).toBe("n1");
     expect(adminRequests).toEqual([want]);
   });
 
   it("locate sends the key's bytes; problems come through with their fields", async () => {
-    const made = bench();
-    made.onAdmin = () => ({ kind: "error", code: "blocked", detail: "no", extra: { blockers: [1] } });
+    const fixture = createFixture();
+    fixture.onAdmin = () => ({ kind: "error", code: "blocked", detail: "no", extra: { blockers: [1] } });
     const url = "/v1/admin/locate?key=%ff&keyspace=x";
-    const answer = await made.server.inject({ method: "GET", url, headers: local });
-    expect(made.adminRequests).toEqual([
+    const response = await fixture.server.inject({ method: "GET", url, headers: local });
+    expect(fixture.adminRequests).toEqual([
       { operation: "locate", parameters: { key: Buffer.of(0xff), keyspace: "x" } },
     ]);
-    expect(answer.statusCode).toBe(409);
-    expect(answer.json()).toMatchObject({ code: "blocked", blockers: [1] });
+    expect(response.statusCode).toBe(409);
+    expect(response.json()).toMatchObject({ code: "blocked", blockers: [1] });
   });
 });
 
 describe("for operators", () => {
   it("readiness says what it waits for", async () => {
-    const { server } = bench({ readiness: () => ({ ready: false, reasons: ["routes are not loaded"] }) });
-    const answer = await server.inject({ method: "GET", url: "/readyz", headers: local });
-    expect(answer.statusCode).toBe(503);
-    expect(answer.json()).toMatchObject({ code: "unavailable", reasons: ["routes are not loaded"] });
+    const { server } = createFixture({
+      readiness: () => ({ ready: false, reasons: ["routes are not loaded"] }),
+    });
+    const response = await server.inject({ method: "GET", url: "/readyz", headers: local });
+    expect(response.statusCode).toBe(503);
+    expect(response.json()).toMatchObject({ code: "unavailable", reasons: ["routes are not loaded"] });
   });
 
   it("metrics: names begin with kvorum_ and end in a unit or _total, each family once", async () => {
-    const { server } = bench({ collect: () => [{ kvorum_rpc_failed_total: { timeout: 5, lost: 6 } }] });
+    const { server } = createFixture({
+      collect: () => [{ kvorum_rpc_failed_total: { timeout: 5, lost: 6 } }],
+    });
     for (const url of ["/v1/kv/k", "/v1/kv", "/nothing"]) {
       await server.inject({ method: "GET", url, headers: local });
     }
@@ -836,7 +853,7 @@ describe("for operators", () => {
   });
 
   it("documents are served", async () => {
-    const { server } = bench();
+    const { server } = createFixture();
     const get = (url: string) => server.inject({ method: "GET", url, headers: local });
     expect((await get("/openapi.json")).json()).toMatchObject({
       openapi: "3.1.0",
@@ -856,7 +873,7 @@ describe("for operators", () => {
   });
 
   it("request ids: the caller's where it can be written, else an own one each", async () => {
-    const { server } = bench();
+    const { server } = createFixture();
     const idOf = async (id?: string) =>
       (
         await server.inject({

@@ -2,8 +2,8 @@ import type { Server } from "node:http";
 import type { InjectOptions, LightMyRequestResponse } from "fastify";
 import type { Random } from "#runtime";
 import type { TokenRule } from "../auth/access.ts";
-import { Gate, type GateRules } from "../auth/gate.ts";
-import { DirectFront } from "../fast-path/acceptor.ts";
+import { type GateRules, RequestGate } from "../auth/gate.ts";
+import { FastPathAcceptor } from "../fast-path/acceptor.ts";
 import type { Admission } from "../fast-path/connection.ts";
 import type { PagesOptions } from "../handlers/pages.ts";
 import { BodyBudget } from "../request/body.ts";
@@ -18,24 +18,24 @@ import { UnreadAnswers } from "./unread.ts";
 
 export interface HttpServerOptions extends Behind, GateRules, Omit<PagesOptions, keyof Behind> {
   readonly random: Random;
-  /** Absent: what is said can be read and changed on the way. */
+  /** If absent, the server speaks plain HTTP. */
   readonly tls?: TlsIdentity;
-  /** Serves paths that the API does not have. */
+  /** Creates a compatibility API that shares the port with Kvorum's own. */
   readonly forms?: (behind: Behind) => Service;
 }
 
 /**
- * The HTTP front of a node or stateless router: what /openapi.json describes, over a `Router`. Plain requests for keys
- * are mostly answered before node:http reads them (`DirectFront`).
+ * The HTTP server of a node or stateless router. It assembles the listeners, the routes (routes.ts) and the fast path
+ * for plain key requests (ADR 6).
  */
 export class HttpServer {
   readonly #options: HttpServerOptions;
   readonly #listener: HttpListener;
-  /** Other ports, with services of their own. */
-  readonly #others: HttpListener[] = [];
-  readonly #parts: ListenerOptions;
-  readonly #direct: DirectFront;
-  readonly #gate: Gate;
+  /** Listeners on further ports, each with its own service. */
+  readonly #otherListeners: HttpListener[] = [];
+  readonly #listenerOptions: ListenerOptions;
+  readonly #fastPath: FastPathAcceptor;
+  readonly #gate: RequestGate;
   readonly #shared: ExchangeOptions;
   readonly #requestIdStart: string;
   #requests = 0;
@@ -43,7 +43,7 @@ export class HttpServer {
   constructor(options: HttpServerOptions) {
     const { name, limits, clock, logger, tls } = options;
     this.#options = options;
-    this.#gate = new Gate(options);
+    this.#gate = new RequestGate(options);
     const budget = new BodyBudget(clock);
     const metrics = new HttpMetrics();
     const unread = new UnreadAnswers(clock);
@@ -59,9 +59,9 @@ export class HttpServer {
       closing: false,
     };
     this.#requestIdStart = `${options.random.hex(4)}-`;
-    const requestId = (asked: string | string[] | undefined): string => this.#requestId(asked);
+    const requestId = (supplied: string | string[] | undefined): string => this.#requestId(supplied);
     const clientErrors = new ClientErrors({ ownName: name, requestId: () => requestId(undefined) });
-    this.#parts = {
+    this.#listenerOptions = {
       gate: this.#gate,
       shared: this.#shared,
       pipelined,
@@ -76,72 +76,74 @@ export class HttpServer {
       unreadBytes: () => unread.bytes + pipelined.bytes,
     };
     const api = new ApiService(options, counts, options.forms?.(options));
-    this.#listener = new HttpListener(api, this.#parts);
-    this.#direct = this.#addFastPath(this.#listener.server, api);
+    this.#listener = new HttpListener(api, this.#listenerOptions);
+    this.#fastPath = this.#addFastPath(this.#listener.server, api);
   }
 
-  /** What clients have not read, for whoever serves others of them in this process. */
+  /** The accounting of unread responses, which the Redis server of this process shares. */
   get unread(): UnreadAnswers {
     return this.#shared.unread;
   }
 
-  /** @param port - 0 for any free one */
+  /** @param port - 0 for any free port */
   listen(host: string, port: number): Promise<{ host: string; port: number }> {
     return this.#listener.listen(host, port);
   }
 
-  /** One more port, where another service is: who may come in and how much may be under way is one rule for all. */
+  /** Serves another service on its own port. Tokens, origin rules and memory limits are shared with the main port. */
   async listenFor(
     serviceOf: (behind: Behind) => Service,
     host: string,
     port: number,
   ): Promise<{ host: string; port: number }> {
-    const listener = new HttpListener(serviceOf(this.#options), this.#parts);
-    this.#others.push(listener);
+    const listener = new HttpListener(serviceOf(this.#options), this.#listenerOptions);
+    this.#otherListeners.push(listener);
     return await listener.listen(host, port);
   }
 
-  /** Others from now on. Streams whose token may no longer do the same end. */
+  /** Replaces the token rules, and disconnects streams whose token's permissions have changed. */
   replaceTokens(tokens: readonly TokenRule[]): void {
     const hasSameRights = this.#gate.replaceTokens(tokens);
-    this.#direct.admitAnew();
-    for (const stream of this.#shared.streams) if (!hasSameRights(stream.authorization)) stream.cut();
+    this.#fastPath.reauthenticate();
+    for (const stream of this.#shared.streams) if (!hasSameRights(stream.authorization)) stream.disconnect();
   }
 
-  /** For connections that come from now on, on all ports. @throws Error when certificate and key are none, or no pair */
+  /**
+   * Applies to new connections on all ports. @throws Error if the certificate or key is invalid, or they do not match
+   */
   replaceTls(tls: TlsIdentity): void {
     for (const listener of this.#listeners) listener.replaceTls(tls);
   }
 
-  /** From now on requests get `503`, but for /healthz; those under way go on. */
+  /** Rejects new requests with 503, except for /healthz, and ends streams. Other requests in flight continue. */
   drain(): void {
     this.#shared.closing = true;
     for (const listener of this.#listeners) listener.drain();
   }
 
-  /** Stops listening and waits for what is under way, at most `graceMs`; then connections are cut. */
+  /** Stops listening, waits up to `graceMs` for requests in flight, and then destroys the remaining connections. */
   async close(graceMs = 2_000): Promise<void> {
     this.drain();
-    this.#direct.close();
+    this.#fastPath.close();
     const cancel = this.#options.clock.after(graceMs, () => {
-      this.#direct.closeAll();
+      this.#fastPath.closeAll();
       for (const listener of this.#listeners) listener.closeAll();
     });
     await Promise.all(this.#listeners.map((listener) => listener.close()));
     cancel();
   }
 
-  /** A request without a socket, for tests. */
+  /** Serves a request without a socket, for tests and the simulator. */
   inject(request: InjectOptions): Promise<LightMyRequestResponse> {
     return this.#listener.inject(request);
   }
 
   get #listeners(): readonly HttpListener[] {
-    return [this.#listener, ...this.#others];
+    return [this.#listener, ...this.#otherListeners];
   }
 
-  #addFastPath(server: Server, { keys }: ApiService): DirectFront {
-    return new DirectFront(server, {
+  #addFastPath(server: Server, { keys }: ApiService): FastPathAcceptor {
+    return new FastPathAcceptor(server, {
       shared: this.#shared,
       limits: () => this.#listener.bodyLimits(keyRequest),
       requestId: ({ headers }) => this.#requestId(headers["x-request-id"]),
@@ -150,14 +152,15 @@ export class HttpServer {
         const allowedOrigin = this.#gate.checkOrigin(headers, socket.localAddress);
         return { allowedOrigin, grant: this.#gate.grantOf(headers.authorization) };
       },
-      serve: (exchange, body) => this.#listener.serveWhole(exchange, body, () => keys.serve(exchange, body)),
-      cutShort: (socket) => this.#parts.clientErrors.answer(new Error("cut short"), socket),
+      serve: (exchange, body) =>
+        this.#listener.serveFastPath(exchange, body, () => keys.serve(exchange, body)),
+      onTruncated: (socket) => this.#listenerOptions.clientErrors.respond(new Error("cut short"), socket),
     });
   }
 
-  /** The caller's own where it can go into a header and a log. */
-  #requestId(asked: string | string[] | undefined): string {
-    if (typeof asked === "string" && /^[\x21-\x7e]{1,128}$/.test(asked)) return asked;
+  /** Uses the client's id if it is safe for headers and logs, and otherwise generates one. */
+  #requestId(supplied: string | string[] | undefined): string {
+    if (typeof supplied === "string" && /^[\x21-\x7e]{1,128}$/.test(supplied)) return supplied;
     this.#requests += 1;
     return this.#requestIdStart + this.#requests.toString(36);
   }

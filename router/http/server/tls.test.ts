@@ -12,7 +12,7 @@ const pem = (name: string): string =>
 const [ca, cert, key] = [pem("authority"), pem("certificate"), pem("key")];
 /** A certificate by nobody else, with its key. */
 const renewed = pem("renewed");
-const bench = benches(onTestFinished);
+const createFixture = benches(onTestFinished);
 
 const served = { shard: 7, servedBy: 2, attempts: 1 };
 /** More than the kernel takes of an answer that nobody reads. */
@@ -25,13 +25,13 @@ const put = (value: string): string =>
 
 async function serve(
   ...[options]: ConstructorParameters<typeof HttpBench>
-): Promise<{ made: HttpBench; port: number }> {
-  const made = bench({ tls: { cert, key }, ...options });
-  made.onRead = ({ key: asked }) => {
+): Promise<{ fixture: HttpBench; port: number }> {
+  const fixture = createFixture({ tls: { cert, key }, ...options });
+  fixture.onRead = ({ key: asked }) => {
     const value = Buffer.from(asked).toString() === "large" ? large : Buffer.from("value");
     return { kind: "found", stored: { revision: 42, contentType: "text/plain", value }, ...served };
   };
-  return { made, port: (await made.server.listen("127.0.0.1", 0)).port };
+  return { fixture, port: (await fixture.server.listen("127.0.0.1", 0)).port };
 }
 
 function dial(port: number, options: ConnectionOptions = {}): TLSSocket {
@@ -54,7 +54,7 @@ const statusesIn = (text: string): string[] =>
 
 describe("over TLS", () => {
   it("what a client leaves unread is counted until it is read, or the client is gone (R41)", async () => {
-    const { made, port } = await serve();
+    const { fixture: made, port } = await serve();
     const unread = async (): Promise<number> => {
       const { body } = await made.server.inject({ url: "/metrics" });
       return Number(/^kvorum_http_unread_bytes (\S+)$/m.exec(body)?.[1]);
@@ -75,20 +75,20 @@ describe("over TLS", () => {
   it("who speaks in clear gets nothing, and harms nobody", async () => {
     const { port } = await serve();
     const plain = connectPlain(port, "127.0.0.1");
-    let heard = "";
+    let received = "";
     plain
       .on("error", () => {})
       .on("data", (data) => {
-        heard += data.toString("latin1");
+        received += data.toString("latin1");
       });
     plain.write(get);
     await once(plain, "close");
-    expect(heard).not.toContain("HTTP/");
+    expect(received).not.toContain("HTTP/");
     expect(statusesIn(await talk(dial(port), get))).toEqual(["200", "200"]);
   });
 
   it("who never speaks does not hold up a stop", async () => {
-    const { made, port } = await serve();
+    const { fixture: made, port } = await serve();
     const silent = connectPlain(port, "127.0.0.1").on("error", () => {});
     await once(silent, "connect");
     const closed = once(silent, "close");
@@ -97,14 +97,14 @@ describe("over TLS", () => {
   }, 5_000);
 
   it("where clients are asked for certificates nobody gets in without one", async () => {
-    const { made, port } = await serve({ tls: { cert, key, clientCa: ca } });
+    const { fixture: made, port } = await serve({ tls: { cert, key, clientCa: ca } });
     expect(statusesIn(await talk(dial(port), put("a")))).toEqual([]);
     expect(made.writes).toEqual([]);
     expect(statusesIn(await talk(dial(port, { cert, key }), put("a")))).toEqual(["200", "200"]);
   });
 
   it("another certificate is shown from then on; one that is none changes nothing", async () => {
-    const { made, port } = await serve();
+    const { fixture: made, port } = await serve();
     const shown = async (): Promise<string> => {
       const socket = dial(port);
       await once(socket, "secureConnect");
@@ -122,7 +122,7 @@ describe("over TLS", () => {
 
 it("with other tokens requests on open connections have other rights, and streams end whose token has lost its own", async () => {
   const rulesOf = (text: string): TokenRule[] => parseTokenFile(text) as TokenRule[];
-  const { made, port } = await serve({ tokens: rulesOf("old write\nkept read\nlowered write") });
+  const { fixture: made, port } = await serve({ tokens: rulesOf("old write\nkept read\nlowered write") });
   made.onWatch = (listener) => {
     listener.begun({ shards: [7], resume: () => {}, close: () => {} } as never);
     listener.event({ kind: "progress", ready: false }, "token");

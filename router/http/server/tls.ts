@@ -4,52 +4,51 @@ import type { Server as NetServer } from "node:net";
 import type { Duplex } from "node:stream";
 import type { TlsOptions, Server as TlsServer } from "node:tls";
 
-/** Whoever connects must have shown who it is within this, ms. */
 const handshakeTimeoutMs = 10_000;
 
-/** What a listener shows its clients, and asks them for; all in PEM. */
+/** A listener's TLS configuration, in PEM. */
 export interface TlsIdentity {
   readonly cert: string;
   readonly key: string;
-  /** Who signs the certificates of clients: without one of theirs nobody gets in. Absent: nobody is asked. */
+  /** The CA for mutual TLS. If set, every client must present a certificate that it has signed. */
   readonly clientCa?: string;
 }
 
-/** An HTTP server that speaks through TLS alone. @throws Error when certificate and key are none, or no pair */
+/** Creates an HTTPS server. @throws Error if the certificate or key is invalid, or they do not match */
 export function secureServer(
   tls: TlsIdentity,
   options: ServerOptions,
   handler: RequestListener,
 ): SecureServer {
-  // As node:http's own: who has said all it wants may still hear the answer.
+  // As with plain node:http, a client that has closed its side can still receive its response.
   const server = createServer({ ...options, allowHalfOpen: true, ...secureOptions(tls) }, handler);
   const sockets = new Set<Duplex>();
   server.on("connection", (socket) => {
     sockets.add(socket);
     socket.once("close", () => sockets.delete(socket));
   });
-  // node:http knows only those that have spoken TLS, and would wait for the others.
+  // node:http tracks only connections that have completed the handshake, and `close` would wait for the others.
   server.closeAllConnections = () => {
     for (const socket of sockets) socket.destroy();
   };
-  // No HTTP has been spoken yet: there is nobody to answer.
+  // The handshake failed, so no HTTP response can be sent.
   return server
     .removeAllListeners("tlsClientError")
     .on("tlsClientError", (_error, socket) => socket.destroy());
 }
 
-/** What any server needs to speak through TLS alone. */
+/** The TLS options for a server of any protocol. */
 export function secureOptions(tls: TlsIdentity): TlsOptions {
-  const asksClients = tls.clientCa !== undefined;
+  const verifiesClients = tls.clientCa !== undefined;
   return {
     ...contextOf(tls),
     handshakeTimeout: handshakeTimeoutMs,
-    requestCert: asksClients,
-    rejectUnauthorized: asksClients,
+    requestCert: verifiesClients,
+    rejectUnauthorized: verifiesClients,
   };
 }
 
-/** For all connections that come from now on. @throws Error as `secureServer` */
+/** Applies to new connections. @throws Error as `secureServer` does */
 export function renewIdentity(server: NetServer, tls: TlsIdentity): void {
   if ("setSecureContext" in server) (server as TlsServer).setSecureContext(contextOf(tls));
 }
@@ -58,7 +57,7 @@ function contextOf({ cert, key, clientCa }: TlsIdentity): { cert: string; key: s
   return { cert, key, ...(clientCa === undefined ? {} : { ca: clientCa }) };
 }
 
-/** The event with which a server hands node:http a connection to read requests from. */
+/** The event through which the server passes a new connection to node:http's parser. */
 export function connectionEvent(server: Server): "connection" | "secureConnection" {
   return "setSecureContext" in server ? "secureConnection" : "connection";
 }

@@ -6,13 +6,13 @@ import { type DeferredRead, DeferredReads } from "./deferred-reads.ts";
 export const unreadBytesSoftMax: number = 32 * 1024 * 1024;
 /** Above this total the connection that holds most is closed. It fits the largest Redis reply. */
 export const unreadBytesMax: number = 96 * 1024 * 1024;
-/** A connection with a request under way on which nothing moves for so long is cut, ms: no answer takes longer. */
+/** A connection with a request in flight is closed after this long without traffic. No request takes longer. */
 export const stalledMs = 90_000;
-/** Less on one connection is not counted: each has that much for a moment. A smaller response never waits for room. */
+/** A smaller backlog is not counted, since any connection has one briefly. A smaller response is never deferred. */
 export const countedBytesMin: number = 16 * 1024;
-/** A larger response needs only this much room, so that it is not starved. */
+/** A larger response needs only this much free memory, so that it is not starved. */
 const admittedBytesMax = unreadBytesSoftMax / 2;
-/** A connection that has made no progress for this long is closed if another one needs its room. */
+/** A connection that has made no progress for this long is closed if another one needs its memory. */
 const graceMs = 1_000;
 
 interface Backlog {
@@ -34,12 +34,12 @@ export class UnreadAnswers {
   readonly #clock: Clock;
   readonly #deferred: DeferredReads;
   readonly #backlogs = new Map<Socket, Backlog>();
-  readonly #followed = new WeakSet<Socket>();
+  readonly #tracked = new WeakSet<Socket>();
   #bytes = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
-    this.#deferred = new DeferredReads(clock, (bytes) => this.#makeRoom(bytes));
+    this.#deferred = new DeferredReads(clock, (bytes) => this.#makeSpace(bytes));
   }
 
   get bytes(): number {
@@ -50,28 +50,28 @@ export class UnreadAnswers {
     this.#set(socket, this.#of(socket) + bytes);
   }
 
-  /** They have left. */
+  /** Called when the bytes have been sent. */
   remove(socket: Socket, bytes: number): void {
     this.#set(socket, Math.max(0, this.#of(socket) - bytes));
   }
 
-  /** So many wait now. */
+  /** Sets the size of the socket's backlog. */
   count(socket: Socket, bytes: number): void {
     if (bytes >= countedBytesMin || this.#of(socket) > 0) this.#set(socket, bytes);
   }
 
-  /** Whether a response of this size may be queued now. A small one always may. Otherwise the caller drops it and calls `defer`. */
+  /** Whether a response of this size may be queued now. If not, the caller drops it and calls `defer`. */
   admits(bytes: number): boolean {
-    return bytes < countedBytesMin || this.#makeRoom(Math.min(bytes, admittedBytesMax));
+    return bytes < countedBytesMin || this.#makeSpace(Math.min(bytes, admittedBytesMax));
   }
 
-  /** Has the read repeated once there is room for its response. */
+  /** Repeats the read once its response fits. */
   defer(read: DeferredRead): void {
     this.#deferred.add({ ...read, bytes: Math.min(read.bytes, admittedBytesMax) });
   }
 
   /** Closes stalled connections, the largest first, if that brings the total with `bytes` below the soft limit. */
-  #makeRoom(bytes: number): boolean {
+  #makeSpace(bytes: number): boolean {
     const allowedBytes = unreadBytesSoftMax - bytes;
     if (this.#bytes <= allowedBytes) return true;
     const stalled: [Socket, number][] = [];
@@ -90,7 +90,7 @@ export class UnreadAnswers {
     if (activeBytes > allowedBytes) return false;
     for (const [socket] of stalled.sort(([, a], [, b]) => b - a)) {
       if (this.#bytes <= allowedBytes) break;
-      this.#cut(socket);
+      this.#disconnect(socket);
     }
     return true;
   }
@@ -114,15 +114,15 @@ export class UnreadAnswers {
         progressMs: this.#clock.nowMs(),
         queuedBytes: queuedBytesOf(socket),
       });
-    if (!this.#followed.has(socket)) {
-      this.#followed.add(socket);
-      // What never leaves any more: answers behind the one that was being sent are not told of it.
+    if (!this.#tracked.has(socket)) {
+      this.#tracked.add(socket);
+      // Queued responses get no `close` event of their own, so the backlog is cleared when the socket closes.
       socket.once("close", () => this.#set(socket, 0));
     }
-    if (this.#bytes > unreadBytesMax) this.#cutLargest();
+    if (this.#bytes > unreadBytesMax) this.#disconnectLargest();
   }
 
-  #cutLargest(): void {
+  #disconnectLargest(): void {
     let largest: Socket | undefined;
     let most = 0;
     for (const [socket, { bytes }] of this.#backlogs) {
@@ -130,10 +130,10 @@ export class UnreadAnswers {
       largest = socket;
       most = bytes;
     }
-    if (largest !== undefined) this.#cut(largest);
+    if (largest !== undefined) this.#disconnect(largest);
   }
 
-  #cut(socket: Socket): void {
+  #disconnect(socket: Socket): void {
     this.#set(socket, 0);
     socket.destroy();
   }

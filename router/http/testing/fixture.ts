@@ -52,18 +52,18 @@ export function txnOutcomeOf(outcome: WriteOutcome): ProgramOutcome {
   };
 }
 
-type MakeBench = (...args: ConstructorParameters<typeof HttpBench>) => HttpBench;
+type CreateFixture = (...args: ConstructorParameters<typeof HttpBench>) => HttpBench;
 
-/** @param onTestFinished - vitest's: each bench ends with the test that makes it */
-export function benches(onTestFinished: (end: () => Promise<void>) => void): MakeBench {
+/** @param onTestFinished - vitest's hook; each server is closed when the test that created it ends */
+export function benches(onTestFinished: (end: () => Promise<void>) => void): CreateFixture {
   return (...args) => {
-    const made = new HttpBench(...args);
-    onTestFinished(() => made.server.close(100));
-    return made;
+    const fixture = new HttpBench(...args);
+    onTestFinished(() => fixture.server.close(100));
+    return fixture;
   };
 }
 
-/** For the tests of this room: a server over a router that answers as told and remembers what it was asked. */
+/** An HTTP server on a mock router, which records its calls and responds as the test specifies. */
 export class HttpBench {
   readonly writes: WriteIntent[] = [];
   readonly programs: ProgramIntent[] = [];
@@ -73,7 +73,7 @@ export class HttpBench {
   readonly rangeDeletes: RangeDeleteIntent[] = [];
   readonly adminRequests: AdminRequest[] = [];
   readonly watches: WatchIntent[] = [];
-  /** Undefined: no answer yet. */
+  /** Returning undefined leaves the request pending. */
   onWrite: (intent: WriteIntent) => WriteOutcome | undefined = () => ({
     kind: "put",
     revision: 42,
@@ -96,7 +96,7 @@ export class HttpBench {
     servedBy: 2,
     attempts: 1,
   });
-  /** What a watch is told; nothing unless a test says so. */
+  /** Emits the events of a watch. By default there are none. */
   onWatch: (listener: WatchListener) => void = () => {};
   onScan: (intent: ScanIntent) => ScanOutcome = () => ({
     kind: "scanned",
@@ -106,7 +106,7 @@ export class HttpBench {
     nodes: [1, 2],
   });
   onView: (intent: ViewIntent) => ViewOutcome = () => {
-    throw new Error("no view is expected");
+    throw new Error("unexpected shard snapshot");
   };
   onRangeDelete: (intent: RangeDeleteIntent) => RangeDeleteOutcome = () => ({
     kind: "range_deleted",
@@ -114,7 +114,7 @@ export class HttpBench {
     shards: [8, 7],
     nodes: [2],
   });
-  /** Undefined: no answer yet. */
+  /** Returning undefined leaves the request pending. */
   onAdmin: (request: AdminRequest) => AdminOutcome | undefined = () => ({
     kind: "ok",
     status: 200,
@@ -125,8 +125,8 @@ export class HttpBench {
   delayMs = 0;
   readonly server: HttpServer;
   readonly cache: RouteCache;
-  readonly #unansweredAdmin: ((outcome: AdminOutcome) => void)[] = [];
-  #unanswered: (outcome: ReadOutcome) => void = () => {};
+  readonly #pendingAdmin: ((outcome: AdminOutcome) => void)[] = [];
+  #pendingRead: (outcome: ReadOutcome) => void = () => {};
 
   constructor(options: Partial<HttpServerOptions> = {}) {
     const clock = new VirtualClock();
@@ -164,7 +164,7 @@ export class HttpBench {
         read: (intent, done) => {
           this.reads.push(intent);
           const outcome = this.onRead(intent);
-          if (outcome === undefined) this.#unanswered = done;
+          if (outcome === undefined) this.#pendingRead = done;
           else later(() => done(outcome));
         },
         watch: (intent, listener) => {
@@ -189,7 +189,7 @@ export class HttpBench {
         admin: (request, _timeoutMs, done) => {
           this.adminRequests.push(request);
           const outcome = this.onAdmin(request);
-          if (outcome === undefined) this.#unansweredAdmin.push(done);
+          if (outcome === undefined) this.#pendingAdmin.push(done);
           else later(() => done(outcome));
         },
       },
@@ -218,25 +218,25 @@ export class HttpBench {
     return outcome && txnOutcomeOf(outcome);
   }
 
-  /** Answers all that got no answer. */
-  answerAdmin(outcome: AdminOutcome): void {
-    for (const done of this.#unansweredAdmin.splice(0)) done(outcome);
+  /** Responds to all pending admin requests. */
+  respondToAdmin(outcome: AdminOutcome): void {
+    for (const done of this.#pendingAdmin.splice(0)) done(outcome);
   }
 
-  /** Answers the last read that got no answer. */
+  /** Responds to the most recent pending read. */
   answerRead(outcome: ReadOutcome): void {
-    this.#unanswered(outcome);
+    this.#pendingRead(outcome);
   }
 }
 
-export interface RawAnswer {
+export interface RawResponse {
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: string;
 }
 
-/** Sends `text` as it is over a socket of its own and reads one answer. */
-export function rawRequest(port: number, text: string | Buffer): Promise<RawAnswer> {
+/** Sends `text` verbatim on a new connection and reads one response. */
+export function rawRequest(port: number, text: string | Buffer): Promise<RawResponse> {
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = [];
     let wantedBytes = 0;
@@ -244,22 +244,22 @@ export function rawRequest(port: number, text: string | Buffer): Promise<RawAnsw
     const finish = (): void => {
       const bytes = Buffer.concat(chunks);
       wantedBytes = Number(/^Content-Length: (\d+)/im.exec(bytes.toString("latin1", 0, 4_096))?.[1] ?? 0);
-      const answer = parseAnswer(bytes);
-      if (answer === undefined) return;
+      const response = parseResponse(bytes);
+      if (response === undefined) return;
       socket.destroy();
-      resolve(answer);
+      resolve(response);
     };
     socket.on("data", (chunk) => {
       chunks.push(chunk);
       // Joining a large body again for every chunk would take seconds.
       if (socket.bytesRead >= wantedBytes) finish();
     });
-    socket.on("end", () => reject(new Error(`no whole answer: ${Buffer.concat(chunks).toString()}`)));
+    socket.on("end", () => reject(new Error(`incomplete response: ${Buffer.concat(chunks).toString()}`)));
     socket.on("error", reject);
   });
 }
 
-function parseAnswer(bytes: Buffer): RawAnswer | undefined {
+function parseResponse(bytes: Buffer): RawResponse | undefined {
   const end = bytes.indexOf("\r\n\r\n");
   if (end < 0) return undefined;
   const [line = "", ...lines] = bytes.toString("latin1", 0, end).split("\r\n");
