@@ -10,38 +10,38 @@ const document = openApi("1.2.3");
 const text = JSON.stringify(document);
 const codes = Object.keys(errorCodes) as Code[];
 
-/** That all of it is so on a running node is shown by test/integration/openapi.test.ts. */
+/** test/integration/openapi.test.ts checks the document against a running node. */
 describe("the OpenAPI document", () => {
-  it("refers only to what it has", () => {
+  it("has no dangling references", () => {
     const find = (at: unknown, name: string): unknown => (at as Record<string, unknown> | undefined)?.[name];
     for (const [, pointer = ""] of text.matchAll(/"\$ref":"#\/([^"]+)"/g)) {
       expect(pointer.split("/").reduce(find, document as unknown), pointer).toBeDefined();
     }
   });
 
-  it("has an id of its own for each operation", () => {
+  it("gives each operation a unique id", () => {
     const ids = [...text.matchAll(/"operationId":"(\w+)"/g)].map(([, id]) => id);
     expect(ids.length).toBeGreaterThan(80);
     expect(new Set(ids).size).toBe(ids.length);
   });
 
-  it("lists every code, and nothing else", () => {
+  it("lists exactly the error codes", () => {
     const { schemas } = document["components"] as { schemas: { Problem: { properties: { code: object } } } };
     expect(schemas.Problem.properties.code).toMatchObject({ enum: codes });
   });
 
-  it("is small enough to be read at once", () => {
+  it("is smaller than 200 kB", () => {
     expect(text.length).toBeLessThan(200_000);
     expect(document["info"]).toMatchObject({ version: "1.2.3" });
   });
 });
 
-it("a TTL in the query has the limit of all TTLs", () => {
+it("the ttl parameter has the same limit as other TTLs", () => {
   expect(queryKinds.ttl.maxMs).toBe(ttlMsMax);
 });
 
 describe("schemas", () => {
-  it("their examples fit them", () => {
+  it("accept their own examples", () => {
     const ajv = new Ajv({ strict: false, validateFormats: false });
     ajv.addSchema({ $id: "api", components: { schemas: apiSchemas } });
     for (const [name, schema] of Object.entries(apiSchemas)) {
@@ -54,11 +54,11 @@ describe("schemas", () => {
 });
 
 describe("error codes", () => {
-  it("docs/errors.md is what the code says", async () => {
+  it("docs/errors.md is up to date", async () => {
     await expect(errorsMarkdown()).toMatchFileSnapshot("../../../docs/errors.md");
   });
 
-  it("docs/errors.md has one section a code, both ways", () => {
+  it("docs/errors.md has exactly one section per code", () => {
     const text = readFileSync(new URL("../../../docs/errors.md", import.meta.url), "utf8");
     expect([...text.matchAll(/^## (\w+)$/gm)].map((m) => m[1])).toEqual(codes);
   });

@@ -4,7 +4,7 @@ import { parseTokenFile, type TokenRule } from "./access.ts";
 
 const createFixture = benches(onTestFinished);
 
-it("a token for one keyspace opens nothing else, whatever is asked", async () => {
+it("a token for one keyspace gives no access to any other resource", async () => {
   const fixture = createFixture({ tokens: parseTokenFile("t write@users\np write a") as TokenRule[] });
   fixture.onWatch = (listener) => listener.ended("unavailable", "enough");
   const json = { "content-type": "application/json" };
@@ -30,7 +30,7 @@ it("a token for one keyspace opens nothing else, whatever is asked", async () =>
   const forbidden = requests.map(() => 403);
   expect(await send("t", "/v1/ks/users")).toEqual(allowed);
   expect(await send("t", "/v1")).toEqual(forbidden);
-  // A prefix alone is one of the keyspace `default`.
+  // A prefix without a keyspace applies to the keyspace `default`.
   expect(await send("p", "/v1")).toEqual(allowed);
   expect(await send("p", "/v1/ks/users")).toEqual(forbidden);
   for (const url of ["/metrics", "/v1/admin/nodes"]) {

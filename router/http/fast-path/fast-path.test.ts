@@ -39,7 +39,7 @@ async function serve(
   return { fixture, port, dial, talk: (pieces, ends) => talkOver(dial().setNoDelay(), pieces, ends) };
 }
 
-/** Requests that node:http has read since the test's beginning. */
+/** The number of requests that node:http has parsed in this test. */
 let readByNode = 0;
 const count = (): void => {
   readByNode += 1;
@@ -53,10 +53,10 @@ afterEach(() => unsubscribe("http.server.request.start", count));
 const served = { shard: 7, servedBy: 2, attempts: 1 };
 const host = "Host: localhost\r\n";
 const get = `GET /v1/kv/k HTTP/1.1\r\n${host}\r\n`;
-/** Its answer shows that all before it have come. */
+/** The response to this request shows that all earlier responses have arrived. */
 const last = `GET /v1/kv/last HTTP/1.1\r\n${host}X-Request-Id: last\r\n\r\n`;
 
-/** Sends the pieces one after the other, and the end if told to. @returns all that comes until the answer to `last` or the end */
+/** Sends the pieces in order, then optionally a FIN. @returns all bytes up to the response to `last`, or to the end */
 type Talk = (pieces: readonly (string | Buffer)[], ends?: boolean) => Promise<string>;
 
 async function talkOver(socket: Socket, pieces: readonly (string | Buffer)[], ends = false): Promise<string> {
@@ -84,7 +84,7 @@ interface ParsedResponse {
   readonly body: string;
 }
 
-/** Answers one after the other, each with its fields in alphabetical order, without what differs each time. */
+/** Splits the bytes into responses, with headers sorted and the values that vary between runs removed. */
 function responsesOf(text: string): ParsedResponse[] {
   const responses: ParsedResponse[] = [];
   for (let rest = text; rest !== ""; ) {
@@ -112,7 +112,7 @@ function responsesOf(text: string): ParsedResponse[] {
 interface Row {
   readonly name: string;
   readonly text: string | Buffer;
-  /** To node:http, with its connection. */
+  /** Whether the connection is handed over to node:http. */
   readonly left?: true;
   readonly absent?: true;
 }
@@ -129,31 +129,31 @@ const rows: readonly Row[] = [
   },
   { name: "a large value", text: `GET /v1/kv/large HTTP/1.1\r\n${host}\r\n` },
   { name: "an empty value", text: `GET /v1/kv/empty HTTP/1.1\r\n${host}\r\n` },
-  { name: "a value of any bytes", text: `GET /v1/kv/bytes HTTP/1.1\r\n${host}\r\n` },
+  { name: "a binary value", text: `GET /v1/kv/bytes HTTP/1.1\r\n${host}\r\n` },
   {
     name: "a value that has not changed",
     text: `GET /v1/kv/k HTTP/1.1\r\n${host}If-None-Match: "42"\r\n\r\n`,
   },
-  { name: "a condition that does not hold", text: `GET /v1/kv/k HTTP/1.1\r\n${host}If-Match: "4"\r\n\r\n` },
+  { name: "a failed condition", text: `GET /v1/kv/k HTTP/1.1\r\n${host}If-Match: "4"\r\n\r\n` },
   { name: "another keyspace", text: `GET /v1/ks/other/kv/a/b HTTP/1.1\r\n${host}\r\n` },
   { name: "a key in the query", text: `GET /v1/kv?key=a+b&consistency=stale HTTP/1.1\r\n${host}\r\n` },
   { name: "a traced request", text: `GET /v1/kv/k HTTP/1.1\r\n${host}Kvorum-Trace: 1\r\n\r\n` },
   {
-    name: "a page of an allowed origin",
+    name: "an allowed origin",
     text: `GET /v1/kv/k HTTP/1.1\r\n${host}Origin: https://app.example\r\n\r\n`,
   },
   { name: "an unknown parameter", text: `GET /v1/kv/k?x=%C3%A9 HTTP/1.1\r\n${host}\r\n` },
   { name: "no key", text: `GET /v1/kv/ HTTP/1.1\r\n${host}\r\n` },
-  { name: "a keyspace that is no name", text: `GET /v1/ks/%C3%A9%e2%82%ac/kv/k HTTP/1.1\r\n${host}\r\n` },
+  { name: "an invalid keyspace name", text: `GET /v1/ks/%C3%A9%e2%82%ac/kv/k HTTP/1.1\r\n${host}\r\n` },
   {
-    name: "a body where none is read",
+    name: "an unexpected body",
     text: `GET /v1/kv/k HTTP/1.1\r\n${host}Content-Length: 3\r\n\r\nabc`,
     left: true,
   },
   { name: "PUT", text: `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Length: 3\r\nContent-Type: a/b\r\n\r\nabc` },
-  { name: "PUT of nothing", text: `PUT /v1/kv/k HTTP/1.1\r\n${host}\r\n` },
+  { name: "PUT of an empty value", text: `PUT /v1/kv/k HTTP/1.1\r\n${host}\r\n` },
   {
-    name: "PUT with a type that is none",
+    name: "PUT with a malformed type",
     text: `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Type: x\r\nContent-Length: 1\r\n\r\na`,
   },
   {
@@ -165,7 +165,7 @@ const rows: readonly Row[] = [
     text: `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Encoding: gzip\r\nContent-Length: 1\r\n\r\na`,
   },
   {
-    name: "PUT of a part",
+    name: "PUT with Content-Range",
     text: `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Range: bytes 0-0/1\r\nContent-Length: 1\r\n\r\na`,
   },
   { name: "DELETE", text: `DELETE /v1/kv/k HTTP/1.1\r\n${host}\r\n` },
@@ -175,19 +175,19 @@ const rows: readonly Row[] = [
     left: true,
   },
   {
-    name: "names and blanks as some write them",
+    name: "unusual case and whitespace in headers",
     text: "GET /v1/kv/k HTTP/1.1\r\nHOST:localhost\t \r\nx-request-id:  me \r\nX:\r\n\r\n",
   },
   { name: "a fragment", text: `GET /v1/kv/k#x?y HTTP/1.1\r\n${host}\r\n` },
-  // From here on node:http is left to judge.
-  { name: "an escape that is none", text: `GET /v1/kv/%zz HTTP/1.1\r\n${host}\r\n` },
+  // The remaining cases are handed over to node:http.
+  { name: "an invalid escape", text: `GET /v1/kv/%zz HTTP/1.1\r\n${host}\r\n` },
   {
     name: "a chunked body",
     left: true,
     text: `PUT /v1/kv/k HTTP/1.1\r\n${host}Transfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n`,
   },
   {
-    name: "a client that asks whether to go on",
+    name: "Expect: 100-continue",
     left: true,
     text: `PUT /v1/kv/k HTTP/1.1\r\n${host}Expect: 100-continue\r\nContent-Length: 3\r\n\r\nabc`,
   },
@@ -206,19 +206,19 @@ const rows: readonly Row[] = [
   { name: "an empty line first", left: true, text: `\r\n${get}` },
   { name: "a foreign host", left: true, text: "GET /v1/kv/k HTTP/1.1\r\nHost: evil.example\r\n\r\n" },
   {
-    name: "a foreign page",
+    name: "a foreign origin",
     left: true,
     text: `GET /v1/kv/k HTTP/1.1\r\n${host}Origin: https://evil.example\r\n\r\n`,
   },
   { name: "no host", left: true, text: "GET /v1/kv/k HTTP/1.1\r\n\r\n" },
   { name: "HTTP/1.0", left: true, text: `GET /v1/kv/k HTTP/1.0\r\n${host}\r\n` },
   {
-    name: "HTTP/1.0 that goes on",
+    name: "HTTP/1.0 with keep-alive",
     left: true,
     text: `GET /v1/kv/k HTTP/1.0\r\n${host}Connection: keep-alive\r\n\r\n`,
   },
   {
-    name: "a connection's last request",
+    name: "Connection: close",
     left: true,
     text: `GET /v1/kv/k HTTP/1.1\r\n${host}Connection: close\r\n\r\n`,
   },
@@ -238,12 +238,12 @@ const rows: readonly Row[] = [
     text: `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Length: 1\r\nContent-Length: 2\r\n\r\na`,
   },
   {
-    name: "a length that is none",
+    name: "an invalid length",
     left: true,
     text: `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Length: +1\r\n\r\na`,
   },
   {
-    name: "a tab behind the length",
+    name: "a tab after the length",
     left: true,
     text: `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Length: 1\t\r\n\r\na`,
   },
@@ -255,7 +255,7 @@ const rows: readonly Row[] = [
     text: `GET /v1/kv/k HTTP/1.1\r\n${host}X: a\nContent-Length: 5\r\n\r\n`,
   },
   {
-    name: "a blank before the colon",
+    name: "a space before the colon",
     left: true,
     text: `GET /v1/kv/k HTTP/1.1\r\n${host}Content-Length : 5\r\n\r\n`,
   },
@@ -280,27 +280,22 @@ function respondWith({ fixture: made, absent }: { fixture: HttpBench; absent: bo
   };
 }
 
-describe.each(ways)(
-  "what is answered directly over $over is answered as node:http and fastify do",
-  ({ way }) => {
-    it.each(rows)("$name", async ({ text, left = false, absent = false }) => {
-      const { fixture: made, talk } = await serve({ corsOrigins: ["https://app.example"], ...way });
-      respondWith({ fixture: made, absent });
-      const direct = responsesOf(await talk([text, last]));
-      if (!left) expect(readByNode).toBe(0);
-      const requested = [...made.reads.splice(0), ...made.writes.splice(0)];
-      const [first, ...others] = responsesOf(
-        await talk([`GET /healthz HTTP/1.1\r\n${host}\r\n`, text, last]),
-      );
-      expect(first?.line).toBe("HTTP/1.1 200 OK");
-      expect(direct).toEqual(others);
-      expect(requested).toEqual([...made.reads, ...made.writes]);
-    });
-  },
-);
+describe.each(ways)("the fast path over $over responds exactly as node:http and fastify do", ({ way }) => {
+  it.each(rows)("$name", async ({ text, left = false, absent = false }) => {
+    const { fixture: made, talk } = await serve({ corsOrigins: ["https://app.example"], ...way });
+    respondWith({ fixture: made, absent });
+    const direct = responsesOf(await talk([text, last]));
+    if (!left) expect(readByNode).toBe(0);
+    const requested = [...made.reads.splice(0), ...made.writes.splice(0)];
+    const [first, ...others] = responsesOf(await talk([`GET /healthz HTTP/1.1\r\n${host}\r\n`, text, last]));
+    expect(first?.line).toBe("HTTP/1.1 200 OK");
+    expect(direct).toEqual(others);
+    expect(requested).toEqual([...made.reads, ...made.writes]);
+  });
+});
 
-// node:http forgets what came in one piece with such a request, so that it cannot say how the next one is answered.
-it("an offer to go on in HTTP/2 is passed over", async () => {
+// node:http discards bytes that arrive in the same chunk as such a request, so the next response cannot be compared.
+it("an upgrade to HTTP/2 is ignored", async () => {
   const { fixture: made, talk } = await serve();
   const offer = "Connection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABkAAQ\r\n";
   const responses = responsesOf(await talk([`GET /v1/kv/k HTTP/1.1\r\n${host}${offer}\r\n`, last]));
@@ -319,7 +314,7 @@ describe.each(ways)("on one connection over $over", ({ way }) => {
     last,
   ];
 
-  it("answers come in the order of the requests, however those arrive", async () => {
+  it("responses keep the order of the requests, however those are split into chunks", async () => {
     const { fixture: made, talk } = await serve(way);
     respondWith({ fixture: made, absent: false });
     const text = requests.join("");
@@ -336,7 +331,7 @@ describe.each(ways)("on one connection over $over", ({ way }) => {
     );
   });
 
-  it("a quick answer waits for the slow one before it", async () => {
+  it("a fast response waits for the slow one before it", async () => {
     const { fixture: made, talk } = await serve(way);
     made.onRead = ({ key }) =>
       Buffer.from(key).toString() === "k" ? undefined : { kind: "absent", ...served };
@@ -355,7 +350,7 @@ describe.each(ways)("on one connection over $over", ({ way }) => {
     ]);
   });
 
-  it("a write is done after all before it, and before all behind it", async () => {
+  it("a write runs after all earlier requests and before all later ones", async () => {
     const { fixture: made, talk } = await serve(way);
     const open: string[] = [];
     const begun: string[] = [];
@@ -381,7 +376,7 @@ describe.each(ways)("on one connection over $over", ({ way }) => {
   it.each([
     { name: "directly", first: "" },
     { name: "through node:http", first: `GET /healthz HTTP/1.1\r\n${host}\r\n` },
-  ])("what is damaged behind a good request has an answer of its own, $name", async ({ first }) => {
+  ])("malformed input after a valid request gets its own response, $name", async ({ first }) => {
     const { fixture: made, talk } = await serve(way);
     const put = `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Length: 3\r\n\r\nabc`;
     const responses = responsesOf(await talk([`${first}${put}damaged\r\n\r\n`]));
@@ -392,7 +387,7 @@ describe.each(ways)("on one connection over $over", ({ way }) => {
     expect(made.writes).toHaveLength(1);
   });
 
-  it("a request that ends too early is told so", async () => {
+  it("a truncated request gets an error response", async () => {
     const { talk } = await serve(way);
     for (const part of [get.slice(0, 30), `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Length: 3\r\n\r\nab`]) {
       expect(responsesOf(await talk([part], true)).map(({ line }) => line)).toEqual([
@@ -440,7 +435,7 @@ describe.each(ways)("on one connection over $over", ({ way }) => {
     expect(isClosed).toBe(true);
   });
 
-  it("each request has the rights of its own token", async () => {
+  it("each request has the permissions of its own token", async () => {
     const tokens = parseTokenFile("reader read\nwriter write\n") as TokenRule[];
     const { talk } = await serve({ ...way, tokens });
     const put = (token: string) =>
@@ -457,7 +452,7 @@ describe.each(ways)("on one connection over $over", ({ way }) => {
     ]);
   });
 
-  it("a client that reads nothing is not read from for ever (R41)", async () => {
+  it("the server stops reading from a client that reads no responses (R41)", async () => {
     const { fixture: made, dial } = await serve(way);
     respondWith({ fixture: made, absent: false });
     const socket = dial().pause();
@@ -481,13 +476,13 @@ describe.each(ways)("on one connection over $over", ({ way }) => {
   });
 });
 
-describe("connections that do nothing", () => {
-  it("hold no room for what they have announced (R41)", async () => {
+describe("idle connections", () => {
+  it("reserve no memory for a body that is only announced (R41)", async () => {
     const { port, talk } = await serve();
     const announced = `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Length: 1000000\r\n\r\n`;
     const sockets = Array.from({ length: 8 }, (_, i) => {
       const socket = connect({ host: "127.0.0.1", port });
-      // Half of them are node:http's.
+      // Half of them are handed over to node:http.
       socket.write(i % 2 === 0 ? announced : `GET /healthz HTTP/1.1\r\n${host}\r\n${announced}`);
       return socket;
     });
@@ -500,7 +495,7 @@ describe("connections that do nothing", () => {
     for (const socket of sockets) socket.destroy();
   });
 
-  it("are closed with the server, at once", async () => {
+  it("are closed immediately with the server", async () => {
     const { fixture: made, port } = await serve();
     const socket = connect({ host: "127.0.0.1", port });
     socket.write(get);
@@ -510,7 +505,7 @@ describe("connections that do nothing", () => {
     await closed;
   });
 
-  /** A connection whose requests get no answer. */
+  /** A connection whose requests get no response. */
   async function connection(): Promise<{
     client: Socket;
     socket: Socket;
@@ -550,7 +545,7 @@ describe("connections that do nothing", () => {
     return { client, socket, left, direct: new FastConnection(socket, service, (rest) => left.push(rest)) };
   }
 
-  it("are closed after a while, but not while a request is under way", async () => {
+  it("are closed after a timeout, but not while a request is in flight", async () => {
     const idle = await connection();
     const busy = await connection();
     busy.client.write(get);
@@ -561,7 +556,7 @@ describe("connections that do nothing", () => {
     busy.client.destroy();
   });
 
-  it("are cut when they read nothing of what they asked for (R41)", async () => {
+  it("are closed if the client reads none of its responses (R41)", async () => {
     const { client, direct, socket } = await connection();
     client.pause();
     direct.sweep(3, 1);
@@ -580,7 +575,7 @@ describe("connections that do nothing", () => {
     client.destroy();
   });
 
-  it("are left to node:http's limits in the middle of a request", async () => {
+  it("are handed over to node:http if a request stays incomplete", async () => {
     const { client, direct, left } = await connection();
     const start = `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Length: 3\r\n\r\na`;
     client.write(start);
@@ -596,7 +591,7 @@ describe("connections that do nothing", () => {
 describe("DirectHead", () => {
   const server = createServer({ requireHostHeader: false });
 
-  /** What node:http makes of the bytes. */
+  /** How node:http parses the bytes. */
   function readByNodeHttp(bytes: Buffer): Promise<unknown> {
     return new Promise((resolve) => {
       const duplex = new Duplex({ read() {}, write: (_chunk, _encoding, done) => done() });
@@ -616,7 +611,7 @@ describe("DirectHead", () => {
     });
   }
 
-  it("what it takes for a plain request is the same request to node:http", async () => {
+  it("whatever the fast path accepts, node:http parses as the same request", async () => {
     const plain = `PUT /v1/kv/a%20b?timeout=1s HTTP/1.1\r\nHost: localhost\r\nContent-Length: 4\r\nX-Y: z\r\nIf-Match: "1"\r\n\r\nabcd`;
     const bytes = [
       ...'\r\n\t :;,"#%?/0159Aaz-_\0\x7f\x80\xa0\xff',

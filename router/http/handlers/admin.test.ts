@@ -32,7 +32,7 @@ function send(fixture: HttpBench, { method = "POST", url, body, headers }: Sent)
 
 const ok = (status: number, body: unknown): AdminOutcome => ({ kind: "ok", status, body, servedBy: 2 });
 
-describe("what is asked of placement", () => {
+describe("requests forwarded to placement", () => {
   it.each<Sent & { operation: string; parameters: object }>([
     {
       method: "GET",
@@ -165,7 +165,7 @@ describe("what is asked of placement", () => {
     expect(fixture.adminRequests).toEqual([{ operation, parameters }]);
   });
 
-  it("an answer that was given before says so, to who gave the key", async () => {
+  it("a replay is reported only to a caller that sent the key", async () => {
     const fixture = createFixture();
     fixture.onAdmin = () => ({ kind: "ok", status: 202, body: { operation: "5" }, replayed: true });
     const url = "/v1/admin/shards/7/scatter";
@@ -186,7 +186,7 @@ describe("what is asked of placement", () => {
     }
   });
 
-  it("an Idempotency-Key goes along, but not with a dry run", async () => {
+  it("an Idempotency-Key is forwarded, except for a dry run", async () => {
     const fixture = createFixture();
     const headers = { "idempotency-key": '"abc"' };
     await send(fixture, { url: "/v1/admin/rebalance", headers });
@@ -198,11 +198,11 @@ describe("what is asked of placement", () => {
   });
 });
 
-describe("changes that cannot be meant", () => {
+describe("invalid changes", () => {
   const move = "/v1/admin/shards/7/move";
   it.each<Sent & { name: string; status: number; code: string; detail?: string }>([
-    { name: "no JSON", url: move, body: "{", status: 400, code: "bad_request" },
-    { name: "no object", url: move, body: "[]", status: 400, code: "bad_request" },
+    { name: "invalid JSON", url: move, body: "{", status: 400, code: "bad_request" },
+    { name: "a body that is not an object", url: move, body: "[]", status: 400, code: "bad_request" },
     {
       name: "another type",
       url: move,
@@ -228,7 +228,7 @@ describe("changes that cannot be meant", () => {
       detail: '"fast"',
     },
     {
-      name: "a field where none are",
+      name: "a field on a route that takes none",
       url: "/v1/admin/shards/7/scatter",
       body: { wide: 1 },
       status: 400,
@@ -236,7 +236,7 @@ describe("changes that cannot be meant", () => {
       detail: '"wide"',
     },
     {
-      name: "a field named like a part of every object",
+      name: "a field named like a property of Object.prototype",
       url: "/v1/admin/shards/7/scatter",
       body: '{"__proto__":1}',
       status: 400,
@@ -252,13 +252,13 @@ describe("changes that cannot be meant", () => {
       detail: '"to"',
     },
     {
-      name: "a parameter for what comes afterwards",
+      name: "an invalid wait parameter",
       url: "/v1/admin/shards/7/split?wait=1",
       status: 400,
       code: "bad_parameter",
       detail: '"wait"',
     },
-    { name: "no body where one is needed", url: move, status: 400, code: "bad_parameter", detail: '"from"' },
+    { name: "a missing body", url: move, status: 400, code: "bad_parameter", detail: '"from"' },
     {
       name: "null",
       url: move,
@@ -276,7 +276,7 @@ describe("changes that cannot be meant", () => {
       detail: '"to"',
     },
     {
-      name: "a shard as text",
+      name: "a shard id as a string",
       url: "/v1/admin/shards/7/merge",
       body: { with: "8" },
       status: 400,
@@ -300,7 +300,7 @@ describe("changes that cannot be meant", () => {
       detail: '"ways"',
     },
     {
-      name: "half a character as a key",
+      name: "a lone surrogate as a key",
       url: "/v1/admin/shards/7/split",
       body: '{"at":"\\ud800"}',
       status: 400,
@@ -308,7 +308,7 @@ describe("changes that cannot be meant", () => {
       detail: '"at"',
     },
     {
-      name: "a key that is no base64",
+      name: "a key with invalid base64",
       url: "/v1/admin/shards/7/split",
       body: { at: { base64: "?" } },
       status: 400,
@@ -324,7 +324,7 @@ describe("changes that cannot be meant", () => {
       detail: '"at"',
     },
     {
-      name: "a time without unit",
+      name: "a duration without a unit",
       url: "/v1/admin/nodes/n1/drain",
       body: { for: "30" },
       status: 400,
@@ -332,7 +332,7 @@ describe("changes that cannot be meant", () => {
       detail: '"for"',
     },
     {
-      name: "a time as number",
+      name: "a duration as a number",
       url: "/v1/admin/nodes/n1/drain",
       body: { for: 30 },
       status: 400,
@@ -340,7 +340,7 @@ describe("changes that cannot be meant", () => {
       detail: '"for"',
     },
     {
-      name: "a label that placement's codec would refuse",
+      name: "a label that placement's codec would reject",
       method: "PATCH",
       url: "/v1/admin/nodes/n1",
       body: '{"labels":{"__proto__":"x"}}',
@@ -349,7 +349,7 @@ describe("changes that cannot be meant", () => {
       detail: '"labels"',
     },
     {
-      name: "a weight of nothing",
+      name: "a weight of zero",
       method: "PATCH",
       url: "/v1/admin/nodes/n1",
       body: { weight: 0 },
@@ -358,7 +358,7 @@ describe("changes that cannot be meant", () => {
       detail: '"weight"',
     },
     {
-      name: "a setting that is a list",
+      name: "a setting that is an array",
       method: "PATCH",
       url: "/v1/admin/config",
       body: { replicas: [3] },
@@ -367,7 +367,7 @@ describe("changes that cannot be meant", () => {
       detail: '"replicas"',
     },
     {
-      name: "a keyspace's bad name",
+      name: "an invalid keyspace name",
       url: "/v1/admin/keyspaces",
       body: { name: "Users", partition: "hash", shards: 1 },
       status: 400,
@@ -375,7 +375,7 @@ describe("changes that cannot be meant", () => {
       detail: '"name"',
     },
     {
-      name: "a partition there is not",
+      name: "an unknown partition",
       url: "/v1/admin/keyspaces",
       body: { name: "users", partition: "list", shards: 1 },
       status: 400,
@@ -383,7 +383,7 @@ describe("changes that cannot be meant", () => {
       detail: '"partition"',
     },
     {
-      name: "a body that does not fit",
+      name: "a body on a route that takes none",
       method: "DELETE",
       url: "/v1/admin/nodes/n1",
       body: { force: true },
@@ -400,14 +400,14 @@ describe("changes that cannot be meant", () => {
       detail: "dry_run",
     },
     {
-      name: "a switch that is no truth",
+      name: "a flag that is not a boolean",
       url: "/v1/admin/rebalance?dry_run=1",
       status: 400,
       code: "bad_parameter",
       detail: "dry_run",
     },
     {
-      name: "a change's parameter on a read",
+      name: "a write's parameter on a read",
       method: "GET",
       url: "/v1/admin/nodes/n1?force=true",
       status: 400,
@@ -415,7 +415,7 @@ describe("changes that cannot be meant", () => {
       detail: "force",
     },
     {
-      name: "a long time to wait",
+      name: "a timeout that is too long",
       url: "/v1/admin/rebalance?timeout=61s",
       status: 400,
       code: "bad_parameter",
@@ -429,9 +429,9 @@ describe("changes that cannot be meant", () => {
       code: "bad_parameter",
       detail: "Idempotency-Key",
     },
-    { name: "a shard's bad id", url: "/v1/admin/shards/x/split", status: 404, code: "not_found" },
+    { name: "an invalid shard id", url: "/v1/admin/shards/x/split", status: 404, code: "not_found" },
     {
-      name: "an operation's bad id",
+      name: "an invalid operation id",
       method: "DELETE",
       url: "/v1/admin/operations/0x1",
       status: 404,
@@ -440,14 +440,14 @@ describe("changes that cannot be meant", () => {
     { name: "no such action", url: "/v1/admin/shards/7/explode", status: 404, code: "no_such_route" },
     { name: "an empty name", url: "/v1/admin/nodes//drain", status: 404, code: "no_such_route" },
     {
-      name: "an action that is asked for",
+      name: "a GET of an action",
       method: "GET",
       url: "/v1/admin/shards/7/split",
       status: 405,
       code: "method_not_allowed",
     },
     {
-      name: "JSON not wanted",
+      name: "an Accept header that excludes JSON",
       url: "/v1/admin/rebalance",
       headers: { accept: "text/html" },
       status: 406,
@@ -471,7 +471,7 @@ describe("changes that cannot be meant", () => {
     expect(fixture.adminRequests).toEqual([]);
   });
 
-  it("need the right to administer", async () => {
+  it("require admin access", async () => {
     const tokens = parseTokenFile(
       "reader read\nwriter write\nchief admin\nlimited admin users/\n",
     ) as TokenRule[];
@@ -489,7 +489,7 @@ describe("changes that cannot be meant", () => {
 describe("operations", () => {
   const split = { url: "/v1/admin/shards/7/split" };
 
-  it("begin with 202 and a Location", async () => {
+  it("start with 202 and a Location", async () => {
     const fixture = createFixture();
     fixture.onAdmin = () => ok(202, { operation: "5" });
     const answer = await send(fixture, split);
@@ -498,13 +498,13 @@ describe("operations", () => {
     expect(answer.json()).toEqual({ operation: "5" });
   });
 
-  it.each(["done", "failed", "cancelled"])("wait=true answers when it is %s", async (state) => {
+  it.each(["done", "failed", "cancelled"])("wait=true responds when the operation is %s", async (state) => {
     const fixture = createFixture();
     let polls = 0;
     fixture.onAdmin = ({ operation }) => {
       if (operation !== "operations.get") return ok(202, { operation: "5" });
       polls += 1;
-      // One look fails on the way: the operation goes on all the same.
+      // One poll fails. The operation continues regardless.
       if (polls === 1) return { kind: "error", code: "unavailable", detail: "no leader" };
       return ok(200, { id: "5", state: polls < 3 ? "running" : state });
     };
@@ -522,7 +522,7 @@ describe("operations", () => {
     expect(answer.headers["location"]).toBe("/v1/admin/operations/5");
   });
 
-  it("wait=true changes nothing where there is nothing to wait for", async () => {
+  it("wait=true has no effect if no operation was started", async () => {
     const fixture = createFixture();
     fixture.onAdmin = () => ok(200, { plan: "1", steps: [], reason: "balanced" });
     const answer = await send(fixture, { url: "/v1/admin/rebalance?wait=true" });
@@ -530,7 +530,7 @@ describe("operations", () => {
     expect(fixture.adminRequests).toHaveLength(1);
   });
 
-  it("failures say what became of them, blockers and all", async () => {
+  it("failures include their outcome and blockers", async () => {
     const fixture = createFixture();
     const blockers = [{ node: "n1", reason: "the last voter" }];
     fixture.onAdmin = () => ({
@@ -574,7 +574,7 @@ async function listen(fixture: HttpBench, path: string, headers: Readonly<Record
 }
 
 describe("events", () => {
-  it("as JSON are what there is by now", async () => {
+  it("as JSON are the events so far", async () => {
     const fixture = createFixture();
     fixture.onAdmin = () => ok(200, { items: [event(1)], cursor: null });
     const headers = { accept: "application/json" };
@@ -593,7 +593,7 @@ describe("events", () => {
     ]);
   });
 
-  it("as a stream go on with what comes, each once and with its id", async () => {
+  it("as a stream continue with new events, each once and with its id", async () => {
     const fixture = createFixture();
     let events = [event(1), event(2, 7)];
     fixture.onAdmin = ({ parameters }) =>
@@ -611,7 +611,7 @@ describe("events", () => {
     await expect.poll(() => received.ended).toBe(true);
   });
 
-  it("of one shard are its own", async () => {
+  it("of one shard exclude those of others", async () => {
     const fixture = createFixture();
     let events = [event(1, 7)];
     fixture.onAdmin = () => ok(200, { items: events, cursor: null });
@@ -622,7 +622,7 @@ describe("events", () => {
     received.response.destroy();
   });
 
-  it("end with a word when the node stops", async () => {
+  it("end with an error event when the node stops", async () => {
     const fixture = createFixture();
     fixture.onAdmin = () => ok(200, { items: [], cursor: null });
     const received = await listen(fixture, "/v1/admin/events");
@@ -631,7 +631,7 @@ describe("events", () => {
     expect(received.text).toMatch(/^event: problem\ndata: .*"unavailable"/m);
   });
 
-  it("where placement cannot be reached are a problem, not an empty stream", async () => {
+  it("fail with an error instead of an empty stream if placement is unreachable", async () => {
     const fixture = createFixture();
     fixture.onAdmin = () => ({ kind: "error", code: "unavailable", detail: "no leader" });
     const answer = await send(fixture, { method: "GET", url: "/v1/admin/events" });
@@ -650,7 +650,7 @@ describe("events", () => {
     expect(image.statusCode).toBe(406);
   });
 
-  it("keep to their number, however many are asked for at once", async () => {
+  it("are limited in number, even if many streams open at once", async () => {
     const fixture = createFixture();
     fixture.onAdmin = () => undefined;
     const { port } = await fixture.server.listen("127.0.0.1", 0);
@@ -670,7 +670,7 @@ describe("events", () => {
     expect([codes.slice(0, 4), new Set(codes.slice(4))]).toEqual([Array(4).fill("429"), new Set(["200"])]);
   });
 
-  it("are counted while nobody reads them, and cut when that is too much (R41)", async () => {
+  it("are counted while unread, and the client is disconnected above the limit (R41)", async () => {
     const fixture = createFixture();
     const detail = "x".repeat(1_000);
     let events = Array.from({ length: 2_000 }, (_, i) => ({ ...event(i + 1), detail }));

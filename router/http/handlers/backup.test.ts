@@ -40,7 +40,7 @@ function respondWith(fixture: HttpBench, pages: ViewPage[]): { closed: number } 
   return seen;
 }
 
-it("gives a shard as lines: what it is, its keys with all that is theirs, and what all before adds up to", async () => {
+it("streams a shard as a header, its keys with their metadata, and a checksum", async () => {
   const fixture = createFixture();
   const seen = respondWith(fixture, [
     { kind: "page", rows: [row("a", "1", 1_900_000_000_000)], isLast: false },
@@ -67,7 +67,7 @@ it("gives a shard as lines: what it is, its keys with all that is theirs, and wh
   expect(seen.closed).toBe(1);
 });
 
-it("ends with the error where the state is gone on the way: nobody takes it for whole", async () => {
+it("ends with an error if the snapshot is lost midway, so the part cannot pass as complete", async () => {
   const fixture = createFixture();
   respondWith(fixture, [{ kind: "gone", detail: "the replica does not answer any more" }]);
   const { body } = await send(fixture, "/v1/backup");
@@ -77,7 +77,7 @@ it("ends with the error where the state is gone on the way: nobody takes it for 
   });
 });
 
-it("is for tokens of all keys alone, and names a bad part", async () => {
+it("requires an unrestricted token, and reports an invalid part", async () => {
   const fixture = createFixture({ tokens: parseTokenFile("all read\nsome admin users/") as TokenRule[] });
   expect((await send(fixture, "/v1/backup", { authorization: "Bearer some" })).statusCode).toBe(403);
   const bad = await send(fixture, "/v1/backup?part=xyz", { authorization: "Bearer all" });

@@ -20,7 +20,7 @@ function post(
 }
 
 describe("a batch", () => {
-  it("has each operation done, in its way, and answers in their order", async () => {
+  it("runs each kind of operation, and returns the results in order", async () => {
     const fixture = createFixture();
     fixture.onRun = ({ program }) => {
       const [step] = program.steps;
@@ -67,7 +67,7 @@ describe("a batch", () => {
     expect([fixture.writes.length, fixture.reads.length, fixture.programs.length]).toEqual([2, 1, 2]);
   });
 
-  it("reads as fresh as it is asked to", async () => {
+  it("reads at the requested consistency level", async () => {
     const fixture = createFixture();
     await post(fixture, { ops: [{ get: { key: "a" } }] }, {}, "/v1/batch?max_staleness=500ms");
     await post(fixture, { ops: [{ get: { key: "a" } }] });
@@ -77,7 +77,7 @@ describe("a batch", () => {
     ]);
   });
 
-  it("what fails fails alone, with a problem of its own", async () => {
+  it("a failed operation gets its own error and does not affect the others", async () => {
     const fixture = createFixture({ tokens: parseTokenFile("writer write u/\n") as TokenRule[] });
     fixture.onWrite = ({ key }) => {
       const name = Buffer.from(key).toString();
@@ -152,7 +152,7 @@ describe("a batch", () => {
     ]);
   });
 
-  it("writes of one key that stand behind each other are one request to its shard", async () => {
+  it("consecutive writes to one key are sent to its shard as one request", async () => {
     const fixture = createFixture();
     fixture.onRun = () => ({
       kind: "ran",
@@ -186,7 +186,7 @@ describe("a batch", () => {
     expect(fixture.programs[0]?.program).toMatchObject({ isSeries: true, steps: [{}, {}, {}] });
   });
 
-  it("under an Idempotency-Key each write has its own, by its place; gets are read anew", async () => {
+  it("with an Idempotency-Key each write gets a key derived from its position, and gets are read again", async () => {
     const fixture = createFixture();
     fixture.onRun = ({ id }) => ({
       kind: "ran",
@@ -207,7 +207,7 @@ describe("a batch", () => {
     expect(bad.json()).toMatchObject({ status: 400, code: "bad_parameter" });
   });
 
-  it("gets beyond 16 MiB of answer fail, each of them; the others do not", async () => {
+  it("only the gets that exceed 16 MiB of response fail", async () => {
     const fixture = createFixture({
       limits: () => ({ maxValueBytes: 8 * 2 ** 20, maxInflightBytes: 64 * 2 ** 20 }),
     });
@@ -237,7 +237,7 @@ describe("a batch", () => {
     const { results } = (await post(fixture, { ops })).json() as { results: { error?: { code: string } }[] };
     expect(results.filter(({ error }) => error === undefined)).toHaveLength(4);
     expect(results.at(-1)?.error).toMatchObject({ code: "too_busy", retryable: true, retry_after_ms: 200 });
-    // What was held is free again with the answer.
+    // The response releases the reservation.
     expect((await post(fixture, { ops: ops.slice(0, 4) })).json().results[3]).not.toHaveProperty("error");
     other.destroy();
   });
@@ -258,7 +258,7 @@ describe("a batch", () => {
       failure: { kind: "failed", code: "no_such_keyspace", detail: "d", outcome: "not_applied", attempts: 0 },
       status: 404,
     },
-  ])("fails as a whole where no shard was asked: $failure.code", async ({ failure, status }) => {
+  ])("fails as a whole if no shard was contacted: $failure.code", async ({ failure, status }) => {
     const fixture = createFixture();
     fixture.onWrite = () => failure;
     const response = await post(fixture, { ops: [{ delete: { key: "a" } }, { delete: { key: "b" } }] });
@@ -267,12 +267,12 @@ describe("a batch", () => {
     expect(response.headers["retry-after"]).toBe(failure.retryAfterMs === undefined ? undefined : "1");
   });
 
-  it("nothing to do is done", async () => {
+  it("an empty batch succeeds", async () => {
     const response = await post(createFixture(), { ops: [] });
     expect([response.statusCode, response.json()]).toEqual([200, { results: [] }]);
   });
 
-  it("speaks MessagePack, both ways, and whatever Accept prefers", async () => {
+  it("accepts and returns MessagePack, and follows Accept", async () => {
     const fixture = createFixture();
     fixture.onRead = () => ({
       kind: "found",
@@ -305,7 +305,7 @@ describe("a batch", () => {
   });
 });
 
-it("texts in MessagePack are kept byte for byte, be they UTF-8 or not", async () => {
+it("MessagePack strings are preserved byte for byte, even if they are not UTF-8", async () => {
   const fixture = createFixture();
   const value = Buffer.from(`\ufeff${"é".repeat(200)}`);
   const put = { key: "k", value: value.toString(), content_type: "a/b", ttl: "5s" };
@@ -319,7 +319,7 @@ it("texts in MessagePack are kept byte for byte, be they UTF-8 or not", async ()
   expect(deletions?.map(({ key }) => [...key])).toEqual([[0xff], [0xff]]);
 });
 
-describe("a batch that is refused as a whole", () => {
+describe("a batch that is rejected as a whole", () => {
   const many = { ops: Array.from({ length: 1_001 }, () => ({ get: { key: "k" } })) };
   const json = "application/json";
   it.each([
@@ -328,9 +328,9 @@ describe("a batch that is refused as a whole", () => {
     { name: "no UTF-8", payload: Buffer.of(0x22, 0xff, 0x22), status: 400, code: "bad_request" },
     { name: "a list", payload: "[]", status: 400, code: "bad_request" },
     { name: "no operations", payload: "{}", status: 400, code: "bad_request" },
-    { name: "more besides them", payload: '{"ops":[],"more":1}', status: 400, code: "bad_request" },
+    { name: "an extra field", payload: '{"ops":[],"more":1}', status: 400, code: "bad_request" },
     {
-      name: "an unknown one",
+      name: "an unknown operation",
       payload: '{"ops":[{"get":{"key":"k"}},{"cas":{}}]}',
       status: 400,
       code: "bad_request",
@@ -338,7 +338,7 @@ describe("a batch that is refused as a whole", () => {
     { name: "too many", payload: JSON.stringify(many), status: 400, code: "bad_request" },
     { name: "very deep", payload: "[".repeat(2_000_000), status: 400, code: "bad_request" },
     {
-      name: "very deep, and JSON",
+      name: "deeply nested JSON",
       payload: `{"ops":[${"[".repeat(1_000_000)}${"]".repeat(1_000_000)}]}`,
       status: 400,
       code: "bad_request",
@@ -355,7 +355,7 @@ describe("a batch that is refused as a whole", () => {
     },
     { name: "compressed", encoding: "gzip", payload: "{}", status: 415, code: "unsupported_media_type" },
     {
-      name: "no answer that fits",
+      name: "no acceptable response type",
       accept: "text/html",
       payload: '{"ops":[]}',
       status: 406,
@@ -376,7 +376,7 @@ describe("a batch that is refused as a whole", () => {
       code: "bad_parameter",
     },
     {
-      name: "a keyspace that cannot be",
+      name: "an invalid keyspace name",
       url: "/v1/ks/A/batch",
       payload: '{"ops":[]}',
       status: 404,
@@ -398,7 +398,7 @@ describe("a batch that is refused as a whole", () => {
     expect([...fixture.reads, ...fixture.writes]).toEqual([]);
   });
 
-  it("takes no conditions in headers, which a client could count on", async () => {
+  it("rejects conditional headers instead of ignoring them", async () => {
     const fixture = createFixture();
     for (const url of ["/v1/batch", "/v1/txn"]) {
       const response = await post(fixture, { then: [{ delete: { key: "k" } }] }, { "if-match": "*" }, url);
@@ -407,7 +407,7 @@ describe("a batch that is refused as a whole", () => {
     expect(fixture.programs).toEqual([]);
   });
 
-  it("only POST is there", async () => {
+  it("supports only POST", async () => {
     const response = await createFixture().server.inject({ method: "GET", url: "/v1/batch", headers: local });
     expect([response.statusCode, response.headers["allow"]]).toEqual([405, "POST, OPTIONS"]);
   });

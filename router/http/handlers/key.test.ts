@@ -10,7 +10,7 @@ const key = Buffer.from("k");
 const at = 1_700_000_000_000;
 const iso = "2023-11-14T22:13:20.000Z";
 
-/** @param response - the shard's */
+/** @param response - the shard's result */
 function fixtureWith(response: ProgramResult | ProgramOutcome): HttpBench {
   const fixture = createFixture();
   fixture.onRun = () =>
@@ -32,7 +32,7 @@ interface GoodRow {
   readonly body: object;
 }
 
-describe("changes of one key that go as a program", () => {
+describe("single-key writes that are sent as a transaction", () => {
   const put = done({ kind: "put", revision: 42 });
   const touched = done({ kind: "touched", revision: 42, expiresMs: at });
   const counted = done({ kind: "counted", value: -3, revision: 42 });
@@ -123,7 +123,7 @@ describe("changes of one key that go as a program", () => {
     expect(received.json()).toMatchObject({ code: reason, retryable: false, outcome: "not_applied" });
   });
 
-  it("what the router says of a failure is told as with plain writes", async () => {
+  it("a failure from the router is reported as for a plain write", async () => {
     const fixture = fixtureWith({
       kind: "failed",
       code: "timeout",
@@ -197,32 +197,35 @@ describe("a write with an Idempotency-Key", () => {
       result: { kind: "touched", revision: 42, expiresMs: at },
       body: { revision: 42, expires: iso },
     },
-  ] as const)("$method is a program under it, answered as without", async ({ method, url, result, body }) => {
-    const fixture = fixtureWith({ kind: "ran", replayed: false, answer: done(result), ...served });
-    fixture.onWrite = () => ({ kind: "put", revision: 42, ...served });
-    if (method === "DELETE")
-      fixture.onWrite = () => ({ kind: "deleted", deleted: true, revision: 42, ...served });
-    const under = await send(fixture, method, url, '"a-1"');
-    expect(under.json()).toEqual(body);
-    expect(under.headers["idempotent-replay"]).toBeUndefined();
-    expect(fixture.programs[0]).toMatchObject({
-      id: "a-1",
-      program: { steps: [{ condition: { match: [5] } }] },
-    });
-    expect(fixture.writes).toEqual([]);
-    if (method === "POST") return;
-    const plain = await fixture.server.inject({
-      method,
-      url,
-      headers: { host: "localhost", "x-request-id": "one" },
-      ...(method === "PUT" ? { payload: "v" } : {}),
-    });
-    const namesOf = ({ headers }: typeof plain): string[] => Object.keys(headers).sort();
-    expect([fixture.writes.length, plain.body]).toEqual([1, under.body]);
-    expect(namesOf(plain)).toEqual(namesOf(under));
-  });
+  ] as const)(
+    "$method is sent as a transaction with that key, and gets the usual response",
+    async ({ method, url, result, body }) => {
+      const fixture = fixtureWith({ kind: "ran", replayed: false, answer: done(result), ...served });
+      fixture.onWrite = () => ({ kind: "put", revision: 42, ...served });
+      if (method === "DELETE")
+        fixture.onWrite = () => ({ kind: "deleted", deleted: true, revision: 42, ...served });
+      const under = await send(fixture, method, url, '"a-1"');
+      expect(under.json()).toEqual(body);
+      expect(under.headers["idempotent-replay"]).toBeUndefined();
+      expect(fixture.programs[0]).toMatchObject({
+        id: "a-1",
+        program: { steps: [{ condition: { match: [5] } }] },
+      });
+      expect(fixture.writes).toEqual([]);
+      if (method === "POST") return;
+      const plain = await fixture.server.inject({
+        method,
+        url,
+        headers: { host: "localhost", "x-request-id": "one" },
+        ...(method === "PUT" ? { payload: "v" } : {}),
+      });
+      const namesOf = ({ headers }: typeof plain): string[] => Object.keys(headers).sort();
+      expect([fixture.writes.length, plain.body]).toEqual([1, under.body]);
+      expect(namesOf(plain)).toEqual(namesOf(under));
+    },
+  );
 
-  it("says when the answer is that of an earlier request, a refusal too", async () => {
+  it("marks a replayed response, even a rejection", async () => {
     const fixture = fixtureWith({
       kind: "ran",
       replayed: true,
@@ -238,14 +241,14 @@ describe("a write with an Idempotency-Key", () => {
     { code: "idempotency_conflict", status: 422, outcome: "not_applied" },
     { code: "idempotency_expired", status: 409, outcome: "unknown" },
     { code: "bad_parameter", status: 400, outcome: "not_applied" },
-  ] as const)("$code is told as $status", async ({ code, status, outcome }) => {
+  ] as const)("$code is reported as $status", async ({ code, status, outcome }) => {
     const fixture = fixtureWith({ kind: "failed", code, detail: "d", outcome, ...served });
     const response = await send(fixture, "DELETE", "/v1/kv/k", "a");
     expect(response.statusCode).toBe(status);
     expect(response.json()).toMatchObject({ code, outcome, retryable: false });
   });
 
-  it.each(["", "a b", "\u00e9", '""', "x".repeat(129)])("%j is none", async (id) => {
+  it.each(["", "a b", "\u00e9", '""', "x".repeat(129)])("%j is invalid", async (id) => {
     const fixture = fixtureWith(done({ kind: "put", revision: 1 }));
     const response = await send(fixture, "PUT", "/v1/kv/k", id);
     expect([response.statusCode, response.json().code]).toEqual([400, "bad_parameter"]);

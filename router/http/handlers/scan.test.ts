@@ -30,7 +30,7 @@ const item = (
   },
 });
 
-/** Answers with these items, and another page behind them where `rest` is given. */
+/** Responds with these items. If `rest` is given, another page follows. */
 function respondWith(fixture: HttpBench, items: readonly ScannedItem[], rest?: Uint8Array): void {
   const more = rest === undefined ? {} : { rest };
   fixture.onScan = () => ({
@@ -57,7 +57,7 @@ const unavailable: Failure = {
 };
 
 describe("GET /v1/scan", () => {
-  it("gives items in JSON, with who had a part in them", async () => {
+  it("returns items as JSON, and lists the shards and nodes that served them", async () => {
     const fixture = createFixture();
     respondWith(fixture, [item("a", "1"), item("b", Buffer.from([255, 0]), 0)]);
     const response = await send(fixture, "/v1/scan");
@@ -104,7 +104,7 @@ describe("GET /v1/scan", () => {
     { query: "keys_only=true&timeout=2s", want: { keysOnly: true, timeoutMs: 2_000 } },
     { query: "max_staleness=1s", want: { consistency: "stale", maxStalenessMs: 1_000 } },
     { query: "min_revision=7&consistency=leader", want: { consistency: "leader", minRevision: 7 } },
-  ])("hands on what is asked for: $query", async ({ query, want, bounds }) => {
+  ])("passes the parameters to the router: $query", async ({ query, want, bounds }) => {
     const fixture = createFixture();
     expect((await send(fixture, `/v1/ks/other/scan?${query}`)).statusCode).toBe(200);
     expect(fixture.scans).toMatchObject([{ keyspace: "other", ...want }]);
@@ -131,7 +131,7 @@ describe("GET /v1/scan", () => {
     expect(fixture.scans).toEqual([]);
   });
 
-  it("goes on at the cursor, in either direction, inside what is selected", async () => {
+  it("resumes at the cursor, in either direction, within the selected range", async () => {
     const fixture = createFixture();
     respondWith(fixture, [item("k")], Buffer.from("k\xff\0", "latin1"));
     const { cursor } = (await send(fixture, "/v1/scan?prefix=k")).json();
@@ -150,14 +150,14 @@ describe("GET /v1/scan", () => {
     ]);
   });
 
-  it("has values left out, and all bytes in base64, where it is asked for", async () => {
+  it("omits values or encodes all bytes in base64 on request", async () => {
     const fixture = createFixture();
     respondWith(fixture, [item("ä")]);
     const { items } = (await send(fixture, "/v1/scan?keys_only=true&encoding=base64")).json();
     expect(items).toEqual([{ key: { base64: "w6Q=" }, revision: 5, content_type: "text/plain" }]);
   });
 
-  it("tells how stale it may be, and failures as reads do", async () => {
+  it("reports staleness and failures as a read does", async () => {
     const fixture = createFixture();
     fixture.onScan = () => ({
       kind: "scanned",
@@ -174,7 +174,7 @@ describe("GET /v1/scan", () => {
     expect(failed.json().outcome).toBeUndefined();
   });
 
-  it("HEAD has the headers alone; other methods and types are refused", async () => {
+  it("HEAD returns only headers; other methods and types are rejected", async () => {
     const fixture = createFixture();
     const head = await send(fixture, "/v1/scan", {}, "HEAD");
     expect([head.statusCode, head.payload, head.headers["kvorum-shard"]]).toEqual([200, "", "7, 8"]);
@@ -210,7 +210,7 @@ describe("a token for a prefix", () => {
 
 describe("lines", () => {
   const lines = { accept: "application/x-ndjson" };
-  /** Keys 0, 1, 2 … without an end, as many as asked for at a time. */
+  /** Returns the keys 0, 1, 2, … without end, `limit` at a time. */
   const endless = ({ range, limit }: ScanIntent) => {
     const first = Number(text(range.start) || "0");
     const items = Array.from({ length: limit }, (_, i) => item(String(first + i), "x".repeat(1_000)));
@@ -224,7 +224,7 @@ describe("lines", () => {
     } as const;
   };
 
-  it("give one item each, without a limit unless there is one", async () => {
+  it("have one item each, and no limit by default", async () => {
     const fixture = createFixture();
     fixture.onScan = (intent) => {
       const { rest, ...page } = endless(intent);
@@ -244,7 +244,7 @@ describe("lines", () => {
     expect((await send(some, "/v1/scan", lines, "HEAD")).payload).toBe("");
   });
 
-  it("end with the error and where it met it; before the first one it is an answer", async () => {
+  it("end with the error and a cursor; an error before the first line is an ordinary response", async () => {
     const fixture = createFixture();
     fixture.onScan = (intent) => (fixture.scans.length === 2 ? unavailable : endless(intent));
     const rows = (await send(fixture, "/v1/scan", lines)).payload.trimEnd().split("\n");
@@ -290,7 +290,7 @@ describe("lines", () => {
     expect(fixture.scans).toHaveLength(total);
   });
 
-  it("end when the node does, and say where to go on", async () => {
+  it("end with a cursor when the node shuts down", async () => {
     const fixture = createFixture();
     fixture.onScan = (intent) => {
       if (fixture.scans.length === 2) fixture.server.drain();
@@ -306,7 +306,7 @@ describe("DELETE /v1/scan", () => {
   const remove = (fixture: HttpBench, query: string, headers: object = {}) =>
     send(fixture, `/v1/scan?${query}`, headers, "DELETE");
 
-  it("says how many keys are gone, and where to go on", async () => {
+  it("returns the number of deleted keys and a cursor", async () => {
     const fixture = createFixture();
     const done = await remove(fixture, "prefix=a&timeout=1s");
     expect(done.json()).toEqual({ deleted: 3, cursor: null });
@@ -346,7 +346,7 @@ describe("DELETE /v1/scan", () => {
   });
 
   it.each(["if-match", "if-none-match", "idempotency-key"])(
-    "takes no %s: it is for one key",
+    "rejects %s, which applies to a single key only",
     async (name) => {
       const fixture = createFixture();
       expect((await remove(fixture, "prefix=a", { [name]: "*" })).statusCode).toBe(400);
@@ -354,7 +354,7 @@ describe("DELETE /v1/scan", () => {
     },
   );
 
-  it("tells an honest outcome (R24)", async () => {
+  it("reports the outcome of a failure (R24)", async () => {
     const fixture = createFixture();
     fixture.onRangeDelete = () => ({ ...unavailable, code: "timeout", outcome: "unknown" });
     expect((await remove(fixture, "prefix=a")).json()).toMatchObject({ status: 504, outcome: "unknown" });

@@ -9,7 +9,7 @@ const step: fc.Arbitrary<Step> = fc.record({
 });
 const steps = fc.array(fc.option(step, { nil: undefined }), { maxLength: 40 });
 
-it("every step is done once, those on one key in their order, so many reads at once and no more", () => {
+it("runs every step once, in order per key, and within the limit on concurrent reads", () => {
   fc.assert(
     fc.property(
       steps,
@@ -34,7 +34,7 @@ it("every step is done once, those on one key in their order, so many reads at o
           expect(open.some(({ places }) => keyOf(places[0]!) === keyOf(first))).toBe(false);
           open.push(task);
           expect(open.filter(({ isRead }) => isRead).length).toBeLessThanOrEqual(readsMax);
-          // Some are finished at once.
+          // Some finish synchronously.
           if (choose(3) === 0) finish(task);
         };
         const sequence = new Sequence<number>({
@@ -44,7 +44,7 @@ it("every step is done once, those on one key in their order, so many reads at o
         });
         for (const [place, one] of all.entries()) {
           if (one !== undefined) sequence.add(one, place);
-          // More may come while some are under way.
+          // More steps may be added while others are in flight.
           if (choose(4) === 0) sequence.go();
         }
         sequence.go();
@@ -60,7 +60,7 @@ it("every step is done once, those on one key in their order, so many reads at o
   );
 });
 
-it("many on one key that are all refused at once do not fill the stack", () => {
+it("many steps on one key that fail synchronously do not overflow the stack", () => {
   const count = 100_000;
   let begun = 0;
   const sequence: Sequence<number> = new Sequence<number>({
@@ -76,7 +76,7 @@ it("many on one key that are all refused at once do not fill the stack", () => {
   expect(begun).toBe(count);
 });
 
-it("what wants several keys waits for all before it on them, and those behind wait for it", () => {
+it("a task on several keys waits for all earlier tasks on them, and later ones wait for it", () => {
   const open: Task<string>[] = [];
   const begun: string[] = [];
   const sequence = new Sequence<string>({

@@ -15,7 +15,7 @@ function post(fixture: HttpBench, payload: object | string, headers: object = {}
 const key = Buffer.from("k");
 
 describe("a transaction", () => {
-  it("is one program, and answers what came of it", async () => {
+  it("is sent as one transaction, and returns its results", async () => {
     const fixture = createFixture();
     fixture.onRun = () => ({
       kind: "ran",
@@ -91,23 +91,26 @@ describe("a transaction", () => {
       status: 413,
       detail: "then[3]",
     },
-  ])("one that cannot be done fails it all: $answer.reason", async ({ answer, status, detail }) => {
-    const fixture = createFixture();
-    fixture.onRun = () => ({ kind: "ran", replayed: false, answer, ...served });
-    const told = await post(fixture, { then: [{ get: { key: "k" } }] });
-    expect(told.json()).toMatchObject({
-      status,
-      code: answer.reason,
-      op: answer.step,
-      succeeded: answer.succeeded,
-      outcome: "not_applied",
-      detail: expect.stringContaining(detail),
-    });
-    expect(told.statusCode).toBe(status);
-    expect(told.json().revision).toBe(answer.reason === "precondition_failed" ? 9 : undefined);
-  });
+  ])(
+    "one failed operation fails the whole transaction: $answer.reason",
+    async ({ answer, status, detail }) => {
+      const fixture = createFixture();
+      fixture.onRun = () => ({ kind: "ran", replayed: false, answer, ...served });
+      const told = await post(fixture, { then: [{ get: { key: "k" } }] });
+      expect(told.json()).toMatchObject({
+        status,
+        code: answer.reason,
+        op: answer.step,
+        succeeded: answer.succeeded,
+        outcome: "not_applied",
+        detail: expect.stringContaining(detail),
+      });
+      expect(told.statusCode).toBe(status);
+      expect(told.json().revision).toBe(answer.reason === "precondition_failed" ? 9 : undefined);
+    },
+  );
 
-  it("goes under its Idempotency-Key, and says when it was done before", async () => {
+  it("is sent with its Idempotency-Key, and marks a replay", async () => {
     const fixture = createFixture();
     const answer = { kind: "done", succeeded: true, results: [] } as const;
     fixture.onRun = () => ({ kind: "ran", replayed: true, answer, ...served });
@@ -116,7 +119,7 @@ describe("a transaction", () => {
     expect(fixture.programs[0]?.id).toBe("a");
   });
 
-  it("keys in several shards: the router's word is told", async () => {
+  it("keys in several shards: the router's error is returned", async () => {
     const fixture = createFixture();
     const detail = "the keys are in the shards 3, 7";
     fixture.onRun = () => ({
@@ -132,32 +135,40 @@ describe("a transaction", () => {
 
   const get = { get: { key: "k" } };
   it.each([
-    { name: "nothing in it", body: {}, code: "bad_request" },
+    { name: "an empty transaction", body: {}, code: "bad_request" },
     { name: "no object", body: [], code: "bad_request" },
     { name: "an unknown part", body: { than: [get] }, code: "bad_request" },
-    { name: "a part that is no list", body: { then: get }, code: "bad_request" },
+    { name: "a part that is not an array", body: { then: get }, code: "bad_request" },
     {
-      name: "too much in it",
+      name: "too many operations",
       body: { then: Array(500).fill(get), else: Array(501).fill(get) },
       code: "bad_request",
     },
     { name: "an unknown operation", body: { then: [get, { cas: {} }] }, code: "bad_request", op: 1 },
     { name: "a bad key", body: { else: [{ get: { key: "" } }] }, code: "key_empty", op: 0 },
     { name: "a bad TTL", body: { then: [{ touch: { key: "k", ttl: "1" } }] }, code: "bad_parameter", op: 0 },
-    { name: "a condition on nothing", body: { if: [{ key: "k" }] }, code: "bad_request" },
+    { name: "a condition without a comparison", body: { if: [{ key: "k" }] }, code: "bad_request" },
     {
-      name: "a condition on two things",
+      name: "a condition with two comparisons",
       body: { if: [{ key: "k", revision: 1, exists: true }] },
       code: "bad_request",
     },
     { name: "an unknown condition", body: { if: [{ key: "k", version: 1 }] }, code: "bad_parameter" },
     {
-      name: "a condition's bad revision",
+      name: "a condition with an invalid revision",
       body: { if: [{ key: "k", revision: "1" }] },
       code: "bad_parameter",
     },
-    { name: "a condition's bad truth", body: { if: [{ key: "k", exists: 1 }] }, code: "bad_parameter" },
-    { name: "a condition's bad value", body: { if: [{ key: "k", value: null }] }, code: "bad_parameter" },
+    {
+      name: "a condition with an invalid boolean",
+      body: { if: [{ key: "k", exists: 1 }] },
+      code: "bad_parameter",
+    },
+    {
+      name: "a condition with an invalid value",
+      body: { if: [{ key: "k", value: null }] },
+      code: "bad_parameter",
+    },
   ])("$name: $code, nothing is sent", async ({ body, code, op }) => {
     const fixture = createFixture();
     const told = await post(fixture, JSON.stringify(body));
@@ -184,7 +195,7 @@ describe("a transaction", () => {
     expect([told.statusCode, fixture.programs.length]).toEqual([status, status === 200 ? 1 : 0]);
   });
 
-  it("a value that is too large is refused before anything is sent", async () => {
+  it("an oversized value is rejected before anything is sent", async () => {
     const fixture = createFixture();
     const body = { then: [get, { put: { key: "k", value: "x".repeat(2 ** 20 + 1) } }] };
     expect((await post(fixture, body)).json()).toMatchObject({ status: 413, code: "value_too_large", op: 1 });

@@ -20,7 +20,7 @@ function change(kind: "put" | "delete" | "expire", key: string | Buffer, value?:
   return { kind: "change", key: encoded, change: { kind, key: encoded, revision: 7, ...put } };
 }
 
-/** Tells these events and ends. */
+/** Emits these events and ends the watch. */
 function emitting(...events: readonly WatchEvent[]): (listener: WatchListener) => void {
   return (listener) => {
     listener.begun({ shards: [3, 4], resume: () => {}, close: () => {} });
@@ -29,7 +29,7 @@ function emitting(...events: readonly WatchEvent[]): (listener: WatchListener) =
   };
 }
 
-describe("what is watched", () => {
+describe("selecting keys", () => {
   const basic = { keyspace: "default", values: true, initial: false, timeoutMs: 5_000 };
   it.each<{ query: string; headers?: Record<string, string>; intent: WatchIntent }>([
     {
@@ -80,7 +80,7 @@ describe("what is watched", () => {
     { query: "?start=a&start=b", code: "bad_parameter", says: /"start"/ },
     { query: "?prefix=a&values=no", code: "bad_parameter", says: /"values"/ },
     { query: "?prefix=a&nonsense=1", code: "bad_parameter", says: /"nonsense"/ },
-  ])("$query is refused", async ({ query, code, says }) => {
+  ])("$query is rejected", async ({ query, code, says }) => {
     const fixture = createFixture();
     const response = await fixture.server.inject({ url: `/v1/watch${query}`, headers: host });
     expect(response.statusCode).toBe(400);
@@ -106,7 +106,7 @@ describe("what is watched", () => {
   });
 });
 
-describe("what is told", () => {
+describe("delivering events", () => {
   const events = [
     progress,
     change("put", "a", "1\n2"),
@@ -138,7 +138,7 @@ describe("what is told", () => {
     expect(messages[6]).toMatch(/^event: problem\nid: t5\ndata: \{.*"code":"unavailable"/);
   });
 
-  it("when the TTL of a value ends", async () => {
+  it("a value's expiry time", async () => {
     const fixture = createFixture();
     const put = { kind: "put", key: bytes("a"), revision: 7, value: bytes("x"), contentType: "a/b" } as const;
     fixture.onWatch = emitting({ kind: "change", key: put.key, change: { ...put, expiresMs: 1_000 } });
@@ -148,7 +148,7 @@ describe("what is told", () => {
     );
   });
 
-  it("lines of JSON", async () => {
+  it("NDJSON", async () => {
     const fixture = createFixture();
     fixture.onWatch = emitting(...events);
     const headers = { ...host, accept: "application/x-ndjson" };
@@ -166,7 +166,7 @@ describe("what is told", () => {
     ]);
   });
 
-  it("other types are not there", async () => {
+  it("other types are not acceptable", async () => {
     const headers = { ...host, accept: "text/html" };
     expect((await createFixture().server.inject({ url: "/v1/watch?prefix=", headers })).statusCode).toBe(406);
   });
@@ -176,7 +176,7 @@ describe("what is told", () => {
     { code: "bad_parameter", status: 400 },
     { code: "timeout", status: 504 },
     { code: "no_such_keyspace", status: 404 },
-  ] as const)("what ends before the first event is an answer: $code", async ({ code, status }) => {
+  ] as const)("an error before the first event is an ordinary response: $code", async ({ code, status }) => {
     const fixture = createFixture();
     fixture.onWatch = (listener) => listener.ended(code, "why");
     const response = await fixture.server.inject({ url: "/v1/watch?prefix=&from=x", headers: host });
@@ -192,7 +192,7 @@ describe("clients", () => {
     });
   }
 
-  it("one that leaves ends its watch", async () => {
+  it("a disconnect ends the watch", async () => {
     const fixture = createFixture();
     const closed = new Promise<void>((resolve) => {
       fixture.onWatch = (listener) => {
@@ -205,7 +205,7 @@ describe("clients", () => {
     await closed;
   });
 
-  it("one that does not read gets no more until it does", async () => {
+  it("a client that does not read gets no more events until it does", async () => {
     const fixture = createFixture();
     const large = change("put", "a", "x".repeat(100_000));
     const received = { events: 0 };
@@ -223,7 +223,7 @@ describe("clients", () => {
     client.destroy();
   });
 
-  /** A client that has been sent more than the kernels of both sides take, and has read nothing. */
+  /** A client that has read nothing and was sent more than the kernel buffers on both sides can hold. */
   async function flooded() {
     const clock = new VirtualClock();
     const fixture = createFixture({
@@ -241,7 +241,7 @@ describe("clients", () => {
     return { clock, watch, client };
   }
 
-  it("one that reads nothing for a minute is told so, and its watch ends", async () => {
+  it("a client that reads nothing for a minute gets an error, and its watch ends", async () => {
     const { clock, watch, client } = await flooded();
     clock.advance(59_000);
     expect(watch.close).not.toHaveBeenCalled();
@@ -250,13 +250,13 @@ describe("clients", () => {
     expect((await text(client)).slice(-1_000)).toMatch(/event: problem\nid: t\ndata: \{.*"code":"too_slow"/);
   });
 
-  it("one that does not read that either loses its connection", async () => {
+  it("a client that does not read that error either is disconnected", async () => {
     const { clock, client } = await flooded();
     clock.advance(66_000);
     await expect(text(client)).rejects.toMatchObject({ code: "ECONNRESET" });
   });
 
-  it("one that reads again within the minute keeps its watch", async () => {
+  it("a client that reads again within the minute keeps its watch", async () => {
     const { clock, watch, client } = await flooded();
     clock.advance(59_000);
     await new Promise((resolve) => {

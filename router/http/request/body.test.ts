@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { VirtualClock } from "#runtime";
 import { BodyBudget } from "./body.ts";
 
-it("large bodies leave room for small ones, however many of them wait (R41)", () => {
+it("large bodies cannot use up the budget for small ones (R41)", () => {
   const mebibyte = 2 ** 20;
   const budget = new BodyBudget(new VirtualClock());
   const holders = Array.from({ length: 80 }, () => ({ reservedBytes: 0 }));
@@ -10,7 +10,7 @@ it("large bodies leave room for small ones, however many of them wait (R41)", ()
   expect(taken).toHaveLength(56);
   expect(budget.reserve({ reservedBytes: 0 }, 1_000, 64 * mebibyte)).toBe(true);
   for (const holder of holders) budget.release(holder);
-  // One that is larger than all of it may come alone.
+  // A body that exceeds the whole limit is admitted if it is the only one.
   budget.release(holders[0]!);
   expect(budget.usedBytes).toBe(1_000);
 });

@@ -10,7 +10,7 @@ const rules = { grant: fullGrant, valueBytesMax: 10 };
 const key = Buffer.from("k");
 const value = Buffer.from("v");
 
-describe("an operation of a request", () => {
+describe("parsing an operation", () => {
   it.each<{ from: object; to: Step }>([
     {
       from: { put: { key: "k", value: "v" } },
@@ -74,7 +74,7 @@ describe("an operation of a request", () => {
     { from: { increment: { key: "k", by: 2 ** 53 } }, code: "bad_parameter", detail: '"by"' },
     { from: { increment: { key: "k", by: 1.5 } }, code: "bad_parameter", detail: '"by"' },
     { from: { touch: { key: "k" } }, code: "bad_parameter", detail: '"ttl"' },
-  ])("wrong in itself: $code $detail", ({ from, code, detail = "" }) => {
+  ])("invalid fields: $code $detail", ({ from, code, detail = "" }) => {
     const { step } = readOperation(from, "it", rules);
     expect(step).toBeInstanceOf(Problem);
     expect(step).toMatchObject({ code, message: expect.stringContaining(detail) });
@@ -89,7 +89,7 @@ describe("an operation of a request", () => {
     [{ scan: {} }],
     [JSON.parse('{"__proto__":{"key":"k"}}')],
     [new Uint8Array(3)],
-  ])("%j is none at all", (from) => {
+  ])("%j is not an operation", (from) => {
     expect(() => readOperation(from, "ops[3]", rules)).toThrow(/^ops\[3\] must be an object with one of/);
   });
 
@@ -111,7 +111,7 @@ describe("an operation of a request", () => {
   });
 });
 
-describe("what a step came to", () => {
+describe("the result of an operation", () => {
   const expiresMs = 1_700_000_000_000;
   const expires = "2023-11-14T22:13:20.000Z";
   it.each<{ result: StepResult; want: object }>([
@@ -140,7 +140,7 @@ describe("what a step came to", () => {
   });
 
   it.each([["", "a\0b", "\ufeffwith a mark", "日本", "\u{1f600}"]])(
-    "text comes back as it was: %j",
+    "text survives a round trip: %j",
     (...texts) => {
       for (const text of texts) expect(jsonOfBytes(bytesIn(text)!)).toBe(text);
     },

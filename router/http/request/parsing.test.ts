@@ -19,7 +19,7 @@ function codeOf(run: () => unknown): string {
   }
 }
 
-/** Every byte escaped, or only those that must be. */
+/** Escapes every byte, or only those that require it. */
 function escapeKey(key: Uint8Array, all: boolean): string {
   return [...key]
     .map((byte) => {
@@ -45,7 +45,7 @@ describe("keys in URLs", () => {
     );
   });
 
-  it("and the query", () => {
+  it("any key survives the query", () => {
     fc.assert(
       fc.property(keys, fc.boolean(), (key, plus) => {
         const text = escapeKey(key, true).replaceAll("%20", plus ? "+" : "%20");
@@ -135,17 +135,17 @@ describe("conditions", () => {
   });
 
   it.each(["", "5", "W/5", '"5', '5"', '"5" "6"', '"5",', ",", '*, "5"', 'w/"5"', "**"])(
-    "%j is refused",
+    "%j is rejected",
     (header) => {
       expect(codeOf(() => parseConditions({ "if-match": header }))).toBe("bad_request");
     },
   );
 
-  it("without headers there is none", () => {
+  it("a request without these headers has no condition", () => {
     expect(parseConditions({})).toBeUndefined();
   });
 
-  it("any means that it exists, 0 that it does not", () => {
+  it("* matches an existing key, and 0 an absent one", () => {
     expect([matches("any", 0), matches("any", 3), matches([0], 0), matches([3], 3), matches([], 3)]).toEqual([
       false,
       true,
@@ -187,7 +187,7 @@ describe("token files", () => {
   });
 
   it.each([undefined, "", "Bearer", "Bearer x", "Basic r-token", "r-token", "Bearer r-token extra"])(
-    "%j is refused",
+    "%j is rejected",
     (header) => {
       expect(codeOf(() => grant(header))).toBe("unauthenticated");
     },
@@ -224,7 +224,7 @@ describe("token files", () => {
     if (typeof rule !== "object") throw new Error("the line is a good one");
     const bytes = key && Buffer.from(key);
     expect(codeOf(() => authorise(grantWithin(rule, keyspace), wanted, bytes))).toBe(code);
-    // Where nobody has said which keyspace it is, one for a single keyspace allows nothing.
+    // A token for one keyspace allows nothing until the request's keyspace has been checked.
     if ("keyspace" in rule) expect(codeOf(() => authorise(rule, wanted, bytes))).toBe("forbidden");
   });
 

@@ -17,7 +17,7 @@ beforeEach(async () => {
   fixture = new HttpBench({
     limits: () => ({ maxValueBytes: 8 * mebibyte, maxInflightBytes: 64 * mebibyte }),
   });
-  // One for all: what they would take is counted, not taken.
+  // All responses share one buffer, so their size is counted without being allocated.
   const value = Buffer.alloc(8 * mebibyte, "x");
   fixture.onRead = ({ key }) => ({
     kind: "found",
@@ -47,7 +47,7 @@ async function unreadBytes(): Promise<number> {
   return Number(/^kvorum_http_unread_bytes (\S+)$/m.exec(body)?.[1]);
 }
 
-describe("a client that reads nothing of what it asks for (R41)", () => {
+describe("a client that reads none of its responses (R41)", () => {
   const get = `GET /v1/kv/large HTTP/1.1\r\n${host}\r\n`;
   it.each([
     { name: "plain requests", text: get.repeat(8) },
@@ -70,7 +70,7 @@ describe("a client that reads nothing of what it asks for (R41)", () => {
     { method: "GET", url: "/v1/scan?timeout=50ms" },
     { method: "GET", url: "/v1/scan?timeout=50ms", headers: { accept: "application/x-ndjson" } },
     { method: "POST", url: "/v1/batch?timeout=50ms", payload: { ops: [{ get: { key: "large" } }] } },
-  ] as const)("$method $url waits for room, and gets 429 if none comes in time", async (request) => {
+  ] as const)("$method $url waits for memory, and gets 429 if none is freed in time", async (request) => {
     const value = Buffer.alloc(100_000, "x");
     const stored = { revision: 1, contentType: "a/b", value };
     const items = [{ key: Buffer.from("k"), stored }];
@@ -122,7 +122,7 @@ describe("a client that reads nothing of what it asks for (R41)", () => {
   it.each([
     { name: "plain requests", first: "" },
     { name: "through node:http", first: `GET /healthz HTTP/1.1\r\n${host}\r\n` },
-  ])("$name: many small answers count as few large ones do", async ({ first }) => {
+  ])("$name: many small responses count like a few large ones", async ({ first }) => {
     const value = Buffer.alloc(8_000, "x");
     fixture.onRead = () => ({ kind: "found", stored: { revision: 1, contentType: "a/b", value }, ...served });
     const socket = client(first + `GET /v1/kv/k HTTP/1.1\r\n${host}\r\n`.repeat(3_000)).pause();
@@ -132,11 +132,11 @@ describe("a client that reads nothing of what it asks for (R41)", () => {
   });
 });
 
-describe("clients that send most of a body, and then nothing (R41)", () => {
+describe("clients that send most of a body and then stall (R41)", () => {
   const part = Buffer.alloc(mebibyte, "x");
   const head = (line: string): string => `${line} HTTP/1.1\r\n${host}Content-Length: ${mebibyte + 1}\r\n\r\n`;
 
-  /** As many as the server has room for, and more. */
+  /** Enough clients to exceed the server's budget. */
   function send(text: string): void {
     for (let i = 0; i < 70; i++) client(text).once("connect", () => sockets[i]?.write(part));
   }
@@ -149,7 +149,7 @@ describe("clients that send most of a body, and then nothing (R41)", () => {
   it.each([
     { name: "plain requests", first: "" },
     { name: "through node:http", first: `GET /healthz HTTP/1.1\r\n${host}\r\n` },
-  ])("$name: give way to those who write", async ({ first }) => {
+  ])("$name: are evicted in favour of active writers", async ({ first }) => {
     send(first + head("PUT /v1/kv/k"));
     await expect.poll(bodyBytes).toBeGreaterThan(54 * mebibyte);
     const put = Buffer.concat([
@@ -165,14 +165,14 @@ describe("clients that send most of a body, and then nothing (R41)", () => {
     "OPTIONS /v1/kv/k",
     "DELETE /v1/kv/k",
     "POST /v1/kv/k?touch=true",
-  ])("%s, which takes no body: they have no room at all", async (line) => {
+  ])("%s, which takes no body: they use none of the budget", async (line) => {
     send(head(line));
     await expect.poll(() => sockets.every(({ bytesWritten }) => bytesWritten > mebibyte)).toBe(true);
     expect(await bodyBytes()).toBeLessThan(2 * mebibyte);
   });
 });
 
-it("a thousand clients that do nothing, or send a byte now and then, keep nobody waiting", async () => {
+it("a thousand idle or trickling clients do not delay others", async () => {
   const before = process.memoryUsage().rss;
   const idle = Array.from({ length: 1_000 }, (_, i) => client(i % 2 === 0 ? "" : "P"));
   await expect.poll(() => idle.every(({ readyState }) => readyState === "open")).toBe(true);
@@ -186,7 +186,7 @@ it("a thousand clients that do nothing, or send a byte now and then, keep nobody
   expect(process.memoryUsage().rss - before).toBeLessThan(150 * mebibyte);
 });
 
-it("keys of 4,096 bytes of any kind, and values of 8 MiB, go through whole", async () => {
+it("arbitrary keys of 4,096 bytes and values of 8 MiB arrive intact", async () => {
   const key = Buffer.from(Array.from({ length: 4_096 }, (_, i) => i % 256));
   const path = [...key].map((byte) => `%${byte.toString(16).padStart(2, "0")}`).join("");
   const value = Buffer.alloc(8 * mebibyte, "0123456789");

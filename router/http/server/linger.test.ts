@@ -24,7 +24,7 @@ afterEach(() => {
   server.close();
 });
 
-/** Writes all of the body whatever comes back, and only then reads. */
+/** Writes the whole body before it reads anything. */
 function putAll(bytes: number): Promise<string> {
   return new Promise((resolve, reject) => {
     const socket = connect((server.address() as AddressInfo).port, "127.0.0.1");
@@ -43,7 +43,7 @@ function putAll(bytes: number): Promise<string> {
   });
 }
 
-it("a client that sends all of a large body first still reads why it was refused", async () => {
+it("a client that sends a large body before it reads still receives the rejection", async () => {
   for (let i = 0; i < 5; i++) expect(await putAll(8 * 1024 * 1024)).toMatch(/^HTTP\/1\.1 413 .*too large$/s);
   expect(wasPending).toEqual([true, true, true, true, true]);
 });

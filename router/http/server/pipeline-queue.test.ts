@@ -4,12 +4,12 @@ import { benches } from "../testing/fixture.ts";
 
 const createFixture = benches(onTestFinished);
 const host = "Host: localhost\r\n";
-/** What only node:http reads: from then on it has the connection. */
+/** The fast path does not serve a scan, so this request hands the connection over to node:http. */
 const scan = `GET /v1/scan?prefix=a HTTP/1.1\r\n${host}\r\n`;
 const put = `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Length: 5\r\n\r\nvalue`;
 const get = `GET /v1/kv/k HTTP/1.1\r\n${host}\r\n`;
 
-/** Sends all of `texts` at once. @returns the status of each answer, in their order */
+/** Sends all of `texts` at once. @returns the status of each response, in order */
 function statuses(port: number, texts: readonly string[]): Promise<number[]> {
   return new Promise((resolve, reject) => {
     let responses = "";
@@ -25,7 +25,7 @@ function statuses(port: number, texts: readonly string[]): Promise<number[]> {
   });
 }
 
-it("what comes behind a write on one connection is done after it, also once node:http reads there", async () => {
+it("a request pipelined after a write runs after it, on node:http's path too", async () => {
   const fixture = createFixture();
   const { port } = await fixture.server.listen("127.0.0.1", 0);
   let done = 0;
@@ -54,7 +54,7 @@ it("nothing is served after a response that closes the connection", async () => 
   expect(fixture.writes).toEqual([]);
 });
 
-it("nothing is served any more once the client has gone", async () => {
+it("nothing more is served after the client has disconnected", async () => {
   const fixture = createFixture();
   const { port } = await fixture.server.listen("127.0.0.1", 0);
   fixture.onRead = () => undefined;

@@ -16,7 +16,7 @@ const local = { host: "localhost:7401" };
 const served = { shard: 7, servedBy: 2, attempts: 1 };
 
 describe("PUT", () => {
-  it("hands key, value, type and condition on, and answers revision and ETag", async () => {
+  it("passes key, value, type and condition to the router, and returns revision and ETag", async () => {
     const { server, writes } = createFixture();
     const response = await server.inject({
       method: "PUT",
@@ -56,7 +56,7 @@ describe("PUT", () => {
       bytes: 1,
     },
     {
-      name: "a type that is none",
+      name: "a malformed type",
       headers: { "content-type": "nonsense" },
       payload: "x",
       type: "nonsense",
@@ -82,7 +82,7 @@ describe("PUT", () => {
     expect((writes[0]!.operation as { value: Uint8Array }).value).toHaveLength(bytes);
   });
 
-  it("the condition that did not hold is told with the present revision, or none", async () => {
+  it("a failed condition returns the current revision, if there is one", async () => {
     const fixture = createFixture();
     const { server } = fixture;
     fixture.onWrite = () => ({ kind: "precondition_failed", revision: 9, ...served });
@@ -140,33 +140,36 @@ describe("PUT", () => {
       status: 507,
       want: { outcome: "not_applied" },
     },
-  ])("a failure with code $outcome.code is told whole", async ({ outcome, status, want, retryAfter }) => {
-    const fixture = createFixture();
-    fixture.onWrite = () => outcome;
-    const response = await fixture.server.inject({
-      method: "PUT",
-      url: "/v1/kv/k",
-      headers: { ...local, "x-request-id": "me-1" },
-    });
-    expect(response.statusCode).toBe(status);
-    expect(response.headers["content-type"]).toBe("application/problem+json");
-    expect(response.headers["retry-after"]).toBe(retryAfter);
-    const { code } = outcome as { code: Code };
-    expect(response.headers["kvorum-code"]).toBe(code);
-    expect(response.json()).toMatchObject({
-      type: `/docs/errors#${code}`,
-      title: errorCodes[code].title,
-      status,
-      code,
-      detail: "d",
-      request_id: "me-1",
-      ...want,
-    });
-  });
+  ])(
+    "a failure with code $outcome.code is returned with all its fields",
+    async ({ outcome, status, want, retryAfter }) => {
+      const fixture = createFixture();
+      fixture.onWrite = () => outcome;
+      const response = await fixture.server.inject({
+        method: "PUT",
+        url: "/v1/kv/k",
+        headers: { ...local, "x-request-id": "me-1" },
+      });
+      expect(response.statusCode).toBe(status);
+      expect(response.headers["content-type"]).toBe("application/problem+json");
+      expect(response.headers["retry-after"]).toBe(retryAfter);
+      const { code } = outcome as { code: Code };
+      expect(response.headers["kvorum-code"]).toBe(code);
+      expect(response.json()).toMatchObject({
+        type: `/docs/errors#${code}`,
+        title: errorCodes[code].title,
+        status,
+        code,
+        detail: "d",
+        request_id: "me-1",
+        ...want,
+      });
+    },
+  );
 });
 
 describe("DELETE", () => {
-  it("answers whether something was there, and its own stamp", async () => {
+  it("returns whether the key existed, and the revision of the delete", async () => {
     const fixture = createFixture();
     fixture.onWrite = () => ({ kind: "deleted", deleted: true, revision: 50, ...served });
     const response = await fixture.server.inject({
@@ -180,7 +183,7 @@ describe("DELETE", () => {
 });
 
 describe("GET and HEAD", () => {
-  it("the value with its type, revision and the headers that keep browsers from running it", async () => {
+  it("returns the value with its type, its revision and headers that keep browsers from running it", async () => {
     const { server, reads } = createFixture();
     const response = await server.inject({ method: "GET", url: "/v1/kv/k", headers: local });
     expect(response.statusCode).toBe(200);
@@ -246,12 +249,17 @@ describe("GET and HEAD", () => {
   });
 
   it.each<{ name: string; headers: Record<string, string>; found: boolean; status: number }>([
-    { name: "its own revision", headers: { "if-none-match": '"42"' }, found: true, status: 304 },
-    { name: "a list with it", headers: { "if-none-match": '"1", W/"42"' }, found: true, status: 304 },
+    { name: "the current revision", headers: { "if-none-match": '"42"' }, found: true, status: 304 },
+    {
+      name: "a list that includes it",
+      headers: { "if-none-match": '"1", W/"42"' },
+      found: true,
+      status: 304,
+    },
     { name: "any", headers: { "if-none-match": "*" }, found: true, status: 304 },
     { name: "another revision", headers: { "if-none-match": '"41"' }, found: true, status: 200 },
-    { name: "If-Match that holds", headers: { "if-match": '"42"' }, found: true, status: 200 },
-    { name: "If-Match that does not", headers: { "if-match": '"41"' }, found: true, status: 412 },
+    { name: "a matching If-Match", headers: { "if-match": '"42"' }, found: true, status: 200 },
+    { name: "a failing If-Match", headers: { "if-match": '"41"' }, found: true, status: 412 },
     { name: "If-Match of an absent key", headers: { "if-match": "*" }, found: false, status: 404 },
     { name: "If-None-Match of an absent key", headers: { "if-none-match": "*" }, found: false, status: 404 },
     {
@@ -275,7 +283,7 @@ describe("GET and HEAD", () => {
     }
   });
 
-  it("a stale read says how stale, a value with a TTL when it ends, a traced one how long it took", async () => {
+  it("reports the staleness of a stale read, the expiry of a value with a TTL, and the duration of a traced request", async () => {
     const fixture = createFixture();
     const stored = { revision: 1, contentType: "a/b", value: Buffer.alloc(0), expiresMs: 1_700_000_000_000 };
     fixture.onRead = (): ReadOutcome => ({ kind: "found", stored, stalenessMs: 12.3, ...served });
@@ -306,11 +314,11 @@ describe("bad input", () => {
   const long = "x".repeat(4097);
   it.each<BadRow>([
     { name: "no key", request: { url: "/v1/kv" }, status: 400, code: "key_empty" },
-    { name: "no key behind the slash", request: { url: "/v1/kv/" }, status: 400, code: "key_empty" },
+    { name: "no key after the slash", request: { url: "/v1/kv/" }, status: 400, code: "key_empty" },
     { name: "an empty key", request: { url: "/v1/kv?key=" }, status: 400, code: "key_empty" },
     { name: "a long key", request: { url: `/v1/kv/${long}` }, status: 400, code: "key_too_large" },
     {
-      name: "a long key, put",
+      name: "PUT of a long key",
       request: { method: "PUT", url: `/v1/kv/${long}` },
       status: 400,
       code: "key_too_large",
@@ -349,7 +357,12 @@ describe("bad input", () => {
       code: "bad_parameter",
       detail: '"timeout"',
     },
-    { name: "a key twice over", request: { url: "/v1/kv/k?key=k" }, status: 400, code: "bad_parameter" },
+    {
+      name: "a key in both path and query",
+      request: { url: "/v1/kv/k?key=k" },
+      status: 400,
+      code: "bad_parameter",
+    },
     {
       name: "a timeout without unit",
       request: { url: "/v1/kv/k?timeout=5" },
@@ -362,7 +375,12 @@ describe("bad input", () => {
       status: 400,
       code: "bad_parameter",
     },
-    { name: "no time at all", request: { url: "/v1/kv/k?timeout=0ms" }, status: 400, code: "bad_parameter" },
+    {
+      name: "a timeout of zero",
+      request: { url: "/v1/kv/k?timeout=0ms" },
+      status: 400,
+      code: "bad_parameter",
+    },
     {
       name: "an unknown consistency",
       request: { url: "/v1/kv/k?consistency=strong" },
@@ -388,7 +406,7 @@ describe("bad input", () => {
       code: "bad_request",
     },
     {
-      name: "the same on a write",
+      name: "an unquoted condition on a write",
       request: { method: "PUT", url: "/v1/kv/k", headers: { "if-match": "5" } },
       status: 400,
       code: "bad_request",
@@ -424,14 +442,14 @@ describe("bad input", () => {
       code: "bad_request",
     },
     {
-      name: "an id that cannot be kept",
+      name: "an invalid Idempotency-Key",
       request: { method: "PUT", url: "/v1/kv/k", headers: { "idempotency-key": "x y" } },
       status: 400,
       code: "bad_parameter",
       detail: "Idempotency-Key",
     },
     {
-      name: "a keyspace's bad name",
+      name: "an invalid keyspace name",
       request: { url: "/v1/ks/Nope/kv/k" },
       status: 404,
       code: "no_such_keyspace",
@@ -443,14 +461,14 @@ describe("bad input", () => {
       code: "value_too_large",
     },
     {
-      name: "a method it does not take",
+      name: "an unsupported method",
       request: { method: "PATCH", url: "/v1/kv/k" },
       status: 405,
       code: "method_not_allowed",
       headers: { allow: "GET, HEAD, PUT, DELETE, POST, OPTIONS" },
     },
     {
-      name: "the same for admin",
+      name: "an unsupported method on an admin route",
       request: { method: "DELETE", url: "/v1/admin/nodes" },
       status: 405,
       code: "method_not_allowed",
@@ -458,7 +476,7 @@ describe("bad input", () => {
     },
     { name: "no such path", request: { url: "/v2" }, status: 404, code: "no_such_route" },
     {
-      name: "no such path, put",
+      name: "PUT to an unknown path",
       request: { method: "PUT", url: "/v1/keys/a", payload: "x" },
       status: 404,
       code: "no_such_route",
@@ -477,18 +495,18 @@ describe("bad input", () => {
       code: "forbidden",
     },
     {
-      name: "JSON not wanted",
+      name: "an Accept header that excludes JSON",
       request: { url: "/v1/admin/nodes", headers: { accept: "image/png" } },
       status: 406,
       code: "not_acceptable",
     },
     {
-      name: "a parameter where none are",
+      name: "a parameter on a route that takes none",
       request: { url: "/healthz?x=1" },
       status: 400,
       code: "bad_parameter",
     },
-    { name: "a shard's bad id", request: { url: "/v1/admin/shards/x" }, status: 404, code: "not_found" },
+    { name: "an invalid shard id", request: { url: "/v1/admin/shards/x" }, status: 404, code: "not_found" },
     { name: "a bad limit", request: { url: "/v1/admin/shards?limit=0" }, status: 400, code: "bad_parameter" },
     { name: "locate without a key", request: { url: "/v1/admin/locate" }, status: 400, code: "key_empty" },
   ])("$name: $status $code", async ({ request, status, code, detail, headers }) => {
@@ -509,7 +527,7 @@ describe("bad input", () => {
     expect([...fixture.writes, ...fixture.reads]).toEqual([]);
   });
 
-  it("a fault inside is a problem of code internal, outcome unknown", async () => {
+  it("an unexpected exception returns the code internal with outcome unknown", async () => {
     const fixture = createFixture();
     fixture.onWrite = () => {
       throw new Error("oops");
@@ -537,7 +555,7 @@ describe("over a socket", () => {
     expect((await rawRequest(port, "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n")).status).toBe(200);
   });
 
-  it("R12: every other method is refused, and none by a fault of the server", async () => {
+  it("R12: every other method is rejected without a server error", async () => {
     const faults: unknown[] = [];
     const fixture = createFixture({
       logger: { ...silentLogger, error: (...fault) => void faults.push(fault) },
@@ -554,15 +572,15 @@ describe("over a socket", () => {
   });
 
   it.each([
-    { name: "an escape cut short", path: "/v1/kv/%f", status: 400, code: "bad_request" },
-    { name: "an escape that is none", path: "/v1/kv/%zz", status: 400, code: "bad_request" },
+    { name: "a truncated escape", path: "/v1/kv/%f", status: 400, code: "bad_request" },
+    { name: "an invalid escape", path: "/v1/kv/%zz", status: 400, code: "bad_request" },
     { name: "any byte, escaped", path: "/v1/kv/%ff%00", status: 200, code: undefined },
     { name: "dots are not resolved", path: "/v1/kv/../../x", status: 200, code: undefined },
-    { name: "bytes above ASCII as they are", path: "/v1/kv/\xe9", status: 400, code: "bad_request" },
+    { name: "unescaped bytes above ASCII", path: "/v1/kv/\xe9", status: 400, code: "bad_request" },
     { name: "the absolute form", path: "http://localhost/v1/kv/a", status: 200, code: undefined },
     { name: "a long URL", path: `/v1/kv?key=${"x".repeat(70_000)}`, status: 414, code: "uri_too_long" },
     { name: "a very long URL", path: `/v1/kv/${"x".repeat(400_000)}`, status: 414, code: "uri_too_long" },
-    { name: "a space in it", path: "/v1/kv/a b", status: 400, code: "bad_request" },
+    { name: "a space in the URL", path: "/v1/kv/a b", status: 400, code: "bad_request" },
   ])("$name: $status", async ({ path, status, code }) => {
     const { server, reads } = createFixture();
     const { port } = await server.listen("127.0.0.1", 0);
@@ -588,7 +606,7 @@ describe("over a socket", () => {
       status: 431,
       code: "headers_too_large",
     },
-    { name: "a header's bad name", text: "a b: c\r\n", status: 400, code: "bad_request" },
+    { name: "an invalid header name", text: "a b: c\r\n", status: 400, code: "bad_request" },
     {
       name: "two lengths",
       text: "Content-Length: 1\r\nContent-Length: 2\r\n",
@@ -604,7 +622,7 @@ describe("over a socket", () => {
     expect(JSON.parse(response.body)).toMatchObject({ code, status, outcome: "not_applied" });
   });
 
-  it("a client that asks before it sends the body hears 100, or at once why not", async () => {
+  it("Expect: 100-continue gets 100, or an immediate rejection", async () => {
     const { server, writes } = createFixture();
     const { port } = await server.listen("127.0.0.1", 0);
     const head = (bytes: number): string =>
@@ -617,21 +635,21 @@ describe("over a socket", () => {
     expect(writes).toHaveLength(0);
   });
 
-  it("an expectation that nobody knows is ignored", async () => {
+  it("an unknown expectation is ignored", async () => {
     const { server } = createFixture();
     const { port } = await server.listen("127.0.0.1", 0);
     const head = "GET /v1/kv/k HTTP/1.1\r\nHost: localhost\r\nExpect: a miracle\r\n";
     expect((await rawRequest(port, `${head}\r\n`)).status).toBe(200);
   });
 
-  it("without Host: refused in HTTP/1.1, served in 1.0", async () => {
+  it("a request without Host is rejected in HTTP/1.1 and served in 1.0", async () => {
     const { server } = createFixture();
     const { port } = await server.listen("127.0.0.1", 0);
     expect((await rawRequest(port, "GET /v1/kv/k HTTP/1.1\r\n\r\n")).status).toBe(400);
     expect((await rawRequest(port, "GET /v1/kv/k HTTP/1.0\r\n\r\n")).status).toBe(200);
   });
 
-  it("what is no HTTP at all gets a problem", async () => {
+  it("input that is not HTTP gets an error response", async () => {
     const { server } = createFixture();
     const { port } = await server.listen("127.0.0.1", 0);
     const response = await rawRequest(port, "hello\r\n\r\n");
@@ -639,7 +657,7 @@ describe("over a socket", () => {
     expect(JSON.parse(response.body)).toMatchObject({ code: "bad_request" });
   });
 
-  it("a value announced as too large is refused before it comes, and so is one that turns out so", async () => {
+  it("an oversized value is rejected by its announced length, or else as it arrives", async () => {
     const { server, writes } = createFixture();
     const { port } = await server.listen("127.0.0.1", 0);
     const head = "PUT /v1/kv/k HTTP/1.1\r\nHost: localhost\r\n";
@@ -658,7 +676,7 @@ describe("over a socket", () => {
     expect((writes[0]!.operation as { value: Uint8Array }).value).toHaveLength(1024 * 1024);
   });
 
-  it("bodies in flight have a budget; it comes back when they are answered", async () => {
+  it("bodies in flight are limited by a budget, which their responses release", async () => {
     const fixture = createFixture({
       limits: () => ({ maxValueBytes: 1_000_000, maxInflightBytes: 1_500_000 }),
     });
@@ -671,12 +689,12 @@ describe("over a socket", () => {
     expect(refused.status).toBe(429);
     expect(JSON.parse(refused.body)).toMatchObject({ code: "too_busy", outcome: "not_applied" });
     fixture.onWrite = () => ({ kind: "put", revision: 1, ...served });
-    // The first client goes away: what it held is free again.
+    // The first client disconnects, which releases its reservation.
     socket.resetAndDestroy();
     await expect.poll(async () => (await rawRequest(port, put)).status).toBe(200);
   });
 
-  it("while draining everything but /healthz is 503 on a connection that ends", async () => {
+  it("while draining, everything but /healthz gets 503 and closes its connection", async () => {
     const fixture = createFixture();
     const { port } = await fixture.server.listen("127.0.0.1", 0);
     fixture.server.drain();
@@ -691,7 +709,7 @@ describe("over a socket", () => {
     expect((await get("/readyz")).status).toBe(503);
   });
 
-  it("a request under way while the server stops is answered, then its connection ends", async () => {
+  it("a request in flight during shutdown gets its response before the connection closes", async () => {
     const fixture = createFixture();
     const { port } = await fixture.server.listen("127.0.0.1", 0);
     fixture.onRead = () => undefined;
@@ -703,7 +721,7 @@ describe("over a socket", () => {
     await closed;
   });
 
-  it("many requests on one connection are answered in their order", async () => {
+  it("pipelined requests get their responses in order", async () => {
     const fixture = createFixture();
     const { port } = await fixture.server.listen("127.0.0.1", 0);
     const one = "GET /v1/kv/k HTTP/1.1\r\nHost: localhost\r\n\r\n";
@@ -751,7 +769,7 @@ describe("access", () => {
 });
 
 describe("browsers", () => {
-  it("a page of an allowed origin may read answers, errors too, and ask what it may send", async () => {
+  it("an allowed origin can read responses and errors, and send a preflight", async () => {
     const fixture = createFixture({ corsOrigins: ["https://app.example"] });
     const headers = { ...local, origin: "https://app.example" };
     const get = await fixture.server.inject({ method: "GET", url: "/v1/kv/k", headers });
@@ -779,7 +797,7 @@ describe("browsers", () => {
     });
   });
 
-  it("without an origin nothing is said of it", async () => {
+  it("a request without an origin gets no CORS headers", async () => {
     const { server } = createFixture();
     const response = await server.inject({ method: "GET", url: "/v1/kv/k", headers: local });
     expect(response.headers["access-control-allow-origin"]).toBeUndefined();
@@ -823,7 +841,7 @@ describe("placement's API", () => {
 });
 
 describe("for operators", () => {
-  it("readiness says what it waits for", async () => {
+  it("readiness reports why the node is not ready", async () => {
     const { server } = createFixture({
       readiness: () => ({ ready: false, reasons: ["routes are not loaded"] }),
     });
@@ -872,7 +890,7 @@ describe("for operators", () => {
     expect((await get("/healthz")).json()).toEqual({ status: "ok" });
   });
 
-  it("request ids: the caller's where it can be written, else an own one each", async () => {
+  it("request ids: the caller's if it is valid, otherwise a unique generated one", async () => {
     const { server } = createFixture();
     const idOf = async (id?: string) =>
       (

@@ -10,12 +10,12 @@ import { benches, type HttpBench } from "../testing/fixture.ts";
 const pem = (name: string): string =>
   readFileSync(fileURLToPath(new URL(`../../../transport/testing/${name}.pem`, import.meta.url)), "utf8");
 const [ca, cert, key] = [pem("authority"), pem("certificate"), pem("key")];
-/** A certificate by nobody else, with its key. */
+/** A self-signed certificate and its key. */
 const renewed = pem("renewed");
 const createFixture = benches(onTestFinished);
 
 const served = { shard: 7, servedBy: 2, attempts: 1 };
-/** More than the kernel takes of an answer that nobody reads. */
+/** Larger than the kernel can buffer of an unread response. */
 const largeBytes = 8 * 2 ** 20;
 const large = Buffer.alloc(largeBytes, "x");
 const host = "Host: localhost\r\n";
@@ -40,7 +40,7 @@ function dial(port: number, options: ConnectionOptions = {}): TLSSocket {
   return socket.on("error", () => {});
 }
 
-/** Sends it all at once. @returns what came until the server hung up */
+/** Sends everything at once. @returns all bytes received until the server closes the connection */
 async function talk(socket: TLSSocket, text: string): Promise<string> {
   const chunks: Buffer[] = [];
   socket.on("data", (chunk) => chunks.push(chunk));
@@ -59,7 +59,7 @@ describe("over TLS", () => {
       const { body } = await made.server.inject({ url: "/metrics" });
       return Number(/^kvorum_http_unread_bytes (\S+)$/m.exec(body)?.[1]);
     };
-    // Directly, and through node:http.
+    // On the fast path, and through node:http.
     for (const first of ["", `GET /healthz HTTP/1.1\r\n${host}\r\n`]) {
       const [reads, goes] = [dial(port).pause(), dial(port).pause()];
       for (const socket of [reads, goes]) socket.write(first + get.replace("/k ", "/large ").repeat(3));
@@ -72,7 +72,7 @@ describe("over TLS", () => {
     }
   });
 
-  it("who speaks in clear gets nothing, and harms nobody", async () => {
+  it("a plaintext client gets no response and does not affect others", async () => {
     const { port } = await serve();
     const plain = connectPlain(port, "127.0.0.1");
     let received = "";
@@ -87,7 +87,7 @@ describe("over TLS", () => {
     expect(statusesIn(await talk(dial(port), get))).toEqual(["200", "200"]);
   });
 
-  it("who never speaks does not hold up a stop", async () => {
+  it("a client that never starts the handshake does not delay shutdown", async () => {
     const { fixture: made, port } = await serve();
     const silent = connectPlain(port, "127.0.0.1").on("error", () => {});
     await once(silent, "connect");
@@ -96,14 +96,14 @@ describe("over TLS", () => {
     await closed;
   }, 5_000);
 
-  it("where clients are asked for certificates nobody gets in without one", async () => {
+  it("mutual TLS rejects a client without a certificate", async () => {
     const { fixture: made, port } = await serve({ tls: { cert, key, clientCa: ca } });
     expect(statusesIn(await talk(dial(port), put("a")))).toEqual([]);
     expect(made.writes).toEqual([]);
     expect(statusesIn(await talk(dial(port, { cert, key }), put("a")))).toEqual(["200", "200"]);
   });
 
-  it("another certificate is shown from then on; one that is none changes nothing", async () => {
+  it("a new certificate applies to new connections; an invalid one changes nothing", async () => {
     const { fixture: made, port } = await serve();
     const shown = async (): Promise<string> => {
       const socket = dial(port);
@@ -120,7 +120,7 @@ describe("over TLS", () => {
   });
 });
 
-it("with other tokens requests on open connections have other rights, and streams end whose token has lost its own", async () => {
+it("new tokens apply to open connections, and end streams whose token lost its permissions", async () => {
   const rulesOf = (text: string): TokenRule[] => parseTokenFile(text) as TokenRule[];
   const { fixture: made, port } = await serve({ tokens: rulesOf("old write\nkept read\nlowered write") });
   made.onWatch = (listener) => {

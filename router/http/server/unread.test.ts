@@ -25,7 +25,7 @@ describe("at the soft limit (R41)", () => {
     expect(closed()).toEqual([false, false]);
   });
 
-  it("the largest stalled connection gives way, but not one that makes progress", () => {
+  it("the largest stalled connection is closed, but not one that makes progress", () => {
     const { clock, unread, sockets, closed } = holding(0.5, 0.125, 0.375);
     clock.advance(1_000);
     unread.remove(sockets[0]!, 1);
@@ -33,7 +33,7 @@ describe("at the soft limit (R41)", () => {
     expect(closed()).toEqual([false, false, true]);
   });
 
-  it("deferred reads are retried as far as there is room, the newest and the oldest first, or rejected in time", () => {
+  it("deferred reads are retried as memory allows, newest and oldest first, or rejected at their deadline", () => {
     const { clock, unread, sockets } = holding(1);
     const events: string[] = [];
     for (const name of "abcd") {
@@ -64,7 +64,7 @@ it("a client that is slowly reading one large response is not stalled (R41)", as
   onTestFinished(() => void [client.destroy(), socket.destroy(), server.close()]);
   socket.write(Buffer.alloc(unreadBytesSoftMax));
   unread.add(socket, unreadBytesSoftMax);
-  // More than the kernel can have taken at once.
+  // More than the kernel can buffer.
   for await (const _ of client.iterator({ destroyOnReturn: false }))
     if (client.bytesRead > 12 * mebibyte) break;
   clock.advance(1_000);
