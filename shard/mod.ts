@@ -4,7 +4,7 @@
  */
 export { decodeEntry, encodeEntry, stampMicrosMax } from "./apply/entry.ts";
 export { ShardState } from "./apply/shard-state.ts";
-export { type Leadership, ShardStateMachine } from "./apply/state-machine.ts";
+export { ShardStateMachine } from "./apply/state-machine.ts";
 export { ShardService } from "./service/service.ts";
 export type { ShardSettings } from "./service/write-handler.ts";
 export { attemptsRange, initialRows, putDescriptor } from "./store/state-rows.ts";

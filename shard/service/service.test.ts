@@ -527,12 +527,6 @@ describe("for placement", () => {
     expect(service.make(0, 1)).toBeUndefined();
   });
 
-  it("advances an idle shard's clock (R24)", () => {
-    let at: number | undefined;
-    service.proposeNoop(group, (micros) => (at = micros));
-    expect(at).toBe(clock.wallMicros());
-  });
-
   it("leaves no timer running", () => {
     service.close();
     expect(clock.pending).toBe(0);

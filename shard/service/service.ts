@@ -28,7 +28,6 @@ import {
   expireProposal,
   type MergeOutcome,
   mergeProposal,
-  noopProposal,
   type Proposal,
   Proposer,
   type SplitOutcome,
@@ -164,11 +163,6 @@ export class ShardService implements StateMachineFactory {
   /** The request rates of the local replica, leader or not; undefined while it has no load. */
   ratesOf(group: GroupId): ShardRates | undefined {
     return this.#shards.find(group)?.load.rates();
-  }
-
-  /** Advances an idle shard's clock (R24). `done` receives the clock, or undefined on failure. */
-  proposeNoop(group: GroupId, done: (clockMicros: number | undefined) => void): void {
-    this.#proposeMaintenance(group, noopProposal, done);
   }
 
   /**
