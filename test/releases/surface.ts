@@ -53,7 +53,11 @@ async function addCodes(checkout: string, add: Add): Promise<void> {
   type Errors = { errorCodes: Record<string, { status: number }> };
   const { errorCodes } = await load<Errors>(checkout, "dist/proto/errors.js");
   for (const [code, { status }] of Object.entries(errorCodes)) add("error code", [`${code}=${status}`]);
-  const { exitCodes } = await load<{ exitCodes: object }>(checkout, "dist/node/cli/outcome.js");
+  const { exitCodes } = await load<{ exitCodes: object }>(
+    checkout,
+    "dist/cli/exit-codes.js",
+    "dist/node/cli/outcome.js",
+  );
   for (const [name, code] of Object.entries(exitCodes)) add("exit code", [`${name}=${code}`]);
   const redis = "dist/router/compat/redis/session.js";
   if (!existsSync(join(checkout, redis))) return;
@@ -69,8 +73,16 @@ interface Command {
 
 async function addCommands(checkout: string, add: Add): Promise<void> {
   type Config = Record<"environmentName" | "fileKey", (flag: string) => string>;
-  const { commands } = await load<{ commands: Command[] }>(checkout, "dist/node/cli/commands.js");
-  const { environmentName, fileKey } = await load<Config>(checkout, "dist/node/config.js");
+  const { commands } = await load<{ commands: Command[] }>(
+    checkout,
+    "dist/cli/commands/catalog.js",
+    "dist/node/cli/commands.js",
+  );
+  const { environmentName, fileKey } = await load<Config>(
+    checkout,
+    "dist/cli/args/setting.js",
+    "dist/node/config.js",
+  );
   for (const { name, actions = [], settings } of commands) {
     add("command", [name]);
     add(`command ${name} action`, actions);
@@ -119,6 +131,8 @@ function membersOf(value: unknown): string[] {
   return String(parent).startsWith("class ") ? [...own, ...membersOf(parent)] : own;
 }
 
-function load<T>(checkout: string, path: string): Promise<T> {
-  return import(pathToFileURL(join(checkout, path)).href);
+/** @param formerPath - where older releases have the module */
+function load<T>(checkout: string, path: string, formerPath = path): Promise<T> {
+  const found = existsSync(join(checkout, path)) ? path : formerPath;
+  return import(pathToFileURL(join(checkout, found)).href);
 }
