@@ -269,8 +269,8 @@ const rows: readonly Row[] = [
   { name: "TLS", left: true, text: Buffer.from("160301020001000001fc0303", "hex") },
 ];
 
-function respondWith({ fixture: made, absent }: { fixture: HttpBench; absent: boolean }): void {
-  made.onRead = ({ key }) => {
+function respondWith({ fixture, absent }: { fixture: HttpBench; absent: boolean }): void {
+  fixture.onRead = ({ key }) => {
     if (absent) return { kind: "absent", stalenessMs: 0, ...served };
     const name = Buffer.from(key).toString();
     const text = { large, empty: "", bytes: "\0\r\n\xff\x80é€" }[name] ?? "value";
@@ -282,25 +282,25 @@ function respondWith({ fixture: made, absent }: { fixture: HttpBench; absent: bo
 
 describe.each(ways)("the fast path over $over responds exactly as node:http and fastify do", ({ way }) => {
   it.each(rows)("$name", async ({ text, left = false, absent = false }) => {
-    const { fixture: made, talk } = await serve({ corsOrigins: ["https://app.example"], ...way });
-    respondWith({ fixture: made, absent });
+    const { fixture, talk } = await serve({ corsOrigins: ["https://app.example"], ...way });
+    respondWith({ fixture, absent });
     const direct = responsesOf(await talk([text, last]));
     if (!left) expect(readByNode).toBe(0);
-    const requested = [...made.reads.splice(0), ...made.writes.splice(0)];
+    const requested = [...fixture.reads.splice(0), ...fixture.writes.splice(0)];
     const [first, ...others] = responsesOf(await talk([`GET /healthz HTTP/1.1\r\n${host}\r\n`, text, last]));
     expect(first?.line).toBe("HTTP/1.1 200 OK");
     expect(direct).toEqual(others);
-    expect(requested).toEqual([...made.reads, ...made.writes]);
+    expect(requested).toEqual([...fixture.reads, ...fixture.writes]);
   });
 });
 
 // node:http discards bytes that arrive in the same chunk as such a request, so the next response cannot be compared.
 it("an upgrade to HTTP/2 is ignored", async () => {
-  const { fixture: made, talk } = await serve();
+  const { fixture, talk } = await serve();
   const offer = "Connection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABkAAQ\r\n";
   const responses = responsesOf(await talk([`GET /v1/kv/k HTTP/1.1\r\n${host}${offer}\r\n`, last]));
   expect(responses.map(({ line }) => line)).toEqual(["HTTP/1.1 200 OK", "HTTP/1.1 200 OK"]);
-  expect([readByNode, made.reads.length]).toEqual([0, 2]);
+  expect([readByNode, fixture.reads.length]).toEqual([0, 2]);
 });
 
 describe.each(ways)("on one connection over $over", ({ way }) => {
@@ -315,8 +315,8 @@ describe.each(ways)("on one connection over $over", ({ way }) => {
   ];
 
   it("responses keep the order of the requests, however those are split into chunks", async () => {
-    const { fixture: made, talk } = await serve(way);
-    respondWith({ fixture: made, absent: false });
+    const { fixture, talk } = await serve(way);
+    respondWith({ fixture, absent: false });
     const text = requests.join("");
     const want = responsesOf(await talk([text]));
     const ids = want.map(({ fields }) => /Request-Id: (\w+)/.exec(fields.join("\n"))?.[1]);
@@ -332,13 +332,13 @@ describe.each(ways)("on one connection over $over", ({ way }) => {
   });
 
   it("a fast response waits for the slow one before it", async () => {
-    const { fixture: made, talk } = await serve(way);
-    made.onRead = ({ key }) =>
+    const { fixture, talk } = await serve(way);
+    fixture.onRead = ({ key }) =>
       Buffer.from(key).toString() === "k" ? undefined : { kind: "absent", ...served };
     // The first response opens the connection's read window.
     const talking = talk([get.replace("/k ", "/first ") + get + last]);
-    await expect.poll(() => made.reads.length).toBe(3);
-    made.answerRead({
+    await expect.poll(() => fixture.reads.length).toBe(3);
+    fixture.answerRead({
       kind: "found",
       stored: { revision: 1, contentType: "a/b", value: new Uint8Array(1) },
       ...served,
@@ -351,7 +351,7 @@ describe.each(ways)("on one connection over $over", ({ way }) => {
   });
 
   it("a write runs after all earlier requests and before all later ones", async () => {
-    const { fixture: made, talk } = await serve(way);
+    const { fixture, talk } = await serve(way);
     const open: string[] = [];
     const begun: string[] = [];
     const begin = (what: string): void => {
@@ -359,11 +359,11 @@ describe.each(ways)("on one connection over $over", ({ way }) => {
       open.push(what);
       setImmediate(() => open.splice(open.indexOf(what), 1));
     };
-    made.onWrite = () => {
+    fixture.onWrite = () => {
       begin("a write");
       return { kind: "put", revision: 1, ...served };
     };
-    made.onRead = () => {
+    fixture.onRead = () => {
       begin("a read");
       return { kind: "absent", ...served };
     };
@@ -377,14 +377,14 @@ describe.each(ways)("on one connection over $over", ({ way }) => {
     { name: "directly", first: "" },
     { name: "through node:http", first: `GET /healthz HTTP/1.1\r\n${host}\r\n` },
   ])("malformed input after a valid request gets its own response, $name", async ({ first }) => {
-    const { fixture: made, talk } = await serve(way);
+    const { fixture, talk } = await serve(way);
     const put = `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Length: 3\r\n\r\nabc`;
     const responses = responsesOf(await talk([`${first}${put}damaged\r\n\r\n`]));
     expect(responses.slice(first === "" ? 0 : 1).map(({ line }) => line)).toEqual([
       "HTTP/1.1 200 OK",
       "HTTP/1.1 400 Bad Request",
     ]);
-    expect(made.writes).toHaveLength(1);
+    expect(fixture.writes).toHaveLength(1);
   });
 
   it("a truncated request gets an error response", async () => {
@@ -413,17 +413,17 @@ describe.each(ways)("on one connection over $over", ({ way }) => {
     { name: "a write and half a request", parts: [put, put.slice(0, -1)], statuses: [200, 400] },
     { name: "the same for node:http", parts: [scan, put, get.slice(0, 30)], statuses: [200, 200, 400] },
   ])("a client that half-closes after $name gets every response", async ({ parts, statuses }) => {
-    const { fixture: made, talk } = await serve(way);
+    const { fixture, talk } = await serve(way);
     // The client's FIN arrives before the first response is ready.
-    made.delayMs = 10;
+    fixture.delayMs = 10;
     const responses = responsesOf(await talk([parts.join("")], true));
     expect(responses.map(({ line }) => Number(line.split(" ")[1]))).toEqual(statuses);
   });
 
   it("a watch whose client half-closes ends with the reason, and frees its slot", async () => {
-    const { fixture: made, talk } = await serve(way);
+    const { fixture, talk } = await serve(way);
     let isClosed = false;
-    made.onWatch = (listener) => {
+    fixture.onWatch = (listener) => {
       const close = (): void => {
         isClosed = true;
       };
@@ -453,25 +453,25 @@ describe.each(ways)("on one connection over $over", ({ way }) => {
   });
 
   it("the server stops reading from a client that reads no responses (R41)", async () => {
-    const { fixture: made, dial } = await serve(way);
-    respondWith({ fixture: made, absent: false });
+    const { fixture, dial } = await serve(way);
+    respondWith({ fixture, absent: false });
     const socket = dial().pause();
-    const asking = `GET /v1/kv/large HTTP/1.1\r\n${host}\r\n`.repeat(3_000);
-    socket.write(asking);
+    const requests = `GET /v1/kv/large HTTP/1.1\r\n${host}\r\n`.repeat(3_000);
+    socket.write(requests);
     let before = -1;
     await expect
       .poll(
         () => {
-          const stands = made.reads.length > 0 && made.reads.length === before;
-          before = made.reads.length;
-          return stands;
+          const isStalled = fixture.reads.length > 0 && fixture.reads.length === before;
+          before = fixture.reads.length;
+          return isStalled;
         },
         { interval: 100 },
       )
       .toBe(true);
-    expect(made.reads.length).toBeLessThan(2_000);
+    expect(fixture.reads.length).toBeLessThan(2_000);
     socket.resume();
-    await expect.poll(() => made.reads.length, { timeout: 10_000 }).toBe(3_000);
+    await expect.poll(() => fixture.reads.length, { timeout: 10_000 }).toBe(3_000);
     socket.destroy();
   });
 });
@@ -496,12 +496,12 @@ describe("idle connections", () => {
   });
 
   it("are closed immediately with the server", async () => {
-    const { fixture: made, port } = await serve();
+    const { fixture, port } = await serve();
     const socket = connect({ host: "127.0.0.1", port });
     socket.write(get);
     await once(socket, "data");
     const closed = once(socket, "close");
-    await made.server.close(60_000);
+    await fixture.server.close(60_000);
     await closed;
   });
 

@@ -160,8 +160,8 @@ describe("requests forwarded to placement", () => {
     { url: "/v1/admin/snapshot", operation: "snapshot", parameters: {} },
   ])("$method $url $body: $operation", async ({ operation, parameters, ...sent }) => {
     const fixture = createFixture();
-    const answer = await send(fixture, sent);
-    expect(answer.statusCode).toBe(200);
+    const response = await send(fixture, sent);
+    expect(response.statusCode).toBe(200);
     expect(fixture.adminRequests).toEqual([{ operation, parameters }]);
   });
 
@@ -463,11 +463,11 @@ describe("invalid changes", () => {
     },
   ])("$name: $status $code", async ({ name: _, status, code, detail, ...sent }) => {
     const fixture = createFixture();
-    const answer = await send(fixture, sent);
-    expect({ status: answer.statusCode, code: answer.json().code }).toEqual({ status, code });
-    if (detail !== undefined) expect(answer.json().detail).toContain(detail);
+    const response = await send(fixture, sent);
+    expect({ status: response.statusCode, code: response.json().code }).toEqual({ status, code });
+    if (detail !== undefined) expect(response.json().detail).toContain(detail);
     const noWrite = sent.method === "GET" || code === "no_such_route";
-    expect(answer.json().outcome).toBe(noWrite ? undefined : "not_applied");
+    expect(response.json().outcome).toBe(noWrite ? undefined : "not_applied");
     expect(fixture.adminRequests).toEqual([]);
   });
 
@@ -492,10 +492,10 @@ describe("operations", () => {
   it("start with 202 and a Location", async () => {
     const fixture = createFixture();
     fixture.onAdmin = () => ok(202, { operation: "5" });
-    const answer = await send(fixture, split);
-    expect(answer.statusCode).toBe(202);
-    expect(answer.headers).toMatchObject({ location: "/v1/admin/operations/5", "kvorum-served-by": "n2" });
-    expect(answer.json()).toEqual({ operation: "5" });
+    const response = await send(fixture, split);
+    expect(response.statusCode).toBe(202);
+    expect(response.headers).toMatchObject({ location: "/v1/admin/operations/5", "kvorum-served-by": "n2" });
+    expect(response.json()).toEqual({ operation: "5" });
   });
 
   it.each(["done", "failed", "cancelled"])("wait=true responds when the operation is %s", async (state) => {
@@ -508,25 +508,25 @@ describe("operations", () => {
       if (polls === 1) return { kind: "error", code: "unavailable", detail: "no leader" };
       return ok(200, { id: "5", state: polls < 3 ? "running" : state });
     };
-    const answer = await send(fixture, { url: `${split.url}?wait=true` });
-    expect(answer.statusCode).toBe(200);
-    expect(answer.json()).toEqual({ id: "5", state });
+    const response = await send(fixture, { url: `${split.url}?wait=true` });
+    expect(response.statusCode).toBe(200);
+    expect(response.json()).toEqual({ id: "5", state });
   });
 
   it("wait=true past the timeout is 202", async () => {
     const fixture = createFixture();
     fixture.onAdmin = ({ operation }) =>
       operation === "operations.get" ? ok(200, { id: "5", state: "running" }) : ok(202, { operation: "5" });
-    const answer = await send(fixture, { url: `${split.url}?wait=true&timeout=200ms` });
-    expect(answer.statusCode).toBe(202);
-    expect(answer.headers["location"]).toBe("/v1/admin/operations/5");
+    const response = await send(fixture, { url: `${split.url}?wait=true&timeout=200ms` });
+    expect(response.statusCode).toBe(202);
+    expect(response.headers["location"]).toBe("/v1/admin/operations/5");
   });
 
   it("wait=true has no effect if no operation was started", async () => {
     const fixture = createFixture();
     fixture.onAdmin = () => ok(200, { plan: "1", steps: [], reason: "balanced" });
-    const answer = await send(fixture, { url: "/v1/admin/rebalance?wait=true" });
-    expect(answer.json()).toMatchObject({ reason: "balanced" });
+    const response = await send(fixture, { url: "/v1/admin/rebalance?wait=true" });
+    expect(response.json()).toMatchObject({ reason: "balanced" });
     expect(fixture.adminRequests).toHaveLength(1);
   });
 
@@ -634,8 +634,8 @@ describe("events", () => {
   it("fail with an error instead of an empty stream if placement is unreachable", async () => {
     const fixture = createFixture();
     fixture.onAdmin = () => ({ kind: "error", code: "unavailable", detail: "no leader" });
-    const answer = await send(fixture, { method: "GET", url: "/v1/admin/events" });
-    expect(answer.statusCode).toBe(503);
+    const response = await send(fixture, { method: "GET", url: "/v1/admin/events" });
+    expect(response.statusCode).toBe(503);
     const bad = await send(fixture, {
       method: "GET",
       url: "/v1/admin/events",

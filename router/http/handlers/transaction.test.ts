@@ -23,7 +23,7 @@ describe("a transaction", () => {
       answer: { kind: "done", succeeded: false, results: [{ kind: "put", revision: 5 }, { kind: "absent" }] },
       ...served,
     });
-    const answer = await post(
+    const response = await post(
       fixture,
       {
         if: [
@@ -37,12 +37,12 @@ describe("a transaction", () => {
       {},
       "/v1/ks/other/txn?timeout=3s",
     );
-    expect(answer.statusCode).toBe(200);
-    expect(answer.json()).toEqual({
+    expect(response.statusCode).toBe(200);
+    expect(response.json()).toEqual({
       succeeded: false,
       results: [{ revision: 5 }, { value: null, revision: 0 }],
     });
-    expect(answer.headers).toMatchObject({ "kvorum-shard": "7", "kvorum-served-by": "n2" });
+    expect(response.headers).toMatchObject({ "kvorum-shard": "7", "kvorum-served-by": "n2" });
     const program: Program = {
       guards: [
         { kind: "revision", key, revision: 0 },
@@ -96,8 +96,8 @@ describe("a transaction", () => {
     async ({ answer, status, detail }) => {
       const fixture = createFixture();
       fixture.onRun = () => ({ kind: "ran", replayed: false, answer, ...served });
-      const told = await post(fixture, { then: [{ get: { key: "k" } }] });
-      expect(told.json()).toMatchObject({
+      const response = await post(fixture, { then: [{ get: { key: "k" } }] });
+      expect(response.json()).toMatchObject({
         status,
         code: answer.reason,
         op: answer.step,
@@ -105,8 +105,8 @@ describe("a transaction", () => {
         outcome: "not_applied",
         detail: expect.stringContaining(detail),
       });
-      expect(told.statusCode).toBe(status);
-      expect(told.json().revision).toBe(answer.reason === "precondition_failed" ? 9 : undefined);
+      expect(response.statusCode).toBe(status);
+      expect(response.json().revision).toBe(answer.reason === "precondition_failed" ? 9 : undefined);
     },
   );
 
@@ -114,8 +114,8 @@ describe("a transaction", () => {
     const fixture = createFixture();
     const answer = { kind: "done", succeeded: true, results: [] } as const;
     fixture.onRun = () => ({ kind: "ran", replayed: true, answer, ...served });
-    const told = await post(fixture, { then: [{ get: { key: "k" } }] }, { "idempotency-key": "a" });
-    expect([told.statusCode, told.headers["idempotent-replay"]]).toEqual([200, "true"]);
+    const response = await post(fixture, { then: [{ get: { key: "k" } }] }, { "idempotency-key": "a" });
+    expect([response.statusCode, response.headers["idempotent-replay"]]).toEqual([200, "true"]);
     expect(fixture.programs[0]?.id).toBe("a");
   });
 
@@ -129,8 +129,13 @@ describe("a transaction", () => {
       outcome: "not_applied",
       ...served,
     });
-    const told = await post(fixture, { then: [{ get: { key: "k" } }] });
-    expect(told.json()).toMatchObject({ status: 409, code: "cross_shard", detail, outcome: "not_applied" });
+    const response = await post(fixture, { then: [{ get: { key: "k" } }] });
+    expect(response.json()).toMatchObject({
+      status: 409,
+      code: "cross_shard",
+      detail,
+      outcome: "not_applied",
+    });
   });
 
   const get = { get: { key: "k" } };
@@ -171,10 +176,10 @@ describe("a transaction", () => {
     },
   ])("$name: $code, nothing is sent", async ({ body, code, op }) => {
     const fixture = createFixture();
-    const told = await post(fixture, JSON.stringify(body));
-    expect([told.statusCode, fixture.programs]).toEqual([400, []]);
-    expect(told.json()).toMatchObject({ code, outcome: "not_applied" });
-    expect(told.json().op).toBe(op);
+    const response = await post(fixture, JSON.stringify(body));
+    expect([response.statusCode, fixture.programs]).toEqual([400, []]);
+    expect(response.json()).toMatchObject({ code, outcome: "not_applied" });
+    expect(response.json().op).toBe(op);
   });
 
   it.each([
@@ -191,8 +196,8 @@ describe("a transaction", () => {
     const fixture = createFixture({
       tokens: parseTokenFile("reader read\nwriter write u/\n") as TokenRule[],
     });
-    const told = await post(fixture, body, { authorization: `Bearer ${token}` });
-    expect([told.statusCode, fixture.programs.length]).toEqual([status, status === 200 ? 1 : 0]);
+    const response = await post(fixture, body, { authorization: `Bearer ${token}` });
+    expect([response.statusCode, fixture.programs.length]).toEqual([status, status === 200 ? 1 : 0]);
   });
 
   it("an oversized value is rejected before anything is sent", async () => {

@@ -54,9 +54,9 @@ const statusesIn = (text: string): string[] =>
 
 describe("over TLS", () => {
   it("what a client leaves unread is counted until it is read, or the client is gone (R41)", async () => {
-    const { fixture: made, port } = await serve();
+    const { fixture, port } = await serve();
     const unread = async (): Promise<number> => {
-      const { body } = await made.server.inject({ url: "/metrics" });
+      const { body } = await fixture.server.inject({ url: "/metrics" });
       return Number(/^kvorum_http_unread_bytes (\S+)$/m.exec(body)?.[1]);
     };
     // On the fast path, and through node:http.
@@ -88,23 +88,23 @@ describe("over TLS", () => {
   });
 
   it("a client that never starts the handshake does not delay shutdown", async () => {
-    const { fixture: made, port } = await serve();
+    const { fixture, port } = await serve();
     const silent = connectPlain(port, "127.0.0.1").on("error", () => {});
     await once(silent, "connect");
     const closed = once(silent, "close");
-    await made.server.close(1);
+    await fixture.server.close(1);
     await closed;
   }, 5_000);
 
   it("mutual TLS rejects a client without a certificate", async () => {
-    const { fixture: made, port } = await serve({ tls: { cert, key, clientCa: ca } });
+    const { fixture, port } = await serve({ tls: { cert, key, clientCa: ca } });
     expect(statusesIn(await talk(dial(port), put("a")))).toEqual([]);
-    expect(made.writes).toEqual([]);
+    expect(fixture.writes).toEqual([]);
     expect(statusesIn(await talk(dial(port, { cert, key }), put("a")))).toEqual(["200", "200"]);
   });
 
   it("a new certificate applies to new connections; an invalid one changes nothing", async () => {
-    const { fixture: made, port } = await serve();
+    const { fixture, port } = await serve();
     const shown = async (): Promise<string> => {
       const socket = dial(port);
       await once(socket, "secureConnect");
@@ -112,9 +112,9 @@ describe("over TLS", () => {
     };
     const before = dial(port);
     await once(before, "secureConnect");
-    expect(() => made.server.replaceTls({ cert: ca, key })).toThrow(/key/);
+    expect(() => fixture.server.replaceTls({ cert: ca, key })).toThrow(/key/);
     expect(await shown()).toBe("CN=nats.test");
-    made.server.replaceTls({ cert: renewed, key: renewed });
+    fixture.server.replaceTls({ cert: renewed, key: renewed });
     expect(await shown()).toBe("CN=renewed.test");
     expect(statusesIn(await talk(before, get))).toEqual(["200", "200"]);
   });
@@ -122,8 +122,8 @@ describe("over TLS", () => {
 
 it("new tokens apply to open connections, and end streams whose token lost its permissions", async () => {
   const rulesOf = (text: string): TokenRule[] => parseTokenFile(text) as TokenRule[];
-  const { fixture: made, port } = await serve({ tokens: rulesOf("old write\nkept read\nlowered write") });
-  made.onWatch = (listener) => {
+  const { fixture, port } = await serve({ tokens: rulesOf("old write\nkept read\nlowered write") });
+  fixture.onWatch = (listener) => {
     listener.begun({ shards: [7], resume: () => {}, close: () => {} } as never);
     listener.event({ kind: "progress", ready: false }, "token");
   };
@@ -140,9 +140,9 @@ it("new tokens apply to open connections, and end streams whose token lost its p
   client.write(as("old", put("a")));
   await once(client, "data");
 
-  made.server.replaceTokens(rulesOf("new write\nkept read\nlowered read"));
+  fixture.server.replaceTokens(rulesOf("new write\nkept read\nlowered read"));
   await expect.poll(() => streams.map(({ destroyed }) => destroyed)).toEqual([true, false, true]);
   const text = await talk(client, as("old", put("b")) + as("new", put("c")));
   expect(statusesIn(text)).toEqual(["401", "200", "200"]);
-  expect(made.writes).toHaveLength(2);
+  expect(fixture.writes).toHaveLength(2);
 });
