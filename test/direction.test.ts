@@ -7,10 +7,10 @@ import { importsOf, withoutLiterals } from "./support/source.ts";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 
-interface Room {
-  /** Rooms it may import; `runtime`, `proto` and the room itself go without saying. */
-  readonly sees: readonly string[];
-  /** npm packages it may import, besides. */
+interface Module {
+  /** The modules that it may import, besides `runtime` and `proto`. */
+  readonly imports: readonly string[];
+  /** The npm packages that it may import. */
   readonly packages?: readonly string[];
 }
 
@@ -19,46 +19,49 @@ const raft = ["raft/core", "raft/host"];
 const served = ["shard", "placement", "router/routing", "router/http", "router/compat"];
 const product = [...raft, ...adapters, ...served];
 
-/** docs/architecture.md draws it; this is what holds it. */
-const rooms: Readonly<Record<string, Room>> = {
-  runtime: { sees: [] },
-  proto: { sees: [], packages: ["@msgpack/msgpack"] },
-  "raft/core": { sees: [], packages: ["@msgpack/msgpack"] },
-  "raft/host": { sees: ["raft/core", ...adapters] },
-  storage: { sees: [], packages: ["@nxtedition/rocksdb"] },
-  transport: { sees: [], packages: ["@nats-io/transport-node"] },
-  shard: { sees: [...raft, ...adapters] },
-  placement: { sees: [...raft, ...adapters] },
-  "router/routing": { sees: ["transport"] },
+/** Enforces the table of modules in the architecture overview. */
+const modules: Readonly<Record<string, Module>> = {
+  runtime: { imports: [] },
+  proto: { imports: [], packages: ["@msgpack/msgpack"] },
+  "raft/core": { imports: [], packages: ["@msgpack/msgpack"] },
+  "raft/host": { imports: ["raft/core", ...adapters] },
+  storage: { imports: [], packages: ["@nxtedition/rocksdb"] },
+  transport: { imports: [], packages: ["@nats-io/transport-node"] },
+  shard: { imports: [...raft, ...adapters] },
+  placement: { imports: [...raft, ...adapters] },
+  "router/routing": { imports: ["transport"] },
   "router/http": {
-    sees: ["router/routing", "transport"],
+    imports: ["router/routing", "transport"],
     packages: ["ajv", "fastify", "prom-client", "@msgpack/msgpack"],
   },
-  "router/compat": { sees: ["router/routing", "router/http", "transport"], packages: ["fastify"] },
-  client: { sees: [] },
+  "router/compat": { imports: ["router/routing", "router/http", "transport"], packages: ["fastify"] },
+  client: { imports: [] },
   adapters: {
-    sees: ["client"],
+    imports: ["client"],
     packages: ["express", "express-rate-limit", "express-session", "keyv", "kvorum", "unstorage"],
   },
-  node: { sees: [...product, "client"], packages: ["fastify", "prom-client"] },
-  cli: { sees: [...adapters, "client", "node"], packages: ["pino"] },
-  sim: { sees: [...product, "client", "node"] },
-  web: { sees: ["client"] },
-  bench: { sees: [...product, "client", "node", "sim", "test"], packages: ["commander", "@msgpack/msgpack"] },
+  node: { imports: [...product, "client"], packages: ["fastify", "prom-client"] },
+  cli: { imports: [...adapters, "client", "node"], packages: ["pino"] },
+  sim: { imports: [...product, "client", "node"] },
+  web: { imports: ["client"] },
+  bench: {
+    imports: [...product, "client", "node", "sim", "test"],
+    packages: ["commander", "@msgpack/msgpack"],
+  },
   test: {
-    sees: [...product, "client", "node", "sim"],
+    imports: [...product, "client", "node", "sim"],
     packages: ["ajv", "connect-redis", "consul", "ioredis", "redis"],
   },
 };
 
-/** Every room may use these two; they use nothing of ours. */
+/** Every module may import these two. They import no other module. */
 const open = ["runtime", "proto"];
 const testPackages = ["vitest", "fast-check", "vite", "zod", "valibot"];
 
-/** What runs in tests alone, beside the sources. */
+/** Files next to the sources that run only in tests. */
 const testing = /(\.test|conformance|\/crash-[a-z]+)\.ts$|\/conformance\//;
 
-/** Where time, chance, the process, the network and the disk are real (R37). */
+/** The files that may use real time, randomness, the process, the network and the disk (R37). */
 const real: readonly RegExp[] = [
   /^runtime\/(clock|random)\.ts$/,
   /^cli\//,
@@ -73,18 +76,18 @@ const real: readonly RegExp[] = [
   /^adapters\/(unstorage|express-session)\.ts$/,
   /^client\/(defaults|testing\/fixture)\.ts$/,
   /^sim\/(main|cli)[^/]*\.ts$/,
-  /^sim\/testing\/outside\.ts$/,
+  /^sim\/kit\/real-world\.ts$/,
   /^(web|test|bench)\//,
   testing,
 ];
 
-const realThings = new RegExp(
+const realIo = new RegExp(
   [
-    // With an argument it computes, and as a type it does nothing.
+    // `Date` is harmless with an argument and as a type.
     /(?<![.\w$#]|: )Date\b(?!\s*\??:|\((?!\))|\.(?:parse|UTC)\()/,
     /(?<![.\w$#])(?:performance|setTimeout|setInterval|setImmediate|queueMicrotask)\b(?!\s*\??:)/,
     /(?<![.\w$#])(?:globalThis|crypto|fetch|WebSocket|Intl|require)\b(?!\s*\??:)/,
-    // A variable of ours may have the name: Node's is known by what is asked of it.
+    // A local variable may be named `process`, so Node's is recognized by its members.
     /(?<![.\w$#])process(?:\s*\[|\.(?:env|argv|exit|exitCode|on|once|off|emit|nextTick|hrtime|pid|kill|cwd|std\w+|memoryUsage|cpuUsage|resourceUsage|uptime|platform|arch|versions?|exec\w+|umask|get\w+|abort|title|report|emitWarning)\b)/,
     /=\s*process\s*;/,
     /\bMath\.(?:random|sin|cos|tan|exp|log|log2|log10|pow|cbrt)\b/,
@@ -95,15 +98,15 @@ const realThings = new RegExp(
   "g",
 );
 
-/** Of Node's own modules only what computes: the others reach a clock, a disk, a network or a thread. */
+/** The Node modules that only compute. The others reach a clock, a disk, the network or a thread. */
 const computingModules = ["node:assert", "node:buffer", "node:events", "node:util", "node:zlib"];
 
 const files = listSources();
 
 describe("the direction of imports", () => {
-  it("sees the sources", () => {
+  it("finds the sources", () => {
     expect(files.length).toBeGreaterThan(60);
-    for (const room of [
+    for (const module of [
       "raft/core",
       "raft/host",
       "shard",
@@ -112,34 +115,34 @@ describe("the direction of imports", () => {
       "router/http",
       "node",
     ]) {
-      expect(files.filter((file) => roomOf(file) === room).length, room).toBeGreaterThan(1);
+      expect(files.filter((file) => moduleOf(file) === module).length, module).toBeGreaterThan(1);
     }
   });
 
-  it("every source lies in a room", () => {
-    expect(files.filter((file) => rooms[roomOf(file)] === undefined)).toEqual([]);
+  it("every source file belongs to a module", () => {
+    expect(files.filter((file) => modules[moduleOf(file)] === undefined)).toEqual([]);
   });
 
-  it("each room imports what the table gives it, and nothing else", () => {
-    expect(files.flatMap((file) => importsOf(read(file)).flatMap((name) => complain(file, name)))).toEqual(
-      [],
-    );
+  it("each module imports only what the table allows", () => {
+    expect(
+      files.flatMap((file) => importsOf(read(file)).flatMap((name) => importViolations(file, name))),
+    ).toEqual([]);
   });
 
-  it("files of a room import each other in no circle, types included", () => {
-    const circles = cyclesOf(new Map(files.map((file) => [file, relativeImportsOf(file)])));
-    expect(circles).toEqual([]);
+  it("there are no import cycles, including those through types", () => {
+    const cycles = cyclesOf(new Map(files.map((file) => [file, relativeImportsOf(file)])));
+    expect(cycles).toEqual([]);
   });
 
   it.each(["raft/host", "shard", "placement"])(
     "folders of %s import only from those below them in its README",
-    (room) => {
-      const rows = read(`${room}/README.md`).matchAll(/^\| \**`([a-z/]+)\/`/gm);
-      const order = [...rows].map(([, folder]) => `${room}/${folder}`);
+    (module) => {
+      const rows = read(`${module}/README.md`).matchAll(/^\| \**`([a-z/]+)\/`/gm);
+      const order = [...rows].map(([, folder]) => `${module}/${folder}`);
       // A subfolder that has no row of its own counts as part of its parent.
       const rank = (file: string): number =>
         order.indexOf(order.includes(dirname(file)) ? dirname(file) : dirname(dirname(file)));
-      const isInFolder = (file: string): boolean => dirname(file).startsWith(`${room}/`);
+      const isInFolder = (file: string): boolean => dirname(file).startsWith(`${module}/`);
       const sources = files.filter(
         (file) => isInFolder(file) && !testing.test(file) && !file.includes("/testing/"),
       );
@@ -153,12 +156,12 @@ describe("the direction of imports", () => {
     },
   );
 
-  it("the check for circles finds them", () => {
+  it("the cycle check finds cycles", () => {
     const graph = { a: ["b"], b: ["c", "d"], c: ["a"], d: ["e"], e: [], f: ["f", "a"] };
     expect(cyclesOf(new Map(Object.entries(graph)))).toEqual([["a", "b", "c"], ["f"]]);
   });
 
-  it("a room's mod.ts is what package.json names for it", () => {
+  it("each import alias of package.json names a source file and its build", () => {
     const names: Record<string, { source: string; default: string }> = JSON.parse(
       read("package.json"),
     ).imports;
@@ -169,7 +172,7 @@ describe("the direction of imports", () => {
   });
 });
 
-it("whatever the package exports is built from a source, with its types", () => {
+it("every export of the package is built from a source file, with its types", () => {
   const { exports }: { exports: Record<string, { types: string; default: string }> } = JSON.parse(
     read("package.json"),
   );
@@ -180,12 +183,12 @@ it("whatever the package exports is built from a source, with its types", () => 
   }
 });
 
-describe("time, chance and the world outside (R37)", () => {
+describe("time, randomness and I/O (R37)", () => {
   const pure = files.filter((file) => !real.some((pattern) => pattern.test(file)));
 
-  it("are handed in everywhere but in their real forms", () => {
+  it("are injected everywhere except in their real implementations", () => {
     const found = pure.flatMap((file) =>
-      [...withoutLiterals(read(file)).matchAll(realThings)].map((match) => `${file}: ${match[0]}`),
+      [...withoutLiterals(read(file)).matchAll(realIo)].map((match) => `${file}: ${match[0]}`),
     );
     expect(found).toEqual([]);
   });
@@ -204,8 +207,8 @@ describe("time, chance and the world outside (R37)", () => {
     expect(found).toEqual([]);
   });
 
-  it("the check sees what it should: the real forms are full of them", () => {
-    expect(withoutLiterals(read("runtime/clock.ts")).match(realThings)?.length).toBeGreaterThan(3);
+  it("the check finds them in a real implementation", () => {
+    expect(withoutLiterals(read("runtime/clock.ts")).match(realIo)?.length).toBeGreaterThan(3);
   });
 });
 
@@ -213,33 +216,35 @@ it("the lock file names no host", () => {
   expect(read("package-lock.json")).not.toMatch(/"resolved"|https?:\/\/[^"]*(registry|npmjs)/);
 });
 
-function complain(file: string, name: string): string[] {
-  const from = roomOf(file);
-  const room = rooms[from];
-  if (room === undefined) return [];
+function importViolations(file: string, name: string): string[] {
+  const from = moduleOf(file);
+  const module = modules[from];
+  if (module === undefined) return [];
   if (name.startsWith(".")) {
     const target = join(file, "..", name);
-    return roomOf(target) === from ? [] : [`${file}: ${name} leaves the room: say #${roomOf(target)}`];
+    return moduleOf(target) === from
+      ? []
+      : [`${file}: ${name} leaves the module: import #${moduleOf(target)}`];
   }
   const inTests = testing.test(file) || from === "test";
   // A leaf that the client must ship and the server shares.
   if (name === "#client/duration" && from !== "client") return [];
   if (name.startsWith("#")) {
-    // What a room's own tests stand on may be of use to those of others.
+    // Tests may use the fixtures of other modules.
     const entry = inTests ? name.slice(1).replace(/\/fixture$/, "") : name.slice(1);
     // `kvorum demo` is shipped, and takes only the checker of histories from the simulator.
     const target = entry
       .replace(/^(node|client|test)\/\w+$/, "$1")
       .replace(/^sim\/(history|linearizability)$/, "sim")
       .replace(/\/testing(\/.+)?$/, "");
-    if (rooms[target] === undefined) return [`${file}: ${name} is no room's entry`];
-    if (target === from) return [`${file}: ${name} is its own room: import relatively`];
-    return open.includes(target) || room.sees.includes(target)
+    if (modules[target] === undefined) return [`${file}: ${name} is not the entry point of a module`];
+    if (target === from) return [`${file}: ${name} is its own module: import relatively`];
+    return open.includes(target) || module.imports.includes(target)
       ? []
-      : [`${file}: ${from} must not see ${target}`];
+      : [`${file}: ${from} must not import ${target}`];
   }
   if (name.startsWith("node:")) return [];
-  const allowed = [...(room.packages ?? []), ...(inTests ? testPackages : [])];
+  const allowed = [...(module.packages ?? []), ...(inTests ? testPackages : [])];
   return allowed.includes(packageOf(name)) ? [] : [`${file}: ${from} must not use the package ${name}`];
 }
 
@@ -249,8 +254,8 @@ function relativeImportsOf(file: string): string[] {
     .map((name) => join(file, "..", name));
 }
 
-/** raft/ and router/ hold rooms; the others are one. */
-function roomOf(file: string): string {
+/** raft/ and router/ contain several modules. Every other top-level folder is one. */
+function moduleOf(file: string): string {
   const [first = "", second = ""] = file.split("/");
   return first === "raft" || first === "router" ? `${first}/${second}` : first;
 }
@@ -267,7 +272,7 @@ function read(file: string): string {
 }
 
 function listSources(): string[] {
-  const tops = new Set(Object.keys(rooms).map((room) => room.split("/")[0] ?? room));
+  const tops = new Set(Object.keys(modules).map((module) => module.split("/")[0] ?? module));
   return [...tops]
     .filter((top) => existsSync(join(root, top)))
     .flatMap((top) =>
