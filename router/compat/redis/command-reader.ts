@@ -53,6 +53,11 @@ export class CommandReader {
     return this.#bytesBefore + (this.#isTooLarge ? 0 : this.#bytes) + this.#buffer.length - this.#at;
   }
 
+  /** Whether bytes are buffered that `next` has not consumed. */
+  get hasInput(): boolean {
+    return this.#at < this.#buffer.length;
+  }
+
   push(chunk: Buffer): void {
     const rest = this.#buffer.length - this.#at;
     this.#buffer = rest === 0 ? chunk : Buffer.concat([this.#buffer.subarray(this.#at), chunk]);

@@ -33,7 +33,6 @@ export class Connection {
   readonly #unread: UnreadAnswers;
   readonly #session: Session;
   readonly #reader: CommandReader;
-  readonly #writer = new ReplyWriter();
   readonly #slots: Slot[] = [];
   #slotBytes = 0;
   /** The byte count last reported to `#unread`. */
@@ -52,7 +51,7 @@ export class Connection {
   constructor(socket: Socket, id: number, options: SessionOptions) {
     this.#socket = socket;
     this.#unread = options.unread;
-    this.#session = new Session(id, options);
+    this.#session = new Session(id, socket, options);
     this.#reader = new CommandReader(() =>
       this.#session.client.grant === undefined
         ? unauthenticatedBytesMax
@@ -65,15 +64,12 @@ export class Connection {
       this.#read();
     });
     socket.on("drain", () => this.#read());
-    socket.on("timeout", () => socket.destroy());
+    socket.on("timeout", destroySocket);
     socket.on("end", () => {
       this.#isInputEnded = true;
       this.#read();
     });
-    socket.on("error", () => {});
-    socket.on("close", () => {
-      this.#session.isClosed = true;
-    });
+    socket.on("error", ignoreError);
     this.#reportMemory();
   }
 
@@ -99,8 +95,10 @@ export class Connection {
     this.#isReading = true;
     while (this.#mayRead && this.#readOne());
     this.#isReading = false;
+    // Evaluated first, because `dispatch` can complete a command and unblock the session.
+    const isWaiting = this.#next !== undefined || (this.#session.isBlocked && this.#reader.hasInput);
     this.#session.dispatch(!this.#socket.writableNeedDrain);
-    const wantsMore = this.#mayRead && this.#next === undefined;
+    const wantsMore = this.#mayRead && !isWaiting;
     if (wantsMore && this.#isInputEnded) this.#isEnding = true;
     if (wantsMore && !this.#isInputEnded) this.#socket.resume();
     else this.#socket.pause();
@@ -115,6 +113,7 @@ export class Connection {
 
   /** @returns false if the next command is incomplete or must wait */
   #readOne(): boolean {
+    if (this.#session.isBlocked) return false;
     try {
       this.#next ??= this.#reader.next();
     } catch (error) {
@@ -174,15 +173,16 @@ export class Connection {
   #flush(): void {
     this.#isFlushing = false;
     const socket = this.#socket;
+    const writer = new ReplyWriter();
     let count = 0;
     for (const { reply, protocol, bytes } of this.#slots) {
       if (reply === undefined) break;
-      this.#writer.write(reply, protocol);
+      writer.write(reply, protocol);
       this.#slotBytes -= bytes;
       count += 1;
     }
     this.#slots.splice(0, count);
-    const pieces = this.#writer.take();
+    const pieces = writer.take();
     if (socket.writable) {
       socket.cork();
       for (const piece of pieces) socket.write(piece, "latin1");
@@ -206,6 +206,13 @@ export class Connection {
     this.#unread.count(socket, reported);
   }
 }
+
+// All sockets share these listeners, because a closure per socket adds up over thousands of connections (R41).
+function destroySocket(this: Socket): void {
+  this.destroy();
+}
+
+function ignoreError(): void {}
 
 function bytesOf(reply: Reply): number {
   if (reply instanceof Uint8Array) return reply.length + 16;

@@ -81,8 +81,8 @@ export class Pipeline {
 
   /** Queues a command until the next `dispatch`. */
   add(work: KeyWork, responder: Responder): void {
-    const { steps, isAtomic: isWhole } = work;
-    if (isWhole === true) {
+    const { steps, isAtomic } = work;
+    if (isAtomic === true) {
       const keys = steps.map(({ key }) => key);
       this.transact([work], { keys, guards: () => [] }, (reply) =>
         responder.respond(Array.isArray(reply) ? (reply[0] as Reply) : reply),

@@ -13,6 +13,7 @@ import {
 import { countAlive, txnOutcomeOf, type WriteOutcome } from "#router/http/fixture";
 import { type Failure, type ProgramIntent, plainWriteOf, type ReadIntent } from "#router/routing";
 import { realClock, seededRandom, silentLogger } from "#runtime";
+import { CommandReader } from "./command-reader.ts";
 import type { DatabaseRouter } from "./databases.ts";
 import { RedisServer } from "./server.ts";
 
@@ -387,6 +388,22 @@ it("R41: commands after a full read window are not parsed until it opens", async
   expect(
     fixture.requests.map((intent) => String("key" in intent ? intent.key : plainWriteOf(intent)?.key)),
   ).toEqual(["a", "c", "b"]);
+});
+
+it("R41: input after a full read window is not parsed, and is still executed after a half-close", async () => {
+  const fixture = new Fixture();
+  const parse = vi.spyOn(CommandReader.prototype, "next");
+  onTestFinished(() => parse.mockRestore());
+  // A value of this size keeps the window at one read.
+  fixture.value = Buffer.alloc(2 ** 20, "x");
+  const admits = vi.spyOn(fixture.unread, "admits").mockReturnValue(false);
+  const defer = vi.spyOn(fixture.unread, "defer").mockImplementation(() => {});
+  const replies = fixture.send("GET a", "SET b 1");
+  await expect.poll(() => defer.mock.calls.length).toBe(1);
+  expect(parse).toHaveBeenCalledTimes(1);
+  admits.mockRestore();
+  for (const [read] of defer.mock.calls) read.retry();
+  expect(await replies).toEqual(["$1048576", String(fixture.value), "+OK"]);
 });
 
 it("executes no commands from the body of an HTTP request", async () => {

@@ -41,7 +41,7 @@ export interface RedisServerOptions {
 export class RedisServer {
   readonly #tokens: TokenStore;
   readonly #server: Server;
-  readonly #connections = new Set<Connection>();
+  readonly #connections = new Map<Socket, Connection>();
   /** All sockets, including those that have not completed the TLS handshake. */
   readonly #sockets = new Set<Socket>();
   readonly #clock: Clock;
@@ -65,12 +65,18 @@ export class RedisServer {
       cursors: new Cursors(random),
       unread,
     };
+    const [connections, sockets] = [this.#connections, this.#sockets];
+    // One listener for all sockets: `once` with a closure costs several hundred bytes per connection (R41).
+    function forget(this: Socket): void {
+      connections.delete(this);
+      sockets.delete(this);
+    }
     let last = 0;
     const serve = (socket: Socket): void => {
       last += 1;
-      const connection = new Connection(socket, last, shared);
-      this.#connections.add(connection);
-      socket.once("close", () => this.#connections.delete(connection));
+      connections.set(socket, new Connection(socket, last, shared));
+      // A TLS socket wraps the accepted one and needs its own listener.
+      if (!sockets.has(socket)) socket.on("close", forget);
     };
     const halfOpen = { allowHalfOpen: true };
     this.#server =
@@ -80,14 +86,14 @@ export class RedisServer {
             "tlsClientError",
             (_, socket) => socket.destroy(),
           );
-    this.#server.on("connection", (socket: Socket) => {
-      this.#sockets.add(socket);
-      socket.once("close", () => this.#sockets.delete(socket));
+    this.#server.prependListener("connection", (socket: Socket) => {
+      sockets.add(socket);
+      socket.on("close", forget);
     });
     this.#server.maxConnections = connectionsMax;
   }
 
-  /** @throws Error when the address cannot be listened on */
+  /** @throws Error if the address cannot be bound */
   async listen(host: string, port: number): Promise<AddressInfo> {
     const server = this.#server;
     await new Promise<void>((resolve, reject) => {
@@ -111,7 +117,7 @@ export class RedisServer {
   /** Stops listening, and closes each connection after its pending replies or at the end of the grace period. */
   async close(): Promise<void> {
     const closed = new Promise((resolve) => this.#server.close(resolve));
-    for (const connection of this.#connections) connection.end();
+    for (const connection of this.#connections.values()) connection.end();
     const cancel = this.#clock.after(closeGraceMs, () => {
       for (const socket of this.#sockets) socket.destroy();
     });

@@ -72,17 +72,19 @@ export const allCommands: ReadonlyMap<string, CommandSpec> = new Map<string, Com
 export class Session {
   /** The client has sent `QUIT`. */
   hasQuit = false;
-  isClosed = false;
+  readonly #socket: { readonly destroyed: boolean };
   readonly #options: SessionOptions;
   #client: ClientState;
   readonly #pipeline: Pipeline;
-  #transaction = new Transaction();
+  /** Created on first use, because most clients never send `WATCH` or `MULTI`. */
+  #transaction: Transaction | undefined;
   /** Number of commands in flight. */
   #inFlight = 0;
   /** A command on an entire database is in flight. */
   #isExclusive = false;
 
-  constructor(id: number, options: SessionOptions) {
+  constructor(id: number, socket: { readonly destroyed: boolean }, options: SessionOptions) {
+    this.#socket = socket;
     this.#options = options;
     this.#client = new ClientState(id, options.tokens);
     const { databases, limits, unread, clock } = options;
@@ -98,15 +100,23 @@ export class Session {
 
   /** Memory held by the pending transaction. */
   get queuedBytes(): number {
-    return this.#transaction.bytes;
+    return this.#transaction?.bytes ?? 0;
   }
 
-  /** Whether the command may start now. Some commands wait for all earlier ones, and some block all later ones. */
+  get #isInMulti(): boolean {
+    return this.#transaction?.isOpen === true;
+  }
+
+  /** Whether no command may start now, so that parsing the next one would only take memory (R41). */
+  get isBlocked(): boolean {
+    return this.#inFlight > 0 && (this.#isExclusive || this.#pipeline.isReadWindowFull);
+  }
+
+  /** Whether the command may start now, unless `isBlocked`. Some commands wait for all earlier ones. */
   mayStart({ args: [first] }: Command): boolean {
     if (this.#inFlight === 0) return true;
-    if (this.#isExclusive || this.#pipeline.isReadWindowFull) return false;
     const name = nameOf(first);
-    return !barrierCommands.includes(name) && (this.#transaction.isOpen || !(name in databaseCommands));
+    return !barrierCommands.includes(name) && (this.#isInMulti || !(name in databaseCommands));
   }
 
   /**
@@ -125,8 +135,7 @@ export class Session {
     } catch (error) {
       const rejection = rejectionOf(error);
       // A command that could not be queued makes `EXEC` abort.
-      if (this.#transaction.isOpen && !unqueuedCommands.includes(nameOf(command.args[0])))
-        this.#transaction.break();
+      if (this.#isInMulti && !unqueuedCommands.includes(nameOf(command.args[0]))) this.#transaction?.break();
       respond(rejection);
     }
   }
@@ -147,7 +156,7 @@ export class Session {
     const allowsAnonymous =
       name === "QUIT" || name === "RESET" || clientCommands[name]?.allowsAnonymous === true;
     if (!allowsAnonymous) this.#grant();
-    if (this.#transaction.isOpen && !unqueuedCommands.includes(name))
+    if (this.#isInMulti && !unqueuedCommands.includes(name))
       responder.respond(this.#queue(name, args, bytes));
     else if (isSessionCommand(name)) this.#serveSession(name, args, responder);
     else if (name in databaseCommands) this.#serveDatabase(name, args, responder);
@@ -163,7 +172,7 @@ export class Session {
     const { router, cursors, random } = this.#options;
     const grant = this.#grant();
     const { database } = this.#client;
-    const isClosed = (): boolean => this.isClosed;
+    const isClosed = (): boolean => this.#socket.destroyed;
     const freshness = this.#freshness;
     const context = { router, cursors, random, database, grant, freshness, isClosed, reserve };
     this.#isExclusive = true;
@@ -207,7 +216,7 @@ export class Session {
 
   /** Reads are linearizable during a `WATCH`: after a stale read the client could overwrite a change that it never saw. */
   get #freshness(): ReadSpec {
-    const isStale = this.#client.readsStale && !this.#transaction.isWatching;
+    const isStale = this.#client.readsStale && this.#transaction?.isWatching !== true;
     return { consistency: isStale ? "stale" : "linearizable" };
   }
 
@@ -215,24 +224,24 @@ export class Session {
 
   /** @throws ReplyError, Problem */
   #serveSession(name: SessionCommand, args: Arguments, responder: Responder): void {
-    const transaction = this.#transaction;
     switch (name) {
       case "MULTI":
-        if (transaction.isOpen) throw new ReplyError("ERR MULTI calls can not be nested");
-        transaction.isOpen = true;
+        if (this.#isInMulti) throw new ReplyError("ERR MULTI calls can not be nested");
+        this.#transaction ??= new Transaction();
+        this.#transaction.isOpen = true;
         break;
       case "EXEC":
         this.#exec(responder);
         return;
       case "DISCARD":
-        if (!transaction.isOpen) throw new ReplyError("ERR DISCARD without MULTI");
-        this.#transaction = new Transaction();
+        if (!this.#isInMulti) throw new ReplyError("ERR DISCARD without MULTI");
+        this.#transaction = undefined;
         break;
       case "WATCH":
         this.#watch(args, responder);
         return;
       case "UNWATCH":
-        transaction.unwatch();
+        this.#transaction?.unwatch();
         break;
       case "SELECT":
         this.#select(args);
@@ -242,7 +251,7 @@ export class Session {
         this.#client.readsStale = name === "READONLY";
         break;
       case "RESET":
-        this.#transaction = new Transaction();
+        this.#transaction = undefined;
         this.#client = new ClientState(this.#client.id, this.#options.tokens);
         responder.respond("RESET");
         return;
@@ -256,20 +265,20 @@ export class Session {
   #select([, database = noValue]: Arguments): void {
     const number = integerIn(database);
     if (number < 0 || number >= databasesCount) throw new ReplyError("ERR DB index is out of range");
-    if (this.#transaction.isWatching && number !== this.#client.database)
+    if (this.#transaction?.isWatching === true && number !== this.#client.database)
       throw new ReplyError("ERR SELECT after WATCH is not supported: its keys must share a shard");
     this.#client.database = number;
   }
 
   /** @throws ReplyError, Problem */
   #watch([, ...keys]: Arguments, responder: Responder): void {
-    const transaction = this.#transaction;
-    if (transaction.isOpen) throw new ReplyError("ERR WATCH inside MULTI is not allowed");
+    if (this.#isInMulti) throw new ReplyError("ERR WATCH inside MULTI is not allowed");
     // Until every node supports the `mark` step (R11), only the key's revision can be compared.
     const kind = this.#options.clusterVersion() >= marksSince ? "mark" : "get";
     const steps = keys.map((key) => ({ kind, key }) as const);
     this.#check({ steps });
-    const reply = transaction.watch(keys);
+    this.#transaction ??= new Transaction();
+    const reply = this.#transaction.watch(keys);
     this.#pipeline.add({ steps, reply }, responder);
   }
 
@@ -284,7 +293,7 @@ export class Session {
       args.map((argument) => Buffer.from(argument)),
     );
     this.#check(work);
-    this.#transaction.queue(work, bytes);
+    this.#transaction?.queue(work, bytes);
     return "QUEUED";
   }
 
@@ -301,8 +310,8 @@ export class Session {
   /** @throws ReplyError */
   #exec({ respond }: Responder): void {
     const transaction = this.#transaction;
-    if (!transaction.isOpen) throw new ReplyError("ERR EXEC without MULTI");
-    this.#transaction = new Transaction();
+    if (transaction?.isOpen !== true) throw new ReplyError("ERR EXEC without MULTI");
+    this.#transaction = undefined;
     transaction.check();
     const { works, keys } = transaction;
     if (keys.length === 0) respond(works.map((work) => replyOf(work, [])));
