@@ -18,7 +18,7 @@ setInterval(() => {
   }
   if (Date.now() - sinceMs < afterMs) return;
   const seed = Atomics.load(shared, 1);
-  writeSync(1, "seed " + seed + " FAILED: it hangs, for " + Math.round(afterMs / 1000) + " s by now\\n" +
+  writeSync(1, "seed " + seed + " FAILED: still running after " + Math.round(afterMs / 1000) + " s\\n" +
     "  replay: npm run sim -- --seeds 1 --from " + seed + "\\n");
   process.kill(process.pid, "SIGKILL");
 }, Math.min(1000, afterMs / 4));

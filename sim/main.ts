@@ -34,7 +34,7 @@ function main(): number {
   const seeds = values.seeds === undefined ? undefined : positiveInteger(values.seeds, "--seeds");
   if (values.mutants === true) return runMutants(from, seeds ?? 300, values.only, values.verbose === true);
   const minutes = values.minutes === undefined ? undefined : Number(values.minutes);
-  if (minutes !== undefined && !(minutes > 0)) throw new Error("--minutes: expected a number above 0");
+  if (minutes !== undefined && !(minutes > 0)) throw new Error("--minutes: expected a positive number");
   const fresh = values.fresh === undefined ? 0 : positiveInteger(values.fresh, "--fresh");
   const fixed = seeds ?? (minutes === undefined ? 10 : Number.POSITIVE_INFINITY);
   return search(chooseSeeds(from, fixed, fresh), seeds === 1, minutes, values.verbose === true);
@@ -100,7 +100,7 @@ class Totals {
 
 function runMutants(from: number, seedsMax: number, only: string | undefined, verbose: boolean): number {
   const chosen = mutants.filter((mutant) => only === undefined || mutant.name === only);
-  if (chosen.length === 0) throw new Error(`--only: no mutant ${only}`);
+  if (chosen.length === 0) throw new Error(`--only: unknown mutant "${only}"`);
   let missed = 0;
   for (const mutant of chosen) {
     const found = hunt(mutant, { from, seedsMax, assembly: productAssembly });
@@ -117,7 +117,7 @@ function runMutants(from: number, seedsMax: number, only: string | undefined, ve
 
 function positiveInteger(text: string, flag: string): number {
   const value = Number(text);
-  if (!Number.isSafeInteger(value) || value < 1) throw new Error(`${flag}: expected a whole number above 0`);
+  if (!Number.isSafeInteger(value) || value < 1) throw new Error(`${flag}: expected a positive integer`);
   return value;
 }
 

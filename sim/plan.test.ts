@@ -17,7 +17,7 @@ describe("plans", () => {
     expect(Math.max(...shards)).toBe(32);
   });
 
-  it("have each kind of fault on in some runs and off in others, and calm runs too", () => {
+  it("enable each kind of fault in some runs but not in others, and include runs without faults", () => {
     for (const kind of faultKinds) {
       const on = plans.filter((plan) => plan.faultKinds.includes(kind)).length;
       expect(on, kind).toBeGreaterThan(40);
@@ -26,7 +26,7 @@ describe("plans", () => {
     expect(plans.some((plan) => plan.faultKinds.length === 0)).toBe(true);
   });
 
-  it("never ask for more replicas than nodes, nor put a fault outside of its phase", () => {
+  it("never have more replicas than nodes, or a fault outside the fault phase", () => {
     for (const plan of plans) {
       expect(plan.replicas).toBeLessThanOrEqual(plan.nodes);
       expect(plan.replicas % 2).toBe(1);

@@ -3,7 +3,7 @@ import { Violation } from "./checker/violation.ts";
 import { planRun } from "./plan.ts";
 import { describeFailure } from "./report.ts";
 
-it("a failure says what broke, what went on before, and how to see it again", () => {
+it("a failure report gives the violation, the preceding events and the replay command", () => {
   const text = describeFailure({
     plan: planRun(77),
     violation: new Violation("one leader per term", "group 3 term 5: replicas 1 and 2"),

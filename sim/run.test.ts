@@ -7,7 +7,7 @@ const quiet = (plan: Plan): Plan => ({ ...plan, nodes: 3, statelessRouters: 0, f
 function spinning(stepMs: number): Mutant {
   return {
     name: "spins",
-    about: "a timer that sets itself again and again",
+    about: "a timer reschedules itself forever",
     plan: quiet,
     clock: (clock, { node }) => {
       const spin = (): void => void clock.after(stepMs, spin);
@@ -17,12 +17,12 @@ function spinning(stepMs: number): Mutant {
   };
 }
 
-it("ends a run in which time does not go on", () => {
+it("fails a run in which time stops advancing", () => {
   const { violation } = runSeed(1, { assembly: productAssembly, mutant: spinning(0) });
-  expect(violation?.message).toMatch(/^time goes on/);
+  expect(violation?.message).toMatch(/^time advances/);
 });
 
-it("ends a run that goes on in ever so small steps", () => {
+it("fails a run that advances forever in tiny steps", () => {
   const { violation } = runSeed(1, { assembly: productAssembly, mutant: spinning(0.0001) });
-  expect(violation?.message).toMatch(/^a run ends/);
+  expect(violation?.message).toMatch(/^the run terminates/);
 });

@@ -78,7 +78,7 @@ class Run {
     this.#trace = new Trace(options.hashing ?? false);
     const random = seededRandom(`run/${plan.seed}`);
     this.#monitor = new Monitor((group, term, replica, disk) => {
-      this.#note(`group ${group} term ${term}: replica ${replica} on ${disk} leads`);
+      this.#note(`group ${group} term ${term}: replica ${replica} on ${disk} became leader`);
     });
     this.#network = new SimNetwork({
       clock: this.#clock,
@@ -178,19 +178,23 @@ class Run {
     // // Replicas on a lost machine, and moves to it, are resolved only after placement declares it down.
     if (cluster.hasLostMachines) this.#setDownAfter(2000);
     this.#until(
-      "what operators began ends",
+      "admin operations finish",
       60_000,
       () => cluster.admin.settle(),
-      () => "operations still run",
+      () => "operations are still running",
       100,
     );
-    this.#until("calls end", this.#plan.callTimeoutMs + 2000, () => this.#workload.running === 0);
+    this.#until(
+      "in-flight calls finish",
+      this.#plan.callTimeoutMs + 2000,
+      () => this.#workload.running === 0,
+    );
     const { servesAfterMs = Number.POSITIVE_INFINITY } = this.#plan;
     checkService(this.#history, faultsMs + servesAfterMs, healedMs);
     this.#checkKeysExpire();
     this.#checkShardsServe();
     this.#checkWatchDelivery();
-    this.#until("replicas are level", 8000 + 20 * electionMaxMs, () => cluster.isCaughtUp);
+    this.#until("replicas catch up", 8000 + 20 * electionMaxMs, () => cluster.isCaughtUp);
     cluster.compareStates();
     cluster.checkTiling();
     const clockDriftMax = (2 * this.#plan.driftPpmMax) / 1_000_000;
@@ -223,7 +227,7 @@ class Run {
     const calls = allOf(this.#workload.keys).flatMap((key) =>
       this.#cluster.endpoints.slice(0, 1).map((endpoint) => ({ endpoint, key, kind: "get" as const })),
     );
-    this.#runFinalCalls("keys past their TTL go", calls, (answer) => !isExpired(answer));
+    this.#runFinalCalls("expired keys disappear", calls, (answer) => !isExpired(answer));
   }
 
   #checkWatchDelivery(): void {
@@ -231,7 +235,7 @@ class Run {
     const missing = (): string | undefined =>
       this.#watchers.map((watcher) => watcher.missing()).find((what) => what !== undefined);
     this.#until(
-      "watchers hear of every change",
+      "watchers receive every change",
       10_000 + 20 * this.#plan.timing.electionMaxMs,
       () => missing() === undefined,
       () => missing() ?? "",
@@ -250,7 +254,7 @@ class Run {
         kind: j === i % endpoints.length ? ("write" as const) : ("get" as const),
       })),
     );
-    this.#runFinalCalls("the last calls succeed", calls, () => true);
+    this.#runFinalCalls("the final calls succeed", calls, () => true);
   }
 
   /**
@@ -271,13 +275,13 @@ class Run {
       };
       // // An earlier disk failure may surface only now, in which case the node exits and restarts.
       if (!endpoint.alive) return again("down");
-      open.set(name, "asked");
+      open.set(name, "in flight");
       const leftMs = endMs - this.#clock.nowMs();
       const call: Call = kind === "get" ? { kind } : this.#workload.writeTo(key);
       this.#workload.call(endpoint, "last", key, call, leftMs, ({ answer }) => {
         if (answer !== undefined && isCertain(answer) && isAcceptable(answer)) {
           open.delete(name);
-        } else again(answer?.kind ?? "unanswered");
+        } else again(answer?.kind ?? "no response");
       });
     };
     for (const call of calls) send(call);
@@ -315,7 +319,7 @@ class Run {
     this.#cluster.admin.configure(settings, () => {
       done = true;
     });
-    this.#until("settings are taken", 20_000, () => done);
+    this.#until("settings are accepted", 20_000, () => done);
   }
 
   #startSampling(): void {
@@ -367,9 +371,9 @@ class Run {
     }
     this.#momentEvents += 1;
     if (this.#momentEvents > eventsPerMomentMax)
-      throw new Violation("time goes on", `${eventsPerMomentMax} events at ${nowMs} ms`);
+      throw new Violation("time advances", `${eventsPerMomentMax} events at ${nowMs} ms`);
     if (this.#events > eventsMax)
-      throw new Violation("a run ends", `${eventsMax} events by ${Math.round(nowMs)} ms`);
+      throw new Violation("the run terminates", `${eventsMax} events by ${Math.round(nowMs)} ms`);
     return true;
   }
 

@@ -143,14 +143,15 @@ function valuesSeen(
     for (const { observed } of partsOf(operation, operation.answer ?? { kind: "unknown" })) {
       if (observed?.kind !== "found" || isCount(observed.value)) continue;
       const putter = putters.get(observed.value);
-      if (putter === undefined) return { why: "a value was read that nobody wrote", around: [operation] };
+      if (putter === undefined)
+        return { why: "a read returned a value that was never written", around: [operation] };
       const around = [putter.operation, operation];
       const why = whyUnreadable(putter.operation.answer, putter.observed);
       if (why !== undefined) return { why, around };
       const revision =
         putter.observed?.kind === "put" ? putter.observed.revision : revisions.get(observed.value);
       if (revision !== undefined && revision !== observed.revision)
-        return { why: "one write was seen under two revisions, so it was applied twice", around };
+        return { why: "one write was seen at two revisions, so it was applied twice", around };
       revisions.set(observed.value, observed.revision);
     }
   }
@@ -159,9 +160,9 @@ function valuesSeen(
 
 /** Returns the reason why a put with this response must never be visible, if there is one. */
 function whyUnreadable(answer: Answer | undefined, observed: KeyAnswer | undefined): string | undefined {
-  if (answer?.kind === "notApplied") return "a value was read whose write was said not to be applied (R24)";
+  if (answer?.kind === "notApplied") return "a read returned a write that was reported as not applied (R24)";
   return observed?.kind === "conditionFailed"
-    ? "a value was read whose write was said to have failed its condition"
+    ? "a read returned a write that was reported to have failed its condition"
     : undefined;
 }
 
@@ -170,7 +171,9 @@ function stalenessProblem(call: Call, answer: Answer): string | undefined {
   const stalenessMs = answer.kind === "found" || answer.kind === "absent" ? answer.stalenessMs : undefined;
   if (call.kind !== "staleGet" || call.maxStalenessMs === undefined || stalenessMs === undefined)
     return undefined;
-  return stalenessMs > call.maxStalenessMs ? "a stale read is older than was asked for (R19)" : undefined;
+  return stalenessMs > call.maxStalenessMs
+    ? "a stale read exceeds the requested maximum staleness (R19)"
+    : undefined;
 }
 
 /** Splits an operation into a call and a response per key. Not meaningful for `notApplied` and `noAnswer`. */

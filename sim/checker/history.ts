@@ -223,21 +223,21 @@ function describeAnswer(answer: Answer | undefined): string {
     case "deleted":
       return `${answer.deleted ? "deleted" : "was absent"}, revision ${answer.revision}`;
     case "counted":
-      return `${answer.value} of revision ${answer.revision}${describeExpiry(answer.expiresMs)}`;
+      return `${answer.value} at revision ${answer.revision}${describeExpiry(answer.expiresMs)}`;
     case "touched":
       return `revision ${answer.revision}${describeExpiry(answer.expiresMs)}`;
     case "conditionFailed":
-      return `condition failed, present ${answer.revision}`;
+      return `condition failed, current revision ${answer.revision}`;
     case "found": {
       const { value, revision, expiresMs, stalenessMs } = answer;
-      return `${value} of revision ${revision}${describeExpiry(expiresMs)}${describeStaleness(stalenessMs)}`;
+      return `${value} at revision ${revision}${describeExpiry(expiresMs)}${describeStaleness(stalenessMs)}`;
     }
     case "absent":
       return `absent${describeStaleness(answer.stalenessMs)}`;
     case "ran":
       return `${answer.held ? "" : "guard failed, "}${answer.answers.map(describeAnswer).join(" and ")}`;
     case "stopped":
-      return `nothing, part ${answer.part}: ${describeAnswer(answer.answer)}`;
+      return `aborted at part ${answer.part}: ${describeAnswer(answer.answer)}`;
     default:
       return answer.kind;
   }

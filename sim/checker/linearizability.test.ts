@@ -31,10 +31,10 @@ const staleFound = (value: string, revision: number, stalenessMs: number, from: 
 describe("histories that must pass", () => {
   it.each<{ name: string; history: Operation[] }>([
     { name: "nothing", history: [] },
-    { name: "a read of the first state", history: [gone(0, 1)] },
+    { name: "a read of the initial state", history: [gone(0, 1)] },
     { name: "a put and its read", history: [put("a", 5, 0, 1), found("a", 5, 2, 3)] },
     {
-      name: "a read beside a put sees either",
+      name: "a read concurrent with a put sees either value",
       history: [put("a", 5, 0, 9), gone(1, 2), found("a", 5, 3, 4)],
     },
     {
@@ -46,7 +46,7 @@ describe("histories that must pass", () => {
       history: [put("a", 5, 0, 1), op({ kind: "delete" }, { kind: "unknown" }, [2]), gone(9, 10)],
     },
     {
-      name: "a failed condition tells the revision of a put of unknown outcome",
+      name: "a failed condition reveals the revision of a put of unknown outcome",
       history: [
         putUnknown("a", 0),
         op(
@@ -58,11 +58,11 @@ describe("histories that must pass", () => {
       ],
     },
     {
-      name: "a stale read as old as it says",
+      name: "a stale read as old as it reports",
       history: [put("a", 5, 0, 1), put("b", 6, 10, 11), staleFound("a", 5, 20, 25, 26)],
     },
     {
-      name: "deleting what a put of unknown outcome left, then another again",
+      name: "deleting the value of one put of unknown outcome, then that of another",
       history: [
         putUnknown("a", 0),
         putUnknown("b", 0),
@@ -86,11 +86,11 @@ describe("canaries: histories that must fail", () => {
     { name: "a lost write", history: [put("a", 5, 0, 1), gone(2, 3)] },
     { name: "a read from the past", history: [put("a", 5, 0, 1), put("b", 6, 2, 3), found("a", 5, 4, 5)] },
     {
-      name: "reads that go back",
+      name: "reads that go back in time",
       history: [put("a", 5, 0, 1), put("b", 6, 2, 9), found("b", 6, 3, 4), found("a", 5, 5, 6)],
     },
     {
-      name: "a value out of nowhere",
+      name: "a value that was never written",
       history: [found("a", 5, 0, 1)],
     },
     {
@@ -98,11 +98,11 @@ describe("canaries: histories that must fail", () => {
       history: [putUnknown("a", 0), found("a", 5, 1, 2), put("b", 6, 3, 4), found("a", 7, 5, 6)],
     },
     {
-      name: "a write that was said not to be applied (R24)",
+      name: "a visible write that was reported as not applied (R24)",
       history: [op({ kind: "put", value: "a" }, { kind: "notApplied" }, [0, 1]), found("a", 5, 2, 3)],
     },
     {
-      name: "412 for one's own success (R22)",
+      name: "412 caused by the request's own write (R22)",
       history: [
         op(
           { kind: "put", value: "a", condition: { noneMatch: "any" } },
@@ -121,15 +121,15 @@ describe("canaries: histories that must fail", () => {
       ],
     },
     {
-      name: "a revision given in the wrong order",
+      name: "revisions assigned in the wrong order",
       history: [put("a", 6, 0, 1), put("b", 5, 2, 3)],
     },
     {
-      name: "a stale read older than it says",
+      name: "a stale read older than it reports",
       history: [put("a", 5, 0, 1), put("b", 6, 10, 11), staleFound("a", 5, 5, 25, 26)],
     },
     {
-      name: "a stale read behind the revision it had to reach",
+      name: "a stale read older than its minimum revision",
       history: [
         put("a", 5, 0, 1),
         put("b", 6, 10, 11),
@@ -156,7 +156,7 @@ describe("canaries: histories that must fail", () => {
       history: [put("a", 5, 0, 1), clear(2, 3), found("a", 5, 4, 5)],
     },
     {
-      name: "a deletion that found what had never been written",
+      name: "a deletion that found a key that was never written",
       history: [op({ kind: "delete" }, { kind: "deleted", deleted: true, revision: 3 }, [0, 1])],
     },
   ])("$name", ({ history }) => {
@@ -206,7 +206,7 @@ describe("TTLs, counters and transactions", () => {
       history: [putFor("a", 10, 5, 0, 1), foundUntil("a", 5, at(11), 50, 51)],
     },
     {
-      name: "gone, and a counter begins anew",
+      name: "a counter restarts after it expires",
       history: [
         op(
           { kind: "increment", by: 1, ttlMs: 10 },
@@ -217,7 +217,7 @@ describe("TTLs, counters and transactions", () => {
       ],
     },
     {
-      name: "a touch of unknown outcome tells another end",
+      name: "a touch of unknown outcome explains a different expiry time",
       history: [
         putFor("a", 10, 5, 0, 1),
         foundUntil("a", 5, at(10), 2, 3),
@@ -226,7 +226,7 @@ describe("TTLs, counters and transactions", () => {
       ],
     },
     {
-      name: "an increment of unknown outcome is counted in by the next",
+      name: "an increment of unknown outcome is included in the next result",
       history: [
         add(1, 1, 5, 0, 1),
         op({ kind: "increment", by: 1 }, { kind: "unknown" }, [2]),
@@ -242,7 +242,7 @@ describe("TTLs, counters and transactions", () => {
       ],
     },
     {
-      name: "a transaction that stopped at a missing key",
+      name: "a transaction that aborted on a missing key",
       history: [
         op(
           {
@@ -263,22 +263,22 @@ describe("TTLs, counters and transactions", () => {
   it.each<{ name: string; history: Operation[] }>([
     { name: "gone before its TTL", history: [putFor("a", 10, 5, 0, 1), gone(5, 6)] },
     {
-      name: "a newer value goes with an older one's TTL (R26)",
+      name: "a newer value expires with an older value's TTL (R26)",
       history: [putFor("a", 10, 5, 0, 1), put("b", 6, 2, 3), gone(20, 21)],
     },
     {
-      name: "a touched value goes at its former time",
+      name: "a touched value expires at its old expiry time",
       history: [putFor("a", 10, 5, 0, 1), touch(100, 5, at(102), 2, 3), gone(20, 21)],
     },
     {
-      name: "one write with two ends of its TTL",
+      name: "one write with two expiry times",
       history: [putFor("a", 10, 5, 0, 5), foundUntil("a", 5, at(11), 6, 7), foundUntil("a", 5, at(12), 8, 9)],
     },
     {
-      name: "a TTL that runs from somewhere else (R25)",
+      name: "a TTL that starts at the wrong time (R25)",
       history: [putFor("a", 10, 5, 0, 1), foundUntil("a", 5, at(30), 6, 7)],
     },
-    { name: "a TTL out of nowhere", history: [put("a", 5, 0, 1), foundUntil("a", 5, at(11), 6, 7)] },
+    { name: "a TTL that was never set", history: [put("a", 5, 0, 1), foundUntil("a", 5, at(11), 6, 7)] },
     { name: "an increment applied twice", history: [add(1, 1, 5, 0, 1), add(1, 3, 7, 2, 3)] },
     { name: "an increment lost", history: [add(1, 1, 5, 0, 1), add(1, 1, 7, 2, 3)] },
     {
@@ -305,7 +305,7 @@ describe("TTLs, counters and transactions", () => {
       ],
     },
     {
-      name: "a stale read older than was asked for",
+      name: "a stale read older than the requested maximum",
       history: [op({ kind: "staleGet", maxStalenessMs: 10 }, { kind: "absent", stalenessMs: 11 }, [20, 21])],
     },
   ])("canary: $name", ({ history }) => {
@@ -384,7 +384,7 @@ const anyHistory = fc.array(anyOperation, { maxLength: 6 }).map((parts) => {
   });
 });
 
-describe("against trying every order", () => {
+describe("compared with the brute-force checker", () => {
   it("agrees on tiny histories", () => {
     const seen = { yes: 0, no: 0 };
     fc.assert(
@@ -402,7 +402,7 @@ describe("against trying every order", () => {
 });
 
 describe("size", () => {
-  it("takes thousands of operations on one key, a tenth of them of unknown outcome, at once", () => {
+  it("decides thousands of operations on one key, a tenth of them of unknown outcome", () => {
     const history: Operation[] = [];
     for (let i = 0; i < 6000; i++) {
       const at = i * 2;
@@ -416,7 +416,7 @@ describe("size", () => {
   });
 
   // // Any subset of the increments of unknown outcome may have happened before the deletion.
-  it("comes to a verdict on a counter that is deleted behind many increments of unknown outcome", () => {
+  it("decides a counter that is deleted after many increments of unknown outcome", () => {
     const history = [
       ...[1, 2, 4, 8, 16, 32, 64, 128].map((by) => op({ kind: "increment", by }, { kind: "unknown" }, [0])),
       add(1, 1, 1, 1, 2),

@@ -310,14 +310,14 @@ class Search {
     this.#deepest = this.#trail.length;
     const waiting: string[] = [];
     this.#eachCandidate((effect) => {
-      if (waiting.length < 8) waiting.push(`cannot follow: ${describeOperation(effect.operation)}`);
+      if (waiting.length < 8) waiting.push(`cannot come next: ${describeOperation(effect.operation)}`);
     });
     const before = this.#trail.filter((done): done is Effect => "operation" in done).slice(-6);
     const around = [
-      ...before.map((effect) => `            then: ${describeOperation(effect.operation)}`),
+      ...before.map((effect) => `      linearized: ${describeOperation(effect.operation)}`),
       ...waiting,
     ];
-    const why = `no order explains it; it would be at ${nameOf(this.#state)}, last ${this.#state.last}`;
+    const why = `no valid order exists; the longest prefix ends in state ${nameOf(this.#state)}, last revision ${this.#state.last}`;
     this.#failure = { why, around };
   }
 }
@@ -327,9 +327,9 @@ function nameOf({ values }: State): string {
   const parts: string[] = [];
   for (const [key, { revision, above, value, ttl }] of values) {
     if (revision === 0) continue;
-    const at = revision === -1 ? `a revision of unknown outcome above ${above}` : `revision ${revision}`;
+    const at = revision === -1 ? `an unknown revision above ${above}` : `revision ${revision}`;
     parts.push(
-      `${key}=${value} of ${at}${ttl === undefined ? "" : ` until ${ttl.reportedMs ?? ttl.fromMs}`}`,
+      `${key}=${value} at ${at}${ttl === undefined ? "" : ` until ${ttl.reportedMs ?? ttl.fromMs}`}`,
     );
   }
   return parts.sort().join(", ") || "absent";

@@ -85,7 +85,7 @@ export class SimCluster {
   #onExit(node: SimNode): void {
     if (this.#stopping) return;
     if (this.#wiped.has(node.name)) {
-      this.faults.count("wipedNodeRefused");
+      this.faults.count("wipedNodeRejected");
       return;
     }
     this.world.clock.after(restartAfterMs, () => node.start());
@@ -280,12 +280,12 @@ export class SimCluster {
   stop(done: () => void): void {
     this.#stopping = true;
     let open = this.nodes.length + this.routers.length;
-    invariant(open > 0, "a cluster has nodes");
+    invariant(open > 0, "a cluster has at least one node");
     for (const host of [...this.nodes, ...this.routers]) {
       host.stop((left) => {
         if (left > 0) {
-          const what = `${host.name} left ${left} callbacks behind`;
-          this.world.monitor.report(new Violation("nothing leaks", what));
+          const what = `${host.name} leaked ${left} callbacks`;
+          this.world.monitor.report(new Violation("no leaks", what));
         }
         open -= 1;
         if (open === 0) done();

@@ -15,7 +15,7 @@ function make(options: Partial<NodeClockOptions> = {}) {
 }
 
 describe("a node's clock", () => {
-  it("drifts against the world's, and its timers with it", () => {
+  it("drifts relative to virtual time, and so do its timers", () => {
     const { world, clock } = make({ driftPpm: 100_000 });
     const zero = clock.nowMs();
     let firedAt = -1;
@@ -36,7 +36,7 @@ describe("a node's clock", () => {
     expect(clock.nowMs()).toBe(monotonic);
   });
 
-  it("holds what falls due while paused, and runs it late and in order", () => {
+  it("holds timers that fall due during a pause, and runs them in order afterwards", () => {
     const { world, clock } = make();
     const ran: string[] = [];
     clock.after(10, () => ran.push("a"));
@@ -52,7 +52,7 @@ describe("a node's clock", () => {
     expect(ran).toEqual(["a", "b", "c"]);
   });
 
-  it("runs nothing once killed, and counts what is left until then", () => {
+  it("counts pending callbacks, and runs none after a kill", () => {
     const { world, clock } = make();
     let ran = 0;
     const cancel = clock.after(10, () => ran++);

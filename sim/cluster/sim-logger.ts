@@ -43,7 +43,7 @@ export class SimLogger implements Logger {
     const { err, ...rest } = fields as { err?: unknown };
     const why = err instanceof Error ? `: ${err.message}` : "";
     const details = Object.keys(rest).length === 0 ? "" : ` ${JSON.stringify(rest)}`;
-    trace.note(nowMs(), `${name} says ${message}${why}${details}`);
+    trace.note(nowMs(), `${name} logs: ${message}${why}${details}`);
     if (!(err instanceof Error) || isOperationalError(err)) return;
     onBug(
       err instanceof Violation

@@ -116,7 +116,7 @@ export class SimNode implements Endpoint {
 
   request<T>(send: RouterRequest<T>, done: (answer: T | undefined) => void): void {
     const boot = this.#boot;
-    invariant(boot?.process !== undefined, "calls go to nodes that are up");
+    invariant(boot?.process !== undefined, "requests require a running node");
     this.#callers.add(done);
     const { router } = boot.process;
     // // The request arrives on a socket, which a paused process does not read.
@@ -148,7 +148,9 @@ export class SimNode implements Endpoint {
     const storage = this.#openStorage(clock, random.fork("journal"), site);
     if (storage === undefined) return;
     if (this.#isDamaged)
-      monitor.report(new Violation("damaged disk", `${this.name} starts without what it had synced (R7)`));
+      monitor.report(
+        new Violation("damaged disk", `${this.name} started although synced data is missing (R7)`),
+      );
     const nowMs = (): number => world.clock.nowMs();
     const newWire = (): Wire => {
       const wire = tracedWire(network.wire(this.name), this.name, trace, nowMs);
@@ -218,7 +220,7 @@ export class SimNode implements Endpoint {
         StorageError.is(error, "open_failed") ||
         (this.#isDamaged && StorageError.is(error, "truncated_recovery"));
       if (!isExpected) throw error;
-      world.trace.note(world.clock.nowMs(), `${this.name} does not start: ${error.message}`);
+      world.trace.note(world.clock.nowMs(), `${this.name} fails to start: ${error.message}`);
       world.clock.after(0, () => onExit(error.message));
       return undefined;
     }
@@ -227,7 +229,7 @@ export class SimNode implements Endpoint {
   #onExit(boot: Boot, why: string): void {
     if (this.#boot !== boot) return;
     const { world, onExit } = this.#options;
-    world.trace.note(world.clock.nowMs(), `${this.name} ends: ${why}`);
+    world.trace.note(world.clock.nowMs(), `${this.name} exits: ${why}`);
     // // Deferred, so that the process is not killed from inside its own callback.
     world.clock.after(0, () => {
       if (this.#boot !== boot) return;
@@ -299,7 +301,7 @@ export class SimNode implements Endpoint {
   }
 
   wipe(): void {
-    invariant(this.#boot === undefined, "only a dead machine's disk is taken");
+    invariant(this.#boot === undefined, "only a stopped machine's disk can be wiped");
     const old = this.#disk;
     this.#wipes += 1;
     this.#isDamaged = false;
@@ -324,7 +326,7 @@ export class SimNode implements Endpoint {
 
   /** @returns false if the disk has no record yet whose loss could be detected */
   damage(): boolean {
-    invariant(this.#boot === undefined, "only a dead machine's disk is damaged");
+    invariant(this.#boot === undefined, "only a stopped machine's disk can be damaged");
     this.#isDamaged = damageJournal(this.#disk);
     return this.#isDamaged;
   }

@@ -35,7 +35,7 @@ export class SimRouter implements Endpoint {
 
   request<T>(send: RouterRequest<T>, done: (answer: T | undefined) => void): void {
     const router = this.#boot?.process?.router;
-    invariant(router !== undefined, "calls go to routers that are up");
+    invariant(router !== undefined, "requests require a running router");
     send(router, done);
   }
 
@@ -52,7 +52,7 @@ export class SimRouter implements Endpoint {
     const nowMs = (): number => worldClock.nowMs();
     const wires = [0, 1].map(() => tracedWire(network.wire(this.name), this.name, trace, nowMs));
     const [wire, bulkWire] = wires;
-    invariant(wire !== undefined && bulkWire !== undefined, "two wires were made");
+    invariant(wire !== undefined && bulkWire !== undefined, "both wires exist");
     const boot = { clock, wires, process: undefined as RouterProcess | undefined };
     this.#boot = boot;
     const logger = new SimLogger({

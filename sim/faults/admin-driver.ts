@@ -125,9 +125,9 @@ export class AdminDriver {
     trace.note(clock.nowMs(), `OPERATOR ${request}`);
     entryNode.router.admin({ operation, parameters }, adminTimeoutMs, (outcome) => {
       const ok = outcome.kind === "ok";
-      const kind = ok ? operation : `${operation} refused`;
+      const kind = ok ? operation : `${operation} rejected`;
       this.counts[kind] = (this.counts[kind] ?? 0) + 1;
-      trace.note(clock.nowMs(), `${request}: ${ok ? "taken" : JSON.stringify(outcome).slice(0, 160)}`);
+      trace.note(clock.nowMs(), `${request}: ${ok ? "accepted" : JSON.stringify(outcome).slice(0, 160)}`);
       done(ok);
     });
     return true;

@@ -89,7 +89,7 @@ export class FaultInjector {
       case "transferLeader": {
         const to = this.#context.nodes()[fault.to];
         if (to === undefined) return undefined;
-        this.#note(`leadership of shard ${fault.shard} to ${to.name}`);
+        this.#note(`transfer leadership of shard ${fault.shard} to ${to.name}`);
         this.#context.transferLeader(fault.shard, to);
         return () => {};
       }
@@ -163,7 +163,7 @@ export class FaultInjector {
   }
 
   #resume(node: SimNode): void {
-    this.#note(`${node.name} goes on`);
+    this.#note(`${node.name} resumes`);
     node.resume();
   }
 
@@ -172,7 +172,7 @@ export class FaultInjector {
     fault: Extract<Fault, { kind: "slowDisk" | "failingDisk" | "fullDisk" }>,
   ): () => void {
     const { faults } = node.disk;
-    this.#note(`${fault.kind} of ${node.name}`);
+    this.#note(`${fault.kind} on ${node.name}`);
     if (fault.kind === "slowDisk") {
       const random = this.#random.fork(`slow ${node.name} ${fault.atMs}`);
       faults.syncDelayMs = () => random.below(fault.syncMsMax * 1000) / 1000;
@@ -184,7 +184,7 @@ export class FaultInjector {
   }
 
   #isolate(node: SimNode): () => void {
-    this.#note(`${node.name} is cut off`);
+    this.#note(`${node.name} is isolated`);
     return this.#context.links.add({
       applies: (from, to) => (from === node.name) !== (to === node.name),
       link: { cut: true },

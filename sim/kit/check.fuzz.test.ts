@@ -77,13 +77,16 @@ async function disturb(cluster: TestCluster, random: Random): Promise<void> {
   }
 }
 
-it.each(seeds)("what a right cluster tells passes the check, whatever happens: SEED=%i", async (seed) => {
-  await using cluster = await startTestCluster({ seed });
-  const random = seededRandom(`users/${seed}`);
-  const busy = [1, 2, 3].map(async (name) => {
-    const user = new User(cluster.client({ timeout: "2s" }), random.fork(`${name}`));
-    for (let times = 0; times < 40; times++) await user.act();
-  });
-  await Promise.all([...busy, disturb(cluster, random)]);
-  await cluster.check();
-});
+it.each(seeds)(
+  "a correct cluster passes check() under random operations and faults: SEED=%i",
+  async (seed) => {
+    await using cluster = await startTestCluster({ seed });
+    const random = seededRandom(`users/${seed}`);
+    const busy = [1, 2, 3].map(async (name) => {
+      const user = new User(cluster.client({ timeout: "2s" }), random.fork(`${name}`));
+      for (let times = 0; times < 40; times++) await user.act();
+    });
+    await Promise.all([...busy, disturb(cluster, random)]);
+    await cluster.check();
+  },
+);

@@ -23,7 +23,7 @@ async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
   return list;
 }
 
-describe("what is put comes back exactly", () => {
+describe("keys and values round-trip exactly", () => {
   it("keys that are not UTF-8 stay distinct, and an entry's key addresses it", async () => {
     const keys = kv.at("i/");
     const names = [Uint8Array.of(0x80), Uint8Array.of(0x81), Uint8Array.of(0xef, 0xbb, 0xbf, 0xff), "\ufffd"];

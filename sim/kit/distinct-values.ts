@@ -42,7 +42,7 @@ export function withDistinctValues(operations: readonly Operation[]): readonly O
   const named = (key: string, content: string, revision: number | undefined): string =>
     isCount(content) && keys.get(key)?.isCounter === true
       ? content
-      : `${content} of ${revision ?? "no known revision"}`;
+      : `${content} at ${revision ?? "an unknown revision"}`;
   const callOf = <C extends Call>(key: string, call: C, observed: KeyAnswer | undefined): C => {
     if (call.kind !== "put") return call;
     const revision = observed?.kind === "put" ? observed.revision : revisions.get(call);

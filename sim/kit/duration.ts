@@ -8,5 +8,7 @@ import { parseDuration } from "#client/duration";
 export function msOf(duration: Duration): number {
   const ms = parseDuration(`${duration}`);
   if (Number.isFinite(ms)) return ms;
-  throw new RangeError(`${duration} is no duration: say 500 (ms) or "30s"`);
+  throw new RangeError(
+    `invalid duration "${duration}": expected milliseconds (500) or a string such as "30s"`,
+  );
 }

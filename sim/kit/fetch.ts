@@ -21,7 +21,7 @@ export function fetchFrom({ machines, time, wallMs }: FetchOptions): Fetch {
     const server = await machine?.open();
     request.signal.throwIfAborted();
     if (machine?.isUp !== true || server === undefined)
-      throw fetchError("ECONNREFUSED", `nobody listens at ${hostname}`);
+      throw fetchError("ECONNREFUSED", `no running node at ${hostname}`);
     const abandoned = new AbortController();
     const { signal } = abandoned;
     request.signal.addEventListener("abort", () => abandoned.abort(request.signal.reason), { once: true });
@@ -50,7 +50,7 @@ function responseOf(
     machine.connect<HttpResponse | Error>(
       (end) => send().then(end, (error: Error) => end(error)),
       (response) => {
-        if (response === undefined) reject(fetchError("ECONNRESET", `${machine.name} is gone`));
+        if (response === undefined) reject(fetchError("ECONNRESET", `${machine.name} was killed`));
         else if (response instanceof Error) reject(fetchError("ECONNRESET", response.message));
         else resolve(response);
       },
@@ -78,7 +78,7 @@ function streamOf(
           end();
           if (isCancelled) return;
           if (why === "over") reader.close();
-          else reader.error(why ?? fetchError("ECONNRESET", `${machine.name} is gone`));
+          else reader.error(why ?? fetchError("ECONNRESET", `${machine.name} was killed`));
         },
       );
     },

@@ -29,7 +29,7 @@ export function formCluster(seed: number, nodes: number, shards: number, wallMs:
   const random = seededRandom(`test/${seed}`);
   const trace = new Trace(false);
   const monitor = new Monitor((group, term, _, disk) =>
-    trace.note(clock.nowMs(), `group ${group}: ${disk} leads in term ${term}`),
+    trace.note(clock.nowMs(), `group ${group}: ${disk} became leader in term ${term}`),
   );
   const cluster = new SimCluster({
     plan: machinesPlan(nodes, shards),
@@ -45,7 +45,7 @@ export function formCluster(seed: number, nodes: number, shards: number, wallMs:
   cluster.start();
   while (!cluster.isReady && clock.nowMs() < formTimeoutMs) clock.advance(5);
   if (monitor.violation !== undefined) throw monitor.violation;
-  if (!cluster.isReady) throw new Error(`the cluster does not form: ${cluster.describeReadiness()}`);
+  if (!cluster.isReady) throw new Error(`the test cluster did not form: ${cluster.describeReadiness()}`);
   return { cluster, clock, random, trace, monitor };
 }
 

@@ -33,7 +33,7 @@ export function namedOp(step: Step, keyOf: (key: Uint8Array) => string): NamedOp
     return { key, call: { kind: "put", value: contentOf(call), keepsTtl: true, ...condition } };
   }
   if (call.kind === "replace" || call.kind === "append" || call.kind === "expire" || call.kind === "mark")
-    throw new Error(`a test cluster speaks HTTP alone, which has no ${call.kind}`);
+    throw new Error(`the test cluster serves only HTTP, which has no ${call.kind} operation`);
   if (call.kind !== "put") return { key, call };
   const { value: _, contentType: __, ...rest } = call;
   return { key, call: { ...rest, value: contentOf(call) } };

@@ -29,7 +29,9 @@ export const realWorld: RealWorld = {
 export function requireRealSetImmediate(): void {
   if (globalThis.setImmediate === setImmediate) return;
   const way = 'vi.useFakeTimers({ toFake: ["Date", "setTimeout", "clearTimeout"] })';
-  throw new Error(`the test cluster needs the real setImmediate: fake other timers alone, as by ${way}`);
+  throw new Error(
+    `the test cluster needs the real setImmediate; fake only other timers, for example: ${way}`,
+  );
 }
 
 /** Reads the default seed from the environment, so that a suite can run under other seeds and replay a failure. */

@@ -16,7 +16,7 @@ async function ask({ fetch, nodes }: TestCluster, path: string, init?: RequestIn
     const answer = await fetch(`${url}${path}`, init).catch(() => undefined);
     if (answer !== undefined && answer.status < 500) return answer;
   }
-  throw new Error(`nobody answers ${path}`);
+  throw new Error(`no node responds to ${path}`);
 }
 
 const put = (cluster: TestCluster, key: string, body: string, query = ""): Promise<Response> =>
@@ -27,7 +27,7 @@ const get = async (cluster: TestCluster, key: string): Promise<string | undefine
 };
 
 describe("a test cluster", () => {
-  it("takes requests at every node as soon as it is there", async () => {
+  it("accepts requests on every node as soon as it has started", async () => {
     const cluster = await start();
     for (const { url, name } of cluster.nodes) {
       const answer = await cluster.fetch(`${url}/v1/kv/${name}`, { method: "PUT", body: name });
@@ -38,7 +38,7 @@ describe("a test cluster", () => {
     await cluster.check();
   });
 
-  it("keeps what was acknowledged when its leader loses power, and the node comes back", async () => {
+  it("keeps acknowledged writes when a leader loses power and restarts", async () => {
     const cluster = await start({ seed: 1 });
     await put(cluster, "a", "1");
     const leader = await cluster.leaderOf("a");
@@ -62,7 +62,7 @@ describe("a test cluster", () => {
     await expect(call).rejects.toMatchObject({ cause: { code: "ECONNRESET" } });
   });
 
-  it("has no time pass but while somebody waits", async () => {
+  it("advances time only while the test waits for it", async () => {
     const cluster = await start();
     await put(cluster, "a", "1", "?ttl=300ms");
     await new Promise((resolve) => setTimeout(resolve, 400));
@@ -71,7 +71,7 @@ describe("a test cluster", () => {
     expect(await get(cluster, "a")).toBeUndefined();
   });
 
-  it("sleeps through long times", async () => {
+  it("skips over long periods", async () => {
     const cluster = await start();
     await put(cluster, "a", "1", "?ttl=7d");
     await cluster.advance("6d");
@@ -81,7 +81,7 @@ describe("a test cluster", () => {
     await cluster.check();
   });
 
-  it("goes with the program's time where it is told to", async () => {
+  it("follows real time if configured to", async () => {
     const cluster = await start({ clock: "real" });
     await put(cluster, "a", "1");
     expect(await get(cluster, "a")).toBe("1");
@@ -92,7 +92,7 @@ describe("a test cluster", () => {
     expect(await get(cluster, "a")).toBeUndefined();
   });
 
-  it("serves nobody on the smaller side of a partition, until that is mended", async () => {
+  it("serves no requests on the minority side of a partition until it heals", async () => {
     const cluster = await start();
     await put(cluster, "a", "1");
     const leader = await cluster.leaderOf("a");
@@ -108,7 +108,7 @@ describe("a test cluster", () => {
     await cluster.check();
   });
 
-  it("tells watchers what happens, and ends with them", async () => {
+  it("delivers changes to watchers, and ends their streams", async () => {
     const cluster = await start();
     const [n1, n2] = cluster.nodes;
     const leaving = new AbortController();
@@ -125,7 +125,7 @@ describe("a test cluster", () => {
     await expect(changes.next()).rejects.toThrow();
   });
 
-  it("goes on under fake timers, and says which it cannot do without", async () => {
+  it("works under fake timers, and names the one that it needs", async () => {
     const cluster = await start();
     const kv = cluster.client();
     onTestFinished(() => void vi.useRealTimers());
@@ -135,7 +135,7 @@ describe("a test cluster", () => {
     await expect(kv.put("a", 2)).rejects.toThrow("real setImmediate");
   });
 
-  it("says what broke, and how to see it again", async () => {
+  it("reports the violation and how to reproduce it", async () => {
     const simulation = formCluster(77, 1, 1, 0);
     const cluster = new Cluster(77, simulation, false);
     await expect(cluster.check()).resolves.toBeUndefined();
@@ -146,7 +146,7 @@ describe("a test cluster", () => {
     await cluster[Symbol.asyncDispose]();
   });
 
-  it("does the same again with the same seed", async () => {
+  it("behaves identically with the same seed", async () => {
     const run = async (): Promise<unknown> => {
       const cluster = await start({ seed: 42 });
       const kv = cluster.client();

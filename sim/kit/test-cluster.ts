@@ -131,8 +131,8 @@ export class Cluster implements TestCluster {
     } catch (error) {
       const { message } = error instanceof Error ? error : new Error(String(error));
       const events = trace.timeline().slice(-eventsShown);
-      const replay = `It comes again with startTestCluster({ seed: ${this.seed} }), or KVORUM_TEST_SEED=${this.seed}.`;
-      const timeline = ["What happened before, in ms of the cluster's time:", ...events].join("\n  ");
+      const replay = `To reproduce, use startTestCluster({ seed: ${this.seed} }) or KVORUM_TEST_SEED=${this.seed}.`;
+      const timeline = ["Preceding events (ms of cluster time):", ...events].join("\n  ");
       return Promise.reject(new Error(`${message}\n${replay}\n${timeline}`, { cause: error }));
     }
   }

@@ -98,7 +98,7 @@ export class SimTestNode implements TestNode {
    */
   connect<T>(send: (end: (answer: T) => void) => void, done: (answer: T | undefined) => void): void {
     const { node, time } = this.#options;
-    invariant(node.alive, "connections are made to processes that run");
+    invariant(node.alive, "a connection requires a running process");
     node.request<T>((_, end) => {
       time.noteActivity();
       send(end);

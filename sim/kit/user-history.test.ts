@@ -58,22 +58,22 @@ const stored = (value: string, revision: number): StoredValue => ({
 });
 const check = ({ history }: ScriptedUser): void => checkHistory(history.joined(), {});
 
-describe("what users were told", () => {
+describe("the history of users' requests", () => {
   it.each([
     { name: "a write is read", script: () => new ScriptedUser().put("x", 1).get("x", 1) },
     {
-      name: "the same is written twice",
+      name: "the same value is written twice",
       script: () => new ScriptedUser().put("x", 1).put("x", 2).get("x", 2),
     },
     {
-      name: "a write of unknown end shows",
+      name: "a write of unknown outcome is visible",
       script: () => new ScriptedUser().put("x", "unknown").get("x", 5),
     },
     {
-      name: "a write of unknown end does not show",
+      name: "a write of unknown outcome is not visible",
       script: () => new ScriptedUser().put("x", "unknown").get(undefined),
     },
-    { name: "a scan shows it", script: () => new ScriptedUser().put("x", 1).scan([stored("x", 1)]) },
+    { name: "a scan returns a write", script: () => new ScriptedUser().put("x", 1).scan([stored("x", 1)]) },
   ])("must pass: $name", ({ script }) => expect(() => check(script())).not.toThrow());
 
   it.each([
@@ -83,15 +83,18 @@ describe("what users were told", () => {
       name: "the older of two equal values is read",
       script: () => new ScriptedUser().put("x", 1).put("x", 2).get("x", 1),
     },
-    { name: "what was never written is read", script: () => new ScriptedUser().put("x", 1).get("z", 2) },
     {
-      name: "what was called not applied shows (R24)",
+      name: "a value that was never written is read",
+      script: () => new ScriptedUser().put("x", 1).get("z", 2),
+    },
+    {
+      name: "a write reported as not applied is visible (R24)",
       script: () => new ScriptedUser().put("x", "not_applied").get("x", 1),
     },
     {
-      name: "what has shown is gone",
+      name: "a visible write disappears",
       script: () => new ScriptedUser().put("x", "unknown").get("x", 1).get(undefined),
     },
-    { name: "a scan leaves it out", script: () => new ScriptedUser().put("x", 1).scan([]) },
+    { name: "a scan omits a write", script: () => new ScriptedUser().put("x", 1).scan([]) },
   ])("must fail: $name", ({ script }) => expect(() => check(script())).toThrow("lineariz"));
 });

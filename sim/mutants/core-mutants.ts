@@ -174,7 +174,7 @@ export const coreMutants: readonly Mutant[] = [
   },
   {
     name: "learner-counted",
-    about: "R10: what a learner has counts towards a commit (thesis 4.2.1)",
+    about: "R10: a learner counts towards the commit quorum (thesis 4.2.1)",
     plan: withMoves,
     core: (Base) =>
       committing(Base, (core, { storage }) => {
@@ -202,7 +202,7 @@ export const coreMutants: readonly Mutant[] = [
   },
   {
     name: "follower-read-without-asking",
-    about: "R18: a follower reads what it has, and asks nobody",
+    about: "R18: a follower serves linearizable reads without ReadIndex",
     plan: manyReads,
     core: (Base) =>
       injectingOutput(Base, (core, input, out) => {
@@ -213,7 +213,7 @@ export const coreMutants: readonly Mutant[] = [
   },
   {
     name: "log-match-check-skipped",
-    about: "entries are taken whatever stands before them",
+    about: "a follower appends entries without checking the previous entry's term",
     plan: withDivergentLogs,
     core: (Base) =>
       rewritingMessages(Base, (message, { storage }) => {
@@ -223,7 +223,7 @@ export const coreMutants: readonly Mutant[] = [
   },
   {
     name: "vote-for-a-shorter-log",
-    about: "a vote is given without comparing logs (Raft paper 5.4.1)",
+    about: "a vote is granted without comparing logs (Raft paper 5.4.1)",
     plan: withPartialPartitions,
     core: (Base) =>
       rewritingMessages(Base, (message) => {
@@ -233,7 +233,7 @@ export const coreMutants: readonly Mutant[] = [
   },
   {
     name: "second-vote-in-a-term",
-    about: "a replica votes for everybody who asks",
+    about: "a replica grants its vote to every candidate of a term",
     plan: withLeadersPaused,
     core: (Base) =>
       injectingOutput(Base, (core, input, out) => {
@@ -247,7 +247,7 @@ export const coreMutants: readonly Mutant[] = [
   },
   {
     name: "vote-within-the-lease",
-    about: "R17: a vote is given while the leader's lease may still run",
+    about: "R17: a vote is granted while the leader's lease may still be valid",
     plan: (plan) => withPartialPartitions(manyLeaderReads(plan)),
     core: (Base) =>
       rewritingMessages(Base, (message) =>
@@ -256,7 +256,7 @@ export const coreMutants: readonly Mutant[] = [
   },
   {
     name: "vote-right-after-a-start",
-    about: "R17: a node that starts again votes before the lease of a leader that it has forgotten is over",
+    about: "R17: a restarted node votes before the lease that it has forgotten can have expired",
     plan: withBriefCrashes,
     core: (Base) =>
       class extends Base {
@@ -267,13 +267,13 @@ export const coreMutants: readonly Mutant[] = [
   },
   {
     name: "lease-held-through-a-pause",
-    about: "R17: a leader's clock does not see that its process slept",
+    about: "R17: a leader's clock stops while its process is paused",
     plan: (plan) => withLeadersPaused(manyLeaderReads(plan)),
     clock: (clock) => stopsWhilePaused(clock),
   },
   {
     name: "stale-leader-read",
-    about: "a leader reads locally for as long as it believes to lead",
+    about: "a leader serves local reads for as long as it considers itself the leader",
     plan: (plan) => withPartialPartitions(withLeadersPaused(manyLeaderReads(plan))),
     core: (Base) =>
       class extends Base {
@@ -284,7 +284,7 @@ export const coreMutants: readonly Mutant[] = [
   },
   {
     name: "read-index-without-quorum",
-    about: "a leader answers reads without asking whether it still leads",
+    about: "a leader responds to ReadIndex without confirming its leadership",
     plan: (plan) => withStaleLeaders(manyReads(plan)),
     core: (Base) =>
       injectingOutput(Base, (core, input, out) => {
@@ -302,13 +302,13 @@ export const coreMutants: readonly Mutant[] = [
   },
   {
     name: "read-joined-to-a-sent-request",
-    about: "R18: a read shares the answer to a request that was sent before it came",
+    about: "R18: a read shares the response to a ReadIndex request sent before the read arrived",
     plan: manyReads,
     core: (Base) => joiningReads(Base),
   },
   {
     name: "restarted-leader-kept",
-    about: "R20: a follower does not forget a leader that is gone",
+    about: "R20: a follower does not forget a leader whose process has exited",
     plan: (plan) => ({ ...plan, timing: { ...plan.timing, quiesceAfterMs: 5 * plan.timing.heartbeatMs } }),
     core: (Base) =>
       class extends Base {

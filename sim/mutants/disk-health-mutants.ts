@@ -14,19 +14,19 @@ class ReportsEmptyDisk extends EngineWrapper {
 export const diskHealthMutants: readonly Mutant[] = [
   {
     name: "slow-disk-goes-on-leading",
-    about: "R39: a node whose syncs are slow keeps its leaderships, and everybody waits for its disk",
+    about: "R39: a node with slow syncs keeps its leaderships, so all writes wait for its disk",
     plan: withOneSlowDisk,
     timing: { slowSyncMs: Number.MAX_SAFE_INTEGER },
   },
   {
     name: "full-disk-not-noticed",
-    about: "R36: a node goes on writing until its disk is full to the last byte, and ends",
+    about: "R36: a node keeps writing until its disk is completely full, and then exits",
     plan: withOneFullDisk,
     engine: (engine) => new ReportsEmptyDisk(engine),
   },
   {
     name: "nobody-passes-on",
-    about: "writes of a node that does not reach a leader fail although another node reaches both",
+    about: "writes fail on a node that cannot reach the leader, although another node could relay them",
     plan: withRelayOnlyPath,
     node: ({ router }) => {
       router.relay = () => {};

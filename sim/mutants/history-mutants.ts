@@ -39,19 +39,19 @@ class OmitsHistory extends MachineWrapper {
 export const historyMutants: readonly Mutant[] = [
   {
     name: "history-lost-on-split",
-    about: "R27: a split's child does not know where its keys' earlier changes stand",
+    about: "R27: the child of a split cannot find the earlier changes of its keys",
     plan: (plan) => withWatchers(withSplits(plan)),
     machine: dropsChildHistory,
   },
   {
     name: "parent-tells-beyond-its-split",
-    about: "R27: a shard says that all has been told of keys which another has by now",
+    about: "R27: a shard reports watch progress for keys that now belong to another shard",
     plan: (plan) => withWatchers(withSplits(plan)),
     machine: keepsChildRanges,
   },
   {
     name: "history-not-in-the-snapshot",
-    about: "R27: a replica that gets a snapshot lacks the changes from before, and does not know",
+    about: "R27: a snapshot silently omits the change history",
     plan: (plan) => withWatchers(withMoves(withSnapshots(plan))),
     machine: (machine, group) => (group === placementGroup ? machine : new OmitsHistory(machine)),
   },

@@ -77,46 +77,45 @@ class NeverSyncs extends EngineWrapper {
 export const journalMutants: readonly Mutant[] = [
   {
     name: "read-past-the-journal",
-    about: "a read misses what is on its way to the database",
+    about: "a read misses rows that are still only in the journal",
     engine: (engine, site) => new GetsFromBase(engine, bases.get(site) ?? engine),
     base: noteBase,
   },
   {
     name: "scan-past-the-journal",
-    about: "a scan misses what is on its way to the database",
+    about: "a scan misses rows that are still only in the journal",
     plan: withPowerLosses,
     engine: (engine, site) => new ScansBase(engine, bases.get(site) ?? engine),
     base: noteBase,
   },
   {
     name: "journal-never-synced",
-    about: "R2: records count as durable when they are written, and their rows go to the database",
+    about: "R2: journal records count as durable, and reach the database, without a sync",
     plan: withPowerLosses,
     journalFiles: withoutSyncs,
   },
   {
     name: "record-of-a-reused-file-accepted",
-    about: "the checksum does not cover which file a record is of: what a file was before passes for its end",
+    about: "the checksum omits the file id, so recovery accepts old records in a reused file",
     plan: withPowerLosses,
     journalFiles: acceptsOldRecords,
   },
   {
     name: "cut-behind-the-synced-mark",
-    about: "R7: a recovery drops damaged records although a later one says that they were synced",
+    about: "R7: recovery drops damaged records although a later record marks them as synced",
     plan: withDamagedDisk,
     journalFiles: truncatesAnywhere,
   },
   {
     name: "checkpoint-ahead-of-its-log",
-    about:
-      "rows are in the database before the journal has them synced: a crash takes the batch and leaves its rows",
+    about: "rows reach the database before the journal sync, so a crash loses a batch but keeps its rows",
     plan: (plan) => withPowerLosses({ ...plan, syncMsMax: 8, thinkMsMax: Math.min(5, plan.thinkMsMax) }),
     engine: (engine, site) => new WritesAhead(engine, bases.get(site) ?? engine),
     base: noteBase,
   },
   {
     name: "file-given-up-before-its-rows-are-synced",
-    about: "a file of the journal is used again while the database has its rows in memory only",
+    about: "a journal file is reused before the database has synced its rows",
     plan: withPowerLosses,
     base: (base) => new NeverSyncs(base),
   },

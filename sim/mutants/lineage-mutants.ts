@@ -26,8 +26,7 @@ export const lineageMutants: readonly Mutant[] = [
   },
   {
     name: "rolled-back-disk-admitted",
-    about:
-      "R1: a node that starts from an older disk image votes and acknowledges as if it had forgotten nothing",
+    about: "R1: a node restored from an older disk image votes and acknowledges as if it had lost nothing",
     plan: withCopy("diskRolledBack"),
     wire: unfenceCopies,
   },

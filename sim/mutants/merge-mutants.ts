@@ -35,7 +35,7 @@ function dropsMergedSessions(machine: StateMachine): StateMachine {
 export const mergeMutants: readonly Mutant[] = [
   {
     name: "merge-waits-for-nobody",
-    about: "R5: a shard is taken over before each of its replicas has all of its log",
+    about: "R5: a shard is merged before all its replicas have its complete log",
     plan: withMerges,
     core: assumesFreezeReplicated,
     machine: (machine, group, site) => {
@@ -45,7 +45,7 @@ export const mergeMutants: readonly Mutant[] = [
   },
   {
     name: "merge-loses-dedup",
-    about: "R23: a shard takes over another's keys without the record of the attempts on them",
+    about: "R23: a merge takes over a shard's keys without its deduplication sessions",
     plan: (plan) => withMerges(withLostResponses(plan)),
     machine: dropsMergedSessions,
   },

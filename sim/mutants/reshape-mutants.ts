@@ -112,37 +112,37 @@ function skipsEpochCheck(machine: StateMachine): StateMachine {
 export const reshapeMutants: readonly Mutant[] = [
   {
     name: "two-membership-changes-at-once",
-    about: "R10: one replica comes and one goes in a single step, without a joint configuration (thesis 4.3)",
+    about: "R10: one step adds and removes a voter without a joint configuration (thesis 4.3)",
     plan: (plan) => withStaleLeaders(withMoves(plan)),
     core: inOneStep,
   },
   {
     name: "moved-before-it-has-caught-up",
-    about: "R10: a new replica votes, and the old one goes, before the new one has anything",
+    about: "R10: a new replica replaces a voter before it has any state",
     plan: withMoves,
     core: assumesLearnersCaughtUp,
   },
   {
     name: "child-created-twice",
-    about: "R5: a split's child is given its first state again, over what it has become",
+    about: "R5: the child of a split is reset to its initial state",
     plan: withSplits,
     machine: (machine, group) => (group === placementGroup ? machine : new InitializesChildTwice(machine)),
   },
   {
     name: "split-loses-dedup",
-    about: "R23: a split's child does not know the attempts that its parent has applied",
+    about: "R23: the child of a split does not inherit its parent's deduplication sessions",
     plan: (plan) => withSplits(withLostResponses(plan)),
     machine: (machine, group) => (group === placementGroup ? machine : new DropsChildSessions(machine)),
   },
   {
     name: "session-lost-on-split",
-    about: "R23: a shard that gives keys away forgets the marks and records of the sessions that go along",
+    about: "R23: after a split, the parent forgets its own deduplication sessions",
     plan: (plan) => withSplits(withLostResponses(plan)),
     machine: (machine, group) => (group === placementGroup ? machine : new DropsParentSessions(machine)),
   },
   {
     name: "epoch-check-skipped",
-    about: "R6: a shard takes commands for keys that a split has given to another",
+    about: "R6: a shard accepts commands for keys that a split has moved to another shard",
     plan: (plan) => withSplits(withStaleRouters(plan)),
     machine: skipsEpochCheck,
   },

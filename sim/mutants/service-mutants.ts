@@ -38,8 +38,7 @@ function withoutMarks(token: string): string {
 export const serviceMutants: readonly Mutant[] = [
   {
     name: "staleness-from-node-heartbeats",
-    about:
-      "R19: a replica counts as fresh while its leader's node is heard, whatever its group has confirmed",
+    about: "R19: staleness is derived from node heartbeats instead of the group's confirmations",
     plan: (plan) => {
       const biased = withStaleLeaders(plan);
       return { ...biased, keys: Math.min(plan.keys, 3), mix: { ...plan.mix, put: 4, staleGet: 6 } };
@@ -48,7 +47,7 @@ export const serviceMutants: readonly Mutant[] = [
   },
   {
     name: "token-that-skips-a-shard",
-    about: "R27: a watch goes on behind the shard that is furthest, and misses what the others had not told",
+    about: "R27: a watch resumes after the most advanced shard and misses the others' changes",
     plan: (plan) => ({ ...plan, watchers: 2, shards: Math.max(4, plan.shards), keys: 24, thinkMsMax: 5 }),
     node: skipsShards,
   },

@@ -65,13 +65,13 @@ class MergesTimestamps extends MachineWrapper {
 export const stateMutants: readonly Mutant[] = [
   {
     name: "dedup-not-in-the-snapshot",
-    about: "R23: a replica that gets a snapshot knows nothing of attempts made before",
+    about: "R23: a snapshot omits the deduplication sessions",
     plan: (plan) => withPowerLosses(withSnapshots(plan)),
     machine: (machine, group) => (group === placementGroup ? machine : new OmitsSessions(machine, group)),
   },
   {
     name: "dedup-ignored",
-    about: "R22: a router's second attempt counts as another write",
+    about: "R22: a router's retry is applied as a new write",
     plan: withRetries,
     machine: (machine, group, { random }) => {
       if (group === placementGroup) return machine;
@@ -82,13 +82,13 @@ export const stateMutants: readonly Mutant[] = [
   },
   {
     name: "late-copy-taken-for-news",
-    about: "R23: an attempt whose caller was told an outcome is applied when a copy of it comes late",
+    about: "R23: a late duplicate is applied after the caller has received the outcome",
     plan: withLateDuplicates,
     machine: ignoresWatermarks,
   },
   {
     name: "stamp-merged-from-a-far-clock",
-    about: "R25: a leader's stamps go on from the highest that came from others, not from its own clock",
+    about: "R25: a leader's timestamps continue from the highest one seen, not from its own clock",
     plan: withClockJumps,
     machine: (machine, group) => (group === placementGroup ? machine : new MergesTimestamps(machine)),
   },

@@ -170,42 +170,42 @@ class CopiesKeyspace extends EngineWrapper {
 export const storageMutants: readonly Mutant[] = [
   {
     name: "vote-forgotten-on-restart",
-    about: "the vote of the term is lost over a restart: a second one may be given",
+    about: "a restart loses the vote, so a replica may vote twice in a term",
     plan: withPowerLosses,
     engine: (engine, { start }) => (start > 1 ? new ForgetsVote(engine) : engine),
   },
   {
     name: "append-acknowledged-before-sync",
-    about: "R2: a write is called durable while its sync runs",
+    about: "R2: a write is reported as durable before its sync completes",
     plan: slowSyncs,
     engine: (engine) => new AcksEarly(engine),
   },
   {
     name: "sync-skipped",
-    about: "R2: what was to be synced is only written",
+    about: "R2: a write that requires a sync is not synced",
     engine: (engine) => new SkipsSyncs(engine),
   },
   {
     name: "write-error-ignored",
-    about: "R8: a node goes on after a failed write",
+    about: "R8: a node continues after a failed write",
     plan: withFailingDisks,
     engine: (engine) => new IgnoresErrors(engine),
   },
   {
     name: "lost-truncation",
-    about: "R3: entries cut off by a new leader's stay on the disk behind them",
+    about: "R3: entries that a new leader has truncated stay on disk",
     plan: (plan) => withDivergentLogs(withSmallAppends(plan)),
     engine: (engine) => new KeepsCutSuffix(engine),
   },
   {
     name: "applied-index-apart-from-its-rows",
-    about: "the applied index and what it covers are two batches: a crash may fall between them",
+    about: "the applied index and its rows are written in two batches, and a crash may separate them",
     plan: withPowerLosses,
     engine: (engine) => new TearsBatches(engine),
   },
   {
     name: "duplicate-apply-after-restart",
-    about: "the last applied entry is applied once more after a restart",
+    about: "the last applied entry is applied again after a restart",
     plan: withPowerLosses,
     engine: (engine, { start }) => (start > 1 ? new ForgetsApplied(engine) : engine),
   },
@@ -217,20 +217,20 @@ export const storageMutants: readonly Mutant[] = [
   },
   {
     name: "snapshot-of-the-whole-keyspace",
-    about: "a snapshot carries rows of other shards, over newer ones at its target",
+    about: "a snapshot includes rows of other shards and overwrites newer ones on its target",
     plan: (plan) =>
       withPowerLosses(withSnapshots({ ...plan, partition: "hash", shards: Math.max(4, plan.shards) })),
     engine: (engine) => new CopiesKeyspace(engine),
   },
   {
     name: "dedup-forgotten-on-restart",
-    about: "R23: a node that starts again knows nothing of attempts made before",
+    about: "R23: a restart loses the deduplication sessions",
     plan: withRetries,
     engine: (engine, { start }) => (start > 1 ? new ForgetsSessions(engine) : engine),
   },
   {
     name: "wiped-node-votes-again",
-    about: "R1: a node that lost its disk comes back as who it was",
+    about: "R1: a node that lost its disk returns with its old identity",
     plan: (plan) => ({
       ...plan,
       faults: [

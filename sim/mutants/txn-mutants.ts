@@ -129,13 +129,13 @@ function conditionsHold(command: Uint8Array, tx: Pick<OverlayBatch, "get">): boo
 export const txnMutants: readonly Mutant[] = [
   {
     name: "newer-value-expires",
-    about: "R26: a key goes at the end of a TTL that a later write has taken away",
+    about: "R26: a key expires under a TTL that a later write has removed",
     plan: withTransactions,
     machine: expireBlindly,
   },
   {
     name: "ttl-without-end",
-    about: "R26: what is past its TTL stays",
+    about: "R26: expired keys stay visible",
     plan: withTransactions,
     machine: (machine) =>
       machine instanceof ShardStateMachine ? dropping(machine, expireTag, watermarkTag) : machine,
@@ -148,19 +148,19 @@ export const txnMutants: readonly Mutant[] = [
   },
   {
     name: "transaction-half-applied",
-    about: "a transaction that stops at one of its steps leaves behind what it did before",
+    about: "an aborted transaction keeps the writes that preceded the failure",
     plan: withTransactions,
     machine: keepsPartialWrites,
   },
   {
     name: "ids-forgotten",
-    about: "R22: what a user sends twice under one id is done twice",
+    about: "R22: a request sent twice with one idempotency key is applied twice",
     plan: (plan) => ({ ...withTransactions(plan), idShare: 0.3 }),
     machine: ignoresIdempotencyRecords,
   },
   {
     name: "id-looked-up-after-conditions",
-    about: "R22: a copy of a write meets a condition that the write has made fail itself",
+    about: "R22: a retry fails a condition because of its own earlier write",
     plan: (plan) => {
       const biased = withTransactions(plan);
       return { ...biased, mix: { ...biased.mix, conditionalPut: 5 }, idShare: 1 };
@@ -170,7 +170,7 @@ export const txnMutants: readonly Mutant[] = [
   },
   {
     name: "increment-applied-twice",
-    about: "R22: a router's second attempt at a program counts as another one",
+    about: "R22: a router's retry of a transaction is applied as a new one",
     plan: (plan) => withTransactions(withLostResponses(plan)),
     machine: (machine, _group, { random }) =>
       machine instanceof ShardStateMachine

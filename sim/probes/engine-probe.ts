@@ -131,7 +131,7 @@ export class EngineProbe extends EngineWrapper {
       if (this.inner.scan({ family: "raft", start, end }, { limit: 1 }).rows.length === 0) continue;
       throw new Violation(
         "removed suffix",
-        `${this.#disk}: entries behind the last one appended are still there (R3)`,
+        `${this.#disk}: entries after the last appended entry were not removed (R3)`,
       );
     }
   }

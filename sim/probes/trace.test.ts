@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { Trace } from "./trace.ts";
 
-it("keeps the last lines, oldest first", () => {
+it("keeps the latest lines, oldest first", () => {
   const trace = new Trace(false, 3);
   for (let i = 0; i < 5; i++) trace.note(i, `line ${i}`);
   expect(trace.timeline().map((line) => line.trim())).toEqual([
@@ -12,7 +12,7 @@ it("keeps the last lines, oldest first", () => {
   expect(trace.digest()).toBeUndefined();
 });
 
-it("has a digest of everything in its order, packets' bytes too", () => {
+it("computes a digest that depends on the bytes and order of packets", () => {
   const digests = [
     [1, 2],
     [2, 1],

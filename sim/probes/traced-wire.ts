@@ -5,7 +5,7 @@ import type { Trace } from "./trace.ts";
 export function tracedWire(inner: Wire, host: string, trace: Trace, nowMs: () => number): Wire {
   const traced = (handler: WireHandler): WireHandler => {
     return (subject, data, noResponders) => {
-      trace.feed(nowMs(), `${host} ${subject}${noResponders ? " nobody" : ""}`, data);
+      trace.feed(nowMs(), `${host} ${subject}${noResponders ? " no responders" : ""}`, data);
       handler(subject, data, noResponders);
     };
   };

@@ -38,7 +38,7 @@ export function recordBatch(
   for (const [i, operation] of operations.entries()) history.end(operation, answers?.[i] ?? lost, nowMs);
   const revisions = operations.flatMap(({ answer }) => assignedRevisions(answer));
   if (revisions.some((revision, i) => revision <= (revisions[i - 1] ?? 0)))
-    throw new Violation("a series keeps its order", operations.map(describeOperation).join("; "));
+    throw new Violation("a batch keeps its order", operations.map(describeOperation).join("; "));
 }
 
 /** Returns undefined if the request failed or got no response. */
@@ -46,7 +46,7 @@ function responsesOf(outcome: ProgramOutcome | undefined): readonly Answer[] | u
   if (outcome?.kind !== "ran") return undefined;
   const { answer } = outcome;
   if (answer.kind !== "series")
-    throw new Violation("a series has a result for each of its steps", JSON.stringify(answer));
+    throw new Violation("a batch has one result per write", JSON.stringify(answer));
   return answer.results.map((result) =>
     result.kind === "refused" ? responseOfRejection(result) : responseOfOp(result),
   );

@@ -110,7 +110,8 @@ function responseOfWrite(outcome: StepOutcome): Answer {
 
 function responseOfTxn(outcome: ProgramOutcome): Answer {
   if (outcome.kind !== "ran") {
-    if (outcome.code === "idempotency_conflict") throw new Violation("one id, one answer", outcome.detail);
+    if (outcome.code === "idempotency_conflict")
+      throw new Violation("one response per idempotency key", outcome.detail);
     return { kind: outcome.outcome === "not_applied" ? "notApplied" : "unknown" };
   }
   const { answer } = outcome;

@@ -65,8 +65,8 @@ export function recordScan(
       !keys.includes(name)
     )
       throw new Violation(
-        "scans are whole",
-        `${JSON.stringify(name)} is out of place in ${JSON.stringify(scan)}`,
+        "scan results are valid",
+        `${JSON.stringify(name)} is unknown, out of range or out of order in ${JSON.stringify(scan)}`,
       );
     found.set(name, responseOfStored(stored));
   }

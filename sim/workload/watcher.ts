@@ -123,7 +123,7 @@ export class Watcher {
         // // Changes from before a merge are not retained (ADR 10).
         if (code === "compacted" && mayMerge(this.#options.plan)) this.#restart();
         else if (code !== "unavailable" && code !== "timeout" && code !== "too_busy")
-          throw new Violation("watches go on", `${this.#options.name}: ${code}: ${detail}`);
+          throw new Violation("watches can resume", `${this.#options.name}: ${code}: ${detail}`);
         done();
       },
     };
@@ -144,7 +144,7 @@ export class Watcher {
     if (revision <= (last?.revision ?? 0) || (kind !== "put" && isAbsent)) {
       const before = last === undefined ? "" : `, after ${last.kind} ${last.revision}`;
       throw new Violation(
-        "watches tell each change once, in order",
+        "watches deliver each change once, in order",
         `${name}: ${key} ${kind} ${revision}${before}`,
       );
     }
@@ -168,7 +168,7 @@ export class Watcher {
         if (!isCovered) continue;
         const found = received.find(({ revision }) => revision === expected.revision);
         if (found?.kind !== expected.kind || found.value !== expected.value)
-          return `${key}: ${JSON.stringify(expected)}, heard ${JSON.stringify(found ?? "nothing")}`;
+          return `${key}: ${JSON.stringify(expected)}, received ${JSON.stringify(found ?? "nothing")}`;
       }
     }
     return undefined;

@@ -160,7 +160,7 @@ export class Workload {
       if (first === undefined && isCertain(answer)) end(answer);
       if (first !== undefined && isCertain(answer) && JSON.stringify(first) !== JSON.stringify(answer))
         throw new Violation(
-          "one id, one answer",
+          "one response per idempotency key",
           `${describeOperation(operation)}, and then ${JSON.stringify(answer)}`,
         );
       if (answers.length < copies) return;
@@ -210,7 +210,7 @@ export class Workload {
     const isDisturbed = (): boolean => endpoint.disturbances !== disturbances;
     const cancel = this.#options.clock.after(timeoutMs + responseGraceMs, () => {
       if (endpoint.alive && !endpoint.paused && !isDisturbed())
-        throw new Violation("every call is answered", `${endpoint.name} left unanswered: ${describe()}`);
+        throw new Violation("one response per call", `${endpoint.name} did not respond to: ${describe()}`);
       end(undefined);
     });
     if (!endpoint.alive) {
@@ -219,7 +219,7 @@ export class Workload {
     }
     endpoint.request(send, (answer) => {
       if (hasResponse && !isDisturbed())
-        throw new Violation("every call is answered", `${endpoint.name} answered twice: ${describe()}`);
+        throw new Violation("one response per call", `${endpoint.name} responded twice to: ${describe()}`);
       hasResponse ||= answer !== undefined;
       end(answer);
     });
@@ -410,7 +410,7 @@ export class Workload {
 
 function pickOne<T>(random: Random, from: readonly T[]): T {
   const chosen = from[random.below(from.length)];
-  invariant(chosen !== undefined, "there is something to choose from");
+  invariant(chosen !== undefined, "the list of choices is not empty");
   return chosen;
 }
 

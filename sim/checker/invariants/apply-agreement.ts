@@ -18,7 +18,7 @@ export class ApplyAgreement {
     else if (other !== hash) {
       throw new Violation(
         "same state",
-        `group ${group} entry ${index} changed other rows on ${by} than elsewhere`,
+        `group ${group} entry ${index} changed different rows on ${by} than on other replicas`,
       );
     }
   }

@@ -26,7 +26,7 @@ export class CommittedEntries {
       else if (other.term !== entry.term || other.hash !== hash) {
         throw new Violation(
           "committed entries",
-          `group ${group}: entry ${entry.index} was committed in term ${other.term} and again as one of term ${entry.term}`,
+          `group ${group}: entry ${entry.index} was committed in term ${other.term} and again in term ${entry.term}`,
         );
       }
       if (entry.index > (this.#highest.get(group) ?? 0)) this.#highest.set(group, entry.index);

@@ -78,13 +78,13 @@ export class Durability {
     if (state.term < before.term || isVoteLost) {
       throw new Violation(
         "term and vote",
-        `group ${group} replica ${replica} had synced term ${before.term} vote ${before.vote}, and came back with term ${state.term} vote ${state.vote}`,
+        `group ${group} replica ${replica} had synced term ${before.term} vote ${before.vote}, but recovered term ${state.term} vote ${state.vote}`,
       );
     }
     if (state.commit < applied) {
       throw new Violation(
         "index order",
-        `group ${group} replica ${replica} came back with commit ${state.commit} below applied ${applied}`,
+        `group ${group} replica ${replica} recovered commit ${state.commit} below applied ${applied}`,
       );
     }
   }

@@ -18,7 +18,7 @@ const entry = (index: number, term: number, text: string) => ({
 });
 const conf = { voters: [1, 2, 3], outgoing: [], learners: [], learnersNext: [], autoLeave: false };
 
-describe("every check has a canary that it must see", () => {
+describe("every invariant check detects a violation", () => {
   it("one leader per term", () => {
     const check = new OneLeaderPerTerm();
     check.leads(1, 5, 1);
@@ -53,18 +53,20 @@ describe("every check has a canary that it must see", () => {
     expect(() => check.observe(1, { term: 1, applied: 1, commit: 1, lastIndex: 3 })).toThrow("went from");
   });
 
-  it("membership changes in steps that it can bear, to odd sizes, with voters that have something (R10)", () => {
+  it("membership changes in safe steps, to odd sizes, and only replicas with state become voters (R10)", () => {
     const all = (): boolean => true;
     const joint = { ...conf, voters: [1, 2, 4], outgoing: [1, 2, 3] };
     const after = { ...conf, voters: [1, 2, 4] };
     checkConfChange(1, conf, joint, all);
     checkConfChange(1, joint, after, all);
-    expect(() => checkConfChange(1, conf, after, all)).toThrow("two changes in one step");
+    expect(() => checkConfChange(1, conf, after, all)).toThrow(
+      "two voter changes without a joint configuration",
+    );
     expect(() => checkConfChange(1, conf, { ...conf, voters: [1, 2] }, all)).toThrow("even number");
-    expect(() => checkConfChange(1, conf, joint, (id) => id !== 4)).toThrow("replica 4 has nothing yet");
+    expect(() => checkConfChange(1, conf, joint, (id) => id !== 4)).toThrow("replica 4 has no state yet");
   });
 
-  it("stamps are of the leader's own clock (R25)", () => {
+  it("timestamps come from the leader's own clock (R25)", () => {
     checkTimestamp(1, "n1", 5, 5);
     expect(() => checkTimestamp(1, "n1", 2_000_005, 5)).toThrow("2000 ms off its own clock");
   });
@@ -84,7 +86,7 @@ describe("every check has a canary that it must see", () => {
     check.voted(1, 3, 4, 1);
   });
 
-  it("term and vote over restarts; ids on one disk only (R1)", () => {
+  it("term and vote survive restarts, and a replica id stays on one disk (R1)", () => {
     const check = new Durability();
     check.opened(1, 3, "n3");
     check.hardStateSynced(1, 3, { term: 4, vote: 1, commit: 0 });
@@ -100,12 +102,12 @@ describe("every check has a canary that it must see", () => {
     const check = new ApplyAgreement();
     check.changed(1, 5, 99, "n1");
     check.changed(1, 5, 99, "n2");
-    expect(() => check.changed(1, 5, 98, "n3")).toThrow("entry 5 changed other rows on n3");
+    expect(() => check.changed(1, 5, 98, "n3")).toThrow("entry 5 changed different rows on n3");
     check.state(1, 5, "x", "n1");
     expect(() => check.state(1, 5, "y", "n2")).toThrow("n2 has y, n1 has x");
   });
 
-  it("revisions of a shard grow, on whatever keys (R25)", () => {
+  it("revisions of a shard increase across keys (R25)", () => {
     const history = new History();
     const write = (key: string, revision: number): void => {
       const operation = history.begin("c", key, { kind: "put", value: `v${revision}` }, 0);

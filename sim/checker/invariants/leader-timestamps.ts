@@ -5,5 +5,8 @@ import { Violation } from "../violation.ts";
 export function checkTimestamp(group: GroupId, node: string, stampMicros: number, wallMicros: number): void {
   if (stampMicros === wallMicros) return;
   const offMs = Math.round((stampMicros - wallMicros) / 1000);
-  throw new Violation("own stamps", `group ${group}: ${node} stamped ${offMs} ms off its own clock (R25)`);
+  throw new Violation(
+    "leader timestamps",
+    `group ${group}: a timestamp of ${node} is ${offMs} ms off its own clock (R25)`,
+  );
 }

@@ -8,7 +8,7 @@ export function checkHistory(history: Pick<History, "registers" | "of">, options
     const verdict = checkRegister(history.of(register), options);
     if (verdict.ok) continue;
     const lines = verdict.around.map((line) => `\n    ${line}`).join("");
-    const what = verdict.undecided ? "no verdict" : "not linearizable";
+    const what = verdict.undecided ? "undecided" : "not linearizable";
     throw new Violation(
       "linearizable history",
       `${JSON.stringify(register)}: ${what}: ${verdict.why}${lines}`,
@@ -42,6 +42,9 @@ export function checkRevisionOrder(history: History, shardOf: (key: string) => n
     const before = highest.get(shardOf(operation.key) ?? -1);
     if (first === undefined || before === undefined || first > before.revision) continue;
     const both = `\n    ${before.what}\n    ${describeOperation(operation)}`;
-    throw new Violation("revisions grow", `a later write of a shard has the smaller revision:${both}`);
+    throw new Violation(
+      "revisions increase",
+      `a later write to the same shard has a smaller revision:${both}`,
+    );
   }
 }

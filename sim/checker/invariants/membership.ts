@@ -22,9 +22,9 @@ export function checkConfChange(
   const came = after.voters.filter((id) => !before.voters.includes(id));
   const went = before.voters.filter((id) => !after.voters.includes(id));
   if (after.outgoing.length === 0 && after.voters.length % 2 === 0) fail("an even number of voters (R10)");
-  if (!joint && came.length + went.length > 1) fail("two changes in one step");
+  if (!joint && came.length + went.length > 1) fail("two voter changes without a joint configuration");
   const empty = came.filter((id) => !hasState(id));
-  if (empty.length > 0) fail(`replica ${empty.join(" ")} has nothing yet (R10)`);
+  if (empty.length > 0) fail(`replica ${empty.join(" ")} has no state yet (R10)`);
 }
 
 function describe({ voters, outgoing }: ConfState): string {

@@ -8,10 +8,10 @@ import { Violation } from "../violation.ts";
 export function checkService(history: History, fromMs: number, toMs: number): void {
   for (const { answer, call, called, client, key } of history.operations) {
     if (called.ms < fromMs || called.ms >= toMs || (answer !== undefined && isCertain(answer))) continue;
-    const observed = answer?.kind ?? "nothing";
+    const observed = answer?.kind ?? "none";
     throw new Violation(
-      "service",
-      `${client} was told ${observed} of its ${call.kind} of ${key} at ${Math.round(called.ms)} ms`,
+      "availability",
+      `${client} got the response ${observed} to its ${call.kind} of ${key} at ${Math.round(called.ms)} ms`,
     );
   }
 }
