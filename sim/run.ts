@@ -132,8 +132,9 @@ class Run {
       plan: this.#plan,
       violation,
       operations: this.#history.operations.length,
-      answered: this.#history.operations.filter(({ answer }) => answer !== undefined && isCertain(answer))
-        .length,
+      answered: this.#history.operations.filter(
+        ({ answer: response }) => response !== undefined && isCertain(response),
+      ).length,
       faults: faults.counts,
       elections: this.#monitor.leaders.elections,
       statesCompared: this.#monitor.agreement.statesCompared,
@@ -220,14 +221,14 @@ class Run {
   /** Liveness: once all faults are healed, expired keys disappear (R26). */
   #checkKeysExpire(): void {
     const { zeroMs, offMsMax } = this.#clocks;
-    const isExpired = (answer: Answer): boolean =>
-      answer.kind === "found" &&
-      answer.expiresMs !== undefined &&
-      answer.expiresMs - zeroMs + offMsMax < this.#clock.nowMs();
+    const isExpired = (response: Answer): boolean =>
+      response.kind === "found" &&
+      response.expiresMs !== undefined &&
+      response.expiresMs - zeroMs + offMsMax < this.#clock.nowMs();
     const calls = allOf(this.#workload.keys).flatMap((key) =>
       this.#cluster.endpoints.slice(0, 1).map((endpoint) => ({ endpoint, key, kind: "get" as const })),
     );
-    this.#runFinalCalls("expired keys disappear", calls, (answer) => !isExpired(answer));
+    this.#runFinalCalls("expired keys disappear", calls, (response) => !isExpired(response));
   }
 
   #checkWatchDelivery(): void {
@@ -261,7 +262,11 @@ class Run {
    * Retries each call until it gets a definite response that `isAcceptable`. A call may still be rejected shortly after
    * healing: the disk guard, for example, checks free space only periodically.
    */
-  #runFinalCalls(what: string, calls: readonly FinalCall[], isAcceptable: (answer: Answer) => boolean): void {
+  #runFinalCalls(
+    what: string,
+    calls: readonly FinalCall[],
+    isAcceptable: (response: Answer) => boolean,
+  ): void {
     const boundMs = 8000 + 20 * this.#plan.timing.electionMaxMs;
     const endMs = this.#clock.nowMs() + boundMs;
     const open = new Map<string, string>();
@@ -278,10 +283,10 @@ class Run {
       open.set(name, "in flight");
       const leftMs = endMs - this.#clock.nowMs();
       const call: Call = kind === "get" ? { kind } : this.#workload.writeTo(key);
-      this.#workload.call(endpoint, "last", key, call, leftMs, ({ answer }) => {
-        if (answer !== undefined && isCertain(answer) && isAcceptable(answer)) {
+      this.#workload.call(endpoint, "last", key, call, leftMs, ({ answer: response }) => {
+        if (response !== undefined && isCertain(response) && isAcceptable(response)) {
           open.delete(name);
-        } else again(answer?.kind ?? "no response");
+        } else again(response?.kind ?? "no response");
       });
     };
     for (const call of calls) send(call);
@@ -382,10 +387,10 @@ class Run {
   }
 
   #traceResponse(operation: Operation): void {
-    const { answer, call, client, key } = operation;
+    const { answer: response, call, client, key } = operation;
     // // Responses go into the hash only. They would crowd their causes out of the timeline.
     if (this.#trace.hashing)
-      this.#trace.mark(this.#clock.nowMs(), `${client} ${call.kind} ${key} ${JSON.stringify(answer)}`);
+      this.#trace.mark(this.#clock.nowMs(), `${client} ${call.kind} ${key} ${JSON.stringify(response)}`);
   }
 
   #note(text: string): void {

@@ -44,36 +44,37 @@ function precedes(a: Operation, b: Operation): boolean {
 /** Replays an order. An unreported revision is fixed by the first operation that depends on it. */
 function explains(order: readonly Operation[]): boolean {
   let now: Version = { value: undefined, revision: 0 };
-  const given: Version[] = [];
-  for (const { call, answer } of order) {
-    if (answer === undefined) return false;
+  const assigned: Version[] = [];
+  for (const { call, answer: response } of order) {
+    if (response === undefined) return false;
     const isPresent = now.value !== undefined;
-    switch (answer.kind) {
+    switch (response.kind) {
       case "found":
-        if (!isPresent || now.value !== answer.value || !settle(now, answer.revision)) return false;
+        if (!isPresent || now.value !== response.value || !settle(now, response.revision)) return false;
         break;
       case "absent":
         if (isPresent) return false;
         break;
       case "conditionFailed": {
-        if (!settle(now, answer.revision)) return false;
+        if (!settle(now, response.revision)) return false;
         const condition = call.kind === "put" || call.kind === "delete" ? call.condition : undefined;
-        if (conditionHolds(condition, answer.revision)) return false;
+        if (conditionHolds(condition, response.revision)) return false;
         break;
       }
       default: {
         if (call.kind !== "put" && call.kind !== "delete") return false;
         if (!couldHold(call.condition, now)) return false;
-        if (answer.kind === "deleted" && answer.deleted !== isPresent) return false;
-        const revision = answer.kind === "put" || answer.kind === "deleted" ? answer.revision : undefined;
+        if (response.kind === "deleted" && response.deleted !== isPresent) return false;
+        const revision =
+          response.kind === "put" || response.kind === "deleted" ? response.revision : undefined;
         const written: Version = { value: call.kind === "put" ? call.value : undefined, revision };
-        given.push(written);
+        assigned.push(written);
         // // An absent key reports revision 0, regardless of the revision of its deletion.
         now = call.kind === "put" ? written : { value: undefined, revision: 0 };
       }
     }
   }
-  const known = given.flatMap((version) => version.revision ?? []);
+  const known = assigned.flatMap((version) => version.revision ?? []);
   return known.every((revision, i) => i === 0 || revision > (known[i - 1] ?? 0));
 }
 

@@ -2,8 +2,8 @@ import {
   type Answer,
   assignedRevisions,
   type Call,
-  type KeyAnswer,
   type KeyCall,
+  type KeyResponse,
   type Operation,
   type Transaction,
 } from "./history.ts";
@@ -19,7 +19,7 @@ export interface Instant {
 export interface Part {
   readonly key: string;
   readonly call: KeyCall;
-  readonly observed: KeyAnswer | undefined;
+  readonly observed: KeyResponse | undefined;
 }
 
 /** The effect of an operation. The search must linearize it exactly once between `from` and `to`. */
@@ -68,15 +68,15 @@ export function effectsOf(operations: readonly Operation[], clockDriftMax: numbe
   const effects: Effect[] = [];
   const classes = new Map<string, Effect[]>();
   for (const operation of [...operations].sort((a, b) => compareInstants(a.called, b.called))) {
-    const answer: Answer = operation.answer ?? { kind: "unknown" };
-    if (answer.kind === "noAnswer" || answer.kind === "notApplied") continue;
-    if (answer.kind !== "unknown") {
-      const problem = stalenessProblem(operation.call, answer);
+    const response: Answer = operation.answer ?? { kind: "unknown" };
+    if (response.kind === "noAnswer" || response.kind === "notApplied") continue;
+    if (response.kind !== "unknown") {
+      const problem = stalenessProblem(operation.call, response);
       if (problem !== undefined) return { why: problem, around: [operation] };
-      effects.push(effectOf(operation, partsOf(operation, answer), clockDriftMax));
+      effects.push(effectOf(operation, partsOf(operation, response), clockDriftMax));
       continue;
     }
-    const parts = partsOf(operation, answer).map((part) => ({
+    const parts = partsOf(operation, response).map((part) => ({
       ...part,
       observed: inferFromReads(part, seen.revisions),
     }));
@@ -99,19 +99,19 @@ export function effectsOf(operations: readonly Operation[], clockDriftMax: numbe
   );
 }
 
-function inferFromReads({ call }: Part, revisions: ReadonlyMap<string, number>): KeyAnswer | undefined {
+function inferFromReads({ call }: Part, revisions: ReadonlyMap<string, number>): KeyResponse | undefined {
   const revision = call.kind === "put" ? revisions.get(call.value) : undefined;
   return revision === undefined ? undefined : { kind: "put", revision };
 }
 
 function sorted(effects: Effect[], unresolved: Unresolved[]): Effects | Contradiction {
   effects.sort((a, b) => compareInstants(a.from, b.from));
-  const given = effects.flatMap(({ operation, parts }) =>
+  const assigned = effects.flatMap(({ operation, parts }) =>
     parts.flatMap(({ observed }) => assignedRevisions(observed)).map((revision) => ({ operation, revision })),
   );
-  given.sort((a, b) => a.revision - b.revision);
-  for (let i = 1; i < given.length; i++) {
-    const [a, b] = [given[i - 1], given[i]];
+  assigned.sort((a, b) => a.revision - b.revision);
+  for (let i = 1; i < assigned.length; i++) {
+    const [a, b] = [assigned[i - 1], assigned[i]];
     if (a !== undefined && b !== undefined && a.revision === b.revision)
       return { why: `two writes have revision ${a.revision}`, around: [a.operation, b.operation] };
   }
@@ -119,7 +119,7 @@ function sorted(effects: Effect[], unresolved: Unresolved[]): Effects | Contradi
   writes.sort((a, b) => (a.revision ?? 0) - (b.revision ?? 0));
   // // Maps a revision of the shard to the latest revision of this register at or below it.
   const floorOf = (floor: number): number =>
-    given.reduce((last, { revision }) => (revision <= floor ? revision : last), 0);
+    assigned.reduce((last, { revision }) => (revision <= floor ? revision : last), 0);
   const floored = effects.map((effect) =>
     effect.floor === 0 ? effect : { ...effect, floor: floorOf(effect.floor) },
   );
@@ -132,7 +132,7 @@ function valuesSeen(
 ): { readonly revisions: ReadonlyMap<string, number> } | Contradiction {
   const putters = new Map<
     string,
-    { readonly operation: Operation; readonly observed: KeyAnswer | undefined }
+    { readonly operation: Operation; readonly observed: KeyResponse | undefined }
   >();
   for (const operation of operations) {
     for (const { call, observed } of partsOf(operation, operation.answer ?? { kind: "unknown" }))
@@ -159,16 +159,18 @@ function valuesSeen(
 }
 
 /** Returns the reason why a put with this response must never be visible, if there is one. */
-function whyUnreadable(answer: Answer | undefined, observed: KeyAnswer | undefined): string | undefined {
-  if (answer?.kind === "notApplied") return "a read returned a write that was reported as not applied (R24)";
+function whyUnreadable(response: Answer | undefined, observed: KeyResponse | undefined): string | undefined {
+  if (response?.kind === "notApplied")
+    return "a read returned a write that was reported as not applied (R24)";
   return observed?.kind === "conditionFailed"
     ? "a read returned a write that was reported to have failed its condition"
     : undefined;
 }
 
 /** Checks the reported staleness against the bound in the call. */
-function stalenessProblem(call: Call, answer: Answer): string | undefined {
-  const stalenessMs = answer.kind === "found" || answer.kind === "absent" ? answer.stalenessMs : undefined;
+function stalenessProblem(call: Call, response: Answer): string | undefined {
+  const stalenessMs =
+    response.kind === "found" || response.kind === "absent" ? response.stalenessMs : undefined;
   if (call.kind !== "staleGet" || call.maxStalenessMs === undefined || stalenessMs === undefined)
     return undefined;
   return stalenessMs > call.maxStalenessMs
@@ -177,30 +179,32 @@ function stalenessProblem(call: Call, answer: Answer): string | undefined {
 }
 
 /** Splits an operation into a call and a response per key. Not meaningful for `notApplied` and `noAnswer`. */
-export function partsOf({ key, call }: Operation, answer: Answer): readonly Part[] {
+export function partsOf({ key, call }: Operation, response: Answer): readonly Part[] {
   if (call.kind !== "transaction") {
     const isPlain = call.kind === "leaderGet" || call.kind === "staleGet";
-    return [{ key, call: isPlain ? { kind: "get" } : call, observed: isOfKey(answer) ? answer : undefined }];
+    return [
+      { key, call: isPlain ? { kind: "get" } : call, observed: isOfKey(response) ? response : undefined },
+    ];
   }
-  if (answer.kind === "stopped") {
-    const part = call.parts[answer.part];
-    return part === undefined ? [] : [{ ...part, observed: answer.answer }];
+  if (response.kind === "stopped") {
+    const part = call.parts[response.part];
+    return part === undefined ? [] : [{ ...part, observed: response.cause }];
   }
-  if (answer.kind !== "ran") return call.parts.map((part) => ({ ...part, observed: undefined }));
+  if (response.kind !== "ran") return call.parts.map((part) => ({ ...part, observed: undefined }));
   return call.parts.map((part, i) => ({
     key: part.key,
-    call: answer.held ? part.call : { kind: "get" },
-    observed: answer.answers[i],
+    call: response.held ? part.call : { kind: "get" },
+    observed: response.responses[i],
   }));
 }
 
-function isOfKey(answer: Answer): answer is KeyAnswer {
-  return !["ran", "stopped", "cleared", "notApplied", "unknown", "noAnswer"].includes(answer.kind);
+function isOfKey(response: Answer): response is KeyResponse {
+  return !["ran", "stopped", "cleared", "notApplied", "unknown", "noAnswer"].includes(response.kind);
 }
 
 function effectOf(operation: Operation, parts: readonly Part[], clockDriftMax: number): Effect {
-  const { call, answer } = operation;
-  const isStopped = answer?.kind === "stopped";
+  const { call, answer: response } = operation;
+  const isStopped = response?.kind === "stopped";
   const [revision] = parts.flatMap(({ observed }) => assignedRevisions(observed));
   return {
     operation,
@@ -209,16 +213,17 @@ function effectOf(operation: Operation, parts: readonly Part[], clockDriftMax: n
     parts,
     // // An aborted transaction is represented by its failed part alone, without the guard.
     guard: call.kind === "transaction" && !isStopped ? call.guard : undefined,
-    held: answer?.kind !== "ran" || answer.held,
+    held: response?.kind !== "ran" || response.held,
     revision,
-    mayWait: answer?.kind === "cleared",
+    mayWait: response?.kind === "cleared",
     floor: call.kind === "staleGet" ? (call.minRevision ?? 0) : 0,
   };
 }
 
 /** A stale read may be as old as it reports, so its interval starts that much earlier. */
-function fromOf({ called, answer }: Operation, clockDriftMax: number): Instant {
-  const stalenessMs = answer?.kind === "found" || answer?.kind === "absent" ? (answer.stalenessMs ?? 0) : 0;
+function fromOf({ called, answer: response }: Operation, clockDriftMax: number): Instant {
+  const stalenessMs =
+    response?.kind === "found" || response?.kind === "absent" ? (response.stalenessMs ?? 0) : 0;
   return stalenessMs <= 0 ? called : { ms: called.ms - stalenessMs * (1 + clockDriftMax), order: -1 };
 }
 

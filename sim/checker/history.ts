@@ -41,7 +41,7 @@ export type Call =
   | { readonly kind: "staleGet"; readonly minRevision?: number; readonly maxStalenessMs?: number };
 
 /** The response for one key. `expiresMs` is the key's expiry time in ms since the Unix epoch. */
-export type KeyAnswer =
+export type KeyResponse =
   | { readonly kind: "put"; readonly revision: number }
   | { readonly kind: "deleted"; readonly deleted: boolean; readonly revision: number }
   | {
@@ -70,11 +70,11 @@ export type KeyAnswer =
  * - `noAnswer`: a read failed. The checker ignores it.
  */
 export type Answer =
-  | KeyAnswer
+  | KeyResponse
   /** A transaction ran, with one response per part. `held` is true if its guard held. */
-  | { readonly kind: "ran"; readonly held: boolean; readonly answers: readonly KeyAnswer[] }
+  | { readonly kind: "ran"; readonly held: boolean; readonly responses: readonly KeyResponse[] }
   /** A transaction was aborted without effect because this part failed. */
-  | { readonly kind: "stopped"; readonly part: number; readonly answer: KeyAnswer }
+  | { readonly kind: "stopped"; readonly part: number; readonly cause: KeyResponse }
   /** A range delete covered this key: at some point during the call, the key was deleted or was absent. */
   | { readonly kind: "cleared" }
   | { readonly kind: "notApplied" }
@@ -120,8 +120,8 @@ export class History {
     return operation;
   }
 
-  end(operation: Operation, answer: Answer, nowMs: number): void {
-    operation.answer = answer;
+  end(operation: Operation, response: Answer, nowMs: number): void {
+    operation.answer = response;
     operation.returned = this.moment(nowMs);
   }
 
@@ -156,14 +156,14 @@ export function isCertain({ kind }: Answer): boolean {
 }
 
 /** Returns the revisions that a write was assigned, in ascending order. */
-export function assignedRevisions(answer: Answer | undefined): readonly number[] {
-  switch (answer?.kind) {
+export function assignedRevisions(response: Answer | undefined): readonly number[] {
+  switch (response?.kind) {
     case "put":
     case "deleted":
     case "counted":
-      return [answer.revision];
+      return [response.revision];
     case "ran":
-      return answer.answers.flatMap(assignedRevisions);
+      return response.responses.flatMap(assignedRevisions);
     default:
       return [];
   }
@@ -180,7 +180,7 @@ export function conditionHolds(condition: HistoryCondition | undefined, revision
 /** Formats an operation as one line: `#12 c3 put k1="…" if match 17 → revision 18 [120.5…133.0]`. */
 export function describeOperation(o: Operation): string {
   const span = `[${o.called.ms.toFixed(2)}…${o.returned === undefined ? "" : o.returned.ms.toFixed(2)}]`;
-  return `#${o.id} ${o.client} ${describeCall(o.key, o.call)} → ${describeAnswer(o.answer)} ${span}`;
+  return `#${o.id} ${o.client} ${describeCall(o.key, o.call)} → ${describeResponse(o.answer)} ${span}`;
 }
 
 function describeCall(key: string, call: Call): string {
@@ -215,31 +215,31 @@ function describeCondition(condition: HistoryCondition | undefined): string {
   return condition === undefined ? "" : ` if ${JSON.stringify(condition)}`;
 }
 
-function describeAnswer(answer: Answer | undefined): string {
-  if (answer === undefined) return "(none)";
-  switch (answer.kind) {
+function describeResponse(response: Answer | undefined): string {
+  if (response === undefined) return "(none)";
+  switch (response.kind) {
     case "put":
-      return `revision ${answer.revision}`;
+      return `revision ${response.revision}`;
     case "deleted":
-      return `${answer.deleted ? "deleted" : "was absent"}, revision ${answer.revision}`;
+      return `${response.deleted ? "deleted" : "was absent"}, revision ${response.revision}`;
     case "counted":
-      return `${answer.value} at revision ${answer.revision}${describeExpiry(answer.expiresMs)}`;
+      return `${response.value} at revision ${response.revision}${describeExpiry(response.expiresMs)}`;
     case "touched":
-      return `revision ${answer.revision}${describeExpiry(answer.expiresMs)}`;
+      return `revision ${response.revision}${describeExpiry(response.expiresMs)}`;
     case "conditionFailed":
-      return `condition failed, current revision ${answer.revision}`;
+      return `condition failed, current revision ${response.revision}`;
     case "found": {
-      const { value, revision, expiresMs, stalenessMs } = answer;
+      const { value, revision, expiresMs, stalenessMs } = response;
       return `${value} at revision ${revision}${describeExpiry(expiresMs)}${describeStaleness(stalenessMs)}`;
     }
     case "absent":
-      return `absent${describeStaleness(answer.stalenessMs)}`;
+      return `absent${describeStaleness(response.stalenessMs)}`;
     case "ran":
-      return `${answer.held ? "" : "guard failed, "}${answer.answers.map(describeAnswer).join(" and ")}`;
+      return `${response.held ? "" : "guard failed, "}${response.responses.map(describeResponse).join(" and ")}`;
     case "stopped":
-      return `aborted at part ${answer.part}: ${describeAnswer(answer.answer)}`;
+      return `aborted at part ${response.part}: ${describeResponse(response.cause)}`;
     default:
-      return answer.kind;
+      return response.kind;
   }
 }
 

@@ -6,7 +6,7 @@ import { checkRegister } from "./linearizability.ts";
 
 let id = 0;
 /** `span` is in ms. If it has no end, the call never returned. */
-function op(call: Call, answer: Answer | undefined, span: readonly [number, number?]): Operation {
+function op(call: Call, response: Answer | undefined, span: readonly [number, number?]): Operation {
   const [from, to] = span;
   return {
     id: id++,
@@ -15,7 +15,7 @@ function op(call: Call, answer: Answer | undefined, span: readonly [number, numb
     call,
     called: { ms: from, order: 0 },
     ...(to === undefined ? {} : { returned: { ms: to, order: 1 } }),
-    ...(answer === undefined ? {} : { answer }),
+    ...(response === undefined ? {} : { answer: response }),
   };
 }
 const put = (value: string, revision: number, from: number, to: number) =>
@@ -177,7 +177,7 @@ const add = (by: number, value: number, revision: number, from: number, to: numb
 const touch = (ttlMs: number, revision: number, expiresMs: number, from: number, to: number) =>
   op({ kind: "touch", ttlMs }, { kind: "touched", revision, expiresMs }, [from, to]);
 const on = (key: string, operation: Operation): Operation => ({ ...operation, key });
-const both = (answer: Answer | undefined, span: readonly [number, number?]) =>
+const both = (response: Answer | undefined, span: readonly [number, number?]) =>
   op(
     {
       kind: "transaction",
@@ -186,13 +186,13 @@ const both = (answer: Answer | undefined, span: readonly [number, number?]) =>
         { key: "{t}b", call: { kind: "put", value: "b" } },
       ],
     },
-    answer,
+    response,
     span,
   );
 const bothPut: Answer = {
   kind: "ran",
   held: true,
-  answers: [
+  responses: [
     { kind: "put", revision: 5 },
     { kind: "put", revision: 6 },
   ],
@@ -252,7 +252,7 @@ describe("TTLs, counters and transactions", () => {
               { key: "{t}b", call: { kind: "touch", ttlMs: 5 } },
             ],
           },
-          { kind: "stopped", part: 1, answer: { kind: "absent" } },
+          { kind: "stopped", part: 1, cause: { kind: "absent" } },
           [0, 1],
         ),
         on("{t}a", gone(2, 3)),
@@ -299,7 +299,7 @@ describe("TTLs, counters and transactions", () => {
             guard: { key: "{t}a", revision: 0 },
             parts: [{ key: "{t}b", call: { kind: "put", value: "y" } }],
           },
-          { kind: "ran", held: true, answers: [{ kind: "put", revision: 5 }] },
+          { kind: "ran", held: true, responses: [{ kind: "put", revision: 5 }] },
           [2, 3],
         ),
       ],
@@ -361,17 +361,18 @@ const anyOperation = fc
     fc.integer({ min: 0, max: 6 }),
     fc.integer({ min: 1, max: 8 }),
   )
-  .map(([[call, answer], from, length]) => ({ call, answer, from, length }));
+  .map(([[call, response], from, length]) => ({ call, answer: response, from, length }));
 
 const anyHistory = fc.array(anyOperation, { maxLength: 6 }).map((parts) => {
   let puts = 0;
-  return parts.map(({ call, answer, from, length }, i): Operation => {
+  return parts.map(({ call, answer: response, from, length }, i): Operation => {
     const value = values[puts] ?? `v${puts}`;
     if (call.kind === "put") puts += 1;
     // // An unconditional call cannot fail a condition, so the generator skips that case.
     const isConditional = call.kind !== "get" && "condition" in call;
     const bare =
-      (answer.kind === "conditionFailed" && !isConditional) || (answer.kind === "cleared" && isConditional);
+      (response.kind === "conditionFailed" && !isConditional) ||
+      (response.kind === "cleared" && isConditional);
     return {
       id: i,
       client: "c",
@@ -379,7 +380,7 @@ const anyHistory = fc.array(anyOperation, { maxLength: 6 }).map((parts) => {
       call: call.kind === "put" ? { ...call, value } : call,
       called: { ms: from, order: i * 2 },
       returned: { ms: from + length, order: i * 2 + 1 },
-      answer: bare ? { kind: "unknown" } : answer,
+      answer: bare ? { kind: "unknown" } : response,
     };
   });
 });

@@ -3,7 +3,7 @@
  * it.
  * @module
  */
-import { conditionHolds, type HistoryCondition, type KeyAnswer, type KeyCall } from "./history.ts";
+import { conditionHolds, type HistoryCondition, type KeyCall, type KeyResponse } from "./history.ts";
 
 /** What is known about a key's expiry time. */
 interface Ttl {
@@ -55,7 +55,7 @@ export interface Clocks {
  */
 export function applyCall(
   call: KeyCall,
-  observed: KeyAnswer | undefined,
+  observed: KeyResponse | undefined,
   now: Value,
   at: Context,
 ): Value | undefined {
@@ -82,7 +82,7 @@ export function applyCall(
 
 function written(
   call: KeyCall,
-  observed: Extract<KeyAnswer, { kind: "put" | "deleted" | "counted" }>,
+  observed: Extract<KeyResponse, { kind: "put" | "deleted" | "counted" }>,
   now: Value,
   at: Context,
 ): Value | undefined {
@@ -144,7 +144,7 @@ function counted(
 
 function touched(
   ttlMs: number,
-  observed: Extract<KeyAnswer, { kind: "touched" }>,
+  observed: Extract<KeyResponse, { kind: "touched" }>,
   now: Value,
   at: Context,
 ): Value | undefined {

@@ -1,7 +1,7 @@
 import type { Router } from "#router/routing";
 
 /** Sends a router a request that has a single response. */
-export type RouterRequest<T> = (router: Router, done: (answer: T) => void) => void;
+export type RouterRequest<T> = (router: Router, done: (response: T) => void) => void;
 
 /** A node or a stateless router, as seen by a client that bypasses HTTP. */
 export interface Endpoint {
@@ -12,5 +12,5 @@ export interface Endpoint {
   /** While the process is paused, requests wait in its socket. */
   readonly paused: boolean;
   /** `done` receives undefined if the connection breaks. */
-  request<T>(send: RouterRequest<T>, done: (answer: T | undefined) => void): void;
+  request<T>(send: RouterRequest<T>, done: (response: T | undefined) => void): void;
 }

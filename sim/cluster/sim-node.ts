@@ -63,7 +63,7 @@ export class SimNode implements Endpoint {
   #nodeId: NodeId | undefined;
   disturbances = 0;
   /** The callbacks of in-flight requests. Their connections break when the process exits. */
-  readonly #callers = new Set<(answer: undefined) => void>();
+  readonly #callers = new Set<(response: undefined) => void>();
   /** The sync latency of a healthy disk. */
   readonly #syncDelayMs: () => number;
 
@@ -114,18 +114,18 @@ export class SimNode implements Endpoint {
     return this.#boot?.clock.paused ?? false;
   }
 
-  request<T>(send: RouterRequest<T>, done: (answer: T | undefined) => void): void {
+  request<T>(send: RouterRequest<T>, done: (response: T | undefined) => void): void {
     const boot = this.#boot;
     invariant(boot?.process !== undefined, "requests require a running node");
     this.#callers.add(done);
     const { router } = boot.process;
     // // The request arrives on a socket, which a paused process does not read.
     boot.clock.soon(() => {
-      send(router, (answer) => {
+      send(router, (response) => {
         // // A response sent while the process is being killed never arrives.
         if (this.#boot !== boot) return;
         this.#callers.delete(done);
-        done(answer);
+        done(response);
       });
     });
   }

@@ -33,7 +33,7 @@ export class SimRouter implements Endpoint {
     return this.#boot?.process;
   }
 
-  request<T>(send: RouterRequest<T>, done: (answer: T | undefined) => void): void {
+  request<T>(send: RouterRequest<T>, done: (response: T | undefined) => void): void {
     const router = this.#boot?.process?.router;
     invariant(router !== undefined, "requests require a running router");
     send(router, done);

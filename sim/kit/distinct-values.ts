@@ -1,6 +1,6 @@
 import { partsOf } from "../checker/effects.ts";
 import { entryOf } from "../checker/entry-of.ts";
-import type { Answer, Call, KeyAnswer, KeyCall, Operation } from "../checker/history.ts";
+import type { Answer, Call, KeyCall, KeyResponse, Operation } from "../checker/history.ts";
 import { isCount } from "../checker/values.ts";
 
 /** What is known about the values of one key. */
@@ -8,7 +8,7 @@ class KeyValues {
   /** Whether the key is ever incremented. Its numeric values must then stay unchanged. */
   isCounter = false;
   /** Revisions that are known to belong to a write. */
-  readonly given = new Set<number>();
+  readonly assigned = new Set<number>();
   /** The contents that were read, by revision. */
   readonly seen = new Map<number, string>();
   /** Puts of unknown outcome, in call order. */
@@ -27,14 +27,14 @@ export function withDistinctValues(operations: readonly Operation[]): readonly O
       const known = entryOf(keys, key, () => new KeyValues());
       if (call.kind === "increment") known.isCounter = true;
       if (observed?.kind === "found") known.seen.set(observed.revision, observed.value);
-      if (observed?.kind === "put") known.given.add(observed.revision);
+      if (observed?.kind === "put") known.assigned.add(observed.revision);
       if (call.kind === "put" && observed === undefined) known.unresolved.push({ call, content: call.value });
     }
   }
   const revisions = new Map<KeyCall, number>();
-  for (const { given, seen, unresolved } of keys.values()) {
+  for (const { assigned, seen, unresolved } of keys.values()) {
     for (const [revision, content] of [...seen].sort(([a], [b]) => a - b)) {
-      if (given.has(revision)) continue;
+      if (assigned.has(revision)) continue;
       const writer = unresolved.find((put) => put.content === content && !revisions.has(put.call));
       if (writer !== undefined) revisions.set(writer.call, revision);
     }
@@ -43,28 +43,35 @@ export function withDistinctValues(operations: readonly Operation[]): readonly O
     isCount(content) && keys.get(key)?.isCounter === true
       ? content
       : `${content} at ${revision ?? "an unknown revision"}`;
-  const callOf = <C extends Call>(key: string, call: C, observed: KeyAnswer | undefined): C => {
+  const callOf = <C extends Call>(key: string, call: C, observed: KeyResponse | undefined): C => {
     if (call.kind !== "put") return call;
     const revision = observed?.kind === "put" ? observed.revision : revisions.get(call);
     return { ...call, value: named(key, call.value, revision) };
   };
-  const responseOf = <A extends Answer>(key: string, answer: A): A =>
-    answer.kind === "found" ? { ...answer, value: named(key, answer.value, answer.revision) } : answer;
+  const responseOf = <A extends Answer>(key: string, response: A): A =>
+    response.kind === "found"
+      ? { ...response, value: named(key, response.value, response.revision) }
+      : response;
 
   return operations.map((operation) => {
-    const { key, call, answer } = operation;
+    const { key, call, answer: response } = operation;
     if (call.kind !== "transaction") {
-      const observed = answer === undefined ? {} : { answer: responseOf(key, answer) };
-      return { ...operation, call: callOf(key, call, answer as KeyAnswer | undefined), ...observed };
+      const observed = response === undefined ? {} : { answer: responseOf(key, response) };
+      return { ...operation, call: callOf(key, call, response as KeyResponse | undefined), ...observed };
     }
-    const answers = answer?.kind === "ran" ? answer.answers : [];
+    const responses = response?.kind === "ran" ? response.responses : [];
     const parts = call.parts.map((part, i) => ({
       key: part.key,
-      call: callOf(part.key, part.call, answers[i]),
+      call: callOf(part.key, part.call, responses[i]),
     }));
     const observed =
-      answer?.kind === "ran"
-        ? { answer: { ...answer, answers: answers.map((one, i) => responseOf(parts[i]?.key ?? "", one)) } }
+      response?.kind === "ran"
+        ? {
+            answer: {
+              ...response,
+              responses: responses.map((one, i) => responseOf(parts[i]?.key ?? "", one)),
+            },
+          }
         : {};
     return { ...operation, call: { ...call, parts }, ...observed };
   });

@@ -1,6 +1,6 @@
 /** Translates router requests and outcomes into history calls and responses. @module */
 import type { ProgramResult, Step, StepRefusal, StepResult, StoredValue } from "#proto";
-import type { Answer, Call, KeyAnswer, KeyCall } from "../checker/history.ts";
+import type { Answer, Call, KeyCall, KeyResponse } from "../checker/history.ts";
 import { contentOf } from "./contents.ts";
 
 /** A call and its response. A missing response means that the outcome is unknown. */
@@ -10,7 +10,7 @@ export interface Exchange {
   readonly answer?: Answer;
 }
 
-export function responseOfStored(stored: StoredValue): KeyAnswer {
+export function responseOfStored(stored: StoredValue): KeyResponse {
   const { revision, expiresMs } = stored;
   return {
     kind: "found",
@@ -64,21 +64,21 @@ export function exchangesOfResult(program: NamedTxn, result: ProgramResult): rea
     const step = chosen[result.step];
     return step === undefined ? [] : exchangesOfOp(step, { ...result, kind: "refused" });
   }
-  const answers = result.results.map(responseOfOp);
+  const responses = result.results.map(responseOfOp);
   const isReading = chosen.every(({ call }) => call.kind === "get");
-  if (result.succeeded) return joined(chosen, { kind: "ran", held: true, answers }, guard);
-  if (isReading) return joined(chosen, { kind: "ran", held: false, answers }, guard);
-  return joined(chosen, { kind: "ran", held: true, answers }, undefined);
+  if (result.succeeded) return joined(chosen, { kind: "ran", held: true, responses }, guard);
+  if (isReading) return joined(chosen, { kind: "ran", held: false, responses }, guard);
+  return joined(chosen, { kind: "ran", held: true, responses }, undefined);
 }
 
-function joined(parts: readonly NamedOp[], answer: Answer, guard: NamedTxn["guard"]): readonly Exchange[] {
+function joined(parts: readonly NamedOp[], response: Answer, guard: NamedTxn["guard"]): readonly Exchange[] {
   const [first] = parts;
   if (first === undefined) return [];
   if (parts.length === 1 && guard === undefined) {
-    return [{ ...first, answer: answer.kind === "ran" ? (answer.answers[0] ?? answer) : answer }];
+    return [{ ...first, answer: response.kind === "ran" ? (response.responses[0] ?? response) : response }];
   }
   const call: Call = { kind: "transaction", parts, ...(guard === undefined ? {} : { guard }) };
-  return [{ key: first.key, call, answer }];
+  return [{ key: first.key, call, answer: response }];
 }
 
 function exchangesOfOp(step: NamedOp, result: StepResult | StepRefusal | undefined): readonly Exchange[] {
@@ -90,6 +90,6 @@ function exchangesOfOp(step: NamedOp, result: StepResult | StepRefusal | undefin
   return reason === "precondition_failed" ? [{ ...step, answer: { kind: "conditionFailed", revision } }] : [];
 }
 
-function responseOfOp(result: StepResult): KeyAnswer {
+function responseOfOp(result: StepResult): KeyResponse {
   return result.kind === "found" ? responseOfStored(result.stored) : result;
 }

@@ -11,28 +11,28 @@ async function start(options?: TestClusterOptions): Promise<TestCluster> {
 }
 
 /** Tries each node until one responds, as the client does. */
-async function ask({ fetch, nodes }: TestCluster, path: string, init?: RequestInit): Promise<Response> {
+async function request({ fetch, nodes }: TestCluster, path: string, init?: RequestInit): Promise<Response> {
   for (const { url } of [...nodes, ...nodes]) {
-    const answer = await fetch(`${url}${path}`, init).catch(() => undefined);
-    if (answer !== undefined && answer.status < 500) return answer;
+    const response = await fetch(`${url}${path}`, init).catch(() => undefined);
+    if (response !== undefined && response.status < 500) return response;
   }
   throw new Error(`no node responds to ${path}`);
 }
 
 const put = (cluster: TestCluster, key: string, body: string, query = ""): Promise<Response> =>
-  ask(cluster, `/v1/kv/${key}${query}`, { method: "PUT", body });
+  request(cluster, `/v1/kv/${key}${query}`, { method: "PUT", body });
 const get = async (cluster: TestCluster, key: string): Promise<string | undefined> => {
-  const answer = await ask(cluster, `/v1/kv/${key}`);
-  return answer.ok ? await answer.text() : undefined;
+  const response = await request(cluster, `/v1/kv/${key}`);
+  return response.ok ? await response.text() : undefined;
 };
 
 describe("a test cluster", () => {
   it("accepts requests on every node as soon as it has started", async () => {
     const cluster = await start();
     for (const { url, name } of cluster.nodes) {
-      const answer = await cluster.fetch(`${url}/v1/kv/${name}`, { method: "PUT", body: name });
-      expect(answer.status).toBe(200);
-      expect(Math.abs(Date.parse(answer.headers.get("date") ?? "") - Date.now())).toBeLessThan(60_000);
+      const response = await cluster.fetch(`${url}/v1/kv/${name}`, { method: "PUT", body: name });
+      expect(response.status).toBe(200);
+      expect(Math.abs(Date.parse(response.headers.get("date") ?? "") - Date.now())).toBeLessThan(60_000);
     }
     expect(await get(cluster, "n2")).toBe("n2");
     await cluster.check();
@@ -111,17 +111,17 @@ describe("a test cluster", () => {
   it("delivers changes to watchers, and ends their streams", async () => {
     const cluster = await start();
     const [n1, n2] = cluster.nodes;
-    const leaving = new AbortController();
+    const abort = new AbortController();
     const watch = await cluster.fetch(`${n1!.url}/v1/watch?prefix=a`, {
       headers: { accept: "application/x-ndjson" },
-      signal: leaving.signal,
+      signal: abort.signal,
     });
     const changes = linesOf(watch);
     await cluster.fetch(`${n2!.url}/v1/kv/a1`, { method: "PUT", body: "1" });
     expect(await changes.next()).toMatchObject({ value: { type: "put", key: "a1", value: "1" } });
     await cluster.fetch(`${n2!.url}/v1/kv/a1`, { method: "DELETE" });
     expect(await changes.next()).toMatchObject({ value: { type: "delete", key: "a1" } });
-    leaving.abort();
+    abort.abort();
     await expect(changes.next()).rejects.toThrow();
   });
 
@@ -167,9 +167,9 @@ describe("a test cluster", () => {
 });
 
 /** Skips keep-alive lines. */
-async function* linesOf(answer: Response): AsyncGenerator<Record<string, unknown>> {
+async function* linesOf(response: Response): AsyncGenerator<Record<string, unknown>> {
   let text = "";
-  for await (const part of answer.body!) {
+  for await (const part of response.body!) {
     text += Buffer.from(part).toString();
     const lines = text.split("\n");
     text = lines.pop() ?? "";

@@ -96,7 +96,7 @@ export class SimTestNode implements TestNode {
    * @param send - runs once the process accepts the connection, and calls `end` with the result
    * @param done - receives the result, or undefined if the process exits first
    */
-  connect<T>(send: (end: (answer: T) => void) => void, done: (answer: T | undefined) => void): void {
+  connect<T>(send: (end: (response: T) => void) => void, done: (response: T | undefined) => void): void {
     const { node, time } = this.#options;
     invariant(node.alive, "a connection requires a running process");
     node.request<T>((_, end) => {

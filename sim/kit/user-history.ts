@@ -9,7 +9,7 @@ import type {
   ScanOutcome,
 } from "#router/routing";
 import { entryOf } from "../checker/entry-of.ts";
-import type { Call, History, KeyAnswer, Moment, Operation } from "../checker/history.ts";
+import type { Call, History, KeyResponse, Moment, Operation } from "../checker/history.ts";
 import { coveredRange } from "../workload/scans.ts";
 import { nameOfKey } from "./contents.ts";
 import { withDistinctValues } from "./distinct-values.ts";
@@ -73,10 +73,10 @@ export class UserHistory {
     return (outcome) => {
       if (outcome.kind === "failed") return;
       const { stalenessMs } = outcome;
-      const answer: KeyAnswer =
+      const response: KeyResponse =
         outcome.kind === "absent" ? { kind: "absent" } : responseOfStored(outcome.stored);
       const staleness = stalenessMs === undefined ? {} : { stalenessMs };
-      this.#add(called, this.#moment(), { key, call, answer: { ...answer, ...staleness } });
+      this.#add(called, this.#moment(), { key, call, answer: { ...response, ...staleness } });
     };
   }
 

@@ -343,10 +343,10 @@ function joiningReads(Base: CoreClass): CoreClass {
 
     override takeReady(): Ready {
       const real = super.takeReady();
-      const answer = real.readStates.find(({ context }) => context === this.#first);
-      if (answer === undefined) return real;
+      const response = real.readStates.find(({ context }) => context === this.#first);
+      if (response === undefined) return real;
       this.#first = undefined;
-      const joined = this.#joined.splice(0).map((context) => ({ context, index: answer.index }));
+      const joined = this.#joined.splice(0).map((context) => ({ context, index: response.index }));
       return { ...real, readStates: [...real.readStates, ...joined] };
     }
   };

@@ -71,13 +71,13 @@ function clearsWatermarkEarly(machine: StateMachine): StateMachine {
 /** Keeps the writes that preceded the failed operation of a transaction. */
 function keepsPartialWrites(machine: StateMachine): StateMachine {
   if (!(machine instanceof ShardStateMachine)) return machine;
-  return new AfterApply(machine, (command, response, tx) => {
+  return new AfterApply(machine, (command, applied, tx) => {
     if (commandTag(command) !== operationTags.program) return;
-    const { result } = response as WriteResponse;
-    const answer = result.kind === "ran" ? decodeProgramAnswer(result.answer) : undefined;
-    if (result.kind !== "ran" || answer?.kind !== "failed" || !answer.succeeded) return;
+    const { result } = applied as WriteResponse;
+    const response = result.kind === "ran" ? decodeProgramAnswer(result.answer) : undefined;
+    if (result.kind !== "ran" || response?.kind !== "failed" || !response.succeeded) return;
     const { revision } = result;
-    for (const step of decodeProgram(commandProgram(command)).steps.slice(0, answer.step)) {
+    for (const step of decodeProgram(commandProgram(command)).steps.slice(0, response.step)) {
       if (step.kind !== "put" && step.kind !== "replace") continue;
       const { key, value, contentType } = step;
       tx.put(

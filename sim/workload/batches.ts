@@ -32,11 +32,11 @@ export function recordBatch(
   outcome: ProgramOutcome | undefined,
   nowMs: number,
 ): void {
-  const answers = responsesOf(outcome);
+  const responses = responsesOf(outcome);
   const isRejected = outcome?.kind === "failed" && outcome.outcome === "not_applied";
   const lost: Answer = { kind: isRejected ? "notApplied" : "unknown" };
-  for (const [i, operation] of operations.entries()) history.end(operation, answers?.[i] ?? lost, nowMs);
-  const revisions = operations.flatMap(({ answer }) => assignedRevisions(answer));
+  for (const [i, operation] of operations.entries()) history.end(operation, responses?.[i] ?? lost, nowMs);
+  const revisions = operations.flatMap(({ answer: response }) => assignedRevisions(response));
   if (revisions.some((revision, i) => revision <= (revisions[i - 1] ?? 0)))
     throw new Violation("a batch keeps its order", operations.map(describeOperation).join("; "));
 }
@@ -44,10 +44,10 @@ export function recordBatch(
 /** Returns undefined if the request failed or got no response. */
 function responsesOf(outcome: ProgramOutcome | undefined): readonly Answer[] | undefined {
   if (outcome?.kind !== "ran") return undefined;
-  const { answer } = outcome;
-  if (answer.kind !== "series")
-    throw new Violation("a batch has one result per write", JSON.stringify(answer));
-  return answer.results.map((result) =>
+  const { answer: response } = outcome;
+  if (response.kind !== "series")
+    throw new Violation("a batch has one result per write", JSON.stringify(response));
+  return response.results.map((result) =>
     result.kind === "refused" ? responseOfRejection(result) : responseOfOp(result),
   );
 }

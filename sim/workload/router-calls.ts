@@ -6,7 +6,7 @@ import {
   type Router,
   type StepOutcome,
 } from "#router/routing";
-import type { Answer, Call, KeyAnswer, KeyCall, Transaction, WriteCall } from "../checker/history.ts";
+import type { Answer, Call, KeyCall, KeyResponse, Transaction, WriteCall } from "../checker/history.ts";
 import { bytesOfValue, typeOfValue, valueIn } from "../checker/values.ts";
 import { Violation } from "../checker/violation.ts";
 
@@ -16,7 +16,7 @@ export function submitCall(
   key: string,
   call: Call,
   timeoutMs: number,
-  done: (answer: Answer) => void,
+  done: (response: Answer) => void,
 ): void {
   const target = { keyspace: "default", key: keyOf(key), timeoutMs };
   const onRead = (outcome: ReadOutcome): void => done(responseOfRead(outcome));
@@ -52,16 +52,16 @@ export function submitTransaction(
   key: string,
   call: WriteCall,
   timeoutMs: number,
-  done: (answer: Answer) => void,
+  done: (response: Answer) => void,
   id?: string,
 ): void {
   const isSingle = call.kind !== "transaction";
   const program = txnOf(isSingle ? { kind: "transaction", parts: [{ key, call }] } : call);
   const intent = { keyspace: "default", program, timeoutMs, ...(id === undefined ? {} : { id }) };
   router.execute(intent, (outcome) => {
-    const answer = responseOfTxn(outcome);
-    if (isSingle && answer.kind === "ran") done(answer.answers[0] ?? { kind: "unknown" });
-    else done(isSingle && answer.kind === "stopped" ? answer.answer : answer);
+    const response = responseOfTxn(outcome);
+    if (isSingle && response.kind === "ran") done(response.responses[0] ?? { kind: "unknown" });
+    else done(isSingle && response.kind === "stopped" ? response.cause : response);
   });
 }
 
@@ -114,11 +114,11 @@ function responseOfTxn(outcome: ProgramOutcome): Answer {
       throw new Violation("one response per idempotency key", outcome.detail);
     return { kind: outcome.outcome === "not_applied" ? "notApplied" : "unknown" };
   }
-  const { answer } = outcome;
-  if (answer.kind === "done")
-    return { kind: "ran", held: answer.succeeded, answers: answer.results.map(responseOfOp) };
-  if (answer.kind !== "failed") return { kind: "notApplied" };
-  return { kind: "stopped", part: answer.step, answer: responseOfRejection(answer) };
+  const { answer: response } = outcome;
+  if (response.kind === "done")
+    return { kind: "ran", held: response.succeeded, responses: response.results.map(responseOfOp) };
+  if (response.kind !== "failed") return { kind: "notApplied" };
+  return { kind: "stopped", part: response.step, cause: responseOfRejection(response) };
 }
 
 /**
@@ -128,15 +128,15 @@ function responseOfTxn(outcome: ProgramOutcome): Answer {
 export function responseOfRejection({
   reason,
   revision,
-}: Pick<StepRefusal, "reason" | "revision">): KeyAnswer {
+}: Pick<StepRefusal, "reason" | "revision">): KeyResponse {
   return reason === "not_found" ? { kind: "absent" } : { kind: "conditionFailed", revision };
 }
 
-export function responseOfOp(result: StepResult): KeyAnswer {
+export function responseOfOp(result: StepResult): KeyResponse {
   return result.kind === "found" ? responseOfStored(result.stored) : result;
 }
 
-export function responseOfStored(stored: StoredValue): KeyAnswer {
+export function responseOfStored(stored: StoredValue): KeyResponse {
   const { revision, expiresMs } = stored;
   const expiry = expiresMs === undefined ? {} : { expiresMs };
   return { kind: "found", revision, value: valueIn(stored), ...expiry };
@@ -145,6 +145,7 @@ export function responseOfStored(stored: StoredValue): KeyAnswer {
 function responseOfRead(outcome: ReadOutcome): Answer {
   if (outcome.kind === "failed") return { kind: "noAnswer" };
   const staleness = outcome.stalenessMs === undefined ? {} : { stalenessMs: outcome.stalenessMs };
-  const answer: KeyAnswer = outcome.kind === "absent" ? { kind: "absent" } : responseOfStored(outcome.stored);
-  return { ...answer, ...staleness };
+  const response: KeyResponse =
+    outcome.kind === "absent" ? { kind: "absent" } : responseOfStored(outcome.stored);
+  return { ...response, ...staleness };
 }

@@ -2,7 +2,7 @@ import { type Change, decodeKey, noBytes } from "#proto";
 import type { WatchListener } from "#router/routing";
 import type { Random, VirtualClock } from "#runtime";
 import { partsOf } from "../checker/effects.ts";
-import type { History, KeyAnswer, KeyCall, Moment } from "../checker/history.ts";
+import type { History, KeyCall, KeyResponse, Moment } from "../checker/history.ts";
 import { valueOfBytes } from "../checker/values.ts";
 import { Violation } from "../checker/violation.ts";
 import type { Endpoint } from "../cluster/endpoint.ts";
@@ -176,7 +176,7 @@ export class Watcher {
 }
 
 /** Returns the watch event that a call must produce, if any. */
-function changeOf(call: KeyCall, observed: KeyAnswer | undefined): WatchedChange | undefined {
+function changeOf(call: KeyCall, observed: KeyResponse | undefined): WatchedChange | undefined {
   switch (observed?.kind) {
     case "put":
       return { kind: "put", revision: observed.revision, value: call.kind === "put" ? call.value : "" };

@@ -94,8 +94,8 @@ export class Workload {
         this.#callIdempotent(name, key, call, random, scheduleNext);
         return;
       }
-      this.call(endpoint, name, key, call, plan.callTimeoutMs, ({ answer }) =>
-        scheduleNext(answer?.kind !== "unknown" && answer?.kind !== "noAnswer"),
+      this.call(endpoint, name, key, call, plan.callTimeoutMs, ({ answer: response }) =>
+        scheduleNext(response?.kind !== "unknown" && response?.kind !== "noAnswer"),
       );
     };
     clock.after(random.below(1000) / 100, next);
@@ -125,9 +125,9 @@ export class Workload {
       timeoutMs,
       (router, respond) => submitCall(router, key, call, timeoutMs, respond),
       () => describeOperation(operation),
-      (answer = lost) => {
-        history.end(operation, answer, clock.nowMs());
-        this.#trackRevisions(call, key, answer);
+      (response = lost) => {
+        history.end(operation, response, clock.nowMs());
+        this.#trackRevisions(call, key, response);
         onResponse?.(operation);
         done(operation);
       },
@@ -147,25 +147,25 @@ export class Workload {
   ): void {
     const { clock, history, plan, endpoints, onResponse } = this.#options;
     const operation = history.begin(client, key, call, clock.nowMs());
-    const answers: Answer[] = [];
-    const end = (answer: Answer): void => {
-      history.end(operation, answer, clock.nowMs());
-      this.#trackRevisions(call, key, answer);
+    const responses: Answer[] = [];
+    const end = (response: Answer): void => {
+      history.end(operation, response, clock.nowMs());
+      this.#trackRevisions(call, key, response);
       onResponse?.(operation);
     };
     const copies = 1 + random.below(3);
-    const onCopyResponse = (answer: Answer): void => {
-      const first = answers.find(isCertain);
-      answers.push(answer);
-      if (first === undefined && isCertain(answer)) end(answer);
-      if (first !== undefined && isCertain(answer) && JSON.stringify(first) !== JSON.stringify(answer))
+    const onCopyResponse = (response: Answer): void => {
+      const first = responses.find(isCertain);
+      responses.push(response);
+      if (first === undefined && isCertain(response)) end(response);
+      if (first !== undefined && isCertain(response) && JSON.stringify(first) !== JSON.stringify(response))
         throw new Violation(
           "one response per idempotency key",
-          `${describeOperation(operation)}, and then ${JSON.stringify(answer)}`,
+          `${describeOperation(operation)}, and then ${JSON.stringify(response)}`,
         );
-      if (answers.length < copies) return;
-      const hasResponse = answers.some(isCertain);
-      const isOpen = answers.some(({ kind }) => kind === "unknown");
+      if (responses.length < copies) return;
+      const hasResponse = responses.some(isCertain);
+      const isOpen = responses.some(({ kind }) => kind === "unknown");
       if (!hasResponse) end({ kind: isOpen ? "unknown" : "notApplied" });
       done(hasResponse);
     };
@@ -178,7 +178,7 @@ export class Workload {
         (router, respond) =>
           submitTransaction(router, key, call, plan.callTimeoutMs, respond, `id${operation.id}`),
         () => describeOperation(operation),
-        (answer = { kind: "unknown" }) => onCopyResponse(answer),
+        (response = { kind: "unknown" }) => onCopyResponse(response),
       );
     };
     sendCopy();
@@ -194,18 +194,18 @@ export class Workload {
     timeoutMs: number,
     send: RouterRequest<T>,
     describe: () => string,
-    done: (answer: T | undefined) => void,
+    done: (response: T | undefined) => void,
   ): void {
     const { disturbances } = endpoint;
     this.#running += 1;
     let open = true;
     let hasResponse = false;
-    const end = (answer: T | undefined): void => {
+    const end = (response: T | undefined): void => {
       if (!open) return;
       open = false;
       this.#running -= 1;
       cancel();
-      done(answer);
+      done(response);
     };
     const isDisturbed = (): boolean => endpoint.disturbances !== disturbances;
     const cancel = this.#options.clock.after(timeoutMs + responseGraceMs, () => {
@@ -217,11 +217,11 @@ export class Workload {
       this.#options.clock.after(0, () => end(undefined));
       return;
     }
-    endpoint.request(send, (answer) => {
+    endpoint.request(send, (response) => {
       if (hasResponse && !isDisturbed())
         throw new Violation("one response per call", `${endpoint.name} responded twice to: ${describe()}`);
-      hasResponse ||= answer !== undefined;
-      end(answer);
+      hasResponse ||= response !== undefined;
+      end(response);
     });
   }
 
@@ -292,15 +292,15 @@ export class Workload {
     );
   }
 
-  #trackRevisions(call: Call, key: string, answer: Answer): void {
-    if (call.kind === "transaction" && answer.kind === "ran") {
-      for (const [i, observed] of answer.answers.entries()) {
+  #trackRevisions(call: Call, key: string, response: Answer): void {
+    if (call.kind === "transaction" && response.kind === "ran") {
+      for (const [i, observed] of response.responses.entries()) {
         const part = call.parts[i];
         if (part !== undefined) this.#trackRevisions(part.call, part.key, observed);
       }
     }
-    if (answer.kind !== "put" && answer.kind !== "found" && answer.kind !== "conditionFailed") return;
-    if (answer.revision > (this.#revisions.get(key) ?? 0)) this.#revisions.set(key, answer.revision);
+    if (response.kind !== "put" && response.kind !== "found" && response.kind !== "conditionFailed") return;
+    if (response.revision > (this.#revisions.get(key) ?? 0)) this.#revisions.set(key, response.revision);
   }
 
   #drawKind(random: Random): keyof Mix {

@@ -24,8 +24,8 @@ export function checkRevisionOrder(history: History, shardOf: (key: string) => n
   const highest = new Map<number, { revision: number; what: string }>();
   const ends = history.operations
     .flatMap((operation) => {
-      const { answer, returned } = operation;
-      const revision = assignedRevisions(answer).at(-1);
+      const { answer: response, returned } = operation;
+      const revision = assignedRevisions(response).at(-1);
       return returned === undefined || revision === undefined
         ? []
         : [{ operation, revision, order: returned.order }];

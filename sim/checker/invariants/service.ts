@@ -6,9 +6,9 @@ import { Violation } from "../violation.ts";
  * between `fromMs` and `toMs` succeeded, whichever node received it.
  */
 export function checkService(history: History, fromMs: number, toMs: number): void {
-  for (const { answer, call, called, client, key } of history.operations) {
-    if (called.ms < fromMs || called.ms >= toMs || (answer !== undefined && isCertain(answer))) continue;
-    const observed = answer?.kind ?? "none";
+  for (const { answer: response, call, called, client, key } of history.operations) {
+    if (called.ms < fromMs || called.ms >= toMs || (response !== undefined && isCertain(response))) continue;
+    const observed = response?.kind ?? "none";
     throw new Violation(
       "availability",
       `${client} got the response ${observed} to its ${call.kind} of ${key} at ${Math.round(called.ms)} ms`,
