@@ -4,7 +4,7 @@ import { expect, it } from "vitest";
 const here = new URL("./", import.meta.url);
 const read = (path: string): string => readFileSync(new URL(path, here), "utf8");
 
-/** Without what depends on the place: indents, and where lines are broken. */
+/** Normalizes whitespace, because indentation and line breaks differ between a page and a test. */
 const bare = (code: string): string => code.replace(/\s+/g, " ").trim();
 
 const examples = readdirSync(here, { recursive: true, encoding: "utf8" })
@@ -13,10 +13,10 @@ const examples = readdirSync(here, { recursive: true, encoding: "utf8" })
   .map((name) => bare(read(name)))
   .join("\n");
 
-it.each(["testing.md", "recipes.md", "adapters.md"])("all that %s shows is run as a test", (page) => {
-  const blocks = [...read(`../${page}`).matchAll(/^```ts\n(.*?)^```$/gms)].map(([, code]) => code ?? "");
+it.each(["testing.md", "recipes.md", "adapters.md"])("every example of %s runs as a test", (page) => {
+  const blocks = [...read(`../guides/${page}`).matchAll(/^```ts\n(.*?)^```$/gms)].map(([, code]) => code ?? "");
   expect(blocks.length).toBeGreaterThan(0);
-  // Imports stand at the top of a test, apart from what uses them.
+  // Imports are matched separately, because a test has them at the top of its file.
   const parts = blocks.flatMap((code) => {
     const lines = code.split("\n");
     const rest = lines.filter((line) => !line.startsWith("import "));

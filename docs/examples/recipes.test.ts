@@ -1,7 +1,7 @@
 import { KvorumError } from "kvorum";
 import { startTestCluster, type TestCluster } from "kvorum/testing";
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { leaderAddress, takePart } from "./recipes/leader.ts";
+import { leaderAddress, campaign } from "./recipes/leader.ts";
 import { limitOf } from "./recipes/limits.ts";
 import { save, writeInvoices } from "./recipes/lock.ts";
 import { add, finish, take } from "./recipes/queue.ts";
@@ -20,12 +20,12 @@ afterEach(async () => {
   await cluster[Symbol.asyncDispose]();
 });
 
-/** Comes back when `look` is true; lets the cluster's time pass meanwhile. */
+/** Advances the cluster's clock until the condition holds. */
 async function until(look: () => boolean | Promise<boolean>): Promise<void> {
   while (!(await look())) await cluster.advance("100ms");
 }
 
-it("lock: who has lost it without knowing writes nothing", async () => {
+it("lock: a holder that has lost it unknowingly cannot write", async () => {
   const kv = cluster.client();
   await using stopped = await kv.lock("{invoices}lock", { ttl: "10s" });
   await kv.delete("{invoices}lock");
@@ -35,12 +35,12 @@ it("lock: who has lost it without knowing writes nothing", async () => {
   expect(written.map((entry) => entry !== null)).toEqual([true, true, true, false]);
 });
 
-it("leader: the next one leads as soon as it has lost the lock or gives it up", async () => {
+it("leader: another process takes over when the leader loses or releases the lock", async () => {
   const kv = cluster.client();
   const end = new AbortController();
   const led: string[] = [];
   const takingPart = ["a:1", "b:1"].map((address) =>
-    takePart(
+    campaign(
       cluster.client(),
       address,
       async (stop) => {
@@ -59,7 +59,7 @@ it("leader: the next one leads as soon as it has lost the lock or gives it up", 
   await Promise.all(takingPart);
 });
 
-it("settings: every process has them as they are now", async () => {
+it("settings: every process sees the current values", async () => {
   const kv = cluster.client();
   using features = await openFeatures(kv);
   await Promise.all([rollOut(kv, "dark", 0.1), rollOut(kv, "light", 0.5)]);
@@ -68,7 +68,7 @@ it("settings: every process has them as they are now", async () => {
   await expect(rollOut(kv, "dark", 7)).rejects.toSatisfy((error) => KvorumError.is(error, "invalid_value"));
 });
 
-it("services: who is gone is off the list", async () => {
+it("services: a stopped instance leaves the list", async () => {
   const kv = cluster.client();
   using list = await follow(kv, "api");
   await Promise.all([announce(kv, "api", "10.0.0.1:80"), announce(kv, "api", "10.0.0.2:80")]);
@@ -81,7 +81,7 @@ it("services: who is gone is off the list", async () => {
   expect([...list.keys()]).toEqual(["10.0.0.2:80"]);
 });
 
-it("limits: so many a minute, and then it says till when", async () => {
+it("limits: a request above the limit gets the time at which to retry", async () => {
   const kv = cluster.client();
   expect(await Promise.all([limitOf(kv, "ada", 2), limitOf(kv, "ada", 2)])).toEqual([undefined, undefined]);
   expect(await limitOf(kv, "ada", 2)).toBeInstanceOf(Date);
@@ -89,7 +89,7 @@ it("limits: so many a minute, and then it says till when", async () => {
   expect(await limitOf(kv, "ada", 2)).toBeUndefined();
 });
 
-it("sessions: end half an hour after their last use", async () => {
+it("sessions: expire 30 minutes after their last use", async () => {
   const sessions = new Sessions(cluster.client());
   const id = await sessions.begin("ada");
   for (let i = 0; i < 3; i++) {
@@ -100,7 +100,7 @@ it("sessions: end half an hour after their last use", async () => {
   expect(await sessions.use(id)).toBeUndefined();
 });
 
-it("queue: a job is done by who finishes it first, also where a worker is gone", async () => {
+it("queue: only one worker finishes a job, even if another has failed", async () => {
   const kv = cluster.client();
   await add(kv, { to: "ada" });
   await add(kv, { to: "bob" });

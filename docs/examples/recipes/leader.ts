@@ -1,7 +1,7 @@
 import { type Kvorum, KvorumError } from "kvorum";
 
-/** Has `lead` done by one process of all that call this; by the next one when that is gone. `stop` ends it. */
-export async function takePart(
+/** Runs `lead` in one of the calling processes at a time. `lead` must return when `stop` aborts. */
+export async function campaign(
   kv: Kvorum,
   address: string,
   lead: (stop: AbortSignal, fence: number) => Promise<void>,
@@ -12,7 +12,7 @@ export async function takePart(
       await using lock = await kv.lock("leader", { ttl: "5s", value: address, wait: Infinity, signal });
       await lead(AbortSignal.any([lock.lost, signal]), lock.fence);
     } catch (error) {
-      // Lost, or the cluster was away: it takes part again.
+      // Campaign again after losing the lock or the connection.
       if (!signal.aborted && !(KvorumError.is(error) && error.retryable)) throw error;
     }
   }

@@ -1,6 +1,6 @@
 import { type Entry, type Kvorum, op, type Value, when } from "kvorum";
 
-/** The tag keeps a queue in one shard, so that a job and its claim change as one. */
+/** The tag keeps a queue in one shard, so that a job and its claim can change atomically. */
 const jobs = "{mails}jobs/";
 const claims = "{mails}claims/";
 
@@ -10,12 +10,12 @@ export interface Claim {
 }
 
 export async function add(kv: Kvorum, job: Value): Promise<void> {
-  // Keys are in order, so the oldest job comes first.
+  // Keys are sorted, so the oldest job comes first.
   const id = `${new Date().toISOString()}-${crypto.randomUUID()}`;
   await kv.put(jobs + id, job);
 }
 
-/** @returns a job that nobody else works on for the next 30 s, if there is one */
+/** Claims a job for 30 s. @returns undefined if no job is available */
 export async function take(kv: Kvorum, worker: string): Promise<Claim | undefined> {
   for await (const job of kv.scan({ prefix: jobs })) {
     const claim = job.key.replace(jobs, claims);
@@ -28,7 +28,7 @@ export async function take(kv: Kvorum, worker: string): Promise<Claim | undefine
   return undefined;
 }
 
-/** @returns false where it took too long, and somebody else has the job now */
+/** @returns false if the claim has expired */
 export async function finish(kv: Kvorum, { job, revision }: Claim): Promise<boolean> {
   const claim = job.key.replace(jobs, claims);
   const { succeeded } = await kv.txn({

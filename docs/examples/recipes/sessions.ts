@@ -8,7 +8,7 @@ interface Session {
 
 const schema = z.object({ user: z.string(), basket: z.array(z.string()) });
 
-/** Sessions end half an hour after they were last used. */
+/** A session expires 30 minutes after its last use. */
 export class Sessions {
   readonly #keys: Keys<Session>;
 

@@ -3,18 +3,18 @@ import * as z from "zod";
 
 interface Feature {
   isOn: boolean;
-  /** Of all users, 0 to 1. */
+  /** The share of all users, from 0 to 1. */
   share: number;
 }
 
 const schema = z.object({ isOn: z.boolean(), share: z.number().min(0).max(1).default(1) });
 
-/** In every process: all features as they are, from now on. */
+/** Returns a map of all features that stays up to date. */
 export function openFeatures(kv: Kvorum): Promise<Live<Feature>> {
   return kv.at("features/", json(schema)).live({});
 }
 
-/** Where they are changed: of two changes at once, none is lost. */
+/** Changes a feature. Concurrent changes are not lost. */
 export async function rollOut(kv: Kvorum, name: string, share: number): Promise<void> {
   await kv.at("features/", json(schema)).update(name, (old) => ({ isOn: true, ...old, share }));
 }
