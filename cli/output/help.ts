@@ -17,9 +17,13 @@ Run kvorum COMMAND --help for flags and examples, or kvorum --version for the ve
 `;
 }
 
-export function helpOf({ name, summary, args, passes, settings, examples }: Command): string {
-  const usage = ["kvorum", name, ...args, "[FLAGS]", ...(passes ? ["[-- CMD...]"] : [])].join(" ");
-  return `Usage: ${usage}
+export function usageOf({ name, args, passes }: Command): string {
+  return ["kvorum", name, ...args, "[FLAGS]", ...(passes ? ["[-- CMD...]"] : [])].join(" ");
+}
+
+export function helpOf(command: Command): string {
+  const { summary, settings, examples } = command;
+  return `Usage: ${usageOf(command)}
 
 ${summary}
 
@@ -29,7 +33,7 @@ Examples:
 ${examples.map((line) => `  ${line}\n`).join("")}`;
 }
 
-function flagText(setting: Setting<unknown>): string {
+export function flagText(setting: Setting<unknown>): string {
   const { flag, value } = setting;
   if (value !== undefined) return `--${flag} ${value}`;
   return onByDefault.includes(setting) ? `--[no-]${flag}` : `--${flag}`;

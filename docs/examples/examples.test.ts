@@ -14,7 +14,9 @@ const examples = readdirSync(here, { recursive: true, encoding: "utf8" })
   .join("\n");
 
 it.each(["testing.md", "recipes.md", "adapters.md"])("every example of %s runs as a test", (page) => {
-  const blocks = [...read(`../guides/${page}`).matchAll(/^```ts\n(.*?)^```$/gms)].map(([, code]) => code ?? "");
+  const blocks = [...read(`../guides/${page}`).matchAll(/^```ts\n(.*?)^```$/gms)].map(
+    ([, code]) => code ?? "",
+  );
   expect(blocks.length).toBeGreaterThan(0);
   // Imports are matched separately, because a test has them at the top of its file.
   const parts = blocks.flatMap((code) => {

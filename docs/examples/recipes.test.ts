@@ -1,7 +1,7 @@
 import { KvorumError } from "kvorum";
 import { startTestCluster, type TestCluster } from "kvorum/testing";
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { leaderAddress, campaign } from "./recipes/leader.ts";
+import { campaign, leaderAddress } from "./recipes/leader.ts";
 import { limitOf } from "./recipes/limits.ts";
 import { save, writeInvoices } from "./recipes/lock.ts";
 import { add, finish, take } from "./recipes/queue.ts";

@@ -207,8 +207,8 @@ describe("compatibility APIs of earlier systems", () => {
   });
 });
 
-describe("what docs/coming-from.md shows", () => {
-  const page = readFileSync(join(root, "docs/coming-from.md"), "utf8");
+describe("what docs/guides/migrating.md shows", () => {
+  const page = readFileSync(join(root, "docs/guides/migrating.md"), "utf8");
   const shown = [...page.matchAll(/^```console\n(.*?)^```$/gms)]
     .flatMap(([, block = ""]) => block.split(/^\$ /m).slice(1))
     .map((text) => ({ command: text.slice(0, text.indexOf("\n")), says: text.slice(text.indexOf("\n")) }));

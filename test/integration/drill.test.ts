@@ -9,22 +9,23 @@ import { Scope } from "../support/launcher/scope.ts";
 const scope = new Scope();
 afterAll(() => scope.end());
 
-/** The commands under a heading of docs/operations.md, verbatim. */
+/** The commands under a heading of docs/guides/backup-and-recovery.md, verbatim. */
 function commandsUnder(heading: string): string {
-  const text = readFileSync(join(root, "docs", "operations.md"), "utf8");
+  const text = readFileSync(join(root, "docs/guides/backup-and-recovery.md"), "utf8");
   const section = text.split(`# ${heading}\n`)[1] ?? "";
   const block = /```sh\n([\s\S]*?)```/.exec(section)?.[1];
-  if (block === undefined) throw new Error(`docs/operations.md has no commands under "${heading}"`);
+  if (block === undefined)
+    throw new Error(`docs/guides/backup-and-recovery.md has no commands under "${heading}"`);
   return block;
 }
 
-it("the drill of docs/operations.md: a backup, two of three disks lost, recovery of the remaining node, and a restore", async () => {
+it("the drill of docs/guides/backup-and-recovery.md: a backup, two of three disks lost, recovery of the remaining node, and a restore", async () => {
   assertBuilt();
   const folder = scope.folder();
   const command = `#!/bin/sh\nexec "${process.execPath}" "${kvorumMain}" "$@"\n`;
   writeFileSync(join(folder, "kvorum"), command, { mode: 0o755 });
   const firstPort = await freePorts(4);
-  const { code, out, err } = await runCommand("sh", ["-ec", commandsUnder("The drill")], {
+  const { code, out, err } = await runCommand("sh", ["-ec", commandsUnder("Recovery drill")], {
     folder,
     environment: {
       PATH: `${folder}:${process.env["PATH"]}`,

@@ -77,7 +77,7 @@ beforeAll(async () => {
     mkdirSync(target, { recursive: true });
     await run("tar", ["-xzf", tarball.trim(), "--strip-components=1", "-C", target]);
   }
-  const pages = { readme: "README.md", client: "docs/client.md" };
+  const pages = { readme: "README.md", client: "docs/guides/client.md" };
   for (const [name, page] of Object.entries(pages))
     examplesOf(page).forEach((code, i) => {
       writeFileSync(join(app, `${name}${i}.ts`), `${code}\nexport {};\n`);

@@ -1,0 +1,79 @@
+/** The configuration reference, from the declarations of the flags and of the cluster settings. @module */
+import { readFileSync } from "node:fs";
+import { changeSettings, defaultSettings } from "#proto";
+import { byteUnits } from "../../cli/args/setting.ts";
+import { flagTable, serverCommands } from "./cli.ts";
+import { code, page, table } from "./markdown.ts";
+
+const durationUnits = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+
+export function configurationPage(): string {
+  const shared = (serverCommands[0]?.settings ?? []).filter((setting) =>
+    serverCommands.every(({ settings }) => settings.includes(setting)),
+  );
+  return page("Configuration reference", [
+    "[Cluster settings](#cluster-settings) apply to the whole cluster and change at run time. " +
+      "[Server flags](#server-flags) configure one process at startup.",
+    "## Cluster settings",
+    "Change them with [`kvorum config set`](../guides/operations.md#change-cluster-settings), which accepts " +
+      "the units shown here. The HTTP API takes plain numbers of bytes and milliseconds.",
+    settingsTable(),
+    "## Sources",
+    "Each flag has three sources. The first one that is set wins.",
+    table(
+      ["source", "example"],
+      [
+        ["flag", "`--nats-token-file FILE`"],
+        ["environment variable; an empty one counts as unset", "`KVORUM_NATS_TOKEN_FILE=FILE`"],
+        ["key in the JSON file of `--config`", '`"nats_token_file": "FILE"`'],
+      ],
+    ),
+    "Separate the items of a list by commas, or use an array in the file. A file may contain the keys of " +
+      "other commands, but an unknown key is an error.",
+    "## Server flags",
+    "`kvorum node`, `kvorum router` and `kvorum dev` all take these flags.",
+    flagTable(shared),
+    ...serverCommands.flatMap(({ name, settings }) => [
+      `### kvorum ${name}`,
+      flagTable(settings.filter((setting) => !shared.includes(setting))),
+    ]),
+  ]);
+}
+
+function settingsTable(): string {
+  const source = readFileSync(new URL("../../proto/settings.ts", import.meta.url), "utf8");
+  return table(
+    ["setting", "default", "valid values", "description"],
+    Object.entries(defaultSettings).map(([name, value]) => [
+      code(name),
+      withUnits(name, String(value)),
+      withUnits(name, validValues(name)),
+      docstringOf(name, source),
+    ]),
+  );
+}
+
+/** The validator describes the valid values when it rejects one. */
+function validValues(name: string): string {
+  const message = changeSettings(defaultSettings, { [name]: null });
+  const values =
+    typeof message === "string" ? /must be (?:.* from |one of )?(.+)/.exec(message)?.[1] : undefined;
+  if (values === undefined) throw new Error(`cannot determine the valid values of ${name}`);
+  return values;
+}
+
+function docstringOf(name: string, source: string): string {
+  const text = new RegExp(String.raw`/\*\*((?:(?!\*/)[^])*)\*/\s*readonly ${name}:`).exec(source)?.[1];
+  if (text === undefined) throw new Error(`the setting ${name} has no docstring`);
+  return text.replaceAll(/\s*\n\s*\*?\s*/g, " ").trim();
+}
+
+/** Writes each number in `text` in the largest unit that divides it. The setting's name selects the units. */
+function withUnits(name: string, text: string): string {
+  const units = name.includes("_bytes") ? byteUnits : name.endsWith("_ms") ? durationUnits : {};
+  return text.replaceAll(/\b[1-9]\d*/g, (digits) => {
+    const dividing = Object.entries(units).filter(([, size]) => Number(digits) % size === 0);
+    const [unit, size] = dividing.at(-1) ?? ["", 1];
+    return `${Number(digits) / size}${unit}`;
+  });
+}

@@ -1,0 +1,18 @@
+import { expect, it } from "vitest";
+import { errorsMarkdown } from "../../router/http/api/error-texts.ts";
+import { cliPage } from "./cli.ts";
+import { configurationPage } from "./configuration.ts";
+import { httpPage, openApiJson } from "./http.ts";
+import { metricsPage } from "./metrics.ts";
+
+// `npm run docs` runs this test with `--update`, which writes the files.
+it.each([
+  ["reference/cli.md", cliPage],
+  ["reference/configuration.md", configurationPage],
+  ["reference/http.md", httpPage],
+  ["reference/openapi.json", openApiJson],
+  ["reference/metrics.md", metricsPage],
+  ["errors.md", errorsMarkdown],
+])("docs/%s is current (otherwise run `npm run docs`)", async (file, generate) => {
+  await expect(generate()).toMatchFileSnapshot(`../${file}`);
+});
