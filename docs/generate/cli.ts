@@ -59,7 +59,7 @@ function commandSection(command: Command): string[] {
 
 function flagBlocks(command: Command): string[] {
   if (serverCommands.includes(command))
-    return [`Its flags are in the [configuration reference](configuration.md#kvorum-${command.name}).`];
+    return [`Its flags are in the [configuration reference](configuration.md#server-flags).`];
   const { settings } = command;
   if (!clientSettings.every((setting) => settings.includes(setting))) return [flagTable(settings)];
   const own = settings.filter((setting) => !clientSettings.includes(setting));

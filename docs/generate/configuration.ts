@@ -1,6 +1,7 @@
 /** The configuration reference, from the declarations of the flags and of the cluster settings. @module */
 import { readFileSync } from "node:fs";
 import { changeSettings, defaultSettings } from "#proto";
+import { natsSettings, tlsSettings } from "../../cli/args/flags.ts";
 import { byteUnits } from "../../cli/args/setting.ts";
 import { flagTable, serverCommands } from "./cli.ts";
 import { code, page, table } from "./markdown.ts";
@@ -11,6 +12,7 @@ export function configurationPage(): string {
   const shared = (serverCommands[0]?.settings ?? []).filter((setting) =>
     serverCommands.every(({ settings }) => settings.includes(setting)),
   );
+  const connection = [...natsSettings, ...tlsSettings];
   return page("Configuration reference", [
     "[Cluster settings](#cluster-settings) apply to the whole cluster and change at run time. " +
       "[Server flags](#server-flags) configure one process at startup.",
@@ -33,9 +35,12 @@ export function configurationPage(): string {
     "## Server flags",
     "`kvorum node`, `kvorum router` and `kvorum dev` all take these flags.",
     flagTable(shared),
+    "### NATS and TLS",
+    "`kvorum node` and `kvorum router` also take these flags.",
+    flagTable(connection),
     ...serverCommands.flatMap(({ name, settings }) => [
       `### kvorum ${name}`,
-      flagTable(settings.filter((setting) => !shared.includes(setting))),
+      flagTable(settings.filter((setting) => ![...shared, ...connection].includes(setting))),
     ]),
   ]);
 }

@@ -71,7 +71,11 @@ export function httpPage(): string {
     "See also [error codes](../errors.md), [consistency](consistency.md), [limits](limits.md) and " +
       "[authentication](../guides/security.md#http).",
     "## Operations",
-    ...api.tags.flatMap(({ name, description }) => [`### ${description}`, operationsTable(name)]),
+    "The tables omit `HEAD`, which returns the headers of the corresponding `GET`.",
+    ...api.tags.flatMap(({ name, description }) => [
+      `### ${description}`,
+      name === "keyspace" ? pathList(name) : operationsTable(name),
+    ]),
     "## Parameters and request headers",
     table(
       ["name", "in", "type", "description"],
@@ -96,20 +100,30 @@ export function httpPage(): string {
   ]);
 }
 
+/** For routes that differ from others only in their path. */
+function pathList(tag: string): string {
+  const paths = Object.entries(api.paths).filter(([, item]) => operationsOf(item, tag).length > 0);
+  return `${codeList(paths.map(([path]) => path))}.`;
+}
+
+function operationsOf(item: Readonly<Record<string, Operation>>, tag: string): [string, Operation][] {
+  return Object.entries(item).filter(
+    ([method, { tags }]) => !["parameters", "head"].includes(method) && tags.includes(tag),
+  );
+}
+
 function operationsTable(tag: string): string {
   const rows = Object.entries(api.paths).flatMap(([path, item]) =>
-    Object.entries(item)
-      .filter(([method, operation]) => method !== "parameters" && operation.tags.includes(tag))
-      .map(([method, { summary, parameters, requestBody, responses }]) => [
-        code(`${method.toUpperCase()} ${path}`),
-        summary,
-        codeList(parameters.map(({ name, $ref = "" }) => name ?? nameOf($ref))),
-        bodyTypes(requestBody),
-        Object.entries(responses)
-          .filter(([status]) => Number(status) < 400)
-          .map(([status, body]) => `${status} ${bodyTypes(body)}`.trim())
-          .join("; "),
-      ]),
+    operationsOf(item, tag).map(([method, { summary, parameters, requestBody, responses }]) => [
+      code(`${method.toUpperCase()} ${path}`),
+      summary,
+      codeList(parameters.map(({ name, $ref = "" }) => name ?? nameOf($ref))),
+      bodyTypes(requestBody),
+      Object.entries(responses)
+        .filter(([status]) => Number(status) < 400)
+        .map(([status, body]) => `${status} ${bodyTypes(body)}`.trim())
+        .join("; "),
+    ]),
   );
   return table(["request", "purpose", "parameters", "body", "success"], rows);
 }
@@ -117,9 +131,16 @@ function operationsTable(tag: string): string {
 function bodyTypes(body: Body | undefined): string {
   const content = (body?.$ref === undefined ? body : components.responses[nameOf(body.$ref)])?.content ?? {};
   const types = Object.entries(content).map(([mediaType, { schema }]) =>
-    JSON.stringify(schema ?? {}).includes("$ref") ? typeOf(schema ?? {}) : code(mediaType),
+    JSON.stringify(schema ?? {}).includes("$ref") ? shapeOf(schema ?? {}) : code(mediaType),
   );
   return [...new Set(types)].join(" or ");
+}
+
+/** The type of a body. An object without a name is shown with its fields. */
+function shapeOf(schema: Schema): string {
+  if (schema.properties === undefined) return typeOf(schema);
+  const fields = Object.entries(schema.properties).map(([name, field]) => `${code(name)}: ${typeOf(field)}`);
+  return `{ ${fields.join(", ")} }`;
 }
 
 function schemaBlocks(schema: Schema): string[] {

@@ -15,7 +15,7 @@ import { Scope } from "../support/launcher/scope.ts";
 import { until } from "../support/wait.ts";
 
 /**
- * Three hosts on this machine, set up as in docs/guides/operations.md: the output of `kvorum nats-config`, a certificate for
+ * Three hosts on this machine, set up as in docs/guides/deployment.md: the output of `kvorum nats-config`, a certificate for
  * each host, and tokens. The tests check what clients without the right credentials can do.
  */
 const scope = new Scope();
