@@ -1,8 +1,8 @@
 import type {
   Address,
-  Ailment,
   BootId,
   ClusterId,
+  DiskCondition,
   Frozen,
   GroupId,
   KeyspaceDescriptor,
@@ -40,10 +40,10 @@ export interface ShardReporter {
   /** Defined while the shard is frozen for a merge. */
   frozenOf(group: GroupId): Frozen | undefined;
   /** Finds split keys in the local replica. It reads the shard's data, so call it only for an order. */
-  suggestSplit(group: GroupId, wish: SplitQuestion): SplitAnswer;
+  suggestSplit(group: GroupId, request: SplitKeyRequest): SplitKeyResult;
 }
 
-export interface SplitQuestion {
+export interface SplitKeyRequest {
   readonly by: "size" | "load";
   /** The number of resulting shards, at least 2. */
   readonly ways: number;
@@ -51,7 +51,7 @@ export interface SplitQuestion {
   readonly slots: number;
 }
 
-export type SplitAnswer =
+export type SplitKeyResult =
   | { readonly kind: "at"; readonly boundaries: readonly Uint8Array[] }
   | { readonly kind: "blocked"; readonly reason: string };
 
@@ -71,7 +71,7 @@ export interface Capacity {
   /** The size of this node's data. */
   readonly bytes: number;
   readonly fsyncP99Ms: number;
-  readonly ailment?: Ailment | undefined;
+  readonly ailment?: DiskCondition | undefined;
 }
 
 /** This node's route cache. */
@@ -88,7 +88,7 @@ export interface RouteSink {
 /** Notifications from placement to its node. */
 export interface PlacementEvents {
   onSettings(settings: Settings): void;
-  onStanding(standing: NodeStatus): void;
+  onNodeStatus(standing: NodeStatus): void;
   /** The cluster version has increased. The node must persist it, so that an older build refuses to start. */
   onClusterVersion(version: number): void;
   /** The node must stop, because it is not a member or its build is too old. */
@@ -96,7 +96,7 @@ export interface PlacementEvents {
 }
 
 /** The dependencies that a node injects into placement. */
-export interface PlacementParts {
+export interface PlacementDependencies {
   readonly clusterId: ClusterId;
   readonly nodeId: NodeId;
   readonly boot: BootId;

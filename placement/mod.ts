@@ -5,24 +5,24 @@
  */
 
 export {
-  type AskParts,
-  askAsRouter,
-  askForClusters,
-  askToJoin,
+  type JoinDependencies,
   type JoinOutcome,
+  joinAsRouter,
   probeCluster,
+  probeClusterIds,
   type RouterWelcome,
+  requestToJoin,
 } from "./agent/join.ts";
 export type {
   Capacity,
+  PlacementDependencies,
   PlacementEvents,
-  PlacementParts,
   RouteSink,
   ShardOrders,
   ShardReporter,
   ShardStats,
-  SplitAnswer,
-  SplitQuestion,
+  SplitKeyRequest,
+  SplitKeyResult,
 } from "./dependencies.ts";
 export { Placement } from "./placement.ts";
 export type { PlacementEvent } from "./state/events.ts";

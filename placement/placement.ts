@@ -23,7 +23,7 @@ import type { Sender } from "#transport";
 import { handleAdmin } from "./admin/admin.ts";
 import { Agent } from "./agent/agent.ts";
 import { serveJoins } from "./agent/join.ts";
-import type { PlacementParts } from "./dependencies.ts";
+import type { PlacementDependencies } from "./dependencies.ts";
 import { compactHere, readCompaction } from "./leader/compaction.ts";
 import { Leader } from "./leader/leader.ts";
 import type { Model } from "./model/model.ts";
@@ -35,20 +35,20 @@ import { PlacementMachine } from "./state/machine.ts";
  * while this node leads that group.
  */
 export class Placement {
-  readonly #parts: PlacementParts;
+  readonly #parts: PlacementDependencies;
   readonly #ring = new EventRing();
   readonly #agent: Agent;
   #machine: PlacementMachine | undefined;
   #leader: Leader | undefined;
   #started = false;
 
-  constructor(parts: PlacementParts) {
+  constructor(parts: PlacementDependencies) {
     this.#parts = parts;
     this.#agent = new Agent(parts, () => this.#machine);
   }
 
   /** Creates the state machine of group 0 for the Raft host. */
-  make(): StateMachine {
+  createStateMachine(): StateMachine {
     const machine: PlacementMachine = new PlacementMachine({
       engine: this.#parts.engine,
       clock: this.#parts.clock,

@@ -8,7 +8,7 @@ import type { FieldReader } from "./codec/msgpack.ts";
 export const supportedClusterVersion = 5;
 
 /** Returns an error message if this build is too old for the cluster, and undefined otherwise. */
-export function whyTooOld(supports: number, clusterVersion: number): string | undefined {
+export function buildTooOldError(supports: number, clusterVersion: number): string | undefined {
   if (supports >= clusterVersion) return undefined;
   return `this build supports cluster version ${supports}, the cluster is at ${clusterVersion}: start a newer build`;
 }

@@ -6,7 +6,7 @@
 
 export { parseDurationMs } from "#client/duration";
 export { type ApiType, apiSchemas, type SchemaName } from "./api/schemas.ts";
-export { supportedClusterVersion, whyTooOld } from "./cluster-version.ts";
+export { buildTooOldError, supportedClusterVersion } from "./cluster-version.ts";
 export { ByteReader } from "./codec/byte-reader.ts";
 export { ByteWriter } from "./codec/byte-writer.ts";
 export {
@@ -15,7 +15,7 @@ export {
   concatBytes,
   equalBytes,
   hexOf,
-  keyBehind,
+  keyAfter,
   latin1Of,
   noBytes,
   prefixEnd,
@@ -23,7 +23,7 @@ export {
 export { decode, decodeRaw, encode, FieldReader, ProtocolError } from "./codec/msgpack.ts";
 export { ofWords, readU16, readU32, readU64, writeSorted } from "./codec/numbers.ts";
 export { shortText } from "./codec/short-text.ts";
-export { type Ailment, ailments } from "./disk-condition.ts";
+export { type DiskCondition, diskConditions } from "./disk-condition.ts";
 export {
   type Code,
   type CodePolicy,
@@ -107,8 +107,8 @@ export {
   commandId,
   commandKey,
   commandKeyspace,
-  commandProgram,
   commandStored,
+  commandTxn,
   commandValueBytes,
   commandVersion,
   commandWindow,
@@ -131,13 +131,13 @@ export {
   watermarkTag,
 } from "./log/expire.ts";
 export {
-  decodeRequestLimits,
-  encodeRequestLimits,
-  firstRequestLimits,
-  idInBatch,
-  isRequestId,
-  type RequestLimits,
-  requestLimitsTag,
+  batchIdempotencyKey,
+  decodeIdempotencyLimits,
+  encodeIdempotencyLimits,
+  type IdempotencyLimits,
+  idempotencyLimitsTag,
+  initialIdempotencyLimits,
+  isIdempotencyKey,
 } from "./log/idempotency.ts";
 export {
   decodeKeepHistory,
@@ -159,9 +159,9 @@ export {
   checkedCommand,
   commandTag,
   decodeCommand,
-  encodeFloor,
-  floorTag,
-  ownTagMin,
+  encodeNoop,
+  internalTagMin,
+  noopTag,
 } from "./log/shard-command.ts";
 export {
   decodeSplit,
@@ -174,28 +174,28 @@ export {
 } from "./log/split.ts";
 export {
   dateMsMax,
-  decodeProgram,
-  encodeProgram,
-  type Guard,
+  decodeTxn,
+  encodeTxn,
   type Lifetime,
   markKeepMs,
   marksSince,
-  type Program,
-  programKeys,
-  programSince,
-  programStepsMax,
-  type Step,
+  type Txn,
+  type TxnCompare,
+  type TxnOp,
   ttlMsMax,
+  txnKeys,
+  txnMinClusterVersion,
+  txnOpsMax,
 } from "./log/txn.ts";
 export {
-  decodeProgramAnswer,
-  encodeProgramAnswer,
-  type IdRefusal,
-  type ProgramAnswer,
-  type ProgramResult,
-  type StepFailure,
-  type StepRefusal,
-  type StepResult,
+  decodeTxnResponse,
+  encodeTxnResponse,
+  type IdempotencyRejection,
+  type TxnOpFailure,
+  type TxnOpRejection,
+  type TxnOpResult,
+  type TxnResponse,
+  type TxnResult,
 } from "./log/txn-result.ts";
 export {
   type Membership,
@@ -266,32 +266,32 @@ export {
 } from "./rpc/changes.ts";
 export {
   appendFoundRow,
-  appendReadRefusal,
+  appendReadRejection,
   appendReadRequest,
   appendWriteRequest,
   appendWriteResponse,
   type Consistency,
   kvMethods,
-  type ReadRefusal,
+  type ReadRejection,
   type ReadRequest,
   type ReadResponse,
   type ReadResult,
-  type ReadTerms,
   readReadRequest,
   readReadResponse,
   readWriteResponse,
   requestedShard,
-  requestHeadBytes,
+  requestHeaderBytes,
+  type ShardReadParams,
   type WriteResponse,
   type WriteResult,
 } from "./rpc/kv.ts";
 export {
-  appendRelayHead,
-  type RelayHead,
-  readRelayHead,
-  relayed,
-  relayHeadBytes,
+  appendRelayHeader,
+  type RelayHeader,
+  readRelayHeader,
+  relayHeaderBytes,
   relayMethod,
+  relayStatus,
 } from "./rpc/relay.ts";
 export {
   decodeRouteDelta,
@@ -317,22 +317,22 @@ export {
   type ScanResponse,
 } from "./rpc/scan.ts";
 export {
-  appendOpenedView,
-  decodeViewPageRequest,
-  encodeViewPageRequest,
-  type OpenedView,
-  readOpenedView,
-  type ViewPageRequest,
-  viewIdleMs,
-  viewMethods,
+  appendOpenedSnapshot,
+  decodeSnapshotPageRequest,
+  encodeSnapshotPageRequest,
+  type OpenedSnapshot,
+  readOpenedSnapshot,
+  type SnapshotPageRequest,
+  shardSnapshotIdleMs,
+  shardSnapshotMethods,
 } from "./rpc/snapshot.ts";
 export {
   changeSettings,
   defaultSettings,
-  heldSettings,
   isSettingName,
   knownSettings,
   type Settings,
+  storedSettings,
   valueBytesMax,
 } from "./settings.ts";
 export { type AccessLevel, accessLevels, parseTokenLines, tokenComment } from "./token-file.ts";

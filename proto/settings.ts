@@ -1,5 +1,5 @@
 import { ProtocolError } from "./codec/msgpack.ts";
-import { firstRequestLimits } from "./log/idempotency.ts";
+import { initialIdempotencyLimits } from "./log/idempotency.ts";
 
 /** The cluster's run-time settings. Placement stores them and distributes them to every node and router. */
 export interface Settings {
@@ -101,8 +101,8 @@ const rules: Readonly<Record<SettingName, Rule>> = {
   move_bytes_per_s: integer(32 * mib, 64 * kib, 2 ** 40),
   suspect_after_ms: integer(2_000, 500, 600_000),
   down_after_ms: integer(300_000, 1_000, 30 * 86_400_000),
-  idempotency_keep_ms: integer(firstRequestLimits.keepMs, 1_000, 365 * 86_400_000),
-  idempotency_keep_per_shard: integer(firstRequestLimits.keepPerShard, 1, 10_000_000),
+  idempotency_keep_ms: integer(initialIdempotencyLimits.keepMs, 1_000, 365 * 86_400_000),
+  idempotency_keep_per_shard: integer(initialIdempotencyLimits.keepPerShard, 1, 10_000_000),
   max_value_bytes: integer(mib, 1, valueBytesMax),
   max_inflight_bytes: integer(64 * mib, mib, 2 ** 40),
   max_clock_skew_ms: integer(500, 10, 60_000),
@@ -126,7 +126,7 @@ export function knownSettings(stored: Readonly<Record<string, unknown>>): Readon
 }
 
 /** Validates stored or received settings, and fills in defaults for missing ones. @throws ProtocolError */
-export function heldSettings(stored: Readonly<Record<string, unknown>>): Settings {
+export function storedSettings(stored: Readonly<Record<string, unknown>>): Settings {
   const settings = changeSettings(defaultSettings, knownSettings(stored));
   if (typeof settings === "string") throw new ProtocolError(`settings: ${settings}`);
   return settings;

@@ -10,11 +10,16 @@ export {
   type BallastOptions,
   type BallastOutcome,
   createBallast,
-  spendBallast,
+  releaseBallast,
 } from "./disk/ballast.ts";
 export { checkFormat, openDataDirectory } from "./disk/data-directory.ts";
 export { guardIdentity, identityKey, unguardIdentity } from "./disk/format-guard.ts";
-export { type DiskSpace, lowRoomBytes, type Room, roomOf } from "./disk/free-space.ts";
+export {
+  type DiskSpace,
+  type FreeSpaceLevel,
+  freeSpaceLevelOf,
+  lowSpaceThresholdBytes,
+} from "./disk/free-space.ts";
 export {
   type Batch,
   type Engine,
@@ -33,13 +38,13 @@ export type { JournalLimits } from "./journal/limits.ts";
 export {
   align,
   type FileId,
-  headBytes,
   type Page,
   pageOf,
   type RecordHeader,
   readFileName,
-  readHead,
-  writeHead,
+  readRecordHeader,
+  recordHeaderBytes,
+  writeRecordHeader,
 } from "./journal/records.ts";
 export { openRocks } from "./rocks/load.ts";
 export type { RocksOptions } from "./rocks/rocks.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 export type { Fence, SyncPoint } from "./mesh/fence.ts";
-export { type JoinAnswer, JoinExchange, type JoinOptions } from "./mesh/join.ts";
+export { JoinExchange, type JoinOptions, type JoinResponse } from "./mesh/join.ts";
 export { type TransportLimits, windowsFor } from "./mesh/limits.ts";
 export { Mesh, type MeshOptions } from "./mesh/mesh.ts";
 export { Notices } from "./mesh/notices.ts";
@@ -22,7 +22,7 @@ export {
 } from "./nats/server.ts";
 export { Request } from "./rpc/request.ts";
 export { Rpc, type RpcHandler, type RpcOptions, type RpcResult } from "./rpc/rpc.ts";
-export type { Asker, RequestHandler } from "./rpc/server.ts";
+export type { RequestHandler, Responder } from "./rpc/server.ts";
 export type { RpcFailure, RpcStats } from "./rpc/stats.ts";
 export type {
   Channel,

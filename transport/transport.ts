@@ -71,6 +71,6 @@ export interface Transport {
   heartbeat(peers: readonly Address[], body: () => Uint8Array | undefined): void;
   onHeartbeat(handler: (from: Sender, body: Uint8Array) => void): void;
   /** Monotonic time of the last packet from this peer; undefined if there has been none. */
-  lastHeardMs(peer: Address): number | undefined;
+  lastSeenMs(peer: Address): number | undefined;
   close(): Promise<void>;
 }

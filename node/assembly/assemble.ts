@@ -1,5 +1,5 @@
-import { askToJoin, probeCluster } from "#placement";
-import { addressOf, isName, type NodeId, whyTooOld } from "#proto";
+import { probeCluster, requestToJoin } from "#placement";
+import { addressOf, buildTooOldError, isName, type NodeId } from "#proto";
 import { defaultTiming } from "#raft/host";
 import type { Cancel } from "#runtime";
 import { JoinExchange } from "#transport";
@@ -13,7 +13,7 @@ import { type AssembleOptions, supportedVersionOf } from "./options.ts";
 export type AssembleResult =
   | { readonly ok: true; readonly node: AssembledNode }
   /** Why the node cannot start, as a message for the operator. */
-  | { readonly ok: false; readonly refusal: string };
+  | { readonly ok: false; readonly rejection: string };
 
 /**
  * Starts a node with the identity in its data directory. With an empty directory the node joins the cluster of that
@@ -36,7 +36,7 @@ export function assembleNode(options: AssembleOptions, done: (result: AssembleRe
   const { nodeId } = options;
   if (nodeId !== undefined && identity?.kind === "member" && identity.nodeId !== nodeId)
     return rejectNow(done, `this is the data directory of node ${identity.nodeId}, not ${nodeId}`);
-  const tooOld = whyTooOld(
+  const tooOld = buildTooOldError(
     supportedVersionOf(options),
     identity?.kind === "member" ? identity.clusterVersion : 1,
   );
@@ -61,8 +61,8 @@ function startMember(
   const fence = new DirectoryFence({ ...options, identity });
   const roundMs = (options.timing?.heartbeatMs ?? defaultTiming.heartbeatMs) / 2;
   let isStarted = false;
-  fence.start(entry.isNew ? undefined : roundMs, (refusal) => {
-    if (refusal !== undefined) return done({ ok: false, refusal });
+  fence.start(entry.isNew ? undefined : roundMs, (rejection) => {
+    if (rejection !== undefined) return done({ ok: false, rejection });
     isStarted = true;
     done({ ok: true, node: new AssembledNode(options, identity, fence, entry.members) });
   });
@@ -71,8 +71,8 @@ function startMember(
   };
 }
 
-function rejectNow(done: (result: AssembleResult) => void, refusal: string): () => void {
-  done({ ok: false, refusal });
+function rejectNow(done: (result: AssembleResult) => void, rejection: string): () => void {
+  done({ ok: false, rejection });
   return () => {};
 }
 
@@ -115,9 +115,9 @@ class Enrollment {
     this.#joins.close();
   }
 
-  #reject(refusal: string): void {
+  #reject(rejection: string): void {
     this.#close();
-    this.#done({ ok: false, refusal });
+    this.#done({ ok: false, rejection });
   }
 
   #bootstrap(spec: BootstrapSpec): void {
@@ -156,7 +156,7 @@ class Enrollment {
     const { name, cluster, http, labels, version, clock, logger } = this.#options;
     const supports = supportedVersionOf(this.#options);
     const request = { nonce: this.#nonce, name, http, labels, version, supports };
-    this.#cancel = askToJoin({ joins: this.#joins, clock }, request, joinTimeoutMs, (outcome) => {
+    this.#cancel = requestToJoin({ joins: this.#joins, clock }, request, joinTimeoutMs, (outcome) => {
       if (outcome.kind === "refused") return this.#reject(outcome.detail);
       if (outcome.kind === "joined") {
         const { clusterId, nodeId, members } = outcome;

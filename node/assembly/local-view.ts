@@ -17,7 +17,7 @@ export function localView(node: AssembledNode, name: string, clock: Clock): Loca
     ms === undefined ? null : new Date(Math.floor(wallMs - nowMs + ms)).toISOString();
   const known = new Map([...placement.knownNodes, ...routes.nodes].map((one) => [one.id, one]));
   const nameOf = (id: NodeId): string => (id === nodeId ? name : (known.get(id)?.name ?? `node ${id}`));
-  const lastSeenMs = (id: NodeId): number | undefined => mesh.lastHeardMs(addressOf(id));
+  const lastSeenMs = (id: NodeId): number | undefined => mesh.lastSeenMs(addressOf(id));
   const isUp = (id: NodeId): boolean => nowMs - (lastSeenMs(id) ?? Number.NEGATIVE_INFINITY) < upMsMax;
 
   const groupOf = (id: GroupId): LocalView["groups"] => {

@@ -1,4 +1,4 @@
-import { askAsRouter, bootstrapReplica, Placement, type PlacementParts } from "#placement";
+import { bootstrapReplica, joinAsRouter, Placement, type PlacementDependencies } from "#placement";
 import {
   type Address,
   addressOf,
@@ -23,7 +23,7 @@ import type { DirectoryFence } from "../lineage/fence.ts";
 import { isExpectedReplica } from "./expected-replica.ts";
 import { MeteredEngine } from "./metered-engine.ts";
 import { type AssembleOptions, supportedVersionOf } from "./options.ts";
-import { routesWaitFor } from "./readiness.ts";
+import { routesNotReadyReasons } from "./readiness.ts";
 
 /** How long a stopping node waits for its leader transfers. */
 const handOverMs = 4_000;
@@ -79,7 +79,7 @@ export class AssembledNode {
       rpc: this.rpc,
       cache: this.routes,
       self: this.nodeId,
-      lastHeardMs: (node) => this.mesh.lastHeardMs(addressOf(node)),
+      lastSeenMs: (node) => this.mesh.lastSeenMs(addressOf(node)),
     });
     this.rpc.receive(relayMethod, (...request) => this.router.relay(...request));
     // No request limits until the real settings arrive: the default could make shards drop idempotency records early.
@@ -118,7 +118,7 @@ export class AssembledNode {
   }
 
   #makeHost(timing: HostTiming): Host {
-    const { clock, random, logger, seams } = this.#options;
+    const { clock, random, logger, overrides } = this.#options;
     return new Host({
       nodeId: this.nodeId,
       boot: this.boot,
@@ -131,14 +131,15 @@ export class AssembledNode {
       limits: this.#hostLimits(),
       factory: {
         make: (group, replica) => {
-          const machine = group === placementGroup ? this.placement.make() : this.shards.make(group, replica);
-          return machine === undefined ? undefined : (seams?.wrapMachine?.(machine, group) ?? machine);
+          const machine =
+            group === placementGroup ? this.placement.createStateMachine() : this.shards.make(group, replica);
+          return machine === undefined ? undefined : (overrides?.wrapMachine?.(machine, group) ?? machine);
         },
         expects: (group, replica) => isExpectedReplica(this.routes, group, replica),
       },
       onFatal: (error) => this.#fatal(error),
       onLeadershipChange: (view) => this.#leadershipChanged(view),
-      ...(seams?.makeCore === undefined ? {} : { makeCore: seams.makeCore }),
+      ...(overrides?.makeCore === undefined ? {} : { makeCore: overrides.makeCore }),
     });
   }
 
@@ -157,7 +158,7 @@ export class AssembledNode {
     if (group !== placementGroup && leaderNode !== undefined) this.routes.setLeader(group, leaderNode);
   }
 
-  #placementParts(): PlacementParts {
+  #placementParts(): PlacementDependencies {
     const { clock, logger } = this.#options;
     return {
       clusterId: this.clusterId,
@@ -194,7 +195,7 @@ export class AssembledNode {
       seeds: () => this.#seeds(),
       events: {
         onSettings: (settings) => this.#configure(settings),
-        onStanding: (standing) => {
+        onNodeStatus: (standing) => {
           this.shards.setClockBad(standing.clockBad);
           this.#setDraining(standing.clockBad || standing.membership === "draining");
         },
@@ -214,7 +215,7 @@ export class AssembledNode {
     return { name, http, labels, pid, version, startedAtMs, supports: supportedVersionOf(this.#options) };
   }
 
-  #capacity(): ReturnType<PlacementParts["capacity"]> {
+  #capacity(): ReturnType<PlacementDependencies["capacity"]> {
     const { freeBytes, totalBytes } = this.engine.diskSpace();
     const { bytes } = this.engine.approximateSize({ family: "data", start: new Uint8Array(0) });
     return {
@@ -268,7 +269,7 @@ export class AssembledNode {
     const self = addressOf(this.nodeId);
     if (this.#stopped || this.routes.loaded || this.#seeds().some((seed) => seed !== self)) return;
     const parts = { joins: this.#joins, clock };
-    this.#cancelSearch = askAsRouter(parts, Number.POSITIVE_INFINITY, (welcome) => {
+    this.#cancelSearch = joinAsRouter(parts, Number.POSITIVE_INFINITY, (welcome) => {
       if (welcome === undefined) return;
       if (welcome.clusterId === this.clusterId) this.#members = welcome.members;
       this.#cancelSearch = clock.after(searchAgainMs, () => this.#findMembers());
@@ -282,7 +283,7 @@ export class AssembledNode {
     const init = bootstrapReplica({
       clusterId,
       clusterName,
-      wish: spec,
+      defaultKeyspace: spec,
       node: { name, http, labels, version, supports: supportedVersionOf(this.#options), nonce },
       wallMicros: clock.wallMicros(),
     });
@@ -291,13 +292,13 @@ export class AssembledNode {
 
   /** Whether the routes are loaded and every local group has a leader. */
   ready(): boolean {
-    return this.waitsFor().length === 0;
+    return this.notReadyReasons().length === 0;
   }
 
   /** Why the node is not ready; empty if it is. */
-  waitsFor(): readonly string[] {
+  notReadyReasons(): readonly string[] {
     if (this.#stopped) return ["the node has stopped"];
-    const reasons = routesWaitFor(this.routes);
+    const reasons = routesNotReadyReasons(this.routes);
     const leaderless = this.host
       .groups()
       .filter((group) => this.host.view(group)?.leaderReplica === undefined).length;
@@ -316,7 +317,7 @@ export class AssembledNode {
     this.#stopping = true;
     this.#setDraining(true);
     const poll = (): void => {
-      if (this.#stopped || this.host.leadersToHandOver === 0 || clock.nowMs() >= untilMs) done();
+      if (this.#stopped || this.host.leadersToTransfer === 0 || clock.nowMs() >= untilMs) done();
       else clock.after(handOverPollMs, poll);
     };
     poll();

@@ -32,7 +32,7 @@ export interface AssembleOptions {
   /** Called once after a fatal error (R8, R11, R30), when the node has already stopped. */
   readonly onFatal: (error: Error) => void;
   /** For tests: replaces the Raft core or wraps the state machines. */
-  readonly seams?: {
+  readonly overrides?: {
     readonly makeCore?: MakeCore;
     readonly wrapMachine?: (machine: StateMachine, group: GroupId) => StateMachine;
   };

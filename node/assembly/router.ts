@@ -1,10 +1,10 @@
-import { askAsRouter } from "#placement";
+import { joinAsRouter } from "#placement";
 import { type Address, addressOf, type ClusterId, defaultSettings, type NodeId, type Settings } from "#proto";
 import { Registration, RouteCache, Router } from "#router/routing";
 import type { Clock, Logger, Random } from "#runtime";
 import { JoinExchange, Mesh, Rpc, type TransportLimits, type Wire, windowsFor } from "#transport";
 import { RouterGuard } from "../recovery/router-guard.ts";
-import { routesWaitFor } from "./readiness.ts";
+import { routesNotReadyReasons } from "./readiness.ts";
 
 export interface AssembleRouterOptions {
   readonly cluster: string;
@@ -27,7 +27,7 @@ export function assembleRouter(
   const { cluster, name, wire, clock, random, logger } = options;
   const self = `x${name ?? random.hex(8)}`;
   const joins = new JoinExchange({ clusterName: cluster, self, wire, logger });
-  const cancel = askAsRouter({ joins, clock }, Number.POSITIVE_INFINITY, (welcome) => {
+  const cancel = joinAsRouter({ joins, clock }, Number.POSITIVE_INFINITY, (welcome) => {
     joins.close();
     if (welcome !== undefined) {
       done(new AssembledRouter(options, self, welcome.clusterId, welcome.members));
@@ -74,8 +74,15 @@ export class AssembledRouter {
     const seeds = (): readonly Address[] =>
       [...members, ...this.routes.nodes.map((node) => node.id)].map(addressOf);
     this.routes = new RouteCache({ clock, random, rpc: this.rpc, logger, self, seeds });
-    const lastHeardMs = (node: NodeId): number | undefined => this.mesh.lastHeardMs(addressOf(node));
-    this.router = new Router({ clock, random, logger, rpc: this.rpc, cache: this.routes, lastHeardMs });
+    const lastSeenMs = (node: NodeId): number | undefined => this.mesh.lastSeenMs(addressOf(node));
+    this.router = new Router({
+      clock,
+      random,
+      logger,
+      rpc: this.rpc,
+      cache: this.routes,
+      lastSeenMs,
+    });
     this.#registration = new Registration({
       clock,
       random,
@@ -90,7 +97,7 @@ export class AssembledRouter {
     this.#guard = new RouterGuard({
       ...{ cluster, clusterId, clock, logger },
       openJoins: () => new JoinExchange({ clusterName: cluster, self, wire, logger }),
-      lastSeenMs: () => Math.max(...seeds().map((node) => this.mesh.lastHeardMs(node) ?? 0)),
+      lastSeenMs: () => Math.max(...seeds().map((node) => this.mesh.lastSeenMs(node) ?? 0)),
       onRecovered: (error) => {
         this.kill();
         options.onFatal?.(error);
@@ -112,12 +119,12 @@ export class AssembledRouter {
   }
 
   ready(): boolean {
-    return this.waitsFor().length === 0;
+    return this.notReadyReasons().length === 0;
   }
 
-  waitsFor(): readonly string[] {
+  notReadyReasons(): readonly string[] {
     if (this.#stopped) return ["the router has stopped"];
-    return [...routesWaitFor(this.routes), ...this.#guard.waitsFor()];
+    return [...routesNotReadyReasons(this.routes), ...this.#guard.notReadyReasons()];
   }
 
   get settings(): Settings {

@@ -1,4 +1,4 @@
-import { askForClusters, type Placement } from "#placement";
+import { type Placement, probeClusterIds } from "#placement";
 import { type Address, type ClusterId, noBytes, supportedClusterVersion } from "#proto";
 import type { Cancel, Clock, Logger } from "#runtime";
 import type { Engine } from "#storage";
@@ -21,7 +21,7 @@ export interface OtherClustersParts {
   readonly placement: Pick<Placement, "leader" | "leads" | "reachedQuorum">;
   readonly engine: Engine;
   readonly mesh: Pick<Mesh, "send" | "onForeignCluster">;
-  readonly joins: Pick<JoinExchange, "ask">;
+  readonly joins: Pick<JoinExchange, "request">;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Stops all activity of the node. */
@@ -79,7 +79,7 @@ export class OtherClusters {
     if (isAlone || (placement.leads && nowMs - this.#probedAtMs >= leaderProbeMs)) {
       this.#probedAtMs = nowMs;
       this.#cancelProbe();
-      this.#cancelProbe = askForClusters(joins, (from, cluster) => this.onCluster(from, cluster));
+      this.#cancelProbe = probeClusterIds(joins, (from, cluster) => this.onCluster(from, cluster));
     }
     this.#cancel = clock.after(probeMs, () => this.#poll());
   }

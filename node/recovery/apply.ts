@@ -1,6 +1,6 @@
 import { recoverPlacement } from "#placement";
-import { encodeFloor, firstLogIndex, firstLogTerm, placementGroup, supportedClusterVersion } from "#proto";
-import { leaveAlone, loneVoter, writeFirstReplica } from "#raft/host";
+import { encodeNoop, firstLogIndex, firstLogTerm, placementGroup, supportedClusterVersion } from "#proto";
+import { forceSoleVoter, soleVoterConf, writeInitialReplica } from "#raft/host";
 import { encodeEntry, initialRows, putDescriptor } from "#shard";
 import type { Batch, Engine } from "#storage";
 import { putIdentity, readIdentity } from "../identity/identity.ts";
@@ -36,7 +36,7 @@ export function applyRecovery(
       manifest: manifestOf(recovery),
     };
     const entries = recoverPlacement(engine, batch, state, wallMicros);
-    leaveAlone(engine, batch, { group: placementGroup, replica: placement.replica }, entries);
+    forceSoleVoter(engine, batch, { group: placementGroup, replica: placement.replica }, entries);
   }
   engine.write(batch, { sync: true }, done);
 }
@@ -48,13 +48,13 @@ export function applyRecovery(
 function writeShard(engine: Engine, batch: Batch, shard: ShardPlan, recoveredMicros: number): void {
   const { id: group, replica, fate, descriptor } = shard;
   if (fate === "alone") {
-    const entry = encodeEntry({ stampMicros: recoveredMicros, commands: [encodeFloor()] });
-    leaveAlone(engine, batch, { group, replica }, [entry]);
+    const entry = encodeEntry({ stampMicros: recoveredMicros, commands: [encodeNoop()] });
+    forceSoleVoter(engine, batch, { group, replica }, [entry]);
     putDescriptor(batch, descriptor);
   } else if (fate === "empty") {
-    const first = { index: firstLogIndex, term: firstLogTerm, conf: loneVoter(replica) };
+    const first = { index: firstLogIndex, term: firstLogTerm, conf: soleVoterConf(replica) };
     const rows = initialRows(descriptor, recoveredMicros);
-    writeFirstReplica(engine, batch, { group, replica, ...first, rows });
+    writeInitialReplica(engine, batch, { group, replica, ...first, rows });
   }
 }
 

@@ -294,7 +294,7 @@ describe("a stateless router that outlives its cluster", () => {
     for (const name of three) c.crash(name);
     c.start("n9", { bootstrap: { ...spec, replicas: 1 } });
     c.until("the router is not ready", () => !router.ready());
-    expect(router.waitsFor().join()).toContain(`has the id ${c.any.clusterId}`);
+    expect(router.notReadyReasons().join()).toContain(`has the id ${c.any.clusterId}`);
     c.crash("n9");
     for (const name of three) c.start(name);
     c.until("the router is ready again", () => router.ready());

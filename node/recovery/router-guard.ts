@@ -1,4 +1,4 @@
-import { askForClusters } from "#placement";
+import { probeClusterIds } from "#placement";
 import type { ClusterId } from "#proto";
 import type { Cancel, Clock, Logger } from "#runtime";
 import type { JoinExchange } from "#transport";
@@ -14,7 +14,7 @@ export interface RouterGuardParts {
   /** When a packet last arrived from any node of the router's cluster, on the monotonic clock, ms. */
   readonly lastSeenMs: () => number;
   /** Called for each probe: an open exchange receives a copy of every packet that the router gets. */
-  readonly openJoins: () => Pick<JoinExchange, "ask" | "close">;
+  readonly openJoins: () => Pick<JoinExchange, "request" | "close">;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly onRecovered: (error: Error) => void;
@@ -42,7 +42,7 @@ export class RouterGuard {
   }
 
   /** Why the router is not ready; empty unless an unrelated cluster responds in place of its own. */
-  waitsFor(): readonly string[] {
+  notReadyReasons(): readonly string[] {
     if (this.#foreign === undefined) return [];
     const { cluster, clusterId } = this.#parts;
     return [
@@ -65,7 +65,7 @@ export class RouterGuard {
 
   #probe(): void {
     const joins = this.#parts.openJoins();
-    const cancel = askForClusters(joins, (_from, id) => this.#found(id));
+    const cancel = probeClusterIds(joins, (_from, id) => this.#found(id));
     this.#cancelProbe = () => {
       this.#cancelProbe = () => {};
       cancel();

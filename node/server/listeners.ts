@@ -1,5 +1,5 @@
 /** The HTTP, Consul and Redis listeners of a node or router. @module */
-import { ConsulService, earlierForms, RedisServer } from "#router/compat";
+import { ConsulService, legacyService, RedisServer } from "#router/compat";
 import { HttpServer, type HttpServerOptions } from "#router/http";
 import { cryptoRandom, realClock } from "#runtime";
 import { localView } from "../assembly/local-view.ts";
@@ -44,14 +44,14 @@ export async function startListeners(
       return { maxValueBytes, maxInflightBytes };
     },
     readiness: () => {
-      const reasons = service.waitsFor();
+      const reasons = service.notReadyReasons();
       return { ready: reasons.length === 0, reasons };
     },
     localView: () => (backend.kind === "node" ? localView(backend.node, backend.name, clock) : undefined),
     collect: () => [transportValues(service), backend.kind === "node" ? nodeValues(backend.node) : {}],
     corsOrigins,
     hosts,
-    forms: earlierForms({ isStrict: options.hasStrictForms }),
+    compatService: legacyService({ isStrict: options.hasStrictForms }),
     ...credentials,
   };
   const server = new HttpServer(settings);

@@ -1,5 +1,5 @@
 /** Reads the values for `/metrics` from a node's modules. router/http/api/metrics.ts declares the metrics. @module */
-import { ailments, placementGroup } from "#proto";
+import { diskConditions, placementGroup } from "#proto";
 import type { MetricValues } from "#router/http";
 import type { AssembledNode, AssembledRouter } from "../mod.ts";
 
@@ -51,9 +51,11 @@ export function nodeValues({ host, engine, shards, placement }: AssembledNode): 
     kvorum_storage_syncs_total: engine.syncs,
     kvorum_storage_sync_p99_seconds: engine.syncP99Ms / 1000,
     kvorum_storage_free_bytes: engine.diskSpace().freeBytes,
-    kvorum_disk_ailment: Object.fromEntries(ailments.map((kind) => [kind, host.ailment === kind ? 1 : 0])),
+    kvorum_disk_ailment: Object.fromEntries(
+      diskConditions.map((kind) => [kind, host.ailment === kind ? 1 : 0]),
+    ),
     kvorum_expired_keys_total: shards.expiredKeys,
-    kvorum_idempotency_window_seconds: shards.requestsKeptMs / 1000,
+    kvorum_idempotency_window_seconds: shards.idempotencyWindowMs / 1000,
     kvorum_shards_led: shards.ledShards().length,
     kvorum_placement_leader: placement.leads ? 1 : 0,
     kvorum_placement_member: host.view(placementGroup) === undefined ? 0 : 1,

@@ -8,7 +8,7 @@ import {
   createBallast,
   type Engine,
   openDataDirectory,
-  spendBallast,
+  releaseBallast,
 } from "#storage";
 import { connectNats, type Wire } from "#transport";
 import { addressText } from "../config/address.ts";
@@ -39,7 +39,7 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
   const http = await reservePort(options);
   await mkdir(dataDir, { recursive: true });
   await checkFormat(dataDir);
-  await spendBallast(dataDir, { logger });
+  await releaseBallast(dataDir, { logger });
   const engine = new BallastedEngine(await openDataDirectory(dataDir, { logger, clock }), dataDir, logger);
   const closers: Closer[] = [() => engine.close()];
   try {
@@ -233,7 +233,7 @@ function assemble(
       version: packageVersion(),
       onFatal: fatal.raise,
     },
-    (result) => (result.ok ? resolve(result.node) : reject(new Error(result.refusal))),
+    (result) => (result.ok ? resolve(result.node) : reject(new Error(result.rejection))),
   );
 }
 

@@ -67,7 +67,7 @@ export class TestCluster {
       (result) => {
         this.#restarting.delete(name);
         if (result.ok) this.nodes.set(name, result.node);
-        else this.rejections.set(name, result.refusal);
+        else this.rejections.set(name, result.rejection);
       },
     );
   }

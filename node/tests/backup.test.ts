@@ -1,15 +1,15 @@
 import { describe, expect, it } from "vitest";
-import type { ShardView, ViewOutcome, ViewPage } from "#router/routing";
+import type { ShardSnapshotReader, SnapshotOutcome, SnapshotPage } from "#router/routing";
 import type { AssembledNode } from "../mod.ts";
 import { TestCluster } from "../testing/cluster.ts";
 
-type Opened = Exclude<ViewOutcome, { kind: "failed" }>;
-type View = Pick<ShardView, "next" | "close">;
+type Opened = Exclude<SnapshotOutcome, { kind: "failed" }>;
+type View = Pick<ShardSnapshotReader, "next" | "close">;
 
 class Cluster extends TestCluster {
   open(start: Uint8Array, through: AssembledNode): Opened {
-    let outcome: ViewOutcome | undefined;
-    through.router.view({ keyspace: "default", start, timeoutMs: 5_000 }, (answer) => {
+    let outcome: SnapshotOutcome | undefined;
+    through.router.snapshot({ keyspace: "default", start, timeoutMs: 5_000 }, (answer) => {
       outcome = answer;
     });
     this.until("a view", () => outcome !== undefined);
@@ -17,13 +17,13 @@ class Cluster extends TestCluster {
     return outcome;
   }
 
-  page(view: View): ViewPage {
-    let page: ViewPage | undefined;
+  page(view: View): SnapshotPage {
+    let page: SnapshotPage | undefined;
     view.next((answer) => {
       page = answer;
     });
     this.until("a page", () => page !== undefined);
-    return page as ViewPage;
+    return page as SnapshotPage;
   }
 
   /** Writes to all keys at once. */
@@ -49,7 +49,7 @@ describe("a shard snapshot", () => {
     let start: Uint8Array = Uint8Array.of(0);
     let parts = 0;
     do {
-      const { view, end, revision } = c.open(start, c.node(`n${(parts % 3) + 1}`));
+      const { snapshot: view, end, revision } = c.open(start, c.node(`n${(parts % 3) + 1}`));
       for (let isLast = false; !isLast; ) {
         c.putAll(keys.slice(0, 200), "meanwhile");
         const page = c.page(view);
@@ -73,7 +73,7 @@ describe("a shard snapshot", () => {
   it("is released if the next page is not requested in time", () => {
     const c = made();
     c.putAll(keys, "v");
-    const { view } = c.open(Uint8Array.of(0), c.node("n1"));
+    const { snapshot: view } = c.open(Uint8Array.of(0), c.node("n1"));
     expect(c.page(view)).toMatchObject({ kind: "page", isLast: false });
     c.clock.advance(31_000);
     expect(c.page(view)).toMatchObject({ kind: "gone", detail: "the replica released the snapshot" });

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
-import type { Step } from "#proto";
-import type { ProgramOutcome } from "#router/routing";
+import type { TxnOp } from "#proto";
+import type { TxnOutcome } from "#router/routing";
 import type { Clock, VirtualClock } from "#runtime";
 import { TestCluster } from "../testing/cluster.ts";
 
@@ -9,14 +9,14 @@ const keyOf = (n: number): string => `key-${String(n).padStart(5, "0")}`;
 const latestMs = 1_000;
 
 class Cluster extends TestCluster {
-  run(...steps: readonly Step[]): ProgramOutcome {
-    let outcome: ProgramOutcome | undefined;
+  run(...steps: readonly TxnOp[]): TxnOutcome {
+    let outcome: TxnOutcome | undefined;
     const program = { guards: [], steps, otherwise: [] };
     this.any.router.execute({ keyspace: "default", program, timeoutMs: 5_000 }, (done) => {
       outcome = done;
     });
     this.until("the program", () => outcome !== undefined);
-    return outcome as ProgramOutcome;
+    return outcome as TxnOutcome;
   }
 
   putFor(ttlMs: number, ...keys: readonly string[]): void {

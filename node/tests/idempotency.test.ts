@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
-import type { Program, ProgramResult } from "#proto";
-import type { ProgramOutcome } from "#router/routing";
+import type { Txn, TxnResult } from "#proto";
+import type { TxnOutcome } from "#router/routing";
 import { type Random, seededRandom } from "#runtime";
 import { TestCluster } from "../testing/cluster.ts";
 
@@ -12,8 +12,8 @@ const countsEach = 5;
 class Client {
   readonly #cluster: TestCluster;
   readonly #random: Random;
-  readonly #program: Program;
-  readonly #answers = new Map<string, ProgramResult>();
+  readonly #program: Txn;
+  readonly #answers = new Map<string, TxnResult>();
   replayed = 0;
 
   constructor(cluster: TestCluster, random: Random, counter: string) {
@@ -43,7 +43,7 @@ class Client {
     });
   }
 
-  #hear(id: string, outcome: ProgramOutcome): void {
+  #hear(id: string, outcome: TxnOutcome): void {
     if (outcome.kind !== "ran") return;
     if (outcome.replayed) this.replayed += 1;
     const answer = structuredClone(outcome.answer);

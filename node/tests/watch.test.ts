@@ -39,7 +39,7 @@ class Watcher {
     node.router.watch(
       { keyspace: "default", ranges, values: true, initial: this.#initial, timeoutMs: 5_000, ...from },
       {
-        begun: (watch) => {
+        started: (watch) => {
           this.#watch = watch;
         },
         event: (event, token) => {

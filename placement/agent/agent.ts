@@ -20,7 +20,7 @@ import {
 import type { GroupView } from "#raft/host";
 import type { Cancel } from "#runtime";
 import type { RpcResult } from "#transport";
-import type { PlacementParts } from "../dependencies.ts";
+import type { PlacementDependencies } from "../dependencies.ts";
 import type { PlacementMachine } from "../state/machine.ts";
 import { ReplicaReporter } from "./replica-reporter.ts";
 
@@ -46,7 +46,7 @@ interface Acknowledged {
 
 /** Runs on every node. Sends reports to the placement leader and executes the orders in its replies. */
 export class Agent {
-  readonly #parts: PlacementParts;
+  readonly #parts: PlacementDependencies;
   readonly #reporter: ReplicaReporter;
   #sequence = 0;
   #acknowledged: Acknowledged | undefined;
@@ -69,7 +69,7 @@ export class Agent {
   #clusterVersion: number;
 
   /** @param machine - returns the local state machine of group 0, if this node has a replica of it */
-  constructor(parts: PlacementParts, machine: () => PlacementMachine | undefined) {
+  constructor(parts: PlacementDependencies, machine: () => PlacementMachine | undefined) {
     this.#parts = parts;
     this.#clusterVersion = parts.clusterVersion;
     this.#reporter = new ReplicaReporter(parts, (group) =>
@@ -265,7 +265,7 @@ export class Agent {
     const { membership, clockBad } = reply.standing;
     if (membership !== this.#status.membership || clockBad !== this.#status.clockBad) {
       this.#status = reply.standing;
-      this.#parts.events.onStanding(reply.standing);
+      this.#parts.events.onNodeStatus(reply.standing);
     }
     for (const order of reply.orders) this.#execute(order);
   }

@@ -13,7 +13,7 @@ import {
   type VersionedSettings,
 } from "#proto";
 import type { Cancel, Clock, Logger } from "#runtime";
-import type { JoinAnswer, JoinExchange } from "#transport";
+import type { JoinExchange, JoinResponse } from "#transport";
 
 type NodeRequest = Extract<JoinRequest, { readonly kind: "node" }>;
 
@@ -73,8 +73,8 @@ function handleJoin(
   reply({ kind: "member", clusterId, ...(leader === undefined ? {} : { leader }) });
 }
 
-export interface AskParts {
-  readonly joins: Pick<JoinExchange, "ask">;
+export interface JoinDependencies {
+  readonly joins: Pick<JoinExchange, "request">;
   readonly clock: Clock;
 }
 
@@ -86,7 +86,7 @@ const retryMs = 500;
  * sent.
  */
 export function probeCluster(
-  parts: AskParts,
+  parts: JoinDependencies,
   listenMs: number,
   done: (found: ClusterId | undefined) => void,
 ): Cancel {
@@ -106,11 +106,11 @@ export function probeCluster(
  * Sends one probe, to which every node under the cluster name responds with its cluster id.
  * @returns a function that stops listening
  */
-export function askForClusters(
-  joins: AskParts["joins"],
+export function probeClusterIds(
+  joins: JoinDependencies["joins"],
   onCluster: (from: Address, cluster: ClusterId) => void,
 ): Cancel {
-  const stop = joins.ask(encodeJoinRequest({ kind: "probe" }), (response) => {
+  const stop = joins.request(encodeJoinRequest({ kind: "probe" }), (response) => {
     const reply = response.kind === "answer" ? readReply(response.body) : undefined;
     if (response.kind === "answer" && reply !== undefined) onCluster(response.from, reply.clusterId);
   });
@@ -129,8 +129,8 @@ export type JoinOutcome =
   | { readonly kind: "no_answer"; readonly heard: boolean };
 
 /** Requests to join until the placement leader responds or `timeoutMs` passes. The nonce must survive a crash. */
-export function askToJoin(
-  parts: AskParts,
+export function requestToJoin(
+  parts: JoinDependencies,
   request: Omit<NodeRequest, "kind">,
   timeoutMs: number,
   done: (outcome: JoinOutcome) => void,
@@ -150,8 +150,8 @@ export function askToJoin(
 export type RouterWelcome = Extract<JoinReply, { readonly kind: "router" }>;
 
 /** Fetches a stateless router's initial state from any member. `done` receives undefined on timeout. */
-export function askAsRouter(
-  parts: AskParts,
+export function joinAsRouter(
+  parts: JoinDependencies,
   timeoutMs: number,
   done: (welcome: RouterWelcome | undefined) => void,
 ): Cancel {
@@ -169,7 +169,7 @@ export function askAsRouter(
 
 /** Repeats a request until `onReply` returns true or the timeout passes. Then calls `onEnd` once. */
 function requestRepeatedly(
-  { joins, clock }: AskParts,
+  { joins, clock }: JoinDependencies,
   request: JoinRequest,
   timeoutMs: number,
   on: {
@@ -189,7 +189,7 @@ function requestRepeatedly(
     cancelTimer();
     stopListening?.();
   };
-  const onResponse = (response: JoinAnswer): void => {
+  const onResponse = (response: JoinResponse): void => {
     if (isFinished || response.kind !== "answer") return;
     const reply = readReply(response.body);
     if (reply === undefined || !on.onReply(reply)) return;
@@ -204,7 +204,7 @@ function requestRepeatedly(
     }
     // Responses to the previous request are accepted until the next request is sent.
     stopListening?.();
-    stopListening = joins.ask(body, onResponse);
+    stopListening = joins.request(body, onResponse);
     const waitMs = Math.min(retryMs, Math.max(1, untilMs - clock.nowMs()));
     if (stopListening === undefined && on.onlyWhileConnected === true) untilMs += waitMs;
     cancelTimer = clock.after(waitMs, ask);

@@ -12,7 +12,7 @@ import {
   type SplitHint,
 } from "#proto";
 import type { GroupView } from "#raft/host";
-import type { PlacementParts, ShardStats, SplitQuestion } from "../dependencies.ts";
+import type { PlacementDependencies, ShardStats, SplitKeyRequest } from "../dependencies.ts";
 import { Stalls } from "./stalls.ts";
 
 /** How long a shard's size is cached. It is more expensive to obtain than the rest of a report. */
@@ -30,7 +30,7 @@ const nearlyCaughtUpLag = 64;
  * groups that are led here, have load or have changed, so that idle followers cost almost nothing (R33).
  */
 export class ReplicaReporter {
-  readonly #parts: Pick<PlacementParts, "host" | "clock" | "shards">;
+  readonly #parts: Pick<PlacementDependencies, "host" | "clock" | "shards">;
   readonly #descriptorOf: (group: GroupId) => ShardDescriptor | undefined;
   /** The last report of each replica that placement acknowledged. */
   readonly #acknowledged = new Map<GroupId, ReplicaReport>();
@@ -41,7 +41,7 @@ export class ReplicaReporter {
   #sweptAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(
-    parts: Pick<PlacementParts, "host" | "clock" | "shards">,
+    parts: Pick<PlacementDependencies, "host" | "clock" | "shards">,
     descriptorOf: (group: GroupId) => ShardDescriptor | undefined,
   ) {
     this.#parts = parts;
@@ -53,7 +53,7 @@ export class ReplicaReporter {
   }
 
   /** Computes a split hint for the next reports. */
-  suggest(group: GroupId, question: SplitQuestion): void {
+  suggest(group: GroupId, question: SplitKeyRequest): void {
     const version = this.#descriptorOf(group)?.epoch.version;
     if (version === undefined) return;
     const respond = this.#parts.shards.suggestSplit(group, question);

@@ -8,7 +8,7 @@ import {
   placementMethods,
 } from "#proto";
 import type { GroupHost } from "#raft/host";
-import type { PlacementParts } from "../dependencies.ts";
+import type { PlacementDependencies } from "../dependencies.ts";
 import type { Model } from "../model/model.ts";
 
 /**
@@ -40,7 +40,7 @@ export function compactHere(
 
 /** Requests compaction of these shards from every node that is up. */
 export function compactEverywhere(
-  rpc: PlacementParts["rpc"],
+  rpc: PlacementDependencies["rpc"],
   model: Model,
   shards: readonly GroupId[],
   done: (count: number) => void,

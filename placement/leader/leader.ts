@@ -1,6 +1,7 @@
 import {
   type Address,
   addressOf,
+  buildTooOldError,
   encode,
   type GroupId,
   type JoinReply,
@@ -15,13 +16,12 @@ import {
   type RegisterRequest,
   type ReportReply,
   type RouteTable,
-  whyTooOld,
 } from "#proto";
 import type { Cancel } from "#runtime";
 import type { Sender } from "#transport";
 import type { PendingCheck } from "../admin/context.ts";
 import { fingerprint } from "../admin/fingerprint.ts";
-import type { PlacementParts } from "../dependencies.ts";
+import type { PlacementDependencies } from "../dependencies.ts";
 import { AgeTracker } from "../model/ages.ts";
 import type { Liveness } from "../model/liveness.ts";
 import { buildModel, buildNodes, type Model, type ModelInput, nameOf } from "../model/model.ts";
@@ -61,7 +61,7 @@ const effectWaitMs = 1_000;
  */
 export class Leader {
   readonly term: number;
-  readonly #parts: PlacementParts;
+  readonly #parts: PlacementDependencies;
   readonly #machine: PlacementMachine;
   readonly #ring: EventRing;
   readonly #reports: ReportStore;
@@ -88,7 +88,7 @@ export class Leader {
   #cancelTick: Cancel = () => {};
   #cancelPass: Cancel | undefined;
 
-  constructor(parts: PlacementParts, machine: PlacementMachine, ring: EventRing, term: number) {
+  constructor(parts: PlacementDependencies, machine: PlacementMachine, ring: EventRing, term: number) {
     this.#parts = parts;
     this.#machine = machine;
     this.#ring = ring;
@@ -287,7 +287,7 @@ export class Leader {
     if (row === undefined)
       return { kind: "not_a_member", detail: `node ${node} is not a member of this cluster` };
     const { supports } = report.info ?? this.#reports.get(node)?.info ?? row;
-    const tooOld = whyTooOld(supports, this.#clusterVersion);
+    const tooOld = buildTooOldError(supports, this.#clusterVersion);
     if (tooOld !== undefined) return { kind: "not_a_member", detail: tooOld };
     const nowMs = this.#parts.clock.nowMs();
     const gapMs = state.settings.suspect_after_ms;

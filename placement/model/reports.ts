@@ -1,6 +1,6 @@
 import type {
-  Ailment,
   BootId,
+  DiskCondition,
   GroupId,
   NodeId,
   NodeInfo,
@@ -26,7 +26,7 @@ export interface ReportedNode {
   readonly diskTotalBytes: number;
   readonly bytes: number;
   readonly fsyncP99Ms: number;
-  readonly ailment?: Ailment | undefined;
+  readonly ailment?: DiskCondition | undefined;
   readonly routes: RouteVersion;
   readonly settingsVersion: number;
   readonly absent: ReadonlySet<NodeId>;

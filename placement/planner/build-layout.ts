@@ -1,5 +1,5 @@
 import type { NodeId } from "#proto";
-import { lowRoomBytes } from "#storage";
+import { lowSpaceThresholdBytes } from "#storage";
 import {
   ageOf,
   bytesOf,
@@ -64,7 +64,7 @@ function layoutNode({ row, reported }: NodeModel, spare: number): Omit<LayoutNod
     id: row.id,
     weight: row.weight,
     labels: row.labels,
-    freeBytes: (reported?.diskFreeBytes ?? 0) - spare * lowRoomBytes(reported?.diskTotalBytes ?? 0),
+    freeBytes: (reported?.diskFreeBytes ?? 0) - spare * lowSpaceThresholdBytes(reported?.diskTotalBytes ?? 0),
   };
 }
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { Ailment, NodeId } from "#proto";
+import type { DiskCondition, NodeId } from "#proto";
 import { newTask, taskBlocker } from "../checkers/jobs.ts";
 import { planKeyspace } from "../checkers/keyspaces.ts";
 import { checkRepair } from "../checkers/repair.ts";
@@ -13,7 +13,7 @@ import { balanceReplicas, evacuateFullDisks } from "./balance-replicas.ts";
 
 interface Spec {
   readonly shards: readonly ShardSpec[];
-  readonly ailments?: Readonly<Record<NodeId, Ailment>>;
+  readonly ailments?: Readonly<Record<NodeId, DiskCondition>>;
   readonly operations?: readonly OperationRow[];
   readonly nodes?: number;
 }

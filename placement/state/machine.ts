@@ -52,7 +52,7 @@ export class PlacementMachine implements StateMachine {
     return encodeEntry(this.#options.clock.wallMicros(), commands);
   }
 
-  reads(data: Uint8Array): boolean {
+  canDecode(data: Uint8Array): boolean {
     try {
       decodeEntry(data);
       return true;
@@ -185,7 +185,7 @@ export const bootstrapNodeId: NodeId = 1;
 export function bootstrapReplica(options: {
   readonly clusterId: string;
   readonly clusterName: string;
-  readonly wish: KeyspaceSpec;
+  readonly defaultKeyspace: KeyspaceSpec;
   readonly node: BootstrapNode;
   readonly wallMicros: number;
 }): ReplicaInit {
@@ -212,13 +212,13 @@ function writeBootstrapRows(
     name: options.clusterName,
     createdMicros: wallMicros,
     version: node.supports,
-    defaultKeyspace: options.wish,
+    defaultKeyspace: options.defaultKeyspace,
     secret: node.nonce,
   });
   tables.putCounters({ node: nodeId + 1, keyspace: 1, shard: 1, replica: replicaId + 1, operation: 1 });
   tables.putClock(wallMicros);
   // New keyspaces get the bootstrap's replica count until the setting is changed.
-  tables.putSettings({ ...tables.state.settings, replicas: options.wish.replicas }, 1);
+  tables.putSettings({ ...tables.state.settings, replicas: options.defaultKeyspace.replicas }, 1);
   tables.putOwn(ownDescriptor(1, [{ replicaId, nodeId, role: "voter" }]));
   tables.putNode({
     id: nodeId,

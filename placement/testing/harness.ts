@@ -30,8 +30,8 @@ import { MemoryDisk, openMemory } from "#storage/testing";
 import { JoinExchange, Mesh, Rpc } from "#transport";
 import { SimNetwork } from "#transport/testing";
 import { jobView, operationView } from "../admin/views.ts";
-import { askToJoin, type JoinOutcome } from "../agent/join.ts";
-import type { PlacementParts } from "../dependencies.ts";
+import { type JoinOutcome, requestToJoin } from "../agent/join.ts";
+import type { PlacementDependencies } from "../dependencies.ts";
 import { Placement } from "../placement.ts";
 import { bootstrapNodeId, bootstrapReplica } from "../state/machine.ts";
 import type { KeyspaceSpec } from "../state/records.ts";
@@ -147,7 +147,7 @@ export interface TestNode {
   removed?: string;
 }
 
-type OwnParts = Pick<PlacementParts, "info" | "capacity" | "shards" | "orders" | "routes">;
+type OwnParts = Pick<PlacementDependencies, "info" | "capacity" | "shards" | "orders" | "routes">;
 
 /** Builds the dependencies that describe a node and its shards. */
 function ownPartsOf(name: string, shards: ReadonlyMap<GroupId, BareShard>, routes: Routes): OwnParts {
@@ -221,7 +221,7 @@ export class PlacementHarness {
     const init = bootstrapReplica({
       clusterId,
       clusterName,
-      wish: this.#spec,
+      defaultKeyspace: this.#spec,
       node: { name, http: `${name}:7401`, labels: {}, version: "0.1.0", supports: 1, nonce: `nonce-${name}` },
       wallMicros: this.clock.wallMicros(),
     });
@@ -235,7 +235,7 @@ export class PlacementHarness {
     const self = `x${this.#random.hex(8)}`;
     const joins = new JoinExchange({ clusterName, self, wire, logger: silentLogger });
     const request = { nonce, name, http: `${name}:7401`, labels: {}, version: "0.1.0", supports: 1 };
-    askToJoin({ joins, clock: this.clock }, request, 20_000, (result) => {
+    requestToJoin({ joins, clock: this.clock }, request, 20_000, (result) => {
       joins.close();
       void wire.close();
       if (result.kind === "joined" && !this.nodes.has(name)) {
@@ -277,7 +277,7 @@ export class PlacementHarness {
       events: {
         onSettings: () => {},
         onClusterVersion: () => {},
-        onStanding: ({ membership, clockBad }) => {
+        onNodeStatus: ({ membership, clockBad }) => {
           if (clockBad || membership === "draining") host.drain();
           else host.undrain();
         },
@@ -294,7 +294,7 @@ export class PlacementHarness {
       limits: defaultLimits,
       factory: {
         make: (group) => {
-          if (group === placementGroup) return placement.make();
+          if (group === placementGroup) return placement.createStateMachine();
           const shard = new BareShard(engine, group);
           shards.set(group, shard);
           return shard;

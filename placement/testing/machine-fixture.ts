@@ -22,7 +22,7 @@ export class MachineFixture {
     const init = bootstrapReplica({
       clusterId: "c".repeat(32),
       clusterName: "test",
-      wish: spec,
+      defaultKeyspace: spec,
       node: { name: "n1", http: "h:1", labels: {}, version: "1", supports: 1, nonce: "a" },
       wallMicros: 1_000,
     });

@@ -13,7 +13,7 @@ export class ByteReader {
     this.#what = what;
   }
 
-  get left(): number {
+  get remaining(): number {
     return this.#bytes.length - this.#at;
   }
 

@@ -17,7 +17,7 @@ describe("ByteWriter", () => {
         const writer = new ByteWriter();
         const taken = bodies.map((parts, i) => {
           for (const { kind, value } of parts) writer[kind](value as never);
-          return i % 3 === 0 ? writer.takeOwn() : writer.take();
+          return i % 3 === 0 ? writer.takeCopy() : writer.take();
         });
         for (const [i, parts] of bodies.entries()) {
           const reader = new ByteReader(taken[i] as Uint8Array, "test");
@@ -25,7 +25,7 @@ describe("ByteWriter", () => {
             if (kind === "bytes") expect(Buffer.compare(reader.bytes(value.length), value)).toBe(0);
             else expect(reader[kind]()).toBe(value);
           }
-          expect(reader.left).toBe(0);
+          expect(reader.remaining).toBe(0);
         }
       }),
     );

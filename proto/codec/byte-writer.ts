@@ -23,7 +23,7 @@ export class ByteWriter {
   }
 
   /** Like `take`, but returns a copy. Use it for a long-lived body, which would otherwise pin the whole slab. */
-  takeOwn(): Uint8Array {
+  takeCopy(): Uint8Array {
     const body = Uint8Array.prototype.slice.call(this.#slab, this.#start, this.#at);
     this.#at = this.#start;
     return body;

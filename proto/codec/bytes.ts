@@ -32,7 +32,7 @@ export function bytesOfHex(hex: string): Uint8Array | undefined {
 }
 
 /** The smallest key that sorts after `key`. */
-export function keyBehind(key: Uint8Array): Uint8Array {
+export function keyAfter(key: Uint8Array): Uint8Array {
   return Buffer.concat([key, Buffer.of(0)]);
 }
 

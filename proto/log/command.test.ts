@@ -12,7 +12,7 @@ import {
   type KvOperation,
 } from "./command.ts";
 import type { Condition } from "./condition.ts";
-import { commandTag, decodeCommand, encodeFloor } from "./shard-command.ts";
+import { commandTag, decodeCommand, encodeNoop } from "./shard-command.ts";
 
 const natural = fc.maxSafeNat();
 const side = fc.option(fc.oneof(fc.constant("any" as const), fc.array(natural, { maxLength: 4 })));
@@ -131,7 +131,7 @@ describe("a command that apply could not handle is rejected (R12)", () => {
     { name: "nothing", bytes: Buffer.alloc(0) },
     { name: "an unknown operation (R11)", bytes: at(0, 3) },
     { name: "an unknown flag (R11)", bytes: at(1, 2) },
-    { name: "an internal command", bytes: encodeFloor() },
+    { name: "an internal command", bytes: encodeNoop() },
     { name: "an unknown operation in MessagePack (R11)", bytes: encode([3]) },
     { name: "a sequence below the lowest pending one", bytes: at(38, 3) },
     { name: "a version that is not a safe integer", bytes: at(16, 0, 0, 0, 0, 0, 0, 0x20) },

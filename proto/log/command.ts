@@ -7,7 +7,7 @@ import { encodedKeyBytesMax } from "../keys/keys.ts";
 import { contentTypeBytesMax } from "../keys/value-row.ts";
 import { type Condition, conditionRevisionsMax } from "./condition.ts";
 import { isCommandId } from "./idempotency.ts";
-import { decodeProgram, type Step } from "./txn.ts";
+import { decodeTxn, type TxnOp } from "./txn.ts";
 
 /**
  * Identifies a write for session deduplication (R23): the router's session, the write's sequence number, and the lowest
@@ -166,7 +166,7 @@ export const commandCondition = (bytes: Uint8Array): Condition | undefined =>
 /** A put's content type and value, in the layout that ends a `data` row (`valueRowOf`). */
 export const commandStored = (bytes: Uint8Array): Uint8Array => bytes.subarray(bodyAt(bytes));
 /** The encoded transaction of a transaction command. */
-export const commandProgram = (bytes: Uint8Array): Uint8Array =>
+export const commandTxn = (bytes: Uint8Array): Uint8Array =>
   bytes.subarray(textEnd(bytes, keyAt + readU16(bytes, keyBytesAt)));
 /** The idempotency key of a transaction command; empty if it has none. */
 export const commandId = (bytes: Uint8Array): Uint8Array => {
@@ -182,9 +182,9 @@ export const commandValueBytes = (bytes: Uint8Array): number => {
 export const commandGrows = (bytes: Uint8Array): boolean =>
   isPut(bytes) || txnOps(bytes).some((step) => "value" in step || step.kind === "increment");
 
-function txnOps(bytes: Uint8Array): readonly Step[] {
+function txnOps(bytes: Uint8Array): readonly TxnOp[] {
   if (bytes[0] !== operationTags.program) return [];
-  const { steps, otherwise } = decodeProgram(commandProgram(bytes));
+  const { steps, otherwise } = decodeTxn(commandTxn(bytes));
   return [...steps, ...otherwise];
 }
 
@@ -233,7 +233,7 @@ function checkTxn(bytes: Uint8Array, flags: number): void {
   if (idAt === bytes.length || textEnd(bytes, idAt) > bytes.length) fail("truncated idempotency key");
   const id = commandId(bytes);
   if (id.length > 0 && !isCommandId(latin1Of(id))) fail("invalid idempotency key");
-  const { guards, steps, otherwise } = decodeProgram(commandProgram(bytes));
+  const { guards, steps, otherwise } = decodeTxn(commandTxn(bytes));
   const first = guards[0] ?? steps[0] ?? otherwise[0];
   if (first === undefined || !equalBytes(first.key, commandKey(bytes)))
     fail("the routing key is not the transaction's first key");
@@ -241,7 +241,7 @@ function checkTxn(bytes: Uint8Array, flags: number): void {
 
 function readOperation(bytes: Uint8Array): KvOperation {
   if (bytes[0] === operationTags.program) {
-    const [program, id] = [commandProgram(bytes), latin1Of(commandId(bytes))];
+    const [program, id] = [commandTxn(bytes), latin1Of(commandId(bytes))];
     return id === "" ? { kind: "program", program } : { kind: "program", program, id };
   }
   const at = bodyAt(bytes);

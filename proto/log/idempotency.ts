@@ -6,27 +6,27 @@
 import { encode, FieldReader } from "../codec/msgpack.ts";
 
 /** Whether `text` is a valid idempotency key from a client: 1 to 128 visible ASCII characters. */
-export function isRequestId(text: string): boolean {
+export function isIdempotencyKey(text: string): boolean {
   return /^[\x21-\x7e]{1,128}$/.test(text);
 }
 
 /** The idempotency key of one operation in a batch. It contains a space, so it cannot collide with a client's key. */
-export function idInBatch(id: string, index: number): string {
+export function batchIdempotencyKey(id: string, index: number): string {
   return `${id} ${index}`;
 }
 
 /** Maximum length of an idempotency key, including a batch index. */
-export const idBytesMax = 160;
+export const idempotencyKeyBytesMax = 160;
 
 /** Whether `text` is valid in a command: a client's idempotency key, optionally with a batch index. */
 export function isCommandId(text: string): boolean {
-  return text.length <= idBytesMax && /^[\x21-\x7e]+(?: \d+)?$/.test(text);
+  return text.length <= idempotencyKeyBytesMax && /^[\x21-\x7e]+(?: \d+)?$/.test(text);
 }
 
-export const requestLimitsTag = 71;
+export const idempotencyLimitsTag = 71;
 
 /** How long a shard retains idempotency records, and how many. A record is dropped when either limit is reached. */
-export interface RequestLimits {
+export interface IdempotencyLimits {
   readonly keepMs: number;
   readonly keepPerShard: number;
 }
@@ -35,15 +35,15 @@ export interface RequestLimits {
  * The limits of a shard whose log has not set any. They must never change, because replicas of different builds must
  * retain the same records (R38). New defaults of the settings reach a shard through its log.
  */
-export const firstRequestLimits: RequestLimits = { keepMs: 86_400_000, keepPerShard: 100_000 };
+export const initialIdempotencyLimits: IdempotencyLimits = { keepMs: 86_400_000, keepPerShard: 100_000 };
 
-export function encodeRequestLimits({ keepMs, keepPerShard }: RequestLimits): Uint8Array {
-  return encode([requestLimitsTag, keepMs, keepPerShard]);
+export function encodeIdempotencyLimits({ keepMs, keepPerShard }: IdempotencyLimits): Uint8Array {
+  return encode([idempotencyLimitsTag, keepMs, keepPerShard]);
 }
 
 /** @throws ProtocolError */
-export function decodeRequestLimits(bytes: Uint8Array): RequestLimits {
+export function decodeIdempotencyLimits(bytes: Uint8Array): IdempotencyLimits {
   const f = FieldReader.of(bytes, "idempotency limits");
-  f.choice([requestLimitsTag]);
+  f.choice([idempotencyLimitsTag]);
   return { keepMs: f.integer(1), keepPerShard: f.integer(1) };
 }

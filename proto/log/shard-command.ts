@@ -8,8 +8,8 @@ import { readLegacyCommand } from "./legacy-command.ts";
  * `shard/apply/command-table.ts` lists them all.
  * @module
  */
-export const ownTagMin = 64;
-export const floorTag = 64;
+export const internalTagMin = 64;
+export const noopTag = 64;
 
 /** The first byte of a MessagePack array is at least this. Tags of the fixed layout are lower. */
 const arrayMin = 0x90;
@@ -21,8 +21,8 @@ export function commandTag(bytes: Uint8Array): number {
 }
 
 /** A no-op command, which only advances the shard's clock to the timestamp of its entry (R24). */
-export function encodeFloor(): Uint8Array {
-  return encode([floorTag]);
+export function encodeNoop(): Uint8Array {
+  return encode([noopTag]);
 }
 
 /**

@@ -2,7 +2,7 @@ import { decode, encode, FieldReader, ProtocolError } from "../codec/msgpack.ts"
 import { decodeValueRow, encodeValueRow, type StoredValue } from "../keys/value-row.ts";
 
 /** The result of one operation. Times are wall-clock ms since 1970. */
-export type StepResult =
+export type TxnOpResult =
   | { readonly kind: "put"; readonly revision: number }
   | { readonly kind: "found"; readonly stored: StoredValue }
   | { readonly kind: "absent" }
@@ -19,7 +19,7 @@ export type StepResult =
   | { readonly kind: "touched"; readonly revision: number; readonly expiresMs?: number };
 
 /** The reasons why an operation can fail. */
-export const stepFailures = [
+export const txnOpFailures = [
   "precondition_failed",
   "not_found",
   "not_a_number",
@@ -27,51 +27,51 @@ export const stepFailures = [
   "request_too_large",
   "value_too_large",
 ] as const;
-export type StepFailure = (typeof stepFailures)[number];
+export type TxnOpFailure = (typeof txnOpFailures)[number];
 
 /** The result of the branch that the transaction's comparisons selected. */
-export type ProgramResult =
+export type TxnResult =
   /** `succeeded` is true if the comparisons held and `steps` ran; otherwise `otherwise` ran. */
-  | { readonly kind: "done"; readonly succeeded: boolean; readonly results: readonly StepResult[] }
+  | { readonly kind: "done"; readonly succeeded: boolean; readonly results: readonly TxnOpResult[] }
   /** Nothing was applied, because the operation at index `step` of the selected branch failed. */
   | {
       readonly kind: "failed";
       readonly succeeded: boolean;
       readonly step: number;
-      readonly reason: StepFailure;
+      readonly reason: TxnOpFailure;
       /** The key's current revision, or 0 if it is absent. */
       readonly revision: number;
     }
   /** One result per operation, for a transaction in which operations can fail independently. */
-  | { readonly kind: "series"; readonly results: readonly (StepResult | StepRefusal)[] };
+  | { readonly kind: "series"; readonly results: readonly (TxnOpResult | TxnOpRejection)[] };
 
 /** An operation that failed independently. `revision` is the key's revision at that point, or 0 if it was absent. */
-export interface StepRefusal {
+export interface TxnOpRejection {
   readonly kind: "refused";
-  readonly reason: StepFailure;
+  readonly reason: TxnOpFailure;
   readonly revision: number;
 }
 
 /** The response to a transaction. The shard retains it, whatever its kind, to return it to retries (R22). */
-export type ProgramAnswer =
-  | ProgramResult
+export type TxnResponse =
+  | TxnResult
   /** Nothing was applied, because some keys are not in the shard of the first key. */
   | { readonly kind: "cross_shard" }
   /** Nothing was applied, because the idempotency key was rejected. */
-  | { readonly kind: "id_refused"; readonly reason: IdRefusal };
+  | { readonly kind: "id_refused"; readonly reason: IdempotencyRejection };
 
 /**
  * - `conflict`: the idempotency key belongs to a different request.
  * - `expired`: its record is no longer retained.
  * - `ahead`: its timestamp is in the future.
  */
-export type IdRefusal = (typeof idempotencyRejections)[number];
+export type IdempotencyRejection = (typeof idempotencyRejections)[number];
 const idempotencyRejections = ["conflict", "expired", "ahead"] as const;
 
 const responseTags = { done: 1, failed: 2, cross_shard: 3, id_refused: 4, series: 5 } as const;
 const resultTags = { put: 1, found: 2, absent: 3, deleted: 4, counted: 5, touched: 6, refused: 7 } as const;
 
-export function encodeProgramAnswer(response: ProgramAnswer): Uint8Array {
+export function encodeTxnResponse(response: TxnResponse): Uint8Array {
   const tag = responseTags[response.kind];
   if (response.kind === "done") return encode([tag, response.succeeded, response.results.map(resultFields)]);
   if (response.kind === "series") return encode([tag, response.results.map(resultFields)]);
@@ -81,7 +81,7 @@ export function encodeProgramAnswer(response: ProgramAnswer): Uint8Array {
 }
 
 /** @throws ProtocolError; values are views */
-export function decodeProgramAnswer(bytes: Uint8Array): ProgramAnswer {
+export function decodeTxnResponse(bytes: Uint8Array): TxnResponse {
   const f = new FieldReader(decode(bytes), "transaction response");
   switch (f.choice(Object.values(responseTags))) {
     case responseTags.done:
@@ -93,7 +93,7 @@ export function decodeProgramAnswer(bytes: Uint8Array): ProgramAnswer {
         kind: "failed",
         succeeded: f.boolean(),
         step: f.integer(),
-        reason: f.choice(stepFailures),
+        reason: f.choice(txnOpFailures),
         revision: f.integer(),
       };
     case responseTags.cross_shard:
@@ -103,7 +103,7 @@ export function decodeProgramAnswer(bytes: Uint8Array): ProgramAnswer {
   }
 }
 
-function resultFields(result: StepResult | StepRefusal): readonly unknown[] {
+function resultFields(result: TxnOpResult | TxnOpRejection): readonly unknown[] {
   const tag = resultTags[result.kind];
   switch (result.kind) {
     case "put":
@@ -123,13 +123,13 @@ function resultFields(result: StepResult | StepRefusal): readonly unknown[] {
   }
 }
 
-function readResultOrRejection(value: unknown): StepResult | StepRefusal {
+function readResultOrRejection(value: unknown): TxnOpResult | TxnOpRejection {
   const f = new FieldReader(value, "operation result");
   if (f.any() !== resultTags.refused) return readResult(value);
-  return { kind: "refused", reason: f.choice(stepFailures), revision: f.integer() };
+  return { kind: "refused", reason: f.choice(txnOpFailures), revision: f.integer() };
 }
 
-function readResult(value: unknown): StepResult {
+function readResult(value: unknown): TxnOpResult {
   const f = new FieldReader(value, "operation result");
   switch (f.choice(Object.values(resultTags))) {
     case resultTags.put:
@@ -149,7 +149,7 @@ function readResult(value: unknown): StepResult {
   }
 }
 
-function readCounted(f: FieldReader): StepResult {
+function readCounted(f: FieldReader): TxnOpResult {
   const value = f.integer(Number.MIN_SAFE_INTEGER);
   return { kind: "counted", value, revision: f.integer(), ...expiryField(f) };
 }

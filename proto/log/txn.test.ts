@@ -5,24 +5,24 @@ import {
   checkCommand,
   commandGrows,
   commandId,
-  commandProgram,
+  commandTxn,
   commandValueBytes,
   encodeCommand,
   type KvCommand,
 } from "./command.ts";
-import { idInBatch, isRequestId } from "./idempotency.ts";
+import { batchIdempotencyKey, isIdempotencyKey } from "./idempotency.ts";
 import { decodeCommand } from "./shard-command.ts";
 import {
-  decodeProgram,
-  encodeProgram,
-  type Guard,
+  decodeTxn,
+  encodeTxn,
   type Lifetime,
-  type Program,
-  programKeys,
-  programSince,
-  type Step,
+  type Txn,
+  type TxnCompare,
+  type TxnOp,
+  txnKeys,
+  txnMinClusterVersion,
 } from "./txn.ts";
-import { decodeProgramAnswer, encodeProgramAnswer, type ProgramAnswer } from "./txn-result.ts";
+import { decodeTxnResponse, encodeTxnResponse, type TxnResponse } from "./txn-result.ts";
 
 const key = fc.uint8Array({ minLength: 1, maxLength: 9 });
 const bytes = fc.uint8Array({ maxLength: 9 });
@@ -32,7 +32,7 @@ const side = fc.oneof(fc.constant("any" as const), fc.array(natural, { maxLength
 const condition = fc.record({ match: side, noneMatch: side }, { requiredKeys: [] });
 const requiredKeys = ["kind", "key"] as const;
 
-const guard: fc.Arbitrary<Guard> = fc.oneof(
+const guard: fc.Arbitrary<TxnCompare> = fc.oneof(
   fc.record({ kind: fc.constantFrom("revision" as const, "unmodified" as const), key, revision: natural }),
   fc.record({ kind: fc.constant("value" as const), key, value: bytes }),
   fc.record({ kind: fc.constant("exists" as const), key, exists: fc.boolean() }),
@@ -41,7 +41,7 @@ const lifetime: fc.Arbitrary<Lifetime> = fc.oneof(
   fc.record({ kind: fc.constantFrom("endless" as const, "kept" as const) }),
   fc.record({ kind: fc.constantFrom("for" as const, "until" as const), ms: ttlMs }),
 );
-const step: fc.Arbitrary<Step> = fc.oneof(
+const step: fc.Arbitrary<TxnOp> = fc.oneof(
   fc.record(
     { kind: fc.constant("put" as const), key, value: bytes, contentType: fc.string(), ttlMs, condition },
     { requiredKeys: ["kind", "key", "value", "contentType"] },
@@ -87,7 +87,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
     { requiredKeys: [...requiredKeys, "lifetime"] },
   ),
 );
-const program: fc.Arbitrary<Program> = fc
+const program: fc.Arbitrary<Txn> = fc
   .record(
     {
       guards: fc.array(guard),
@@ -98,7 +98,7 @@ const program: fc.Arbitrary<Program> = fc
     { requiredKeys: ["guards", "steps", "otherwise", "mark"] },
   )
   .map(({ mark, ...parts }) => ({ ...parts, ...mark }))
-  .filter((p) => programKeys(p).length > 0);
+  .filter((p) => txnKeys(p).length > 0);
 
 const same = (bytes: Uint8Array): Uint8Array => bytes;
 
@@ -113,13 +113,13 @@ function commandOf(program: Uint8Array, key: Uint8Array, id?: string): KvCommand
   };
 }
 
-const getOfA = encodeProgram(
+const getOfA = encodeTxn(
   { guards: [], steps: [{ kind: "get", key: Buffer.from("a") }], otherwise: [] },
   same,
 );
 
 it("the bytes of a transaction command never change (R11)", () => {
-  const command = commandOf(getOfA, Uint8Array.of(0x61), idInBatch("x-1", 12));
+  const command = commandOf(getOfA, Uint8Array.of(0x61), batchIdempotencyKey("x-1", 12));
   const bytes = encodeCommand(command);
   expect(Buffer.from(bytes).toString("hex")).toBe(
     "030001000100000000000000000000a10100000000000000010000000000000001000000000001000000000061" +
@@ -128,7 +128,7 @@ it("the bytes of a transaction command never change (R11)", () => {
   );
   expect(decodeCommand(new Uint8Array(bytes))).toEqual(command);
   expect(Buffer.from(commandId(bytes)).toString()).toBe("x-1 12");
-  expect(new Uint8Array(commandProgram(bytes))).toEqual(getOfA);
+  expect(new Uint8Array(commandTxn(bytes))).toEqual(getOfA);
 });
 
 it.each([
@@ -147,14 +147,14 @@ it.each([
   ["", false],
   ["a b", false],
   ["é", false],
-])("%j as an idempotency key: %s", (id, fine) => expect(isRequestId(id)).toBe(fine));
+])("%j as an idempotency key: %s", (id, fine) => expect(isIdempotencyKey(id)).toBe(fine));
 
 it("a transaction round-trips, with encoded keys", () => {
   fc.assert(
     fc.property(program, (made) => {
-      expect(decodeProgram(encodeProgram(made, same))).toEqual(made);
-      const slotted = decodeProgram(encodeProgram(made, (k) => Uint8Array.of(0, 7, ...k)));
-      expect(programKeys(slotted)).toEqual(programKeys(made).map((k) => Uint8Array.of(0, 7, ...k)));
+      expect(decodeTxn(encodeTxn(made, same))).toEqual(made);
+      const slotted = decodeTxn(encodeTxn(made, (k) => Uint8Array.of(0, 7, ...k)));
+      expect(txnKeys(slotted)).toEqual(txnKeys(made).map((k) => Uint8Array.of(0, 7, ...k)));
     }),
   );
 });
@@ -162,7 +162,7 @@ it("a transaction round-trips, with encoded keys", () => {
 it("R12: a command that passes validation can be decoded; any other throws only ProtocolError", () => {
   fc.assert(
     fc.property(program, fc.nat(), fc.nat({ max: 255 }), (made, place, byte) => {
-      const broken = encodeCommand(commandOf(encodeProgram(made, same), programKeys(made)[0]!)).slice();
+      const broken = encodeCommand(commandOf(encodeTxn(made, same), txnKeys(made)[0]!)).slice();
       expect(() => checkCommand(broken)).not.toThrow();
       broken[place % broken.length] = byte;
       try {
@@ -183,11 +183,11 @@ it.each([
   ["no TTL", [[], [[5, Uint8Array.of(1), 0, null]], []]],
   ["half a number", [[], [[4, Uint8Array.of(1), 0.5, null]], []]],
 ])("%s is not a valid transaction", (_, fields) => {
-  expect(() => decodeProgram(encode(fields))).toThrow(ProtocolError);
+  expect(() => decodeTxn(encode(fields))).toThrow(ProtocolError);
 });
 
 it("a transaction must be routed by its first key", () => {
-  const made = encodeProgram(
+  const made = encodeTxn(
     { guards: [], steps: [{ kind: "get", key: Uint8Array.of(1) }], otherwise: [] },
     same,
   );
@@ -196,7 +196,7 @@ it("a transaction must be routed by its first key", () => {
   );
 });
 
-it.each<ProgramAnswer>([
+it.each<TxnResponse>([
   { kind: "cross_shard" },
   { kind: "id_refused", reason: "expired" },
   {
@@ -221,13 +221,13 @@ it.each<ProgramAnswer>([
     ],
   },
 ])("a transaction response round-trips: $kind", (response) => {
-  expect(decodeProgramAnswer(encodeProgramAnswer(response))).toEqual(response);
+  expect(decodeTxnResponse(encodeTxnResponse(response))).toEqual(response);
 });
 
 it("R11: a transaction that earlier builds cannot read needs a later cluster version", () => {
   const key = Buffer.from("a");
-  const since = (part: Partial<Program>): number =>
-    programSince({ guards: [], steps: [{ kind: "get", key }], otherwise: [], ...part });
+  const since = (part: Partial<Txn>): number =>
+    txnMinClusterVersion({ guards: [], steps: [{ kind: "get", key }], otherwise: [], ...part });
   expect(since({})).toBe(2);
   expect(since({ isSeries: true })).toBe(2);
   expect(since({ isLenient: true })).toBe(3);

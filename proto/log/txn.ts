@@ -7,11 +7,11 @@ import { type Condition, conditionField, optionalCondition } from "./condition.t
  * A transaction: comparisons and operations that one shard evaluates at apply, in log order. It also encodes every
  * single write that a plain put cannot express, such as one with a TTL, an increment or an idempotency key.
  */
-export interface Program {
+export interface Txn {
   /** If all comparisons hold, `steps` runs; otherwise `otherwise` runs. */
-  readonly guards: readonly Guard[];
-  readonly steps: readonly Step[];
-  readonly otherwise: readonly Step[];
+  readonly guards: readonly TxnCompare[];
+  readonly steps: readonly TxnOp[];
+  readonly otherwise: readonly TxnOp[];
   /**
    * Independent mode: the operations run one after another, each succeeds or fails on its own, and each is a separate
    * change for watchers. `guards` and `otherwise` must be empty.
@@ -26,14 +26,14 @@ export interface Program {
 }
 
 /** A comparison. In a shard's log its key is an encoded key. `revision: 0` means that the key is absent. */
-export type Guard =
+export type TxnCompare =
   | { readonly kind: "revision"; readonly key: Uint8Array; readonly revision: number }
   | { readonly kind: "value"; readonly key: Uint8Array; readonly value: Uint8Array }
   | { readonly kind: "exists"; readonly key: Uint8Array; readonly exists: boolean }
   /** The key was not written, deleted or expired, nor its TTL changed, since a `mark` step returned `revision`. */
   | { readonly kind: "unmodified"; readonly key: Uint8Array; readonly revision: number };
 
-export type Step =
+export type TxnOp =
   | {
       readonly kind: "put";
       readonly key: Uint8Array;
@@ -101,7 +101,7 @@ export type Lifetime =
   | { readonly kind: "for" | "until"; readonly ms: number };
 
 /** Limit of comparisons and operations in one transaction, combined. */
-export const programStepsMax = 1_000;
+export const txnOpsMax = 1_000;
 /** Ten years, so that the current time plus a TTL is a safe integer and a valid date. */
 export const ttlMsMax = 315_360_000_000;
 /** A mark lasts this long, or until its key expires. Part of the log's meaning: never change it. */
@@ -129,8 +129,8 @@ const bestEffortMode = 2;
 const compareTags = { revision: 1, value: 2, exists: 3, unmodified: 4 } as const;
 
 /** @param keyOf - converts a user key to an encoded key */
-export function encodeProgram(txn: Program, keyOf: (key: Uint8Array) => Uint8Array): Uint8Array {
-  const fieldsOf = (op: Step): readonly unknown[] => [tags[op.kind], keyOf(op.key), ...opFields(op)];
+export function encodeTxn(txn: Txn, keyOf: (key: Uint8Array) => Uint8Array): Uint8Array {
+  const fieldsOf = (op: TxnOp): readonly unknown[] => [tags[op.kind], keyOf(op.key), ...opFields(op)];
   return encode([
     txn.guards.map((guard) => [compareTags[guard.kind], keyOf(guard.key), compareOperand(guard)]),
     txn.steps.map(fieldsOf),
@@ -141,7 +141,7 @@ export function encodeProgram(txn: Program, keyOf: (key: Uint8Array) => Uint8Arr
 }
 
 /** The lowest cluster version at which the transaction may be proposed. Older builds cannot read all of it (R11). */
-export function programSince({ guards, steps, otherwise, isLenient }: Program): number {
+export function txnMinClusterVersion({ guards, steps, otherwise, isLenient }: Txn): number {
   if ([...guards, ...steps, ...otherwise].some(({ kind }) => kind === "mark" || kind === "unmodified"))
     return marksSince;
   const isNew = [...steps, ...otherwise].some(({ kind }) => tags[kind] >= tags.replace);
@@ -153,18 +153,18 @@ export function programSince({ guards, steps, otherwise, isLenient }: Program): 
  * stricter, because it reads existing logs. Keys and values are views.
  * @throws ProtocolError
  */
-export function decodeProgram(bytes: Uint8Array): Program {
+export function decodeTxn(bytes: Uint8Array): Txn {
   const f = new FieldReader(decode(bytes), "transaction");
   const parts = { guards: f.list(readCompare), steps: f.list(readOp), otherwise: f.list(readOp) };
-  const txn: Program = { ...parts, ...readMode(f.any()) };
-  const { length } = programKeys(txn);
-  if (length === 0 || length > programStepsMax)
+  const txn: Txn = { ...parts, ...readMode(f.any()) };
+  const { length } = txnKeys(txn);
+  if (length === 0 || length > txnOpsMax)
     throw new ProtocolError(`transaction: invalid number of operations: ${length}`);
   return txn;
 }
 
 /** @throws ProtocolError */
-function readMode(mode: unknown): Pick<Program, "isSeries" | "isLenient"> {
+function readMode(mode: unknown): Pick<Txn, "isSeries" | "isLenient"> {
   if (mode == null || mode === false) return {};
   if (mode === true) return { isSeries: true };
   if (mode === bestEffortMode) return { isLenient: true };
@@ -172,11 +172,11 @@ function readMode(mode: unknown): Pick<Program, "isSeries" | "isLenient"> {
 }
 
 /** All keys of the comparisons and of both branches, in that order. */
-export function programKeys({ guards, steps, otherwise }: Program): readonly Uint8Array[] {
+export function txnKeys({ guards, steps, otherwise }: Txn): readonly Uint8Array[] {
   return [...guards, ...steps, ...otherwise].map(({ key }) => key);
 }
 
-function opFields(op: Step): readonly unknown[] {
+function opFields(op: TxnOp): readonly unknown[] {
   switch (op.kind) {
     case "put":
       return [op.value, op.contentType, op.ttlMs ?? null, conditionField(op.condition)];
@@ -200,12 +200,12 @@ function opFields(op: Step): readonly unknown[] {
   }
 }
 
-function compareOperand(guard: Guard): unknown {
+function compareOperand(guard: TxnCompare): unknown {
   if (guard.kind === "revision" || guard.kind === "unmodified") return guard.revision;
   return guard.kind === "value" ? guard.value : guard.exists;
 }
 
-function readCompare(value: unknown): Guard {
+function readCompare(value: unknown): TxnCompare {
   const f = new FieldReader(value, "transaction comparison");
   const tag = f.choice(Object.values(compareTags));
   const key = readKey(f);
@@ -215,7 +215,7 @@ function readCompare(value: unknown): Guard {
   return { kind: "exists", key, exists: f.boolean() };
 }
 
-function readOp(value: unknown): Step {
+function readOp(value: unknown): TxnOp {
   const f = new FieldReader(value, "transaction operation");
   const tag = f.choice(Object.values(tags));
   const key = readKey(f);

@@ -1,6 +1,6 @@
 import { readClusterVersion } from "../cluster-version.ts";
 import { ProtocolError } from "../codec/msgpack.ts";
-import { type Ailment, ailments } from "../disk-condition.ts";
+import { type DiskCondition, diskConditions } from "../disk-condition.ts";
 import {
   descriptorFields,
   type KeyspaceDescriptor,
@@ -10,7 +10,7 @@ import {
   type ShardDescriptor,
 } from "../keys/shards.ts";
 import { type Frozen, frozenFields, readFrozen } from "../log/merge.ts";
-import { heldSettings, type Settings } from "../settings.ts";
+import { type Settings, storedSettings } from "../settings.ts";
 import { type Field, scalar, type TypeOf } from "./schema.ts";
 
 /** Types that placement's messages, commands and rows share. @module */
@@ -22,7 +22,7 @@ type CustomFields = {
   readonly ShardDescriptor: Field<ShardDescriptor>;
   readonly KeyspaceDescriptor: Field<KeyspaceDescriptor>;
   readonly Frozen: Field<Frozen>;
-  readonly Ailment: Field<Ailment>;
+  readonly Ailment: Field<DiskCondition>;
   /** Unknown settings are dropped, and missing settings get their defaults. */
   readonly Settings: Field<Settings>;
   readonly Labels: Field<Labels>;
@@ -40,8 +40,8 @@ const custom: CustomFields = {
   ShardDescriptor: { write: descriptorFields, read: (r) => readDescriptor(r.any()) },
   KeyspaceDescriptor: { write: keyspaceFields, read: (r) => readKeyspace(r.any()) },
   Frozen: { write: frozenFields, read: (r) => readFrozen(r.any()) },
-  Ailment: scalar((r) => r.choice(ailments)),
-  Settings: scalar((r) => heldSettings(r.record())),
+  Ailment: scalar((r) => r.choice(diskConditions)),
+  Settings: scalar((r) => storedSettings(r.record())),
   Labels: scalar((r) => validateLabels(r.record())),
   StoredLabels: scalar((r) => r.record() as Labels),
   ClusterVersion: scalar(readClusterVersion),

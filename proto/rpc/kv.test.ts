@@ -6,7 +6,7 @@ import type { ShardDescriptor } from "../keys/shards.ts";
 import { encodeValueRow } from "../keys/value-row.ts";
 import {
   appendFoundRow,
-  appendReadRefusal,
+  appendReadRejection,
   appendReadRequest,
   appendWriteResponse,
   type ReadRequest,
@@ -85,7 +85,7 @@ const readRequest = fc
 
 function appendReadResponse(to: ByteWriter, { clockMicros, result }: ReadResponse): void {
   if (result.kind !== "found" && result.kind !== "absent") {
-    appendReadRefusal(to, { clockMicros, result });
+    appendReadRejection(to, { clockMicros, result });
     return;
   }
   const row = result.kind === "found" ? encodeValueRow(result.stored) : undefined;

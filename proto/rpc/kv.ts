@@ -84,7 +84,7 @@ export function appendWriteRequest(to: ByteWriter, shard: GroupId, command: KvCo
 
 /** The shard that a request addresses. The rest of the request starts `requestHeaderBytes` later. */
 export const requestedShard = (message: Uint8Array, start: number): GroupId => readU64(message, start);
-export const requestHeadBytes = 8;
+export const requestHeaderBytes = 8;
 
 export function appendWriteResponse(to: ByteWriter, { clockMicros, result }: WriteResponse): void {
   switch (result.kind) {
@@ -150,7 +150,7 @@ export type Consistency = "linearizable" | "leader" | "stale";
 export const consistencies: readonly Consistency[] = ["linearizable", "leader", "stale"];
 
 /** The parameters that all kinds of reads share. */
-export interface ReadTerms {
+export interface ShardReadParams {
   readonly shard: GroupId;
   readonly version: number;
   readonly keyspace: number;
@@ -164,7 +164,7 @@ export interface ReadTerms {
 }
 
 /** A request to read one key. */
-export interface ReadRequest extends ReadTerms {
+export interface ReadRequest extends ShardReadParams {
   /** Encoded key. */
   readonly key: Uint8Array;
 }
@@ -231,27 +231,27 @@ export function appendFoundRow(to: ByteWriter, { clockMicros, stalenessMs, row }
 }
 
 /** The reason why a read was rejected. */
-export type ReadRefusal = Exclude<ReadResult, { kind: "found" | "absent" }>;
+export type ReadRejection = Exclude<ReadResult, { kind: "found" | "absent" }>;
 
-export interface RefusedRead {
+export interface RejectedRead {
   readonly clockMicros: number;
-  readonly result: ReadRefusal;
+  readonly result: ReadRejection;
 }
 
 /** Writes the rejection of any kind of read. */
-export function appendReadRefusal(to: ByteWriter, { clockMicros, result }: RefusedRead): void {
+export function appendReadRejection(to: ByteWriter, { clockMicros, result }: RejectedRead): void {
   to.u8(rare);
   to.bytes(encode([clockMicros, result.kind, ...rareFields(result)]));
 }
 
 /** Returns undefined if the response is not a rejection. @throws ProtocolError */
-export function readReadRefusal(message: Uint8Array, start: number, end: number): RefusedRead | undefined {
+export function readReadRejection(message: Uint8Array, start: number, end: number): RejectedRead | undefined {
   return message[start] === rare ? readRare(message, start + 1, end, rareReads) : undefined;
 }
 
 /** @throws ProtocolError; the value is a view */
 export function readReadResponse(message: Uint8Array, start: number, end: number): ReadResponse {
-  const rejected = readReadRefusal(message, start, end);
+  const rejected = readReadRejection(message, start, end);
   if (rejected !== undefined) return rejected;
   if (end - start < 13) throw new ProtocolError("read response: too short");
   const kind = message[start];

@@ -6,23 +6,23 @@ import type { NodeId } from "../ids.ts";
 export const relayMethod = 23;
 
 /** Precedes the body of the forwarded request. */
-export interface RelayHead {
+export interface RelayHeader {
   readonly to: NodeId;
   readonly method: number;
   /** How long the caller waits for the response. */
   readonly timeoutMs: number;
 }
 
-export const relayHeadBytes = 14;
+export const relayHeaderBytes = 14;
 
-export function appendRelayHead(writer: ByteWriter, { to, method, timeoutMs }: RelayHead): void {
+export function appendRelayHeader(writer: ByteWriter, { to, method, timeoutMs }: RelayHeader): void {
   writer.u64(to);
   writer.u16(method);
   writer.u32(Math.max(0, Math.min(0xffff_ffff, Math.ceil(timeoutMs))));
 }
 
 /** @throws ProtocolError */
-export function readRelayHead(message: Uint8Array, start: number, end: number): RelayHead {
+export function readRelayHeader(message: Uint8Array, start: number, end: number): RelayHeader {
   const reader = new ByteReader(message.subarray(start, end), "relayed request");
   return { to: reader.u64(1), method: reader.u16(), timeoutMs: reader.u32() };
 }
@@ -31,4 +31,4 @@ export function readRelayHead(message: Uint8Array, start: number, end: number): 
  * The first byte of the response. `answered` is followed by the destination's response. `refused` means that the
  * request was never forwarded, and `lost` that its outcome is unknown.
  */
-export const relayed = { answered: 0, refused: 1, lost: 2 } as const;
+export const relayStatus = { answered: 0, refused: 1, lost: 2 } as const;

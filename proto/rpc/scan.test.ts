@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { ByteWriter } from "../codec/byte-writer.ts";
 import { ProtocolError } from "../codec/msgpack.ts";
 import { encodeValueRow, rowWithoutValue, type StoredValue } from "../keys/value-row.ts";
-import { appendReadRefusal } from "./kv.ts";
+import { appendReadRejection } from "./kv.ts";
 import {
   appendScanPage,
   decodeScanRequest,
@@ -69,7 +69,7 @@ it.each<{ name: string; page: Partial<RawPage>; want: object }>([
 
 it("a rejection has the same format as for any read", () => {
   const rejected: ScanResponse = { clockMicros: 3, result: { kind: "not_leader", leader: 2 } };
-  expect(read(written((to) => appendReadRefusal(to, rejected as never)))).toEqual(rejected);
+  expect(read(written((to) => appendReadRejection(to, rejected as never)))).toEqual(rejected);
 });
 
 it("a row without its value keeps its metadata", () => {

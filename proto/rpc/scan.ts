@@ -2,7 +2,7 @@ import { ByteReader } from "../codec/byte-reader.ts";
 import type { ByteWriter } from "../codec/byte-writer.ts";
 import { encode, FieldReader, ProtocolError } from "../codec/msgpack.ts";
 import { decodeValueRow, type StoredValue } from "../keys/value-row.ts";
-import { consistencies, type ReadRefusal, type ReadTerms, readReadRefusal } from "./kv.ts";
+import { consistencies, type ReadRejection, readReadRejection, type ShardReadParams } from "./kv.ts";
 
 /**
  * Requests one page of a shard's keys, in either direction. The order is by encoded key or, in a hash keyspace,
@@ -15,7 +15,7 @@ import { consistencies, type ReadRefusal, type ReadTerms, readReadRefusal } from
  *
  * A rejection has the same format as for any read.
  */
-export interface ScanRequest extends ReadTerms {
+export interface ScanRequest extends ShardReadParams {
   /**
    * Encoded keys; an empty `end` is unbounded. The shard must own `start`. Keys beyond the shard are not read; see
    * `upTo`.
@@ -67,7 +67,7 @@ export interface ScanPage {
 export interface ScanResponse {
   /** The shard's clock. A page reflects all writes up to this revision and none after it. */
   readonly clockMicros: number;
-  readonly result: ScanPage | ReadRefusal;
+  readonly result: ScanPage | ReadRejection;
 }
 
 export function encodeScanRequest(r: ScanRequest): Uint8Array {
@@ -151,7 +151,7 @@ export function appendScanPage(
 
 /** @throws ProtocolError; keys and values are views */
 export function readScanResponse(message: Uint8Array, start: number, end: number): ScanResponse {
-  const rejected = readReadRefusal(message, start, end);
+  const rejected = readReadRejection(message, start, end);
   if (rejected !== undefined) return rejected;
   const page = new ByteReader(message.subarray(start, end), "scan page");
   if (page.u8() !== pageKind) throw new ProtocolError(`scan response: unknown kind ${message[start]}`);
@@ -160,7 +160,7 @@ export function readScanResponse(message: Uint8Array, start: number, end: number
   const rest = bounds.optional((f) => f.bytes());
   const upTo = bounds.optional((f) => f.bytes());
   const rows: ScannedRow[] = [];
-  while (page.left > 0) {
+  while (page.remaining > 0) {
     const [keyBytes, rowBytes] = [page.u16(), page.u32()];
     rows.push({ key: page.bytes(keyBytes), stored: decodeValueRow(page.bytes(rowBytes)) });
   }

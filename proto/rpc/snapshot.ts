@@ -1,6 +1,6 @@
 import type { ByteWriter } from "../codec/byte-writer.ts";
 import { decode, encode, FieldReader } from "../codec/msgpack.ts";
-import { type ReadRefusal, readReadRefusal } from "./kv.ts";
+import { type ReadRejection, readReadRejection } from "./kv.ts";
 
 /**
  * The RPC methods that read a consistent snapshot of a shard. `open` has the format of a read request and goes to any
@@ -8,12 +8,12 @@ import { type ReadRefusal, readReadRefusal } from "./kv.ts";
  * node. Its responses are scan responses: an empty `rest` means that more pages follow, and `no_replica` that the
  * snapshot has been released.
  */
-export const viewMethods = { open: 21, next: 22 } as const;
+export const shardSnapshotMethods = { open: 21, next: 22 } as const;
 
 /** A snapshot that is not read for this long is released. */
-export const viewIdleMs = 30_000;
+export const shardSnapshotIdleMs = 30_000;
 
-export interface OpenedView {
+export interface OpenedSnapshot {
   readonly clockMicros: number;
   readonly view: number;
   /** The shard's encoded end key at the snapshot; empty if it is the last shard of its keyspace. */
@@ -22,18 +22,18 @@ export interface OpenedView {
 
 const opened = 1;
 
-export function appendOpenedView(to: ByteWriter, { clockMicros, view, end }: OpenedView): void {
+export function appendOpenedSnapshot(to: ByteWriter, { clockMicros, view, end }: OpenedSnapshot): void {
   to.u8(opened);
   to.bytes(encode([clockMicros, view, end]));
 }
 
 /** @throws ProtocolError */
-export function readOpenedView(
+export function readOpenedSnapshot(
   message: Uint8Array,
   start: number,
   end: number,
-): OpenedView | { readonly clockMicros: number; readonly result: ReadRefusal } {
-  const rejected = readReadRefusal(message, start, end);
+): OpenedSnapshot | { readonly clockMicros: number; readonly result: ReadRejection } {
+  const rejected = readReadRejection(message, start, end);
   if (rejected !== undefined) return rejected;
   const f = new FieldReader(decode(message.subarray(start + 1, end)), "open snapshot response");
   return { clockMicros: f.integer(), view: f.integer(1), end: f.bytes().slice() };
@@ -43,17 +43,17 @@ export function readOpenedView(
  * `page` counts from 0, and can be requested again until the next page is. A request without `page` releases the
  * snapshot.
  */
-export interface ViewPageRequest {
+export interface SnapshotPageRequest {
   readonly view: number;
   readonly page?: number;
 }
 
-export function encodeViewPageRequest({ view, page }: ViewPageRequest): Uint8Array {
+export function encodeSnapshotPageRequest({ view, page }: SnapshotPageRequest): Uint8Array {
   return encode([view, page ?? null]);
 }
 
 /** @throws ProtocolError */
-export function decodeViewPageRequest(bytes: Uint8Array): ViewPageRequest {
+export function decodeSnapshotPageRequest(bytes: Uint8Array): SnapshotPageRequest {
   const f = FieldReader.of(bytes, "snapshot page request");
   const view = f.integer(1);
   const page = f.optional((r) => r.integer());

@@ -1,4 +1,4 @@
-import type { Ailment, GroupId, NodeId, ReplicaId } from "#proto";
+import type { DiskCondition, GroupId, NodeId, ReplicaId } from "#proto";
 import type { ConfChange } from "#raft/core";
 import type { CompactDone } from "./compaction/manual-compactions.ts";
 import type { Group } from "./group/group.ts";
@@ -6,7 +6,7 @@ import type { ReadDone } from "./group/reads.ts";
 import type { ProposeDone } from "./group/waiters.ts";
 import type { HostOptions, HostStats } from "./options.ts";
 import { type HostParts, makeParts } from "./parts.ts";
-import type { GroupHost, GroupView, ReplicaInit, RoomToGrow } from "./types.ts";
+import type { GroupHost, GroupSpaceStatus, GroupView, ReplicaInit } from "./types.ts";
 
 /** Runs all Raft groups of a node. Requests are queued on their group and processed by the next turn. */
 export class Host implements GroupHost {
@@ -90,7 +90,7 @@ export class Host implements GroupHost {
   }
 
   /** The number of groups that this node leads and that another live voter should lead instead. */
-  get leadersToHandOver(): number {
+  get leadersToTransfer(): number {
     return this.#parts.transfers.remaining;
   }
 
@@ -159,7 +159,7 @@ export class Host implements GroupHost {
     this.#parts.scheduler.schedule();
   }
 
-  roomToGrow(id: GroupId): RoomToGrow {
+  spaceStatus(id: GroupId): GroupSpaceStatus {
     const group = this.#parts.registry.get(id);
     return group === undefined ? "enough" : this.#parts.diskSpace.statusOf(group);
   }
@@ -190,14 +190,14 @@ export class Host implements GroupHost {
   }
 
   /** This node's disk condition, if it is unhealthy. An unhealthy node avoids leadership (R39). */
-  get ailment(): Ailment | undefined {
+  get ailment(): DiskCondition | undefined {
     return this.#parts.health.ailment;
   }
 
   /**
    * A peer's latest heartbeat: the peer's wall clock when it was sent, and the local monotonic time of arrival (R25).
    */
-  beat(node: NodeId): { readonly wallMicros: number; readonly atMs: number } | undefined {
+  lastHeartbeat(node: NodeId): { readonly wallMicros: number; readonly atMs: number } | undefined {
     return this.#parts.liveness.heartbeat(node);
   }
 

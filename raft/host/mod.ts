@@ -14,22 +14,22 @@ export {
 export { appliedRow, appliedValue, hardStateRow, hardStateValue } from "./log/rows.ts";
 export type { HostOptions, HostStats } from "./options.ts";
 export {
+  forceSoleVoter,
   lastUnapplied,
-  leaveAlone,
-  loneVoter,
   type StoredReplica,
+  soleVoterConf,
   storedReplicas,
-  writeFirstReplica,
+  writeInitialReplica,
 } from "./replicas/stored.ts";
 export { minShare as slowestStreamShare } from "./snapshots/rate-limiter.ts";
 export type {
   ChildInit,
   GroupHost,
+  GroupSpaceStatus,
   GroupView,
   ProposeOutcome,
   ReadOutcome,
   ReplicaInit,
-  RoomToGrow,
   StateMachine,
   StateMachineFactory,
   TakeOver,

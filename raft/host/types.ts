@@ -28,7 +28,7 @@ export interface StateMachine {
    */
   apply(entry: Entry, tx: OverlayBatch, takeOver: TakeOver): readonly unknown[];
   /** Whether `apply` can decode `data`. Checked before an entry from another node is appended (R40). */
-  reads?(data: Uint8Array): boolean;
+  canDecode?(data: Uint8Array): boolean;
   /**
    * Writes the in-memory state that changed since the last call. Called after each run of applied entries, in the batch
    * that holds their applied index, so that rows and memory agree whenever the state is reloaded or a snapshot starts.
@@ -143,7 +143,7 @@ export interface ChildInit extends Omit<ReplicaInit, "replica"> {
  * Whether a group has the disk space to accept writes that grow its data (R36). `elsewhere` means that the leader's
  * disk is full and another replica is about to take over.
  */
-export type RoomToGrow = "enough" | "elsewhere" | "none";
+export type GroupSpaceStatus = "enough" | "elsewhere" | "none";
 
 /** The host's interface to the state machines and services of a node. */
 export interface GroupHost {
@@ -164,7 +164,7 @@ export interface GroupHost {
   stalenessMs(group: GroupId): number | undefined;
   transferLeader(group: GroupId, to: ReplicaId): void;
   /** Valid for a group that this node leads. */
-  roomToGrow(group: GroupId): RoomToGrow;
+  spaceStatus(group: GroupId): GroupSpaceStatus;
   campaign(group: GroupId): void;
   view(group: GroupId): GroupView | undefined;
   groups(): readonly GroupId[];

@@ -1,4 +1,4 @@
-import { authorise, type Behind } from "#router/http";
+import { authorise, type Backend } from "#router/http";
 import { encodedIn } from "#router/routing";
 import type { CompatRoute } from "./service.ts";
 
@@ -20,7 +20,7 @@ interface Peers {
  * Lists the nodes. These APIs assume one leader per cluster, but each shard has its own, so the placement leader is
  * reported.
  */
-function peersOf({ name, cache }: Pick<Behind, "name" | "cache">): Peers {
+function peersOf({ name, cache }: Pick<Backend, "name" | "cache">): Peers {
   const peers = cache.nodes.map((node) => ({ number: node.id, id: node.name, address: node.http }));
   const leading = peers.find(({ number }) => number === cache.placementLeader);
   const peerOf = ({ id, address }: Peer): Peer => ({ id, address });
@@ -33,14 +33,21 @@ function peersOf({ name, cache }: Pick<Behind, "name" | "cache">): Peers {
 }
 
 /** Returns the addresses of all nodes, the leader's first. `leader` is empty while there is no leader. */
-export function addressesOf(behind: Behind): { readonly leader: string; readonly peers: readonly string[] } {
-  const { leader, followers } = peersOf(behind);
+export function addressesOf(backend: Backend): {
+  readonly leader: string;
+  readonly peers: readonly string[];
+} {
+  const { leader, followers } = peersOf(backend);
   const peers = [...(leader === undefined ? [] : [leader]), ...followers].map(({ address }) => address);
   return { leader: leader?.address ?? "", peers };
 }
 
 /** Returns the leader of the key's shard, or undefined if it is unknown or this node. */
-export function remoteLeaderOf({ name, cache }: Behind, keyspace: string, key: Uint8Array): Peer | undefined {
+export function remoteLeaderOf(
+  { name, cache }: Backend,
+  keyspace: string,
+  key: Uint8Array,
+): Peer | undefined {
   const routes = cache.keyspace(keyspace);
   const leader = routes && cache.lookup(routes, encodedIn(routes, key))?.leader;
   const node = leader === undefined ? undefined : cache.node(leader);
@@ -50,7 +57,7 @@ export function remoteLeaderOf({ name, cache }: Behind, keyspace: string, key: U
 /** `/riot/admin/…` */
 export const riotAdmin: CompatRoute = {
   paths: ["/riot/admin/:what(leader|peers|states)"],
-  GET: ({ exchange, behind }) => {
+  GET: ({ exchange, backend: behind }) => {
     authorise(exchange.grant, "read");
     const { leader, peers } = addressesOf(behind);
     const isLeader = (address: string): boolean => leader !== "" && address === leader;
@@ -63,7 +70,7 @@ export const riotAdmin: CompatRoute = {
 /** `/status` */
 export const raftStatus: CompatRoute = {
   paths: ["/status"],
-  GET: ({ exchange, behind }) => {
+  GET: ({ exchange, backend: behind }) => {
     authorise(exchange.grant, "read");
     exchange.json(200, "", peersOf(behind));
   },

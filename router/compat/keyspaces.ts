@@ -1,4 +1,4 @@
-import { type Behind, Problem, problemOf } from "#router/http";
+import { type Backend, Problem, problemOf } from "#router/http";
 import type { AdminOutcome } from "#router/routing";
 import type { CompatRequest } from "./service.ts";
 
@@ -14,7 +14,7 @@ export interface NewKeyspace {
  * @param done - called once its shards accept requests, or with the failure
  */
 export function createKeyspace(
-  router: Pick<Behind["router"], "admin">,
+  router: Pick<Backend["router"], "admin">,
   { ...parameters }: NewKeyspace,
   timeoutMs: number,
   done: (failure?: Exclude<AdminOutcome, { kind: "ok" }>) => void,
@@ -28,7 +28,7 @@ export function createKeyspace(
 
 /** `createKeyspace` as a promise. @throws Problem */
 export async function ensureKeyspace(
-  router: Behind["router"],
+  router: Backend["router"],
   keyspace: NewKeyspace,
   timeoutMs: number,
 ): Promise<void> {
@@ -46,7 +46,7 @@ export function isMissingKeyspace(error: unknown): boolean {
 
 /** Runs `write`. If the keyspace is missing, creates it and retries once. @throws Problem */
 export async function writeCreatingKeyspace<Result>(
-  { behind, calls }: CompatRequest,
+  { backend: behind, calls }: CompatRequest,
   keyspace: NewKeyspace,
   write: () => Promise<Result>,
 ): Promise<Result> {

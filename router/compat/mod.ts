@@ -4,5 +4,5 @@
  * @module
  */
 export { ConsulService } from "./consul/service.ts";
-export { earlierForms, type LegacyOptions } from "./legacy/service.ts";
+export { type LegacyOptions, legacyService } from "./legacy/service.ts";
 export { RedisServer, type RedisServerOptions } from "./redis/server.ts";

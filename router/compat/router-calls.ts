@@ -1,10 +1,8 @@
-import type { ProgramAnswer, Step } from "#proto";
-import { type Behind, type NodeName, nodeNames, Problem, problemOf, servedHead } from "#router/http";
+import type { TxnOp, TxnResponse } from "#proto";
+import { type Backend, type NodeName, nodeNames, Problem, problemOf, servedHead } from "#router/http";
 import {
   executeSteps,
   type Failure,
-  type ProgramIntent,
-  type ProgramOutcome,
   type RangeDeleteIntent,
   type RangeDeleteOutcome,
   type ReadIntent,
@@ -12,6 +10,8 @@ import {
   type ScanIntent,
   type ScanOutcome,
   type StepOutcome,
+  type TxnIntent,
+  type TxnOutcome,
 } from "#router/routing";
 import type { Clock } from "#runtime";
 
@@ -25,12 +25,12 @@ export type Succeeded<Outcome> = Exclude<Outcome, Failure>;
  */
 export class RouterCalls {
   readonly nodeName: NodeName;
-  readonly #router: Behind["router"];
+  readonly #router: Backend["router"];
   readonly #clock: Clock;
   readonly #timeoutMs: number;
   #deadlineMs: number;
 
-  constructor({ router, cache, name, clock }: Behind, timeoutMs: number) {
+  constructor({ router, cache, name, clock }: Backend, timeoutMs: number) {
     this.#router = router;
     this.#clock = clock;
     this.nodeName = nodeNames(name, cache);
@@ -54,14 +54,14 @@ export class RouterCalls {
   }
 
   /** Executes a single write. @throws Problem */
-  write(keyspace: string, step: Step): Promise<Succeeded<StepOutcome>> {
+  write(keyspace: string, step: TxnOp): Promise<Succeeded<StepOutcome>> {
     const request = { keyspace, steps: [step], timeoutMs: this.leftMs };
     return this.#call<StepOutcome>((done) => executeSteps(this.#router, request, done));
   }
 
   /** Executes a transaction atomically. @throws Problem */
-  async run(intent: WithoutTimeout<ProgramIntent>): Promise<Extract<ProgramAnswer, { kind: "done" }>> {
-    const { answer } = await this.#call<ProgramOutcome>((done) =>
+  async run(intent: WithoutTimeout<TxnIntent>): Promise<Extract<TxnResponse, { kind: "done" }>> {
+    const { answer } = await this.#call<TxnOutcome>((done) =>
       this.#router.execute({ ...intent, timeoutMs: this.leftMs }, done),
     );
     if (answer.kind === "done") return answer;

@@ -1,9 +1,9 @@
 import type { FastifyInstance } from "fastify";
-import { type Consistency, noBytes, type Step } from "#proto";
+import { type Consistency, noBytes, type TxnOp } from "#proto";
 import {
   addRoute,
   authorise,
-  type Behind,
+  type Backend,
   checkKey,
   checkStep,
   decodeBytes,
@@ -21,18 +21,18 @@ import { RouterCalls, type Succeeded } from "./router-calls.ts";
 export class CompatRequest {
   readonly exchange: ServerExchange;
   readonly body: Uint8Array;
-  readonly behind: Behind;
+  readonly backend: Backend;
   readonly parameters: Parameters;
   readonly calls: RouterCalls;
 
   /** @throws Problem bad_parameter */
-  constructor(exchange: ServerExchange, body: Uint8Array, behind: Behind) {
+  constructor(exchange: ServerExchange, body: Uint8Array, backend: Backend) {
     this.exchange = exchange;
     this.body = body;
-    this.behind = behind;
+    this.backend = backend;
     this.parameters = new Parameters(exchange.target.query);
     exchange.timeoutMs = this.parameters.timeoutMs;
-    this.calls = new RouterCalls(behind, this.parameters.timeoutMs);
+    this.calls = new RouterCalls(backend, this.parameters.timeoutMs);
   }
 
   /** Returns a decoded path parameter, empty if it is absent. @throws Problem bad_request */
@@ -58,13 +58,13 @@ export class CompatRequest {
   }
 
   /** Validates and authorises the steps. @throws Problem */
-  check(keyspace: string, ...steps: readonly Step[]): void {
-    const rules = { grant: this.grantIn(keyspace), valueBytesMax: this.behind.limits().maxValueBytes };
+  check(keyspace: string, ...steps: readonly TxnOp[]): void {
+    const rules = { grant: this.grantIn(keyspace), valueBytesMax: this.backend.limits().maxValueBytes };
     for (const step of steps) checkStep(step, rules);
   }
 
   /** Validates, authorises and executes a single write. @throws Problem */
-  async write(keyspace: string, step: Step): Promise<Succeeded<StepOutcome>> {
+  async write(keyspace: string, step: TxnOp): Promise<Succeeded<StepOutcome>> {
     this.check(keyspace, step);
     return await this.calls.write(keyspace, step);
   }
@@ -98,23 +98,23 @@ export interface CompatRoute
 /** Serves a table of routes. A route's name in the table labels its requests in the metrics. */
 export class CompatService implements Service {
   readonly #routes: ReadonlyMap<string, CompatRoute>;
-  readonly #behind: Behind;
+  readonly #backend: Backend;
 
-  constructor(routes: Readonly<Record<string, CompatRoute>>, behind: Behind) {
+  constructor(routes: Readonly<Record<string, CompatRoute>>, backend: Backend) {
     this.#routes = new Map(Object.entries(routes));
-    this.#behind = behind;
+    this.#backend = backend;
   }
 
   register(app: FastifyInstance): void {
     for (const [form, route] of this.#routes) {
       addRoute<Uint8Array>(
         app,
-        { name: undefined, form, paths: route.paths, methods: methodsOf(route) },
+        { name: undefined, compatRoute: form, paths: route.paths, methods: methodsOf(route) },
         (method) => {
           const handler = route[(method === "HEAD" ? "GET" : method) as Method];
           return {
             serve: (exchange, body) =>
-              this.serve(async () => await handler?.(new CompatRequest(exchange, body, this.#behind))),
+              this.serve(async () => await handler?.(new CompatRequest(exchange, body, this.#backend))),
           };
         },
       );

@@ -20,7 +20,7 @@ export {
 export { type NodeName, nodeNames, problemOf, servedHead } from "./handlers/failures.ts";
 export { sandboxHead } from "./handlers/key.ts";
 export type { Readiness } from "./handlers/pages.ts";
-export { readsMaxOf, Sequence, type Task } from "./handlers/sequence.ts";
+export { KeyScheduler, readsMaxOf, type Task } from "./handlers/sequence.ts";
 export { base64OfBytes, bufferOf, jsonOfBytes, textIn } from "./request/byte-values.ts";
 export { checkKey, defaultContentType, readContentType } from "./request/data-request.ts";
 export { decodeBytes, decodeText } from "./request/escapes.ts";
@@ -33,12 +33,12 @@ export { backlog, connectionsMax } from "./server/listener.ts";
 export { firstReadWindow, nextReadWindow } from "./server/read-window.ts";
 export { HttpServer, type HttpServerOptions } from "./server/server.ts";
 export type { ServerExchange } from "./server/server-exchange.ts";
-export type { Behind, HttpLimits, Service } from "./server/service.ts";
+export type { Backend, HttpLimits, Service } from "./server/service.ts";
 export { renewIdentity, secureOptions, type TlsIdentity } from "./server/tls.ts";
 export {
   countedBytesMin,
   stalledMs,
   tooMuchUnreadText,
-  UnreadAnswers,
+  UnreadResponses,
   unreadBytesSoftMax,
 } from "./server/unread.ts";

@@ -4,9 +4,9 @@ import { openApi } from "./api/openapi.ts";
 import { resourceNames } from "./api/resources.ts";
 import { keyTarget, type Target } from "./request/target.ts";
 import { ClientErrors } from "./server/client-errors.ts";
-import { benches, rawRequest } from "./testing/fixture.ts";
+import { httpFixtures, rawRequest } from "./testing/fixture.ts";
 
-const createFixture = benches(onTestFinished);
+const createFixture = httpFixtures(onTestFinished);
 
 /** Starts a server. @returns a function that reports how fastify routes a raw URL */
 async function startRouter(): Promise<(url: string) => Promise<Target>> {
@@ -105,7 +105,7 @@ describe("routing", () => {
 
   it("a plain fastify route gets the same origin checks and error format", async () => {
     const { server } = createFixture({
-      forms: () => ({ register: (app) => void app.get("/page", () => "hello") }),
+      compatService: () => ({ register: (app) => void app.get("/page", () => "hello") }),
     });
     expect((await server.inject({ url: "/page", headers: { host: "localhost" } })).body).toBe("hello");
     const foreign = await server.inject({ url: "/page", headers: { host: "other.example" } });

@@ -20,7 +20,7 @@ import { parseJsonObject } from "./request/json-body.ts";
 import { schemaRef } from "./request/validation.ts";
 import { addRoute, type Endpoint, exchangeOf } from "./server/add-route.ts";
 import type { Handler } from "./server/server-exchange.ts";
-import type { Behind, Service } from "./server/service.ts";
+import type { Backend, Service } from "./server/service.ts";
 
 export class ApiService implements Service {
   /** The fast path calls these handlers directly. */
@@ -33,7 +33,7 @@ export class ApiService implements Service {
 
   /** @param compat - a compatibility API that shares the port */
   constructor(
-    options: Behind & PagesOptions,
+    options: Backend & PagesOptions,
     counts: Omit<HttpGauges, "streams">,
     compat: Service | undefined,
   ) {

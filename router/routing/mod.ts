@@ -9,20 +9,20 @@ export type { ReadSpec } from "./calls/replica-read-call.ts";
 export type {
   Contributors,
   Failure,
-  ProgramOutcome,
   RangeDeleteOutcome,
   ReadOutcome,
   RouterStats,
   ScannedItem,
   ScanOutcome,
   Served,
+  TxnOutcome,
 } from "./outcome.ts";
 export {
   type ReadIntent,
   Router,
   type RouterOptions,
   type ScanIntent,
-  type ViewIntent,
+  type SnapshotIntent,
 } from "./router.ts";
 export { Registration, type RegistrationOptions } from "./routes/registration.ts";
 export {
@@ -34,8 +34,8 @@ export type { KeyRange } from "./routes/route-map.ts";
 export { encodedIn, type KeyspaceRoutes, type RouteEntry } from "./routes/route-map.ts";
 export { Contributions } from "./scan/contributions.ts";
 export type { RangeDeleteIntent } from "./scan/range-delete.ts";
-export type { ShardView, ViewPage } from "./scan/shard-snapshot.ts";
-export type { ViewOutcome } from "./scan/snapshot-call.ts";
+export type { ShardSnapshotReader, SnapshotPage } from "./scan/shard-snapshot.ts";
+export type { SnapshotOutcome } from "./scan/snapshot-call.ts";
 export {
   executeSteps,
   outcomeOfStep,
@@ -43,7 +43,7 @@ export {
   type StepsRequest,
   stepFailureTexts,
 } from "./steps.ts";
-export { type PlainWrite, type ProgramIntent, plainWriteOf } from "./txn.ts";
+export { type PlainWrite, plainWriteOf, type TxnIntent } from "./txn.ts";
 export { decodeToken, encodeToken } from "./watch/token.ts";
 export type { WatchEvent, WatchListener } from "./watch/watch.ts";
 export type { WatchIntent } from "./watch/watches.ts";

@@ -1,13 +1,4 @@
-import type {
-  Code,
-  GroupId,
-  NodeId,
-  Outcome,
-  ProgramResult,
-  ScanPage,
-  ScanResponse,
-  StoredValue,
-} from "#proto";
+import type { Code, GroupId, NodeId, Outcome, ScanPage, ScanResponse, StoredValue, TxnResult } from "#proto";
 
 /** Which shard and node served a request, and how many attempts it took. */
 export interface Served {
@@ -31,8 +22,8 @@ export interface Failure extends Served {
 }
 
 /** The outcome of `Router.execute`, whichever log encoding was used. Values are views into the response message. */
-export type ProgramOutcome =
-  | (Served & { readonly kind: "ran"; readonly answer: ProgramResult; readonly replayed: boolean })
+export type TxnOutcome =
+  | (Served & { readonly kind: "ran"; readonly answer: TxnResult; readonly replayed: boolean })
   | Failure;
 
 export type ReadOutcome =

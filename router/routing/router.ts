@@ -1,4 +1,4 @@
-import { type AdminRequest, type Code, type NodeId, programKeys } from "#proto";
+import { type AdminRequest, type Code, type NodeId, txnKeys } from "#proto";
 import { type Clock, invariant, type Logger, type Random } from "#runtime";
 import type { RequestHandler, Rpc } from "#transport";
 import { AdminCall, type AdminOutcome } from "./calls/admin-call.ts";
@@ -16,18 +16,18 @@ import {
   emptyRouterStats,
   type Failure,
   failureOf,
-  type ProgramOutcome,
   type RangeDeleteOutcome,
   type ReadOutcome,
   type RouterStats,
   type ScanOutcome,
+  type TxnOutcome,
 } from "./outcome.ts";
 import type { RouteCache } from "./routes/route-cache.ts";
 import type { KeyspaceRoutes } from "./routes/route-map.ts";
 import { type KeyspaceAccess, RangeDelete, type RangeDeleteIntent } from "./scan/range-delete.ts";
 import { Scan, type ScanParams } from "./scan/scan.ts";
-import { SnapshotCall, type ViewOutcome } from "./scan/snapshot-call.ts";
-import { type ProgramIntent, plainWriteOf, txnBytes, txnOperation } from "./txn.ts";
+import { SnapshotCall, type SnapshotOutcome } from "./scan/snapshot-call.ts";
+import { plainWriteOf, type TxnIntent, txnBytes, txnOperation } from "./txn.ts";
 import type { WatchListener } from "./watch/watch.ts";
 import { Watches, type WatchIntent } from "./watch/watches.ts";
 
@@ -47,7 +47,7 @@ export interface RouterOptions {
   readonly self?: NodeId;
   readonly limits?: RouterLimits;
   /** When the last packet from a node arrived, in monotonic ms. A node that still sends is slow, not down (R42). */
-  readonly lastHeardMs: (node: NodeId) => number | undefined;
+  readonly lastSeenMs: (node: NodeId) => number | undefined;
 }
 
 export interface ReadIntent extends ReadSpec {
@@ -61,7 +61,7 @@ export interface ScanIntent extends ScanParams {
   readonly timeoutMs: number;
 }
 
-export interface ViewIntent {
+export interface SnapshotIntent {
   readonly keyspace: string;
   /** An encoded key. The snapshot covers this key's shard, from this key to the end of the shard. */
   readonly start: Uint8Array;
@@ -91,7 +91,7 @@ export class Router {
       logger,
       rpc,
       cache,
-      peers: new Peers(clock, options.lastHeardMs),
+      peers: new Peers(clock, options.lastSeenMs),
       wheel: new TimerWheel(clock),
       stats: this.stats,
       inFlight: new InFlight(options.limits ?? defaultRouterLimits),
@@ -137,11 +137,11 @@ export class Router {
    * Only the shard can reject keys that belong to another shard, because it may already have applied the transaction before
    * a split.
    */
-  execute(intent: ProgramIntent, done: (outcome: ProgramOutcome) => void): void {
+  execute(intent: TxnIntent, done: (outcome: TxnOutcome) => void): void {
     this.stats.writes++;
     const { program } = intent;
     const plain = plainWriteOf(intent);
-    const key = plain?.key ?? programKeys(program)[0];
+    const key = plain?.key ?? txnKeys(program)[0];
     invariant(key !== undefined, "a transaction has at least one key");
     const bytes =
       overheadBytes + (plain === undefined ? txnBytes(program) : key.length + payloadBytes(plain));
@@ -177,7 +177,7 @@ export class Router {
   }
 
   /** Opens a point-in-time snapshot of one shard. */
-  view(intent: ViewIntent, done: (outcome: ViewOutcome) => void): void {
+  snapshot(intent: SnapshotIntent, done: (outcome: SnapshotOutcome) => void): void {
     this.stats.scans++;
     this.#admit(intent, overheadBytes, done, (keyspace, timeoutMs) => {
       new SnapshotCall(this.#context, keyspace, intent.start, timeoutMs, overheadBytes, done).advance();

@@ -1,11 +1,11 @@
-import type { Step, StepFailure, StepResult } from "#proto";
+import type { TxnOp, TxnOpFailure, TxnOpResult } from "#proto";
 import type { ReadSpec } from "./calls/replica-read-call.ts";
-import type { Failure, ProgramOutcome, Served } from "./outcome.ts";
+import type { Failure, Served, TxnOutcome } from "./outcome.ts";
 import type { Router } from "./router.ts";
 
 /** The outcome of one independent operation. */
 export type StepOutcome =
-  | (Served & StepResult)
+  | (Served & TxnOpResult)
   /** `revision` is the key's current revision, or 0 if the key is absent. */
   | (Served & { readonly kind: "precondition_failed"; readonly revision: number })
   | Failure;
@@ -13,7 +13,7 @@ export type StepOutcome =
 export interface StepsRequest {
   readonly keyspace: string;
   /** All on the same key. */
-  readonly steps: readonly Step[];
+  readonly steps: readonly TxnOp[];
   readonly timeoutMs: number;
   /** Idempotency key of the writes. */
   readonly id?: string | undefined;
@@ -48,7 +48,7 @@ export function executeSteps(
 }
 
 /** Selects one operation's outcome from that of an independent or best-effort transaction. */
-export function outcomeOfStep(outcome: ProgramOutcome, index: number): StepOutcome {
+export function outcomeOfStep(outcome: TxnOutcome, index: number): StepOutcome {
   if (outcome.kind === "failed") return outcome;
   const { answer, shard, servedBy, attempts, replayed } = outcome;
   const result = answer.kind === "series" ? answer.results[index] : undefined;
@@ -71,7 +71,7 @@ export function outcomeOfStep(outcome: ProgramOutcome, index: number): StepOutco
 }
 
 /** The error message for each reason why an operation can fail. */
-export const stepFailureTexts: Readonly<Record<StepFailure, string>> = {
+export const stepFailureTexts: Readonly<Record<TxnOpFailure, string>> = {
   precondition_failed: "the condition is not met",
   not_found: "the key does not exist",
   not_a_number: "the value is not a decimal integer",

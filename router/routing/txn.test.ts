@@ -1,9 +1,9 @@
 import { expect, it } from "vitest";
-import { encodeProgramAnswer, type Program, type ProgramAnswer, type Step } from "#proto";
-import type { ProgramOutcome } from "./outcome.ts";
+import { encodeTxnResponse, type Txn, type TxnOp, type TxnResponse } from "#proto";
+import type { TxnOutcome } from "./outcome.ts";
 import { commandOf, Fixture, respondToWrite } from "./testing/fixture.ts";
 
-const program: Program = {
+const program: Txn = {
   guards: [],
   steps: [
     { kind: "get", key: Buffer.from("a") },
@@ -13,9 +13,9 @@ const program: Program = {
 };
 
 /** The outcome that the caller gets for this shard response. */
-function reported(answer: ProgramAnswer, replayed: boolean): ProgramOutcome | undefined {
+function reported(answer: TxnResponse, replayed: boolean): TxnOutcome | undefined {
   const fixture = new Fixture();
-  let outcome: ProgramOutcome | undefined;
+  let outcome: TxnOutcome | undefined;
   fixture.router.execute({ keyspace: "default", program, id: "x", timeoutMs: 1_000 }, (o) => {
     outcome = o;
   });
@@ -23,7 +23,7 @@ function reported(answer: ProgramAnswer, replayed: boolean): ProgramOutcome | un
   respondToWrite(fixture.writes[0], {
     kind: "ran",
     revision: 1,
-    answer: encodeProgramAnswer(answer),
+    answer: encodeTxnResponse(answer),
     replayed,
   });
   return outcome;
@@ -31,7 +31,7 @@ function reported(answer: ProgramAnswer, replayed: boolean): ProgramOutcome | un
 
 const failed = { kind: "failed", succeeded: true, step: 0, reason: "not_found", revision: 0 } as const;
 
-it.each<[ProgramAnswer, Partial<ProgramOutcome>]>([
+it.each<[TxnResponse, Partial<TxnOutcome>]>([
   [failed, { kind: "ran", answer: failed, replayed: true, shard: 7, servedBy: 2 }],
   [{ kind: "cross_shard" }, { code: "cross_shard", outcome: "not_applied", replayed: true }],
 ])("a replayed transaction is marked as replayed: $0.kind", (answer, expected) => {
@@ -48,9 +48,9 @@ it.each([
 
 const key = Buffer.from("k");
 const put = { kind: "put", key, value: Buffer.from("v"), contentType: "" } as const;
-const independent = (...steps: Step[]): Program => ({ guards: [], steps, otherwise: [], isSeries: true });
+const independent = (...steps: TxnOp[]): Txn => ({ guards: [], steps, otherwise: [], isSeries: true });
 
-it.each<[name: string, encoding: string, program: Program, id?: string]>([
+it.each<[name: string, encoding: string, program: Txn, id?: string]>([
   ["a put", "put", independent(put)],
   ["a conditional delete", "delete", independent({ kind: "delete", key, condition: { match: [4] } })],
   ["a put with a TTL", "program", independent({ ...put, ttlMs: 1_000 })],
@@ -75,17 +75,17 @@ it.each([
   ],
 ] as const)("both encodings give the same outcome: $0.kind", (plain, result) => {
   const fixture = new Fixture();
-  const outcomes: ProgramOutcome[] = [];
+  const outcomes: TxnOutcome[] = [];
   for (const id of [undefined, "x"]) {
     const intent = { keyspace: "default", program: independent(put), id, timeoutMs: 1_000 };
     fixture.router.execute(intent, (outcome) => outcomes.push(outcome));
   }
-  const answer: ProgramAnswer = { kind: "series", results: [result] };
+  const answer: TxnResponse = { kind: "series", results: [result] };
   respondToWrite(fixture.writes[0], plain);
   respondToWrite(fixture.writes[1], {
     kind: "ran",
     revision: 42,
-    answer: encodeProgramAnswer(answer),
+    answer: encodeTxnResponse(answer),
     replayed: false,
   });
   const expected = { kind: "ran", answer, replayed: false, shard: 7, servedBy: 2, attempts: 1 };

@@ -1,21 +1,21 @@
 import {
-  encodeProgram,
-  type IdRefusal,
+  encodeTxn,
+  type IdempotencyRejection,
   type KvOperation,
   type PlainOperation,
-  type Program,
-  type ProgramAnswer,
-  type ProgramResult,
-  programKeys,
+  type Txn,
+  type TxnResponse,
+  type TxnResult,
+  txnKeys,
 } from "#proto";
 import type { Failure } from "./outcome.ts";
 import type { RouteCache } from "./routes/route-cache.ts";
 import { encodedIn, type KeyspaceRoutes } from "./routes/route-map.ts";
 
 /** The argument of `Router.execute`. Keys are user keys, not encoded ones. */
-export interface ProgramIntent {
+export interface TxnIntent {
   readonly keyspace: string;
-  readonly program: Program;
+  readonly program: Txn;
   /**
    * Idempotency key: the transaction is applied at most once, however often and through whichever routers it is sent. The
    * record is stored with the transaction's first key.
@@ -30,7 +30,7 @@ export type PlainWrite = PlainOperation & { readonly key: Uint8Array };
  * Returns the transaction's only operation if the compact log encoding can express it: an independent put without a TTL,
  * or a delete, with no idempotency key.
  */
-export function plainWriteOf({ program, id }: ProgramIntent): PlainWrite | undefined {
+export function plainWriteOf({ program, id }: TxnIntent): PlainWrite | undefined {
   const { steps, isSeries } = program;
   const step = steps[0];
   if (step === undefined || steps.length > 1 || isSeries !== true || id !== undefined) return undefined;
@@ -38,13 +38,13 @@ export function plainWriteOf({ program, id }: ProgramIntent): PlainWrite | undef
 }
 
 /** Encodes a transaction in the general log encoding. */
-export function txnOperation({ program, id }: ProgramIntent, keyspace: KeyspaceRoutes): KvOperation {
-  const encoded = encodeProgram(program, (key) => encodedIn(keyspace, key));
+export function txnOperation({ program, id }: TxnIntent, keyspace: KeyspaceRoutes): KvOperation {
+  const encoded = encodeTxn(program, (key) => encodedIn(keyspace, key));
   return { kind: "program", program: encoded, ...(id === undefined ? {} : { id }) };
 }
 
 /** Estimates the encoded size of a transaction. */
-export function txnBytes({ guards, steps, otherwise }: Program): number {
+export function txnBytes({ guards, steps, otherwise }: Txn): number {
   let bytes = 0;
   for (const part of [...guards, ...steps, ...otherwise])
     bytes += part.key.length + 16 + ("value" in part ? part.value.length : 0);
@@ -53,7 +53,7 @@ export function txnBytes({ guards, steps, otherwise }: Program): number {
 
 type TxnRejection = Required<Pick<Failure, "code" | "detail" | "outcome">>;
 
-const idRejections: Readonly<Record<IdRefusal, TxnRejection>> = {
+const idRejections: Readonly<Record<IdempotencyRejection, TxnRejection>> = {
   conflict: {
     code: "idempotency_conflict",
     detail: "this Idempotency-Key was already used for a different request on this key",
@@ -73,13 +73,13 @@ const idRejections: Readonly<Record<IdRefusal, TxnRejection>> = {
 
 /** Explains why a shard rejected a transaction without evaluating it. */
 export function txnRejection(
-  rejection: Exclude<ProgramAnswer, ProgramResult>,
-  program: Program,
+  rejection: Exclude<TxnResponse, TxnResult>,
+  program: Txn,
   keyspace: KeyspaceRoutes,
   cache: RouteCache,
 ): TxnRejection {
   if (rejection.kind === "id_refused") return idRejections[rejection.reason];
-  const ids = programKeys(program).flatMap(
+  const ids = txnKeys(program).flatMap(
     (key) => cache.lookup(keyspace, encodedIn(keyspace, key))?.shard.id ?? [],
   );
   const shards = [...new Set(ids)].sort((a, b) => a - b).join(", ");

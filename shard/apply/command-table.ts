@@ -1,24 +1,24 @@
 import {
   checkedCommand,
-  commandProgram,
+  commandTxn,
   decodeExpire,
+  decodeIdempotencyLimits,
   decodeKeepHistory,
   decodeMergeStep,
-  decodeProgram,
-  decodeRequestLimits,
   decodeSplit,
+  decodeTxn,
   decodeWatermark,
   expireTag,
-  floorTag,
+  type IdempotencyLimits,
+  idempotencyLimitsTag,
   type KeepHistory,
   keepHistoryTag,
   type MergeStep,
   mergeTags,
+  noopTag,
   operationTags,
-  programSince,
-  type RequestLimits,
-  requestLimitsTag,
   splitTag,
+  txnMinClusterVersion,
   watermarkTag,
 } from "#proto";
 import type { ClockResult, LogCommand } from "./command.ts";
@@ -35,8 +35,8 @@ const mergeStep = { read: decodeMergeStep, apply: applyMergeStep } satisfies Par
 export const watermarkSince = 5;
 
 /** Has no effect on a frozen shard. */
-function applyIdempotencyLimits(shard: ShardState, limits: RequestLimits): ClockResult {
-  if (shard.frozen === undefined) shard.requests.setLimits(limits, shard.clockMicros);
+function applyIdempotencyLimits(shard: ShardState, limits: IdempotencyLimits): ClockResult {
+  if (shard.frozen === undefined) shard.idempotency.setLimits(limits, shard.clockMicros);
   return { clockMicros: shard.clockMicros };
 }
 
@@ -51,7 +51,7 @@ export const logCommands: readonly LogCommand[] = [
     tag: operationTags.program,
     name: "program",
     since: 2,
-    sinceOf: (bytes) => programSince(decodeProgram(commandProgram(bytes))),
+    sinceOf: (bytes) => txnMinClusterVersion(decodeTxn(commandTxn(bytes))),
     read: checkedCommand,
     apply: applyWrite,
   },
@@ -64,14 +64,14 @@ export const logCommands: readonly LogCommand[] = [
     apply: applyWatermark,
   },
   {
-    tag: requestLimitsTag,
+    tag: idempotencyLimitsTag,
     name: "idempotency limits",
     since: 2,
-    read: decodeRequestLimits,
+    read: decodeIdempotencyLimits,
     apply: applyIdempotencyLimits,
   },
   {
-    tag: floorTag,
+    tag: noopTag,
     name: "floor",
     since: 1,
     read: () => undefined,

@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
   dataKey,
-  encodeFloor,
+  encodeNoop,
   type KvCommand,
   type PlainOperation,
   revisionOfRow,
@@ -209,7 +209,7 @@ describe("a shard against a model that forgets nothing", () => {
     const replica = new ReplicaFixture();
     const hashes = new Set([replica.machine.stateHash()]);
     const note = () => hashes.add(replica.machine.stateHash());
-    replica.apply(10, encodeFloor());
+    replica.apply(10, encodeNoop());
     note();
     replica.apply(20, testCommand());
     note();

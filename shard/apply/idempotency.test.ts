@@ -1,18 +1,18 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
+  batchIdempotencyKey,
   dataKey,
-  decodeProgramAnswer,
+  decodeTxnResponse,
   decodeValueRow,
-  encodeProgram,
-  encodeRequestLimits,
+  encodeIdempotencyLimits,
   encodeSplit,
-  idInBatch,
+  encodeTxn,
   type KvCommand,
-  type ProgramAnswer,
-  programKeys,
   type SplitCommand,
-  type Step,
+  type TxnOp,
+  type TxnResponse,
+  txnKeys,
 } from "#proto";
 import { OverlayBatch } from "#storage";
 import { idempotencyRange } from "../store/owned-rows.ts";
@@ -24,16 +24,16 @@ const l = Buffer.from("l");
 const second = 1_000_000;
 let sequence = 0;
 
-const increment = (key: Uint8Array, by = 1): Step => ({ kind: "increment", key, by });
+const increment = (key: Uint8Array, by = 1): TxnOp => ({ kind: "increment", key, by });
 
 /** Sends it from a new router session. */
-function request(id: string, ...steps: readonly Step[]): KvCommand {
+function request(id: string, ...steps: readonly TxnOp[]): KvCommand {
   const program = { guards: [], steps, otherwise: [] };
   sequence += 1;
   return testCommand({
-    key: programKeys(program)[0]!,
+    key: txnKeys(program)[0]!,
     attempt: { sequence, lowestUnanswered: 0, deadlineMicros: 2 ** 52 },
-    operation: { kind: "program", program: encodeProgram(program, (key) => key), id },
+    operation: { kind: "program", program: encodeTxn(program, (key) => key), id },
   });
 }
 
@@ -44,14 +44,14 @@ function uuid7(ms: number, salt = 0): string {
 }
 
 interface Told {
-  readonly answer: ProgramAnswer;
+  readonly answer: TxnResponse;
   readonly replayed: boolean;
 }
 
 function ask(replica: ReplicaFixture, stampMicros: number, command: KvCommand): Told {
   const result = replica.one(stampMicros, command);
   if (result?.kind !== "ran") throw new Error(`it was not run: ${result?.kind}`);
-  return { answer: decodeProgramAnswer(result.answer), replayed: result.replayed };
+  return { answer: decodeTxnResponse(result.answer), replayed: result.replayed };
 }
 
 function countAt(replica: ReplicaFixture, key: Uint8Array): number {
@@ -100,7 +100,7 @@ describe("a request with an idempotency key", () => {
     const again = { ...ifAbsent, attempt: { ...ifAbsent.attempt, sequence: ++sequence } };
     const first = ask(replica, 10, ifAbsent);
     expect(ask(replica, 20, again)).toEqual({ ...first, replayed: true });
-    const touch: Step = { kind: "touch", key: l, ttlMs: 10 };
+    const touch: TxnOp = { kind: "touch", key: l, ttlMs: 10 };
     const absent = ask(replica, 30, request("y", touch));
     expect(absent).toMatchObject({ answer: { kind: "failed", reason: "not_found" } });
     replica.one(40, request("z", increment(l)));
@@ -113,7 +113,7 @@ describe("a request with an idempotency key", () => {
     expect(ask(replica, 20, request("x", increment(k, 2)))).toEqual(refused("conflict"));
     expect(ask(replica, 30, request("x", increment(k), increment(l)))).toEqual(refused("conflict"));
     expect(ask(replica, 40, request("x", increment(l)))).toMatchObject(anew);
-    expect(ask(replica, 50, request(idInBatch("x", 0), increment(k)))).toMatchObject(anew);
+    expect(ask(replica, 50, request(batchIdempotencyKey("x", 0), increment(k)))).toMatchObject(anew);
     expect([countAt(replica, k), countAt(replica, l)]).toEqual([2, 1]);
   });
 
@@ -145,7 +145,7 @@ describe("idempotency records expire", () => {
     ["by count", { keepMs: 60_000, keepPerShard: 1 }, now + 3],
   ])("%s: a UUIDv7 is never applied again, but any other id is", (_, limits, later) => {
     const replica = new ReplicaFixture();
-    replica.apply(now, encodeRequestLimits(limits));
+    replica.apply(now, encodeIdempotencyLimits(limits));
     const ids = [uuid7(ms - 1), "x"];
     for (const [i, id] of ids.entries()) ask(replica, now + i, request(id, increment(k)));
     ask(replica, later - 1, request("another", increment(l)));
@@ -162,9 +162,9 @@ describe("idempotency records expire", () => {
   ])("a UUIDv7 without a record, created %d ms from now", (offsetMs, expected) => {
     const replica = new ReplicaFixture();
     expect(ask(replica, now, request(uuid7(ms + offsetMs), increment(k)))).toMatchObject(expected);
-    expect(ask(replica, now, request(idInBatch(uuid7(ms + offsetMs), 7), increment(k)))).toMatchObject(
-      expected,
-    );
+    expect(
+      ask(replica, now, request(batchIdempotencyKey(uuid7(ms + offsetMs), 7), increment(k))),
+    ).toMatchObject(expected);
   });
 
   it("a shard clock that jumped ahead rejects no ids once the wall clocks are correct again", () => {
@@ -177,7 +177,7 @@ describe("idempotency records expire", () => {
 
   it("deleting ids from the future does not invalidate other ids", () => {
     const replica = new ReplicaFixture();
-    replica.apply(now, encodeRequestLimits({ keepMs: 60_000, keepPerShard: 10 }));
+    replica.apply(now, encodeIdempotencyLimits({ keepMs: 60_000, keepPerShard: 10 }));
     for (let i = 1; i <= 500; i++) {
       const ahead = i % 10 === 0 ? 400 : 0;
       const told = ask(replica, now + i * 1_000, request(uuid7(ms + i + ahead, i), increment(k)));
@@ -188,7 +188,7 @@ describe("idempotency records expire", () => {
   it("expired rows are deleted in slices, identically on every replica", () => {
     const [replica, other] = [new ReplicaFixture(), new ReplicaFixture()];
     for (const each of [replica, other])
-      each.apply(now, encodeRequestLimits({ keepMs: 60_000, keepPerShard: 100 }));
+      each.apply(now, encodeIdempotencyLimits({ keepMs: 60_000, keepPerShard: 100 }));
     for (let i = 0; i < 1_500; i++) {
       const command = request(i % 2 === 0 ? uuid7(ms, i) : `id-${i}`, increment(i % 3 === 0 ? k : l));
       ask(replica, now + i, command);
@@ -204,7 +204,7 @@ describe("idempotency records expire", () => {
 
   it("an expired id stays expired after a split or merge", () => {
     const replica = new ReplicaFixture();
-    replica.apply(now, encodeRequestLimits({ keepMs: 60_000, keepPerShard: 10 }));
+    replica.apply(now, encodeIdempotencyLimits({ keepMs: 60_000, keepPerShard: 10 }));
     for (let i = 0; i < 200; i++) ask(replica, now + i, request(uuid7(ms, i), increment(k)));
     expect(recordsIn(replica)).toBeLessThan(200);
     replica.apply(now + 300, encodeSplit(atJ));
@@ -218,7 +218,7 @@ describe("idempotency records expire", () => {
     replica.engine.write(tx.batch, { sync: false }, () => {});
     child.reload();
     const neighbour = new ReplicaFixture();
-    neighbour.machine.requests.absorb(replica.machine.requests);
+    neighbour.machine.idempotency.absorb(replica.machine.idempotency);
     for (const [heir, version] of [
       [child, 4],
       [neighbour, 3],
@@ -300,7 +300,7 @@ interface KeyState {
   readonly madeMs: number | undefined;
   /** The request that was last applied under it, and the response. */
   by: number;
-  first: ProgramAnswer | undefined;
+  first: TxnResponse | undefined;
   runs: number;
   atMicros: number;
   /** The shortest retention promised since then. */
@@ -350,7 +350,7 @@ class Users {
     this.#done(state, by, told.answer, clockMicros);
   }
 
-  #done(state: KeyState, by: number, answer: ProgramAnswer, clockMicros: number): void {
+  #done(state: KeyState, by: number, answer: TxnResponse, clockMicros: number): void {
     for (const other of this.stories) other.later += 1;
     Object.assign(state, { ...this.limits, by, first: answer, atMicros: clockMicros, later: 0 });
     state.runs += 1;
@@ -381,7 +381,7 @@ it("each id is applied once across retries, duplicates, reloads and expiry, on e
         else if (now.kind === "reload") other.reload();
         else if (now.kind === "limit") {
           users.limit(now);
-          for (const each of [replica, other]) each.apply(wall, encodeRequestLimits(now));
+          for (const each of [replica, other]) each.apply(wall, encodeIdempotencyLimits(now));
         } else if (now.kind === "ask") {
           const madeMs = now.isTimed
             ? Math.ceil(Math.max(wall, replica.machine.clockMicros) / 1_000) + now.offsetMs

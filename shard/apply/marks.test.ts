@@ -1,15 +1,15 @@
 import { describe, expect, it } from "vitest";
 import {
-  decodeProgramAnswer,
+  decodeTxnResponse,
   encodeCommand,
   encodeExpire,
-  encodeProgram,
+  encodeTxn,
   encodeWatermark,
   type KvCommand,
   markKeepMs,
-  type Program,
-  type ProgramAnswer,
-  type Step,
+  type Txn,
+  type TxnOp,
+  type TxnResponse,
 } from "#proto";
 import { ttlIndexRange } from "../store/owned-rows.ts";
 import { allRows } from "../store/ranges.ts";
@@ -34,8 +34,8 @@ class Fixture {
     return testCommand({ key: first, operation, attempt: { sequence: this.#sequence } });
   }
 
-  program(parts: Partial<Program>): KvCommand {
-    const program = encodeProgram({ guards: [], steps: [], otherwise: [], ...parts }, (same) => same);
+  program(parts: Partial<Txn>): KvCommand {
+    const program = encodeTxn({ guards: [], steps: [], otherwise: [], ...parts }, (same) => same);
     return this.command({ kind: "program", program }, parts.steps?.[0]?.key);
   }
 
@@ -43,14 +43,14 @@ class Fixture {
     this.replica.apply(this.nowMs * 1_000, ...commands);
   }
 
-  run(parts: Partial<Program>): ProgramAnswer {
+  run(parts: Partial<Txn>): TxnResponse {
     const result = this.replica.one(this.nowMs * 1_000, this.program(parts));
     if (result?.kind !== "ran") throw new Error(`the program was not run: ${result?.kind}`);
-    return decodeProgramAnswer(result.answer);
+    return decodeTxnResponse(result.answer);
   }
 
   /** Runs each op in its own transaction. */
-  steps(...steps: readonly Step[]): void {
+  steps(...steps: readonly TxnOp[]): void {
     for (const step of steps) this.run({ steps: [step] });
   }
 
@@ -78,7 +78,7 @@ class Fixture {
   }
 }
 
-type Case = [name: string, before: readonly Step[], change: (fixture: Fixture) => void];
+type Case = [name: string, before: readonly TxnOp[], change: (fixture: Fixture) => void];
 
 describe("the `unmodified` compare", () => {
   it.each<Case>([
@@ -136,7 +136,7 @@ it.each([
   expect(fixture.run({ steps: [{ kind: "get", key }] })).toMatchObject({ results: [{ kind: result }] });
 });
 
-it.each<Partial<Program>>([
+it.each<Partial<Txn>>([
   { steps: [{ kind: "mark", key }] },
   { guards: [{ kind: "unmodified", key, revision: 1 }] },
 ])("R11: marks are not proposed before cluster version 5", (parts) => {

@@ -52,8 +52,8 @@ export interface TtlObserver {
  */
 export class ShardState {
   readonly group: GroupId;
-  readonly attempts: SessionTable;
-  readonly requests: IdempotencyRecords;
+  readonly sessions: SessionTable;
+  readonly idempotency: IdempotencyRecords;
   readonly ttls: TtlObserver | undefined;
   readonly history: History;
   readonly #engine: Engine;
@@ -82,9 +82,9 @@ export class ShardState {
   ) {
     this.group = group;
     this.ttls = ttls;
-    this.attempts = new SessionTable(group);
+    this.sessions = new SessionTable(group);
     this.history = new History(group, engine);
-    this.requests = new IdempotencyRecords(group);
+    this.idempotency = new IdempotencyRecords(group);
     this.#engine = engine;
     this.#locate = locate;
     this.#clockRow = stateRow(group, stateParts.clock);
@@ -166,7 +166,7 @@ export class ShardState {
 
   /** Records the result of an evaluated write, for retries (R22). */
   record(attempt: Attempt, keyHash: number, effect: Effect): void {
-    this.attempts.record(attempt, keyHash, effect);
+    this.sessions.record(attempt, keyHash, effect);
     this.#isClockRecorded = effect.revision === this.#clockMicros;
   }
 
@@ -186,7 +186,7 @@ export class ShardState {
   ): (child: ShardDescriptor, tx: RowWriter) => void {
     this.setDescriptor(parent, tx);
     this.#children = children;
-    return this.history.part(parent, this.#clockMicros, tx);
+    return this.history.split(parent, this.#clockMicros, tx);
   }
 
   /** Starts or extends the change log for watchers. Has no effect on a frozen shard. */
@@ -205,8 +205,8 @@ export class ShardState {
   /** Becomes `merged` and takes over the state of `source`, whose user rows are already in place (R23, R25). */
   absorb(source: ShardState, merged: ShardDescriptor, tx: RowWriter): void {
     this.setDescriptor(merged, tx);
-    this.attempts.takeOver(source.attempts);
-    this.requests.absorb(source.requests);
+    this.sessions.absorb(source.sessions);
+    this.idempotency.absorb(source.idempotency);
     this.#advanceClock(Math.max(this.#clockMicros, source.#clockMicros));
     this.#takenOver = [...this.#takenOver, ...source.#takenOver, source.group].slice(-mergedIdsMax);
     putTakenOver(tx, this.group, this.#takenOver);
@@ -221,9 +221,9 @@ export class ShardState {
       putClock(tx, this.#clockRow, this.#unrecordedMicros);
       this.#writtenMicros = this.#unrecordedMicros;
     }
-    if (this.#descriptor !== undefined) this.attempts.checkpoint(tx, this.#descriptor);
+    if (this.#descriptor !== undefined) this.sessions.checkpoint(tx, this.#descriptor);
     this.history.checkpoint(this.#clockMicros, tx);
-    this.requests.checkpoint(tx);
+    this.idempotency.checkpoint(tx);
   }
 
   /** Reloads the state from the engine. @throws ProtocolError */
@@ -237,17 +237,17 @@ export class ShardState {
     this.#children = [];
     this.#writtenMicros = loadClock(engine, group);
     this.#unrecordedMicros = this.#writtenMicros;
-    this.#clockMicros = Math.max(this.#writtenMicros, this.attempts.load(engine, this.#descriptor));
+    this.#clockMicros = Math.max(this.#writtenMicros, this.sessions.load(engine, this.#descriptor));
     this.#isClockRecorded = true;
     this.history.load(this.#clockMicros);
-    this.requests.load(engine);
+    this.idempotency.load(engine);
   }
 
   #advanceClock(micros: number): void {
     this.#noteUnrecorded();
     if (Math.floor(micros / pruneEveryMicros) > Math.floor(this.#clockMicros / pruneEveryMicros)) {
-      this.attempts.forget(micros);
-      this.requests.age(micros);
+      this.sessions.prune(micros);
+      this.idempotency.age(micros);
     }
     this.#clockMicros = micros;
     this.#isClockRecorded = false;

@@ -5,7 +5,7 @@ import {
   decodeValueRow,
   encode,
   encodeConfContext,
-  encodeFloor,
+  encodeNoop,
   type KvCommand,
   type KvOperation,
   revisionOfRow,
@@ -15,7 +15,7 @@ import { InvariantError } from "#runtime";
 import { OverlayBatch, type Range } from "#storage";
 import { dataRange } from "../store/owned-rows.ts";
 import { allRows } from "../store/ranges.ts";
-import { attemptsRange } from "../store/state-rows.ts";
+import { sessionsRange } from "../store/state-rows.ts";
 import { ReplicaFixture, testCommand, testDescriptor, testSession } from "../testing/replica-fixture.ts";
 import { encodeEntry, stampMicrosMax } from "./entry.ts";
 
@@ -31,7 +31,7 @@ const remove = (condition?: Condition): KvOperation => ({
 });
 const countRows = (replica: ReplicaFixture, range: Range): number =>
   [...allRows(replica.engine, range)].length;
-const attemptRows = (replica: ReplicaFixture): number => countRows(replica, attemptsRange(testDescriptor.id));
+const attemptRows = (replica: ReplicaFixture): number => countRows(replica, sessionsRange(testDescriptor.id));
 const revisionOf = (replica: ReplicaFixture, key: string): number =>
   revisionOfRow(replica.engine.get("data", dataKey(testDescriptor.keyspace, Buffer.from(key))));
 
@@ -144,13 +144,13 @@ describe("revisions (R25)", () => {
 
   it("the leader takes timestamps from its own wall clock", () => {
     const replica = new ReplicaFixture();
-    const data = replica.machine.encodeEntry([encodeFloor()]);
+    const data = replica.machine.encodeEntry([encodeNoop()]);
     expect(replica.applyData(data)).toEqual([{ clockMicros: replica.clock.wallMicros() }]);
   });
 
   it("a no-op only advances the clock (R24)", () => {
     const replica = new ReplicaFixture();
-    expect(replica.apply(5000, encodeFloor())).toEqual([{ clockMicros: 5000 }]);
+    expect(replica.apply(5000, encodeNoop())).toEqual([{ clockMicros: 5000 }]);
     expect(replica.reload().clockMicros).toBe(5000);
     expect(countRows(replica, dataRange(testDescriptor)) + attemptRows(replica)).toBe(0);
   });
@@ -283,9 +283,9 @@ describe("acknowledged writes (R23, R24)", () => {
     const replica = new ReplicaFixture();
     const open = testCommand({ attempt: { deadlineMicros: 1000 } });
     const first = replica.one(100, open);
-    replica.apply(600_001_000, encodeFloor());
+    replica.apply(600_001_000, encodeNoop());
     expect(replica.one(0, open)).toEqual(first);
-    replica.apply(700_000_000, encodeFloor());
+    replica.apply(700_000_000, encodeNoop());
     expect(attemptRows(replica)).toBe(0);
     expect(replica.one(0, open)).toEqual({ kind: "deadline" });
   });
@@ -311,7 +311,7 @@ describe("the rows that an entry writes", () => {
   it("include the clock if no revision is recorded, so that it never goes back (R25)", () => {
     const replica = new ReplicaFixture();
     for (const command of [
-      encodeFloor(),
+      encodeNoop(),
       testCommand({ version: 9 }),
       testCommand({ operation: put("x", { match: [5] }) }),
     ]) {

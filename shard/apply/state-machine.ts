@@ -133,7 +133,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
         this.nextTimestamp(stampMicros);
         return command.apply(this, content, at);
       });
-      if (this.frozen === undefined) this.requests.sweep(tx, this.currentDescriptor);
+      if (this.frozen === undefined) this.idempotency.sweep(tx, this.currentDescriptor);
       return results;
     } catch (cause) {
       if (!(cause instanceof ProtocolError)) throw cause;
@@ -141,7 +141,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
     }
   }
 
-  reads(data: Uint8Array): boolean {
+  canDecode(data: Uint8Array): boolean {
     try {
       if (this.#unapplied.length >= unappliedMax) this.#unapplied = [];
       this.#unapplied = pushed(this.#unapplied, this.#decodeEntry(data));

@@ -1,18 +1,18 @@
 import { expect, it } from "vitest";
 import {
   dataKey,
-  decodeProgramAnswer,
+  decodeTxnResponse,
   type Expired,
   encodeExpire,
-  encodeProgram,
+  encodeTxn,
   encodeValueRow,
-  type Guard,
   type KvCommand,
   type Lifetime,
-  type Program,
-  type ProgramAnswer,
-  programKeys,
-  type Step,
+  type Txn,
+  type TxnCompare,
+  type TxnOp,
+  type TxnResponse,
+  txnKeys,
 } from "#proto";
 import { ttlIndexRange } from "../store/owned-rows.ts";
 import { allRows } from "../store/ranges.ts";
@@ -23,35 +23,35 @@ const k = Buffer.from("k");
 const l = Buffer.from("l");
 let sequence = 0;
 
-function txnCommand(program: Partial<Program>, attempt: Partial<KvCommand["attempt"]> = {}): KvCommand {
+function txnCommand(program: Partial<Txn>, attempt: Partial<KvCommand["attempt"]> = {}): KvCommand {
   const whole = { guards: [], steps: [], otherwise: [], ...program };
   sequence += 1;
   return testCommand({
-    key: programKeys(whole)[0]!,
+    key: txnKeys(whole)[0]!,
     attempt: { sequence, lowestUnanswered: 0, ...attempt },
-    operation: { kind: "program", program: encodeProgram(whole, (key) => key) },
+    operation: { kind: "program", program: encodeTxn(whole, (key) => key) },
   });
 }
 
 /** Like `run`, but returns the results of the ops. */
-function run(replica: ReplicaFixture, stampMicros: number, ...steps: readonly Step[]): ProgramAnswer {
+function run(replica: ReplicaFixture, stampMicros: number, ...steps: readonly TxnOp[]): TxnResponse {
   return answerOf(replica, stampMicros, txnCommand({ steps }));
 }
 
-function answerOf(replica: ReplicaFixture, stampMicros: number, command: KvCommand): ProgramAnswer {
+function answerOf(replica: ReplicaFixture, stampMicros: number, command: KvCommand): TxnResponse {
   const result = replica.one(stampMicros, command);
   if (result?.kind !== "ran") throw new Error(`it was not run: ${result?.kind}`);
-  return decodeProgramAnswer(result.answer);
+  return decodeTxnResponse(result.answer);
 }
 
-const put = (key: Uint8Array, value: string, more: Partial<Extract<Step, { kind: "put" }>> = {}): Step => ({
+const put = (key: Uint8Array, value: string, more: Partial<Extract<TxnOp, { kind: "put" }>> = {}): TxnOp => ({
   kind: "put",
   key,
   value: Buffer.from(value),
   contentType: "text/plain",
   ...more,
 });
-const get = (key: Uint8Array): Step => ({ kind: "get", key });
+const get = (key: Uint8Array): TxnOp => ({ kind: "get", key });
 
 function textAt(replica: ReplicaFixture, key: Uint8Array): string | undefined {
   const answer = run(replica, 0, get(key));
@@ -96,7 +96,7 @@ it("a failing op rolls back the ops before it", () => {
   expect(textAt(replica, l)).toBeUndefined();
 });
 
-it.each<[string, Guard, boolean]>([
+it.each<[string, TxnCompare, boolean]>([
   ["the current revision", { kind: "revision", key: k, revision: 5 }, true],
   ["another revision", { kind: "revision", key: k, revision: 6 }, false],
   ["revision 0 for an absent key", { kind: "revision", key: l, revision: 0 }, true],
@@ -144,7 +144,7 @@ it("R22: a duplicate gets the first response and has no effect, also after a res
 it("independent ops succeed or fail one by one, in order", () => {
   const replica = new ReplicaFixture();
   run(replica, 1, put(k, "x"));
-  const count: Step = { kind: "increment", key: k, by: 1 };
+  const count: TxnOp = { kind: "increment", key: k, by: 1 };
   const steps = [count, put(k, "7"), count, put(k, "8", { condition: { match: [1] } }), get(k)];
   expect(answerOf(replica, 100, txnCommand({ steps, isSeries: true }))).toMatchObject({
     kind: "series",
@@ -203,7 +203,7 @@ it("R25: a TTL counts from the leader's wall clock, not from the revision", () =
 
 it("a touch of an absent key reports not_found if its condition holds", () => {
   const replica = new ReplicaFixture();
-  const touch = (match: readonly number[]): Step => ({
+  const touch = (match: readonly number[]): TxnOp => ({
     kind: "touch",
     key: k,
     ttlMs: 1,
@@ -215,7 +215,7 @@ it("a touch of an absent key reports not_found if its condition holds", () => {
 
 it("an increment sets a TTL only if it creates the key, and returns the expiry", () => {
   const replica = new ReplicaFixture();
-  const count: Step = { kind: "increment", key: k, by: 1, ttlMs: 1_000 };
+  const count: TxnOp = { kind: "increment", key: k, by: 1, ttlMs: 1_000 };
   const expiresMs = startMs + 1_000;
   expect(run(replica, startMicros, count)).toMatchObject({ results: [{ value: 1, expiresMs }] });
   expect(run(replica, startMicros + 500_000, count)).toMatchObject({ results: [{ value: 2, expiresMs }] });
@@ -262,7 +262,7 @@ function expiryAt(replica: ReplicaFixture, key: Uint8Array): number | undefined 
   return result?.kind === "found" ? result.stored.expiresMs : undefined;
 }
 
-const replace = (value: string, more: Partial<Extract<Step, { kind: "replace" }>> = {}): Step => ({
+const replace = (value: string, more: Partial<Extract<TxnOp, { kind: "replace" }>> = {}): TxnOp => ({
   kind: "replace",
   key: k,
   value: Buffer.from(value),
@@ -316,7 +316,7 @@ it.each([
 
 it("an append keeps the content type and TTL, and enforces the size limit", () => {
   const replica = new ReplicaFixture();
-  const append: Step = {
+  const append: TxnOp = {
     kind: "append",
     key: k,
     value: Buffer.from("bc"),
@@ -333,7 +333,7 @@ it("an append keeps the content type and TTL, and enforces the size limit", () =
   expect(run(replica, startMicros, append)).toMatchObject({ kind: "failed", reason: "value_too_large" });
 });
 
-it.each<[number | undefined, Partial<Extract<Step, { kind: "expire" }>>, boolean]>([
+it.each<[number | undefined, Partial<Extract<TxnOp, { kind: "expire" }>>, boolean]>([
   [undefined, { ifEnding: false }, true],
   [50, { ifEnding: false }, false],
   [undefined, { ifEnding: true }, false],
@@ -355,8 +355,8 @@ it.each<[number | undefined, Partial<Extract<Step, { kind: "expire" }>>, boolean
 it("a best-effort transaction commits its successful ops together, or nothing if a compare fails", () => {
   const replica = new ReplicaFixture();
   run(replica, 1, put(k, "x"));
-  const steps: Step[] = [{ kind: "increment", key: k, by: 1 }, put(l, "y"), get(l)];
-  const lenient = (revision: number): ProgramAnswer =>
+  const steps: TxnOp[] = [{ kind: "increment", key: k, by: 1 }, put(l, "y"), get(l)];
+  const lenient = (revision: number): TxnResponse =>
     answerOf(
       replica,
       2,
@@ -374,7 +374,7 @@ it("a best-effort transaction commits its successful ops together, or nothing if
 it("a best-effort transaction that exceeds the read limit changes nothing", () => {
   const replica = new ReplicaFixture();
   run(replica, 1, put(k, "v".repeat(readBytesMax)), put(l, "v"));
-  const steps: Step[] = [get(k), { kind: "delete", key: k }, get(l), { kind: "delete", key: l }];
+  const steps: TxnOp[] = [get(k), { kind: "delete", key: k }, get(l), { kind: "delete", key: l }];
   expect(answerOf(replica, 2, txnCommand({ steps, isLenient: true }))).toMatchObject({
     kind: "failed",
     step: 2,

@@ -7,18 +7,18 @@ import {
   dateMsMax,
   type Expired,
   equalBytes,
-  type Guard,
   type Lifetime,
   latin1Of,
   operationTags,
-  type Program,
-  type ProgramAnswer,
-  programKeys,
-  type Step,
-  type StepFailure,
-  type StepRefusal,
-  type StepResult,
   type StoredValue,
+  type Txn,
+  type TxnCompare,
+  type TxnOp,
+  type TxnOpFailure,
+  type TxnOpRejection,
+  type TxnOpResult,
+  type TxnResponse,
+  txnKeys,
 } from "#proto";
 import { invariant } from "#runtime";
 import type { OverlayBatch } from "#storage";
@@ -34,8 +34,8 @@ type CompactOp = { readonly key: Uint8Array; readonly condition: Condition | und
   | { readonly kind: "compactPut"; readonly body: Uint8Array }
   | { readonly kind: "delete" }
 );
-type OpOf<Kind extends Step["kind"]> = Extract<Step, { kind: Kind }>;
-type Outcome = StepResult | StepFailure;
+type OpOf<Kind extends TxnOp["kind"]> = Extract<TxnOp, { kind: Kind }>;
+type Outcome = TxnOpResult | TxnOpFailure;
 
 /**
  * Evaluates every change of user keys: transactions, compact puts and deletes, and expiry. It runs in log order, so
@@ -57,9 +57,8 @@ export class TxnEvaluator {
   }
 
   /** Runs a transaction. A failure is a response like any other, and is recorded for retries (R22). */
-  run(txn: Program): ProgramAnswer {
-    if (!programKeys(txn).every((key) => this.#shard.holds(this.#keyspace, key)))
-      return { kind: "cross_shard" };
+  run(txn: Txn): TxnResponse {
+    if (!txnKeys(txn).every((key) => this.#shard.holds(this.#keyspace, key))) return { kind: "cross_shard" };
     if (txn.isSeries === true) return this.#runIndependent(txn.steps);
     const succeeded = txn.guards.every((compare) => this.#compare(compare));
     if (txn.isLenient === true && succeeded) return this.#runBestEffort(txn.steps);
@@ -121,8 +120,8 @@ export class TxnEvaluator {
   }
 
   /** The first failing op aborts the transaction. */
-  #runAtomic(ops: readonly Step[], succeeded: boolean): ProgramAnswer {
-    const results: StepResult[] = [];
+  #runAtomic(ops: readonly TxnOp[], succeeded: boolean): TxnResponse {
+    const results: TxnOpResult[] = [];
     for (const op of ops) {
       const result = this.#runOp(op);
       if (result.kind === "refused") return { ...result, kind: "failed", succeeded, step: results.length };
@@ -133,7 +132,7 @@ export class TxnEvaluator {
   }
 
   /** Each op commits or fails on its own. */
-  #runIndependent(ops: readonly Step[]): ProgramAnswer {
+  #runIndependent(ops: readonly TxnOp[]): TxnResponse {
     const results = ops.map((op) => {
       const result = this.#runOp(op);
       if (result.kind !== "refused") this.#writes.commit();
@@ -143,8 +142,8 @@ export class TxnEvaluator {
   }
 
   /** Failing ops are skipped and the others commit together. Only exceeding the read limit aborts. */
-  #runBestEffort(ops: readonly Step[]): ProgramAnswer {
-    const results: (StepResult | StepRefusal)[] = [];
+  #runBestEffort(ops: readonly TxnOp[]): TxnResponse {
+    const results: (TxnOpResult | TxnOpRejection)[] = [];
     for (const op of ops) {
       const result = this.#runOp(op);
       if (result.kind === "refused" && result.reason === "request_too_large")
@@ -155,7 +154,7 @@ export class TxnEvaluator {
     return { kind: "series", results };
   }
 
-  #compare(compare: Guard): boolean {
+  #compare(compare: TxnCompare): boolean {
     const current = this.#writes.get(compare.key);
     switch (compare.kind) {
       case "revision":
@@ -178,7 +177,7 @@ export class TxnEvaluator {
   }
 
   /** A rejected op has staged nothing. An unconditional put is blind: it does not read its key. */
-  #runOp(op: Step | CompactOp): StepResult | StepRefusal {
+  #runOp(op: TxnOp | CompactOp): TxnOpResult | TxnOpRejection {
     if (op.kind === "mark") return this.#mark(op.key);
     const condition = "condition" in op ? op.condition : undefined;
     const isBlind = condition === undefined && (op.kind === "compactPut" || op.kind === "put");
@@ -188,7 +187,7 @@ export class TxnEvaluator {
     return typeof outcome === "string" ? { kind: "refused", reason: outcome, revision } : outcome;
   }
 
-  #execute(op: Exclude<Step, { kind: "mark" }> | CompactOp, current: StoredValue | undefined): Outcome {
+  #execute(op: Exclude<TxnOp, { kind: "mark" }> | CompactOp, current: StoredValue | undefined): Outcome {
     switch (op.kind) {
       case "compactPut": {
         const revision = this.#writes.nextRevision();
@@ -216,7 +215,7 @@ export class TxnEvaluator {
     }
   }
 
-  #mark(key: Uint8Array): StepResult {
+  #mark(key: Uint8Array): TxnOpResult {
     const revision = this.#writes.nextRevision();
     this.#writes.mark(key, revision, this.#nowMs);
     return { kind: "touched", revision };
@@ -228,14 +227,14 @@ export class TxnEvaluator {
     return this.#readBytes > readBytesMax ? "request_too_large" : { kind: "found", stored: current };
   }
 
-  #put({ key, value, contentType }: OpOf<"put" | "replace">, expiresMs: number | undefined): StepResult {
+  #put({ key, value, contentType }: OpOf<"put" | "replace">, expiresMs: number | undefined): TxnOpResult {
     const revision = this.#writes.nextRevision();
     this.#writes.put(key, { revision, contentType, value, ...expiryField(expiresMs) });
     return { kind: "put", revision };
   }
 
   /** Leaves no tombstone. The shard's clock alone gives a later put of the key a higher revision. */
-  #delete(key: Uint8Array, current: StoredValue | undefined): StepResult {
+  #delete(key: Uint8Array, current: StoredValue | undefined): TxnOpResult {
     const revision = this.#writes.nextRevision();
     if (current !== undefined) this.#writes.delete(key, revision);
     return { kind: "deleted", deleted: current !== undefined, revision };
@@ -297,7 +296,7 @@ export class TxnEvaluator {
     key: Uint8Array,
     { revision, contentType, value }: StoredValue,
     expiresMs: number | undefined,
-  ): StepResult {
+  ): TxnOpResult {
     this.#writes.put(key, { revision, contentType, value, ...expiryField(expiresMs) });
     return { kind: "touched", revision, ...expiryField(expiresMs) };
   }

@@ -3,13 +3,13 @@ import {
   commandId,
   commandKey,
   commandKeyspace,
-  commandProgram,
   commandTag,
+  commandTxn,
   commandVersion,
-  decodeProgram,
-  encodeProgramAnswer,
+  decodeTxn,
+  encodeTxnResponse,
   operationTags,
-  programKeys,
+  txnKeys,
   type WriteResponse,
   type WriteResult,
 } from "#proto";
@@ -45,7 +45,7 @@ function checkAndEvaluate(
   const keyspace = commandKeyspace(command);
   const key = commandKey(command);
   const keyHash = hashOfKey(keyspace, key);
-  const known = shard.attempts.find(attempt, keyHash);
+  const known = shard.sessions.find(attempt, keyHash);
   if (known !== undefined) return resultOfDuplicate(known);
   if (shard.frozen !== undefined) return { kind: "epoch_mismatch", current: [shard.currentDescriptor] };
   const current = shard.mismatch(commandVersion(command), keyspace, key);
@@ -58,7 +58,7 @@ function checkAndEvaluate(
   const isTxn = commandTag(command) === operationTags.program;
   let wallMicros = stampMicros;
   if (shard.watermarkMs > 0) {
-    const keys = isTxn ? programKeys(decodeProgram(commandProgram(command))) : [key];
+    const keys = isTxn ? txnKeys(decodeTxn(commandTxn(command))) : [key];
     new TxnEvaluator(shard, keyspace, tx, stampMicros).deleteHidden(keys);
     // A leader whose clock lags the watermark must not set a TTL that has already ended (R26).
     wallMicros = Math.max(stampMicros, (shard.watermarkMs + 1) * 1000);
@@ -87,16 +87,17 @@ function resultOfDuplicate(known: KnownWrite): WriteResult {
  */
 function evaluateOnce(shard: ShardState, command: Uint8Array, tx: OverlayBatch, wallMicros: number): Effect {
   const id = commandId(command);
-  const txn = commandProgram(command);
+  const txn = commandTxn(command);
   const request =
     id.length === 0 ? undefined : { row: idempotencyRowOf(command), id, fingerprint: fingerprintOf(txn) };
-  const known = request && shard.requests.find(tx, request, { clockMicros: shard.clockMicros, wallMicros });
+  const known =
+    request && shard.idempotency.find(tx, request, { clockMicros: shard.clockMicros, wallMicros });
   if (known?.kind === "done") return txnEffect(shard, known.response, true);
   if (known !== undefined)
-    return txnEffect(shard, encodeProgramAnswer({ kind: "id_refused", reason: known.reason }), false);
+    return txnEffect(shard, encodeTxnResponse({ kind: "id_refused", reason: known.reason }), false);
   const evaluator = new TxnEvaluator(shard, commandKeyspace(command), tx, wallMicros);
-  const response = encodeProgramAnswer(evaluator.run(decodeProgram(txn)));
-  if (request !== undefined) shard.requests.record(tx, request, response, shard.clockMicros);
+  const response = encodeTxnResponse(evaluator.run(decodeTxn(txn)));
+  if (request !== undefined) shard.idempotency.record(tx, request, response, shard.clockMicros);
   return txnEffect(shard, response, false);
 }
 

@@ -9,13 +9,13 @@ import {
   encodeCommand,
   encodeExpire,
   encodeKeepHistory,
-  encodeProgram,
   encodeSplit,
+  encodeTxn,
   type GroupId,
   inRange,
   type KvOperation,
   type ShardDescriptor,
-  type Step,
+  type TxnOp,
 } from "#proto";
 import { VirtualClock } from "#runtime";
 import { type Engine, OverlayBatch } from "#storage";
@@ -163,11 +163,11 @@ class World {
     this.#noting("delete", () => this.#entry(shard.id, this.#command(operation, key, shard)));
   }
 
-  program(steps: readonly Step[]): void {
-    const [{ key }] = steps as [Step];
+  program(steps: readonly TxnOp[]): void {
+    const [{ key }] = steps as [TxnOp];
     const shard = this.#holder(key);
     const here = steps.filter((step) => inRange(step.key, shard.start, shard.end));
-    const program = encodeProgram({ guards: [], steps: here, otherwise: [] }, (k) => k);
+    const program = encodeTxn({ guards: [], steps: here, otherwise: [] }, (k) => k);
     this.write(key, { kind: "program", program });
   }
 
@@ -200,7 +200,7 @@ class World {
 
   ask(request: ChangesRequest, node: 0 | 1): ChangesResult {
     const shard = this.replicas[node].machines.get(request.shard);
-    const [descriptor, terms] = [shard?.descriptor, shard?.history.terms];
+    const [descriptor, terms] = [shard?.descriptor, shard?.history.retention];
     if (shard === undefined || descriptor === undefined) return { kind: "no_replica" };
     if (terms === undefined || terms.untilMicros < shard.clockMicros) return { kind: "not_now", detail: "" };
     const kept = { shard, descriptor, retention: terms };
@@ -215,7 +215,7 @@ class World {
 }
 
 const key = fc.constantFrom(...keys);
-const step: fc.Arbitrary<Step> = fc.oneof(
+const step: fc.Arbitrary<TxnOp> = fc.oneof(
   key.map((k) => ({ kind: "put", key: k, value: Buffer.from("p"), contentType: "" }) as const),
   key.map((k) => ({ kind: "put", key: k, value: Buffer.from("t"), contentType: "", ttlMs: 5 }) as const),
   key.map((k) => ({ kind: "delete", key: k }) as const),

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { type ExpireCommand, encodeExpire, encodeProgram, encodeWatermark, type Step } from "#proto";
+import { type ExpireCommand, encodeExpire, encodeTxn, encodeWatermark, type TxnOp } from "#proto";
 import type { GroupView } from "#raft/host";
 import { VirtualClock } from "#runtime";
 import type { Engine } from "#storage";
@@ -63,9 +63,9 @@ class Scene extends ReplicaFixture {
     this.sweeper.leadershipChanged(this.machine, leader);
   }
 
-  run(...steps: readonly Step[]): void {
+  run(...steps: readonly TxnOp[]): void {
     this.#sequence += 1;
-    const program = encodeProgram({ guards: [], steps, otherwise: [] }, (key) => key);
+    const program = encodeTxn({ guards: [], steps, otherwise: [] }, (key) => key);
     const attempt = { sequence: this.#sequence, lowestUnanswered: this.#sequence, deadlineMicros: 2 ** 52 };
     this.one(
       this.time.wallMicros(),
@@ -121,7 +121,7 @@ it("a touch postpones deletion, and the index entry left by a blind put is delet
 
 it("a counter that is written continuously still expires", () => {
   const s = new Scene();
-  const count: Step = { kind: "increment", key: Buffer.from("k"), by: 1, ttlMs: 1_000 };
+  const count: TxnOp = { kind: "increment", key: Buffer.from("k"), by: 1, ttlMs: 1_000 };
   for (let n = 0; n < 2_000 && s.sweeper.expired === 0; n++) {
     s.run(count);
     s.time.advance(1);

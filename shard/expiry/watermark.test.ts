@@ -4,9 +4,9 @@ import {
   ByteWriter,
   type ChangesResult,
   type Consistency,
-  decodeProgramAnswer,
-  encodeProgram,
-  encodeViewPageRequest,
+  decodeTxnResponse,
+  encodeSnapshotPageRequest,
+  encodeTxn,
   encodeWatermark,
   type GroupId,
   type KvCommand,
@@ -14,13 +14,13 @@ import {
   type NodeId,
   noBytes,
   type ReadResponse,
-  type ReadTerms,
-  readOpenedView,
+  readOpenedSnapshot,
   readScanResponse,
   type ScanResponse,
-  type Step,
+  type ShardReadParams,
+  shardSnapshotMethods,
   supportedClusterVersion,
-  viewMethods,
+  type TxnOp,
   type WriteResponse,
 } from "#proto";
 import type { LogCommand } from "../apply/command.ts";
@@ -32,7 +32,7 @@ import { ReplicaFixture, testCommand, testDescriptor } from "../testing/replica-
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 const text = (key: Uint8Array): string => Buffer.from(key).toString();
-const putFor = (key: string, ttlMs: number): Step => ({
+const putFor = (key: string, ttlMs: number): TxnOp => ({
   kind: "put",
   key: bytes(key),
   value: bytes("7"),
@@ -40,14 +40,14 @@ const putFor = (key: string, ttlMs: number): Step => ({
   ttlMs,
 });
 
-function programOf(steps: readonly Step[], sequence: number, version: number): KvCommand {
-  const program = encodeProgram({ guards: [], steps, otherwise: [] }, (key) => key);
+function programOf(steps: readonly TxnOp[], sequence: number, version: number): KvCommand {
+  const program = encodeTxn({ guards: [], steps, otherwise: [] }, (key) => key);
   const attempt = { sequence, deadlineMicros: 2 ** 52 };
   return testCommand({ key: steps[0]!.key, version, attempt, operation: { kind: "program", program } });
 }
 
 function resultsOf({ result }: Pick<WriteResponse, "result">): unknown {
-  const answer = result.kind === "ran" ? decodeProgramAnswer(result.answer) : result;
+  const answer = result.kind === "ran" ? decodeTxnResponse(result.answer) : result;
   return answer.kind === "done" ? answer.results : answer;
 }
 
@@ -102,14 +102,14 @@ class Backlog extends ClusterFixture {
     return results[0]!;
   }
 
-  run(group: GroupId, ...steps: readonly Step[]): unknown {
+  run(group: GroupId, ...steps: readonly TxnOp[]): unknown {
     this.sequence += 1;
     const command = programOf(steps, this.sequence, this.shard(group).epoch.version);
     const leader = this.cluster.leaderOf(group)!;
     return resultsOf(this.await<WriteResponse>((done) => this.cluster.write(leader, group, command, done)));
   }
 
-  #terms(shard: GroupId, consistency: Consistency): ReadTerms {
+  #terms(shard: GroupId, consistency: Consistency): ShardReadParams {
     const { version } = this.shard(shard).epoch;
     return { shard, version, keyspace: testKeyspace, consistency, minRevision: 0, timeoutMs: 1_000 };
   }
@@ -142,9 +142,9 @@ class Backlog extends ClusterFixture {
       this.await((done) => this.cluster.node(node).caller.call(method, body, done));
     const request = new ByteWriter();
     appendReadRequest(request, { ...this.#terms(1, "linearizable"), key: Uint8Array.of(0) });
-    const opened = ask(viewMethods.open, request.take());
-    const { view } = readOpenedView(opened, 0, opened.length) as { view: number };
-    const page = ask(viewMethods.next, encodeViewPageRequest({ view, page: 0 }));
+    const opened = ask(shardSnapshotMethods.open, request.take());
+    const { view } = readOpenedSnapshot(opened, 0, opened.length) as { view: number };
+    const page = ask(shardSnapshotMethods.next, encodeSnapshotPageRequest({ view, page: 0 }));
     const { result } = readScanResponse(page, 0, page.length);
     return result.kind === "page" ? result.rows.map(({ key }) => text(key)) : [];
   }
@@ -204,7 +204,7 @@ describe("R26: while deletion lags", () => {
     const { caller: doors } = s.cluster.node(1);
     const { upTo } = changes() as { upTo: number };
     s.pass(1_000);
-    const ifAbsent = { ...putFor("lock", 60_000), condition: { noneMatch: "any" } } as Step;
+    const ifAbsent = { ...putFor("lock", 60_000), condition: { noneMatch: "any" } } as TxnOp;
     expect(s.run(1, ifAbsent, { kind: "increment", key: bytes("k000"), by: 1 })).toMatchObject([
       { kind: "put" },
       { value: 1 },

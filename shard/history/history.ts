@@ -34,7 +34,7 @@ export class History {
   }
 
   /** The replicated retention state, which may have lapsed. */
-  get terms(): Retention | undefined {
+  get retention(): Retention | undefined {
     return this.#retention;
   }
 
@@ -65,7 +65,7 @@ export class History {
   }
 
   /** Narrows the history to `parent`. @returns a function that writes a child's initial retention state */
-  part(
+  split(
     parent: KeyRange,
     clockMicros: number,
     tx: RowWriter,

@@ -11,7 +11,7 @@ import {
 } from "#proto";
 import type { GroupHost, ReadOutcome } from "#raft/host";
 import type { Clock } from "#runtime";
-import type { Asker } from "#transport";
+import type { Responder } from "#transport";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
 import { LongPolls, type Waiter } from "../changes/long-polls.ts";
 import { type ChangeBatch, type RetainedShard, readChanges, resolvePosition } from "../changes/reader.ts";
@@ -39,7 +39,7 @@ export interface ChangesGate {
 
 interface Poll extends Waiter {
   readonly request: ChangesRequest;
-  readonly responder: Asker;
+  readonly responder: Responder;
   readonly number: number;
   /** The position to continue after; undefined for the shard's clock at the first check. */
   after: Position | undefined;
@@ -78,7 +78,7 @@ export class ChangesHandler {
   }
 
   /** @throws ProtocolError if the request does not decode; no response is sent */
-  handle(responder: Asker, number: number, message: Uint8Array, start: number, end: number): void {
+  handle(responder: Responder, number: number, message: Uint8Array, start: number, end: number): void {
     const request = withCopiedKeys(decodeChangesRequest(message.subarray(start, end)));
     const waitMs = Math.min(request.waitMs, waitMsMax);
     const poll = {
@@ -115,7 +115,7 @@ export class ChangesHandler {
     if (clockBad()) return respond(poll, notNow("this node's clock is skewed"));
     const { machine } = shard;
     const wanted = retention();
-    const isDue = isExtensionDue(machine.history.terms, wanted, clock.wallMicros());
+    const isDue = isExtensionDue(machine.history.retention, wanted, clock.wallMicros());
     if (!isDue && !request.floor) return this.#check(poll);
     if (!machine.leadership.isLeader) return respond(poll, redirectToLeader(shard));
     this.#proposer.propose(group, isDue ? retentionProposal(wanted) : noopProposal, (outcome) => {
@@ -158,7 +158,7 @@ export class ChangesHandler {
     const shard = this.#shards.get(poll.group);
     if (shard === undefined) return this.#redirect(poll);
     const { machine, descriptor } = shard;
-    const retention = machine.history.terms;
+    const retention = machine.history.retention;
     // A snapshot install has already deleted some rows (R4).
     if (this.#host.view(poll.group)?.installing !== false)
       return notNow("this replica is installing a snapshot");
@@ -210,7 +210,7 @@ function respondWithChanges(
 
 function respond({ responder, number }: Poll, result: ChangesResult): void {
   const bytes = encodeChangesResult(result);
-  responder.answer(number, bytes, appendBytes, bytes.length);
+  responder.respond(number, bytes, appendBytes, bytes.length);
 }
 
 function appendBytes(to: ByteWriter, bytes: Uint8Array): void {

@@ -28,6 +28,6 @@ export class GetHandler extends ReadHandler<ReadRequest> {
     shard.load.addRead();
     shard.load.sample.add(key);
     const found = { clockMicros: shard.machine.clockMicros, stalenessMs, row };
-    responder.answer(number, found, appendFoundRow, row?.length);
+    responder.respond(number, found, appendFoundRow, row?.length);
   }
 }

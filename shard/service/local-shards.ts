@@ -132,7 +132,7 @@ export class LocalShards implements StateMachineFactory {
   idempotencyWindowMs(keepMs: number): number {
     let leastMs = keepMs;
     for (const { machine } of this.#shards.values()) {
-      const retainedMicros = machine.requests.retainedMicros(machine.clockMicros);
+      const retainedMicros = machine.idempotency.retainedMicros(machine.clockMicros);
       if (retainedMicros !== undefined) leastMs = Math.min(leastMs, retainedMicros / 1_000);
     }
     return leastMs;

@@ -1,9 +1,9 @@
 import {
   type ExpireCommand,
   encodeExpire,
-  encodeFloor,
   encodeKeepHistory,
   encodeMergeStep,
+  encodeNoop,
   encodeSplit,
   encodeWatermark,
   type GroupId,
@@ -65,7 +65,7 @@ export function mergeProposal(step: MergeStep): Proposal<MergeResult> {
 /** Advances an idle shard's clock (R24). The result is the clock. */
 export const noopProposal: Proposal<number> = {
   resultIfVoid: () => undefined,
-  encode: encodeFloor,
+  encode: encodeNoop,
   resultOf: (applied) => (applied as ClockResult).clockMicros,
 };
 

@@ -1,7 +1,7 @@
-import { appendReadRefusal, type ReadRefusal, type ReadTerms, type ShardDescriptor } from "#proto";
+import { appendReadRejection, type ReadRejection, type ShardDescriptor, type ShardReadParams } from "#proto";
 import type { GroupHost, ReadOutcome } from "#raft/host";
 import type { Engine } from "#storage";
-import type { Asker } from "#transport";
+import type { Responder } from "#transport";
 import type { OverdueReads } from "../expiry/overdue-reads.ts";
 import type { LocalShard, LocalShards } from "./local-shards.ts";
 import type { ReadThrottle } from "./read-throttle.ts";
@@ -10,7 +10,7 @@ import type { ReadThrottle } from "./read-throttle.ts";
 export interface PendingRead<Request> {
   readonly request: Request;
   readonly shard: LocalShard;
-  readonly responder: Asker;
+  readonly responder: Responder;
   readonly number: number;
   /** The leader has expired what was due when the request arrived. */
   readonly hasExpired?: true;
@@ -23,7 +23,7 @@ export interface PendingRead<Request> {
  * - `leader`: the leader's lease.
  * - `stale`: no wait; the response carries an upper bound on staleness.
  */
-export abstract class ReadHandler<Request extends ReadTerms> {
+export abstract class ReadHandler<Request extends ShardReadParams> {
   protected readonly engine: Engine;
   protected readonly throttle: ReadThrottle;
   readonly #host: GroupHost;
@@ -56,7 +56,7 @@ export abstract class ReadHandler<Request extends ReadTerms> {
   ): void;
 
   /** @throws ProtocolError if the request does not decode; no response is sent */
-  handle(responder: Asker, number: number, message: Uint8Array, start: number, end: number): void {
+  handle(responder: Responder, number: number, message: Uint8Array, start: number, end: number): void {
     const request = this.parse(message, start, end);
     const shard = this.#shards.find(request.shard);
     const descriptor = shard?.machine.descriptor;
@@ -64,9 +64,9 @@ export abstract class ReadHandler<Request extends ReadTerms> {
       // If the shard was merged, name the target.
       const { version, keyspace } = request;
       const holder = this.#shards.newHolderOf({ version, keyspace, key: this.keyOf(request) });
-      const result: ReadRefusal =
+      const result: ReadRejection =
         holder === undefined ? { kind: "no_replica" } : { kind: "epoch_mismatch", current: [holder] };
-      responder.answer(number, { clockMicros: 0, result }, appendReadRefusal);
+      responder.respond(number, { clockMicros: 0, result }, appendReadRejection);
       return;
     }
     const read = { request, shard, responder, number };
@@ -139,17 +139,17 @@ export abstract class ReadHandler<Request extends ReadTerms> {
   }
 }
 
-function isTooStale(request: ReadTerms, stalenessMs: number, { machine }: LocalShard): boolean {
+function isTooStale(request: ShardReadParams, stalenessMs: number, { machine }: LocalShard): boolean {
   const { maxStalenessMs, minRevision } = request;
   if (maxStalenessMs !== undefined && stalenessMs > maxStalenessMs) return true;
   return minRevision > machine.clockMicros;
 }
 
-function reject({ responder, number, shard }: PendingRead<unknown>, result: ReadRefusal): void {
-  responder.answer(number, { clockMicros: shard.machine.clockMicros, result }, appendReadRefusal);
+function reject({ responder, number, shard }: PendingRead<unknown>, result: ReadRejection): void {
+  responder.respond(number, { clockMicros: shard.machine.clockMicros, result }, appendReadRejection);
 }
 
-function resultOf(outcome: Exclude<ReadOutcome, { kind: "ready" }>): ReadRefusal {
+function resultOf(outcome: Exclude<ReadOutcome, { kind: "ready" }>): ReadRejection {
   switch (outcome.reason) {
     case "no_replica":
       return { kind: "no_replica" };
@@ -160,6 +160,6 @@ function resultOf(outcome: Exclude<ReadOutcome, { kind: "ready" }>): ReadRefusal
   }
 }
 
-function notLeader(leader: number | undefined): ReadRefusal {
+function notLeader(leader: number | undefined): ReadRejection {
   return leader === undefined ? { kind: "not_leader" } : { kind: "not_leader", leader };
 }

@@ -1,4 +1,4 @@
-import type { Asker } from "#transport";
+import type { Responder } from "#transport";
 
 /** Request numbers remembered per caller; a power of two. */
 const numbersMax = 256;
@@ -8,9 +8,9 @@ const numbersMax = 256;
  * applied must not be applied by its duplicate (R24). Sessions deduplicate the writes that were applied (R23).
  */
 export class RejectedWrites {
-  readonly #numbers = new WeakMap<Asker, Uint32Array>();
+  readonly #numbers = new WeakMap<Responder, Uint32Array>();
 
-  add(responder: Asker, number: number): void {
+  add(responder: Responder, number: number): void {
     let numbers = this.#numbers.get(responder);
     if (numbers === undefined) {
       numbers = new Uint32Array(numbersMax);
@@ -19,7 +19,7 @@ export class RejectedWrites {
     numbers[number & (numbersMax - 1)] = number;
   }
 
-  has(responder: Asker, number: number): boolean {
+  has(responder: Responder, number: number): boolean {
     return this.#numbers.get(responder)?.[number & (numbersMax - 1)] === number;
   }
 }

@@ -29,6 +29,6 @@ export class ScanHandler extends ReadHandler<ScanRequest> {
     if (first !== undefined) shard.load.sample.add(first);
     shard.load.addRead();
     const { clockMicros } = shard.machine;
-    responder.answer(number, { ...page, clockMicros, stalenessMs }, appendScanPage, bytes);
+    responder.respond(number, { ...page, clockMicros, stalenessMs }, appendScanPage, bytes);
   }
 }

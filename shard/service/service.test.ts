@@ -2,22 +2,29 @@ import { beforeEach, describe, expect, it } from "vitest";
 import {
   commandTag,
   encodeCommand,
-  encodeFloor,
-  encodeProgram,
-  firstRequestLimits,
+  encodeNoop,
+  encodeTxn,
+  idempotencyLimitsTag,
+  initialIdempotencyLimits,
   type KvCommand,
   kvMethods,
   operationTags,
   ProtocolError,
   type ReadRequest,
   type ReadResponse,
-  requestLimitsTag,
   type ScanRequest,
   type ScanResponse,
   supportedClusterVersion,
   type WriteResponse,
 } from "#proto";
-import type { GroupHost, GroupView, ProposeOutcome, ReadOutcome, RoomToGrow, StateMachine } from "#raft/host";
+import type {
+  GroupHost,
+  GroupSpaceStatus,
+  GroupView,
+  ProposeOutcome,
+  ReadOutcome,
+  StateMachine,
+} from "#raft/host";
 import { silentLogger, VirtualClock } from "#runtime";
 import { type Engine, OverlayBatch } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
@@ -35,7 +42,7 @@ class FakeHost {
   proposeRefusal: Exclude<ProposeOutcome, { kind: "applied" }> | undefined;
   readRefusal: Extract<ReadOutcome, { kind: "refused" }> | undefined;
   staleness: number | undefined = 30;
-  room: RoomToGrow = "enough";
+  room: GroupSpaceStatus = "enough";
   readonly reads: boolean[] = [];
   #index = 1;
 
@@ -65,7 +72,7 @@ class FakeHost {
     this.#soon(() => done(this.readRefusal ?? { kind: "ready" }));
   }
 
-  roomToGrow(): RoomToGrow {
+  roomToGrow(): GroupSpaceStatus {
     return this.room;
   }
 
@@ -184,7 +191,7 @@ describe("writes", () => {
 
   it.each([
     { name: "invalid MessagePack", bytes: Buffer.from([0xc1]) },
-    { name: "an internal command", bytes: encodeFloor() },
+    { name: "an internal command", bytes: encodeNoop() },
     { name: "an empty key", bytes: encodeCommand(testCommand({ key: new Uint8Array() })) },
     {
       name: "an acknowledged sequence number",
@@ -243,7 +250,7 @@ describe("writes", () => {
 
   const once = (id: string): KvCommand => {
     const steps = [{ kind: "increment", key: Buffer.from("k"), by: 1 }] as const;
-    const program = encodeProgram({ guards: [], steps, otherwise: [] }, (key) => key);
+    const program = encodeTxn({ guards: [], steps, otherwise: [] }, (key) => key);
     return command({ operation: { kind: "program", program, id } });
   };
 
@@ -255,7 +262,7 @@ describe("writes", () => {
   });
 
   it("with an idempotency key are preceded by changed limits, once per change (R38)", () => {
-    const told = () => service.machineOf(group)?.requests.limits;
+    const told = () => service.machineOf(group)?.idempotency.limits;
     const proposed: number[] = [];
     const propose = host.propose.bind(host);
     host.propose = (shard, bytes, done) => {
@@ -265,15 +272,15 @@ describe("writes", () => {
     const requestLimits = { keepMs: 5_000, keepPerShard: 7 };
     service.configure({ requestLimits });
     write(command());
-    expect(told()).toEqual(firstRequestLimits);
+    expect(told()).toEqual(initialIdempotencyLimits);
     write(once("a"));
     write(once("b"));
     expect(told()).toEqual(requestLimits);
     const { program } = operationTags;
-    expect(proposed).toEqual([operationTags.put, requestLimitsTag, program, program]);
+    expect(proposed).toEqual([operationTags.put, idempotencyLimitsTag, program, program]);
     clock.advance(9_000);
     write(command());
-    expect(service.requestsKeptMs).toBe(5_000);
+    expect(service.idempotencyWindowMs).toBe(5_000);
   });
 
   it("beyond max_inflight_bytes are too_busy until others complete; a single one is always admitted", () => {

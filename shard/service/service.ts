@@ -1,7 +1,7 @@
 import {
   changesMethod,
-  firstRequestLimits,
   type GroupId,
+  initialIdempotencyLimits,
   kvMethods,
   type MergeStep,
   placementGroup,
@@ -9,7 +9,7 @@ import {
   type ShardDescriptor,
   type ShardRates,
   type SplitCommand,
-  viewMethods,
+  shardSnapshotMethods,
 } from "#proto";
 import type { GroupHost, StateMachine, StateMachineFactory } from "#raft/host";
 import type { Clock, Logger } from "#runtime";
@@ -107,8 +107,8 @@ export class ShardService implements StateMachineFactory {
     rpc.receive(kvMethods.read, (...request) => reads.handle(...request));
     rpc.receive(kvMethods.scan, (...request) => scans.handle(...request));
     rpc.receive(changesMethod, (...request) => changes.handle(...request));
-    rpc.receive(viewMethods.open, (...request) => snapshots.handle(...request));
-    rpc.receive(viewMethods.next, (...request) => snapshots.next(...request));
+    rpc.receive(shardSnapshotMethods.open, (...request) => snapshots.handle(...request));
+    rpc.receive(shardSnapshotMethods.next, (...request) => snapshots.next(...request));
   }
 
   close(): void {
@@ -142,8 +142,10 @@ export class ShardService implements StateMachineFactory {
   }
 
   /** How far back idempotency records are complete, in ms; the minimum over all local shards. */
-  get requestsKeptMs(): number {
-    return this.#shards.idempotencyWindowMs((this.#settings.requestLimits ?? firstRequestLimits).keepMs);
+  get idempotencyWindowMs(): number {
+    return this.#shards.idempotencyWindowMs(
+      (this.#settings.requestLimits ?? initialIdempotencyLimits).keepMs,
+    );
   }
 
   machineOf(group: GroupId): ShardStateMachine | undefined {

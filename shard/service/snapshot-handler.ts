@@ -1,19 +1,19 @@
 import {
-  appendOpenedView,
-  appendReadRefusal,
+  appendOpenedSnapshot,
+  appendReadRejection,
   appendScanPage,
-  decodeViewPageRequest,
+  decodeSnapshotPageRequest,
   noBytes,
   type RawPage,
   type ReadRequest,
   readReadRequest,
   type ShardDescriptor,
-  viewIdleMs,
+  shardSnapshotIdleMs,
 } from "#proto";
 import type { GroupHost } from "#raft/host";
 import type { Cancel, Clock } from "#runtime";
 import type { Engine } from "#storage";
-import type { Asker } from "#transport";
+import type { Responder } from "#transport";
 import type { OverdueReads } from "../expiry/overdue-reads.ts";
 import { SnapshotCursor } from "../store/user-rows.ts";
 import type { LocalShards } from "./local-shards.ts";
@@ -54,18 +54,18 @@ export class SnapshotHandler extends ReadHandler<ReadRequest> {
   }
 
   /** Serves a page of an open snapshot. @throws ProtocolError */
-  next(responder: Asker, number: number, message: Uint8Array, start: number, end: number): void {
-    const { view: id, page } = decodeViewPageRequest(message.subarray(start, end));
+  next(responder: Responder, number: number, message: Uint8Array, start: number, end: number): void {
+    const { view: id, page } = decodeSnapshotPageRequest(message.subarray(start, end));
     const snapshot = this.#snapshots.get(id);
     const found = snapshot === undefined || page === undefined ? undefined : pageOf(snapshot, page);
     if (snapshot === undefined || found === undefined) {
       this.#release(id);
-      responder.answer(number, { clockMicros: 0, result: { kind: "no_replica" } }, appendReadRefusal);
+      responder.respond(number, { clockMicros: 0, result: { kind: "no_replica" } }, appendReadRejection);
       return;
     }
     this.#resetIdleTimer(id, snapshot);
     const bytes = found.rows.reduce((sum, { length }) => sum + length, 0);
-    responder.answer(number, found, appendScanPage, bytes);
+    responder.respond(number, found, appendScanPage, bytes);
   }
 
   close(): void {
@@ -90,7 +90,7 @@ export class SnapshotHandler extends ReadHandler<ReadRequest> {
         kind: "too_busy",
         detail: `${snapshotsMax} shard snapshots are already open on this node`,
       } as const;
-      responder.answer(number, { clockMicros, result }, appendReadRefusal);
+      responder.respond(number, { clockMicros, result }, appendReadRejection);
       return;
     }
     const { keyspace, key: start } = request;
@@ -100,12 +100,12 @@ export class SnapshotHandler extends ReadHandler<ReadRequest> {
     const snapshot: OpenSnapshot = { cursor, clockMicros, page: -1, last: undefined, cancel: () => {} };
     this.#snapshots.set(id, snapshot);
     this.#resetIdleTimer(id, snapshot);
-    responder.answer(number, { clockMicros, view: id, end }, appendOpenedView);
+    responder.respond(number, { clockMicros, view: id, end }, appendOpenedSnapshot);
   }
 
   #resetIdleTimer(id: number, snapshot: OpenSnapshot): void {
     snapshot.cancel();
-    snapshot.cancel = this.#clock.after(viewIdleMs, () => this.#release(id));
+    snapshot.cancel = this.#clock.after(shardSnapshotIdleMs, () => this.#release(id));
   }
 
   #release(id: number): void {

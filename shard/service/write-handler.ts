@@ -9,20 +9,20 @@ import {
   commandValueBytes,
   commandVersion,
   commandWindow,
-  encodeRequestLimits,
+  encodeIdempotencyLimits,
   type GroupId,
+  type IdempotencyLimits,
   type KeepHistory,
   ProtocolError,
-  type RequestLimits,
   requestedShard,
-  requestHeadBytes,
+  requestHeaderBytes,
   type ShardDescriptor,
   type WriteResponse,
   type WriteResult,
 } from "#proto";
 import type { GroupHost, ProposeOutcome } from "#raft/host";
 import type { Clock } from "#runtime";
-import type { Asker } from "#transport";
+import type { Responder } from "#transport";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
 import { WriteAdmission } from "./admission.ts";
 import type { LocalShard, LocalShards } from "./local-shards.ts";
@@ -36,7 +36,7 @@ export interface ShardSettings {
   /** The retention of changes for watchers. */
   readonly watch: KeepHistory;
   /** Undefined until the node has received the settings; shards then keep the limits in their logs. */
-  readonly requestLimits?: RequestLimits | undefined;
+  readonly requestLimits?: IdempotencyLimits | undefined;
 }
 
 /**
@@ -78,11 +78,11 @@ export class WriteHandler {
   }
 
   /** @throws ProtocolError if the request does not decode; no response is sent */
-  handle(responder: Asker, number: number, message: Uint8Array, start: number, end: number): void {
-    if (end - start <= requestHeadBytes) throw new ProtocolError("write request: too short");
+  handle(responder: Responder, number: number, message: Uint8Array, start: number, end: number): void {
+    if (end - start <= requestHeaderBytes) throw new ProtocolError("write request: too short");
     if (this.#rejected.has(responder, number)) return;
     const group = requestedShard(message, start);
-    const command = message.subarray(start + requestHeadBytes, end);
+    const command = message.subarray(start + requestHeaderBytes, end);
     const shard = this.#shards.find(group);
     const descriptor = shard?.machine.descriptor;
     if (shard === undefined || descriptor === undefined) {
@@ -97,7 +97,13 @@ export class WriteHandler {
   }
 
   /** Queues the write, within the configured limit, so that the router need not send it again. */
-  #enqueue(group: GroupId, command: Uint8Array, shard: LocalShard, responder: Asker, number: number): void {
+  #enqueue(
+    group: GroupId,
+    command: Uint8Array,
+    shard: LocalShard,
+    responder: Responder,
+    number: number,
+  ): void {
     const timeOut = (): void =>
       this.#reject(shard, responder, number, {
         kind: "too_busy",
@@ -130,15 +136,15 @@ export class WriteHandler {
    * Replicas must retain the same records, so changed limits go through the log, ahead of the write that needs them.
    */
   #proposeLimits(group: GroupId, { machine }: LocalShard): void {
-    const { limits } = machine.requests;
+    const { limits } = machine.idempotency;
     const { keepMs, keepPerShard } = this.#gate.settings().requestLimits ?? limits;
     if (keepMs === limits.keepMs && keepPerShard === limits.keepPerShard) return;
-    this.#host.propose(group, encodeRequestLimits({ keepMs, keepPerShard }), () => {});
+    this.#host.propose(group, encodeIdempotencyLimits({ keepMs, keepPerShard }), () => {});
   }
 
-  #reject(shard: LocalShard | undefined, responder: Asker, number: number, result: WriteResult): void {
+  #reject(shard: LocalShard | undefined, responder: Responder, number: number, result: WriteResult): void {
     this.#rejected.add(responder, number);
-    responder.answer(number, { clockMicros: shard?.machine.clockMicros ?? 0, result }, appendWriteResponse);
+    responder.respond(number, { clockMicros: shard?.machine.clockMicros ?? 0, result }, appendWriteResponse);
   }
 
   /** Names the shard that now holds the key. A merge target is on the same nodes as its source. */
@@ -151,7 +157,13 @@ export class WriteHandler {
   }
 
   /** Proposes the command's bytes unchanged. */
-  #propose(group: GroupId, command: Uint8Array, shard: LocalShard, responder: Asker, number: number): void {
+  #propose(
+    group: GroupId,
+    command: Uint8Array,
+    shard: LocalShard,
+    responder: Responder,
+    number: number,
+  ): void {
     if (commandId(command).length > 0) this.#proposeLimits(group, shard);
     this.#gate.beforeWrite(group);
     const lane = this.#admission.laneOf(command.length);
@@ -162,7 +174,7 @@ export class WriteHandler {
         shard.load.addWrite();
         const response = outcome.result as WriteResponse;
         const bytes = response.result.kind === "ran" ? response.result.answer.length : 0;
-        responder.answer(number, response, appendWriteResponse, bytes);
+        responder.respond(number, response, appendWriteResponse, bytes);
       } else this.#reject(shard, responder, number, resultOf(outcome));
     });
   }
@@ -186,7 +198,7 @@ export class WriteHandler {
 
   /** Rejects a write that needs space on a full disk (R36). An idempotent replay needs none. */
   #checkDiskSpace(command: Uint8Array, machine: ShardStateMachine): WriteResult | undefined {
-    const space = this.#host.roomToGrow(machine.group);
+    const space = this.#host.spaceStatus(machine.group);
     if (space === "enough" || !commandGrows(command) || machine.hasIdempotencyRecord(command))
       return undefined;
     return space === "none"

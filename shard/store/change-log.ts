@@ -99,7 +99,7 @@ export function bytesBeforeChunk(chunk: Uint8Array): number {
 /** Yields changes in revision order. Keys and values are views. @throws ProtocolError */
 export function* changesOfChunk(chunk: Uint8Array): Generator<Change> {
   const r = new ByteReader(chunk.subarray(headerBytes), "change log chunk");
-  while (r.left > 0) {
+  while (r.remaining > 0) {
     const kind = r.u8();
     const [rowBytes, valueBytes] = [r.u16(), r.u32()];
     const key = encodedKeyOf(r.bytes(rowBytes));

@@ -1,4 +1,4 @@
-import { keyBehind } from "#proto";
+import { keyAfter } from "#proto";
 import type { Engine, Range } from "#storage";
 
 const pageRows = 1024;
@@ -15,7 +15,7 @@ export function* allRows(
     for (let i = 0; i < rows.length; i += 2) yield [rows[i] as Uint8Array, rows[i + 1] as Uint8Array];
     const last = rows.at(-2);
     if (finished || last === undefined) return;
-    rest = { ...rest, start: keyBehind(last) };
+    rest = { ...rest, start: keyAfter(last) };
   }
 }
 

@@ -3,7 +3,7 @@ import {
   dataKey,
   encodedKeyOf,
   expiryOfRow,
-  keyBehind,
+  keyAfter,
   type RawPage,
   rowWithoutValue,
   type ScanRequest,
@@ -176,10 +176,10 @@ function pageOf(
     const sent = keysOnly ? rowWithoutValue(row) : row;
     bytes += encoded.length + sent.length;
     const isFull = rows.length === limit || (bytes > maxBytes && (strict || rows.length > 0));
-    if (isFull) return { rows, rest: reverse ? keyBehind(key) : key };
+    if (isFull) return { rows, rest: reverse ? keyAfter(key) : key };
     rows.push(encoded, sent);
   }
-  return { rows, rest: last === undefined || reverse ? last : keyBehind(last) };
+  return { rows, rest: last === undefined || reverse ? last : keyAfter(last) };
 }
 
 function rowsOf({ rows }: Rows, keyAt: number): FoundRow[] {

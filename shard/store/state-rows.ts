@@ -49,7 +49,7 @@ export function stateRange(group: GroupId): Range {
 }
 
 /** The session pages; see `dedup/sessions/page.ts`. */
-export function attemptsRange(group: GroupId): Range {
+export function sessionsRange(group: GroupId): Range {
   const { sessions } = stateParts;
   return { family: "meta", start: stateRow(group, sessions), end: stateRow(group, sessions + 1) };
 }

@@ -1,4 +1,4 @@
-import { escapeKey, keyBehind, keyspaceRow, metaTags, ProtocolError, unescapeKey } from "#proto";
+import { escapeKey, keyAfter, keyspaceRow, metaTags, ProtocolError, unescapeKey } from "#proto";
 import type { Engine, Range } from "#storage";
 
 /**
@@ -68,5 +68,5 @@ export function scanTtlIndex(
   for (let i = 0; i < rows.length; i += 2)
     entries.push(readExpiryRow(rows[i] as Uint8Array, rows[i + 1] as Uint8Array));
   const last = rows.at(-2);
-  return { entries, rest: finished || last === undefined ? undefined : { ...range, start: keyBehind(last) } };
+  return { entries, rest: finished || last === undefined ? undefined : { ...range, start: keyAfter(last) } };
 }

@@ -20,7 +20,7 @@ import {
   type ScanResponse,
   type WriteResponse,
 } from "#proto";
-import type { Asker, RequestHandler, Rpc } from "#transport";
+import type { RequestHandler, Responder, Rpc } from "#transport";
 
 /** Calls a service's handlers as a router would. `done` runs once per response, synchronously or later. */
 export class ServiceCaller implements Pick<Rpc, "receive"> {
@@ -60,12 +60,12 @@ export class ServiceCaller implements Pick<Rpc, "receive"> {
 
   /** @returns a function that delivers the request again */
   call(method: number, body: Uint8Array, done: (answer: Uint8Array) => void): () => void {
-    const answer: Asker["answer"] = (_number, value, append) => {
+    const answer: Responder["respond"] = (_number, value, append) => {
       const bytes = new ByteWriter();
       append(bytes, value);
       done(new Uint8Array(bytes.take()));
     };
-    const responder: Asker = { address: "9", boot: "b", answer };
+    const responder: Responder = { address: "9", boot: "b", respond: answer };
     const deliver = (): void =>
       this.#handlers.get(method)?.(responder, 1, new Uint8Array(body), 0, body.length);
     deliver();

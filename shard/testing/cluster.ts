@@ -4,6 +4,7 @@ import {
   firstLogIndex,
   firstLogTerm,
   type GroupId,
+  type IdempotencyLimits,
   inRange,
   isNewerEpoch,
   type KvCommand,
@@ -11,7 +12,6 @@ import {
   type ReadRequest,
   type ReadResponse,
   type ReplicaId,
-  type RequestLimits,
   type ShardDescriptor,
   supportedClusterVersion,
   type WriteResponse,
@@ -55,7 +55,7 @@ export interface ClusterOptions {
   readonly commands?: (node: NodeId) => readonly LogCommand[];
   /** Defaults to this build's version. */
   readonly clusterVersion?: () => number;
-  readonly requestLimits?: RequestLimits;
+  readonly requestLimits?: IdempotencyLimits;
 }
 
 export const testKeyspace = 1;

@@ -1,9 +1,9 @@
 import {
-  decodeProgramAnswer,
-  encodeProgram,
+  decodeTxnResponse,
+  encodeTxn,
   type KvCommand,
-  type ProgramAnswer,
   type ShardDescriptor,
+  type TxnResponse,
   type WriteResponse,
 } from "#proto";
 import { invariant, type Random } from "#runtime";
@@ -12,7 +12,7 @@ import { type ShardCluster, type TestRoutes, testKeyspace } from "./cluster.ts";
 /** An idempotency key and its last response. */
 interface KeyState {
   readonly id: string;
-  lastResponse: ProgramAnswer | undefined;
+  lastResponse: TxnResponse | undefined;
 }
 
 /** A request in flight. Each has its own session, as if another router had sent it. */
@@ -112,7 +112,7 @@ export class Requester {
       key: this.key,
       operation: {
         kind: "program",
-        program: encodeProgram({ guards: [], steps, otherwise: [] }, (key) => key),
+        program: encodeTxn({ guards: [], steps, otherwise: [] }, (key) => key),
         id: state.id,
       },
     };
@@ -125,10 +125,10 @@ export class Requester {
     if (result.kind !== "ran") return;
     this.#calls.delete(call);
     if (result.replayed) this.replayed += 1;
-    this.#record(call.state, decodeProgramAnswer(result.answer));
+    this.#record(call.state, decodeTxnResponse(result.answer));
   }
 
-  #record(state: KeyState, response: ProgramAnswer): void {
+  #record(state: KeyState, response: TxnResponse): void {
     const before = state.lastResponse;
     if (response.kind === "id_refused") {
       invariant(response.reason === "expired", `id ${state.id}: ${response.reason}`);

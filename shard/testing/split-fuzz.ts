@@ -3,10 +3,10 @@ import {
   dataKey,
   decodeValueRow,
   type GroupId,
+  type IdempotencyLimits,
   inRange,
   isNewerEpoch,
   type NodeId,
-  type RequestLimits,
   type ShardDescriptor,
   type SplitCommand,
   tiles,
@@ -102,7 +102,7 @@ export class SplitFuzz {
     seed: number,
     wrap?: (machine: StateMachine) => StateMachine,
     rules?: MergeRules,
-    requestLimits?: RequestLimits,
+    requestLimits?: IdempotencyLimits,
   ) {
     const cluster = new ShardCluster({
       seed,

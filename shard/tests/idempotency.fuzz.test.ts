@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { firstRequestLimits } from "#proto";
+import { initialIdempotencyLimits } from "#proto";
 import { goodRules } from "../testing/merge-driver.ts";
 import { SplitFuzz } from "../testing/split-fuzz.ts";
 
@@ -8,7 +8,7 @@ const seeds = only === undefined ? [1, 2] : [Number(only)];
 
 describe("idempotent requests, retried while shards split, merge and move and nodes crash (R22, R23, R38)", () => {
   it.each(seeds)("are applied once and get the same response: SEED=%i", (seed) => {
-    const report = new SplitFuzz(seed, undefined, goodRules, firstRequestLimits).run(150);
+    const report = new SplitFuzz(seed, undefined, goodRules, initialIdempotencyLimits).run(150);
     expect(report.replayed).toBeGreaterThan(0);
     expect(report.forgotten).toBe(0);
   });

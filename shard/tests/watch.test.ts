@@ -2,13 +2,13 @@ import { beforeEach, describe, expect, it } from "vitest";
 import {
   type ChangesRequest,
   type ChangesResult,
-  encodeProgram,
+  encodeTxn,
   type GroupId,
   type NodeId,
   type Position,
-  type Program,
   type SplitCommand,
-  type Step,
+  type Txn,
+  type TxnOp,
 } from "#proto";
 import { historyRange } from "../store/change-log.ts";
 import { ClusterFixture } from "../testing/cluster-fixture.ts";
@@ -94,14 +94,14 @@ it("returns the changes after a position, on any replica", () => {
 
 it("returns every change of independent ops, and one change per key of an atomic transaction", () => {
   const key = Buffer.from("a");
-  const put = (value: string): Step => ({ kind: "put", key, value: Buffer.from(value), contentType: "" });
-  const touch: Step = { kind: "touch", key, ttlMs: 60_000 };
-  const count: Step = { kind: "increment", key, by: 1 };
-  const get: Step = { kind: "get", key };
-  const changesOf = (program: Partial<Program>): number => {
+  const put = (value: string): TxnOp => ({ kind: "put", key, value: Buffer.from(value), contentType: "" });
+  const touch: TxnOp = { kind: "touch", key, ttlMs: 60_000 };
+  const count: TxnOp = { kind: "increment", key, by: 1 };
+  const get: TxnOp = { kind: "get", key };
+  const changesOf = (program: Partial<Txn>): number => {
     const after: Position = { revision: (ask(1) as { upTo: number }).upTo, of: group };
     const whole = { guards: [], steps: [put("1"), touch, count, count], otherwise: [], ...program };
-    const operation = { kind: "program", program: encodeProgram(whole, (own) => own) } as const;
+    const operation = { kind: "program", program: encodeTxn(whole, (own) => own) } as const;
     fixture.sequence += 1;
     const { attempt, version } = fixture.command(
       "a",

@@ -32,7 +32,7 @@ export interface NodeParts extends ProcessParts {
   readonly engine: Engine;
   readonly timing: TimingPlan;
   readonly limits: LimitsPlan;
-  readonly seams: NodeHooks;
+  readonly overrides: NodeHooks;
   /** Called when the node cannot continue (R8). */
   readonly onFatal: (error: Error) => void;
 }
@@ -65,7 +65,7 @@ export interface NodeProcess extends RouterProcess {
 
 export type AssemblyResult<T> =
   | { readonly ok: true; readonly process: T }
-  | { readonly ok: false; readonly refusal: string };
+  | { readonly ok: false; readonly rejection: string };
 
 /** Builds the processes of a simulated cluster. */
 export interface Assembly {

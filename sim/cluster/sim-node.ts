@@ -189,14 +189,14 @@ export class SimNode implements Endpoint {
       engine,
       timing: { ...plan.timing, ...mutant?.timing },
       limits: plan.limits,
-      seams: copy === undefined ? this.#hooks(boot, site, nodeClock) : noHooks,
+      overrides: copy === undefined ? this.#hooks(boot, site, nodeClock) : noHooks,
       onFatal: (error) => this.#onExit(boot, error.message),
     };
     trace.note(nowMs(), `${this.name} starts${this.#starts > 1 ? ` again (${this.#starts})` : ""}`);
     assembly.node(parts, (result) => {
       if (this.#boot !== boot) return;
       if (!result.ok) {
-        this.#onExit(boot, result.refusal);
+        this.#onExit(boot, result.rejection);
         return;
       }
       mutant?.node?.(result.process);

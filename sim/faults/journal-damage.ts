@@ -1,4 +1,4 @@
-import { align, headBytes, pageOf, readFileName, readHead } from "#storage";
+import { align, pageOf, readFileName, readRecordHeader, recordHeaderBytes } from "#storage";
 import type { MemoryDisk } from "#storage/testing";
 
 /**
@@ -14,16 +14,20 @@ export function damageJournal({ folder }: MemoryDisk): boolean {
     const page = pageOf(file.content);
     const records: number[] = [];
     let synced = 0;
-    for (let at = 0, head = readHead(page, 0, id); head !== undefined; head = readHead(page, at, id)) {
+    for (
+      let at = 0, head = readRecordHeader(page, 0, id);
+      head !== undefined;
+      head = readRecordHeader(page, at, id)
+    ) {
       // // The mark in a file's first record refers to the previous file.
       if (at > 0) synced = head.mark;
       records.push(at);
-      at = align(at + headBytes + head.contentBytes);
+      at = align(at + recordHeaderBytes + head.contentBytes);
     }
     if (records.length === 0) continue;
     const lost = records.findLast((at) => at < synced);
     if (lost === undefined) return false;
-    file.write(lost, new Uint8Array(headBytes));
+    file.write(lost, new Uint8Array(recordHeaderBytes));
     file.sync(file.writes);
     return true;
   }

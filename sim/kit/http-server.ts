@@ -1,4 +1,4 @@
-import { type Behind, HttpServer } from "#router/http";
+import { type Backend, HttpServer } from "#router/http";
 import { type Clock, type Random, silentLogger } from "#runtime";
 import type { NodeProcess } from "../cluster/assembly.ts";
 
@@ -11,7 +11,7 @@ export interface SocketlessServerOptions {
   readonly clock: Clock;
 }
 
-export type ObservedRouter = Behind["router"];
+export type ObservedRouter = Backend["router"];
 
 export interface HttpResponse {
   readonly status: number;

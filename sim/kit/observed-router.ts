@@ -34,7 +34,7 @@ export function observeRouter(router: Router, { history, isUp, noteActivity }: O
     read: (intent, done) => router.read(intent, recording(history.read(intent), done)),
     execute: (intent, done) => router.execute(intent, recording(history.program(intent), done)),
     scan: (intent, done) => router.scan(intent, recording(history.scan(intent), done)),
-    view: (intent, done) => router.view(intent, recording(noRecord, done)),
+    snapshot: (intent, done) => router.snapshot(intent, recording(noRecord, done)),
     deleteRange: (intent, done) => {
       history.rangeDelete(intent);
       router.deleteRange(intent, recording(noRecord, done));
@@ -45,7 +45,7 @@ export function observeRouter(router: Router, { history, isUp, noteActivity }: O
     },
     watch: (intent, listener) => {
       router.watch(intent, {
-        begun: (watch) => listener.begun(watch),
+        started: (watch) => listener.started(watch),
         event: (event, token) => {
           noteActivity();
           return listener.event(event, token);

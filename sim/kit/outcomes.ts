@@ -1,5 +1,5 @@
 /** Translates router requests and outcomes into history calls and responses. @module */
-import type { ProgramResult, Step, StepRefusal, StepResult, StoredValue } from "#proto";
+import type { StoredValue, TxnOp, TxnOpRejection, TxnOpResult, TxnResult } from "#proto";
 import type { Answer, Call, KeyCall, KeyResponse } from "../checker/history.ts";
 import { contentOf } from "./contents.ts";
 
@@ -25,7 +25,7 @@ export interface NamedOp {
   readonly call: KeyCall;
 }
 
-export function namedOp(step: Step, keyOf: (key: Uint8Array) => string): NamedOp {
+export function namedOp(step: TxnOp, keyOf: (key: Uint8Array) => string): NamedOp {
   const { key: bytes, ...call } = step;
   const key = keyOf(bytes);
   if (call.kind === "replace" && call.lifetime.kind === "kept") {
@@ -54,7 +54,7 @@ export function exchangesInDoubt({ guard, steps, otherwise, isSeries }: NamedTxn
   return isSeries ? steps : [...joined(steps, unknown, guard), ...joined(otherwise, unknown, undefined)];
 }
 
-export function exchangesOfResult(program: NamedTxn, result: ProgramResult): readonly Exchange[] {
+export function exchangesOfResult(program: NamedTxn, result: TxnResult): readonly Exchange[] {
   const { steps, otherwise, guard } = program;
   if (result.kind === "series") {
     return steps.flatMap((step, i) => exchangesOfOp(step, result.results[i]));
@@ -81,7 +81,7 @@ function joined(parts: readonly NamedOp[], response: Answer, guard: NamedTxn["gu
   return [{ key: first.key, call, answer: response }];
 }
 
-function exchangesOfOp(step: NamedOp, result: StepResult | StepRefusal | undefined): readonly Exchange[] {
+function exchangesOfOp(step: NamedOp, result: TxnOpResult | TxnOpRejection | undefined): readonly Exchange[] {
   if (result === undefined) return [];
   if (result.kind !== "refused") return [{ ...step, answer: responseOfOp(result) }];
   const { reason, revision } = result;
@@ -90,6 +90,6 @@ function exchangesOfOp(step: NamedOp, result: StepResult | StepRefusal | undefin
   return reason === "precondition_failed" ? [{ ...step, answer: { kind: "conditionFailed", revision } }] : [];
 }
 
-function responseOfOp(result: StepResult): KeyResponse {
+function responseOfOp(result: TxnOpResult): KeyResponse {
   return result.kind === "found" ? responseOfStored(result.stored) : result;
 }

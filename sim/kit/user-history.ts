@@ -1,12 +1,12 @@
-import { type AdminRequest, inRange, type Program, programKeys } from "#proto";
+import { type AdminRequest, inRange, type Txn, txnKeys } from "#proto";
 import type {
   KeyRange,
-  ProgramOutcome,
   RangeDeleteIntent,
   ReadIntent,
   ReadOutcome,
   ScanIntent,
   ScanOutcome,
+  TxnOutcome,
 } from "#router/routing";
 import { entryOf } from "../checker/entry-of.ts";
 import type { Call, History, KeyResponse, Moment, Operation } from "../checker/history.ts";
@@ -82,9 +82,9 @@ export class UserHistory {
 
   program(intent: {
     readonly keyspace: string;
-    readonly program: Program;
+    readonly program: Txn;
     readonly id?: string | undefined;
-  }): (outcome: ProgramOutcome) => void {
+  }): (outcome: TxnOutcome) => void {
     const write = this.#writeOf(intent);
     write.inDoubt += 1;
     return (outcome) => {
@@ -156,17 +156,9 @@ export class UserHistory {
     return keyspace !== undefined && this.#removed.has(keyspace);
   }
 
-  #writeOf({
-    keyspace,
-    program,
-    id,
-  }: {
-    keyspace: string;
-    program: Program;
-    id?: string | undefined;
-  }): Write {
+  #writeOf({ keyspace, program, id }: { keyspace: string; program: Txn; id?: string | undefined }): Write {
     const keyOf = (key: Uint8Array): string => this.#name(keyspace, key);
-    const [first] = programKeys(program);
+    const [first] = txnKeys(program);
     const name = id === undefined || first === undefined ? undefined : `${id} ${keyOf(first)}`;
     const known = name === undefined ? undefined : this.#writesById.get(name);
     if (known !== undefined) return known;

@@ -13,8 +13,8 @@ const withWatchers = (plan: Plan): Plan => ({ ...plan, watchers: 2 });
 function dropsChildHistory(machine: StateMachine): StateMachine {
   if (!(machine instanceof ShardStateMachine)) return machine;
   const { history } = machine;
-  const part = history.part.bind(history);
-  history.part = (...split) => {
+  const part = history.split.bind(history);
+  history.split = (...split) => {
     part(...split);
     return () => {};
   };
@@ -25,8 +25,8 @@ function dropsChildHistory(machine: StateMachine): StateMachine {
 function keepsChildRanges(machine: StateMachine): StateMachine {
   if (!(machine instanceof ShardStateMachine)) return machine;
   const { history } = machine;
-  const part = history.part.bind(history);
-  history.part = (left, ...split) => part(history.terms?.spans.at(-1) ?? left, ...split);
+  const part = history.split.bind(history);
+  history.split = (left, ...split) => part(history.retention?.spans.at(-1) ?? left, ...split);
   return machine;
 }
 

@@ -1,14 +1,14 @@
 import {
   align,
   type FileId,
-  headBytes,
   type JournalFile,
   type JournalFiles,
   type Page,
   pageOf,
   readFileName,
-  readHead,
-  writeHead,
+  readRecordHeader,
+  recordHeaderBytes,
+  writeRecordHeader,
 } from "#storage";
 
 /** How a mutant alters a journal file's records and syncs. */
@@ -96,7 +96,8 @@ export function acceptsOldRecords(files: JournalFiles): JournalFiles {
   return mutated(files, {
     writes: (record, id) => sign(record, 0, id, noFile),
     finds: (page, id) => {
-      for (let at = 0; at + headBytes <= page.bytes.length; ) at = sign(page, at, noFile, id) ?? at + 8;
+      for (let at = 0; at + recordHeaderBytes <= page.bytes.length; )
+        at = sign(page, at, noFile, id) ?? at + 8;
     },
   });
 }
@@ -106,19 +107,19 @@ export function acceptsOldRecords(files: JournalFiles): JournalFiles {
  * record at `at`.
  */
 function sign(page: Page, at: number, from: FileId, to: FileId): number | undefined {
-  const head = readHead(page, at, from);
+  const head = readRecordHeader(page, at, from);
   if (head === undefined) return undefined;
-  writeHead(page, at, to, head);
-  return align(at + headBytes + head.contentBytes);
+  writeRecordHeader(page, at, to, head);
+  return align(at + recordHeaderBytes + head.contentBytes);
 }
 
 /** Clears the sync mark of every record except the first, whose mark refers to the previous file. */
 export function truncatesAnywhere(files: JournalFiles): JournalFiles {
   return mutated(files, {
     finds: (page, id) => {
-      for (let at = 8; at + headBytes <= page.bytes.length; at += 8) {
-        const head = readHead(page, at, id);
-        if (head !== undefined) writeHead(page, at, id, { ...head, mark: 0 });
+      for (let at = 8; at + recordHeaderBytes <= page.bytes.length; at += 8) {
+        const head = readRecordHeader(page, at, id);
+        if (head !== undefined) writeRecordHeader(page, at, id, { ...head, mark: 0 });
       }
     },
   });

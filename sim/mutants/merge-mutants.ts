@@ -28,7 +28,7 @@ function assumesFreezeReplicated(Base: CoreClass, group: GroupId, site: MutantSi
 
 /** A merge takes over the neighbour's rows but not its deduplication sessions. */
 function dropsMergedSessions(machine: StateMachine): StateMachine {
-  if (machine instanceof ShardStateMachine) machine.attempts.takeOver = () => {};
+  if (machine instanceof ShardStateMachine) machine.sessions.absorb = () => {};
   return machine;
 }
 

@@ -9,7 +9,7 @@ import {
   type StateMachine,
   type TakeOver,
 } from "#raft/host";
-import { attemptsRange, ShardStateMachine } from "#shard";
+import { ShardStateMachine, sessionsRange } from "#shard";
 import type { OverlayBatch } from "#storage";
 import type { CoreClass } from "../probes/core-probe.ts";
 import { MachineWrapper } from "../probes/machine-wrapper.ts";
@@ -84,7 +84,7 @@ class DropsChildSessions extends MachineWrapper {
       ...child,
       rows: (tx) => {
         child.rows(tx);
-        const { rows } = tx.scan(attemptsRange(child.group), { limit: Number.MAX_SAFE_INTEGER });
+        const { rows } = tx.scan(sessionsRange(child.group), { limit: Number.MAX_SAFE_INTEGER });
         for (let i = 0; i < rows.length; i += 2) tx.delete("meta", rows[i] ?? none);
       },
     }));
@@ -98,7 +98,7 @@ class DropsParentSessions extends MachineWrapper {
   override takeChildren(): readonly ChildInit[] {
     const children = super.takeChildren();
     if (children.length > 0 && this.inner instanceof ShardStateMachine)
-      this.inner.attempts.forget(Number.MAX_SAFE_INTEGER);
+      this.inner.sessions.prune(Number.MAX_SAFE_INTEGER);
     return children;
   }
 }

@@ -19,7 +19,7 @@ function skipsShards({ router }: NodeProcess): void {
   const watch = router.watch.bind(router);
   router.watch = (intent, listener) =>
     watch(intent, {
-      begun: (begun) => listener.begun(begun),
+      started: (begun) => listener.started(begun),
       ended: (code, detail) => listener.ended(code, detail),
       event: (event, token) => listener.event(event, withoutMarks(token)),
     });

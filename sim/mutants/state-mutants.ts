@@ -1,7 +1,7 @@
-import { commandTag, type GroupId, ownTagMin, placementGroup } from "#proto";
+import { commandTag, type GroupId, internalTagMin, placementGroup } from "#proto";
 import type { Entry } from "#raft/core";
 import type { StateMachine, TakeOver } from "#raft/host";
-import { attemptsRange, decodeEntry, encodeEntry, ShardStateMachine } from "#shard";
+import { decodeEntry, encodeEntry, ShardStateMachine, sessionsRange } from "#shard";
 import type { OverlayBatch, Range } from "#storage";
 import { MachineWrapper } from "../probes/machine-wrapper.ts";
 import {
@@ -20,7 +20,7 @@ class OmitsSessions extends MachineWrapper {
 
   constructor(inner: StateMachine, group: GroupId) {
     super(inner);
-    this.#attempts = attemptsRange(group);
+    this.#attempts = sessionsRange(group);
   }
 
   override snapshotRanges(): readonly Range[] {
@@ -38,7 +38,7 @@ function isInside(row: Uint8Array, { start, end }: Range): boolean {
 /** Forgets completed attempts together with the low watermark that represents them. */
 function ignoresWatermarks(machine: StateMachine): StateMachine {
   if (!(machine instanceof ShardStateMachine)) return machine;
-  const { attempts } = machine;
+  const { sessions: attempts } = machine;
   const find = attempts.find.bind(attempts);
   attempts.find = (...what) => {
     const known = find(...what);
@@ -76,7 +76,7 @@ export const stateMutants: readonly Mutant[] = [
     machine: (machine, group, { random }) => {
       if (group === placementGroup) return machine;
       return new CommandRewriter(machine, (command) =>
-        commandTag(command) >= ownTagMin ? command : underAnotherSession(command, random.hex(8)),
+        commandTag(command) >= internalTagMin ? command : underAnotherSession(command, random.hex(8)),
       );
     },
   },

@@ -1,5 +1,5 @@
 import { groupOfRow, metaTags, prefixEnd } from "#proto";
-import { attemptsRange } from "#shard";
+import { sessionsRange } from "#shard";
 import type { Batch, Family, Range, RangeCursor, Rows, ScanOptions } from "#storage";
 import { EngineWrapper } from "#storage";
 import { RecordedBatch } from "../probes/engine-probe.ts";
@@ -146,7 +146,7 @@ class ForgetsSessions extends EngineWrapper {
     const isOfAttempts =
       family === "meta" &&
       start[0] === metaTags.shardState &&
-      Buffer.compare(start, attemptsRange(groupOfRow(start)).start) === 0;
+      Buffer.compare(start, sessionsRange(groupOfRow(start)).start) === 0;
     return isOfAttempts ? { rows: [], finished: true } : super.scan(range, options);
   }
 }

@@ -1,16 +1,16 @@
 import {
   commandId,
   commandKeyspace,
-  commandProgram,
   commandTag,
+  commandTxn,
   dataKey,
   decodeExpire,
-  decodeProgram,
-  decodeProgramAnswer,
-  encodeFloor,
+  decodeTxn,
+  decodeTxnResponse,
+  encodeNoop,
   encodeValueRow,
   expireTag,
-  floorTag,
+  noopTag,
   operationTags,
   revisionOfRow,
   type WriteResponse,
@@ -56,7 +56,7 @@ function expireBlindly(machine: StateMachine): StateMachine {
 /** Commands with these tags have no effect. */
 function dropping(machine: StateMachine, ...tags: readonly number[]): StateMachine {
   return new CommandRewriter(machine, (command) =>
-    tags.includes(commandTag(command)) ? encodeFloor() : command,
+    tags.includes(commandTag(command)) ? encodeNoop() : command,
   );
 }
 
@@ -64,7 +64,7 @@ function dropping(machine: StateMachine, ...tags: readonly number[]): StateMachi
 function clearsWatermarkEarly(machine: StateMachine): StateMachine {
   if (!(machine instanceof ShardStateMachine)) return machine;
   return new AfterApply(dropping(machine, expireTag), (command, _result, tx) => {
-    if (commandTag(command) === floorTag) machine.clearWatermark(tx);
+    if (commandTag(command) === noopTag) machine.clearWatermark(tx);
   });
 }
 
@@ -74,10 +74,10 @@ function keepsPartialWrites(machine: StateMachine): StateMachine {
   return new AfterApply(machine, (command, applied, tx) => {
     if (commandTag(command) !== operationTags.program) return;
     const { result } = applied as WriteResponse;
-    const response = result.kind === "ran" ? decodeProgramAnswer(result.answer) : undefined;
+    const response = result.kind === "ran" ? decodeTxnResponse(result.answer) : undefined;
     if (result.kind !== "ran" || response?.kind !== "failed" || !response.succeeded) return;
     const { revision } = result;
-    for (const step of decodeProgram(commandProgram(command)).steps.slice(0, response.step)) {
+    for (const step of decodeTxn(commandTxn(command)).steps.slice(0, response.step)) {
       if (step.kind !== "put" && step.kind !== "replace") continue;
       const { key, value, contentType } = step;
       tx.put(
@@ -91,7 +91,7 @@ function keepsPartialWrites(machine: StateMachine): StateMachine {
 
 /** Treats every retry as a new request. */
 function ignoresIdempotencyRecords(machine: StateMachine): StateMachine {
-  if (machine instanceof ShardStateMachine) machine.requests.find = () => undefined;
+  if (machine instanceof ShardStateMachine) machine.idempotency.find = () => undefined;
   return machine;
 }
 
@@ -102,7 +102,7 @@ class ChecksConditionsFirst extends MachineWrapper {
 
   constructor(machine: ShardStateMachine) {
     super(machine);
-    const { requests } = machine;
+    const { idempotency: requests } = machine;
     const find = requests.find.bind(requests);
     requests.find = (tx, request, now) => {
       const command = this.#commands.get(String(request.id));
@@ -120,7 +120,7 @@ class ChecksConditionsFirst extends MachineWrapper {
 }
 
 function conditionsHold(command: Uint8Array, tx: Pick<OverlayBatch, "get">): boolean {
-  return decodeProgram(commandProgram(command)).steps.every((step) => {
+  return decodeTxn(commandTxn(command)).steps.every((step) => {
     const present = tx.get("data", dataKey(commandKeyspace(command), step.key));
     return !("condition" in step) || conditionHolds(step.condition, revisionOfRow(present));
   });

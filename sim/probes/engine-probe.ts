@@ -4,7 +4,7 @@ import {
   FieldReader,
   type GroupId,
   groupOfRow,
-  keyBehind,
+  keyAfter,
   metaTags,
   type ReplicaId,
 } from "#proto";
@@ -126,7 +126,7 @@ export class EngineProbe extends EngineWrapper {
       last.set(Buffer.from(key.subarray(0, 8)).toString("latin1"), key);
     }
     for (const key of last.values()) {
-      const start = keyBehind(key);
+      const start = keyAfter(key);
       const end = Buffer.concat([key.subarray(0, 8), Buffer.of(entryTag + 1)]);
       if (this.inner.scan({ family: "raft", start, end }, { limit: 1 }).rows.length === 0) continue;
       throw new Violation(

@@ -1,4 +1,4 @@
-import type { ProgramOutcome } from "#router/routing";
+import type { TxnOutcome } from "#router/routing";
 import {
   type Answer,
   assignedRevisions,
@@ -16,7 +16,7 @@ export function batchRequest(
   key: string,
   calls: readonly KeyCall[],
   timeoutMs: number,
-): RouterRequest<ProgramOutcome> {
+): RouterRequest<TxnOutcome> {
   const steps = calls.map((call) => txnOpOf(keyOf(key), call));
   const program = { guards: [], steps, otherwise: [], isSeries: true } as const;
   return (router, done) => router.execute({ keyspace: "default", program, timeoutMs }, done);
@@ -29,7 +29,7 @@ export function batchRequest(
 export function recordBatch(
   history: History,
   operations: readonly Operation[],
-  outcome: ProgramOutcome | undefined,
+  outcome: TxnOutcome | undefined,
   nowMs: number,
 ): void {
   const responses = responsesOf(outcome);
@@ -42,7 +42,7 @@ export function recordBatch(
 }
 
 /** Returns undefined if the request failed or got no response. */
-function responsesOf(outcome: ProgramOutcome | undefined): readonly Answer[] | undefined {
+function responsesOf(outcome: TxnOutcome | undefined): readonly Answer[] | undefined {
   if (outcome?.kind !== "ran") return undefined;
   const { answer: response } = outcome;
   if (response.kind !== "series")

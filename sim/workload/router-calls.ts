@@ -1,10 +1,10 @@
-import type { Program, Step, StepRefusal, StepResult, StoredValue } from "#proto";
+import type { StoredValue, Txn, TxnOp, TxnOpRejection, TxnOpResult } from "#proto";
 import {
   executeSteps,
-  type ProgramOutcome,
   type ReadOutcome,
   type Router,
   type StepOutcome,
+  type TxnOutcome,
 } from "#router/routing";
 import type { Answer, Call, KeyCall, KeyResponse, Transaction, WriteCall } from "../checker/history.ts";
 import { bytesOfValue, typeOfValue, valueIn } from "../checker/values.ts";
@@ -20,7 +20,7 @@ export function submitCall(
 ): void {
   const target = { keyspace: "default", key: keyOf(key), timeoutMs };
   const onRead = (outcome: ReadOutcome): void => done(responseOfRead(outcome));
-  const write = (step: Step): void =>
+  const write = (step: TxnOp): void =>
     executeSteps(router, { ...target, steps: [step] }, (outcome) => done(responseOfWrite(outcome)));
   switch (call.kind) {
     case "get":
@@ -65,7 +65,7 @@ export function submitTransaction(
   });
 }
 
-function txnOf({ guard, parts }: Transaction): Program {
+function txnOf({ guard, parts }: Transaction): Txn {
   return {
     guards:
       guard === undefined ? [] : [{ kind: "revision", key: keyOf(guard.key), revision: guard.revision }],
@@ -75,7 +75,7 @@ function txnOf({ guard, parts }: Transaction): Program {
 }
 
 /** Converts a call to a transaction op. Every other key uses the equivalent op of the Redis API, to cover both. */
-export function txnOpOf(key: Uint8Array, call: KeyCall): Step {
+export function txnOpOf(key: Uint8Array, call: KeyCall): TxnOp {
   const isForRedis = (key.at(-1) ?? 0) % 2 === 1;
   if (call.kind === "touch" && isForRedis)
     return { kind: "expire", key, lifetime: { kind: "for", ms: call.ttlMs } };
@@ -108,7 +108,7 @@ function responseOfWrite(outcome: StepOutcome): Answer {
   }
 }
 
-function responseOfTxn(outcome: ProgramOutcome): Answer {
+function responseOfTxn(outcome: TxnOutcome): Answer {
   if (outcome.kind !== "ran") {
     if (outcome.code === "idempotency_conflict")
       throw new Violation("one response per idempotency key", outcome.detail);
@@ -128,11 +128,11 @@ function responseOfTxn(outcome: ProgramOutcome): Answer {
 export function responseOfRejection({
   reason,
   revision,
-}: Pick<StepRefusal, "reason" | "revision">): KeyResponse {
+}: Pick<TxnOpRejection, "reason" | "revision">): KeyResponse {
   return reason === "not_found" ? { kind: "absent" } : { kind: "conditionFailed", revision };
 }
 
-export function responseOfOp(result: StepResult): KeyResponse {
+export function responseOfOp(result: TxnOpResult): KeyResponse {
   return result.kind === "found" ? responseOfStored(result.stored) : result;
 }
 

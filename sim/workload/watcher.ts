@@ -102,7 +102,7 @@ export class Watcher {
     const { clock, random } = this.#options;
     let resume = (): void => {};
     return {
-      begun: (watch) => {
+      started: (watch) => {
         if (isSuperseded()) watch.close();
         else this.#close = () => watch.close();
         resume = () => watch.resume();

@@ -32,7 +32,7 @@ export type BallastOutcome = "created" | "present" | "skipped";
  * transfer its leaderships and accept deletes (R36). Call it before opening the engine.
  * @returns true if the file was deleted
  */
-export async function spendBallast(dir: string, options: BallastOptions): Promise<boolean> {
+export async function releaseBallast(dir: string, options: BallastOptions): Promise<boolean> {
   const { logger, bytes: bytesMin = defaultBytes } = options;
   const path = join(dir, fileName);
   const bytes = await sizeOf(path);

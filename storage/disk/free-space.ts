@@ -10,7 +10,7 @@ const hysteresis = 1.1;
  * - `low`: writes that add data are rejected, and leadership moves to other nodes where possible (R36, R39).
  * - `none`: the node receives log entries only for groups that have no quorum without it.
  */
-export type Room = "enough" | "low" | "none";
+export type FreeSpaceLevel = "enough" | "low" | "none";
 
 export interface DiskSpace {
   readonly freeBytes: number;
@@ -18,13 +18,16 @@ export interface DiskSpace {
 }
 
 /** The free bytes below which a disk is low on space (R36). */
-export function lowRoomBytes(totalBytes: number): number {
+export function lowSpaceThresholdBytes(totalBytes: number): number {
   return Math.min(totalBytes * lowShare, lowBytesMax);
 }
 
 /** @param before - the level at the previous check */
-export function roomOf({ freeBytes, totalBytes }: DiskSpace, before: Room = "enough"): Room {
-  const low = lowRoomBytes(totalBytes);
+export function freeSpaceLevelOf(
+  { freeBytes, totalBytes }: DiskSpace,
+  before: FreeSpaceLevel = "enough",
+): FreeSpaceLevel {
+  const low = lowSpaceThresholdBytes(totalBytes);
   if (freeBytes < low * noneShareOfLow * (before === "none" ? hysteresis : 1)) return "none";
   return freeBytes < low * (before === "enough" ? 1 : hysteresis) ? "low" : "enough";
 }

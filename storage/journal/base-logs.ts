@@ -1,4 +1,4 @@
-import { keyBehind } from "#proto";
+import { keyAfter } from "#proto";
 import type { Engine } from "../engine.ts";
 import { LogRows, readLogKey, writeLogKey } from "./log-rows.ts";
 
@@ -13,7 +13,7 @@ export function logsInBase(base: Engine): LogRows {
   for (let key = first(new Uint8Array(0)); key !== undefined; ) {
     const from = readLogKey(key, 0, key.length);
     if (from === undefined) {
-      key = first(keyBehind(key));
+      key = first(keyAfter(key));
       continue;
     }
     const end = writeLogKey({ log: from.log + 1, counter: 0 });

@@ -1,7 +1,7 @@
 import type { Cancel, Clock, Random } from "#runtime";
 import type { JournalFile, JournalFiles } from "./files.ts";
 import type { JournalLimits } from "./limits.ts";
-import { align, type FileId, fileName, headBytes, writeHead } from "./records.ts";
+import { align, type FileId, fileName, recordHeaderBytes, writeRecordHeader } from "./records.ts";
 import { type Chunk, Tail } from "./tail.ts";
 
 /**
@@ -140,8 +140,8 @@ export class Journal {
   /** Reserves `bytes` contiguous bytes at `head`. The caller writes its rows there and then calls `advance`. */
   reserve(bytes: number): Chunk {
     if (this.#head > this.#begin) return this.tail.reserve(this.#begin, this.#head, bytes);
-    const chunk = this.tail.reserve(this.#begin, this.#begin, headBytes + bytes);
-    this.#head += headBytes;
+    const chunk = this.tail.reserve(this.#begin, this.#begin, recordHeaderBytes + bytes);
+    this.#head += recordHeaderBytes;
     return chunk;
   }
 
@@ -211,9 +211,9 @@ export class Journal {
     const { onDurable } = this.#options;
     const [begin, end] = [this.#begin, this.#head];
     const at = begin - live.start;
-    const contentBytes = end - begin - headBytes;
+    const contentBytes = end - begin - recordHeaderBytes;
     const chunk = this.tail.at(begin);
-    writeHead(chunk, begin - chunk.start, live.id, {
+    writeRecordHeader(chunk, begin - chunk.start, live.id, {
       contentBytes,
       mark: at === 0 ? this.#endBefore(live) : Math.max(0, this.#durable - live.start),
       oldest: this.#live[0]?.id.number ?? live.id.number,

@@ -6,7 +6,7 @@ import { crc32 } from "node:zlib";
  * checksum covers everything after it and is seeded with the file's salt, so stale records in a reused file fail it.
  * @module
  */
-export const headBytes = 24;
+export const recordHeaderBytes = 24;
 
 /** The header of a record, which also describes the state of the journal. */
 export interface RecordHeader {
@@ -57,7 +57,7 @@ export function pageOf({ buffer, byteOffset, byteLength }: Uint8Array): Page {
 }
 
 /** Writes the header at `at`, including the checksum of the rows that already follow it. */
-export function writeHead({ bytes, view }: Page, at: number, id: FileId, head: RecordHeader): void {
+export function writeRecordHeader({ bytes, view }: Page, at: number, id: FileId, head: RecordHeader): void {
   view.setUint32(at, head.contentBytes, true);
   view.setUint32(at + 8, id.number, true);
   view.setUint32(at + 12, head.mark, true);
@@ -72,10 +72,10 @@ export function contentBytesAt({ view }: Page, at: number): number {
 }
 
 /** Reads the header at `at`. Returns undefined unless a complete, valid record of this file is there. */
-export function readHead({ bytes, view }: Page, at: number, id: FileId): RecordHeader | undefined {
-  if (at + headBytes > bytes.length || view.getUint32(at + 8, true) !== id.number) return undefined;
+export function readRecordHeader({ bytes, view }: Page, at: number, id: FileId): RecordHeader | undefined {
+  if (at + recordHeaderBytes > bytes.length || view.getUint32(at + 8, true) !== id.number) return undefined;
   const contentBytes = view.getUint32(at, true);
-  if (at + headBytes + contentBytes > bytes.length) return undefined;
+  if (at + recordHeaderBytes + contentBytes > bytes.length) return undefined;
   if (view.getUint32(at + 4, true) !== checksum(bytes, at, id, contentBytes)) return undefined;
   return {
     contentBytes,
@@ -86,5 +86,5 @@ export function readHead({ bytes, view }: Page, at: number, id: FileId): RecordH
 }
 
 function checksum(bytes: Uint8Array, at: number, id: FileId, contentBytes: number): number {
-  return crc32(bytes.subarray(at + 8, at + headBytes + contentBytes), id.salt);
+  return crc32(bytes.subarray(at + 8, at + recordHeaderBytes + contentBytes), id.salt);
 }

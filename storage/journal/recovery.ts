@@ -5,12 +5,12 @@ import {
   align,
   contentBytesAt,
   type FileId,
-  headBytes,
   type Page,
   pageOf,
   type RecordHeader,
   readFileName,
-  readHead,
+  readRecordHeader,
+  recordHeaderBytes,
 } from "./records.ts";
 import { rowEnd } from "./rows.ts";
 
@@ -72,11 +72,11 @@ function find(files: JournalFiles, name: string): FoundFile[] {
 }
 
 function readFirst(file: JournalFile, id: FileId): RecordHeader | undefined {
-  const head = pageOf(file.read(0, headBytes));
-  if (head.bytes.length < headBytes) return undefined;
+  const head = pageOf(file.read(0, recordHeaderBytes));
+  if (head.bytes.length < recordHeaderBytes) return undefined;
   // In a reused file, this length may be garbage.
-  const bytes = headBytes + contentBytesAt(head, 0);
-  return bytes > file.bytes ? undefined : readHead(pageOf(file.read(0, bytes)), 0, id);
+  const bytes = recordHeaderBytes + contentBytesAt(head, 0);
+  return bytes > file.bytes ? undefined : readRecordHeader(pageOf(file.read(0, bytes)), 0, id);
 }
 
 /** @param end - the offset at which the records end, according to the next file; undefined for the newest file */
@@ -86,10 +86,10 @@ function readContents(found: Omit<FoundFile, "first">, end: number | undefined):
   const records: number[] = [];
   let last: RecordHeader | undefined;
   let at = 0;
-  for (let head = readHead(page, 0, id); head !== undefined; head = readHead(page, at, id)) {
+  for (let head = readRecordHeader(page, 0, id); head !== undefined; head = readRecordHeader(page, at, id)) {
     records.push(at);
     last = head;
-    at = align(at + headBytes + head.contentBytes);
+    at = align(at + recordHeaderBytes + head.contentBytes);
   }
   if (end === undefined) assertUnsynced(page, at, id, name);
   else if (at !== end) throw truncatedRecovery(`${name} is damaged at ${at}, before its end at ${end}`);
@@ -102,8 +102,8 @@ function readContents(found: Omit<FoundFile, "first">, end: number | undefined):
  * dropped.
  */
 function assertUnsynced(page: Page, from: number, id: FileId, name: string): void {
-  for (let at = from; at + headBytes <= page.bytes.length; at += 8) {
-    const head = readHead(page, at, id);
+  for (let at = from; at + recordHeaderBytes <= page.bytes.length; at += 8) {
+    const head = readRecordHeader(page, at, id);
     if (head !== undefined && head.mark > from) {
       throw truncatedRecovery(`${name} is damaged at ${from}, but was synced up to ${head.mark}`);
     }
@@ -112,7 +112,7 @@ function assertUnsynced(page: Page, from: number, id: FileId, name: string): voi
 
 function visitRows({ page, records }: Contents, visit: (page: Page, at: number) => void): void {
   for (const record of records) {
-    const end = record + headBytes + contentBytesAt(page, record);
-    for (let at = record + headBytes; at < end; at = rowEnd(page, at)) visit(page, at);
+    const end = record + recordHeaderBytes + contentBytesAt(page, record);
+    for (let at = record + recordHeaderBytes; at < end; at = rowEnd(page, at)) visit(page, at);
   }
 }

@@ -1,7 +1,7 @@
 import type { Batch } from "../engine.ts";
 import { readLogKey } from "./log-rows.ts";
 import type { Memtable } from "./memtable.ts";
-import { align, contentBytesAt, headBytes } from "./records.ts";
+import { align, contentBytesAt, recordHeaderBytes } from "./records.ts";
 import type { RowTable } from "./row-table.ts";
 import { familyOf, isDeletion, keyBytesAt, kindAt, rowEnd, rowHeaderBytes } from "./rows.ts";
 import type { Chunk, Tail } from "./tail.ts";
@@ -45,7 +45,7 @@ export class RowWalk {
         if (this.#takeOut(chunk, at)) rows.push(at);
         this.#position = chunk.start + rowEnd(chunk, at);
       } else if (this.#tail.at(this.#position) === chunk) {
-        this.#position += headBytes;
+        this.#position += recordHeaderBytes;
         this.#recordEnd = this.#position + contentBytesAt(chunk, at);
       } else break;
       if (this.#position === this.#recordEnd) this.#position = this.#recordEnd = align(this.#recordEnd);

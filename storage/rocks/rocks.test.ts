@@ -19,7 +19,7 @@ import { basename, join } from "node:path";
 import binding from "@nxtedition/rocksdb/binding.js";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { type Logger, silentLogger, VirtualClock } from "#runtime";
-import { BallastedEngine, createBallast, spendBallast } from "../disk/ballast.ts";
+import { BallastedEngine, createBallast, releaseBallast } from "../disk/ballast.ts";
 import { memtableBudgetBytes, memtableBudgetFor } from "../disk/free-space.ts";
 import type { Engine } from "../engine.ts";
 import { StorageError } from "../errors.ts";
@@ -283,19 +283,19 @@ describe("the ballast (R36)", () => {
   it("is deleted only if less than its size is free", async () => {
     const { logger, seen } = warnings();
     await createBallast(root, { logger, bytes: 4096 });
-    expect(await spendBallast(root, { logger, bytes: 4096 })).toBe(false);
+    expect(await releaseBallast(root, { logger, bytes: 4096 })).toBe(false);
     expect(existsSync(join(root, "ballast"))).toBe(true);
-    expect(await spendBallast(root, { logger, bytes: 2 ** 50 })).toBe(true);
+    expect(await releaseBallast(root, { logger, bytes: 2 ** 50 })).toBe(true);
     expect(existsSync(join(root, "ballast"))).toBe(false);
     expect(seen.length).toBe(1);
-    expect(await spendBallast(root, { logger, bytes: 2 ** 50 })).toBe(false);
+    expect(await releaseBallast(root, { logger, bytes: 2 ** 50 })).toBe(false);
   });
 
   it("is also deleted if less than its grown size is free", async () => {
     writeFileSync(join(root, "ballast"), "");
     const { bavail, bsize } = statfsSync(root);
     truncateSync(join(root, "ballast"), bavail * bsize + 2 ** 33);
-    expect(await spendBallast(root, { logger: silentLogger, bytes: 4096 })).toBe(true);
+    expect(await releaseBallast(root, { logger: silentLogger, bytes: 4096 })).toBe(true);
   });
 
   it("grows to RocksDB's memtable budget after enough writes", async ({ skip }) => {

@@ -1,4 +1,4 @@
-import { keyBehind } from "#proto";
+import { keyAfter } from "#proto";
 import type { Engine, Range, Rows, ScanOptions } from "../engine.ts";
 import { keyText } from "./key-text.ts";
 
@@ -53,7 +53,7 @@ function isBefore(a: string, b: string, reverse: boolean): boolean {
 export function restOf(range: Range, page: Rows, reverse: boolean): Range | undefined {
   const last = page.rows.at(-2);
   if (page.finished || last === undefined) return undefined;
-  return reverse ? { ...range, end: last } : { ...range, start: keyBehind(last) };
+  return reverse ? { ...range, end: last } : { ...range, start: keyAfter(last) };
 }
 
 export function* rowsOf(page: Pick<Rows, "rows">): Generator<Row> {

@@ -272,7 +272,7 @@ describe("the packet layer over a faulty network", () => {
     a.mesh.send("x2", "raft", body("one"));
     b.mesh.send("1", "raft", body("two"));
     clock.advance(200_000);
-    expect(a.mesh.lastHeardMs("x2")).toBeUndefined();
+    expect(a.mesh.lastSeenMs("x2")).toBeUndefined();
     for (const i of range(3)) {
       a.mesh.send("x2", "raft", body(i));
       b.mesh.send("1", "raft", body(i));

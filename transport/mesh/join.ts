@@ -4,7 +4,7 @@ import type { Wire } from "../wire.ts";
 import { asBuffer, flagJoin, isNotice, plainView } from "./packet.ts";
 import { inboxSubject, joinAddress, packetSubject, sourceOf } from "./subjects.ts";
 
-export type JoinAnswer =
+export type JoinResponse =
   | { readonly kind: "answer"; readonly from: Address; readonly body: Uint8Array }
   /** The server reported "no responders": no member of a cluster with this name is subscribed. */
   | { readonly kind: "nobody" };
@@ -32,7 +32,7 @@ export class JoinExchange {
   /** Count of malformed packets. */
   malformed = 0;
   readonly #options: JoinOptions;
-  readonly #pending = new Map<number, (response: JoinAnswer) => void>();
+  readonly #pending = new Map<number, (response: JoinResponse) => void>();
   #lastId = 0;
   #serving = false;
   readonly #stop: (() => void)[] = [];
@@ -51,7 +51,7 @@ export class JoinExchange {
    * Sends a request to all members, each of which may respond. The caller is responsible for retries.
    * @returns a function that stops waiting for responses; undefined if the wire is disconnected and nothing was sent
    */
-  ask(body: Uint8Array, onResponse: (response: JoinAnswer) => void): (() => void) | undefined {
+  request(body: Uint8Array, onResponse: (response: JoinResponse) => void): (() => void) | undefined {
     const { clusterName, self, wire } = this.#options;
     this.#lastId = (this.#lastId + 1) >>> 0;
     const id = this.#lastId;
@@ -114,7 +114,7 @@ export class JoinExchange {
     this.#guard(from, () => onResponse({ kind: "answer", from, body: packet.body }));
   }
 
-  #notifyAll(response: JoinAnswer): void {
+  #notifyAll(response: JoinResponse): void {
     for (const onResponse of [...this.#pending.values()])
       this.#guard(joinAddress, () => onResponse(response));
   }

@@ -242,7 +242,7 @@ export class Mesh implements Transport {
     this.#sendHeartbeats();
   }
 
-  lastHeardMs(peer: Address): number | undefined {
+  lastSeenMs(peer: Address): number | undefined {
     return peer === this.self ? this.#clock.nowMs() : this.#peers.lastSeenMs(peer);
   }
 

@@ -105,7 +105,7 @@ export class RpcClient {
     this.forget(request);
     this.#options.stats.answered++;
     try {
-      request.answered(message, start, end);
+      request.onResponse(message, start, end);
     } catch (error) {
       this.#options.logger.error({ err: error }, "response callback threw");
     }
@@ -116,7 +116,7 @@ export class RpcClient {
     if (!this.forget(request)) return;
     this.#options.stats.failed[reason]++;
     try {
-      request.failed(reason, sent);
+      request.onFailure(reason, sent);
     } catch (error) {
       this.#options.logger.error({ err: error, reason }, "failure callback threw");
     }

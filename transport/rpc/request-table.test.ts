@@ -4,8 +4,8 @@ import { RequestTable } from "./request-table.ts";
 
 class TestRequest extends Request {
   write(): void {}
-  answered(): void {}
-  failed(): void {}
+  onResponse(): void {}
+  onFailure(): void {}
 }
 
 function addTo(table: RequestTable, count: number): Request[] {

@@ -14,7 +14,7 @@ export abstract class Request {
   /** Writes the body. Called synchronously by `Rpc.send`. */
   abstract write(body: ByteWriter): void;
   /** The response body is `message` from `start` to `end`. It may pin a larger buffer. */
-  abstract answered(message: Uint8Array, start: number, end: number): void;
+  abstract onResponse(message: Uint8Array, start: number, end: number): void;
   /** @param sent - false only if the request certainly never left this process */
-  abstract failed(reason: RpcFailure, sent: boolean): void;
+  abstract onFailure(reason: RpcFailure, sent: boolean): void;
 }

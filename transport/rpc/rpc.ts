@@ -113,7 +113,7 @@ export class Rpc {
       handler(responder, message.subarray(start, end), (body) => {
         if (!open) return;
         open = false;
-        responder.answer(id, body, appendBytes, body.length);
+        responder.respond(id, body, appendBytes, body.length);
       });
     });
   }
@@ -198,12 +198,12 @@ class TimedCall extends Request {
     body.bytes(this.#body);
   }
 
-  answered(message: Uint8Array, start: number, end: number): void {
+  onResponse(message: Uint8Array, start: number, end: number): void {
     this.cancelTimer();
     this.#done({ ok: true, body: message.subarray(start, end) });
   }
 
-  failed(reason: RpcFailure, sent: boolean): void {
+  onFailure(reason: RpcFailure, sent: boolean): void {
     this.cancelTimer();
     this.#done({ ok: false, reason, sent });
   }

@@ -27,7 +27,7 @@ const respondersMax = 4_096;
  * `ProtocolError` for an undecodable request, which is then counted and logged with the sender's address.
  */
 export type RequestHandler = (
-  responder: Asker,
+  responder: Responder,
   id: number,
   message: Uint8Array,
   start: number,
@@ -35,16 +35,16 @@ export type RequestHandler = (
 ) => void;
 
 /** Sends responses to one calling process. */
-export interface Asker extends Sender {
+export interface Responder extends Sender {
   /**
    * Responds to a request with the bytes that `append` writes for `value`. The next flush sends the response.
    * @param bytes - the approximate size of the response, if it may be large
    */
-  answer<T>(id: number, value: T, append: (to: ByteWriter, value: T) => void, bytes?: number): void;
+  respond<T>(id: number, value: T, append: (to: ByteWriter, value: T) => void, bytes?: number): void;
 }
 
 /** Collects the responses to one calling process until the next flush. */
-class BatchingResponder implements Asker {
+class BatchingResponder implements Responder {
   readonly address: Address;
   readonly boot: BootId;
   /** The first field of every message from and to this caller. */
@@ -62,7 +62,7 @@ class BatchingResponder implements Asker {
     this.#open = open;
   }
 
-  answer<T>(id: number, value: T, append: (to: ByteWriter, value: T) => void, bytes = 0): void {
+  respond<T>(id: number, value: T, append: (to: ByteWriter, value: T) => void, bytes = 0): void {
     this.#open(this, bytes);
     append(this.frames.begin(id, status.served), value);
   }

@@ -84,8 +84,8 @@ function errorIn(line = "{}"): CommandError | undefined {
 
 /** The part of `range` that follows `key` in scan order. */
 async function rangeAfter(range: Query, key: unknown, backwards: boolean): Promise<Query> {
-  const { keyBehind, prefixEnd } = await import("#proto");
+  const { keyAfter, prefixEnd } = await import("#proto");
   const { prefix: keyPrefix, ...bounds } = range;
   const bounded = keyPrefix === undefined ? bounds : { start: keyPrefix, end: prefixEnd(bytesOf(keyPrefix)) };
-  return backwards ? { ...bounded, end: bytesOf(key) } : { ...bounded, start: keyBehind(bytesOf(key)) };
+  return backwards ? { ...bounded, end: bytesOf(key) } : { ...bounded, start: keyAfter(bytesOf(key)) };
 }

@@ -12,7 +12,7 @@ import {
   surveyOf,
   timeOf,
 } from "#node/recovery";
-import { decode, encode, supportedClusterVersion, whyTooOld } from "#proto";
+import { buildTooOldError, decode, encode, supportedClusterVersion } from "#proto";
 import { decodeText, parseSavedJson, realClock, silentLogger, TextError } from "#runtime";
 import { type Engine, openDataDirectory, StorageError } from "#storage";
 import { asDocument, print } from "../../api/documents.ts";
@@ -97,7 +97,8 @@ async function inDirectory<T>(path: string, run: (engine: Engine) => Promise<T>)
   }
   try {
     const identity = readIdentity(engine);
-    const tooOld = identity?.kind === "member" && whyTooOld(supportedClusterVersion, identity.clusterVersion);
+    const tooOld =
+      identity?.kind === "member" && buildTooOldError(supportedClusterVersion, identity.clusterVersion);
     if (tooOld) throw new CommandError(exitCodes.failed, `${path}: ${tooOld}`);
     return await run(engine);
   } finally {

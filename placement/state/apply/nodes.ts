@@ -1,4 +1,4 @@
-import { isName, type Membership, whyTooOld } from "#proto";
+import { buildTooOldError, isName, type Membership } from "#proto";
 import type { CommandOf } from "../commands.ts";
 import { findNode, groupsOn } from "../state.ts";
 import type { Tables } from "../tables.ts";
@@ -9,7 +9,7 @@ import { type Applied, done, nameRule, rejected } from "./result.ts";
 
 export function join(tables: Tables, c: CommandOf<"node.join">, stampMicros: number): Applied {
   const { state } = tables;
-  const tooOld = whyTooOld(c.supports, state.cluster?.version ?? 1);
+  const tooOld = buildTooOldError(c.supports, state.cluster?.version ?? 1);
   if (tooOld !== undefined) return rejected(tooOld);
   const known = [...state.nodes.values()].find((node) => node.nonce === c.nonce);
   if (known !== undefined) {

@@ -1,4 +1,4 @@
-import { compareBytes, groupRow, keyBehind, metaTags, noBytes } from "#proto";
+import { compareBytes, groupRow, keyAfter, metaTags, noBytes } from "#proto";
 import type { Range } from "#storage";
 
 /**
@@ -49,7 +49,7 @@ export function containsRow(ranges: readonly Range[], family: Range["family"], r
 
 /** The range that contains only `row`. */
 export function rowRange(family: Range["family"], row: Uint8Array): Range {
-  return { family, start: row, end: keyBehind(row) };
+  return { family, start: row, end: keyAfter(row) };
 }
 
 /** Rows that belong to the node and its host, not to a state machine. No snapshot may delete or write them (R40). */

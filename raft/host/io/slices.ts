@@ -1,4 +1,4 @@
-import { keyBehind } from "#proto";
+import { keyAfter } from "#proto";
 import type { Clock } from "#runtime";
 import type { Batch, Engine, Range } from "#storage";
 import type { FailStop } from "./fail-stop.ts";
@@ -36,5 +36,5 @@ export function deleteSlice(
   const { rows, finished } = engine.scan(range, { limit: sliceRows, maxBytes: sliceBytes });
   for (let i = 0; i < rows.length; i += 2) batch.delete(range.family, rows[i] ?? new Uint8Array(0));
   const last = rows.at(-2);
-  return finished || last === undefined ? undefined : { ...range, start: keyBehind(last) };
+  return finished || last === undefined ? undefined : { ...range, start: keyAfter(last) };
 }

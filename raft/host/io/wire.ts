@@ -135,7 +135,7 @@ function writeEntries(target: ByteWriter, entries: readonly Entry[]): void {
 export function readMessages(body: Uint8Array): GroupMessage[] {
   const reader = new ByteReader(Buffer.from(body), "raft messages");
   const messages: GroupMessage[] = [];
-  while (reader.left > 0) {
+  while (reader.remaining > 0) {
     if (messages.length === messagesMax) throw new ProtocolError("raft messages: too many");
     messages.push(readMessage(reader));
   }

@@ -122,13 +122,13 @@ describe("a node whose disk fills (R36, R39)", () => {
     const h = started();
     const leader = leaderOf(h);
     const [full, dead] = three.filter((node) => node !== leader) as [number, number];
-    expect(h.host(leader).roomToGrow(1)).toBe("enough");
+    expect(h.host(leader).spaceStatus(1)).toBe("enough");
     leaveFree(h, full, 2 ** 20);
     h.run(500);
-    expect(h.host(leader).roomToGrow(1)).toBe("enough");
+    expect(h.host(leader).spaceStatus(1)).toBe("enough");
     h.crash(dead);
     h.until("the failed node is suspected", () => h.host(leader).suspected(dead));
-    expect(h.host(leader).roomToGrow(1)).toBe("none");
+    expect(h.host(leader).spaceStatus(1)).toBe("none");
     expect(h.put(1, "a delete")).toBe("applied");
   });
 });

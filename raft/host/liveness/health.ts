@@ -1,6 +1,6 @@
-import type { Ailment } from "#proto";
+import type { DiskCondition } from "#proto";
 import type { Clock, Logger } from "#runtime";
-import { type Engine, type Room, roomOf } from "#storage";
+import { type Engine, type FreeSpaceLevel, freeSpaceLevelOf } from "#storage";
 import type { HostTiming } from "../config.ts";
 import type { Writer } from "../io/writer.ts";
 import type { Liveness } from "./liveness.ts";
@@ -21,7 +21,7 @@ export class Health {
   readonly #syncs: SlowSyncs;
   readonly #spaceEveryMs: number;
   readonly #syncsEveryMs: number;
-  #space: Room = "enough";
+  #space: FreeSpaceLevel = "enough";
   #syncMs: number | undefined;
   #spaceAtMs = Number.NEGATIVE_INFINITY;
   #syncsAtMs: number;
@@ -46,7 +46,7 @@ export class Health {
     this.#syncsAtMs = parts.clock.nowMs();
   }
 
-  get ailment(): Ailment | undefined {
+  get ailment(): DiskCondition | undefined {
     if (this.#space === "none") return "no_space";
     if (this.#space === "low") return "low_space";
     return this.#syncs.slow ? "slow_disk" : undefined;
@@ -63,7 +63,7 @@ export class Health {
     const nowMs = this.#clock.nowMs();
     if (nowMs - this.#spaceAtMs >= this.#spaceEveryMs) {
       this.#spaceAtMs = nowMs;
-      this.#space = roomOf(this.#engine.diskSpace(), this.#space);
+      this.#space = freeSpaceLevelOf(this.#engine.diskSpace(), this.#space);
     }
     if (nowMs - this.#syncsAtMs >= this.#syncsEveryMs) {
       this.#syncsAtMs = nowMs;

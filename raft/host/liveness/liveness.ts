@@ -1,4 +1,12 @@
-import { type Ailment, addressOf, ailments, encode, FieldReader, type NodeId, nodeOf } from "#proto";
+import {
+  addressOf,
+  type DiskCondition,
+  diskConditions,
+  encode,
+  FieldReader,
+  type NodeId,
+  nodeOf,
+} from "#proto";
 import type { Clock } from "#runtime";
 import type { Transport } from "#transport";
 import type { HostTiming } from "../config.ts";
@@ -10,13 +18,13 @@ export interface Heartbeat {
   readonly sinceSyncMs: number;
   /** The node is giving up its leaderships and may stop at any moment, so it must not receive new ones (R35). */
   readonly draining: boolean;
-  readonly ailment?: Ailment | undefined;
+  readonly ailment?: DiskCondition | undefined;
   /** Its recent sync latency, ms. */
   readonly syncMs?: number | undefined;
 }
 
 /** The penalty of a draining node (R35), which is higher than that of any disk condition. */
-export const maxLeaderPenalty: number = ailments.length + 1;
+export const maxLeaderPenalty: number = diskConditions.length + 1;
 
 /**
  * How unsuitable a node is as a leader: 0 if healthy, higher with a slow disk, higher still with a full one (R39), and
@@ -24,7 +32,7 @@ export const maxLeaderPenalty: number = ailments.length + 1;
  */
 export function leaderPenaltyOf({ draining, ailment }: Pick<Heartbeat, "draining" | "ailment">): number {
   if (draining) return maxLeaderPenalty;
-  return ailment === undefined ? 0 : ailments.indexOf(ailment) + 1;
+  return ailment === undefined ? 0 : diskConditions.indexOf(ailment) + 1;
 }
 
 export function encodeHeartbeat(heartbeat: Heartbeat): Uint8Array {
@@ -39,7 +47,7 @@ export function decodeHeartbeat(body: Uint8Array): Heartbeat {
     wallMicros: f.integer(),
     sinceSyncMs: f.number(),
     draining: f.boolean(),
-    ailment: f.optional((r) => r.choice(ailments)),
+    ailment: f.optional((r) => r.choice(diskConditions)),
     syncMs: f.optional((r) => r.number()),
   };
 }

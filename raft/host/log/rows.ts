@@ -80,7 +80,7 @@ export function hardStateValue(s: HardState): Uint8Array {
   writer.u64(s.term);
   writer.u64(s.vote);
   writer.u64(s.commit);
-  return writer.takeOwn();
+  return writer.takeCopy();
 }
 
 export function readHardState(value: Uint8Array): HardState {
@@ -132,7 +132,7 @@ export function appliedValue({ index, term, conf }: Applied): Uint8Array {
     for (const id of ids) writer.u64(id);
   }
   writer.u8(conf.autoLeave ? 1 : 0);
-  return writer.takeOwn();
+  return writer.takeCopy();
 }
 
 export function readApplied(value: Uint8Array): Applied {

@@ -3,7 +3,7 @@ import { isQuorum } from "#raft/core";
 import type { Group } from "../group/group.ts";
 import type { Health } from "../liveness/health.ts";
 import type { Liveness } from "../liveness/liveness.ts";
-import type { RoomToGrow } from "../types.ts";
+import type { GroupSpaceStatus } from "../types.ts";
 import type { LeaderTransfer } from "./leader-transfer.ts";
 
 /** Tracks whether the disks of a group's replicas have space for more writes (R36, R39; ADR 12). */
@@ -25,7 +25,7 @@ export class GroupDiskSpace {
   }
 
   /** The space status of a group that this node leads. Takes constant time while no disk is full. */
-  statusOf(group: Group): RoomToGrow {
+  statusOf(group: Group): GroupSpaceStatus {
     const { ailment } = this.#health;
     if (ailment === "low_space" || ailment === "no_space")
       return this.#transfers.hasSuccessor(group) ? "elsewhere" : "none";

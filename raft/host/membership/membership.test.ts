@@ -197,7 +197,7 @@ describe("a draining node (R35)", () => {
       h.boot(leader);
       h.run(1_500);
     }
-    expect(h.host(drained).leadersToHandOver).toBe(0);
+    expect(h.host(drained).leadersToTransfer).toBe(0);
   });
 
   it("is not a transfer target: the leader ignores the request and keeps accepting writes", () => {

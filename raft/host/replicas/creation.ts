@@ -7,7 +7,7 @@ import type { ReplicaInit } from "../types.ts";
 import type { Opener } from "./opener.ts";
 import { blockingRecord } from "./records.ts";
 import type { Removals } from "./removal.ts";
-import { writeFirstReplica } from "./stored.ts";
+import { writeInitialReplica } from "./stored.ts";
 
 export interface Creation {
   readonly init: ReplicaInit;
@@ -77,7 +77,7 @@ export class Creations {
       this.#end(group);
       return false;
     }
-    writeFirstReplica(this.#parts.engine, batch, init);
+    writeInitialReplica(this.#parts.engine, batch, init);
     return true;
   }
 

@@ -65,7 +65,7 @@ export function lastUnapplied(
  * Makes the replica the only voter of its group. When the node starts, it elects itself and commits its whole log.
  * @param more - data of normal entries to append to the log
  */
-export function leaveAlone(
+export function forceSoleVoter(
   engine: Engine,
   batch: Batch,
   { group, replica }: Pick<StoredReplica, "group" | "replica">,
@@ -78,16 +78,16 @@ export function leaveAlone(
     batch,
     more.map((data, i) => ({ index: next + i, term, kind: "normal", data })),
   );
-  log.setApplied({ ...log.applied, conf: loneVoter(replica) });
+  log.setApplied({ ...log.applied, conf: soleVoterConf(replica) });
   log.putApplied(batch);
 }
 
-export function loneVoter(replica: ReplicaId): ConfState {
+export function soleVoterConf(replica: ReplicaId): ConfState {
   return { voters: [replica], outgoing: [], learners: [], learnersNext: [], autoLeave: false };
 }
 
 /** Writes the initial rows of a new group's replica (R5). */
-export function writeFirstReplica(
+export function writeInitialReplica(
   engine: Engine,
   batch: Batch,
   { group, replica, index, term, conf, rows }: ReplicaInit,

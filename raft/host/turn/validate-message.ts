@@ -56,7 +56,7 @@ function validateAppend({ machine }: Group, message: Message): string | undefine
     if (entry.term < before || entry.term > term) return "entry terms are out of order";
     before = entry.term;
     const isDecodable =
-      entry.kind === "conf" ? isConfChange(entry.data) : (machine.reads?.(entry.data) ?? true);
+      entry.kind === "conf" ? isConfChange(entry.data) : (machine.canDecode?.(entry.data) ?? true);
     // Once committed, an undecodable entry would stop this replica, now and on every restart (R11).
     if (entry.data.length > 0 && !isDecodable) return "entry cannot be decoded";
   }

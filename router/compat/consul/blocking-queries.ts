@@ -29,7 +29,7 @@ export class BlockingQueries {
       throw new Problem("too_busy", `${waitsMax} blocking queries are already waiting on this node`, {
         retryAfterMs: 1_000,
       });
-    const { behind, exchange } = request;
+    const { backend: behind, exchange } = request;
     let close = (): void => {};
     let end = (): void => {};
     const cancel = behind.clock.after(waitMs, () => end());
@@ -41,7 +41,7 @@ export class BlockingQueries {
         exchange.whenClientEnds(end);
         const intent = { keyspace, ranges: [range], values: false, initial: false, after, timeoutMs: waitMs };
         behind.router.watch(intent, {
-          begun: (watch) => {
+          started: (watch) => {
             close = () => watch.close();
           },
           event: ({ kind }) => {

@@ -24,12 +24,12 @@ export async function query(request: CompatRequest, blocking: BlockingQueries): 
     "Cache-Control: no-store\r\n",
   ].join("\r\n");
   const [first] = state.items;
-  if (first === undefined && !(selection.keysOnly && key.length === 0)) exchange.answer(404, head, "");
+  if (first === undefined && !(selection.keysOnly && key.length === 0)) exchange.respond(404, head, "");
   else if (first !== undefined && selection.isSingle && parameters.has("raw"))
-    exchange.answer(200, `${head}${sandboxHead}Content-Type: text/plain\r\n`, first.stored.value);
+    exchange.respond(200, `${head}${sandboxHead}Content-Type: text/plain\r\n`, first.stored.value);
   else {
     const list = selection.keysOnly ? keyNames(state, key, separatorOf(request)) : entries(state);
-    exchange.answer(200, `${head}Content-Type: application/json\r\n`, `[${list.join(",")}]`);
+    exchange.respond(200, `${head}Content-Type: application/json\r\n`, `[${list.join(",")}]`);
   }
 }
 
@@ -58,7 +58,7 @@ async function runQuery(
   if (typeof first !== "number") return first;
   // A blocked query holds no memory: `readIfChanged` has dropped the data, and this releases its reservation.
   request.exchange.release();
-  request.exchange.followRights();
+  request.exchange.disconnectOnRevocation();
   const isChanged = await blocking.changed(request, selection.range, first, waitMs);
   request.calls.restart();
   const state = await stateOf(request, selection);
@@ -90,7 +90,7 @@ function isPresentKey({ items }: State, { isSingle }: Selection): boolean {
  * Whether the index may describe a state that a recovery has undone (R43). The shard's clock bounds the comparison: an idle
  * shard's can stay below the time of the recovery, and the index that it issues must block.
  */
-function mayBeLost({ behind }: CompatRequest, { clockMicros }: State, known: number): boolean {
+function mayBeLost({ backend: behind }: CompatRequest, { clockMicros }: State, known: number): boolean {
   const recoveredMicros = behind.cache.keyspace(keyspace)?.descriptor.recoveredMicros ?? 0;
   return known < Math.min(recoveredMicros, clockMicros);
 }

@@ -2,11 +2,11 @@ import { connect } from "node:net";
 import { text as textOf } from "node:stream/consumers";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { parseTokenFile, type TokenRule } from "#router/http";
-import { benches, type HttpBench } from "#router/http/fixture";
+import { type HttpFixture, httpFixtures } from "#router/http/fixture";
 import type { Failure, ScannedItem } from "#router/routing";
 import { ConsulService } from "./service.ts";
 
-const make = benches(onTestFinished);
+const make = httpFixtures(onTestFinished);
 const failed: Failure = { kind: "failed", code: "timeout", detail: "", outcome: "unknown", attempts: 1 };
 
 type Send = (
@@ -23,12 +23,12 @@ interface TestResponse {
 
 /** Starts the Consul service on its own port, over a fixture. */
 async function serve(
-  options: ConstructorParameters<typeof HttpBench>[0] = {},
+  options: ConstructorParameters<typeof HttpFixture>[0] = {},
   requestsMax?: number,
-): Promise<{ fixture: HttpBench; send: Send }> {
+): Promise<{ fixture: HttpFixture; send: Send }> {
   const fixture = make(options);
   const { port } = await fixture.server.listenFor(
-    (behind) => new ConsulService(behind, requestsMax),
+    (backend) => new ConsulService(backend, requestsMax),
     "127.0.0.1",
     0,
   );
@@ -52,7 +52,7 @@ const item = (key: string, bytes = 1): ScannedItem => ({
   stored: { revision: 7, contentType: "text/plain", value: Buffer.alloc(bytes, "x") },
 });
 
-function scanning(fixture: HttpBench, ...items: readonly ScannedItem[]): void {
+function scanning(fixture: HttpFixture, ...items: readonly ScannedItem[]): void {
   fixture.onScan = () => ({ kind: "scanned", items, clockMicros: 99, shards: [7], nodes: [2] });
 }
 
@@ -104,7 +104,7 @@ describe("rejected requests", () => {
     const put = send("PUT", "kv/a", "x".repeat(2 ** 20));
     await expect.poll(() => fixture.reads.length).toBe(1);
     expect(await send("GET", "kv/?recurse")).toMatchObject({ status: 429 });
-    fixture.answerRead(failed);
+    fixture.respondToRead(failed);
     expect((await put).status).toBe(504);
   });
 });
@@ -222,7 +222,7 @@ it("R41: requests in flight are limited, not counting blocked queries", async ()
   const put = send("PUT", "kv/a", "x");
   await expect.poll(() => fixture.reads.length).toBe(1);
   expect((await send("GET", "kv/a")).status).toBe(429);
-  fixture.answerRead(failed);
+  fixture.respondToRead(failed);
   await put;
   expect((await send("GET", "kv/a")).status).toBe(404);
   fixture.server.drain();
@@ -249,7 +249,7 @@ describe("a blocking query", () => {
 
   it("responds when its client half-closes", async () => {
     const fixture = make();
-    const { port } = await fixture.server.listenFor((behind) => new ConsulService(behind), "127.0.0.1", 0);
+    const { port } = await fixture.server.listenFor((backend) => new ConsulService(backend), "127.0.0.1", 0);
     scanning(fixture, item("a"));
     const socket = connect(port, "127.0.0.1").end("GET /v1/kv/a?index=7 HTTP/1.1\r\nHost: localhost\r\n\r\n");
     expect(await textOf(socket)).toMatch(/^HTTP\/1.1 200 .*X-Consul-Index: 7/s);

@@ -1,5 +1,5 @@
 import { consulKeyspace as keyspace } from "#proto";
-import { authorise, authoriseRange, type Behind, Problem, type ServerExchange } from "#router/http";
+import { authorise, authoriseRange, type Backend, Problem, type ServerExchange } from "#router/http";
 import { addressesOf } from "../cluster.ts";
 import { ensureKeyspace, isMissingKeyspace } from "../keyspaces.ts";
 import { Parameters } from "../parameters.ts";
@@ -20,14 +20,14 @@ const defaultRequestsMax = 2_000;
 /** Consul's key-value API over the keyspace `consul`. */
 export class ConsulService extends CompatService {
   readonly notFoundText = "this port serves only /v1/kv, /v1/txn and /v1/status of the Consul API";
-  readonly #behind: Behind;
+  readonly #backend: Backend;
   readonly #blocking: BlockingQueries;
   readonly #requestsMax: number;
   #isClosed = false;
   /** Requests in flight, including blocked queries. */
   #requests = 0;
 
-  constructor(behind: Behind, requestsMax: number = defaultRequestsMax) {
+  constructor(backend: Backend, requestsMax: number = defaultRequestsMax) {
     const blocking = new BlockingQueries();
     const consulKv: CompatRoute = {
       paths: ["/v1/kv", "/v1/kv/", "/v1/kv/*"],
@@ -35,10 +35,10 @@ export class ConsulService extends CompatService {
       PUT: put,
       DELETE: remove,
     };
-    super({ consulKv, consulTxn, consulStatus }, behind);
+    super({ consulKv, consulTxn, consulStatus }, backend);
     this.#blocking = blocking;
     this.#requestsMax = requestsMax;
-    this.#behind = behind;
+    this.#backend = backend;
     void this.#createKeyspace();
   }
 
@@ -73,7 +73,7 @@ export class ConsulService extends CompatService {
 
   /** Creates the keyspace, retrying until it succeeds, because the cluster may still be starting. */
   async #createKeyspace(): Promise<void> {
-    const { router, clock, logger } = this.#behind;
+    const { router, clock, logger } = this.#backend;
     for (let logged = ""; !this.#isClosed; ) {
       try {
         await ensureKeyspace(router, { name: keyspace, partition: "range", shards: 1 }, createTimeoutMs);
@@ -137,7 +137,7 @@ const consulTxn: CompatRoute = {
     const head = "Content-Type: application/json\r\n";
     if (outcome.kind === "done") {
       const results = outcome.results.map(resultJson).join(",");
-      request.exchange.answer(200, head, `{"Results":[${results}],"Errors":null}`);
+      request.exchange.respond(200, head, `{"Results":[${results}],"Errors":null}`);
       return;
     }
     const errors = outcome.rejections.map(({ at, why }) => ({ OpIndex: at, What: why }));
@@ -151,7 +151,7 @@ function resultJson({ entry, withValue }: Result): string {
 
 const consulStatus: CompatRoute = {
   paths: ["/v1/status/:what(leader|peers)"],
-  GET: ({ exchange, behind }) => {
+  GET: ({ exchange, backend: behind }) => {
     authorise(exchange.grant, "read");
     const { leader, peers } = addressesOf(behind);
     exchange.json(200, "", exchange.target.captured["what"] === "leader" ? leader : peers);

@@ -1,4 +1,4 @@
-import { type Consistency, keyBehind, consulKeyspace as keyspace, noBytes, prefixEnd } from "#proto";
+import { type Consistency, keyAfter, consulKeyspace as keyspace, noBytes, prefixEnd } from "#proto";
 import { Problem } from "#router/http";
 import type { KeyRange, ScannedItem } from "#router/routing";
 import type { CompatRequest } from "../service.ts";
@@ -27,7 +27,7 @@ const pageItemsMax = 10_000;
 const itemBytes = 128;
 
 export function keySelection(key: Uint8Array): Selection {
-  return { range: { start: key, end: keyBehind(key) }, isSingle: true, keysOnly: false };
+  return { range: { start: key, end: keyAfter(key) }, isSingle: true, keysOnly: false };
 }
 
 export function prefixSelection(prefix: Uint8Array, keysOnly = false): Selection {
@@ -67,7 +67,7 @@ export async function stateOf(
 }
 
 /** Reserves memory for a part of the response (R41). @throws Problem too_busy */
-export function reserve({ exchange, behind }: CompatRequest, bytes: number): void {
+export function reserve({ exchange, backend: behind }: CompatRequest, bytes: number): void {
   if (!exchange.reserve(bytes, behind.limits().maxInflightBytes))
     throw new Problem("too_busy", "too many bytes are in flight on this node", { retryAfterMs: 200 });
 }

@@ -1,4 +1,4 @@
-import { consulKeyspace as keyspace, type Program, type StepResult } from "#proto";
+import { consulKeyspace as keyspace, type Txn, type TxnOpResult } from "#proto";
 import { authorise, authoriseRange, Problem } from "#router/http";
 import type { CompatRequest } from "../service.ts";
 import { type Entry, entryOf } from "./entry.ts";
@@ -42,7 +42,7 @@ export async function transact(
  * the index of prefix queries. Revisions never repeat, so keys whose revisions are unchanged all had them at one
  * moment. An absent key gives no such proof.
  */
-async function commit({ calls }: CompatRequest, program: Program): Promise<Committed> {
+async function commit({ calls }: CompatRequest, program: Txn): Promise<Committed> {
   const { guards, steps } = program;
   if (steps.length > 0 || guards.some((guard) => guard.kind !== "revision" || guard.revision === 0))
     return await calls.run({ keyspace, program });
@@ -58,7 +58,7 @@ async function commit({ calls }: CompatRequest, program: Program): Promise<Commi
 
 interface Committed {
   readonly succeeded: boolean;
-  readonly results: readonly StepResult[];
+  readonly results: readonly TxnOpResult[];
 }
 
 const reading: readonly ConsulOperation["verb"][] = [

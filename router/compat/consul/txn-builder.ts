@@ -1,11 +1,11 @@
 import {
   equalBytes,
-  type Guard,
   latin1Of,
-  type Program,
-  programStepsMax,
-  type Step,
-  type StepResult,
+  type Txn,
+  type TxnCompare,
+  type TxnOp,
+  type TxnOpResult,
+  txnOpsMax,
 } from "#proto";
 import { Problem } from "#router/http";
 import { contentTypeOf, type Entry } from "./entry.ts";
@@ -57,9 +57,9 @@ export class TxnBuilder {
   readonly rejections: Rejection[] = [];
   /** Keyed by `latin1Of(key)`, like `#guards` and `#changed`. */
   readonly #entries: Map<string, PendingEntry>;
-  readonly #guards = new Map<string, Guard>();
+  readonly #guards = new Map<string, TxnCompare>();
   readonly #changed = new Set<string>();
-  readonly #steps: Step[] = [];
+  readonly #steps: TxnOp[] = [];
   readonly #results: { readonly entry: PendingEntry; readonly withValue: boolean }[] = [];
 
   constructor(present: readonly Entry[]) {
@@ -72,18 +72,14 @@ export class TxnBuilder {
   }
 
   /** @throws Problem request_too_large */
-  program(): Program {
+  program(): Txn {
     const guards = [...this.#guards.values()];
-    if (guards.length + this.#steps.length <= programStepsMax)
-      return { guards, steps: this.#steps, otherwise: [] };
-    throw new Problem(
-      "request_too_large",
-      `a transaction may read and write at most ${programStepsMax} keys`,
-    );
+    if (guards.length + this.#steps.length <= txnOpsMax) return { guards, steps: this.#steps, otherwise: [] };
+    throw new Problem("request_too_large", `a transaction may read and write at most ${txnOpsMax} keys`);
   }
 
   /** @param results - the results of the transaction's steps */
-  results(results: readonly StepResult[]): readonly Result[] {
+  results(results: readonly TxnOpResult[]): readonly Result[] {
     return this.#results.map(({ entry, withValue }) => {
       const result = entry.step === undefined ? undefined : results[entry.step];
       const modifyIndex = entry.modifyIndex ?? (result?.kind === "put" ? result.revision : 0);

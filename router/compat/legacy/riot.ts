@@ -1,5 +1,5 @@
 /** The API of riot: plain values and buckets. @module */
-import { type Guard, noBytes, prefixEnd, type Step } from "#proto";
+import { noBytes, prefixEnd, type TxnCompare, type TxnOp } from "#proto";
 import {
   authoriseRange,
   decodeText,
@@ -23,17 +23,17 @@ export const riotValue: CompatRoute = {
     if (found === undefined) return exchange.json(404, "", { errCode: 40004, msg: "not found" });
     const { value, contentType } = found.stored;
     const head = `${servedHead(found, calls.nodeName)}${sandboxHead}Content-Type: ${fieldValue(contentType)}\r\n`;
-    exchange.answer(200, head, value);
+    exchange.respond(200, head, value);
   },
   POST: async (request) => {
     const { exchange, body } = request;
     const contentType = readContentType(exchange);
     await request.write("default", { kind: "put", key: request.keyParameter(), value: body, contentType });
-    exchange.answer(200, "", "");
+    exchange.respond(200, "", "");
   },
   DELETE: async (request) => {
     await request.write("default", { kind: "delete", key: request.keyParameter() });
-    request.exchange.answer(200, "", "");
+    request.exchange.respond(200, "", "");
   },
 };
 
@@ -47,7 +47,7 @@ export const riotBuckets: CompatRoute = {
     const name = textIn(request.body);
     if (!name) throw new Problem("bad_request", "the body must be the bucket name in UTF-8");
     const key = markerOf(name);
-    const marker: Step = { kind: "put", key, value: noBytes, contentType: "text/plain" };
+    const marker: TxnOp = { kind: "put", key, value: noBytes, contentType: "text/plain" };
     request.check(keyspace, marker);
     await writeCreatingKeyspace(request, { name: keyspace }, () => request.calls.write(keyspace, marker));
     request.exchange.json(200, "", { ret: 0 });
@@ -64,7 +64,7 @@ export const riotBucket: CompatRoute = {
   },
   DELETE: async (request) => {
     const name = bucketOf(request);
-    const marker: Step = { kind: "delete", key: markerOf(name) };
+    const marker: TxnOp = { kind: "delete", key: markerOf(name) };
     const start = keyIn(name, noBytes);
     const range = { start, end: prefixEnd(start) ?? noBytes };
     request.check(keyspace, marker);
@@ -101,9 +101,9 @@ export const riotBucketKey: CompatRoute = {
 };
 
 /** Writes only if the bucket exists. The check is atomic because a bucket's marker and keys share a shard. */
-async function writeIn(request: CompatRequest, step: Step, guards: readonly Guard[]): Promise<void> {
+async function writeIn(request: CompatRequest, step: TxnOp, guards: readonly TxnCompare[]): Promise<void> {
   request.check(keyspace, step);
-  const marker: Guard = { kind: "exists", key: markerOf(bucketOf(request)), exists: true };
+  const marker: TxnCompare = { kind: "exists", key: markerOf(bucketOf(request)), exists: true };
   const program = { guards: [marker, ...guards], steps: [step], otherwise: [] };
   const done = await inBuckets(async () => {
     const { succeeded } = await request.calls.run({ keyspace, program });

@@ -1,20 +1,20 @@
 import type { InjectOptions, LightMyRequestResponse } from "fastify";
 import { describe, expect, it, onTestFinished } from "vitest";
-import type { Step } from "#proto";
+import type { TxnOp } from "#proto";
 import { parseTokenFile, type TokenRule } from "#router/http";
-import { benches, type HttpBench } from "#router/http/fixture";
-import type { ProgramIntent, ProgramOutcome, ReadIntent } from "#router/routing";
-import { earlierForms } from "./service.ts";
+import { type HttpFixture, httpFixtures } from "#router/http/fixture";
+import type { ReadIntent, TxnIntent, TxnOutcome } from "#router/routing";
+import { legacyService } from "./service.ts";
 
-const make = benches(onTestFinished);
+const make = httpFixtures(onTestFinished);
 const served = { shard: 7, servedBy: 2, attempts: 1 };
 const failed = { kind: "failed", code: "timeout", detail: "", outcome: "unknown", attempts: 1 } as const;
 
-const setUp = (isStrict = false, more: ConstructorParameters<typeof HttpBench>[0] = {}): HttpBench =>
-  make({ forms: earlierForms({ isStrict }), ...more });
+const setUp = (isStrict = false, more: ConstructorParameters<typeof HttpFixture>[0] = {}): HttpFixture =>
+  make({ compatService: legacyService({ isStrict }), ...more });
 
 function send(
-  { server }: HttpBench,
+  { server }: HttpFixture,
   method: "GET" | "POST" | "DELETE" | "PUT",
   url: string,
   more: InjectOptions = {},
@@ -22,13 +22,13 @@ function send(
   return server.inject({ method, url, ...more, headers: { host: "localhost:7401", ...more.headers } });
 }
 
-function absent(fixture: HttpBench): HttpBench {
+function absent(fixture: HttpFixture): HttpFixture {
   fixture.onRead = () => ({ kind: "absent", ...served });
   return fixture;
 }
 
 const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
-const keysRead = ({ reads }: HttpBench): string[] => reads.map(({ key }: ReadIntent) => textOf(key));
+const keysRead = ({ reads }: HttpFixture): string[] => reads.map(({ key }: ReadIntent) => textOf(key));
 
 describe("/key", () => {
   it("POST writes each key of the object, GET returns one, DELETE removes it", async () => {
@@ -269,14 +269,14 @@ describe("the rules of the main API apply", () => {
   });
 });
 
-function ran(succeeded: boolean): ProgramOutcome {
+function ran(succeeded: boolean): TxnOutcome {
   return { kind: "ran", answer: { kind: "done", succeeded, results: [] }, replayed: false, ...served };
 }
 
-function shownProgram(intent: ProgramIntent | undefined): object {
+function shownProgram(intent: TxnIntent | undefined): object {
   const { guards = [], steps = [] } = intent?.program ?? {};
   return {
     guards: guards.map(({ key }) => textOf(key)),
-    steps: steps.map(({ kind, key }: Step) => `${kind} ${textOf(key)}`),
+    steps: steps.map(({ kind, key }: TxnOp) => `${kind} ${textOf(key)}`),
   };
 }

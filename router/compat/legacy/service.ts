@@ -1,4 +1,4 @@
-import type { Behind, Service } from "#router/http";
+import type { Backend, Service } from "#router/http";
 import { raftStatus, riotAdmin } from "../cluster.ts";
 import { CompatService } from "../service.ts";
 import { riotBucket, riotBucketKey, riotBuckets, riotValue } from "./riot.ts";
@@ -11,7 +11,7 @@ export interface LegacyOptions {
 }
 
 /** Creates the service for the legacy APIs (`/key`, `/rastore`, `/riot`), which share the port of the main API. */
-export function earlierForms({ isStrict }: LegacyOptions): (behind: Behind) => Service {
+export function legacyService({ isStrict }: LegacyOptions): (backend: Backend) => Service {
   const routes = {
     textKey: keyRoute(isStrict),
     rastore: rastoreRoute(isStrict),
@@ -22,5 +22,5 @@ export function earlierForms({ isStrict }: LegacyOptions): (behind: Behind) => S
     riotAdmin,
   };
   const strict = { stcacheGet, stcacheSet, raftStatus };
-  return (behind) => new CompatService(isStrict ? { ...routes, ...strict } : routes, behind);
+  return (backend) => new CompatService(isStrict ? { ...routes, ...strict } : routes, backend);
 }

@@ -11,7 +11,7 @@ export const stcacheGet: CompatRoute = {
   GET: async (request) => {
     const found = await request.read("default", request.keyParameter());
     const value = found?.stored.value ?? noBytes;
-    request.exchange.answer(200, textHead, Buffer.concat([value, Buffer.from("\n")]));
+    request.exchange.respond(200, textHead, Buffer.concat([value, Buffer.from("\n")]));
   },
 };
 
@@ -27,6 +27,6 @@ export const stcacheSet: CompatRoute = {
     if (value === undefined) throw new Problem("bad_parameter", 'parameter "value" is required');
     const contentType = "text/plain; charset=utf-8";
     await request.write("default", { kind: "put", key: request.keyParameter(), value, contentType });
-    exchange.answer(200, textHead, "ok\n");
+    exchange.respond(200, textHead, "ok\n");
   },
 };

@@ -1,5 +1,5 @@
 /** `/key` and `/rastore`: JSON objects with string values, stored in the keyspace `default`. @module */
-import type { Consistency, Step } from "#proto";
+import type { Consistency, TxnOp } from "#proto";
 import { checkKey, fieldValue, jsonOfBytes, Problem, parseJson, servedHead } from "#router/http";
 import { remoteLeaderOf } from "../cluster.ts";
 import type { CompatRequest, CompatRoute } from "../service.ts";
@@ -60,7 +60,7 @@ async function textOf(
   throw new Problem("not_found", "the key does not exist");
 }
 
-type Put = Extract<Step, { kind: "put" }>;
+type Put = Extract<TxnOp, { kind: "put" }>;
 
 /** Parses and validates all puts before any is executed. @throws Problem */
 function putsIn(request: CompatRequest): readonly Put[] {
@@ -88,7 +88,7 @@ async function putAll({ exchange, calls }: CompatRequest, steps: readonly Put[])
   const results = await Promise.allSettled(steps.map((step) => calls.write(keyspace, step)));
   const failures = results.flatMap((result) => (result.status === "rejected" ? [result.reason] : []));
   const [first] = failures;
-  if (first === undefined) return exchange.answer(200, "", "");
+  if (first === undefined) return exchange.respond(200, "", "");
   const allFailed = failures.length === steps.length;
   const areRejected = failures.every((failure) => failure instanceof Problem && isRejection(failure));
   if (!(first instanceof Problem) || (allFailed && areRejected)) throw first;
@@ -101,14 +101,14 @@ function isRejection({ more }: Problem): boolean {
 
 async function remove(request: CompatRequest): Promise<void> {
   await request.write(keyspace, { kind: "delete", key: request.key() });
-  request.exchange.answer(200, "", "");
+  request.exchange.respond(200, "", "");
 }
 
 /** A request whose `Location` would be longer is served here: a response head must stay below 4 KiB. */
 const locationBytesMax = 2_048;
 
 /** With `redirect=true`, redirects to the leader of the key's shard if that is another node. @returns whether it did */
-function redirects({ exchange, behind, parameters }: CompatRequest, key: Uint8Array): boolean {
+function redirects({ exchange, backend: behind, parameters }: CompatRequest, key: Uint8Array): boolean {
   if (parameters.text("redirect") !== "true") return false;
   const leader = remoteLeaderOf(behind, keyspace, key);
   if (leader === undefined) return false;
@@ -119,6 +119,6 @@ function redirects({ exchange, behind, parameters }: CompatRequest, key: Uint8Ar
   const scheme = "encrypted" in exchange.request.socket ? "https" : "http";
   const url = `${scheme}://${leader.address}${path}${rest.length === 0 ? "" : `?${rest.join("&")}`}`;
   if (url.length > locationBytesMax) return false;
-  exchange.answer(307, `Location: ${fieldValue(url)}\r\n`, "");
+  exchange.respond(307, `Location: ${fieldValue(url)}\r\n`, "");
   return true;
 }

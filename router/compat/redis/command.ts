@@ -1,4 +1,4 @@
-import type { Step } from "#proto";
+import type { TxnOp } from "#proto";
 import type { StepOutcome } from "#router/routing";
 import type { Reply } from "./reply.ts";
 
@@ -22,7 +22,7 @@ export const replyBytesMax: number = 64 * 1024 * 1024;
 
 /** The steps that a command executes on the shards, and the function that builds its reply from their outcomes. */
 export interface KeyWork {
-  readonly steps: readonly Step[];
+  readonly steps: readonly TxnOp[];
   /** The steps are on one key and must execute atomically. */
   readonly isAtomic?: true;
   reply(outcomes: readonly StepOutcome[]): Reply;

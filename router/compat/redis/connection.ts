@@ -1,5 +1,5 @@
 import type { Socket } from "node:net";
-import { stalledMs, type UnreadAnswers, unreadBytesSoftMax } from "#router/http";
+import { stalledMs, type UnreadResponses, unreadBytesSoftMax } from "#router/http";
 import { CommandReader } from "./command-reader.ts";
 import { rejectionOf } from "./errors.ts";
 import { type Protocol, type Reply, ReplyWriter } from "./reply.ts";
@@ -30,7 +30,7 @@ interface Slot {
  */
 export class Connection {
   readonly #socket: Socket;
-  readonly #unread: UnreadAnswers;
+  readonly #unread: UnreadResponses;
   readonly #session: Session;
   readonly #reader: CommandReader;
   readonly #slots: Slot[] = [];

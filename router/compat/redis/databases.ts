@@ -1,13 +1,13 @@
-import type { Guard, Step } from "#proto";
+import type { TxnCompare, TxnOp } from "#proto";
 import {
   executeSteps,
   type Failure,
   outcomeOfStep,
-  type ProgramOutcome,
   type Router,
   type StepOutcome,
   type StepsRequest,
   stepFailureTexts,
+  type TxnOutcome,
 } from "#router/routing";
 import { createKeyspace } from "../keyspaces.ts";
 
@@ -63,14 +63,14 @@ export class Databases {
    */
   transact(
     database: number,
-    guards: readonly Guard[],
-    steps: readonly Step[],
+    guards: readonly TxnCompare[],
+    steps: readonly TxnOp[],
     done: (outcomes: readonly StepOutcome[] | Failure | undefined) => void,
   ): void {
     const keyspace = keyspaceOf(database);
     const program = { guards, steps, otherwise: [], isLenient: true } as const;
     const intent = { keyspace, timeoutMs, program };
-    const finish = (outcome: ProgramOutcome): void => {
+    const finish = (outcome: TxnOutcome): void => {
       if (outcome.kind === "failed") return done(outcome);
       const { answer, attempts } = outcome;
       if (answer.kind === "series") return done(steps.map((_, index) => outcomeOfStep(outcome, index)));

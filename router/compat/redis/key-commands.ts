@@ -1,4 +1,4 @@
-import { type Lifetime, latin1Of, type Step, ttlMsMax } from "#proto";
+import { type Lifetime, latin1Of, type TxnOp, ttlMsMax } from "#proto";
 import type { StepOutcome } from "#router/routing";
 import { type Arguments, allKeys, type KeyCommand, type KeyWork, noValue, oneKey } from "./command.ts";
 import { lifetimeIn, type TimeUnit } from "./numbers.ts";
@@ -69,7 +69,7 @@ function readConditions(options: readonly Buffer[]): ReadonlySet<string> {
   return names;
 }
 
-function expireStep(key: Uint8Array, lifetime: Lifetime, names: ReadonlySet<string>): Step {
+function expireStep(key: Uint8Array, lifetime: Lifetime, names: ReadonlySet<string>): TxnOp {
   if (names.size === 0 && lifetime.kind === "for" && lifetime.ms <= ttlMsMax)
     return { kind: "touch", key, ttlMs: lifetime.ms };
   const moved = names.has("GT") ? "later" : names.has("LT") ? "sooner" : undefined;

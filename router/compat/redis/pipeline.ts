@@ -1,14 +1,14 @@
-import { type Guard, programStepsMax, type Step } from "#proto";
+import { type TxnCompare, type TxnOp, txnOpsMax } from "#proto";
 import {
   countedBytesMin,
   firstReadWindow,
   type HttpLimits,
+  KeyScheduler,
   nextReadWindow,
   readsMaxOf,
-  Sequence,
   type Task,
   tooMuchUnreadText,
-  type UnreadAnswers,
+  type UnreadResponses,
 } from "#router/http";
 import type { ReadSpec, StepOutcome } from "#router/routing";
 import type { Clock } from "#runtime";
@@ -26,7 +26,7 @@ export interface PipelineOptions {
   readonly clock: Clock;
   readonly limits: () => HttpLimits;
   /** Accounts for the memory held for clients: incomplete commands, commands in flight and unread replies. */
-  readonly unread: UnreadAnswers;
+  readonly unread: UnreadResponses;
   /** The client's settings. They do not change while commands are in flight. */
   readonly choice: () => { readonly database: number; readonly freshness: ReadSpec };
 }
@@ -51,7 +51,7 @@ type Place =
   | { readonly run: (finished: () => void) => void };
 
 /** Returns the conditions of a transaction, or undefined if they are unknown and it must abort. */
-export type Guards = () => readonly Guard[] | undefined;
+export type Guards = () => readonly TxnCompare[] | undefined;
 
 /**
  * Executes the key commands of one client: concurrently across keys, and in command order on each key. Consecutive
@@ -60,14 +60,14 @@ export type Guards = () => readonly Guard[] | undefined;
 export class Pipeline {
   readonly #options: PipelineOptions;
   readonly #readsMax: number;
-  readonly #sequence: Sequence<Place>;
+  readonly #sequence: KeyScheduler<Place>;
   /** How many reads may be in flight. */
   #window = firstReadWindow;
 
   constructor(options: PipelineOptions) {
     this.#options = options;
     this.#readsMax = readsMaxOf(options.limits());
-    this.#sequence = new Sequence({
+    this.#sequence = new KeyScheduler({
       readsMax: this.#window,
       joins: (task, step) => this.#joins(task, step),
       begin: (task) => this.#begin(task),
@@ -125,31 +125,31 @@ export class Pipeline {
         else end(repliesOf(works, result));
       });
     };
-    this.#sequence.addWhole(keys, { run });
+    this.#sequence.addExclusive(keys, { run });
   }
 
   /** Sends the queued work. @param mayRead - false while the client is not consuming its replies, which pauses reads */
   dispatch(mayRead: boolean): void {
     this.#sequence.readsMax = mayRead ? this.#window : 0;
-    this.#sequence.go();
+    this.#sequence.startReady();
   }
 
   /**
    * Whether `step` may join the batch `task`. A batch of only gets is a single read, limited by the window. Gets mixed
    * with writes go through the shard's log, and the shard retains their results, so fewer are allowed.
    */
-  #joins(task: Task<Place>, step: Step): boolean {
+  #joins(task: Task<Place>, step: TxnOp): boolean {
     const reads = task.reads + (step.kind === "get" ? 1 : 0);
     if (reads > task.steps.length) return reads <= this.#window;
     const readsMax = Math.floor(txnReadBytesMax / this.#options.limits().maxValueBytes);
-    if (reads > readsMax || task.steps.length >= programStepsMax) return false;
+    if (reads > readsMax || task.steps.length >= txnOpsMax) return false;
     let bytes = "value" in step ? step.value.length : 0;
     if (bytes > 0) for (const one of task.steps) bytes += "value" in one ? one.value.length : 0;
     return bytes <= batchBytesMax;
   }
 
   #begin(task: Task<Place>): void {
-    const [first] = task.places;
+    const [first] = task.slots;
     if (first !== undefined && "run" in first) {
       first.run(() => this.#sequence.finished(task));
       return;
@@ -168,7 +168,7 @@ export class Pipeline {
       // All gets of a task share one outcome.
       if (task.isRead && index === 0) isDeferred = !this.#admit(task, outcome, deadlineMs);
       if (isDeferred) return;
-      const place = task.places[index];
+      const place = task.slots[index];
       if (place !== undefined && "pending" in place) take(place.pending, place.index, outcome);
       open -= 1;
       if (open === 0) this.#sequence.finished(task);
@@ -185,7 +185,7 @@ export class Pipeline {
     if (this.#sequence.readsMax > 0) this.#sequence.readsMax = this.#window;
     if (valueBytes < countedBytesMin) return true;
     const { unread, clock } = this.#options;
-    const places = task.places.filter((place) => "pending" in place);
+    const places = task.slots.filter((place) => "pending" in place);
     const commands = [...new Set(places.map(({ pending }) => pending))].filter(
       ({ isAdmitted }) => !isAdmitted,
     );
@@ -205,7 +205,7 @@ export class Pipeline {
   /** A separate method, because closures created in `#admit` would keep the dropped value alive. */
   #defer(task: Task<Place>, bytes: number, deadlineMs: number): void {
     const reject = (): void => {
-      for (const place of task.places)
+      for (const place of task.slots)
         if ("pending" in place) take(place.pending, place.index, memoryExhausted);
       this.#sequence.finished(task);
     };
@@ -219,7 +219,7 @@ export class Pipeline {
   }
 }
 
-function isBlocking({ places }: Task<Place>): boolean {
+function isBlocking({ slots: places }: Task<Place>): boolean {
   return places.some((place) => "pending" in place && place.pending.responder.isBlocking());
 }
 

@@ -7,11 +7,11 @@ import {
   parseTokenFile,
   type TlsIdentity,
   type TokenRule,
-  UnreadAnswers,
+  UnreadResponses,
   unreadBytesSoftMax,
 } from "#router/http";
 import { countAlive, txnOutcomeOf, type WriteOutcome } from "#router/http/fixture";
-import { type Failure, type ProgramIntent, plainWriteOf, type ReadIntent } from "#router/routing";
+import { type Failure, plainWriteOf, type ReadIntent, type TxnIntent } from "#router/routing";
 import { realClock, seededRandom, silentLogger } from "#runtime";
 import { CommandReader } from "./command-reader.ts";
 import type { DatabaseRouter } from "./databases.ts";
@@ -30,7 +30,7 @@ const timedOut: Failure = { ...rejected, code: "timeout", detail: "no answer in 
 
 /** A server over a fake router with scripted outcomes. */
 class Fixture {
-  readonly requests: (ReadIntent | ProgramIntent)[] = [];
+  readonly requests: (ReadIntent | TxnIntent)[] = [];
   /** Returns undefined to leave the write pending. */
   onWrite: (key: string) => WriteOutcome | undefined = () => done;
   value: Uint8Array | undefined;
@@ -39,7 +39,7 @@ class Fixture {
   readonly found: WeakRef<object>[] = [];
   /** The number of requests at the time of each range deletion. */
   readonly cleared: number[] = [];
-  readonly unread = new UnreadAnswers(realClock());
+  readonly unread = new UnreadResponses(realClock());
   readonly clock = realClock();
   readonly server: RedisServer;
   #port: Promise<number>;

@@ -1,4 +1,4 @@
-import { type Condition, type Lifetime, latin1Of, type Step, ttlMsMax } from "#proto";
+import { type Condition, type Lifetime, latin1Of, type TxnOp, ttlMsMax } from "#proto";
 import { defaultContentType } from "#router/http";
 import type { StepOutcome } from "#router/routing";
 import {
@@ -118,7 +118,7 @@ export function isDone(outcome: StepOutcome | undefined): boolean {
 }
 
 /** Executes `step` and replies with the previous value, atomically. */
-function returningOld(key: Uint8Array, step: Step): KeyWork {
+function returningOld(key: Uint8Array, step: TxnOp): KeyWork {
   return { steps: [{ kind: "get", key }, step], isAtomic: true, reply: ([old]) => valueIn(old) };
 }
 
@@ -135,15 +135,15 @@ function setFor(
   return set.work([name, key, value, Buffer.from(unit), time], context);
 }
 
-function plainPut(key: Uint8Array, value: Uint8Array, condition?: Condition): Step {
+function plainPut(key: Uint8Array, value: Uint8Array, condition?: Condition): TxnOp {
   const put = { kind: "put", key, value, contentType: defaultContentType } as const;
   return condition === undefined ? put : { ...put, condition };
 }
 
 /** Prefers a plain put where it suffices: every cluster version supports it, and it is the cheapest. */
-function putStep(key: Uint8Array, value: Uint8Array, { lifetime, condition, compare }: Options): Step {
+function putStep(key: Uint8Array, value: Uint8Array, { lifetime, condition, compare }: Options): TxnOp {
   if (compare === undefined) {
-    const put = plainPut(key, value, condition) as Extract<Step, { kind: "put" }>;
+    const put = plainPut(key, value, condition) as Extract<TxnOp, { kind: "put" }>;
     if (lifetime === undefined) return put;
     if (lifetime.kind === "for" && lifetime.ms <= ttlMsMax) return { ...put, ttlMs: lifetime.ms };
   }

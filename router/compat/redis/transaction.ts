@@ -1,4 +1,4 @@
-import { type Guard, latin1Of, programStepsMax } from "#proto";
+import { latin1Of, type TxnCompare, txnOpsMax } from "#proto";
 import type { StepOutcome } from "#router/routing";
 import type { KeyWork } from "./command.ts";
 import { ok, type Reply, ReplyError } from "./reply.ts";
@@ -8,7 +8,7 @@ const bytesMax = 4 * 1024 * 1024;
 
 interface Watched {
   /** Undefined until the shard has responded to `WATCH`. */
-  guard: Guard | undefined;
+  guard: TxnCompare | undefined;
 }
 
 /** The keys that a client has watched and the commands that it has queued since `MULTI`. */
@@ -41,9 +41,9 @@ export class Transaction {
 
   /** @throws ReplyError */
   #reserve(steps: number, bytes: number): void {
-    if (this.#steps + steps > programStepsMax || this.#bytes + bytes > bytesMax)
+    if (this.#steps + steps > txnOpsMax || this.#bytes + bytes > bytesMax)
       throw new ReplyError(
-        `ERR a transaction is limited to ${programStepsMax} keys, including watched keys, and ${bytesMax} bytes`,
+        `ERR a transaction is limited to ${txnOpsMax} keys, including watched keys, and ${bytesMax} bytes`,
       );
     this.#steps += steps;
     this.#bytes += bytes;
@@ -91,8 +91,8 @@ export class Transaction {
   }
 
   /** @returns undefined if a watched key could not be read, so that it is unknown whether it has changed */
-  get guards(): readonly Guard[] | undefined {
-    const guards: Guard[] = [];
+  get guards(): readonly TxnCompare[] | undefined {
+    const guards: TxnCompare[] = [];
     for (const { guard } of this.#watched.values()) {
       if (guard === undefined) return undefined;
       guards.push(guard);
@@ -109,7 +109,7 @@ function bytesOf(names: readonly string[]): number {
   return names.reduce((sum, { length }) => sum + length, 0);
 }
 
-function guardOf(key: Uint8Array, outcome: StepOutcome): Guard {
+function guardOf(key: Uint8Array, outcome: StepOutcome): TxnCompare {
   if (outcome.kind === "touched") return { kind: "unmodified", key, revision: outcome.revision };
   return { kind: "revision", key, revision: outcome.kind === "found" ? outcome.stored.revision : 0 };
 }

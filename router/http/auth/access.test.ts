@@ -1,8 +1,8 @@
 import { expect, it, onTestFinished } from "vitest";
-import { benches } from "../testing/fixture.ts";
+import { httpFixtures } from "../testing/fixture.ts";
 import { parseTokenFile, type TokenRule } from "./access.ts";
 
-const createFixture = benches(onTestFinished);
+const createFixture = httpFixtures(onTestFinished);
 
 it("a token for one keyspace gives no access to any other resource", async () => {
   const fixture = createFixture({ tokens: parseTokenFile("t write@users\np write a") as TokenRule[] });

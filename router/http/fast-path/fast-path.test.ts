@@ -13,12 +13,12 @@ import { realClock, silentLogger } from "#runtime";
 import { fullGrant, parseTokenFile, type TokenRule } from "../auth/access.ts";
 import { BodyBudget } from "../request/body.ts";
 import { HttpMetrics } from "../server/metrics.ts";
-import { stalledMs, UnreadAnswers } from "../server/unread.ts";
-import { benches, type HttpBench } from "../testing/fixture.ts";
+import { stalledMs, UnreadResponses } from "../server/unread.ts";
+import { type HttpFixture, httpFixtures } from "../testing/fixture.ts";
 import { FastConnection, type FastPathService } from "./connection.ts";
 import { HeadParser } from "./head-parser.ts";
 
-const createFixture = benches(onTestFinished);
+const createFixture = httpFixtures(onTestFinished);
 
 const pem = (name: string): string =>
   readFileSync(fileURLToPath(new URL(`../../../transport/testing/${name}.pem`, import.meta.url)), "utf8");
@@ -29,8 +29,8 @@ const ways = [
 ];
 
 async function serve(
-  ...args: ConstructorParameters<typeof HttpBench>
-): Promise<{ fixture: HttpBench; port: number; dial: () => Socket; talk: Talk }> {
+  ...args: ConstructorParameters<typeof HttpFixture>
+): Promise<{ fixture: HttpFixture; port: number; dial: () => Socket; talk: Talk }> {
   const fixture = createFixture(...args);
   const { port } = await fixture.server.listen("127.0.0.1", 0);
   const options = { host: "127.0.0.1", port, allowHalfOpen: true };
@@ -269,7 +269,7 @@ const rows: readonly Row[] = [
   { name: "TLS", left: true, text: Buffer.from("160301020001000001fc0303", "hex") },
 ];
 
-function respondWith({ fixture, absent }: { fixture: HttpBench; absent: boolean }): void {
+function respondWith({ fixture, absent }: { fixture: HttpFixture; absent: boolean }): void {
   fixture.onRead = ({ key }) => {
     if (absent) return { kind: "absent", stalenessMs: 0, ...served };
     const name = Buffer.from(key).toString();
@@ -338,7 +338,7 @@ describe.each(ways)("on one connection over $over", ({ way }) => {
     // The first response opens the connection's read window.
     const talking = talk([get.replace("/k ", "/first ") + get + last]);
     await expect.poll(() => fixture.reads.length).toBe(3);
-    fixture.answerRead({
+    fixture.respondToRead({
       kind: "found",
       stored: { revision: 1, contentType: "a/b", value: new Uint8Array(1) },
       ...served,
@@ -427,7 +427,7 @@ describe.each(ways)("on one connection over $over", ({ way }) => {
       const close = (): void => {
         isClosed = true;
       };
-      listener.begun({ shards: [7], resume: () => {}, close });
+      listener.started({ shards: [7], resume: () => {}, close });
       listener.event({ kind: "progress", ready: false }, "token");
     };
     const text = await talk([`GET /v1/watch?prefix=a HTTP/1.1\r\n${host}\r\n`], true);
@@ -516,7 +516,7 @@ describe("idle connections", () => {
     const [metrics, budget, unread] = [
       new HttpMetrics(),
       new BodyBudget(clock),
-      new UnreadAnswers(realClock()),
+      new UnreadResponses(realClock()),
     ];
     const shared = {
       ownName: "n1",

@@ -4,9 +4,9 @@ import { connect } from "node:net";
 import { describe, expect, it, onTestFinished } from "vitest";
 import type { AdminOutcome } from "#router/routing";
 import { parseTokenFile, type TokenRule } from "../auth/access.ts";
-import { benches, type HttpBench } from "../testing/fixture.ts";
+import { type HttpFixture, httpFixtures } from "../testing/fixture.ts";
 
-const createFixture = benches(onTestFinished);
+const createFixture = httpFixtures(onTestFinished);
 
 type Method = "GET" | "HEAD" | "POST" | "PATCH" | "DELETE";
 interface Sent {
@@ -16,7 +16,7 @@ interface Sent {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-function send(fixture: HttpBench, { method = "POST", url, body, headers }: Sent) {
+function send(fixture: HttpFixture, { method = "POST", url, body, headers }: Sent) {
   const payload = body === undefined || typeof body === "string" ? body : JSON.stringify(body);
   return fixture.server.inject({
     method,
@@ -557,7 +557,7 @@ const event = (id: number, shard?: number) => ({
 });
 
 /** Opens a stream and collects its text. */
-async function listen(fixture: HttpBench, path: string, headers: Readonly<Record<string, string>> = {}) {
+async function listen(fixture: HttpFixture, path: string, headers: Readonly<Record<string, string>> = {}) {
   const { port } = await fixture.server.listen("127.0.0.1", 0);
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
     httpGet({ host: "127.0.0.1", port, path, headers, agent: false }, resolve).on("error", reject);

@@ -1,13 +1,13 @@
 import { createHash } from "node:crypto";
 import { expect, it, onTestFinished } from "vitest";
 import type { ScannedRow } from "#proto";
-import type { ViewPage } from "#router/routing";
+import type { SnapshotPage } from "#router/routing";
 import { parseTokenFile, type TokenRule } from "../auth/access.ts";
-import { benches, type HttpBench } from "../testing/fixture.ts";
+import { type HttpFixture, httpFixtures } from "../testing/fixture.ts";
 
-const createFixture = benches(onTestFinished);
+const createFixture = httpFixtures(onTestFinished);
 
-function send(fixture: HttpBench, url: string, headers: object = {}) {
+function send(fixture: HttpFixture, url: string, headers: object = {}) {
   return fixture.server.inject({ method: "GET", url, headers: { host: "localhost", ...headers } });
 }
 
@@ -21,7 +21,7 @@ const row = (key: string, value: string | Uint8Array, expiresMs?: number): Scann
   },
 });
 
-function respondWith(fixture: HttpBench, pages: ViewPage[]): { closed: number } {
+function respondWith(fixture: HttpFixture, pages: SnapshotPage[]): { closed: number } {
   const seen = { closed: 0 };
   fixture.onView = () => ({
     kind: "opened",
@@ -29,7 +29,7 @@ function respondWith(fixture: HttpBench, pages: ViewPage[]): { closed: number } 
     origin: 77,
     revision: 1_795_251_623_667_083,
     end: Uint8Array.of(0, 128),
-    view: {
+    snapshot: {
       next: (done) => void setImmediate(() => done(pages.shift() ?? { kind: "gone", detail: "too many" })),
       close: () => {
         seen.closed += 1;

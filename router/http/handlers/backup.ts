@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import { decodeKey, noBytes } from "#proto";
-import type { RouteCache, Router, ViewOutcome, ViewPage } from "#router/routing";
+import type { RouteCache, Router, SnapshotOutcome, SnapshotPage } from "#router/routing";
 import { Problem, problemFields } from "../api/problem.ts";
 import { authoriseRange } from "../auth/access.ts";
 import { requireType } from "../request/accept.ts";
@@ -15,12 +15,12 @@ const firstKey = Uint8Array.of(0);
 const linesType = "application/x-ndjson";
 
 export interface BackupOptions {
-  readonly router: Pick<Router, "view">;
+  readonly router: Pick<Router, "snapshot">;
   readonly cache: Pick<RouteCache, "keyspace">;
   readonly nodeName: NodeName;
 }
 
-type Opened = Exclude<ViewOutcome, { kind: "failed" }>;
+type Opened = Exclude<SnapshotOutcome, { kind: "failed" }>;
 
 /**
  * `GET /v1/backup`: the contents of one shard at a single revision, as NDJSON. The first line describes the part and
@@ -41,7 +41,7 @@ export class BackupHandler {
     authoriseRange(grant, "read", { start: noBytes, end: noBytes });
     const part = query.take("part") ?? "";
     const start = part === "" ? firstKey : boundaryOf(part);
-    this.#options.router.view({ keyspace, start, timeoutMs }, (outcome) => {
+    this.#options.router.snapshot({ keyspace, start, timeoutMs }, (outcome) => {
       const head = servedHead(outcome, this.#options.nodeName);
       if (outcome.kind === "failed") exchange.fail(problemOf(outcome, head));
       else
@@ -70,7 +70,7 @@ class BackupLines {
   /** @param shards - the number of shards of the keyspace, according to the route cache */
   begin(head: string, shards: number | undefined): void {
     const { method, response } = this.#exchange;
-    const { view, revision, keyspace, origin, end } = this.#opened;
+    const { snapshot: view, revision, keyspace, origin, end } = this.#opened;
     const isOpen = this.#exchange.open(
       200,
       `${head}Cache-Control: no-store\r\nContent-Type: ${linesType}\r\n`,
@@ -101,12 +101,12 @@ class BackupLines {
   }
 
   #next(): void {
-    const { view } = this.#opened;
+    const { snapshot: view } = this.#opened;
     if (this.#exchange.response.destroyed) view.close();
     else view.next((page) => this.#take(page));
   }
 
-  #take(page: ViewPage): void {
+  #take(page: SnapshotPage): void {
     const { requestId, response } = this.#exchange;
     if (page.kind === "gone") {
       const error = problemFields(new Problem("unavailable", page.detail), requestId, undefined);
@@ -121,7 +121,7 @@ class BackupLines {
     const text = lines.join("");
     this.#keys += lines.length;
     if (!page.isLast) return this.#write(text);
-    this.#opened.view.close();
+    this.#opened.snapshot.close();
     const sha256 = this.#hash.update(text).digest("hex");
     response.end(`${text}${JSON.stringify({ keys: this.#keys, sha256 })}\n`);
   }

@@ -3,15 +3,15 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import { decode, encode } from "#proto";
 import type { Failure } from "#router/routing";
 import { parseTokenFile, type TokenRule } from "../auth/access.ts";
-import { benches, type HttpBench } from "../testing/fixture.ts";
+import { type HttpFixture, httpFixtures } from "../testing/fixture.ts";
 
-const createFixture = benches(onTestFinished);
+const createFixture = httpFixtures(onTestFinished);
 
 const served = { shard: 7, servedBy: 2, attempts: 1 };
 const local = { host: "localhost", "content-type": "application/json" };
 
 function post(
-  fixture: HttpBench,
+  fixture: HttpFixture,
   payload: object | string | Buffer,
   headers: object = {},
   url = "/v1/batch",
@@ -144,7 +144,7 @@ describe("a batch", () => {
     const ops = [{ get: { key: "a" } }, { put: { key: "a", value: "" } }, { put: { key: "b", value: "" } }];
     const response = post(fixture, { ops });
     await expect.poll(() => begun).toEqual(["put b", "get a"]);
-    fixture.answerRead({ kind: "absent", ...served });
+    fixture.respondToRead({ kind: "absent", ...served });
     expect((await response).json().results).toEqual([
       { value: null, revision: 0 },
       { revision: 3 },

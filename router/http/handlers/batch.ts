@@ -1,4 +1,4 @@
-import { idInBatch, type StepResult } from "#proto";
+import { batchIdempotencyKey, type TxnOpResult } from "#proto";
 import { executeSteps, type Failure, type ReadSpec, type Router, type StepOutcome } from "#router/routing";
 import type { Clock } from "#runtime";
 import { Problem, problemFields } from "../api/problem.ts";
@@ -11,7 +11,7 @@ import { type Operation, readOperation, readOperationsRequest } from "../request
 import type { Exchange } from "../server/exchange.ts";
 import { type NodeName, preconditionFailed, problemOf, ServedByMany } from "./failures.ts";
 import { resultFields } from "./results.ts";
-import { readsMaxOf, Sequence, type Task } from "./sequence.ts";
+import { KeyScheduler, readsMaxOf, type Task } from "./sequence.ts";
 
 const operationsMax = 1_000;
 /** The limit on the total encoded size of the values that one batch reads. */
@@ -72,7 +72,7 @@ class Batch {
   readonly #options: BatchOptions;
   readonly #request: BatchRequest;
   readonly #deadlineMs: number;
-  readonly #sequence: Sequence<number>;
+  readonly #sequence: KeyScheduler<number>;
   /** Already encoded in the response's format. */
   readonly #results: (string | Uint8Array)[];
   readonly #served = new ServedByMany();
@@ -88,7 +88,7 @@ class Batch {
     this.#deadlineMs = options.clock.nowMs() + request.timeoutMs;
     this.#results = new Array(request.operations.length);
     this.#remaining = request.operations.length;
-    this.#sequence = new Sequence({
+    this.#sequence = new KeyScheduler({
       readsMax: readsMaxOf(options.limits()),
       // With an idempotency key each operation needs its own record, because a retry may find only some of them
       // applied.
@@ -103,7 +103,7 @@ class Batch {
       if (step instanceof Problem) this.#fail(position, step);
       else this.#sequence.add(step, position);
     }
-    this.#sequence.go();
+    this.#sequence.startReady();
     if (operations.length === 0) this.#respond();
   }
 
@@ -112,14 +112,14 @@ class Batch {
     const { router, clock } = this.#options;
     const { keyspace, id: batchId, freshness } = this.#request;
     const timeoutMs = Math.floor(this.#deadlineMs - clock.nowMs());
-    const { steps, places } = task;
+    const { steps, slots: places } = task;
     let open = steps.length;
     const done = (outcome: StepOutcome, index: number): void => {
       this.#take(places[index] ?? 0, outcome);
       open -= 1;
       if (open === 0) this.#sequence.finished(task);
     };
-    const id = batchId === undefined ? undefined : idInBatch(batchId, places[0] ?? 0);
+    const id = batchId === undefined ? undefined : batchIdempotencyKey(batchId, places[0] ?? 0);
     if (timeoutMs >= 1) executeSteps(router, { keyspace, steps, timeoutMs, id, freshness }, done);
     else for (const index of steps.keys()) done(noTimeLeft, index);
   }
@@ -139,7 +139,7 @@ class Batch {
     else this.#succeed(index, outcome);
   }
 
-  #succeed(index: number, result: StepResult): void {
+  #succeed(index: number, result: TxnOpResult): void {
     const { exchange, format } = this.#request;
     const written = format.write(resultFields(result, format.bytes));
     if (result.kind === "found") {
@@ -180,7 +180,7 @@ class Batch {
     // If no shard was contacted, the whole request fails: for example, the keyspace is missing or the node is stopping.
     if (this.#failure !== undefined && this.#served.attempts === 0)
       exchange.fail(problemOf(this.#failure, head));
-    else exchange.answer(200, `${head}Content-Type: ${format.type}\r\n`, format.results(this.#results));
+    else exchange.respond(200, `${head}Content-Type: ${format.type}\r\n`, format.results(this.#results));
   }
 }
 

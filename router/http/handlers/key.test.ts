@@ -1,9 +1,9 @@
 import { describe, expect, it, onTestFinished } from "vitest";
-import type { Code, ProgramResult, Step } from "#proto";
-import type { ProgramOutcome } from "#router/routing";
-import { benches, type HttpBench } from "../testing/fixture.ts";
+import type { Code, TxnOp, TxnResult } from "#proto";
+import type { TxnOutcome } from "#router/routing";
+import { type HttpFixture, httpFixtures } from "../testing/fixture.ts";
 
-const createFixture = benches(onTestFinished);
+const createFixture = httpFixtures(onTestFinished);
 
 const served = { shard: 7, servedBy: 2, attempts: 1 };
 const key = Buffer.from("k");
@@ -11,7 +11,7 @@ const at = 1_700_000_000_000;
 const iso = "2023-11-14T22:13:20.000Z";
 
 /** @param response - the shard's result */
-function fixtureWith(response: ProgramResult | ProgramOutcome): HttpBench {
+function fixtureWith(response: TxnResult | TxnOutcome): HttpFixture {
   const fixture = createFixture();
   fixture.onRun = () =>
     response.kind === "ran" || (response.kind === "failed" && "code" in response)
@@ -20,15 +20,15 @@ function fixtureWith(response: ProgramResult | ProgramOutcome): HttpBench {
   return fixture;
 }
 
-function done(result: Extract<ProgramResult, { kind: "series" }>["results"][number]): ProgramResult {
+function done(result: Extract<TxnResult, { kind: "series" }>["results"][number]): TxnResult {
   return { kind: "series", results: [result] };
 }
 
 interface GoodRow {
   readonly request: string;
   readonly headers?: Record<string, string>;
-  readonly step: Partial<Step>;
-  readonly response: ProgramResult;
+  readonly step: Partial<TxnOp>;
+  readonly response: TxnResult;
   readonly body: object;
 }
 
@@ -109,7 +109,7 @@ describe("single-key writes that are sent as a transaction", () => {
     });
   });
 
-  it.each<{ reason: Extract<ProgramResult, { kind: "failed" }>["reason"]; status: number; etag?: string }>([
+  it.each<{ reason: Extract<TxnResult, { kind: "failed" }>["reason"]; status: number; etag?: string }>([
     { reason: "not_found", status: 404 },
     { reason: "not_a_number", status: 409 },
     { reason: "out_of_range", status: 409 },
@@ -175,7 +175,7 @@ describe("single-key writes that are sent as a transaction", () => {
 });
 
 describe("a write with an Idempotency-Key", () => {
-  const send = (fixture: HttpBench, method: "PUT" | "DELETE" | "POST", url: string, id: string) =>
+  const send = (fixture: HttpFixture, method: "PUT" | "DELETE" | "POST", url: string, id: string) =>
     fixture.server.inject({
       method,
       url,

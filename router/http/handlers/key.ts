@@ -1,4 +1,4 @@
-import { type Condition, noBytes, type Step } from "#proto";
+import { type Condition, noBytes, type TxnOp } from "#proto";
 import { executeSteps, type ReadOutcome, type Router, type StepOutcome } from "#router/routing";
 import { Problem } from "../api/problem.ts";
 import { authorise } from "../auth/access.ts";
@@ -80,7 +80,7 @@ export class KeyHandlers {
     this.#execute(exchange, request, readChange(request, exchange));
   }
 
-  #execute(exchange: Exchange, { keyspace, timeoutMs }: KeyedRequest, step: Step): void {
+  #execute(exchange: Exchange, { keyspace, timeoutMs }: KeyedRequest, step: TxnOp): void {
     const id = idempotencyKey(exchange);
     executeSteps(this.#options.router, { keyspace, steps: [step], timeoutMs, id }, (outcome) =>
       this.#respondToWrite(exchange, outcome),
@@ -92,12 +92,12 @@ export class KeyHandlers {
     switch (outcome.kind) {
       case "put": {
         const { revision } = outcome;
-        exchange.answer(200, `${head}ETag: "${revision}"\r\n${jsonHead}`, `{"revision":${revision}}`);
+        exchange.respond(200, `${head}ETag: "${revision}"\r\n${jsonHead}`, `{"revision":${revision}}`);
         return;
       }
       case "deleted": {
         const { deleted, revision } = outcome;
-        exchange.answer(200, head + jsonHead, `{"deleted":${deleted},"revision":${revision}}`);
+        exchange.respond(200, head + jsonHead, `{"deleted":${deleted},"revision":${revision}}`);
         return;
       }
       case "precondition_failed":
@@ -137,10 +137,10 @@ export class KeyHandlers {
     head += `ETag: "${revision}"\r\nCache-Control: no-cache\r\n`;
     if (expiresMs !== undefined) head += `Kvorum-Expires: ${new Date(expiresMs).toISOString()}\r\n`;
     if (condition?.noneMatch !== undefined && matches(condition.noneMatch, revision)) {
-      exchange.answer(304, head, noBytes);
+      exchange.respond(304, head, noBytes);
       return;
     }
-    exchange.answer(200, `${head}${sandboxHead}Content-Type: ${fieldValue(contentType)}\r\n`, value);
+    exchange.respond(200, `${head}${sandboxHead}Content-Type: ${fieldValue(contentType)}\r\n`, value);
   }
 }
 
@@ -150,7 +150,7 @@ export const sandboxHead: string =
   "X-Content-Type-Options: nosniff\r\nContent-Security-Policy: sandbox; default-src 'none'\r\n";
 
 /** Parses the increment or touch of a `POST`. @throws Problem */
-function readChange({ key, query }: KeyedRequest, exchange: Exchange): Step {
+function readChange({ key, query }: KeyedRequest, exchange: Exchange): TxnOp {
   const by = query.take("increment");
   const ttlMs = query.take("ttl");
   const touches = query.take("touch") === true;

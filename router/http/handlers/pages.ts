@@ -50,7 +50,7 @@ export class Pages {
   start(exchange: Exchange): void {
     exchange.query();
     const text = `Kvorum ${this.#options.version}: see /docs, or /openapi.json for the OpenAPI document\n`;
-    exchange.answer(307, `Location: /docs\r\nContent-Type: text/plain; charset=utf-8\r\n${noStore}`, text);
+    exchange.respond(307, `Location: /docs\r\nContent-Type: text/plain; charset=utf-8\r\n${noStore}`, text);
   }
 
   healthz(exchange: Exchange): void {
@@ -86,7 +86,7 @@ export class Pages {
       kvorum_http_unread_bytes: unreadBytes(),
     };
     const head = `Content-Type: text/plain; version=0.0.4; charset=utf-8\r\n${noStore}`;
-    exchange.answer(200, head, await metrics.page([routerValues(router, cache), own, ...collect()]));
+    exchange.respond(200, head, await metrics.page([routerValues(router, cache), own, ...collect()]));
   }
 
   openapi(exchange: Exchange): void {
@@ -105,7 +105,7 @@ export class Pages {
     requireType(exchange, "text/javascript");
     const head = "Content-Type: text/javascript; charset=utf-8\r\nCache-Control: max-age=86400\r\n";
     const path = createRequire(import.meta.url).resolve("rapidoc");
-    exchange.answer(200, head, await readFile(path));
+    exchange.respond(200, head, await readFile(path));
   }
 
   docsErrors(exchange: Exchange): void {
@@ -133,5 +133,5 @@ function page(exchange: Exchange, html: string, policy: string): void {
     "X-Content-Type-Options: nosniff",
     "",
   ];
-  exchange.answer(200, head.join("\r\n"), html);
+  exchange.respond(200, head.join("\r\n"), html);
 }

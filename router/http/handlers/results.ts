@@ -1,11 +1,11 @@
-import type { StepResult, StoredValue } from "#proto";
+import type { StoredValue, TxnOpResult } from "#proto";
 
 /**
  * The result of an operation, with the field names of the API.
  * @param bytes - encodes a value for the response's format
  */
 export function resultFields(
-  result: StepResult,
+  result: TxnOpResult,
   bytes: (value: Uint8Array) => unknown,
 ): Readonly<Record<string, unknown>> {
   switch (result.kind) {

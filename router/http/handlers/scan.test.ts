@@ -6,13 +6,13 @@ import { noBytes } from "#proto";
 import type { Failure, ScanIntent, ScannedItem } from "#router/routing";
 import { parseTokenFile, type TokenRule } from "../auth/access.ts";
 import { cursorOf } from "../request/key-range.ts";
-import { benches, type HttpBench } from "../testing/fixture.ts";
+import { type HttpFixture, httpFixtures } from "../testing/fixture.ts";
 
-const createFixture = benches(onTestFinished);
+const createFixture = httpFixtures(onTestFinished);
 
 type Method = "GET" | "HEAD" | "DELETE" | "POST";
 
-function send(fixture: HttpBench, url: string, headers: object = {}, method: Method = "GET") {
+function send(fixture: HttpFixture, url: string, headers: object = {}, method: Method = "GET") {
   return fixture.server.inject({ method, url, headers: { host: "localhost", ...headers } });
 }
 
@@ -31,7 +31,7 @@ const item = (
 });
 
 /** Responds with these items. If `rest` is given, another page follows. */
-function respondWith(fixture: HttpBench, items: readonly ScannedItem[], rest?: Uint8Array): void {
+function respondWith(fixture: HttpFixture, items: readonly ScannedItem[], rest?: Uint8Array): void {
   const more = rest === undefined ? {} : { rest };
   fixture.onScan = () => ({
     kind: "scanned",
@@ -303,7 +303,7 @@ describe("lines", () => {
 });
 
 describe("DELETE /v1/scan", () => {
-  const remove = (fixture: HttpBench, query: string, headers: object = {}) =>
+  const remove = (fixture: HttpFixture, query: string, headers: object = {}) =>
     send(fixture, `/v1/scan?${query}`, headers, "DELETE");
 
   it("returns the number of deleted keys and a cursor", async () => {

@@ -64,7 +64,7 @@ export class ScanHandler {
       const items = outcome.items.map(write).join(",");
       const page = `{"items":[${items}],"cursor":${JSON.stringify(cursorOf(outcome.rest))}}`;
       const head = scannedHead(outcome, this.#options.nodeName);
-      exchange.answer(200, `${head}Content-Type: ${types.page}\r\n`, page);
+      exchange.respond(200, `${head}Content-Type: ${types.page}\r\n`, page);
     });
   }
 

@@ -1,9 +1,9 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import type { Step } from "#proto";
-import { Sequence, type Task } from "./sequence.ts";
+import type { TxnOp } from "#proto";
+import { KeyScheduler, type Task } from "./sequence.ts";
 
-const step: fc.Arbitrary<Step> = fc.record({
+const step: fc.Arbitrary<TxnOp> = fc.record({
   kind: fc.constantFrom("get" as const, "delete" as const),
   key: fc.constantFrom(..."abcd").map((name) => Buffer.from(name)),
 });
@@ -23,21 +23,21 @@ it("runs every step once, in order per key, and within the limit on concurrent r
         const keyOf = (place: number): string => Buffer.from(all[place]!.key).toString();
         const finish = (task: Task<number>): void => {
           open.splice(open.indexOf(task), 1);
-          done.push(...task.places);
+          done.push(...task.slots);
           sequence.finished(task);
         };
         const begin = (task: Task<number>): void => {
-          const [first = 0] = task.places;
-          expect(task.steps).toEqual(task.places.map((place) => all[place]));
-          expect(new Set(task.places.map(keyOf)).size).toBe(1);
-          if (!joins || task.isRead) expect(task.places).toHaveLength(1);
-          expect(open.some(({ places }) => keyOf(places[0]!) === keyOf(first))).toBe(false);
+          const [first = 0] = task.slots;
+          expect(task.steps).toEqual(task.slots.map((place) => all[place]));
+          expect(new Set(task.slots.map(keyOf)).size).toBe(1);
+          if (!joins || task.isRead) expect(task.slots).toHaveLength(1);
+          expect(open.some(({ slots }) => keyOf(slots[0]!) === keyOf(first))).toBe(false);
           open.push(task);
           expect(open.filter(({ isRead }) => isRead).length).toBeLessThanOrEqual(readsMax);
           // Some finish synchronously.
           if (choose(3) === 0) finish(task);
         };
-        const sequence = new Sequence<number>({
+        const sequence = new KeyScheduler<number>({
           readsMax,
           joins: (task, { kind }) => joins && !task.isRead && kind !== "get",
           begin,
@@ -45,9 +45,9 @@ it("runs every step once, in order per key, and within the limit on concurrent r
         for (const [place, one] of all.entries()) {
           if (one !== undefined) sequence.add(one, place);
           // More steps may be added while others are in flight.
-          if (choose(4) === 0) sequence.go();
+          if (choose(4) === 0) sequence.startReady();
         }
-        sequence.go();
+        sequence.startReady();
         while (open.length > 0) finish(open[choose(open.length)]!);
         const real = [...all.keys()].filter((place) => all[place] !== undefined);
         expect([...done].sort((a, b) => a - b)).toEqual(real);
@@ -63,7 +63,7 @@ it("runs every step once, in order per key, and within the limit on concurrent r
 it("many steps on one key that fail synchronously do not overflow the stack", () => {
   const count = 100_000;
   let begun = 0;
-  const sequence: Sequence<number> = new Sequence<number>({
+  const sequence: KeyScheduler<number> = new KeyScheduler<number>({
     readsMax: 1,
     joins: () => false,
     begin: (task) => {
@@ -72,30 +72,30 @@ it("many steps on one key that fail synchronously do not overflow the stack", ()
     },
   });
   for (let i = 0; i < count; i++) sequence.add({ kind: "delete", key: Buffer.from("k") }, i);
-  sequence.go();
+  sequence.startReady();
   expect(begun).toBe(count);
 });
 
 it("a task on several keys waits for all earlier tasks on them, and later ones wait for it", () => {
   const open: Task<string>[] = [];
   const begun: string[] = [];
-  const sequence = new Sequence<string>({
+  const sequence = new KeyScheduler<string>({
     readsMax: 9,
     joins: () => true,
     begin: (task) => {
       open.push(task);
-      begun.push(task.places.join());
+      begun.push(task.slots.join());
     },
   });
   const [a, b, c] = ["a", "b", "c"].map((name) => Buffer.from(name));
   const finish = (): void => sequence.finished(open.shift()!);
   sequence.add({ kind: "delete", key: a! }, "a1");
   sequence.add({ kind: "delete", key: b! }, "b1");
-  sequence.addWhole([a!, b!, a!], "all");
+  sequence.addExclusive([a!, b!, a!], "all");
   sequence.add({ kind: "delete", key: b! }, "b2");
   sequence.add({ kind: "get", key: b! }, "b3");
   sequence.add({ kind: "get", key: c! }, "c1");
-  sequence.go();
+  sequence.startReady();
   expect(begun).toEqual(["a1", "b1", "c1"]);
   finish();
   expect(begun).toHaveLength(3);

@@ -1,4 +1,4 @@
-import { latin1Of, type Step } from "#proto";
+import { latin1Of, type TxnOp } from "#proto";
 import type { HttpLimits } from "../server/service.ts";
 
 /** The maximum number of tasks in flight. */
@@ -7,9 +7,9 @@ const openMax = 1_000;
 /** The unit of scheduling: consecutive operations on one key, or a job that needs exclusive access to several keys. */
 export class Task<Slot> {
   readonly names: readonly string[];
-  readonly steps: Step[] = [];
+  readonly steps: TxnOp[] = [];
   /** For each operation, the caller's slot for its outcome. */
-  readonly places: Slot[] = [];
+  readonly slots: Slot[] = [];
   /** How many steps are gets. */
   reads = 0;
   isStarted = false;
@@ -25,9 +25,9 @@ export class Task<Slot> {
     return this.reads > 0 && this.reads === this.steps.length;
   }
 
-  take(step: Step, place: Slot): void {
+  take(step: TxnOp, slot: Slot): void {
     this.steps.push(step);
-    this.places.push(place);
+    this.slots.push(slot);
     if (step.kind === "get") this.reads += 1;
   }
 }
@@ -37,19 +37,19 @@ export function readsMaxOf({ maxValueBytes, maxInflightBytes }: HttpLimits): num
   return Math.max(2, Math.floor(maxInflightBytes / maxValueBytes));
 }
 
-export interface SequenceOptions<Slot> {
+export interface KeySchedulerOptions<Slot> {
   /** Limits concurrent reads, because the sizes of their values are not known in advance (R41). */
   readonly readsMax: number;
   /** Whether `step` may be added to `task`, which is the last task on its key and has not started. */
-  joins(task: Task<Slot>, step: Step): boolean;
+  joins(task: Task<Slot>, step: TxnOp): boolean;
   /** Starts a task. The callee must call `finished` for it, and may do so synchronously. */
   begin(task: Task<Slot>): void;
 }
 
 /** Schedules operations: concurrently across keys, and in order on each key. */
-export class Sequence<Slot> {
+export class KeyScheduler<Slot> {
   readsMax: number;
-  readonly #options: SequenceOptions<Slot>;
+  readonly #options: KeySchedulerOptions<Slot>;
   /** The last task of each key that has unfinished tasks. */
   readonly #lastOf = new Map<string, Task<Slot>>();
   readonly #reads = new Queue<Task<Slot>>();
@@ -58,7 +58,7 @@ export class Sequence<Slot> {
   #readsOpen = 0;
   #isDispatching = false;
 
-  constructor(options: SequenceOptions<Slot>) {
+  constructor(options: KeySchedulerOptions<Slot>) {
     this.readsMax = options.readsMax;
     this.#options = options;
   }
@@ -69,22 +69,22 @@ export class Sequence<Slot> {
   }
 
   /** Queues an operation. Nothing starts before the next call of `startReady`. */
-  add(step: Step, place: Slot): void {
+  add(step: TxnOp, slot: Slot): void {
     const name = latin1Of(step.key);
     const last = this.#lastOf.get(name);
     if (last !== undefined && !last.isStarted && last.steps.length > 0 && this.#options.joins(last, step)) {
-      last.take(step, place);
+      last.take(step, slot);
       return;
     }
     const task = new Task<Slot>([name]);
-    task.take(step, place);
+    task.take(step, slot);
     this.#enter(task);
   }
 
   /** Queues a task without operations, which holds its keys exclusively. The caller identifies it by its slot. */
-  addWhole(keys: readonly Uint8Array[], place: Slot): void {
+  addExclusive(keys: readonly Uint8Array[], slot: Slot): void {
     const task = new Task<Slot>([...new Set(keys.map(latin1Of))]);
-    task.places.push(place);
+    task.slots.push(slot);
     this.#enter(task);
   }
 
@@ -96,14 +96,14 @@ export class Sequence<Slot> {
       next.waitsFor -= 1;
       if (next.waitsFor === 0) this.#admit(next);
     }
-    this.go();
+    this.startReady();
   }
 
   /**
    * Starts all runnable tasks. A task may finish synchronously, so this loops instead of recursing, which could
    * overflow the stack.
    */
-  go(): void {
+  startReady(): void {
     if (this.#isDispatching) return;
     this.#isDispatching = true;
     for (let task = this.#take(); task !== undefined; task = this.#take()) {

@@ -1,14 +1,14 @@
 import { describe, expect, it, onTestFinished } from "vitest";
-import type { Program, ProgramResult } from "#proto";
+import type { Txn, TxnResult } from "#proto";
 import { parseTokenFile, type TokenRule } from "../auth/access.ts";
-import { benches, type HttpBench } from "../testing/fixture.ts";
+import { type HttpFixture, httpFixtures } from "../testing/fixture.ts";
 
-const createFixture = benches(onTestFinished);
+const createFixture = httpFixtures(onTestFinished);
 
 const served = { shard: 7, servedBy: 2, attempts: 1 };
 const local = { host: "localhost", "content-type": "application/json" };
 
-function post(fixture: HttpBench, payload: object | string, headers: object = {}, url = "/v1/txn") {
+function post(fixture: HttpFixture, payload: object | string, headers: object = {}, url = "/v1/txn") {
   return fixture.server.inject({ method: "POST", url, headers: { ...local, ...headers }, payload });
 }
 
@@ -43,7 +43,7 @@ describe("a transaction", () => {
       results: [{ revision: 5 }, { value: null, revision: 0 }],
     });
     expect(response.headers).toMatchObject({ "kvorum-shard": "7", "kvorum-served-by": "n2" });
-    const program: Program = {
+    const program: Txn = {
       guards: [
         { kind: "revision", key, revision: 0 },
         { kind: "value", key, value: Buffer.from("v") },
@@ -64,7 +64,7 @@ describe("a transaction", () => {
     expect(fixture.programs).toEqual([{ keyspace: "other", timeoutMs: 3_000, program }]);
   });
 
-  type Failed = Extract<ProgramResult, { kind: "failed" }>;
+  type Failed = Extract<TxnResult, { kind: "failed" }>;
   it.each<{ answer: Failed; status: number; detail: string }>([
     {
       answer: { kind: "failed", succeeded: true, step: 2, reason: "precondition_failed", revision: 9 },

@@ -1,5 +1,5 @@
-import { type Guard, type Program, type ProgramResult, programStepsMax, type Step } from "#proto";
-import { type ProgramOutcome, type Router, stepFailureTexts } from "#router/routing";
+import { type Txn, type TxnCompare, type TxnOp, type TxnResult, txnOpsMax } from "#proto";
+import { type Router, stepFailureTexts, type TxnOutcome } from "#router/routing";
 import { Problem } from "../api/problem.ts";
 import { authorise } from "../auth/access.ts";
 import type { Format } from "../request/formats.ts";
@@ -38,7 +38,7 @@ export class TransactionHandler {
     this.#options.router.execute(intent, (outcome) => this.#respond(exchange, format, outcome));
   }
 
-  #respond(exchange: Exchange, format: Format, outcome: ProgramOutcome): void {
+  #respond(exchange: Exchange, format: Format, outcome: TxnOutcome): void {
     const head = servedHead(outcome, this.#options.nodeName);
     if (outcome.kind === "failed") {
       exchange.fail(problemOf(outcome, head));
@@ -51,11 +51,11 @@ export class TransactionHandler {
     }
     const { succeeded } = answer;
     const results = answer.results.map((result) => resultFields(result, format.bytes));
-    exchange.answer(200, `${head}Content-Type: ${format.type}\r\n`, format.write({ succeeded, results }));
+    exchange.respond(200, `${head}Content-Type: ${format.type}\r\n`, format.write({ succeeded, results }));
   }
 }
 
-function problemOfResult(answer: Exclude<ProgramResult, { kind: "done" }>, head: string): Problem {
+function problemOfResult(answer: Exclude<TxnResult, { kind: "done" }>, head: string): Problem {
   if (answer.kind === "series")
     return new Problem("internal", "the shard did not apply the transaction atomically", { head });
   const { step, reason, revision, succeeded } = answer;
@@ -70,15 +70,15 @@ function problemOfResult(answer: Exclude<ProgramResult, { kind: "done" }>, head:
 const parts = ["if", "then", "else"];
 
 /** @throws Problem if any part is invalid */
-function readTransaction(value: unknown, rules: OperationRules): Program {
+function readTransaction(value: unknown, rules: OperationRules): Txn {
   if (!isObject(value) || !Object.keys(value).every((name) => parts.includes(name)))
     throw new Problem("bad_request", 'the body must be {"if":[…],"then":[…],"else":[…]}');
   const [guards = [], steps = [], otherwise = []] = parts.map((name) => listIn(value, name));
   const length = guards.length + steps.length + otherwise.length;
-  if (length === 0 || length > programStepsMax) {
+  if (length === 0 || length > txnOpsMax) {
     throw new Problem(
       "bad_request",
-      `a transaction must have 1 to ${programStepsMax} conditions and operations, not ${length}`,
+      `a transaction must have 1 to ${txnOpsMax} conditions and operations, not ${length}`,
     );
   }
   return {
@@ -94,7 +94,7 @@ function listIn(value: Readonly<Record<string, unknown>>, name: string): readonl
   throw new Problem("bad_request", `${name} must be an array`);
 }
 
-function readStep(value: unknown, where: string, op: number, rules: OperationRules): Step {
+function readStep(value: unknown, where: string, op: number, rules: OperationRules): TxnOp {
   return within(where, { op }, () => {
     const { step } = readOperation(value, "an operation", rules);
     if (step instanceof Problem) throw step;
@@ -113,7 +113,7 @@ function within<T>(where: string, fields: Readonly<Record<string, unknown>>, rea
 }
 
 /** @throws Problem */
-function readCompare(value: unknown, { grant }: OperationRules): Guard {
+function readCompare(value: unknown, { grant }: OperationRules): TxnCompare {
   const fields = new OperationFields(value, ["key", ...compareKinds]);
   const key = fields.key();
   authorise(grant, "read", key);

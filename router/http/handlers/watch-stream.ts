@@ -31,7 +31,7 @@ export interface StreamOptions {
 export class WatchStream implements WatchListener {
   readonly #exchange: ServerExchange;
   readonly #options: StreamOptions;
-  #watch: Parameters<WatchListener["begun"]>[0] | undefined;
+  #watch: Parameters<WatchListener["started"]>[0] | undefined;
   #isOpen = false;
   #isEnded = false;
   #isFull = false;
@@ -54,7 +54,7 @@ export class WatchStream implements WatchListener {
     return this.#exchange.response.writableLength;
   }
 
-  begun(watch: Parameters<WatchListener["begun"]>[0]): void {
+  started(watch: Parameters<WatchListener["started"]>[0]): void {
     this.#watch = watch;
     if (this.#isEnded) watch.close();
   }

@@ -5,9 +5,9 @@ import { noBytes } from "#proto";
 import type { WatchEvent, WatchIntent, WatchListener } from "#router/routing";
 import { realClock, VirtualClock } from "#runtime";
 import { parseTokenFile } from "../auth/access.ts";
-import { benches } from "../testing/fixture.ts";
+import { httpFixtures } from "../testing/fixture.ts";
 
-const createFixture = benches(onTestFinished);
+const createFixture = httpFixtures(onTestFinished);
 
 const bytes = (text: string): Buffer => Buffer.from(text);
 const host = { host: "localhost" };
@@ -23,7 +23,7 @@ function change(kind: "put" | "delete" | "expire", key: string | Buffer, value?:
 /** Emits these events and ends the watch. */
 function emitting(...events: readonly WatchEvent[]): (listener: WatchListener) => void {
   return (listener) => {
-    listener.begun({ shards: [3, 4], resume: () => {}, close: () => {} });
+    listener.started({ shards: [3, 4], resume: () => {}, close: () => {} });
     for (const [i, event] of events.entries()) listener.event(event, `t${i}`);
     listener.ended("unavailable", "over");
   };
@@ -196,7 +196,7 @@ describe("clients", () => {
     const fixture = createFixture();
     const closed = new Promise<void>((resolve) => {
       fixture.onWatch = (listener) => {
-        listener.begun({ shards: [], resume: () => {}, close: resolve });
+        listener.started({ shards: [], resume: () => {}, close: resolve });
         listener.event(progress, "t");
       };
     });
@@ -211,7 +211,7 @@ describe("clients", () => {
     const received = { events: 0 };
     const resumed = new Promise<void>((resolve) => {
       fixture.onWatch = (listener) => {
-        listener.begun({ shards: [], resume: resolve, close: () => {} });
+        listener.started({ shards: [], resume: resolve, close: () => {} });
         while (listener.event(large, "t")) received.events += 1;
       };
     });
@@ -232,7 +232,7 @@ describe("clients", () => {
     const large = change("put", "a", "x".repeat(100_000));
     const watch = { shards: [], resume: vi.fn(), close: vi.fn() };
     fixture.onWatch = (listener) => {
-      listener.begun(watch);
+      listener.started(watch);
       for (let i = 0; i < 300; i++) listener.event(large, "t");
     };
     const { port } = await fixture.server.listen("127.0.0.1", 0);

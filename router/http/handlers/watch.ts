@@ -1,4 +1,4 @@
-import { compareBytes, keyBehind, noBytes, prefixEnd } from "#proto";
+import { compareBytes, keyAfter, noBytes, prefixEnd } from "#proto";
 import type { KeyRange, Router } from "#router/routing";
 import type { Cancel, Clock } from "#runtime";
 import { Problem } from "../api/problem.ts";
@@ -93,7 +93,7 @@ function readRanges(query: Query): readonly KeyRange[] {
   const keys = query.takeAll("key");
   for (const key of keys) checkKey(key);
   const named = [
-    ...keys.map((key) => ({ start: key, end: keyBehind(key) })),
+    ...keys.map((key) => ({ start: key, end: keyAfter(key) })),
     ...query.takeAll("prefix").map((prefix) => ({ start: prefix, end: prefixEnd(prefix) ?? noBytes })),
   ];
   const [start, end] = [query.take("start"), query.take("end")];

@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished } from "vitest";
-import { benches, rawRequest } from "../testing/fixture.ts";
+import { httpFixtures, rawRequest } from "../testing/fixture.ts";
 
-const createFixture = benches(onTestFinished);
+const createFixture = httpFixtures(onTestFinished);
 
 async function send(line: string, header: string, body: string) {
   const fixture = createFixture();

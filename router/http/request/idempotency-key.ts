@@ -1,4 +1,4 @@
-import { isRequestId } from "#proto";
+import { isIdempotencyKey } from "#proto";
 import { Problem } from "../api/problem.ts";
 import type { Exchange } from "../server/exchange.ts";
 
@@ -8,6 +8,6 @@ export function idempotencyKey({ headers }: Exchange): string | undefined {
   if (header === undefined) return undefined;
   const text = String(header);
   const key = /^"(.*)"$/.exec(text)?.[1] ?? text;
-  if (isRequestId(key)) return key;
+  if (isIdempotencyKey(key)) return key;
   throw new Problem("bad_parameter", "header Idempotency-Key: must be 1 to 128 visible ASCII characters");
 }

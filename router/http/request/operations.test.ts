@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { Code, Step, StepResult } from "#proto";
+import type { Code, TxnOp, TxnOpResult } from "#proto";
 import { Problem } from "../api/problem.ts";
 import { fullGrant, type Grant } from "../auth/access.ts";
 import { resultFields } from "../handlers/results.ts";
@@ -11,7 +11,7 @@ const key = Buffer.from("k");
 const value = Buffer.from("v");
 
 describe("parsing an operation", () => {
-  it.each<{ from: object; to: Step }>([
+  it.each<{ from: object; to: TxnOp }>([
     {
       from: { put: { key: "k", value: "v" } },
       to: { kind: "put", key, value, contentType: "application/octet-stream" },
@@ -114,7 +114,7 @@ describe("parsing an operation", () => {
 describe("the result of an operation", () => {
   const expiresMs = 1_700_000_000_000;
   const expires = "2023-11-14T22:13:20.000Z";
-  it.each<{ result: StepResult; want: object }>([
+  it.each<{ result: TxnOpResult; want: object }>([
     { result: { kind: "put", revision: 5 }, want: { revision: 5 } },
     { result: { kind: "absent" }, want: { value: null, revision: 0 } },
     {

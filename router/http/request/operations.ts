@@ -1,4 +1,4 @@
-import { apiSchemas, type Condition, contentTypeBytesMax, type Step } from "#proto";
+import { apiSchemas, type Condition, contentTypeBytesMax, type TxnOp } from "#proto";
 import { Problem } from "../api/problem.ts";
 import { authorise, type Grant } from "../auth/access.ts";
 import type { Exchange } from "../server/exchange.ts";
@@ -44,7 +44,7 @@ export function readOperationsRequest(
 export interface Operation {
   readonly name: OperationName;
   /** A `Problem` if the kind of operation is known but its fields are invalid or not allowed. */
-  readonly step: Step | Problem;
+  readonly step: TxnOp | Problem;
 }
 
 /** @throws Problem if even the kind of operation cannot be determined */
@@ -69,7 +69,7 @@ function isOperationName(name: string): name is OperationName {
 }
 
 /** @throws Problem */
-function stepOf(kind: OperationName, fields: OperationFields): Step {
+function stepOf(kind: OperationName, fields: OperationFields): TxnOp {
   const key = fields.key();
   switch (kind) {
     case "put": {
@@ -100,7 +100,7 @@ function conditionField(fields: OperationFields): { condition?: Condition } {
 }
 
 /** Checks that the grant allows the operation and that its value is within the size limit. @throws Problem */
-export function checkStep(step: Step, { grant, valueBytesMax }: OperationRules): void {
+export function checkStep(step: TxnOp, { grant, valueBytesMax }: OperationRules): void {
   authorise(grant, step.kind === "get" ? "read" : "write", step.key);
   if (step.kind === "put" && step.value.length > valueBytesMax) {
     throw new Problem("value_too_large", `a value can have at most ${valueBytesMax} bytes`);

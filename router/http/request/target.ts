@@ -5,7 +5,7 @@ export interface RouteName {
   /** The resource of Kvorum's own API. Undefined for any other path. */
   readonly name: ResourceName | undefined;
   /** The route of a compatibility API. */
-  readonly form?: string;
+  readonly compatRoute?: string;
 }
 
 /** The route that a request matched, with the raw parts of its URL. Nothing is decoded yet, because keys are bytes. */

@@ -75,7 +75,7 @@ function serveOtherMethod(exchange: Exchange, methods: readonly string[]): void 
     }
     if (requested !== undefined) head += `Access-Control-Allow-Headers: ${fieldValue(requested)}\r\n`;
   }
-  exchange.answer(204, head, noBytes);
+  exchange.respond(204, head, noBytes);
 }
 
 type Masked = IncomingMessage & { originalMethod?: string | undefined };

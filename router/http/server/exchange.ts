@@ -10,7 +10,7 @@ import type { BodyBudget } from "../request/body.ts";
 import { Query } from "../request/query.ts";
 import type { Target } from "../request/target.ts";
 import type { HttpMetrics } from "./metrics.ts";
-import { tooMuchUnreadText, type UnreadAnswers } from "./unread.ts";
+import { tooMuchUnreadText, type UnreadResponses } from "./unread.ts";
 
 /** State that all exchanges of a server share. */
 export interface ExchangeOptions {
@@ -20,7 +20,7 @@ export interface ExchangeOptions {
   readonly logger: Logger;
   readonly metrics: HttpMetrics;
   readonly budget: BodyBudget;
-  readonly unread: UnreadAnswers;
+  readonly unread: UnreadResponses;
   /** Open streams and long polls. */
   readonly streams: Set<OpenStream>;
   /** Set while the server shuts down. Every response then closes its connection. */
@@ -117,12 +117,13 @@ export abstract class Exchange {
   get isWrite(): boolean {
     const { method, target } = this;
     const kind = this.resource?.kind;
-    const isStateful = kind === "key" || kind === "data" || kind === "admin" || target.form !== undefined;
+    const isStateful =
+      kind === "key" || kind === "data" || kind === "admin" || target.compatRoute !== undefined;
     return isStateful && method !== "GET" && method !== "HEAD" && method !== "OPTIONS";
   }
 
   /** Sends the response, unless one was already sent. For HEAD only the length of the body is sent. */
-  answer(status: number, head: string, body: Uint8Array | string): void {
+  respond(status: number, head: string, body: Uint8Array | string): void {
     if (this.#ended) return;
     if (status === 204 || status === 304) {
       this.send(status, this.completeResponseHead(status, head), noBytes, this.last);
@@ -135,7 +136,7 @@ export abstract class Exchange {
   }
 
   json(status: number, head: string, value: unknown): void {
-    this.answer(status, `${head}Content-Type: application/json\r\n`, JSON.stringify(value));
+    this.respond(status, `${head}Content-Type: application/json\r\n`, JSON.stringify(value));
   }
 
   fail(problem: Problem): void {
@@ -147,7 +148,7 @@ export abstract class Exchange {
     }
     if (more.close === true) this.#closing = true;
     head += `Content-Type: application/problem+json\r\nKvorum-Code: ${code}\r\nCache-Control: no-store\r\n`;
-    this.answer(
+    this.respond(
       errorCodes[code].status,
       head,
       problemJson(problem, this.requestId, this.#outcomeOf(problem)),
@@ -204,7 +205,12 @@ export abstract class Exchange {
   protected completeResponseHead(status: number, head: string): string {
     this.#ended = true;
     const ms = this.#options.clock.nowMs() - this.#startMs;
-    this.#options.metrics.count(this.target.name ?? this.target.form ?? "none", this.method, status, ms);
+    this.#options.metrics.count(
+      this.target.name ?? this.target.compatRoute ?? "none",
+      this.method,
+      status,
+      ms,
+    );
     this.release();
     let completeHead = `${head}Kvorum-Request-Id: ${this.requestId}\r\n`;
     if (this.allowedOrigin !== undefined) completeHead += originHead(this.allowedOrigin);

@@ -2,19 +2,19 @@ import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { connect, Socket } from "node:net";
 import { text as textOf } from "node:stream/consumers";
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
-import { countAlive, HttpBench, rawRequest } from "../testing/fixture.ts";
+import { countAlive, HttpFixture, rawRequest } from "../testing/fixture.ts";
 import { unreadBytesSoftMax } from "./unread.ts";
 
 const mebibyte = 2 ** 20;
 const host = "Host: localhost\r\n";
 const served = { shard: 7, servedBy: 2, attempts: 1 };
 
-let fixture: HttpBench;
+let fixture: HttpFixture;
 let port: number;
 const sockets: Socket[] = [];
 
 beforeEach(async () => {
-  fixture = new HttpBench({
+  fixture = new HttpFixture({
     limits: () => ({ maxValueBytes: 8 * mebibyte, maxInflightBytes: 64 * mebibyte }),
   });
   // All responses share one buffer, so their size is counted without being allocated.
@@ -94,7 +94,7 @@ describe("a client that reads none of its responses (R41)", () => {
     await expect.poll(() => fixture.reads.length).toBe(3);
     await expect.poll(unreadBytes).toBeGreaterThan(100_000);
     vi.spyOn(fixture.server.unread, "admits").mockReturnValue(false);
-    fixture.answerRead({ kind: "found", stored, ...served });
+    fixture.respondToRead({ kind: "found", stored, ...served });
     expect((await text).match(/HTTP\/1.1 \d+/g)).toEqual(Array(3).fill("HTTP/1.1 200"));
     expect(fixture.reads).toHaveLength(3);
   });

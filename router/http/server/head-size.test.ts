@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished } from "vitest";
-import { benches } from "../testing/fixture.ts";
+import { httpFixtures } from "../testing/fixture.ts";
 
-const createFixture = benches(onTestFinished);
+const createFixture = httpFixtures(onTestFinished);
 /** nginx's default `proxy_buffer_size`, less the status line and the connection's own headers. */
 const headBytesMax = 4_096 - 200;
 const many = Array.from({ length: 1_000 }, (_, i) => 1_000_000 + i);
@@ -22,7 +22,7 @@ function serve() {
     return { kind: "absent", shard: id, servedBy: id, attempts: 1 };
   };
   fixture.onWatch = (listener) => {
-    listener.begun({ shards: many, resume: () => {}, close: () => {} });
+    listener.started({ shards: many, resume: () => {}, close: () => {} });
     listener.event({ kind: "progress", ready: false }, "token");
     listener.ended("unavailable", "the test is over");
   };

@@ -27,7 +27,7 @@ import { PipelineQueue } from "./pipeline-queue.ts";
 import { ServerExchange } from "./server-exchange.ts";
 import type { HttpLimits, Service } from "./service.ts";
 import { renewIdentity, secureServer, type TlsIdentity } from "./tls.ts";
-import { stalledMs, type UnreadAnswers } from "./unread.ts";
+import { stalledMs, type UnreadResponses } from "./unread.ts";
 
 /** The limit of node:http's parser. It exceeds `partBytesMax` so that the error can usually name the oversized part. */
 const headBytesMax = 256 * 1024;
@@ -44,7 +44,7 @@ export interface ListenerOptions {
   readonly gate: RequestGate;
   readonly shared: ExchangeOptions;
   /** Requests that wait for earlier ones. Not part of `shared.unread`, where they would defer the very reads they wait for. */
-  readonly pipelined: UnreadAnswers;
+  readonly pipelined: UnreadResponses;
   readonly clientErrors: ClientErrors;
   /** Called for each request, because these settings can change at run time. */
   readonly limits: () => HttpLimits;
@@ -262,7 +262,7 @@ function bodyBytesMax(
   { resource, target }: Pick<Exchange, "resource" | "target">,
   maxValueBytes: number,
 ): number {
-  if (target.form !== undefined) return Math.max(operationsBytesMax, maxValueBytes);
+  if (target.compatRoute !== undefined) return Math.max(operationsBytesMax, maxValueBytes);
   const ownBytes: Partial<Record<Registered["kind"], number>> = {
     data: operationsBytesMax,
     admin: jsonBytesMax,
@@ -273,7 +273,7 @@ function bodyBytesMax(
 /** Whether the route uses a body. Any other body is not buffered or awaited, so it uses none of the budget (R41). */
 function takesBody({ headers, target, resource, operation }: ServerExchange): boolean {
   if (!announcesBody(headers)) return false;
-  if (target.form !== undefined) return true;
+  if (target.compatRoute !== undefined) return true;
   return operation !== undefined && (operation.body !== undefined || resource?.kind === "admin");
 }
 

@@ -1,8 +1,8 @@
 import { connect } from "node:net";
 import { expect, it, onTestFinished } from "vitest";
-import { benches } from "../testing/fixture.ts";
+import { httpFixtures } from "../testing/fixture.ts";
 
-const createFixture = benches(onTestFinished);
+const createFixture = httpFixtures(onTestFinished);
 const host = "Host: localhost\r\n";
 /** The fast path does not serve a scan, so this request hands the connection over to node:http. */
 const scan = `GET /v1/scan?prefix=a HTTP/1.1\r\n${host}\r\n`;
@@ -62,7 +62,7 @@ it("nothing more is served after the client has disconnected", async () => {
   await expect.poll(() => fixture.reads.length).toBe(1);
   socket.resetAndDestroy();
   expect(await statuses(port, [scan, scan])).toEqual([200, 200]);
-  fixture.answerRead({ kind: "absent", shard: 7, servedBy: 2, attempts: 1 });
+  fixture.respondToRead({ kind: "absent", shard: 7, servedBy: 2, attempts: 1 });
   expect(await statuses(port, [scan, scan])).toEqual([200, 200]);
   expect(fixture.writes).toHaveLength(0);
 });

@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
-import type { UnreadAnswers } from "./unread.ts";
+import type { UnreadResponses } from "./unread.ts";
 
 /** The cost of a queued request: about 4 KiB of objects, on a heap that grows to four times its live size. */
 const requestBytes = 16 * 1024;
@@ -11,10 +11,10 @@ const requestBytes = 16 * 1024;
  */
 export class PipelineQueue {
   readonly #last = new WeakMap<Socket, ServerResponse>();
-  readonly #unread: UnreadAnswers;
+  readonly #unread: UnreadResponses;
 
   /** @param unread - accounts for the requests that wait */
-  constructor(unread: UnreadAnswers) {
+  constructor(unread: UnreadResponses) {
     this.#unread = unread;
   }
 

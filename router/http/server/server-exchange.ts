@@ -4,7 +4,7 @@ import { chunkOf } from "../request/byte-values.ts";
 import type { Target } from "../request/target.ts";
 import { Exchange, type ExchangeOptions, type OpenStream, type RequestFields } from "./exchange.ts";
 import { isBodyPending, respondAndLinger } from "./linger.ts";
-import type { UnreadAnswers } from "./unread.ts";
+import type { UnreadResponses } from "./unread.ts";
 
 /** The approximate memory overhead of a queued response. */
 const responseOverheadBytes = 1_024;
@@ -25,7 +25,7 @@ export class ServerExchange extends Exchange implements OpenStream {
   request: IncomingMessage;
   response: ServerResponse;
   authorization: string | undefined = undefined;
-  readonly #unread: UnreadAnswers;
+  readonly #unread: UnreadResponses;
   readonly #streams: Set<OpenStream>;
   /** Bytes of the response that the client has not read yet. */
   #unreadBytes = 0;
@@ -69,12 +69,12 @@ export class ServerExchange extends Exchange implements OpenStream {
     if (this.ended) return false;
     this.#writeHead(status, this.completeResponseHead(status, head), this.last);
     this.response.flushHeaders();
-    this.followRights();
+    this.disconnectOnRevocation();
     return true;
   }
 
   /** Registers a long-lived request, so that it is disconnected if its token's permissions change. */
-  followRights(): void {
+  disconnectOnRevocation(): void {
     if (this.response.destroyed) return;
     this.#streams.add(this);
     this.response.once("close", () => this.#streams.delete(this));

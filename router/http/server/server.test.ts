@@ -8,9 +8,9 @@ import { type Code, errorCodes } from "#proto";
 import type { ReadOutcome } from "#router/routing";
 import { silentLogger } from "#runtime";
 import { parseTokenFile, type TokenRule } from "../auth/access.ts";
-import { benches, rawRequest, type WriteOutcome } from "../testing/fixture.ts";
+import { httpFixtures, rawRequest, type WriteOutcome } from "../testing/fixture.ts";
 
-const createFixture = benches(onTestFinished);
+const createFixture = httpFixtures(onTestFinished);
 
 const local = { host: "localhost:7401" };
 const served = { shard: 7, servedBy: 2, attempts: 1 };
@@ -716,7 +716,7 @@ describe("over a socket", () => {
     const pending = rawRequest(port, "GET /v1/kv/k HTTP/1.1\r\nHost: localhost\r\n\r\n");
     await expect.poll(() => fixture.reads.length).toBe(1);
     const closed = fixture.server.close(10_000);
-    fixture.answerRead({ kind: "absent", ...served });
+    fixture.respondToRead({ kind: "absent", ...served });
     expect(await pending).toMatchObject({ status: 404, headers: { connection: "close" } });
     await closed;
   });

@@ -12,16 +12,16 @@ import { ClientErrors } from "./client-errors.ts";
 import type { ExchangeOptions } from "./exchange.ts";
 import { HttpListener, type ListenerOptions, missingHost } from "./listener.ts";
 import { HttpMetrics } from "./metrics.ts";
-import type { Behind, Service } from "./service.ts";
+import type { Backend, Service } from "./service.ts";
 import type { TlsIdentity } from "./tls.ts";
-import { UnreadAnswers } from "./unread.ts";
+import { UnreadResponses } from "./unread.ts";
 
-export interface HttpServerOptions extends Behind, GateRules, Omit<PagesOptions, keyof Behind> {
+export interface HttpServerOptions extends Backend, GateRules, Omit<PagesOptions, keyof Backend> {
   readonly random: Random;
   /** If absent, the server speaks plain HTTP. */
   readonly tls?: TlsIdentity;
   /** Creates a compatibility API that shares the port with Kvorum's own. */
-  readonly forms?: (behind: Behind) => Service;
+  readonly compatService?: (backend: Backend) => Service;
 }
 
 /**
@@ -46,8 +46,8 @@ export class HttpServer {
     this.#gate = new RequestGate(options);
     const budget = new BodyBudget(clock);
     const metrics = new HttpMetrics();
-    const unread = new UnreadAnswers(clock);
-    const pipelined = new UnreadAnswers(clock);
+    const unread = new UnreadResponses(clock);
+    const pipelined = new UnreadResponses(clock);
     this.#shared = {
       ownName: name,
       clock,
@@ -75,13 +75,13 @@ export class HttpServer {
       bodyBytes: () => budget.usedBytes,
       unreadBytes: () => unread.bytes + pipelined.bytes,
     };
-    const api = new ApiService(options, counts, options.forms?.(options));
+    const api = new ApiService(options, counts, options.compatService?.(options));
     this.#listener = new HttpListener(api, this.#listenerOptions);
     this.#fastPath = this.#addFastPath(this.#listener.server, api);
   }
 
   /** The accounting of unread responses, which the Redis server of this process shares. */
-  get unread(): UnreadAnswers {
+  get unread(): UnreadResponses {
     return this.#shared.unread;
   }
 
@@ -92,7 +92,7 @@ export class HttpServer {
 
   /** Serves another service on its own port. Tokens, origin rules and memory limits are shared with the main port. */
   async listenFor(
-    serviceOf: (behind: Behind) => Service,
+    serviceOf: (backend: Backend) => Service,
     host: string,
     port: number,
   ): Promise<{ host: string; port: number }> {

@@ -16,7 +16,7 @@ export interface Service {
 }
 
 /** The dependencies that all services share. */
-export interface Behind {
+export interface Backend {
   /** The name of this node or stateless router. */
   readonly name: string;
   readonly router: Pick<
@@ -24,7 +24,7 @@ export interface Behind {
     | "read"
     | "execute"
     | "scan"
-    | "view"
+    | "snapshot"
     | "deleteRange"
     | "watch"
     | "admin"

@@ -5,14 +5,14 @@ import { type ConnectionOptions, connect, type TLSSocket } from "node:tls";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { parseTokenFile, type TokenRule } from "../auth/access.ts";
-import { benches, type HttpBench } from "../testing/fixture.ts";
+import { type HttpFixture, httpFixtures } from "../testing/fixture.ts";
 
 const pem = (name: string): string =>
   readFileSync(fileURLToPath(new URL(`../../../transport/testing/${name}.pem`, import.meta.url)), "utf8");
 const [ca, cert, key] = [pem("authority"), pem("certificate"), pem("key")];
 /** A self-signed certificate and its key. */
 const renewed = pem("renewed");
-const createFixture = benches(onTestFinished);
+const createFixture = httpFixtures(onTestFinished);
 
 const served = { shard: 7, servedBy: 2, attempts: 1 };
 /** Larger than the kernel can buffer of an unread response. */
@@ -24,8 +24,8 @@ const put = (value: string): string =>
   `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Length: ${value.length}\r\n\r\n${value}`;
 
 async function serve(
-  ...[options]: ConstructorParameters<typeof HttpBench>
-): Promise<{ fixture: HttpBench; port: number }> {
+  ...[options]: ConstructorParameters<typeof HttpFixture>
+): Promise<{ fixture: HttpFixture; port: number }> {
   const fixture = createFixture({ tls: { cert, key }, ...options });
   fixture.onRead = ({ key: asked }) => {
     const value = Buffer.from(asked).toString() === "large" ? large : Buffer.from("value");
@@ -124,7 +124,7 @@ it("new tokens apply to open connections, and end streams whose token lost its p
   const rulesOf = (text: string): TokenRule[] => parseTokenFile(text) as TokenRule[];
   const { fixture, port } = await serve({ tokens: rulesOf("old write\nkept read\nlowered write") });
   fixture.onWatch = (listener) => {
-    listener.begun({ shards: [7], resume: () => {}, close: () => {} } as never);
+    listener.started({ shards: [7], resume: () => {}, close: () => {} } as never);
     listener.event({ kind: "progress", ready: false }, "token");
   };
   const as = (token: string, request: string): string =>

@@ -2,14 +2,14 @@ import { once } from "node:events";
 import { type AddressInfo, connect, createServer, Socket } from "node:net";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { VirtualClock } from "#runtime";
-import { UnreadAnswers, unreadBytesMax, unreadBytesSoftMax } from "./unread.ts";
+import { UnreadResponses, unreadBytesMax, unreadBytesSoftMax } from "./unread.ts";
 
 const mebibyte = 2 ** 20;
 
 /** Connections that hold these shares of the soft limit. */
 function holding(...shares: readonly number[]) {
   const clock = new VirtualClock();
-  const unread = new UnreadAnswers(clock);
+  const unread = new UnreadResponses(clock);
   const sockets = shares.map((share) => {
     const socket = new Socket();
     unread.add(socket, share * unreadBytesSoftMax);

@@ -30,7 +30,7 @@ interface Backlog {
  * a queued response outlives the young generation, and a stream of such responses outruns the full collections that free
  * them. The hard limit covers what cannot be deferred: results of writes, and streams.
  */
-export class UnreadAnswers {
+export class UnreadResponses {
   readonly #clock: Clock;
   readonly #deferred: DeferredReads;
   readonly #backlogs = new Map<Socket, Backlog>();

@@ -5,8 +5,6 @@ import type { AdminRequest } from "#proto";
 import {
   type AdminOutcome,
   type PlainWrite,
-  type ProgramIntent,
-  type ProgramOutcome,
   plainWriteOf,
   type RangeDeleteIntent,
   type RangeDeleteOutcome,
@@ -16,9 +14,11 @@ import {
   Router,
   type ScanIntent,
   type ScanOutcome,
+  type SnapshotIntent,
+  type SnapshotOutcome,
   type StepOutcome,
-  type ViewIntent,
-  type ViewOutcome,
+  type TxnIntent,
+  type TxnOutcome,
   type WatchIntent,
   type WatchListener,
 } from "#router/routing";
@@ -26,7 +26,7 @@ import { realClock, seededRandom, silentLogger, VirtualClock } from "#runtime";
 import { HttpServer, type HttpServerOptions } from "../server/server.ts";
 
 /** A transaction that the router proposes in the compact encoding. */
-export interface WriteIntent extends Pick<ProgramIntent, "keyspace" | "timeoutMs"> {
+export interface WriteIntent extends Pick<TxnIntent, "keyspace" | "timeoutMs"> {
   readonly key: Uint8Array;
   readonly operation: PlainWrite;
 }
@@ -37,7 +37,7 @@ export type WriteOutcome = Extract<
 >;
 
 /** The outcome of a transaction whose only operation has this outcome. */
-export function txnOutcomeOf(outcome: WriteOutcome): ProgramOutcome {
+export function txnOutcomeOf(outcome: WriteOutcome): TxnOutcome {
   if (outcome.kind === "failed") return outcome;
   const { shard, servedBy, attempts, ...step } = outcome;
   const result =
@@ -52,24 +52,24 @@ export function txnOutcomeOf(outcome: WriteOutcome): ProgramOutcome {
   };
 }
 
-type CreateFixture = (...args: ConstructorParameters<typeof HttpBench>) => HttpBench;
+type CreateFixture = (...args: ConstructorParameters<typeof HttpFixture>) => HttpFixture;
 
 /** @param onTestFinished - vitest's hook; each server is closed when the test that created it ends */
-export function benches(onTestFinished: (end: () => Promise<void>) => void): CreateFixture {
+export function httpFixtures(onTestFinished: (end: () => Promise<void>) => void): CreateFixture {
   return (...args) => {
-    const fixture = new HttpBench(...args);
+    const fixture = new HttpFixture(...args);
     onTestFinished(() => fixture.server.close(100));
     return fixture;
   };
 }
 
 /** An HTTP server on a mock router, which records its calls and responds as the test specifies. */
-export class HttpBench {
+export class HttpFixture {
   readonly writes: WriteIntent[] = [];
-  readonly programs: ProgramIntent[] = [];
+  readonly programs: TxnIntent[] = [];
   readonly reads: ReadIntent[] = [];
   readonly scans: ScanIntent[] = [];
-  readonly views: ViewIntent[] = [];
+  readonly views: SnapshotIntent[] = [];
   readonly rangeDeletes: RangeDeleteIntent[] = [];
   readonly adminRequests: AdminRequest[] = [];
   readonly watches: WatchIntent[] = [];
@@ -81,7 +81,7 @@ export class HttpBench {
     servedBy: 2,
     attempts: 1,
   });
-  onRun: (intent: ProgramIntent) => ProgramOutcome | undefined = () => ({
+  onRun: (intent: TxnIntent) => TxnOutcome | undefined = () => ({
     kind: "ran",
     answer: { kind: "done", succeeded: true, results: [{ kind: "put", revision: 42 }] },
     replayed: false,
@@ -105,7 +105,7 @@ export class HttpBench {
     shards: [7, 8],
     nodes: [1, 2],
   });
-  onView: (intent: ViewIntent) => ViewOutcome = () => {
+  onView: (intent: SnapshotIntent) => SnapshotOutcome = () => {
     throw new Error("unexpected shard snapshot");
   };
   onRangeDelete: (intent: RangeDeleteIntent) => RangeDeleteOutcome = () => ({
@@ -148,7 +148,7 @@ export class HttpBench {
       routes: [],
     });
     this.cache = cache;
-    const { stats } = new Router({ ...common, cache, lastHeardMs: () => undefined });
+    const { stats } = new Router({ ...common, cache, lastSeenMs: () => undefined });
     this.server = new HttpServer({
       clock: serverClock,
       name: "n1",
@@ -176,7 +176,7 @@ export class HttpBench {
           const outcome = this.onScan(intent);
           later(() => done(outcome));
         },
-        view: (intent, done) => {
+        snapshot: (intent, done) => {
           this.views.push(intent);
           const outcome = this.onView(intent);
           later(() => done(outcome));
@@ -206,7 +206,7 @@ export class HttpBench {
     });
   }
 
-  #execute(intent: ProgramIntent): ProgramOutcome | undefined {
+  #execute(intent: TxnIntent): TxnOutcome | undefined {
     const operation = plainWriteOf(intent);
     if (operation === undefined) {
       this.programs.push(intent);
@@ -224,7 +224,7 @@ export class HttpBench {
   }
 
   /** Responds to the most recent pending read. */
-  answerRead(outcome: ReadOutcome): void {
+  respondToRead(outcome: ReadOutcome): void {
     this.#pendingRead(outcome);
   }
 }

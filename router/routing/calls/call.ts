@@ -1,12 +1,12 @@
 import {
   addressOf,
-  appendRelayHead,
+  appendRelayHeader,
   type ByteWriter,
   type GroupId,
   type NodeId,
   ProtocolError,
-  relayed,
   relayMethod,
+  relayStatus,
 } from "#proto";
 import type { Clock, Logger, Random } from "#runtime";
 import { Request, type Rpc, type RpcFailure } from "#transport";
@@ -92,17 +92,17 @@ export class Attempt extends Request {
   write(body: ByteWriter): void {
     const { call, target: to } = this;
     if (this.isRelayed)
-      appendRelayHead(body, { to, method: call.method, timeoutMs: call.deadlineMs - this.sentAtMs });
+      appendRelayHeader(body, { to, method: call.method, timeoutMs: call.deadlineMs - this.sentAtMs });
     call.append(this, body);
   }
 
-  answered(message: Uint8Array, start: number, end: number): void {
+  onResponse(message: Uint8Array, start: number, end: number): void {
     if (!this.isRelayed) this.call.onResponse(this, message, start, end);
-    else if (message[start] === relayed.answered) this.call.onResponse(this, message, start + 1, end);
-    else this.call.onNotRelayed(this, message[start] !== relayed.refused);
+    else if (message[start] === relayStatus.answered) this.call.onResponse(this, message, start + 1, end);
+    else this.call.onNotRelayed(this, message[start] !== relayStatus.refused);
   }
 
-  failed(reason: RpcFailure, sent: boolean): void {
+  onFailure(reason: RpcFailure, sent: boolean): void {
     this.call.onFailure(this, reason, sent);
   }
 }

@@ -1,22 +1,22 @@
 import { describe, expect, it } from "vitest";
-import type { Step } from "#proto";
+import type { TxnOp } from "#proto";
 import { executeSteps, type StepOutcome } from "../steps.ts";
 import { Fixture, respondToRead, respondToWrite, shard, shardOf } from "../testing/fixture.ts";
 
-const write = (key: string): Step => ({
+const write = (key: string): TxnOp => ({
   kind: "put",
   key: Buffer.from(key),
   value: Buffer.from("v"),
   contentType: "",
 });
-const read = (key: string): Step => ({ kind: "get", key: Buffer.from(key) });
+const read = (key: string): TxnOp => ({ kind: "get", key: Buffer.from(key) });
 
 describe("concurrent calls", () => {
   const halves = () => [
     { shard: shard(7, 0, 128), leader: 2 },
     { shard: shard(8, 128, 256), leader: 3 },
   ];
-  const request = (fixture: Fixture, operations: Step[], timeoutMs = 1_000) => {
+  const request = (fixture: Fixture, operations: TxnOp[], timeoutMs = 1_000) => {
     const reported: (readonly StepOutcome[])[] = [];
     const outcomes: StepOutcome[] = [];
     let open = operations.length;

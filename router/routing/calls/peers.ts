@@ -32,13 +32,13 @@ interface Peer {
  */
 export class Peers {
   readonly #clock: Clock;
-  readonly #lastHeardMs: (node: NodeId) => number | undefined;
+  readonly #lastSeenMs: (node: NodeId) => number | undefined;
   readonly #peers = new Map<NodeId, Peer>();
 
-  /** @param lastHeardMs - when the last packet of any kind arrived from a node */
-  constructor(clock: Clock, lastHeardMs: (node: NodeId) => number | undefined) {
+  /** @param lastSeenMs - when the last packet of any kind arrived from a node */
+  constructor(clock: Clock, lastSeenMs: (node: NodeId) => number | undefined) {
     this.#clock = clock;
-    this.#lastHeardMs = lastHeardMs;
+    this.#lastSeenMs = lastSeenMs;
   }
 
   recordResponse(node: NodeId): void {
@@ -85,15 +85,14 @@ export class Peers {
   /** A request sent at `sinceMs` has no response. The node becomes suspect unless it has sent anything since (R42). */
   recordTimeout(node: NodeId, sinceMs: number): void {
     const peer = this.#peer(node);
-    if (peer.lastResponseMs <= sinceMs && (this.#lastHeardMs(node) ?? 0) <= sinceMs)
-      this.#suspect(node, peer);
+    if (peer.lastResponseMs <= sinceMs && (this.#lastSeenMs(node) ?? 0) <= sinceMs) this.#suspect(node, peer);
   }
 
   isSuspect(node: NodeId): boolean {
     const peer = this.#peers.get(node);
     if (peer === undefined || peer.suspectUntilMs === 0 || peer.suspectUntilMs <= this.#clock.nowMs())
       return false;
-    return (this.#lastHeardMs(node) ?? 0) <= peer.suspectSinceMs;
+    return (this.#lastSeenMs(node) ?? 0) <= peer.suspectSinceMs;
   }
 
   /** The estimated round trip. 0 if there is no recent measurement, so that the node gets tried. */
@@ -105,7 +104,7 @@ export class Peers {
 
   #suspect(node: NodeId, peer: Peer): void {
     const nowMs = this.#clock.nowMs();
-    const lastSeenAtMs = Math.max(peer.lastResponseMs, this.#lastHeardMs(node) ?? 0);
+    const lastSeenAtMs = Math.max(peer.lastResponseMs, this.#lastSeenMs(node) ?? 0);
     if (lastSeenAtMs >= peer.lostSinceMs) {
       peer.lostSinceMs = nowMs;
       peer.relay = undefined;

@@ -1,20 +1,25 @@
 import { describe, expect, it } from "vitest";
 import {
-  appendRelayHead,
+  appendRelayHeader,
   appendWriteResponse,
   ByteWriter,
   kvMethods,
   type NodeId,
-  readRelayHead,
-  relayed,
+  readRelayHeader,
   relayMethod,
-  type Step,
+  relayStatus,
+  type TxnOp,
 } from "#proto";
-import type { Asker } from "#transport";
+import type { Responder } from "#transport";
 import { executeSteps, type StepOutcome } from "../steps.ts";
 import { Fixture, respondToWrite, type SentCall } from "../testing/fixture.ts";
 
-const step: Step = { kind: "put", key: Buffer.from("k"), value: Buffer.from("v"), contentType: "text/plain" };
+const step: TxnOp = {
+  kind: "put",
+  key: Buffer.from("k"),
+  value: Buffer.from("v"),
+  contentType: "text/plain",
+};
 
 function write(fixture: Fixture, timeoutMs = 10_000): StepOutcome[] {
   const outcomes: StepOutcome[] = [];
@@ -22,11 +27,11 @@ function write(fixture: Fixture, timeoutMs = 10_000): StepOutcome[] {
   return outcomes;
 }
 
-const relayedTo = (call: SentCall): NodeId => readRelayHead(call.body, 0, call.body.length).to;
+const relayedTo = (call: SentCall): NodeId => readRelayHeader(call.body, 0, call.body.length).to;
 
 function put(revision: number): Uint8Array {
   const answer = new ByteWriter();
-  answer.u8(relayed.answered);
+  answer.u8(relayStatus.answered);
   appendWriteResponse(answer, { clockMicros: 0, result: { kind: "put", revision } });
   return new Uint8Array(answer.take());
 }
@@ -37,7 +42,7 @@ function cutOff(fixture: Fixture, reached: () => boolean): void {
     if (call.node === 2) return;
     fixture.clock.soon(() => {
       if (call.method === kvMethods.write) respondToWrite(call, { kind: "not_leader", leader: 2 });
-      else call.reply(reached() ? put(7) : Uint8Array.of(relayed.refused));
+      else call.reply(reached() ? put(7) : Uint8Array.of(relayStatus.refused));
     });
   };
 }
@@ -83,13 +88,13 @@ describe("a leader that only another node can reach", () => {
 describe("a relay", () => {
   function send(fixture: Fixture, method: number): number[][] {
     const request = new ByteWriter();
-    appendRelayHead(request, { to: 2, method, timeoutMs: 1_000 });
+    appendRelayHeader(request, { to: 2, method, timeoutMs: 1_000 });
     request.bytes(Buffer.from("body"));
     const answers: number[][] = [];
-    const responder: Asker = {
+    const responder: Responder = {
       address: "1",
       boot: "b",
-      answer: (_number, value, append) => {
+      respond: (_number, value, append) => {
         const writer = new ByteWriter();
         append(writer, value);
         answers.push([...writer.take()]);
@@ -110,12 +115,12 @@ describe("a relay", () => {
       1,
     ]);
     call?.reply(Uint8Array.of(1, 2));
-    expect([answers, fixture.router.inFlight]).toEqual([[[relayed.answered, 1, 2]], 0]);
+    expect([answers, fixture.router.inFlight]).toEqual([[[relayStatus.answered, 1, 2]], 0]);
   });
 
   it.each([
-    { name: "was never sent", sent: false, want: relayed.refused },
-    { name: "may have arrived", sent: true, want: relayed.lost },
+    { name: "was never sent", sent: false, want: relayStatus.refused },
+    { name: "may have arrived", sent: true, want: relayStatus.lost },
   ])("reports whether a failed request $name (R24)", ({ sent, want }) => {
     const fixture = new Fixture();
     const answers = send(fixture, kvMethods.write);
@@ -125,8 +130,8 @@ describe("a relay", () => {
 
   it("forwards only well-formed writes and admin requests (R40)", () => {
     const fixture = new Fixture();
-    expect(send(fixture, relayMethod)).toEqual([[relayed.refused]]);
-    expect(send(fixture, kvMethods.read)).toEqual([[relayed.refused]]);
+    expect(send(fixture, relayMethod)).toEqual([[relayStatus.refused]]);
+    expect(send(fixture, kvMethods.read)).toEqual([[relayStatus.refused]]);
     expect(fixture.rpc.sent).toEqual([]);
   });
 });

@@ -1,19 +1,19 @@
 import {
   addressOf,
   adminMethod,
-  appendRelayHead,
+  appendRelayHeader,
   ByteWriter,
   kvMethods,
   type NodeId,
   ProtocolError,
-  type RelayHead,
-  readRelayHead,
-  relayed,
-  relayHeadBytes,
+  type RelayHeader,
+  readRelayHeader,
+  relayHeaderBytes,
   relayMethod,
+  relayStatus,
 } from "#proto";
 import type { Logger } from "#runtime";
-import type { Asker, Rpc, RpcResult } from "#transport";
+import type { Responder, Rpc, RpcResult } from "#transport";
 import type { RouterStats } from "../outcome.ts";
 import type { InFlight } from "./in-flight.ts";
 
@@ -38,26 +38,26 @@ export class Relay {
     this.#options = options;
   }
 
-  handle(responder: Asker, number: number, message: Uint8Array, start: number, end: number): void {
+  handle(responder: Responder, number: number, message: Uint8Array, start: number, end: number): void {
     const { inFlight, rpc } = this.#options;
     const head = this.#headOf(responder, message, start, end);
     const bytes = end - start;
     if (head === undefined || !relayedMethods.has(head.method) || !inFlight.enter(bytes)) {
-      responder.answer(number, relayed.refused, appendState);
+      responder.respond(number, relayStatus.refused, appendState);
       return;
     }
     this.#options.stats.relayed++;
-    const body = message.slice(start + relayHeadBytes, end);
+    const body = message.slice(start + relayHeaderBytes, end);
     rpc.call(addressOf(head.to), head.method, body, head.timeoutMs, (result) => {
       inFlight.leave(bytes);
-      if (result.ok) responder.answer(number, result.body, appendResponse, result.body.length);
-      else responder.answer(number, result.sent ? relayed.lost : relayed.refused, appendState);
+      if (result.ok) responder.respond(number, result.body, appendResponse, result.body.length);
+      else responder.respond(number, result.sent ? relayStatus.lost : relayStatus.refused, appendState);
     });
   }
 
-  #headOf({ address }: Asker, message: Uint8Array, start: number, end: number): RelayHead | undefined {
+  #headOf({ address }: Responder, message: Uint8Array, start: number, end: number): RelayHeader | undefined {
     try {
-      return readRelayHead(message, start, end);
+      return readRelayHeader(message, start, end);
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
       this.#options.stats.malformed++;
@@ -71,18 +71,18 @@ export class Relay {
 export function callViaRelay(
   rpc: Pick<Rpc, "call">,
   relay: NodeId,
-  head: RelayHead,
+  head: RelayHeader,
   body: Uint8Array,
   done: (result: RpcResult) => void,
 ): void {
   const writer = new ByteWriter();
-  appendRelayHead(writer, head);
+  appendRelayHeader(writer, head);
   writer.bytes(body);
   rpc.call(addressOf(relay), relayMethod, writer.take(), head.timeoutMs, (result) => {
     if (!result.ok) return done(result);
     const state = result.body[0];
-    if (state === relayed.answered) done({ ok: true, body: result.body.subarray(1) });
-    else done({ ok: false, reason: "unreachable", sent: state !== relayed.refused });
+    if (state === relayStatus.answered) done({ ok: true, body: result.body.subarray(1) });
+    else done({ ok: false, reason: "unreachable", sent: state !== relayStatus.refused });
   });
 }
 
@@ -91,6 +91,6 @@ function appendState(to: ByteWriter, state: number): void {
 }
 
 function appendResponse(to: ByteWriter, body: Uint8Array): void {
-  to.u8(relayed.answered);
+  to.u8(relayStatus.answered);
   to.bytes(body);
 }

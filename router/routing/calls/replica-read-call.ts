@@ -1,4 +1,4 @@
-import type { Code, Consistency, NodeId, ReadRefusal, ReadRequest } from "#proto";
+import type { Code, Consistency, NodeId, ReadRejection, ReadRequest } from "#proto";
 import type { RpcFailure } from "#transport";
 import { type Failure, failureOf } from "../outcome.ts";
 import type { KeyspaceRoutes, RouteEntry } from "../routes/route-map.ts";
@@ -114,7 +114,7 @@ export abstract class ReplicaReadCall extends Call {
   }
 
   /** Handles a response that carries no data. */
-  protected onRejection(attempt: Attempt, result: ReadRefusal): void {
+  protected onRejection(attempt: Attempt, result: ReadRejection): void {
     const { cache, stats } = this.context;
     switch (result.kind) {
       case "too_stale":

@@ -2,18 +2,18 @@ import {
   appendWriteRequest,
   type ByteWriter,
   type Code,
-  decodeProgramAnswer,
+  decodeTxnResponse,
   type KvOperation,
   kvMethods,
   type NodeId,
   type Outcome,
-  type Program,
-  type ProgramAnswer,
   readWriteResponse,
+  type Txn,
+  type TxnResponse,
   type WriteResponse,
 } from "#proto";
 import type { RpcFailure } from "#transport";
-import { failureOf, type ProgramOutcome } from "../outcome.ts";
+import { failureOf, type TxnOutcome } from "../outcome.ts";
 import { encodedIn, type KeyspaceRoutes, type RouteEntry } from "../routes/route-map.ts";
 import { txnRejection } from "../txn.ts";
 import { Attempt, Call, type Context } from "./call.ts";
@@ -43,10 +43,10 @@ const recordRetentionMicros = 600_000_000;
  */
 export class WriteCall extends Call {
   readonly method: number = kvMethods.write;
-  readonly #program: Program;
+  readonly #program: Txn;
   /** The transaction in its log encoding. */
   readonly #operation: KvOperation;
-  readonly #done: (outcome: ProgramOutcome) => void;
+  readonly #done: (outcome: TxnOutcome) => void;
   /** Undefined until the first attempt is sent. */
   #session: Session | undefined;
   #sequence = 0;
@@ -57,11 +57,11 @@ export class WriteCall extends Call {
     context: Context,
     keyspace: KeyspaceRoutes,
     key: Uint8Array,
-    program: Program,
+    program: Txn,
     operation: KvOperation,
     timeoutMs: number,
     bytes: number,
-    done: (outcome: ProgramOutcome) => void,
+    done: (outcome: TxnOutcome) => void,
   ) {
     super(context, keyspace, encodedIn(keyspace, key), timeoutMs, bytes);
     this.#program = program;
@@ -226,7 +226,7 @@ export class WriteCall extends Call {
         return;
       }
       case "ran":
-        this.#applied(attempt, decodeProgramAnswer(result.answer), result.replayed);
+        this.#applied(attempt, decodeTxnResponse(result.answer), result.replayed);
         this.#succeeded(attempt);
         return;
       case "storage_full":
@@ -275,7 +275,7 @@ export class WriteCall extends Call {
   }
 
   /** Finishes with the result that the shard computed when it applied the command. */
-  #applied({ shard, target: servedBy }: Attempt, answer: ProgramAnswer, replayed: boolean): void {
+  #applied({ shard, target: servedBy }: Attempt, answer: TxnResponse, replayed: boolean): void {
     const { attempts } = this;
     if (answer.kind !== "id_refused" && answer.kind !== "cross_shard") {
       this.#finish({ kind: "ran", answer, replayed, shard, servedBy, attempts });
@@ -367,7 +367,7 @@ export class WriteCall extends Call {
     this.#finish({ ...failureOf(stats, code, detail, this.served(attempt)), outcome });
   }
 
-  #finish(outcome: ProgramOutcome): void {
+  #finish(outcome: TxnOutcome): void {
     this.end();
     this.#session?.close(this.#sequence);
     this.#done(outcome);

@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
-import { noBytes, type Program } from "#proto";
+import { noBytes, type Txn } from "#proto";
 import { VirtualClock } from "#runtime";
 import type { Context } from "../calls/call.ts";
-import type { Failure, ProgramOutcome, RangeDeleteOutcome, ScanOutcome } from "../outcome.ts";
+import type { Failure, RangeDeleteOutcome, ScanOutcome, TxnOutcome } from "../outcome.ts";
 import { type KeyspaceAccess, RangeDelete } from "./range-delete.ts";
 import type { ScanParams } from "./scan.ts";
 
@@ -19,7 +19,7 @@ const failed = (code: Failure["code"], outcome: Failure["outcome"] & string): Fa
 class Keys implements KeyspaceAccess {
   readonly clock = new VirtualClock();
   readonly programs: string[][] = [];
-  intercept: (keys: readonly string[], run: number) => ProgramOutcome | undefined = () => undefined;
+  intercept: (keys: readonly string[], run: number) => TxnOutcome | undefined = () => undefined;
   pageKeys = 4;
   pageMs = 0;
   left: string[];
@@ -38,7 +38,7 @@ class Keys implements KeyspaceAccess {
     done({ kind: "scanned", items, clockMicros: 99, ...rest, shards: [7], nodes: [2] });
   }
 
-  execute(program: Program, _timeoutMs: number, done: (outcome: ProgramOutcome) => void): void {
+  execute(program: Txn, _timeoutMs: number, done: (outcome: TxnOutcome) => void): void {
     const keys = program.steps.map(({ key }) => Buffer.from(key).toString());
     this.programs.push(keys);
     const lastError = this.intercept(keys, this.programs.length);

@@ -1,6 +1,6 @@
-import type { GroupId, Program, Step } from "#proto";
+import type { GroupId, Txn, TxnOp } from "#proto";
 import type { Context } from "../calls/call.ts";
-import type { Failure, ProgramOutcome, RangeDeleteOutcome, ScanOutcome } from "../outcome.ts";
+import type { Failure, RangeDeleteOutcome, ScanOutcome, TxnOutcome } from "../outcome.ts";
 import type { KeyRange } from "../routes/route-map.ts";
 import { encodedIn } from "../routes/route-map.ts";
 import { Contributions } from "./contributions.ts";
@@ -30,7 +30,7 @@ export interface RangeDeleteIntent {
 /** The router's methods, bound to one keyspace. */
 export interface KeyspaceAccess {
   scan(params: ScanParams, timeoutMs: number, done: (outcome: ScanOutcome) => void): void;
-  execute(program: Program, timeoutMs: number, done: (outcome: ProgramOutcome) => void): void;
+  execute(program: Txn, timeoutMs: number, done: (outcome: TxnOutcome) => void): void;
 }
 
 /** Deletes a range in rounds: scans a page of keys and deletes them, until the range is empty or time runs out. */
@@ -108,7 +108,7 @@ export class RangeDelete {
   }
 
   #delete(keys: readonly Uint8Array[], settled: () => void): void {
-    const steps: readonly Step[] = keys.map((key) => ({ kind: "delete", key }));
+    const steps: readonly TxnOp[] = keys.map((key) => ({ kind: "delete", key }));
     const program = { guards: [], steps, otherwise: [] };
     this.#access.execute(program, this.#leftMs, (outcome) => {
       if (outcome.kind === "failed" && outcome.code === "cross_shard" && keys.length > 1) {
@@ -124,7 +124,7 @@ export class RangeDelete {
     });
   }
 
-  #record(outcome: ProgramOutcome): void {
+  #record(outcome: TxnOutcome): void {
     this.#contributions.add(outcome);
     if (outcome.kind === "failed") {
       if (this.#failure?.outcome !== "unknown") this.#failure = outcome;

@@ -6,7 +6,7 @@ import {
   encodeKey,
   inRange,
   type KeyspaceDescriptor,
-  keyBehind,
+  keyAfter,
   noBytes,
   type ScanPage,
   slotBoundary,
@@ -53,7 +53,7 @@ class Shards {
       .map((key) => ({ key, stored: { revision: 1, contentType: "", value: valueFor(sorted(key)) } }));
     const left = found[count];
     const bound = left && sorted(left);
-    const rest = bound && { rest: reverse ? keyBehind(bound) : bound };
+    const rest = bound && { rest: reverse ? keyAfter(bound) : bound };
     return { kind: "page", rows, ...rest, ...(upTo && { upTo }) };
   }
 }

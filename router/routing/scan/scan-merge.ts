@@ -2,7 +2,7 @@ import {
   compareBytes,
   decodeKey,
   type KeyspaceDescriptor,
-  keyBehind,
+  keyAfter,
   type ScanPage,
   type ScanRequest,
   sharedSlot,
@@ -118,7 +118,7 @@ export class ScanMerge {
     const items = this.#found.slice(0, fitting);
     const last = items.at(-1);
     if (fitting < this.#found.length && last !== undefined)
-      return { items, rest: this.#reverse ? last.key : keyBehind(last.key), isFull: true };
+      return { items, rest: this.#reverse ? last.key : keyAfter(last.key), isFull: true };
     return { items, rest: first && this.#boundOf(first), isFull: first === undefined };
   }
 

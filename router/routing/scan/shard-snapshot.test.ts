@@ -1,25 +1,25 @@
 import { expect, it } from "vitest";
-import { appendScanPage, ByteWriter, decodeViewPageRequest, noBytes } from "#proto";
+import { appendScanPage, ByteWriter, decodeSnapshotPageRequest, noBytes } from "#proto";
 import { silentLogger, VirtualClock } from "#runtime";
 import type { Rpc, RpcResult } from "#transport";
 import { emptyRouterStats } from "../outcome.ts";
-import { ShardView, type ViewPage } from "./shard-snapshot.ts";
+import { ShardSnapshotReader, type SnapshotPage } from "./shard-snapshot.ts";
 
 function opened(answer: (page: number | undefined) => RpcResult) {
   const clock = new VirtualClock();
   const requested: (number | undefined)[] = [];
   const rpc: Pick<Rpc, "call" | "send" | "forget"> = {
     call: (_to, _method, body, _timeoutMs, done) => {
-      const { page } = decodeViewPageRequest(body);
+      const { page } = decodeSnapshotPageRequest(body);
       requested.push(page);
       clock.after(1, () => done(answer(page)));
     },
     send: () => {},
     forget: () => {},
   };
-  const view = new ShardView({ clock, logger: silentLogger, rpc, stats: emptyRouterStats() }, 1, 7);
-  const next = (): ViewPage | undefined => {
-    let found: ViewPage | undefined;
+  const view = new ShardSnapshotReader({ clock, logger: silentLogger, rpc, stats: emptyRouterStats() }, 1, 7);
+  const next = (): SnapshotPage | undefined => {
+    let found: SnapshotPage | undefined;
     view.next((page) => {
       found = page;
     });

@@ -1,12 +1,12 @@
 import {
   addressOf,
-  encodeViewPageRequest,
+  encodeSnapshotPageRequest,
   type NodeId,
   ProtocolError,
   readScanResponse,
   type ScannedRow,
-  viewIdleMs,
-  viewMethods,
+  shardSnapshotIdleMs,
+  shardSnapshotMethods,
 } from "#proto";
 import type { Context } from "../calls/call.ts";
 
@@ -16,31 +16,31 @@ const pauseMs = 100;
 
 type SnapshotContext = Pick<Context, "clock" | "logger" | "rpc" | "stats">;
 
-export type ViewPage =
+export type SnapshotPage =
   | { readonly kind: "page"; readonly rows: readonly ScannedRow[]; readonly isLast: boolean }
   /** The snapshot is lost. The pages read so far are useless, because a new snapshot may show a different state. */
   | { readonly kind: "gone"; readonly detail: string };
 
 /** Reads an open snapshot page by page, in encoded-key order, from the node that holds it. */
-export class ShardView {
+export class ShardSnapshotReader {
   readonly #context: SnapshotContext;
   readonly #node: NodeId;
   readonly #view: number;
   #page = 0;
 
-  constructor(context: SnapshotContext, node: NodeId, view: number) {
+  constructor(context: SnapshotContext, node: NodeId, snapshot: number) {
     this.#context = context;
     this.#node = node;
-    this.#view = view;
+    this.#view = snapshot;
   }
 
   /** Reads the next page. Calls must not overlap. `done` is called once, and never synchronously. */
-  next(done: (page: ViewPage) => void): void {
+  next(done: (page: SnapshotPage) => void): void {
     const { clock, rpc } = this.#context;
-    const body = encodeViewPageRequest({ view: this.#view, page: this.#page });
-    const endMs = clock.nowMs() + viewIdleMs / 2;
+    const body = encodeSnapshotPageRequest({ view: this.#view, page: this.#page });
+    const endMs = clock.nowMs() + shardSnapshotIdleMs / 2;
     const send = (): void =>
-      rpc.call(addressOf(this.#node), viewMethods.next, body, attemptMs, (response) => {
+      rpc.call(addressOf(this.#node), shardSnapshotMethods.next, body, attemptMs, (response) => {
         if (!response.ok) {
           if (clock.nowMs() >= endMs) done({ kind: "gone", detail: "the replica stopped responding" });
           else clock.after(pauseMs, send);
@@ -53,11 +53,11 @@ export class ShardView {
 
   /** Releases the snapshot without reading the remaining pages. */
   close(): void {
-    const body = encodeViewPageRequest({ view: this.#view });
-    this.#context.rpc.call(addressOf(this.#node), viewMethods.next, body, attemptMs, () => {});
+    const body = encodeSnapshotPageRequest({ view: this.#view });
+    this.#context.rpc.call(addressOf(this.#node), shardSnapshotMethods.next, body, attemptMs, () => {});
   }
 
-  #read(body: Uint8Array): ViewPage {
+  #read(body: Uint8Array): SnapshotPage {
     const { logger, stats } = this.#context;
     try {
       const { result } = readScanResponse(body, 0, body.length);

@@ -2,17 +2,17 @@ import {
   appendReadRequest,
   type ByteWriter,
   type KeyspaceDescriptor,
-  readOpenedView,
-  viewMethods,
+  readOpenedSnapshot,
+  shardSnapshotMethods,
 } from "#proto";
 import type { Attempt, Context } from "../calls/call.ts";
 import { ReplicaReadCall } from "../calls/replica-read-call.ts";
 import type { Failure, Served } from "../outcome.ts";
 import { originOf } from "../routes/origin.ts";
 import type { KeyspaceRoutes } from "../routes/route-map.ts";
-import { ShardView } from "./shard-snapshot.ts";
+import { ShardSnapshotReader } from "./shard-snapshot.ts";
 
-export type ViewOutcome =
+export type SnapshotOutcome =
   | (Served & {
       readonly kind: "opened";
       readonly keyspace: KeyspaceDescriptor;
@@ -22,14 +22,14 @@ export type ViewOutcome =
       readonly revision: number;
       /** The shard's encoded end key. Empty at the end of the keyspace. */
       readonly end: Uint8Array;
-      readonly view: Pick<ShardView, "next" | "close">;
+      readonly snapshot: Pick<ShardSnapshotReader, "next" | "close">;
     })
   | Failure;
 
 /** Opens a snapshot on one replica of a shard, starting at an encoded key. */
 export class SnapshotCall extends ReplicaReadCall {
-  readonly method: number = viewMethods.open;
-  readonly #done: (outcome: ViewOutcome) => void;
+  readonly method: number = shardSnapshotMethods.open;
+  readonly #done: (outcome: SnapshotOutcome) => void;
 
   constructor(
     context: Context,
@@ -37,7 +37,7 @@ export class SnapshotCall extends ReplicaReadCall {
     start: Uint8Array,
     timeoutMs: number,
     bytes: number,
-    done: (outcome: ViewOutcome) => void,
+    done: (outcome: SnapshotOutcome) => void,
   ) {
     super(context, keyspace, start, { consistency: "linearizable" }, timeoutMs, bytes);
     this.#done = done;
@@ -48,7 +48,7 @@ export class SnapshotCall extends ReplicaReadCall {
   }
 
   protected override handleResponse(attempt: Attempt, message: Uint8Array, start: number, end: number): void {
-    const response = readOpenedView(message, start, end);
+    const response = readOpenedSnapshot(message, start, end);
     this.recordResponse(attempt, response.clockMicros);
     if ("result" in response) return this.onRejection(attempt, response.result);
     this.context.hedges.recordResponse();
@@ -59,7 +59,7 @@ export class SnapshotCall extends ReplicaReadCall {
       origin: originOf(this.context.cache.clusterId, this.keyspace.descriptor),
       revision: response.clockMicros,
       end: response.end,
-      view: new ShardView(this.context, attempt.node, response.view),
+      snapshot: new ShardSnapshotReader(this.context, attempt.node, response.view),
       ...this.served(attempt),
     });
   }

@@ -1,7 +1,7 @@
 import {
   type Address,
   appendFoundRow,
-  appendReadRefusal,
+  appendReadRejection,
   appendScanPage,
   appendWriteResponse,
   ByteWriter,
@@ -15,14 +15,14 @@ import {
   kvMethods,
   type NodeId,
   type RawPage,
-  type ReadRefusal,
+  type ReadRejection,
   type ReadRequest,
   type ReadResult,
   type Route,
   type RouteTable,
   readReadRequest,
   requestedShard,
-  requestHeadBytes,
+  requestHeaderBytes,
   routesMethod,
   type ScanRequest,
   type ShardDescriptor,
@@ -78,8 +78,8 @@ class ScriptedRpc implements Pick<Rpc, "call" | "serve" | "send" | "forget"> {
     request.write(this.#writer);
     const call = this.#record(to, method, this.#writer.take(), (result) => {
       if (this.#forgotten.has(request)) return;
-      if (result.ok) request.answered(result.body, 0, result.body.length);
-      else request.failed(result.reason, result.sent);
+      if (result.ok) request.onResponse(result.body, 0, result.body.length);
+      else request.onFailure(result.reason, result.sent);
     });
     this.onCall(call);
   }
@@ -177,8 +177,8 @@ export class Fixture {
     const common = { clock, random, logger: silentLogger, rpc: this.rpc };
     this.cache = new RouteCache({ ...common, seeds: () => [], self: "x1" });
     if (routes.length > 0) this.cache.applyTable(table(1, routes));
-    const lastHeardMs = (node: NodeId): number | undefined => this.rpc.lastSeenAtMs.get(node);
-    this.router = new Router({ ...common, cache: this.cache, lastHeardMs, ...options });
+    const lastSeenMs = (node: NodeId): number | undefined => this.rpc.lastSeenAtMs.get(node);
+    this.router = new Router({ ...common, cache: this.cache, lastSeenMs, ...options });
   }
 
   get writes(): SentCall[] {
@@ -199,7 +199,7 @@ export function scanOf(call: SentCall): ScanRequest {
 }
 
 export function commandOf(call: SentCall): KvCommand {
-  return decodeCommand(call.body.subarray(requestHeadBytes));
+  return decodeCommand(call.body.subarray(requestHeaderBytes));
 }
 
 export function shardOf(call: SentCall): GroupId {
@@ -223,18 +223,18 @@ export function respondToRead(call: SentCall | undefined, result: ReadResult, cl
   if (result.kind === "found" || result.kind === "absent") {
     const row = result.kind === "found" ? encodeValueRow(result.stored) : undefined;
     appendFoundRow(answer, { clockMicros, stalenessMs: result.stalenessMs, row });
-  } else appendReadRefusal(answer, { clockMicros, result });
+  } else appendReadRejection(answer, { clockMicros, result });
   call.reply(new Uint8Array(answer.take()));
 }
 
 /** @param page - `rows` alternates encoded keys and value rows */
 export function respondToScan(
   call: SentCall | undefined,
-  page: Partial<RawPage> | { readonly refusal: ReadRefusal },
+  page: Partial<RawPage> | { readonly refusal: ReadRejection },
 ): void {
   invariant(call !== undefined, "the request was sent");
   const answer = new ByteWriter();
-  if ("refusal" in page) appendReadRefusal(answer, { clockMicros: 0, result: page.refusal });
+  if ("refusal" in page) appendReadRejection(answer, { clockMicros: 0, result: page.refusal });
   else {
     const empty = { clockMicros: 0, stalenessMs: undefined, rows: [], rest: undefined, upTo: undefined };
     appendScanPage(answer, { ...empty, ...page });

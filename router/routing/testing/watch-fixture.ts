@@ -1,5 +1,5 @@
 import {
-  appendReadRefusal,
+  appendReadRejection,
   appendScanPage,
   ByteWriter,
   type Change,
@@ -99,7 +99,7 @@ export class WatchFixture extends Fixture {
     const cache = new RouteCache({ ...common, seeds: () => [], self: "x2" });
     const known = this.#tables.at(-1 - news) ?? this.#tables[0];
     if (known !== undefined) cache.applyTable(known);
-    this.#front = new Router({ ...common, cache, lastHeardMs: () => undefined });
+    this.#front = new Router({ ...common, cache, lastSeenMs: () => undefined });
   }
 
   put(key: string, kind: Change["kind"] = "put"): void {
@@ -214,7 +214,7 @@ export class WatchFixture extends Fixture {
       !inRange(start, descriptor.start, descriptor.end)
     ) {
       const current = descriptor === undefined ? [] : [descriptor];
-      appendReadRefusal(to, { clockMicros, result: { kind: "epoch_mismatch", current } });
+      appendReadRejection(to, { clockMicros, result: { kind: "epoch_mismatch", current } });
       call.reply(to.take());
       return;
     }
@@ -319,7 +319,7 @@ export class TestWatcher {
         ...(from === undefined ? {} : { from }),
       },
       {
-        begun: (watch) => {
+        started: (watch) => {
           this.#watch = watch;
         },
         event: (event, token) => {

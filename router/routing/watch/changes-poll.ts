@@ -215,11 +215,11 @@ class PollAttempt extends Request {
     to.bytes(this.#body);
   }
 
-  answered(message: Uint8Array, start: number, end: number): void {
+  onResponse(message: Uint8Array, start: number, end: number): void {
     this.#poll.onResponse(this, message.subarray(start, end));
   }
 
-  failed(reason: RpcFailure): void {
+  onFailure(reason: RpcFailure): void {
     this.#poll.onFailure(this, reason);
   }
 }

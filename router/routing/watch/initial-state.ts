@@ -1,4 +1,4 @@
-import { type Code, inRange, keyBehind, type ScannedRow } from "#proto";
+import { type Code, inRange, keyAfter, type ScannedRow } from "#proto";
 import type { Context } from "../calls/call.ts";
 import type { Failure, PageOutcome } from "../outcome.ts";
 import type { KeyspaceRoutes } from "../routes/route-map.ts";
@@ -62,7 +62,7 @@ export class InitialState {
     }
     this.#deliveredRows += 1;
     this.#cursor?.recordDelivered(page.revision);
-    this.iterator.position = { ...this.iterator.position, next: keyBehind(row.key) };
+    this.iterator.position = { ...this.iterator.position, next: keyAfter(row.key) };
     return row;
   }
 

@@ -5,7 +5,7 @@ import {
   encodeKey,
   inRange,
   type KeyspaceDescriptor,
-  keyBehind,
+  keyAfter,
   noBytes,
   prefixEnd,
   slotBoundary,
@@ -20,7 +20,7 @@ const text = fc
   .array(letter, { minLength: 1, maxLength: 5 })
   .map((letters) => Buffer.from(letters.join(""), "latin1"));
 const range: fc.Arbitrary<KeyRange> = fc.oneof(
-  text.map((key) => ({ start: key, end: keyBehind(key) })),
+  text.map((key) => ({ start: key, end: keyAfter(key) })),
   fc
     .oneof(text, fc.constant(Buffer.alloc(0)))
     .map((prefix) => ({ start: prefix, end: prefixEnd(prefix) ?? noBytes })),
@@ -50,7 +50,7 @@ function answer(rows: readonly Uint8Array[], params: PageParams, boundary: Uint8
   const stored = { revision: 1, contentType: "", value: noBytes };
   return {
     rows: sent.map((key) => ({ key, stored })),
-    ...(isMore ? { rest: keyBehind(keys === undefined ? last : last.subarray(2)) } : {}),
+    ...(isMore ? { rest: keyAfter(keys === undefined ? last : last.subarray(2)) } : {}),
     ...(isCut ? { upTo: boundary } : {}),
   };
 }
@@ -85,7 +85,7 @@ it.each(["hash", "range"] as const)(
             for (const row of page.rows) {
               expect(iterator.hasPassed(row.key)).toBe(false);
               passed.push(row.key);
-              iterator.position = { ...iterator.position, next: keyBehind(row.key) };
+              iterator.position = { ...iterator.position, next: keyAfter(row.key) };
               for (const one of selected) expect(iterator.hasPassed(one)).toBe(passed.includes(one));
             }
             iterator.position = page.after;

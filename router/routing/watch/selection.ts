@@ -8,7 +8,7 @@ import {
   equalBytes,
   inRange,
   type KeyspaceDescriptor,
-  keyBehind,
+  keyAfter,
   noBytes,
   rangesOverlap,
   sharedSlot,
@@ -93,7 +93,7 @@ function joined(ranges: readonly KeyRange[]): readonly KeyRange[] {
 function spanOf(range: KeyRange, { partition, slots }: KeyspaceDescriptor): KeyRange {
   if (partition === "range") return range;
   const { start, end } = range;
-  const isKey = equalBytes(end, keyBehind(start));
+  const isKey = equalBytes(end, keyAfter(start));
   const slot = isKey ? slotAt(encodeKey(start, partition, slots)) : sharedSlot(start, end, slots);
   return slot === undefined ? { start: noBytes, end: noBytes } : inSlot(slot, range, slots);
 }

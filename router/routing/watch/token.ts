@@ -82,8 +82,8 @@ function read(bytes: ByteReader): DecodedToken | undefined {
   const origin = [...marks.keys()].find((shard) => shard >= originMin);
   if (origin !== undefined) marks.delete(origin);
   const content = { selection, position: { floor, marks }, ...(origin === undefined ? {} : { origin }) };
-  if (format === formats.changes) return bytes.left === 0 ? content : undefined;
-  return { ...content, iterator: { range: bytes.u8(), next: bytes.bytes(bytes.left) } };
+  if (format === formats.changes) return bytes.remaining === 0 ? content : undefined;
+  return { ...content, iterator: { range: bytes.u8(), next: bytes.bytes(bytes.remaining) } };
 }
 
 const writer = new ByteWriter();

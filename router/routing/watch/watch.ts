@@ -27,7 +27,7 @@ export type WatchEvent =
 /** Receives a watch's events. The first event is a `progress`. `ended` is called at most once, and last. */
 export interface WatchListener {
   /** Called before any event. */
-  begun(watch: Pick<Watch, "resume" | "close" | "shards">): void;
+  started(watch: Pick<Watch, "resume" | "close" | "shards">): void;
   /**
    * @param token - resumes the watch after this event
    * @returns false to pause delivery until `Watch.resume` (backpressure)

@@ -66,7 +66,7 @@ export class Watches {
       this.#watches.delete(closed);
     });
     this.#watches.add(watch);
-    listener.begun(watch);
+    listener.started(watch);
     watch.followRoutes();
   }
 

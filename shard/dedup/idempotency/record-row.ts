@@ -62,7 +62,7 @@ export function encodeRecord({ atMicros, fingerprint, response: answer }: Idempo
   writer.u32(fingerprint.length);
   writer.u32(fingerprint.checksum);
   writer.bytes(answer);
-  return writer.takeOwn();
+  return writer.takeCopy();
 }
 
 /** The returned response is a view. @throws ProtocolError */
@@ -71,7 +71,7 @@ export function decodeRecord(value: Uint8Array): IdempotencyRecord {
   if (r.u8() !== format) throw new ProtocolError("idempotency record: unknown format");
   const atMicros = r.u64();
   const fingerprint = { length: r.u32(), checksum: r.u32() };
-  return { atMicros, fingerprint, response: r.bytes(r.left) };
+  return { atMicros, fingerprint, response: r.bytes(r.remaining) };
 }
 
 /** The time in a UUIDv7, which may be followed by a batch index, in ms since 1970. Undefined for any other id. */

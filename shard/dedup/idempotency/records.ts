@@ -1,12 +1,12 @@
 import {
   encode,
   FieldReader,
-  firstRequestLimits,
   type GroupId,
-  type IdRefusal,
-  keyBehind,
+  type IdempotencyLimits,
+  type IdempotencyRejection,
+  initialIdempotencyLimits,
+  keyAfter,
   noBytes,
-  type RequestLimits,
   type ShardDescriptor,
 } from "#proto";
 import type { Engine, OverlayBatch } from "#storage";
@@ -31,7 +31,7 @@ export interface Clocks {
 /** `done`: the request was applied, with this response. `rejected`: the key must not be used. */
 export type KnownKey =
   | { readonly kind: "done"; readonly response: Uint8Array }
-  | { readonly kind: "rejected"; readonly reason: IdRefusal };
+  | { readonly kind: "rejected"; readonly reason: IdempotencyRejection };
 
 const format = 1;
 /** How far the time in a client's id may be ahead of the shard's clock. */
@@ -55,7 +55,7 @@ const sliceBytes = 2 ** 20;
 export class IdempotencyRecords {
   readonly #row: Uint8Array;
   readonly #window: RecordWindow = new RecordWindow();
-  #limits: RequestLimits = firstRequestLimits;
+  #limits: IdempotencyLimits = initialIdempotencyLimits;
   /** The latest time in the id of a deleted record, in ms since 1970. */
   #lowWatermarkMs = 0;
   /** Rows up to this time are deleted, except those whose ids carry a later time. */
@@ -72,7 +72,7 @@ export class IdempotencyRecords {
     this.#row = stateRow(group, stateParts.idempotency);
   }
 
-  get limits(): RequestLimits {
+  get limits(): IdempotencyLimits {
     return this.#limits;
   }
 
@@ -120,7 +120,7 @@ export class IdempotencyRecords {
     this.#shrink(clockMicros);
   }
 
-  setLimits(limits: RequestLimits, clockMicros: number): void {
+  setLimits(limits: IdempotencyLimits, clockMicros: number): void {
     this.#limits = limits;
     this.#shrink(clockMicros);
   }
@@ -157,7 +157,7 @@ export class IdempotencyRecords {
     for (let i = 0; i < rows.length; i += 2)
       this.#deleteIfExpired(tx, rows[i] ?? noBytes, rows[i + 1] ?? noBytes);
     const last = rows.at(-2);
-    this.#sweepRow = finished || last === undefined ? noBytes : keyBehind(last);
+    this.#sweepRow = finished || last === undefined ? noBytes : keyAfter(last);
     if (this.#sweepRow.length === 0) this.#sweptMicros = this.#passCutoffMicros;
   }
 
@@ -226,7 +226,7 @@ export class IdempotencyRecords {
     const f = value === undefined ? undefined : FieldReader.of(value, "idempotency state");
     f?.choice([format]);
     this.#limits =
-      f === undefined ? firstRequestLimits : { keepMs: f.integer(1), keepPerShard: f.integer(1) };
+      f === undefined ? initialIdempotencyLimits : { keepMs: f.integer(1), keepPerShard: f.integer(1) };
     this.#lowWatermarkMs = f?.integer() ?? 0;
     this.#sweptMicros = f?.integer() ?? 0;
     this.#sweepRow = f?.bytes() ?? noBytes;

@@ -119,7 +119,7 @@ export function encodePage(page: Page): Uint8Array {
     writer.u32(effect.answer.length);
     writer.bytes(effect.answer);
   });
-  return writer.takeOwn();
+  return writer.takeCopy();
 }
 
 /** @throws ProtocolError */
@@ -134,7 +134,7 @@ export function decodePage(
   if (r.u8() !== format) throw new ProtocolError("session page: unknown format");
   page.lowWatermark = r.u64();
   page.latestMicros = r.u64();
-  while (r.left > 0) {
+  while (r.remaining > 0) {
     const sequence = number * pageSequences + r.u8();
     const kind = r.u8();
     const keyHash = r.u32();

@@ -5,7 +5,7 @@ import { type Engine, OverlayBatch } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
 import { legacySessionsRange } from "../../store/owned-rows.ts";
 import { allRows } from "../../store/ranges.ts";
-import { attemptsRange } from "../../store/state-rows.ts";
+import { sessionsRange } from "../../store/state-rows.ts";
 import { testDescriptor } from "../../testing/replica-fixture.ts";
 import type { Effect } from "./effect.ts";
 import { hashOfKey, pageSequences } from "./page.ts";
@@ -36,7 +36,7 @@ class Replica {
   }
 
   rows(): string[] {
-    return [...allRows(this.engine, attemptsRange(group))].map((pair) =>
+    return [...allRows(this.engine, sessionsRange(group))].map((pair) =>
       pair.map((bytes) => Buffer.from(bytes).toString("hex")).join(),
     );
   }
@@ -74,7 +74,7 @@ describe("a session record", () => {
     r.checkpoint();
     r.reload();
     const other = new SessionTable(group + 1);
-    other.takeOver(r.attempts);
+    other.absorb(r.attempts);
     for (const attempts of [r.attempts, other]) {
       expect(attempts.find(attempt({ sequence: 1 }), keyHash)).toEqual({ kind: "answered" });
       for (const sequence of [2, 3]) {
@@ -115,9 +115,9 @@ describe("a session record", () => {
     const { attempts } = new Replica();
     attempts.record(attempt({ deadlineMicros: 5000 }), keyHash, put(1));
     attempts.record(attempt({ sequence: 900, deadlineMicros: 2000 }), keyHash, put(2));
-    attempts.forget(keepMicros + 5000);
+    attempts.prune(keepMicros + 5000);
     expect(attempts.find(attempt(), keyHash)).toEqual({ kind: "applied", effect: put(1) });
-    attempts.forget(keepMicros + 5001);
+    attempts.prune(keepMicros + 5001);
     expect(attempts.find(attempt(), keyHash)).toBeUndefined();
     expect(attempts.find(attempt({ sequence: 900 }), keyHash)).toBeUndefined();
   });
@@ -134,7 +134,7 @@ describe("two merged shards", () => {
         keyHash,
         put(2),
       );
-      r.attempts.takeOver(source);
+      r.attempts.absorb(source);
       r.checkpoint();
       if (restarts) r.reload();
       r.attempts.record(
@@ -218,18 +218,18 @@ it("rows depend only on the entries, and a duplicate is never applied (R22, R23,
           for (const attempts of holders) attempts.record(made, keyHash, effect);
         } else if (now.kind === "exchange") {
           // A split copies all sessions; a merge brings them back with their later records.
-          for (const { attempts } of [steady, other]) attempts.takeOver(neighbour);
-          neighbour.takeOver(steady.attempts);
+          for (const { attempts } of [steady, other]) attempts.absorb(neighbour);
+          neighbour.absorb(steady.attempts);
         } else {
           clockMicros += now.moveMicros;
           if (now.kind === "forget") {
-            for (const { attempts } of [steady, other]) attempts.forget(clockMicros);
-            neighbour.forget(clockMicros);
+            for (const { attempts } of [steady, other]) attempts.prune(clockMicros);
+            neighbour.prune(clockMicros);
           } else other.checkpoint();
           if (now.kind === "reload") other.reload();
         }
       }
-      for (const { attempts } of [steady, other]) attempts.takeOver(neighbour);
+      for (const { attempts } of [steady, other]) attempts.absorb(neighbour);
       for (const { attempt: made, effect } of applied.values()) {
         for (const { attempts } of [steady, other]) {
           const known = attempts.find(made, keyHash);
@@ -247,8 +247,8 @@ it("rows depend only on the entries, and a duplicate is never applied (R22, R23,
       expect(other.rows()).toEqual(steady.rows());
       const rows = steady.rows();
       steady.reload();
-      steady.attempts.forget(clockMicros);
-      other.attempts.forget(clockMicros);
+      steady.attempts.prune(clockMicros);
+      other.attempts.prune(clockMicros);
       for (const replica of [steady, other]) replica.checkpoint();
       expect(steady.rows()).toEqual(other.rows());
       expect(steady.rows().length).toBeLessThanOrEqual(rows.length);

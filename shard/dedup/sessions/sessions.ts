@@ -3,7 +3,7 @@ import { pushed } from "#runtime";
 import type { Engine, OverlayBatch } from "#storage";
 import { legacySessionsRange } from "../../store/owned-rows.ts";
 import { allRows } from "../../store/ranges.ts";
-import { attemptsRange, type RowsCopy } from "../../store/state-rows.ts";
+import { type RowsCopy, sessionsRange } from "../../store/state-rows.ts";
 import type { Effect } from "./effect.ts";
 import { clearLegacyRows, readLegacyRow } from "./legacy-rows.ts";
 import { decodePage, encodePage, Page, pageRow, pageSequences, type SessionRecord } from "./page.ts";
@@ -69,7 +69,7 @@ export class SessionTable {
   }
 
   /** Merges another shard's sessions: the higher low watermark of each, and all records from there on. */
-  takeOver(other: SessionTable): void {
+  absorb(other: SessionTable): void {
     for (const { name, lowWatermark, latestMicros, pages } of other.#sessions.values()) {
       const session = this.#upsertSession(name, lowWatermark, latestMicros);
       for (const page of pages)
@@ -87,7 +87,7 @@ export class SessionTable {
    * Drops pages that are unchanged 10 min after their latest deadline. A session's last page has its highest watermark
    * and latest deadline, so once that is dropped, the deadline check rejects every duplicate.
    */
-  forget(clockMicros: number): void {
+  prune(clockMicros: number): void {
     const isOld = (page: Page): boolean => page.latestMicros + keepMicros < clockMicros;
     for (const { name, pages } of this.#sessions.values()) {
       if (!pages.some(isOld)) continue;
@@ -125,7 +125,7 @@ export class SessionTable {
     this.#sessions.clear();
     this.#dirty = [];
     let highest = 0;
-    for (const [row, value] of allRows(engine, attemptsRange(this.#group))) {
+    for (const [row, value] of allRows(engine, sessionsRange(this.#group))) {
       const { session: name, page } = decodePage(row, value);
       const session = this.#upsertSession(name, page.lowWatermark, page.latestMicros);
       session.pages.push(page);

@@ -18,11 +18,11 @@ class TestRequest extends Request {
     to.bytes(bytes(this.body));
   }
 
-  answered(message: Uint8Array, start: number, end: number): void {
+  onResponse(message: Uint8Array, start: number, end: number): void {
     this.outcomes.push(text(message.subarray(start, end)));
   }
 
-  failed(reason: string, sent: boolean): void {
+  onFailure(reason: string, sent: boolean): void {
     this.outcomes.push(`${reason}, ${sent ? "sent" : "not sent"}`);
   }
 }
@@ -66,7 +66,7 @@ export const callCases: Cases = {
     const b = await fixture.rpcNode({ self: "2" });
     b.rpc.receive(1, (responder, number, message, start, end) => {
       const body = message.slice(start, end);
-      responder.answer(number, body, (to, value) => to.bytes(value));
+      responder.respond(number, body, (to, value) => to.bytes(value));
     });
     const requests = range(50).map((i) => new TestRequest(`request ${i}`));
     const before = { a: a.mesh.stats.messagesSent, b: b.mesh.stats.messagesSent };
@@ -86,7 +86,7 @@ export const callCases: Cases = {
     b.rpc.receive(1, (responder, number, message, start, end) => {
       const body = text(message.subarray(start, end));
       if (body === "handler") throw new Error("a handler's bug");
-      responder.answer(number, body, (to, value) => {
+      responder.respond(number, body, (to, value) => {
         to.bytes(bytes(value));
         if (value === "answer") throw new Error("a bug in a response");
       });
@@ -102,7 +102,7 @@ export const callCases: Cases = {
     a.mesh.heartbeat(["2"], () => new Uint8Array(0));
     b.mesh.heartbeat(["1"], () => new Uint8Array(0));
     b.rpc.serve(1, () => {});
-    await fixture.until(() => a.mesh.lastHeardMs("2") !== undefined, "the peer");
+    await fixture.until(() => a.mesh.lastSeenMs("2") !== undefined, "the peer");
     const results: RpcResult[] = [];
     a.mesh.onEvent(({ kind }) => {
       // Our own connection is up before anything is known about the peer's.
@@ -222,7 +222,7 @@ export const callCases: Cases = {
     first.rpc.serve(1, (_, __, reply) => replies.push(() => reply(bytes("late"))));
     a.mesh.heartbeat(["2"], () => bytes("x"));
     first.mesh.heartbeat(["1"], () => bytes("x"));
-    await fixture.until(() => a.mesh.lastHeardMs("2") !== undefined, "the peer");
+    await fixture.until(() => a.mesh.lastSeenMs("2") !== undefined, "the peer");
     const results: RpcResult[] = [];
     a.rpc.call("2", 1, bytes("x"), 30_000, (result) => results.push(result));
     await fixture.until(() => replies.length === 1, "the request");

@@ -1,6 +1,6 @@
 import { expect } from "vitest";
 import { silentLogger } from "#runtime";
-import { type JoinAnswer, JoinExchange } from "../../mesh/join.ts";
+import { JoinExchange, type JoinResponse } from "../../mesh/join.ts";
 import type { TransportEvent } from "../../transport.ts";
 import { bytes, type Cases, text, texts } from "./fixture.ts";
 
@@ -40,12 +40,12 @@ export const peerCases: Cases = {
     const b = await fixture.node({ self: "2", heartbeatMs: 20 });
     const beats: string[] = [];
     b.mesh.onHeartbeat((from, body) => beats.push(`${from.address} ${from.boot} ${text(body)}`));
-    expect(b.mesh.lastHeardMs("1")).toBeUndefined();
+    expect(b.mesh.lastSeenMs("1")).toBeUndefined();
     a.mesh.heartbeat(["1", "2"], () => bytes("tick"));
     b.mesh.heartbeat(["1"], () => new Uint8Array(0));
-    await fixture.until(() => beats.length >= 3 && a.mesh.lastHeardMs("2") !== undefined, "beats");
+    await fixture.until(() => beats.length >= 3 && a.mesh.lastSeenMs("2") !== undefined, "beats");
     expect(beats[0]).toBe("1 b1 tick");
-    expect(b.mesh.lastHeardMs("1")).toBeDefined();
+    expect(b.mesh.lastSeenMs("1")).toBeDefined();
     expect(b.events.filter(({ kind }) => kind === "peer_up")).toEqual([
       { kind: "peer_up", peer: { address: "1", boot: "b1" } },
     ]);
@@ -73,7 +73,7 @@ export const peerCases: Cases = {
     const b = await fixture.node({ self: "2", heartbeatMs: 20, absence });
     a.mesh.heartbeat(["2", "5"], () => bytes("x"));
     b.mesh.heartbeat(["1"], () => bytes("y"));
-    await fixture.until(() => a.mesh.lastHeardMs("2") !== undefined, "the peer");
+    await fixture.until(() => a.mesh.lastSeenMs("2") !== undefined, "the peer");
     await b.mesh.close();
     const absent = (): TransportEvent[] => a.events.filter(({ kind }) => kind === "peer_absent");
     await fixture.until(() => absent().length > 0, "the absence");
@@ -93,7 +93,7 @@ export const peerCases: Cases = {
     const b = await fixture.node({ self: "2", heartbeatMs: 5, absence });
     a.mesh.heartbeat(["2"], () => bytes("x"));
     b.mesh.heartbeat(["1"], () => bytes("y"));
-    await fixture.until(() => a.mesh.lastHeardMs("2") !== undefined, "the peer");
+    await fixture.until(() => a.mesh.lastSeenMs("2") !== undefined, "the peer");
     await fixture.kill();
     await fixture.until(() => !a.mesh.connected && !b.mesh.connected, "the break");
     await fixture.restart();
@@ -126,8 +126,8 @@ export const peerCases: Cases = {
       wire: await fixture.wire("x1f"),
       logger: silentLogger,
     });
-    const responses: JoinAnswer[] = [];
-    joiner.ask(bytes("who is there?"), (answer) => responses.push(answer));
+    const responses: JoinResponse[] = [];
+    joiner.request(bytes("who is there?"), (answer) => responses.push(answer));
     await fixture.until(() => responses.length === 1, "no responders");
     expect(responses).toEqual([{ kind: "nobody" }]);
     for (const self of ["1", "2"]) {
@@ -142,7 +142,7 @@ export const peerCases: Cases = {
       await fixture.settled(member.wire);
     }
     responses.length = 0;
-    joiner.ask(bytes("hello"), (answer) => responses.push(answer));
+    joiner.request(bytes("hello"), (answer) => responses.push(answer));
     await fixture.until(() => responses.length === 2, "both responses");
     const said = responses.map((answer) => (answer.kind === "answer" ? text(answer.body) : answer.kind));
     expect(said.sort()).toEqual(["1 to x1f: hello", "2 to x1f: hello"]);
