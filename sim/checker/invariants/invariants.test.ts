@@ -92,7 +92,7 @@ describe("every invariant check detects a violation", () => {
     check.hardStateSynced(1, 3, { term: 4, vote: 1, commit: 0 });
     check.recovered(1, 3, { term: 4, vote: 1, commit: 3 }, 3);
     expect(() => check.recovered(1, 3, { term: 4, vote: 0, commit: 3 }, 3)).toThrow(
-      "came back with term 4 vote 0",
+      "but recovered term 4 vote 0",
     );
     expect(() => check.recovered(1, 3, { term: 4, vote: 1, commit: 2 }, 3)).toThrow("below applied");
     expect(() => check.opened(1, 3, "n3/wiped1")).toThrow("was on n3");
