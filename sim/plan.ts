@@ -170,7 +170,7 @@ export function planRun(seed: number, faultMs = 7000): Plan {
     early,
     downAfterMs: kinds.includes("repair") ? pick(random, [1000, 1500, 2500]) : undefined,
     faultKinds: kinds,
-    // // If the first node lost its disk before the cluster formed, there would be no cluster to join.
+    // If the first node lost its disk before the cluster formed, there would be no cluster to join.
     faults: planFaults(random.fork("faults"), early ? kinds.filter((kind) => kind !== "wipe") : kinds, {
       nodes,
       replicas,
@@ -188,7 +188,7 @@ export function pick<T>(random: Random, from: readonly [T, ...T[]]): T {
 }
 
 function planTiming(random: Random): TimingPlan {
-  // // Short timeouts fit many elections into a run of ten virtual seconds.
+  // Short timeouts fit many elections into a run of ten virtual seconds.
   const scale = pick(random, [0.15, 0.25, 0.25, 0.5, 1]);
   return {
     tickMs: 50 * scale,

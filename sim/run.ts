@@ -119,7 +119,7 @@ class Run {
       this.#phases();
     } catch (error) {
       violation = error instanceof Violation ? error : unexpectedException(error);
-      // // Prefer the first violation that a check detected, since it is the root cause.
+      // Prefer the first violation that a check detected, since it is the root cause.
       violation = this.#monitor.violation ?? violation;
     }
     const { stats } = this.#network;
@@ -164,19 +164,19 @@ class Run {
     const healedMs = this.#clock.nowMs();
     this.#note("faults end");
     cluster.heal();
-    // // The healing limit below lets a replica that was replaced while offline ask placement about itself (R34: a
+    // The healing limit below lets a replica that was replaced while offline ask placement about itself (R34: a
     // minute).
     this.#advance(500);
     this.#workload.stop();
     this.#until("the cluster heals", 90_000 + 20 * electionMaxMs, () => {
-      // // No replica can be placed while most nodes are draining.
+      // No replica can be placed while most nodes are draining.
       cluster.admin.activate();
       return cluster.isReady;
     });
     const { running } = cluster.copies;
     const names = (): string => running.map(({ name }) => name).join(", ");
     this.#until("processes on copied directories exit (R1)", 10_000, () => running.length === 0, names);
-    // // Replicas on a lost machine, and moves to it, are resolved only after placement declares it down.
+    // Replicas on a lost machine, and moves to it, are resolved only after placement declares it down.
     if (cluster.hasLostMachines) this.#setDownAfter(2000);
     this.#until(
       "admin operations finish",
@@ -278,7 +278,7 @@ class Run {
           if (this.#clock.nowMs() < endMs) send({ endpoint, key, kind });
         });
       };
-      // // An earlier disk failure may surface only now, in which case the node exits and restarts.
+      // An earlier disk failure may surface only now, in which case the node exits and restarts.
       if (!endpoint.alive) return again("down");
       open.set(name, "in flight");
       const leftMs = endMs - this.#clock.nowMs();
@@ -388,7 +388,7 @@ class Run {
 
   #traceResponse(operation: Operation): void {
     const { answer: response, call, client, key } = operation;
-    // // Responses go into the hash only. They would crowd their causes out of the timeline.
+    // Responses go into the hash only. They would crowd their causes out of the timeline.
     if (this.#trace.hashing)
       this.#trace.mark(this.#clock.nowMs(), `${client} ${call.kind} ${key} ${JSON.stringify(response)}`);
   }

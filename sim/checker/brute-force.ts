@@ -69,7 +69,7 @@ function explains(order: readonly Operation[]): boolean {
           response.kind === "put" || response.kind === "deleted" ? response.revision : undefined;
         const written: Version = { value: call.kind === "put" ? call.value : undefined, revision };
         assigned.push(written);
-        // // An absent key reports revision 0, regardless of the revision of its deletion.
+        // An absent key reports revision 0, regardless of the revision of its deletion.
         now = call.kind === "put" ? written : { value: undefined, revision: 0 };
       }
     }

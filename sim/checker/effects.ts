@@ -85,7 +85,7 @@ export function effectsOf(operations: readonly Operation[], clockDriftMax: numbe
       effects.push(effect);
       continue;
     }
-    // // Values that were never read are interchangeable, except for numbers, on which later increments depend.
+    // Values that were never read are interchangeable, except for numbers, on which later increments depend.
     const name = JSON.stringify([effect.guard, parts], (field, value) =>
       field === "value" && !isCount(value) ? "" : value,
     );
@@ -117,7 +117,7 @@ function sorted(effects: Effect[], unresolved: Unresolved[]): Effects | Contradi
   }
   const writes = effects.filter(({ revision }) => revision !== undefined);
   writes.sort((a, b) => (a.revision ?? 0) - (b.revision ?? 0));
-  // // Maps a revision of the shard to the latest revision of this register at or below it.
+  // Maps a revision of the shard to the latest revision of this register at or below it.
   const floorOf = (floor: number): number =>
     assigned.reduce((last, { revision }) => (revision <= floor ? revision : last), 0);
   const floored = effects.map((effect) =>
@@ -211,7 +211,7 @@ function effectOf(operation: Operation, parts: readonly Part[], clockDriftMax: n
     from: fromOf(operation, clockDriftMax),
     to: operation.returned,
     parts,
-    // // An aborted transaction is represented by its failed part alone, without the guard.
+    // An aborted transaction is represented by its failed part alone, without the guard.
     guard: call.kind === "transaction" && !isStopped ? call.guard : undefined,
     held: response?.kind !== "ran" || response.held,
     revision,

@@ -368,7 +368,7 @@ const anyHistory = fc.array(anyOperation, { maxLength: 6 }).map((parts) => {
   return parts.map(({ call, answer: response, from, length }, i): Operation => {
     const value = values[puts] ?? `v${puts}`;
     if (call.kind === "put") puts += 1;
-    // // An unconditional call cannot fail a condition, so the generator skips that case.
+    // An unconditional call cannot fail a condition, so the generator skips that case.
     const isConditional = call.kind !== "get" && "condition" in call;
     const bare =
       (response.kind === "conditionFailed" && !isConditional) ||
@@ -412,11 +412,11 @@ describe("size", () => {
       else history.push(found(`v${i - 1}`, i, at + 5.5, at + 5.6));
     }
     const sane = history.filter((o, i) => o.call.kind !== "get" || history[i - 1]?.answer?.kind === "put");
-    // // Each read overlaps the next put, which returns later.
+    // Each read overlaps the next put, which returns later.
     expect(checkRegister(sane, { maxStates: 100_000 })).toMatchObject({ ok: true });
   });
 
-  // // Any subset of the increments of unknown outcome may have happened before the deletion.
+  // Any subset of the increments of unknown outcome may have happened before the deletion.
   it("decides a counter that is deleted after many increments of unknown outcome", () => {
     const history = [
       ...[1, 2, 4, 8, 16, 32, 64, 128].map((by) => op({ kind: "increment", by }, { kind: "unknown" }, [0])),

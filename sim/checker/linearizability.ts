@@ -48,7 +48,7 @@ export function checkRegister(operations: readonly Operation[], options: CheckOp
     return { ok: false, undecided: false, why: effects.why, around: effects.around.map(describeOperation) };
   }
   const clocks = options.clocks ?? { zeroMs: 0, offMsMax: Number.POSITIVE_INFINITY };
-  // // Iterative deepening: a few unknown outcomes usually explain a history, and allowing all at once explodes the
+  // Iterative deepening: a few unknown outcomes usually explain a history, and allowing all at once explodes the
   // search.
   let verdict: Verdict = { ok: true };
   const all = effects.unresolved.reduce((sum, alike) => sum + alike.effects.length, 0);
@@ -127,7 +127,7 @@ class Search {
     const slots = effects.length + 1;
     this.#next = Int32Array.from({ length: slots }, (_, i) => (i + 1) % slots);
     this.#previous = Int32Array.from({ length: slots }, (_, i) => (i + slots - 1) % slots);
-    // // The sentinel precedes the first effect.
+    // The sentinel precedes the first effect.
     this.#next[this.#head] = 0;
     this.#previous[0] = this.#head;
   }

@@ -176,7 +176,7 @@ function withExpiry(
     return ttl === undefined && expiresMs === undefined ? now : undefined;
   if (ttl.reportedMs !== undefined) return ttl.reportedMs === expiresMs ? now : undefined;
   const ms = expiresMs - zeroMs;
-  // // Expiry times are reported in whole ms.
+  // Expiry times are reported in whole ms.
   const mayBe = ms > ttl.fromMs - offMsMax - 1 && ms < ttl.toMs + offMsMax + 1;
   return mayBe ? { ...now, ttl: { ...ttl, reportedMs: expiresMs } } : undefined;
 }
@@ -190,7 +190,7 @@ export function withGuard(now: Value, revision: number, held: boolean, at: Conte
 /** Returns the earliest time, on the run's clock, at which a key may expire. Infinite if it has no TTL. */
 export function earliestExpiryMs({ ttl }: Value, { zeroMs, offMsMax }: Clocks): number {
   if (ttl === undefined) return Number.POSITIVE_INFINITY;
-  // // The clock that set the TTL and the clock that expires the key may be off in opposite directions.
+  // The clock that set the TTL and the clock that expires the key may be off in opposite directions.
   return ttl.reportedMs === undefined ? ttl.fromMs - 2 * offMsMax : ttl.reportedMs - zeroMs - offMsMax;
 }
 

@@ -147,7 +147,7 @@ export class SimCluster {
     return this.#replacements > 0;
   }
 
-  // // ---- queries
+  // ---- queries
 
   get endpoints(): readonly Endpoint[] {
     return [...this.nodes, ...this.routers, ...this.copies.running];
@@ -196,7 +196,7 @@ export class SimCluster {
   get isReady(): boolean {
     if (!this.#allProcesses((process) => process.ready())) return false;
     const { groups } = this;
-    // // After the initial shards exist, splits and merges may change their number.
+    // After the initial shards exist, splits and merges may change their number.
     this.#isFormed ||= groups.length > this.world.fewestShards;
     return this.#isFormed && groups.every((group) => this.leaderOf(group) !== undefined);
   }
@@ -214,7 +214,7 @@ export class SimCluster {
     return `${processes.join(", ")}; groups ${this.groups.join(" ")}; without leader: ${leaderless.join(" ") || "none"}`;
   }
 
-  // // ---- expensive checks, run periodically
+  // ---- expensive checks, run periodically
 
   /** Checks that replicas of a group at the same applied index have the same state (R38). */
   compareStates(): void {

@@ -119,10 +119,10 @@ export class SimNode implements Endpoint {
     invariant(boot?.process !== undefined, "requests require a running node");
     this.#callers.add(done);
     const { router } = boot.process;
-    // // The request arrives on a socket, which a paused process does not read.
+    // The request arrives on a socket, which a paused process does not read.
     boot.clock.soon(() => {
       send(router, (response) => {
-        // // A response sent while the process is being killed never arrives.
+        // A response sent while the process is being killed never arrives.
         if (this.#boot !== boot) return;
         this.#callers.delete(done);
         done(response);
@@ -130,7 +130,7 @@ export class SimNode implements Endpoint {
     });
   }
 
-  // // ---- lifecycle
+  // ---- lifecycle
 
   start(): void {
     if (this.#boot !== undefined) return;
@@ -182,7 +182,7 @@ export class SimNode implements Endpoint {
         nowMs,
         onBug: (violation) => monitor.report(violation),
       }),
-      // // A wiped machine must not bootstrap the cluster again, and an operator would not tell it to.
+      // A wiped machine must not bootstrap the cluster again, and an operator would not tell it to.
       ...(bootstrap && this.#wipes === 0
         ? { bootstrap: { shards: plan.shards, replicas: plan.replicas, partition: plan.partition } }
         : {}),
@@ -230,7 +230,7 @@ export class SimNode implements Endpoint {
     if (this.#boot !== boot) return;
     const { world, onExit } = this.#options;
     world.trace.note(world.clock.nowMs(), `${this.name} exits: ${why}`);
-    // // Deferred, so that the process is not killed from inside its own callback.
+    // Deferred, so that the process is not killed from inside its own callback.
     world.clock.after(0, () => {
       if (this.#boot !== boot) return;
       this.kill({ keep: "all" });
@@ -269,7 +269,7 @@ export class SimNode implements Endpoint {
     boot.process?.kill();
     boot.clock.kill();
     for (const wire of boot.wires) void wire.close();
-    // // A pause ends with the process.
+    // A pause ends with the process.
     this.#options.world.network.resume(this.name);
     this.#disk.crash(this.#random.fork(`crash ${this.disturbances}`), options);
     const callers = [...this.#callers];
@@ -291,7 +291,7 @@ export class SimNode implements Endpoint {
     if (boot === undefined || !boot.clock.paused) return;
     this.disturbances += 1;
     boot.clock.resume();
-    // // Node runs timers before it polls sockets (R15), so queued packets are delivered after the held timers.
+    // Node runs timers before it polls sockets (R15), so queued packets are delivered after the held timers.
     this.#options.world.clock.after(0, () => this.#options.world.network.resume(this.name));
   }
 
@@ -341,7 +341,7 @@ export class SimNode implements Endpoint {
     }
     boot.process.stop(() => {
       void boot.engine.close();
-      // // A callback that only waits for the next poll is not a leak.
+      // A callback that only waits for the next poll is not a leak.
       const { clock } = this.#options.world;
       const end = (): void => {
         const left = boot.clock.pending;
@@ -368,7 +368,7 @@ export class SimNode implements Endpoint {
     this.#disk.faults.occupiedBytes = 0;
   }
 
-  // // ---- queries
+  // ---- queries
 
   /** Whether this disk holds state of the group. Also works while the machine is down. */
   holds(group: GroupId): boolean {
@@ -397,7 +397,7 @@ export class SimNode implements Endpoint {
     const machine = boot?.machines.get(group);
     if (boot === undefined || view === undefined || machine === undefined) return undefined;
     if (boot.engine.get("meta", groupRow(metaTags.hostInstalling, group)) !== undefined) return undefined;
-    // // Row boundaries in a shard's change history differ between replicas (R38).
+    // Row boundaries in a shard's change history differ between replicas (R38).
     const ranges = machine.snapshotRanges().filter(({ family }) => family !== "history");
     return { applied: view.applied, hash: hashOfRows(boot.engine, ranges) };
   }

@@ -105,7 +105,7 @@ export class FaultInjector {
       case "duplicateProcess":
       case "diskRolledBack":
         this.#copy(fault);
-        // // `DirectoryCopies` counts and ends this fault once the copy has started.
+        // `DirectoryCopies` counts and ends this fault once the copy has started.
         return undefined;
       case "powerLoss":
         return fault.all ? this.#blackout(fault.keep) : this.#kill(this.#target(fault.target), fault.keep);

@@ -19,7 +19,7 @@ export function damageJournal({ folder }: MemoryDisk): boolean {
       head !== undefined;
       head = readRecordHeader(page, at, id)
     ) {
-      // // The mark in a file's first record refers to the previous file.
+      // The mark in a file's first record refers to the previous file.
       if (at > 0) synced = head.mark;
       records.push(at);
       at = align(at + recordHeaderBytes + head.contentBytes);

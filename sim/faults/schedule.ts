@@ -164,7 +164,7 @@ function planFault(random: Random, kind: FaultKind, setting: FaultSetting): Faul
     case "partition":
       return planPartition(random, base, nodes);
     case "slowLink": {
-      // // In-flight bytes must drain soon after the fault ends.
+      // In-flight bytes must drain soon after the fault ends.
       const bytesPerMs = Math.ceil(setting.windowBytes / (100 + random.below(1000)));
       return {
         ...base,
@@ -186,7 +186,7 @@ function planFault(random: Random, kind: FaultKind, setting: FaultSetting): Faul
     case "fullDisk":
       return { ...base, kind, target, freeBytes: random.chance(0.5) ? 0 : 4000 };
     case "wipe":
-      // // Lost replicas are not replaced automatically, so the others must remain a quorum of every group.
+      // Lost replicas are not replaced automatically, so the others must remain a quorum of every group.
       return setting.replicas < 3
         ? undefined
         : { ...base, kind, node: random.below(nodes), damaged: random.chance(0.5) };

@@ -8,7 +8,7 @@ it.each([2, 3])(
   "a lock has one holder at most, whatever happens to nodes and clocks: seed %i",
   async (seed) => {
     await using cluster = await startTestCluster({ seed });
-    // // Each clock is close enough to the third for its node to lead.
+    // Each clock is close enough to the third for its node to lead.
     cluster.nodes[0]?.skewClock(450);
     cluster.nodes[1]?.skewClock(-450);
     let holder: Lock | undefined;

@@ -86,7 +86,7 @@ function exchangesOfOp(step: NamedOp, result: TxnOpResult | TxnOpRejection | und
   if (result.kind !== "refused") return [{ ...step, answer: responseOfOp(result) }];
   const { reason, revision } = result;
   if (reason === "not_found") return [{ ...step, answer: { kind: "absent" } }];
-  // // The history does not model increments that fail on a non-numeric value or on overflow.
+  // The history does not model increments that fail on a non-numeric value or on overflow.
   return reason === "precondition_failed" ? [{ ...step, answer: { kind: "conditionFailed", revision } }] : [];
 }
 

@@ -155,7 +155,7 @@ describe("a test cluster", () => {
       const observed: unknown[] = [];
       for (let i = 0; i < 10; i++) {
         if (i === 5) await (await cluster.leaderOf("a")).kill({ loseUnsynced: true });
-        // // Revisions are timestamps, and the two runs start at different times.
+        // Revisions are timestamps, and the two runs start at different times.
         const { value, revision } = await kv.increment("b");
         observed.push([value, revision - first]);
       }

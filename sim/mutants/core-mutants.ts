@@ -180,7 +180,7 @@ export const coreMutants: readonly Mutant[] = [
       committing(Base, (core, { storage }) => {
         const { voters, learners, outgoing } = core.conf;
         if (learners.length === 0 || outgoing.length > 0) return 0;
-        // // The learner takes the place of one voter.
+        // The learner takes the place of one voter.
         const others = voters.filter((id) => id !== core.id).slice(1);
         const index = quorumIndex(core, storage.lastIndex(), [core.id, ...learners, ...others]);
         return storage.term(index) === core.term ? index : 0;
@@ -326,7 +326,7 @@ function joiningReads(Base: CoreClass): CoreClass {
     readonly #joined: string[] = [];
 
     override step(input: Input): StepResult {
-      // // A request that never gets a response must not block later reads forever.
+      // A request that never gets a response must not block later reads forever.
       if (input.kind === "tick" && this.#first !== undefined && ++this.#ticks > 10) this.#first = undefined;
       if (input.kind !== "readIndex") return super.step(input);
       if (this.#first !== undefined) {

@@ -56,7 +56,7 @@ class WritesAhead extends EngineWrapper {
       for (const [i, key] of batch.keys.entries()) {
         const family = batch.families[i] ?? "raft";
         const value = batch.values[i];
-        // // Log entries reach the base engine only when their journal file is recycled.
+        // Log entries reach the base engine only when their journal file is recycled.
         if (family === "raft") continue;
         if (value === undefined) rows.delete(family, key);
         else rows.put(family, key, value);

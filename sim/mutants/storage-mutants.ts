@@ -22,7 +22,7 @@ class ForgetsVote extends EngineWrapper {
   override get(family: Family, key: Uint8Array): Uint8Array | undefined {
     const value = super.get(family, key);
     if (family !== "raft" || key[8] !== hardStateTag || value === undefined) return value;
-    // // The vote follows the format byte and the term.
+    // The vote follows the format byte and the term.
     return Buffer.from(value).fill(0, 9, 17);
   }
 }
@@ -114,12 +114,12 @@ class ForgetsApplied extends EngineWrapper {
     const value = super.get(family, key);
     if (family !== "meta" || key[0] !== metaTags.hostApplied || value === undefined) return value;
     const earlier = Buffer.from(value);
-    // // The index follows the format byte. Runs are short, so its low 32 bits suffice.
+    // The index follows the format byte. Runs are short, so its low 32 bits suffice.
     const index = earlier.readUInt32LE(1);
     earlier.writeUInt32LE(index - 1, 1);
     const entry = Buffer.concat([key.subarray(1, 9), Buffer.of(entryTag), Buffer.alloc(8)]);
     entry.writeBigUInt64BE(BigInt(index), 9);
-    // // Rewind only if the last applied entry is still in the log.
+    // Rewind only if the last applied entry is still in the log.
     return super.get("raft", entry) === undefined ? value : earlier;
   }
 }

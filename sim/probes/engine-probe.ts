@@ -99,7 +99,7 @@ export class EngineProbe extends EngineWrapper {
     this.#noteOwners(batch);
     if (!options.sync && batch.families.includes("raft")) this.#noteSplitChildren(batch);
     if (batch.families.includes("raft")) this.#unsynced.push({ batch, owners: this.#owners });
-    // // A sync covers the batches written so far, but not those written while it runs.
+    // A sync covers the batches written so far, but not those written while it runs.
     const covered = options.sync ? [...this.#unsynced] : [];
     let failed = false;
     this.inner.write(batch.inner, options, (error) => {
@@ -171,7 +171,7 @@ export class EngineProbe extends EngineWrapper {
   #own(key: Uint8Array | undefined, value: Uint8Array | undefined): void {
     if (key === undefined || value === undefined || key[0] !== metaTags.hostReplica) return;
     const replica = FieldReader.of(value, "replica record").integer(1);
-    // // Copy on write: in-flight batches keep the map from the time of their write.
+    // Copy on write: in-flight batches keep the map from the time of their write.
     this.#owners = new Map(this.#owners).set(groupOfRow(key), replica);
   }
 

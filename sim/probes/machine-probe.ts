@@ -27,7 +27,7 @@ export class MachineProbe extends MachineWrapper {
   override apply(entry: Entry, tx: OverlayBatch, takeOver: TakeOver): readonly unknown[] {
     const { batch } = tx;
     const before = batch.size;
-    // // Exclude the writes that catch up a merged group, because its lag differs from node to node.
+    // Exclude the writes that catch up a merged group, because its lag differs from node to node.
     let foreign = { from: 0, to: 0 };
     const results = super.apply(entry, tx, (...takenOver) => {
       const from = batch.size;

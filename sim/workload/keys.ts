@@ -10,7 +10,7 @@ export interface Keys {
 }
 
 export function keysOf({ keys, counters, pairs, partition }: Plan): Keys {
-  // // Only hash keyspaces support tags.
+  // Only hash keyspaces support tags.
   const tags = Array.from({ length: partition === "hash" ? pairs : 0 }, (_, i) => `{t${i}}`);
   const joined = tags.map((tag) => [`${tag}a`, `b${tag}`]);
   return { texts: [...spread("k", keys), ...joined.flat()], counters: spread("n", counters), pairs: joined };

@@ -94,7 +94,7 @@ export class Watcher {
     const options = { initial: this.#isInitial, values: true, timeoutMs: startTimeoutMs };
     const intent = { keyspace: "default", ranges, ...options, ...from };
     endpoint.request<void>((router, done) => router.watch(intent, this.#listener(isSuperseded, done)), next);
-    // // Sometimes switch routers even though nothing has failed.
+    // Sometimes switch routers even though nothing has failed.
     if (random.chance(0.5)) clock.after(random.below(3000), next);
   }
 
@@ -120,7 +120,7 @@ export class Watcher {
         return false;
       },
       ended: (code, detail) => {
-        // // Changes from before a merge are not retained (ADR 10).
+        // Changes from before a merge are not retained (ADR 10).
         if (code === "compacted" && mayMerge(this.#options.plan)) this.#restart();
         else if (code !== "unavailable" && code !== "timeout" && code !== "too_busy")
           throw new Violation("watches can resume", `${this.#options.name}: ${code}: ${detail}`);

@@ -73,7 +73,7 @@ export class Workload {
     let home = random.below(16);
     const next = (): void => {
       if (this.#stopped) return;
-      // // If every call must succeed, dead processes are not skipped, because real users would not skip them either.
+      // If every call must succeed, dead processes are not skipped, because real users would not skip them either.
       const known = endpoints().filter((endpoint) => endpoint.alive || plan.servesAfterMs !== undefined);
       const endpoint = known[home % Math.max(1, known.length)];
       if (endpoint === undefined) {
@@ -81,7 +81,7 @@ export class Workload {
         return;
       }
       const scheduleNext = (hasResponse: boolean): void => {
-        // // Switch endpoints after a failure, and occasionally without one.
+        // Switch endpoints after a failure, and occasionally without one.
         if (!hasResponse || random.chance(0.1)) home += 1;
         clock.after(random.below(plan.thinkMsMax * 1000 + 1) / 1000, next);
       };

@@ -43,7 +43,7 @@ export class CommittedEntries {
   ): void {
     const highest = this.#highest.get(group) ?? 0;
     const entry = this.#entries.get(group)?.get(highest);
-    // // A candidate may learn late that it won an older term. It can no longer commit anything.
+    // A candidate may learn late that it won an older term. It can no longer commit anything.
     if (entry === undefined || entry.term >= term || highest < firstIndex) return;
     if (highest > lastIndex || (termAt(highest) ?? entry.term) !== entry.term) {
       throw new Violation(

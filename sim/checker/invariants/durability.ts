@@ -101,7 +101,7 @@ export class Durability {
   voted(group: GroupId, replica: ReplicaId, term: number, candidate: ReplicaId): void {
     if (this.#disks.get(group)?.has(replica) !== true) return;
     const { hardState, votes } = this.#log(group, replica);
-    // // A replica with a later term on disk cannot vote in this term again, so the vote itself need not be durable.
+    // A replica with a later term on disk cannot vote in this term again, so the vote itself need not be durable.
     if (votes.get(term) === candidate || hardState.term > term) return;
     throw new Violation(
       "durable before acknowledged",
@@ -129,7 +129,7 @@ export class Durability {
   }
 
   #holds(group: GroupId, replica: ReplicaId, index: number, term: number | undefined): boolean {
-    // // The replica was never opened. Only forged messages could come from it, and other tests cover those.
+    // The replica was never opened. Only forged messages could come from it, and other tests cover those.
     if (this.#disks.get(group)?.has(replica) !== true) return true;
     const log = this.#log(group, replica);
     if (index <= log.truncated) return true;
