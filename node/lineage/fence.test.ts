@@ -1,10 +1,11 @@
 import { describe, expect, it } from "vitest";
-import { seededRandom } from "#runtime";
+import { seededRandom, VirtualClock } from "#runtime";
 import { families } from "#storage";
-import { MemoryDisk } from "#storage/testing";
-import { calmLink } from "#transport/testing";
+import { MemoryDisk, openMemory } from "#storage/testing";
+import { calmLink, SimNetwork } from "#transport/testing";
 import { withoutFence } from "#transport/testing/forgery";
 import { TestCluster } from "../testing/cluster.ts";
+import { DirectoryFence } from "./fence.ts";
 import { storeDelayMs } from "./witnesses.ts";
 
 const names = ["n1", "n2", "n3"];
@@ -214,6 +215,73 @@ it("a node restarts on a build without a fence, and again on one with it", () =>
     cluster.until("n3 is ready", () => cluster.nodes.get("n3")?.ready() === true);
     write(cluster, 2);
   }
+});
+
+it("a restarted node receives its first snapshot without a lost chunk", () => {
+  const cluster = new TestCluster();
+  const limits = { compactLogBytes: 500, compactCapBytes: 1000 };
+  const start = (name: string, more = {}) =>
+    cluster.start(name, { bulkWire: cluster.network.wire(name), limits, ...more });
+  start("n1", { bootstrap: { shards: 1, replicas: 3, partition: "hash" } });
+  for (const name of ["n2", "n3"]) start(name);
+  cluster.until("whole", () => cluster.nodes.size === 3 && cluster.isHealthy);
+  // The second snapshot uses a bulk link that knows the previous process.
+  for (let round = 0; round < 2; round++) {
+    cluster.stop("n3");
+    write(cluster, 40);
+    start("n3");
+    const { host, mesh } = cluster.node("n3");
+    const dropped = () => mesh.stats.dropped.other_process;
+    cluster.until("every peer knows the new process", () => mesh.stats.heartbeatsReceived >= 2);
+    const droppedAtStart = dropped();
+    cluster.until("a snapshot is installed", () => host.stats.snapshotsInstalled > 0, 5_000);
+    expect(dropped()).toBe(droppedAtStart);
+  }
+});
+
+it("R1: a process that goes back in time with its boot id exits", () => {
+  const clock = new VirtualClock();
+  const network = new SimNetwork({ clock, random: seededRandom(1) });
+  const errors: string[] = [];
+  const fenceOf = (nodeId: number) => {
+    const name = `n${nodeId}`;
+    const identity = {
+      kind: "member",
+      cluster: "test",
+      clusterId: "c",
+      name,
+      nonce: name,
+      nodeId,
+      clusterVersion: 5,
+    } as const;
+    const engine = openMemory(new MemoryDisk());
+    // The same seed gives the same boot id.
+    const fence = new DirectoryFence({
+      identity,
+      engine,
+      clock,
+      wire: network.wire(name),
+      random: seededRandom(nodeId),
+    });
+    fence.start(undefined, () => {});
+    fence.onFatal({ halt: () => {}, report: ({ message }) => errors.push(message) });
+    return fence;
+  };
+  const [witness, before] = [fenceOf(1), fenceOf(3)];
+  clock.advance(100);
+  const overtaken = before.syncPoint;
+  before.engine.write(before.engine.batch(), { sync: true }, () => {});
+  for (const point of [before.syncPoint, overtaken])
+    expect(witness.admit("3", before.boot, point)).toBe(true);
+  clock.advance(100);
+  expect(errors).toEqual([]);
+
+  before.kill();
+  const reverted = fenceOf(3);
+  clock.advance(100);
+  witness.admit("3", reverted.boot, reverted.syncPoint);
+  clock.advance(100);
+  expect(errors).toEqual([expect.stringMatching(outdated)]);
 });
 
 it("idle nodes do not keep each other syncing", () => {

@@ -11,7 +11,7 @@ import { Witnesses } from "./witnesses.ts";
 
 /** A starting process announces itself this many times, and waits one round after each. */
 const announceRounds = 4;
-/** Minimum time between two challenges that the dropped packets of one peer cause. */
+/** Minimum time between two challenges that the packets of one peer cause. */
 const challengeIntervalMs = 20;
 
 export interface DirectoryFenceParts {
@@ -103,13 +103,13 @@ export class DirectoryFence implements Fence {
   admit(from: Address, boot: BootId, syncPoint: SyncPoint | undefined): boolean {
     const witnessed = this.#witnesses.get(from);
     if (witnessed !== undefined && witnessed.boot !== boot) {
-      const nowMs = this.#parts.clock.nowMs();
-      if (nowMs < (this.#nextChallengeMs.get(from) ?? Number.NEGATIVE_INFINITY)) return false;
-      this.#nextChallengeMs.set(from, nowMs + challengeIntervalMs);
-      this.#challenge(from);
+      this.#challengeThrottled(from);
       return false;
     }
-    if (syncPoint === undefined || syncPoint.sequence <= (witnessed?.sequence ?? 0)) return true;
+    if (syncPoint === undefined) return true;
+    // Usually an overtaken packet. But a virtual machine that is reverted with its memory keeps its boot id.
+    if (syncPoint.sequence < (witnessed?.sequence ?? 0)) this.#challengeThrottled(from);
+    if (syncPoint.sequence <= (witnessed?.sequence ?? 0)) return true;
     if (witnessed === undefined && nodeOf(from) === undefined) return true;
     this.#hasWitness = true;
     this.#witnesses.set(from, { boot, sequence: syncPoint.sequence, check: syncPoint.check });
@@ -191,6 +191,13 @@ export class DirectoryFence implements Fence {
       // The other process was stalled. Where peers exist, their challenges decide which of the two is current.
       else if (!this.#hasWitness) this.#fail(new Error(duplicateText(this.#parts.identity)));
     }
+  }
+
+  #challengeThrottled(peer: Address): void {
+    const nowMs = this.#parts.clock.nowMs();
+    if (nowMs < (this.#nextChallengeMs.get(peer) ?? Number.NEGATIVE_INFINITY)) return;
+    this.#nextChallengeMs.set(peer, nowMs + challengeIntervalMs);
+    this.#challenge(peer);
   }
 
   #challenge(peer: Address): void {

@@ -4,7 +4,7 @@ import type { Member } from "../identity/identity.ts";
 import { outdatedRow } from "./rows.ts";
 
 export function duplicateText({ name, cluster }: Member): string {
-  return `another process is running as node ${name} of cluster ${cluster}, on a copy of this data directory. Keep that process, and do not use this directory again`;
+  return `another process is running as node ${name} of cluster ${cluster}, on a copy of this data directory. Only the directory that ran last is valid, and it may be this one. Keep both until ${name} is up in a healthy cluster`;
 }
 
 export function outdatedText({ name }: Member, witness: Address): string {

@@ -286,6 +286,17 @@ export class Link {
     return reconnected;
   }
 
+  /**
+   * Another connection has shown that `boot` holds the address now. What this link knows about an earlier process is void: the new
+   * one would drop packets that name the earlier boot id, or that have a layout it cannot read.
+   */
+  forgetProcessOtherThan(boot: BootId): void {
+    if (this.#knownBoot === boot || this.#knownBoot === "") return;
+    this.#knownBoot = "";
+    this.#prefix = headerPrefix(this.#context.cluster, this.address, this.#context.boot, "");
+    this.resetWindow();
+  }
+
   reassemble(fragment: Fragment, piece: Buffer, nowMs: number, onDropped: () => void): Buffer | undefined {
     const limitBytes = 2 * this.#context.limits.maxMessageBytes;
     return this.#reassembly.add(fragment, piece, nowMs, limitBytes, onDropped);

@@ -328,6 +328,8 @@ export class Mesh implements Transport {
     }
     const link = lane.link(from);
     const reconnected = link.onHeader(header, nowMs);
+    if (peerStatus === "up")
+      for (const each of this.#lanes) each.link(from).forgetProcessOtherThan(header.boot);
     // Two processes at one address receive the same packets. Each must count only the votes and acknowledgements that are
     // meant for it, and serve only its own requests (R1). An acknowledgement tells the sender which process is here.
     const isForOther =
