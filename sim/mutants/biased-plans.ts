@@ -235,7 +235,8 @@ export const withBriefCrashes: (plan: Plan) => Plan = (plan) => {
     };
     return [cut, ...crashes];
   });
-  const timing = { ...plan.timing, ...times, leaseMs: 500 };
+  // A start takes two heartbeats (R1), which must be much less than the lease.
+  const timing = { ...plan.timing, ...times, tickMs: 25, heartbeatMs: 25, leaseMs: 500 };
   return { ...plan, nodes: 3, replicas: 3, timing, faults: faults.flat().sort((a, b) => a.atMs - b.atMs) };
 };
 

@@ -37,7 +37,11 @@ describe("shards that merge under load (R5, R6, R23, R34)", () => {
     },
     {
       what: "placement's leader is cut off in the middle",
-      wrong: (atMs, i) => [{ kind: "isolate", atMs: atMs + 15 * i, forMs: 400, target: { leaderOf: 0 } }],
+      // Only at every second merge, so that the next one finds a placement leader that accepts it.
+      wrong: (atMs, i) =>
+        i % 2 === 1
+          ? []
+          : [{ kind: "isolate", atMs: atMs + 15 * (i + 1), forMs: 400, target: { leaderOf: 0 } }],
     },
     {
       what: "one of them splits right before, and replicas move",
