@@ -83,7 +83,7 @@ it("a report says what the figures depend on, and what failed", () => {
     expect(report).toContain(part);
   }
   expect(report).toContain("3 of 5,000 requests failed");
-  expect(report).toContain("each disk sync made 3 ms longer");
+  expect(report).toContain("3 ms added to every disk sync");
 });
 
 it("reads under write load have a row for each system", () => {
@@ -148,7 +148,7 @@ it("the table of shards has a column for each cluster", () => {
   expect(row("gap until all shards take writes, median")).toEqual(["400", "400"]);
   expect(row("gap until all shards take writes, largest")).toEqual(["900", "900"]);
   expect(row("gap of the median shard")).toEqual(["200", "200"]);
-  expect(row("until the node is back")).toEqual(["4.0", "4.0"]);
+  expect(row("time to full recovery")).toEqual(["4.0", "4.0"]);
   expect(row("acknowledged writes lost")).toEqual(["0", "0"]);
 });
 

@@ -14,6 +14,6 @@ describe("the output of redis-benchmark", () => {
     `${head}\n"GET","1","1","1","1","1","1","1"\n`,
     `${head}\nError from server: CLUSTERDOWN no leader\n`,
   ])("is rejected without figures: %j", (csv) => {
-    expect(() => figuresIn(csv, "SET")).toThrow("redis-benchmark said");
+    expect(() => figuresIn(csv, "SET")).toThrow("redis-benchmark failed");
   });
 });

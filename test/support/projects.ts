@@ -44,6 +44,7 @@ export function projectOf(file: string, read: ReadFile): Project {
   if (/[/.-](fuzz|chaos|crash)\.test\.ts$/.test(file)) return "fuzz";
   // The Raft core's test cluster is a few pure state machines.
   if (file.startsWith("raft/core/")) return "unit";
+  if (sources.some((source) => /\bstartTestCluster\(/.test(source))) return "cluster";
   return imports.some((name) => clusterModule.test(name)) ? "cluster" : "unit";
 }
 

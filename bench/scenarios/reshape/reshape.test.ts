@@ -66,7 +66,7 @@ describe("the tables", () => {
       "2.0 → 2.0",
       "1.0",
     ]);
-    expect(cells(all)[1]).toBe("all together");
+    expect(cells(all)[1]).toBe("all");
     expect(more).toEqual([]);
   });
 
