@@ -30,7 +30,7 @@ it("lock: a holder that has lost it unknowingly cannot write", async () => {
   await using stopped = await kv.lock("{invoices}lock", { ttl: "10s" });
   await kv.delete("{invoices}lock");
   await Promise.all([writeInvoices(kv, ["01", "02"]), writeInvoices(cluster.client(), ["03"])]);
-  await expect(save(kv, "04", stopped.fence)).rejects.toThrow("somebody else");
+  await expect(save(kv, "04", stopped.fence)).rejects.toThrow("another process");
   const written = await kv.getMany(["{invoices}01", "{invoices}02", "{invoices}03", "{invoices}04"]);
   expect(written.map((entry) => entry !== null)).toEqual([true, true, true, false]);
 });
