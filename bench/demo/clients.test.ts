@@ -64,7 +64,7 @@ async function findingsOf(lies: Lies): Promise<Findings> {
 
 it("finds no violation in a correct store", async () => {
   const found = await findingsOf({});
-  expect(found).toMatchObject({ failed: 0, lost: 0, twice: 0, wrong: [] });
+  expect(found).toMatchObject({ failed: 0, lost: 0, twice: 0, violations: [] });
   expect(found.acknowledged).toBeGreaterThan(30);
 });
 

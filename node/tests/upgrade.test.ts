@@ -28,7 +28,7 @@ class Upgrading extends TestCluster {
           this.newEntries += 1;
           return Buffer.concat([Uint8Array.of(newForm), entry]);
         },
-        reads: (data: Uint8Array): boolean => machine.canDecode?.(oldForm(data)) ?? true,
+        canDecode: (data: Uint8Array): boolean => machine.canDecode?.(oldForm(data)) ?? true,
         apply: (...[entry, ...rest]: Parameters<StateMachine["apply"]>): readonly unknown[] =>
           machine.apply({ ...entry, data: oldForm(entry.data) }, ...rest),
       };

@@ -72,7 +72,7 @@ class FakeHost {
     this.#soon(() => done(this.readRefusal ?? { kind: "ready" }));
   }
 
-  roomToGrow(): GroupSpaceStatus {
+  spaceStatus(): GroupSpaceStatus {
     return this.room;
   }
 

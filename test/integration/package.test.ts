@@ -104,9 +104,10 @@ describe("the package as it is packed", () => {
   });
 
   it("holds no test support but kvorum/testing", () => {
-    const support =
-      /fixture|harness|\brig\b|fuzz|mutants|conformance|\.test\.|^dist\/test\/|(?<!sim)\/testing\//;
-    expect(filesOf("kvorum").filter((path) => support.test(path))).toEqual([]);
+    const support = /fixture|harness|\brig\b|fuzz|mutants|conformance|\.test\.|^dist\/test\/|\/testing\//;
+    // `kvorum/testing` runs on the simulated disk and network.
+    const simulated = /^dist\/(storage|transport)\/testing\/(mod|memory-\w+|sim-network)\.js$/;
+    expect(filesOf("kvorum").filter((path) => support.test(path) && !simulated.test(path))).toEqual([]);
     expect(filesOf("kvorum")).toContain("dist/sim/kit/mod.js");
   });
 
@@ -312,7 +313,8 @@ describe("the client and the adapters", () => {
 /** An install from a git URL runs the same `prepare` hook, but needs a registry. */
 it("an install by path builds a checkout that was never built", async () => {
   const [checkout, user] = [join(folder, "checkout"), join(folder, "user")];
-  const filter = (path: string): boolean => !/^(\..*|dist|data|node_modules)$/.test(basename(path));
+  const filter = (path: string): boolean =>
+    path !== join(root, "data") && !/^(\..*|dist|node_modules)$/.test(basename(path));
   for (const name of readdirSync(root))
     cpSync(join(root, name), join(checkout, name), { recursive: true, filter });
   // A lock file that is older than the installed packages keeps the set-up from running `npm ci`.

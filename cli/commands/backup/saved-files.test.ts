@@ -49,7 +49,7 @@ describe("--config", () => {
   it("rejects null in a list", async () => {
     const files = { c: '{"client": [null]}' };
     const { err } = await fixture.kvorum(["nats-config", "a.test", "--config", "c"], { files });
-    expect(err).toContain("client in c, line 1: expected texts");
+    expect(err).toContain("client in c, line 1: items must be strings, numbers or booleans");
   });
 });
 

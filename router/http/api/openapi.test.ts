@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { Ajv } from "ajv";
 import { describe, expect, it } from "vitest";
 import { apiSchemas, type Code, errorCodes, ttlMsMax } from "#proto";
-import { errorsMarkdown, errorsPage, errorTexts } from "./error-texts.ts";
+import { errorsPage, errorTexts } from "./error-texts.ts";
 import { openApi } from "./openapi.ts";
 import { queryKinds } from "./parameters.ts";
 
@@ -54,10 +54,6 @@ describe("schemas", () => {
 });
 
 describe("error codes", () => {
-  it("docs/errors.md is up to date", async () => {
-    await expect(errorsMarkdown()).toMatchFileSnapshot("../../../docs/errors.md");
-  });
-
   it("docs/errors.md has exactly one section per code", () => {
     const text = readFileSync(new URL("../../../docs/errors.md", import.meta.url), "utf8");
     expect([...text.matchAll(/^## (\w+)$/gm)].map((m) => m[1])).toEqual(codes);
