@@ -164,7 +164,7 @@ class Run {
     const healedMs = this.#clock.nowMs();
     this.#note("faults end");
     cluster.heal();
-    // The healing limit below lets a replica that was replaced while offline ask placement about itself (R34: a
+    // The healing limit below lets a replica that was replaced while offline query placement about itself (R34: a
     // minute).
     this.#advance(500);
     this.#workload.stop();

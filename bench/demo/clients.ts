@@ -75,7 +75,7 @@ export class Clients {
         if (at > 0) continue;
         const surplus = Number(textIn(total)) - this.#revisionsOf(counterOf(key)).length;
         lost +=
-          this.#revisionsOf(key).filter((told) => told > revisionIn(value)).length + Math.max(0, -surplus);
+          this.#revisionsOf(key).filter((revision) => revision > revisionIn(value)).length + Math.max(0, -surplus);
         twice += Math.max(0, surplus - this.#inDoubt(counterOf(key)));
       }
     }
@@ -132,24 +132,24 @@ export class Clients {
     clientName: string,
     key: string,
   ): Promise<Extract<Answer, { kind: "found" | "absent" }> | undefined> {
-    const answer = await this.#note(clientName, key, { kind: "get" }, async () => {
+    const response = await this.#note(clientName, key, { kind: "get" }, async () => {
       const entry = await kv.get(key);
       return entry === null
         ? { kind: "absent" }
         : { kind: "found", revision: entry.revision, value: String(entry.value) };
     });
-    return answer.kind === "found" || answer.kind === "absent" ? answer : undefined;
+    return response.kind === "found" || response.kind === "absent" ? response : undefined;
   }
 
-  async #note(clientName: string, key: string, call: Call, ask: () => Promise<Answer>): Promise<Answer> {
+  async #note(clientName: string, key: string, call: Call, send: () => Promise<Answer>): Promise<Answer> {
     const operation = this.#history.begin(clientName, nameOf(key), call, performance.now());
-    const answer = await ask().catch((error: unknown): Answer => {
+    const response = await send().catch((error: unknown): Answer => {
       if (!KvorumError.is(error)) throw error;
       if (isRead(call)) return { kind: "noAnswer" };
       return { kind: error.outcome === "not_applied" ? "notApplied" : "unknown" };
     });
-    this.#history.end(operation, answer, performance.now());
-    return answer;
+    this.#history.end(operation, response, performance.now());
+    return response;
   }
 
   #inDoubt(key: string): number {
@@ -158,8 +158,8 @@ export class Clients {
 
   /** The revisions of the acknowledged writes. */
   #revisionsOf(key: string): readonly number[] {
-    const answers = this.#history.of(nameOf(key)).map(({ answer }) => answer);
-    return answers.flatMap((told) => (told?.kind === "put" || told?.kind === "counted" ? told.revision : []));
+    const responses = this.#history.of(nameOf(key)).map(({ answer }) => answer);
+    return responses.flatMap((response) => (response?.kind === "put" || response?.kind === "counted" ? response.revision : []));
   }
 }
 

@@ -51,12 +51,12 @@ export class Clients {
     const startMs = this.#cluster.nowMs;
     const { members } = this.#cluster;
     let left = requests;
-    let answered = 0;
+    let completed = 0;
     const next = (member: Member): void => {
       if (left === 0) return;
       left -= 1;
-      this.#ask(member, operation, draw(), () => {
-        answered += 1;
+      this.#send(member, operation, draw(), () => {
+        completed += 1;
         member.loop.arrive(clientMs, () => next(member));
       });
     };
@@ -64,11 +64,11 @@ export class Clients {
       const member = members[i % members.length];
       if (member !== undefined) member.loop.arrive(0, () => next(member));
     }
-    while (answered < requests) this.#cluster.turn();
+    while (completed < requests) this.#cluster.turn();
     return this.#cluster.nowMs - startMs;
   }
 
-  #ask(member: Member, operation: Operation, at: number, done: () => void): void {
+  #send(member: Member, operation: Operation, at: number, done: () => void): void {
     const { router } = member.node;
     const target = { keyspace: "default", key: this.#keys[at] as Uint8Array, timeoutMs: this.#timeoutMs };
     if (operation === "put") {

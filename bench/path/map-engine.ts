@@ -131,15 +131,15 @@ export class MapEngine implements Engine {
     }
     const pending = { isDurable: !options.sync, done: () => done() };
     this.#pending.push(pending);
-    if (!options.sync) return this.#tell();
+    if (!options.sync) return this.#notifyDurable();
     this.syncs += 1;
     this.#loop.arrive(this.#syncMs, () => {
       pending.isDurable = true;
-      this.#tell();
+      this.#notifyDurable();
     });
   }
 
-  #tell(): void {
+  #notifyDurable(): void {
     while (this.#pending[0]?.isDurable === true) this.#pending.shift()?.done();
   }
 

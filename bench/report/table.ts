@@ -37,8 +37,8 @@ export function formatNumber(value: number, decimals = 0): string {
 export function replaceSection(document: string, section: string, text: string): string {
   const [begin, end] = [`<!-- bench:${section} -->`, `<!-- /bench:${section} -->`];
   const parts = document.split(begin);
-  const [before = "", behind = ""] = parts;
-  const rest = behind.split(end);
+  const [before = "", after = ""] = parts;
+  const rest = after.split(end);
   if (parts.length !== 2 || rest.length !== 2 || before.includes(end)) {
     throw new Error(`the document needs ${begin} and ${end}, once each`);
   }

@@ -127,14 +127,14 @@ class Watchers {
       get({ ...this.#host, path, headers, agent: false }, (stream) => {
         if (stream.statusCode !== 200) reject(new Error(`GET ${path}: ${stream.statusCode}`));
         stream.setEncoding("latin1");
-        stream.on("data", (text: string) => this.#hear(text));
+        stream.on("data", (text: string) => this.#onData(text));
         stream.on("error", () => {});
         resolve(stream);
       }).once("error", reject);
     });
   }
 
-  #hear(text: string): void {
+  #onData(text: string): void {
     for (const [, sentMs] of text.matchAll(/"value":"([\d.]+)"/g))
       this.latency.record((performance.now() - Number(sentMs)) * 1000);
   }

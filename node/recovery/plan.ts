@@ -117,8 +117,8 @@ export function planRecovery(surveys: readonly Survey[]): Recovery {
 }
 
 /**
- * Taken over all shards: a clock that stamped one shard ahead of time stamped the others that it led too, and those entries
- * may be lost. An entry stamped beyond the limit is rejected at apply, and issues no revision (R25).
+ * Returns the latest timestamp of any shard. A node whose clock ran ahead wrote such timestamps to every shard that it led,
+ * and some of those entries may be lost. Timestamps above the limit are ignored: their entries issue no revision (R25).
  */
 function latestTimestampOf(surveys: readonly Survey[]): number {
   return surveys

@@ -77,8 +77,8 @@ export async function startRouter(options: RouterOptions): Promise<RunningServer
   try {
     const router = await untilJoined<AssembledRouter>(denied, (resolve) => {
       const named = name === undefined ? {} : { name };
-      const seams = { wire, clock, random: cryptoRandom(), logger, onFatal: fatal.raise };
-      return assembleRouter({ cluster, ...named, ...seams, ...limitsOf(options) }, resolve);
+      const dependencies = { wire, clock, random: cryptoRandom(), logger, onFatal: fatal.raise };
+      return assembleRouter({ cluster, ...named, ...dependencies, ...limitsOf(options) }, resolve);
     });
     closers.unshift(() => Promise.resolve(router.kill()));
     const listeners = await startListeners({ ...options, http }, credentials, {

@@ -196,7 +196,7 @@ function requestRepeatedly(
     end();
     on.onEnd();
   };
-  const ask = (): void => {
+  const send = (): void => {
     if (clock.nowMs() >= untilMs) {
       end();
       on.onEnd();
@@ -207,9 +207,9 @@ function requestRepeatedly(
     stopListening = joins.request(body, onResponse);
     const waitMs = Math.min(retryMs, Math.max(1, untilMs - clock.nowMs()));
     if (stopListening === undefined && on.onlyWhileConnected === true) untilMs += waitMs;
-    cancelTimer = clock.after(waitMs, ask);
+    cancelTimer = clock.after(waitMs, send);
   };
-  ask();
+  send();
   return end;
 }
 

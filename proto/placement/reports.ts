@@ -119,7 +119,7 @@ const records = {
     joint: "boolean",
     context: "ConfContext",
   },
-  /** An action for a node to execute. The step behind it is in placement's log before it is sent (R32). */
+  /** An action for a node to execute. Its operator step is in placement's log before it is sent (R32). */
   Order: {
     tag: "kind",
     variants: {

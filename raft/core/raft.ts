@@ -389,9 +389,9 @@ export class Raft {
     let pending = this.pendingConfIndex;
     const blanked: Pick<Entry, "kind" | "data">[] = [];
     for (const [at, draft] of drafts.entries()) {
-      const refusal = draft.kind === "conf" ? this.#confRefusal(draft.data, pending) : undefined;
-      if (refusal !== undefined && this.config.validateConfChanges) {
-        if (this.config.invalidConfChange !== "blank") return refusal;
+      const rejection = draft.kind === "conf" ? this.#checkConfChange(draft.data, pending) : undefined;
+      if (rejection !== undefined && this.config.validateConfChanges) {
+        if (this.config.invalidConfChange !== "blank") return rejection;
         blanked.push({ kind: "normal", data: noData });
         continue;
       }
@@ -405,7 +405,7 @@ export class Raft {
   }
 
   /** Thesis 4.1, 4.3: allows one change at a time, and only if it is valid for the current configuration. */
-  #confRefusal(data: Uint8Array, pending: number): Refusal | undefined {
+  #checkConfChange(data: Uint8Array, pending: number): Refusal | undefined {
     if (pending > this.log.applied) return "conf_change_pending";
     try {
       changeConf(this.conf, decodeConfChange(data));

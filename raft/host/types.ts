@@ -98,7 +98,7 @@ export interface GroupView {
  * - `applied`: `result` is the value that `apply` returned for the command.
  * - `refused`: never appended.
  * - `dropped`: appended but overwritten by another leader's entry, so never applied.
- * - `unknown`: this replica cannot tell, because a snapshot covered the entry or the replica closed.
+ * - `unknown`: this replica does not know the outcome, because a snapshot covered the entry or the replica closed.
  */
 export type ProposeOutcome =
   | { readonly kind: "applied"; readonly result: unknown; readonly index: number }

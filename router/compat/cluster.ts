@@ -57,9 +57,9 @@ export function remoteLeaderOf(
 /** `/riot/admin/…` */
 export const riotAdmin: CompatRoute = {
   paths: ["/riot/admin/:what(leader|peers|states)"],
-  GET: ({ exchange, backend: behind }) => {
+  GET: ({ exchange, backend }) => {
     authorise(exchange.grant, "read");
-    const { leader, peers } = addressesOf(behind);
+    const { leader, peers } = addressesOf(backend);
     const isLeader = (address: string): boolean => leader !== "" && address === leader;
     const states = Object.fromEntries(peers.map((one) => [one, isLeader(one) ? "Leader" : "Follower"]));
     const data = { leader, peers, states };
@@ -70,8 +70,8 @@ export const riotAdmin: CompatRoute = {
 /** `/status` */
 export const raftStatus: CompatRoute = {
   paths: ["/status"],
-  GET: ({ exchange, backend: behind }) => {
+  GET: ({ exchange, backend }) => {
     authorise(exchange.grant, "read");
-    exchange.json(200, "", peersOf(behind));
+    exchange.json(200, "", peersOf(backend));
   },
 };

@@ -46,7 +46,7 @@ export function isMissingKeyspace(error: unknown): boolean {
 
 /** Runs `write`. If the keyspace is missing, creates it and retries once. @throws Problem */
 export async function writeCreatingKeyspace<Result>(
-  { backend: behind, calls }: CompatRequest,
+  { backend, calls }: CompatRequest,
   keyspace: NewKeyspace,
   write: () => Promise<Result>,
 ): Promise<Result> {
@@ -54,7 +54,7 @@ export async function writeCreatingKeyspace<Result>(
     return await write();
   } catch (error) {
     if (!isMissingKeyspace(error)) throw error;
-    await ensureKeyspace(behind.router, keyspace, calls.leftMs);
+    await ensureKeyspace(backend.router, keyspace, calls.leftMs);
     return await write();
   }
 }

@@ -74,12 +74,12 @@ const idRejections: Readonly<Record<IdempotencyRejection, TxnRejection>> = {
 /** Explains why a shard rejected a transaction without evaluating it. */
 export function txnRejection(
   rejection: Exclude<TxnResponse, TxnResult>,
-  program: Txn,
+  txn: Txn,
   keyspace: KeyspaceRoutes,
   cache: RouteCache,
 ): TxnRejection {
   if (rejection.kind === "id_refused") return idRejections[rejection.reason];
-  const ids = txnKeys(program).flatMap(
+  const ids = txnKeys(txn).flatMap(
     (key) => cache.lookup(keyspace, encodedIn(keyspace, key))?.shard.id ?? [],
   );
   const shards = [...new Set(ids)].sort((a, b) => a - b).join(", ");

@@ -16,7 +16,7 @@ export const productAssembly: Assembly = {
       logger,
       timing,
       limits,
-      overrides: seams,
+      overrides,
       onFatal,
     } = parts;
     assembleNode(
@@ -41,7 +41,7 @@ export const productAssembly: Assembly = {
         pid: 1,
         version: "0.0.0",
         onFatal,
-        overrides: seams,
+        overrides,
       },
       (result) => {
         if (!result.ok) {

@@ -54,8 +54,8 @@ export function exchangesInDoubt({ guard, steps, otherwise, isSeries }: NamedTxn
   return isSeries ? steps : [...joined(steps, unknown, guard), ...joined(otherwise, unknown, undefined)];
 }
 
-export function exchangesOfResult(program: NamedTxn, result: TxnResult): readonly Exchange[] {
-  const { steps, otherwise, guard } = program;
+export function exchangesOfResult(txn: NamedTxn, result: TxnResult): readonly Exchange[] {
+  const { steps, otherwise, guard } = txn;
   if (result.kind === "series") {
     return steps.flatMap((step, i) => exchangesOfOp(step, result.results[i]));
   }

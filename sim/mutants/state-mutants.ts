@@ -38,9 +38,9 @@ function isInside(row: Uint8Array, { start, end }: Range): boolean {
 /** Forgets completed attempts together with the low watermark that represents them. */
 function ignoresWatermarks(machine: StateMachine): StateMachine {
   if (!(machine instanceof ShardStateMachine)) return machine;
-  const { sessions: attempts } = machine;
-  const find = attempts.find.bind(attempts);
-  attempts.find = (...what) => {
+  const { sessions } = machine;
+  const find = sessions.find.bind(sessions);
+  sessions.find = (...what) => {
     const known = find(...what);
     return known?.kind === "answered" ? undefined : known;
   };

@@ -102,9 +102,9 @@ class ChecksConditionsFirst extends MachineWrapper {
 
   constructor(machine: ShardStateMachine) {
     super(machine);
-    const { idempotency: requests } = machine;
-    const find = requests.find.bind(requests);
-    requests.find = (tx, request, now) => {
+    const { idempotency } = machine;
+    const find = idempotency.find.bind(idempotency);
+    idempotency.find = (tx, request, now) => {
       const command = this.#commands.get(String(request.id));
       return command === undefined || conditionsHold(command, tx) ? find(tx, request, now) : undefined;
     };

@@ -5,7 +5,7 @@ import type { Admin, AdminResponse, NodeRow, ShardRow } from "../../servers/admi
 
 export type Plan = ApiType<"Plan">;
 
-const askEveryMs = 50;
+const pollIntervalMs = 50;
 const limitMs = 1_800_000;
 /** Placement starts any background operation that is due within this time. */
 const calmMs = 2_000;
@@ -46,7 +46,7 @@ export class Operator {
       if (response.status !== 409 || !response.body.includes('"conflict"')) {
         return (JSON.parse(assertSuccess(path, response)) as Partial<Plan>).operation;
       }
-      await delay(askEveryMs);
+      await delay(pollIntervalMs);
     }
   }
 
@@ -69,7 +69,7 @@ export class Operator {
     const giveUpMs = performance.now() + limitMs;
     while (!(await holds())) {
       if (performance.now() > giveUpMs) throw new Error(`gave up waiting until ${what}`);
-      await delay(askEveryMs);
+      await delay(pollIntervalMs);
     }
   }
 

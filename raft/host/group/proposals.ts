@@ -131,9 +131,9 @@ export class Proposals {
 
   /** Called when the replica closes. Queued proposals are rejected; the outcome of appended ones is unknown. */
   abandon(reason: "no_replica" | "stopped"): void {
-    const refused = { kind: "refused", reason } as const;
+    const rejected = { kind: "refused", reason } as const;
     for (const { done } of [...this.#commands, ...this.#confChanges])
-      this.#callbacks.add(() => done(refused));
+      this.#callbacks.add(() => done(rejected));
     this.#commands = [];
     this.#confChanges = [];
     this.#resolveAll(this.#waiters.takeAll(), { kind: "unknown" });

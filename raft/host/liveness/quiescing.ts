@@ -80,7 +80,7 @@ export class Quiescing {
   #isIdle({ quiescence, core }: Group, nowMs: number): boolean {
     const { quiesceAfterMs } = this.#timing;
     if (quiescence.onlyWritesMs(nowMs) < quiesceAfterMs) return false;
-    // A learner that missed the quiesce request would never ask for the commit index.
+    // A learner that missed the quiesce request would never request the commit index.
     return (core.isLevel && core.conf.learners.length === 0) || quiescence.idleMs(nowMs) >= quiesceAfterMs;
   }
 

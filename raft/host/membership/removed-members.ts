@@ -23,7 +23,7 @@ interface Removed {
 
 /**
  * Replicates the removal entry to removed members (R10). The core no longer tracks them, so they would not learn of
- * their removal, and would campaign in vain until they ask placement (R34). For one minute, the leader that removed a
+ * their removal, and would campaign in vain until they query placement (R34). For one minute, the leader that removed a
  * member sends it the log up to that entry, bypassing the core.
  */
 export class RemovedMembers {
@@ -76,7 +76,7 @@ export class RemovedMembers {
     const { node, index, match } = member;
     const logTerm = group.log.term(match);
     const entries = group.log.entries(match + 1, index + 1, bytesMax);
-    // The entries were compacted, so the member has to ask placement.
+    // The entries were compacted, so the member has to query placement.
     if (logTerm === undefined || entries === undefined) {
       removed.delete(to);
       return;

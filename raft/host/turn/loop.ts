@@ -274,8 +274,8 @@ export class TurnLoop {
   }
 
   /** Called once a turn's batch and all earlier ones are written, and synced where required. */
-  #onWritten({ readys: duties, creations, removals }: Written): void {
-    for (const { group, ready } of duties) {
+  #onWritten({ readys, creations, removals }: Written): void {
+    for (const { group, ready } of readys) {
       if (group.closed) continue;
       if (ready.snapshot === undefined) this.#acknowledge(group, ready);
       else this.#parts.installs.run(group, () => this.#installed(group, ready));

@@ -29,10 +29,10 @@ export class BlockingQueries {
       throw new Problem("too_busy", `${waitsMax} blocking queries are already waiting on this node`, {
         retryAfterMs: 1_000,
       });
-    const { backend: behind, exchange } = request;
+    const { backend, exchange } = request;
     let close = (): void => {};
     let end = (): void => {};
-    const cancel = behind.clock.after(waitMs, () => end());
+    const cancel = backend.clock.after(waitMs, () => end());
     try {
       return await new Promise((resolve) => {
         end = () => resolve(false);
@@ -40,7 +40,7 @@ export class BlockingQueries {
         exchange.response.once("close", end);
         exchange.whenClientEnds(end);
         const intent = { keyspace, ranges: [range], values: false, initial: false, after, timeoutMs: waitMs };
-        behind.router.watch(intent, {
+        backend.router.watch(intent, {
           started: (watch) => {
             close = () => watch.close();
           },

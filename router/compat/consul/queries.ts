@@ -90,8 +90,8 @@ function isPresentKey({ items }: State, { isSingle }: Selection): boolean {
  * Whether the index may describe a state that a recovery has undone (R43). The shard's clock bounds the comparison: an idle
  * shard's can stay below the time of the recovery, and the index that it issues must block.
  */
-function mayBeLost({ backend: behind }: CompatRequest, { clockMicros }: State, known: number): boolean {
-  const recoveredMicros = behind.cache.keyspace(keyspace)?.descriptor.recoveredMicros ?? 0;
+function mayBeLost({ backend }: CompatRequest, { clockMicros }: State, known: number): boolean {
+  const recoveredMicros = backend.cache.keyspace(keyspace)?.descriptor.recoveredMicros ?? 0;
   return known < Math.min(recoveredMicros, clockMicros);
 }
 

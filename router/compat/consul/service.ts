@@ -151,9 +151,9 @@ function resultJson({ entry, withValue }: Result): string {
 
 const consulStatus: CompatRoute = {
   paths: ["/v1/status/:what(leader|peers)"],
-  GET: ({ exchange, backend: behind }) => {
+  GET: ({ exchange, backend }) => {
     authorise(exchange.grant, "read");
-    const { leader, peers } = addressesOf(behind);
+    const { leader, peers } = addressesOf(backend);
     exchange.json(200, "", exchange.target.captured["what"] === "leader" ? leader : peers);
   },
 };

@@ -67,8 +67,8 @@ export async function stateOf(
 }
 
 /** Reserves memory for a part of the response (R41). @throws Problem too_busy */
-export function reserve({ exchange, backend: behind }: CompatRequest, bytes: number): void {
-  if (!exchange.reserve(bytes, behind.limits().maxInflightBytes))
+export function reserve({ exchange, backend }: CompatRequest, bytes: number): void {
+  if (!exchange.reserve(bytes, backend.limits().maxInflightBytes))
     throw new Problem("too_busy", "too many bytes are in flight on this node", { retryAfterMs: 200 });
 }
 

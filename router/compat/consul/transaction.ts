@@ -24,9 +24,9 @@ export async function transact(
     const builder = new TxnBuilder(await entriesFor(request, operations));
     for (const [at, operation] of operations.entries()) builder.add(operation, at);
     if (builder.rejections.length > 0) return { kind: "rejected", rejections: builder.rejections };
-    const program = builder.program();
-    request.check(keyspace, ...program.steps);
-    const { succeeded, results } = await commit(request, program);
+    const txn = builder.build();
+    request.check(keyspace, ...txn.steps);
+    const { succeeded, results } = await commit(request, txn);
     if (succeeded) return { kind: "done", results: builder.results(results) };
     if (request.calls.leftMs <= 1)
       throw new Problem(
@@ -42,10 +42,10 @@ export async function transact(
  * the index of prefix queries. Revisions never repeat, so keys whose revisions are unchanged all had them at one
  * moment. An absent key gives no such proof.
  */
-async function commit({ calls }: CompatRequest, program: Txn): Promise<Committed> {
-  const { guards, steps } = program;
+async function commit({ calls }: CompatRequest, txn: Txn): Promise<Committed> {
+  const { guards, steps } = txn;
   if (steps.length > 0 || guards.some((guard) => guard.kind !== "revision" || guard.revision === 0))
-    return await calls.run({ keyspace, program });
+    return await calls.run({ keyspace, program: txn });
   if (guards.length <= 1) return { succeeded: true, results: [] };
   const holding = await Promise.all(
     guards.map(async (guard) => {

@@ -72,7 +72,7 @@ export class TxnBuilder {
   }
 
   /** @throws Problem request_too_large */
-  program(): Txn {
+  build(): Txn {
     const guards = [...this.#guards.values()];
     if (guards.length + this.#steps.length <= txnOpsMax) return { guards, steps: this.#steps, otherwise: [] };
     throw new Problem("request_too_large", `a transaction may read and write at most ${txnOpsMax} keys`);

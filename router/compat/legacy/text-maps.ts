@@ -108,9 +108,9 @@ async function remove(request: CompatRequest): Promise<void> {
 const locationBytesMax = 2_048;
 
 /** With `redirect=true`, redirects to the leader of the key's shard if that is another node. @returns whether it did */
-function redirects({ exchange, backend: behind, parameters }: CompatRequest, key: Uint8Array): boolean {
+function redirects({ exchange, backend, parameters }: CompatRequest, key: Uint8Array): boolean {
   if (parameters.text("redirect") !== "true") return false;
-  const leader = remoteLeaderOf(behind, keyspace, key);
+  const leader = remoteLeaderOf(backend, keyspace, key);
   if (leader === undefined) return false;
   const { captured, query } = exchange.target;
   const path = captured["key"] === undefined ? "/key" : `/key/${captured["key"]}`;

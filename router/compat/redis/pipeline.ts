@@ -219,8 +219,8 @@ export class Pipeline {
   }
 }
 
-function isBlocking({ slots: places }: Task<Place>): boolean {
-  return places.some((place) => "pending" in place && place.pending.responder.isBlocking());
+function isBlocking({ slots }: Task<Place>): boolean {
+  return slots.some((place) => "pending" in place && place.pending.responder.isBlocking());
 }
 
 function take(pending: Pending, index: number, outcome: StepOutcome): void {

@@ -70,13 +70,13 @@ class BackupLines {
   /** @param shards - the number of shards of the keyspace, according to the route cache */
   begin(head: string, shards: number | undefined): void {
     const { method, response } = this.#exchange;
-    const { snapshot: view, revision, keyspace, origin, end } = this.#opened;
+    const { snapshot, revision, keyspace, origin, end } = this.#opened;
     const isOpen = this.#exchange.open(
       200,
       `${head}Cache-Control: no-store\r\nContent-Type: ${linesType}\r\n`,
     );
     if (!isOpen || method === "HEAD") {
-      view.close();
+      snapshot.close();
       if (isOpen) response.end();
       return;
     }
@@ -101,9 +101,9 @@ class BackupLines {
   }
 
   #next(): void {
-    const { snapshot: view } = this.#opened;
-    if (this.#exchange.response.destroyed) view.close();
-    else view.next((page) => this.#take(page));
+    const { snapshot } = this.#opened;
+    if (this.#exchange.response.destroyed) snapshot.close();
+    else snapshot.next((page) => this.#take(page));
   }
 
   #take(page: SnapshotPage): void {

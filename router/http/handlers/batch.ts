@@ -112,14 +112,14 @@ class Batch {
     const { router, clock } = this.#options;
     const { keyspace, id: batchId, freshness } = this.#request;
     const timeoutMs = Math.floor(this.#deadlineMs - clock.nowMs());
-    const { steps, slots: places } = task;
+    const { steps, slots } = task;
     let open = steps.length;
     const done = (outcome: StepOutcome, index: number): void => {
-      this.#take(places[index] ?? 0, outcome);
+      this.#take(slots[index] ?? 0, outcome);
       open -= 1;
       if (open === 0) this.#sequence.finished(task);
     };
-    const id = batchId === undefined ? undefined : batchIdempotencyKey(batchId, places[0] ?? 0);
+    const id = batchId === undefined ? undefined : batchIdempotencyKey(batchId, slots[0] ?? 0);
     if (timeoutMs >= 1) executeSteps(router, { keyspace, steps, timeoutMs, id, freshness }, done);
     else for (const index of steps.keys()) done(noTimeLeft, index);
   }

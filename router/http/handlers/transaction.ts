@@ -55,10 +55,10 @@ export class TransactionHandler {
   }
 }
 
-function problemOfResult(answer: Exclude<TxnResult, { kind: "done" }>, head: string): Problem {
-  if (answer.kind === "series")
+function problemOfResult(result: Exclude<TxnResult, { kind: "done" }>, head: string): Problem {
+  if (result.kind === "series")
     return new Problem("internal", "the shard did not apply the transaction atomically", { head });
-  const { step, reason, revision, succeeded } = answer;
+  const { step, reason, revision, succeeded } = result;
   const where = `${succeeded ? "then" : "else"}[${step}]`;
   const present = reason === "precondition_failed" ? { revision } : {};
   return new Problem(reason, `${where}: ${stepFailureTexts[reason]}`, {

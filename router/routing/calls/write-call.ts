@@ -43,7 +43,7 @@ const recordRetentionMicros = 600_000_000;
  */
 export class WriteCall extends Call {
   readonly method: number = kvMethods.write;
-  readonly #program: Txn;
+  readonly #txn: Txn;
   /** The transaction in its log encoding. */
   readonly #operation: KvOperation;
   readonly #done: (outcome: TxnOutcome) => void;
@@ -57,14 +57,14 @@ export class WriteCall extends Call {
     context: Context,
     keyspace: KeyspaceRoutes,
     key: Uint8Array,
-    program: Txn,
+    txn: Txn,
     operation: KvOperation,
     timeoutMs: number,
     bytes: number,
     done: (outcome: TxnOutcome) => void,
   ) {
     super(context, keyspace, encodedIn(keyspace, key), timeoutMs, bytes);
-    this.#program = program;
+    this.#txn = txn;
     this.#operation = operation;
     this.#done = done;
   }
@@ -155,10 +155,10 @@ export class WriteCall extends Call {
       const latest = this.latestTo(node, route);
       return latest === undefined || nowMs - latest.sentAtMs >= resendMs;
     });
-    const heard = free.filter((node) => !peers.isSuspect(node));
+    const live = free.filter((node) => !peers.isSuspect(node));
     // The local replica is the first to learn of a new leader.
-    if (self !== undefined && rotation % voters.length === 0 && heard.includes(self)) return self;
-    const among = heard.length > 0 ? heard : free;
+    if (self !== undefined && rotation % voters.length === 0 && live.includes(self)) return self;
+    const among = live.length > 0 ? live : free;
     return among[rotation % Math.max(1, among.length)];
   }
 
@@ -275,14 +275,14 @@ export class WriteCall extends Call {
   }
 
   /** Finishes with the result that the shard computed when it applied the command. */
-  #applied({ shard, target: servedBy }: Attempt, answer: TxnResponse, replayed: boolean): void {
+  #applied({ shard, target: servedBy }: Attempt, response: TxnResponse, replayed: boolean): void {
     const { attempts } = this;
-    if (answer.kind !== "id_refused" && answer.kind !== "cross_shard") {
-      this.#finish({ kind: "ran", answer, replayed, shard, servedBy, attempts });
+    if (response.kind !== "id_refused" && response.kind !== "cross_shard") {
+      this.#finish({ kind: "ran", answer: response, replayed, shard, servedBy, attempts });
       return;
     }
     const { cache, stats } = this.context;
-    const { code, detail, outcome } = txnRejection(answer, this.#program, this.keyspace, cache);
+    const { code, detail, outcome } = txnRejection(response, this.#txn, this.keyspace, cache);
     if (outcome === "unknown") stats.unknownOutcomes++;
     this.#finish({ ...failureOf(stats, code, detail, { shard, servedBy, attempts, replayed }), outcome });
   }

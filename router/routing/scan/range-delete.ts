@@ -30,7 +30,7 @@ export interface RangeDeleteIntent {
 /** The router's methods, bound to one keyspace. */
 export interface KeyspaceAccess {
   scan(params: ScanParams, timeoutMs: number, done: (outcome: ScanOutcome) => void): void;
-  execute(program: Txn, timeoutMs: number, done: (outcome: TxnOutcome) => void): void;
+  execute(txn: Txn, timeoutMs: number, done: (outcome: TxnOutcome) => void): void;
 }
 
 /** Deletes a range in rounds: scans a page of keys and deletes them, until the range is empty or time runs out. */
@@ -109,8 +109,8 @@ export class RangeDelete {
 
   #delete(keys: readonly Uint8Array[], settled: () => void): void {
     const steps: readonly TxnOp[] = keys.map((key) => ({ kind: "delete", key }));
-    const program = { guards: [], steps, otherwise: [] };
-    this.#access.execute(program, this.#leftMs, (outcome) => {
+    const txn = { guards: [], steps, otherwise: [] };
+    this.#access.execute(txn, this.#leftMs, (outcome) => {
       if (outcome.kind === "failed" && outcome.code === "cross_shard" && keys.length > 1) {
         // A split has separated the keys.
         this.#pendingTxns += 1;

@@ -56,12 +56,12 @@ export function fingerprintOf(txn: Uint8Array): Fingerprint {
   return { length: txn.length, checksum: crc32(txn) };
 }
 
-export function encodeRecord({ atMicros, fingerprint, response: answer }: IdempotencyRecord): Uint8Array {
+export function encodeRecord({ atMicros, fingerprint, response }: IdempotencyRecord): Uint8Array {
   writer.u8(format);
   writer.u64(atMicros);
   writer.u32(fingerprint.length);
   writer.u32(fingerprint.checksum);
-  writer.bytes(answer);
+  writer.bytes(response);
   return writer.takeCopy();
 }
 

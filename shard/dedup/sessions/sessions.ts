@@ -31,7 +31,7 @@ export type KnownWrite =
   | { readonly kind: "answered" }
   | { readonly kind: "reused" };
 
-const answered: KnownWrite = { kind: "answered" };
+const lateDuplicate: KnownWrite = { kind: "answered" };
 const reused: KnownWrite = { kind: "reused" };
 
 /**
@@ -56,7 +56,7 @@ export class SessionTable {
   find({ session: name, sequence }: Attempt, keyHash: number): KnownWrite | undefined {
     const session = this.#sessions.get(name);
     if (session === undefined) return undefined;
-    if (sequence < session.lowWatermark) return answered;
+    if (sequence < session.lowWatermark) return lateDuplicate;
     const recorded = pageOf(session, sequence)?.get(sequence);
     if (recorded === undefined) return undefined;
     return recorded.keyHash === keyHash ? { kind: "applied", effect: recorded.effect } : reused;
