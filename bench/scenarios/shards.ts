@@ -15,7 +15,7 @@ export interface ShardsOptions {
 export interface ShardsResult {
   readonly shards: number;
   readonly readyMs: number;
-  /** Of the largest node. */
+  /** The resident memory of the node that uses the most. */
   readonly nodeResidentBytes: number;
   readonly natsResidentBytes: number;
   /** Mean over the nodes, in percent of one core. */
@@ -24,7 +24,7 @@ export interface ShardsResult {
   readonly failover: FailoverResult;
 }
 
-/** The wait before idle is measured: groups quiesce, and caches and the JIT settle. */
+/** The delay before the idle measurement, during which groups quiesce and caches and the JIT settle. */
 const settleMs = 10_000;
 
 export async function measureShards(kvorum: Kvorum, options: ShardsOptions): Promise<ShardsResult> {

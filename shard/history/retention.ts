@@ -2,7 +2,7 @@ import { compareBytes, encode, FieldReader, type GroupId, type KeepHistory, type
 import type { Engine } from "#storage";
 import { loadPart, type RowWriter, stateParts, stateRow } from "../store/state-rows.ts";
 
-/** Encoded keys; an empty `end` is open. */
+/** A range of encoded keys. An empty `end` means no upper bound. */
 export interface KeyRange {
   readonly start: Uint8Array;
   readonly end: Uint8Array;
@@ -13,7 +13,7 @@ export interface Span extends KeyRange {
   readonly from: number;
 }
 
-/** A shard that was merged into this one. A watcher that has all its changes, up to `last`, continues after `at`. */
+/** A shard that was merged into this one. A watcher that has received its changes up to `last` continues after `at`. */
 export interface MergedSource {
   readonly group: GroupId;
   readonly last: number;
@@ -103,7 +103,7 @@ export function mergedRetention(
   return withRange({ ...known, untilMicros: longest, joined }, range, clockMicros);
 }
 
-/** Drops what no valid position can refer to. */
+/** Drops the spans, origin and merged sources that no valid position can refer to. */
 function pruned(retention: Retention, clockMicros: number): Retention {
   const oldest = clockMicros - retention.keepMicros;
   const { spans, joined, origin, ...rest } = retention;
@@ -130,7 +130,7 @@ export function revisionAt(
   { revision, of }: Position,
 ): number | undefined {
   if (of === undefined || of === group) return revision;
-  // Before `joined`: the parent may have been merged back, but had none of this shard's keys since the split.
+  // Check this before `joined`: the parent may have been merged back, but held none of this shard's keys after the split.
   if (origin?.group === of && revision <= origin.at) return revision;
   const other = joined.findLast((known) => known.group === of);
   if (other !== undefined) return revision >= other.last ? other.at : undefined;

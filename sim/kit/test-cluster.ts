@@ -19,7 +19,7 @@ const leaderTimeoutMs = 60_000;
 const simulatedMs = 5_000;
 /** While a watch is open, paused nodes must resume periodically, because changes are retained for only an hour. */
 const pauseMsMax = 20 * 60_000;
-/** The nodes' clocks agree, but times are reported in whole ms. */
+/** The tolerance for rounding: the nodes' clocks agree, but times are reported in whole ms. */
 const roundingMs = 5;
 /** How long `advance` waits for expired keys to be deleted, and how often it checks. */
 const expiryMsMax = 1_000;

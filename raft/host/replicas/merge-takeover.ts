@@ -46,7 +46,8 @@ export class MergeTakeover {
   }
 
   /**
-   * Applies the log up to `index`. Every replica has these entries, and they are committed even if it does not know.
+   * Applies the log up to `index`. Every replica has these entries. They are committed, even if the local commit
+   * index is still lower.
    */
   #catchUp(group: Group, { index, term }: { index: number; term: number }, tx: OverlayBatch): void {
     const { log, group: id } = group;

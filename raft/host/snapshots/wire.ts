@@ -10,7 +10,7 @@ export interface RowBlock {
   readonly rows: readonly Uint8Array[];
 }
 
-/** The trailer of a stream, with which the receiver verifies the snapshot and steps it into the core. */
+/** The trailer of a stream. The receiver uses it to verify the snapshot and to pass it to the Raft core. */
 export interface SnapshotEnd {
   readonly chunks: number;
   /** Running CRC-32 over the chunk bodies, in order. */

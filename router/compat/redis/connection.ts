@@ -5,16 +5,16 @@ import { rejectionOf } from "./errors.ts";
 import { type Protocol, type Reply, ReplyWriter } from "./reply.ts";
 import { nameOf, Session, type SessionOptions } from "./session.ts";
 
-/** Reading pauses when this many commands, or bytes of them, await their replies. */
+/** Reading pauses when the commands that await replies reach this count or size. */
 const waitingMax = 1_024;
 const waitingBytesMax = 4 * 1024 * 1024;
 /** Size limit of a command, in addition to `max_value_bytes`. */
 const commandOverheadBytes = 4 * 1024 * 1024;
 /** Size limit of a command from an unauthenticated client, as in Redis. */
 const unauthenticatedBytesMax = 16 * 1024;
-/** Above this total over all clients, pipelining is suspended. */
+/** Pipelining is suspended while all clients together hold more bytes than this. */
 const pressureBytes = unreadBytesSoftMax * 0.75;
-/** A connection that holds less is not accounted for. */
+/** A connection that holds fewer bytes does not count towards the memory limit. */
 const smallBytesMax = 16 * 1024;
 
 /** Holds the place of one command in the order of replies. */
@@ -195,7 +195,7 @@ export class Connection {
     const socket = this.#socket;
     const { queuedBytes } = this.#session;
     const bytes = this.#reader.heldBytes + this.#slotBytes + queuedBytes + socket.writableLength;
-    // Account only above the high-water mark: below it, no `drain` event would signal that the bytes have left.
+    // Count the bytes only above the high-water mark: below it, no `drain` event signals that they were sent.
     const isLarge = bytes > Math.max(smallBytesMax, socket.writableHighWaterMark);
     const reported = isLarge && !socket.destroyed ? bytes : 0;
     const hasTimeout = reported > 0 || this.#session.client.grant === undefined;
