@@ -75,7 +75,8 @@ export class Clients {
         if (at > 0) continue;
         const surplus = Number(textIn(total)) - this.#revisionsOf(counterOf(key)).length;
         lost +=
-          this.#revisionsOf(key).filter((revision) => revision > revisionIn(value)).length + Math.max(0, -surplus);
+          this.#revisionsOf(key).filter((revision) => revision > revisionIn(value)).length +
+          Math.max(0, -surplus);
         twice += Math.max(0, surplus - this.#inDoubt(counterOf(key)));
       }
     }
@@ -159,7 +160,9 @@ export class Clients {
   /** The revisions of the acknowledged writes. */
   #revisionsOf(key: string): readonly number[] {
     const responses = this.#history.of(nameOf(key)).map(({ answer }) => answer);
-    return responses.flatMap((response) => (response?.kind === "put" || response?.kind === "counted" ? response.revision : []));
+    return responses.flatMap((response) =>
+      response?.kind === "put" || response?.kind === "counted" ? response.revision : [],
+    );
   }
 }
 

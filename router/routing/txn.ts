@@ -79,9 +79,7 @@ export function txnRejection(
   cache: RouteCache,
 ): TxnRejection {
   if (rejection.kind === "id_refused") return idRejections[rejection.reason];
-  const ids = txnKeys(txn).flatMap(
-    (key) => cache.lookup(keyspace, encodedIn(keyspace, key))?.shard.id ?? [],
-  );
+  const ids = txnKeys(txn).flatMap((key) => cache.lookup(keyspace, encodedIn(keyspace, key))?.shard.id ?? []);
   const shards = [...new Set(ids)].sort((a, b) => a - b).join(", ");
   const advice =
     keyspace.descriptor.partition === "hash" ? "; keys with the same {tag} are always in the same shard" : "";
