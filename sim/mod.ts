@@ -5,8 +5,8 @@
  */
 
 export {
-  type Answer,
   type Call,
+  type CallResponse,
   describeOperation,
   History,
   type HistoryCondition,

@@ -1,6 +1,6 @@
 import { seededRandom, VirtualClock } from "#runtime";
 import { calmLink, SimNetwork } from "#transport/testing";
-import { type Answer, type Call, History, isCertain, type Operation } from "./checker/history.ts";
+import { type Call, type CallResponse, History, isCertain, type Operation } from "./checker/history.ts";
 import { checkExpiry } from "./checker/invariants/expiry.ts";
 import { checkHistory, checkRevisionOrder } from "./checker/invariants/linearizable-history.ts";
 import { checkService } from "./checker/invariants/service.ts";
@@ -221,7 +221,7 @@ class Run {
   /** Liveness: once all faults are healed, expired keys disappear (R26). */
   #checkKeysExpire(): void {
     const { zeroMs, offMsMax } = this.#clocks;
-    const isExpired = (response: Answer): boolean =>
+    const isExpired = (response: CallResponse): boolean =>
       response.kind === "found" &&
       response.expiresMs !== undefined &&
       response.expiresMs - zeroMs + offMsMax < this.#clock.nowMs();
@@ -265,7 +265,7 @@ class Run {
   #runFinalCalls(
     what: string,
     calls: readonly FinalCall[],
-    isAcceptable: (response: Answer) => boolean,
+    isAcceptable: (response: CallResponse) => boolean,
   ): void {
     const boundMs = 8000 + 20 * this.#plan.timing.electionMaxMs;
     const endMs = this.#clock.nowMs() + boundMs;

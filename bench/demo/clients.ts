@@ -1,7 +1,7 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { type Kvorum, KvorumError } from "#client";
 // Not `#sim`, which would put the whole simulator and its mutants into the package.
-import { type Answer, type Call, History, isRead } from "#sim/history";
+import { type Call, type CallResponse, History, isRead } from "#sim/history";
 import { checkRegister } from "#sim/linearizability";
 
 /** The pause between two calls of one client, which avoids overload. */
@@ -81,7 +81,7 @@ export class Clients {
       }
     }
     const { operations, registers } = this.#history;
-    const count = (...kinds: readonly Answer["kind"][]): number =>
+    const count = (...kinds: readonly CallResponse["kind"][]): number =>
       operations.filter(({ answer }) => answer !== undefined && kinds.includes(answer.kind)).length;
     return {
       acknowledged: count("put", "counted"),
@@ -132,7 +132,7 @@ export class Clients {
     kv: Kvorum,
     clientName: string,
     key: string,
-  ): Promise<Extract<Answer, { kind: "found" | "absent" }> | undefined> {
+  ): Promise<Extract<CallResponse, { kind: "found" | "absent" }> | undefined> {
     const response = await this.#note(clientName, key, { kind: "get" }, async () => {
       const entry = await kv.get(key);
       return entry === null
@@ -142,9 +142,14 @@ export class Clients {
     return response.kind === "found" || response.kind === "absent" ? response : undefined;
   }
 
-  async #note(clientName: string, key: string, call: Call, send: () => Promise<Answer>): Promise<Answer> {
+  async #note(
+    clientName: string,
+    key: string,
+    call: Call,
+    send: () => Promise<CallResponse>,
+  ): Promise<CallResponse> {
     const operation = this.#history.begin(clientName, nameOf(key), call, performance.now());
-    const response = await send().catch((error: unknown): Answer => {
+    const response = await send().catch((error: unknown): CallResponse => {
       if (!KvorumError.is(error)) throw error;
       if (isRead(call)) return { kind: "noAnswer" };
       return { kind: error.outcome === "not_applied" ? "notApplied" : "unknown" };
@@ -166,11 +171,11 @@ export class Clients {
   }
 }
 
-function revisionIn(seen: Answer | undefined): number {
+function revisionIn(seen: CallResponse | undefined): number {
   return seen?.kind === "found" ? seen.revision : 0;
 }
 
-function textIn(seen: Answer | undefined): string {
+function textIn(seen: CallResponse | undefined): string {
   return seen?.kind === "found" ? seen.value : "";
 }
 

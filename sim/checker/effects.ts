@@ -1,7 +1,7 @@
 import {
-  type Answer,
   assignedRevisions,
   type Call,
+  type CallResponse,
   type KeyCall,
   type KeyResponse,
   type Operation,
@@ -68,7 +68,7 @@ export function effectsOf(operations: readonly Operation[], clockDriftMax: numbe
   const effects: Effect[] = [];
   const classes = new Map<string, Effect[]>();
   for (const operation of [...operations].sort((a, b) => compareInstants(a.called, b.called))) {
-    const response: Answer = operation.answer ?? { kind: "unknown" };
+    const response: CallResponse = operation.answer ?? { kind: "unknown" };
     if (response.kind === "noAnswer" || response.kind === "notApplied") continue;
     if (response.kind !== "unknown") {
       const problem = stalenessProblem(operation.call, response);
@@ -159,7 +159,10 @@ function valuesSeen(
 }
 
 /** Returns the reason why a put with this response must never be visible, if there is one. */
-function whyUnreadable(response: Answer | undefined, observed: KeyResponse | undefined): string | undefined {
+function whyUnreadable(
+  response: CallResponse | undefined,
+  observed: KeyResponse | undefined,
+): string | undefined {
   if (response?.kind === "notApplied")
     return "a read returned a write that was reported as not applied (R24)";
   return observed?.kind === "conditionFailed"
@@ -168,7 +171,7 @@ function whyUnreadable(response: Answer | undefined, observed: KeyResponse | und
 }
 
 /** Checks the reported staleness against the bound in the call. */
-function stalenessProblem(call: Call, response: Answer): string | undefined {
+function stalenessProblem(call: Call, response: CallResponse): string | undefined {
   const stalenessMs =
     response.kind === "found" || response.kind === "absent" ? response.stalenessMs : undefined;
   if (call.kind !== "staleGet" || call.maxStalenessMs === undefined || stalenessMs === undefined)
@@ -179,7 +182,7 @@ function stalenessProblem(call: Call, response: Answer): string | undefined {
 }
 
 /** Splits an operation into a call and a response per key. Not meaningful for `notApplied` and `noAnswer`. */
-export function partsOf({ key, call }: Operation, response: Answer): readonly Part[] {
+export function partsOf({ key, call }: Operation, response: CallResponse): readonly Part[] {
   if (call.kind !== "transaction") {
     const isPlain = call.kind === "leaderGet" || call.kind === "staleGet";
     return [
@@ -198,7 +201,7 @@ export function partsOf({ key, call }: Operation, response: Answer): readonly Pa
   }));
 }
 
-function isOfKey(response: Answer): response is KeyResponse {
+function isOfKey(response: CallResponse): response is KeyResponse {
   return !["ran", "stopped", "cleared", "notApplied", "unknown", "noAnswer"].includes(response.kind);
 }
 

@@ -69,7 +69,7 @@ export type KeyResponse =
  * - `notApplied`: the write has not taken effect and never will (R24).
  * - `noAnswer`: a read failed. The checker ignores it.
  */
-export type Answer =
+export type CallResponse =
   | KeyResponse
   /** A transaction ran, with one response per part. `held` is true if its guard held. */
   | { readonly kind: "ran"; readonly held: boolean; readonly responses: readonly KeyResponse[] }
@@ -95,7 +95,7 @@ export interface Operation {
   readonly call: Call;
   readonly called: Moment;
   returned?: Moment;
-  answer?: Answer;
+  answer?: CallResponse;
 }
 
 /** Records clients' calls and responses in order. */
@@ -120,7 +120,7 @@ export class History {
     return operation;
   }
 
-  end(operation: Operation, response: Answer, nowMs: number): void {
+  end(operation: Operation, response: CallResponse, nowMs: number): void {
     operation.answer = response;
     operation.returned = this.moment(nowMs);
   }
@@ -151,12 +151,12 @@ export function isRead(call: Call): call is ReadCall {
 }
 
 /** Whether the response carries a result, as opposed to a failure or an unknown outcome. */
-export function isCertain({ kind }: Answer): boolean {
+export function isCertain({ kind }: CallResponse): boolean {
   return kind !== "unknown" && kind !== "noAnswer" && kind !== "notApplied";
 }
 
 /** Returns the revisions that a write was assigned, in ascending order. */
-export function assignedRevisions(response: Answer | undefined): readonly number[] {
+export function assignedRevisions(response: CallResponse | undefined): readonly number[] {
   switch (response?.kind) {
     case "put":
     case "deleted":
@@ -215,7 +215,7 @@ function describeCondition(condition: HistoryCondition | undefined): string {
   return condition === undefined ? "" : ` if ${JSON.stringify(condition)}`;
 }
 
-function describeResponse(response: Answer | undefined): string {
+function describeResponse(response: CallResponse | undefined): string {
   if (response === undefined) return "(none)";
   switch (response.kind) {
     case "put":

@@ -1,12 +1,12 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { isLinearizableByBruteForce } from "./brute-force.ts";
-import type { Answer, Call, HistoryCondition, Operation } from "./history.ts";
+import type { Call, CallResponse, HistoryCondition, Operation } from "./history.ts";
 import { checkRegister } from "./linearizability.ts";
 
 let id = 0;
 /** `span` is in ms. If it has no end, the call never returned. */
-function op(call: Call, response: Answer | undefined, span: readonly [number, number?]): Operation {
+function op(call: Call, response: CallResponse | undefined, span: readonly [number, number?]): Operation {
   const [from, to] = span;
   return {
     id: id++,
@@ -177,7 +177,7 @@ const add = (by: number, value: number, revision: number, from: number, to: numb
 const touch = (ttlMs: number, revision: number, expiresMs: number, from: number, to: number) =>
   op({ kind: "touch", ttlMs }, { kind: "touched", revision, expiresMs }, [from, to]);
 const on = (key: string, operation: Operation): Operation => ({ ...operation, key });
-const both = (response: Answer | undefined, span: readonly [number, number?]) =>
+const both = (response: CallResponse | undefined, span: readonly [number, number?]) =>
   op(
     {
       kind: "transaction",
@@ -189,7 +189,7 @@ const both = (response: Answer | undefined, span: readonly [number, number?]) =>
     response,
     span,
   );
-const bothPut: Answer = {
+const bothPut: CallResponse = {
   kind: "ran",
   held: true,
   responses: [
@@ -332,10 +332,10 @@ const anyOperation = fc
       fc.tuple(
         condition.map((c): Call => ({ kind: "put", value: "", ...when(c) })),
         fc.oneof(
-          revision.map((r): Answer => ({ kind: "put", revision: r })),
-          fc.constant<Answer>({ kind: "unknown" }),
-          fc.constant<Answer>({ kind: "unknown" }),
-          fc.integer({ min: 0, max: 4 }).map((r): Answer => ({ kind: "conditionFailed", revision: r })),
+          revision.map((r): CallResponse => ({ kind: "put", revision: r })),
+          fc.constant<CallResponse>({ kind: "unknown" }),
+          fc.constant<CallResponse>({ kind: "unknown" }),
+          fc.integer({ min: 0, max: 4 }).map((r): CallResponse => ({ kind: "conditionFailed", revision: r })),
         ),
       ),
       fc.tuple(
@@ -343,9 +343,9 @@ const anyOperation = fc
         fc.oneof(
           fc
             .tuple(revision, fc.boolean())
-            .map(([r, deleted]): Answer => ({ kind: "deleted", revision: r, deleted })),
-          fc.constant<Answer>({ kind: "unknown" }),
-          fc.constant<Answer>({ kind: "cleared" }),
+            .map(([r, deleted]): CallResponse => ({ kind: "deleted", revision: r, deleted })),
+          fc.constant<CallResponse>({ kind: "unknown" }),
+          fc.constant<CallResponse>({ kind: "cleared" }),
         ),
       ),
       fc.tuple(
@@ -353,8 +353,8 @@ const anyOperation = fc
         fc.oneof(
           fc
             .tuple(revision, fc.constantFrom(...values))
-            .map(([r, value]): Answer => ({ kind: "found", revision: r, value })),
-          fc.constant<Answer>({ kind: "absent" }),
+            .map(([r, value]): CallResponse => ({ kind: "found", revision: r, value })),
+          fc.constant<CallResponse>({ kind: "absent" }),
         ),
       ),
     ),

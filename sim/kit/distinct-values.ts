@@ -1,6 +1,6 @@
 import { partsOf } from "../checker/effects.ts";
 import { entryOf } from "../checker/entry-of.ts";
-import type { Answer, Call, KeyCall, KeyResponse, Operation } from "../checker/history.ts";
+import type { Call, CallResponse, KeyCall, KeyResponse, Operation } from "../checker/history.ts";
 import { isCount } from "../checker/values.ts";
 
 /** What is known about the values of one key. */
@@ -48,7 +48,7 @@ export function withDistinctValues(operations: readonly Operation[]): readonly O
     const revision = observed?.kind === "put" ? observed.revision : revisions.get(call);
     return { ...call, value: named(key, call.value, revision) };
   };
-  const responseOf = <A extends Answer>(key: string, response: A): A =>
+  const responseOf = <A extends CallResponse>(key: string, response: A): A =>
     response.kind === "found"
       ? { ...response, value: named(key, response.value, response.revision) }
       : response;

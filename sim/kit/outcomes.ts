@@ -1,13 +1,13 @@
 /** Translates router requests and outcomes into history calls and responses. @module */
 import type { StoredValue, TxnOp, TxnOpRejection, TxnOpResult, TxnResult } from "#proto";
-import type { Answer, Call, KeyCall, KeyResponse } from "../checker/history.ts";
+import type { Call, CallResponse, KeyCall, KeyResponse } from "../checker/history.ts";
 import { contentOf } from "./contents.ts";
 
 /** A call and its response. A missing response means that the outcome is unknown. */
 export interface Exchange {
   readonly key: string;
   readonly call: Call;
-  readonly answer?: Answer;
+  readonly answer?: CallResponse;
 }
 
 export function responseOfStored(stored: StoredValue): KeyResponse {
@@ -71,7 +71,11 @@ export function exchangesOfResult(txn: NamedTxn, result: TxnResult): readonly Ex
   return joined(chosen, { kind: "ran", held: true, responses }, undefined);
 }
 
-function joined(parts: readonly NamedOp[], response: Answer, guard: NamedTxn["guard"]): readonly Exchange[] {
+function joined(
+  parts: readonly NamedOp[],
+  response: CallResponse,
+  guard: NamedTxn["guard"],
+): readonly Exchange[] {
   const [first] = parts;
   if (first === undefined) return [];
   if (parts.length === 1 && guard === undefined) {

@@ -1,7 +1,7 @@
 import type { TxnOutcome } from "#router/routing";
 import {
-  type Answer,
   assignedRevisions,
+  type CallResponse,
   describeOperation,
   type History,
   type KeyCall,
@@ -34,7 +34,7 @@ export function recordBatch(
 ): void {
   const responses = responsesOf(outcome);
   const isRejected = outcome?.kind === "failed" && outcome.outcome === "not_applied";
-  const lost: Answer = { kind: isRejected ? "notApplied" : "unknown" };
+  const lost: CallResponse = { kind: isRejected ? "notApplied" : "unknown" };
   for (const [i, operation] of operations.entries()) history.end(operation, responses?.[i] ?? lost, nowMs);
   const revisions = operations.flatMap(({ answer: response }) => assignedRevisions(response));
   if (revisions.some((revision, i) => revision <= (revisions[i - 1] ?? 0)))
@@ -42,7 +42,7 @@ export function recordBatch(
 }
 
 /** Returns undefined if the request failed or got no response. */
-function responsesOf(outcome: TxnOutcome | undefined): readonly Answer[] | undefined {
+function responsesOf(outcome: TxnOutcome | undefined): readonly CallResponse[] | undefined {
   if (outcome?.kind !== "ran") return undefined;
   const { answer: response } = outcome;
   if (response.kind !== "series")

@@ -6,7 +6,7 @@ import {
   type StepOutcome,
   type TxnOutcome,
 } from "#router/routing";
-import type { Answer, Call, KeyCall, KeyResponse, Transaction, WriteCall } from "../checker/history.ts";
+import type { Call, CallResponse, KeyCall, KeyResponse, Transaction, WriteCall } from "../checker/history.ts";
 import { bytesOfValue, typeOfValue, valueIn } from "../checker/values.ts";
 import { Violation } from "../checker/violation.ts";
 
@@ -16,7 +16,7 @@ export function submitCall(
   key: string,
   call: Call,
   timeoutMs: number,
-  done: (response: Answer) => void,
+  done: (response: CallResponse) => void,
 ): void {
   const target = { keyspace: "default", key: keyOf(key), timeoutMs };
   const onRead = (outcome: ReadOutcome): void => done(responseOfRead(outcome));
@@ -52,7 +52,7 @@ export function submitTransaction(
   key: string,
   call: WriteCall,
   timeoutMs: number,
-  done: (response: Answer) => void,
+  done: (response: CallResponse) => void,
   id?: string,
 ): void {
   const isSingle = call.kind !== "transaction";
@@ -93,7 +93,7 @@ export function keyOf(key: string): Uint8Array {
   return new Uint8Array(Buffer.from(key, "latin1"));
 }
 
-function responseOfWrite(outcome: StepOutcome): Answer {
+function responseOfWrite(outcome: StepOutcome): CallResponse {
   switch (outcome.kind) {
     case "put":
       return { kind: "put", revision: outcome.revision };
@@ -108,7 +108,7 @@ function responseOfWrite(outcome: StepOutcome): Answer {
   }
 }
 
-function responseOfTxn(outcome: TxnOutcome): Answer {
+function responseOfTxn(outcome: TxnOutcome): CallResponse {
   if (outcome.kind !== "ran") {
     if (outcome.code === "idempotency_conflict")
       throw new Violation("one response per idempotency key", outcome.detail);
@@ -142,7 +142,7 @@ export function responseOfStored(stored: StoredValue): KeyResponse {
   return { kind: "found", revision, value: valueIn(stored), ...expiry };
 }
 
-function responseOfRead(outcome: ReadOutcome): Answer {
+function responseOfRead(outcome: ReadOutcome): CallResponse {
   if (outcome.kind === "failed") return { kind: "noAnswer" };
   const staleness = outcome.stalenessMs === undefined ? {} : { stalenessMs: outcome.stalenessMs };
   const response: KeyResponse =

@@ -1,6 +1,6 @@
 import { compareBytes, inRange } from "#proto";
 import type { KeyRange, ScanOutcome } from "#router/routing";
-import type { Answer, Call, History, Moment } from "../checker/history.ts";
+import type { Call, CallResponse, History, Moment } from "../checker/history.ts";
 import { Violation } from "../checker/violation.ts";
 import type { RouterRequest } from "../cluster/endpoint.ts";
 import { keyOf, responseOfStored } from "./router-calls.ts";
@@ -54,7 +54,7 @@ export function recordScan(
   const covered = coveredRange({ start, end }, scan.reverse, rest);
   const isCovered = (key: Uint8Array): boolean =>
     inRange(key, covered.start, covered.end) && inRange(key, start, end);
-  const found = new Map<string, Answer>();
+  const found = new Map<string, CallResponse>();
   for (const [i, { key, stored }] of items.entries()) {
     const name = Buffer.from(key).toString("latin1");
     const before = items[i - 1]?.key;

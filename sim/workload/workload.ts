@@ -1,7 +1,7 @@
 import { invariant, type Random, type VirtualClock } from "#runtime";
 import {
-  type Answer,
   type Call,
+  type CallResponse,
   describeOperation,
   type History,
   type HistoryCondition,
@@ -119,8 +119,8 @@ export class Workload {
   ): void {
     const { clock, history, onResponse } = this.#options;
     const operation = history.begin(client, key, call, clock.nowMs());
-    const lost: Answer = { kind: isRead(call) ? "noAnswer" : "unknown" };
-    this.#request<Answer>(
+    const lost: CallResponse = { kind: isRead(call) ? "noAnswer" : "unknown" };
+    this.#request<CallResponse>(
       endpoint,
       timeoutMs,
       (router, respond) => submitCall(router, key, call, timeoutMs, respond),
@@ -147,14 +147,14 @@ export class Workload {
   ): void {
     const { clock, history, plan, endpoints, onResponse } = this.#options;
     const operation = history.begin(client, key, call, clock.nowMs());
-    const responses: Answer[] = [];
-    const end = (response: Answer): void => {
+    const responses: CallResponse[] = [];
+    const end = (response: CallResponse): void => {
       history.end(operation, response, clock.nowMs());
       this.#trackRevisions(call, key, response);
       onResponse?.(operation);
     };
     const copies = 1 + random.below(3);
-    const onCopyResponse = (response: Answer): void => {
+    const onCopyResponse = (response: CallResponse): void => {
       const first = responses.find(isCertain);
       responses.push(response);
       if (first === undefined && isCertain(response)) end(response);
@@ -172,7 +172,7 @@ export class Workload {
     const sendCopy = (): void => {
       const alive = endpoints().filter((endpoint) => endpoint.alive);
       if (alive.length === 0) return onCopyResponse({ kind: "notApplied" });
-      this.#request<Answer>(
+      this.#request<CallResponse>(
         pickOne(random, alive),
         plan.callTimeoutMs,
         (router, respond) =>
@@ -292,7 +292,7 @@ export class Workload {
     );
   }
 
-  #trackRevisions(call: Call, key: string, response: Answer): void {
+  #trackRevisions(call: Call, key: string, response: CallResponse): void {
     if (call.kind === "transaction" && response.kind === "ran") {
       for (const [i, observed] of response.responses.entries()) {
         const part = call.parts[i];

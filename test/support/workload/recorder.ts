@@ -3,7 +3,7 @@
  * as the client saw it, so an unknown outcome stays unknown (R24).
  * @module
  */
-import { type Answer, type Call, History, type HistoryCondition, isRead } from "#sim/history";
+import { type Call, type CallResponse, History, type HistoryCondition, isRead } from "#sim/history";
 import { checkRegister } from "#sim/linearizability";
 import { type HttpClient, header, NoReply, problemOf, type Reply, revisionOf } from "../client/http.ts";
 
@@ -14,7 +14,7 @@ export interface CallResult {
   readonly server: string;
   readonly call: Call;
   readonly key: string;
-  readonly answer: Answer;
+  readonly answer: CallResponse;
   readonly startMs: number;
   readonly ms: number;
   /** The error code, or `none` if no response arrived. */
@@ -62,7 +62,7 @@ export class Recorder {
     const path = `/v1/kv/${encodeURIComponent(key)}?timeout=${serverMs}ms${query}`;
     const options = { headers, timeoutMs: clientMs, ...(body === undefined ? {} : { body }) };
     let reply: Reply | undefined;
-    let answer: Answer;
+    let answer: CallResponse;
     let code: string | undefined;
     let why: string | undefined;
     try {
@@ -85,7 +85,7 @@ export class Recorder {
     return told;
   }
 
-  #answerOf(call: Call, reply: Reply): Answer {
+  #answerOf(call: Call, reply: Reply): CallResponse {
     const { status } = reply;
     if (isRead(call)) {
       const staleness = header(reply, "kvorum-staleness-ms");
