@@ -66,15 +66,18 @@ function manifestOf({
   placement,
 }: Recovery): readonly { shard?: number; reason: string }[] {
   const changed = shards.filter(({ fate }) => fate !== "whole");
-  const names = lost.map(({ name }) => name).join(", ") || "nobody";
+  const names = lost.map(({ name }) => name).join(", ") || "any lost node";
   const summary = `recovered without ${names}: placement from its replica on ${nameOf(left, placement.node)}, ${changed.length} of ${shards.length} shards without a quorum`;
   const each = changed.map(({ id, fate, node, keptMicros }) => {
     const upTo =
       keptMicros === 0
-        ? "it had heard of no write"
+        ? "that replica had applied no write"
         : `all writes up to ${timeOf(keptMicros)} (revision ${keptMicros}) are kept`;
-    const kept = `went on from its replica on ${nameOf(left, node)}: ${upTo}, later ones may be missing`;
-    return { shard: id, reason: fate === "empty" ? "no replica was left: it began empty" : kept };
+    const kept = `recovered from its replica on ${nameOf(left, node)}: ${upTo}, later ones may be missing`;
+    return {
+      shard: id,
+      reason: fate === "empty" ? "no replica survived, so the shard was recreated empty" : kept,
+    };
   });
   return [{ reason: summary }, ...each];
 }
