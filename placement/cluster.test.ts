@@ -106,11 +106,7 @@ describe("joining", () => {
 
   it("times out if no node responds", () => {
     const h = new PlacementHarness();
-    let outcome: JoinOutcome | undefined;
-    h.join("n2", "x", (o) => {
-      outcome = o;
-    });
-    h.until("outcome", () => outcome !== undefined, 30_000);
+    const outcome = h.wait("outcome", (done) => h.join("n2", "x", done), 30_000);
     expect(outcome).toEqual({ kind: "no_answer", heard: false });
   });
 });

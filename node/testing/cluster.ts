@@ -1,7 +1,7 @@
+import { VirtualCluster } from "#raft/host/testing";
 import { executeSteps, type ReadOutcome, type StepOutcome } from "#router/routing";
-import { seededRandom, silentLogger, VirtualClock } from "#runtime";
+import { silentLogger } from "#runtime";
 import { MemoryDisk, openMemory } from "#storage/testing";
-import { SimNetwork } from "#transport/testing";
 import type { BootstrapSpec } from "../identity/identity.ts";
 import { type AssembledNode, type AssembleOptions, assembleNode } from "../mod.ts";
 
@@ -13,19 +13,12 @@ export interface AdminResult {
 }
 
 /** A cluster of complete nodes in one process, with a virtual clock and a simulated network and disks. */
-export class TestCluster {
-  readonly clock: VirtualClock = new VirtualClock();
-  readonly network: SimNetwork;
+export class TestCluster extends VirtualCluster<string> {
   readonly nodes: Map<string, AssembledNode> = new Map();
-  readonly disks: Map<string, MemoryDisk> = new Map();
   /** Why nodes failed to start. */
   readonly rejections: Map<string, string> = new Map();
-  /** Fatal errors, by node. `until` throws them, so a test that expects one must remove it. */
-  readonly fatal: Map<string, Error> = new Map();
   /** Restarted nodes that are still announcing themselves (R1). */
   readonly #restarting = new Set<string>();
-  readonly #random = seededRandom(11);
-  #boots = 0;
 
   /** With `bootstrap`, starts the nodes and waits until every shard is healthy. The first node bootstraps. */
   constructor(
@@ -33,7 +26,7 @@ export class TestCluster {
     bootstrap?: BootstrapSpec,
     options: Partial<AssembleOptions> = {},
   ) {
-    this.network = new SimNetwork({ clock: this.clock, random: this.#random.fork("net") });
+    super(11, "net");
     if (bootstrap === undefined) return;
     for (const [i, name] of names.entries()) this.start(name, i === 0 ? { ...options, bootstrap } : options);
     this.until("ready", () => this.nodes.size === names.length && this.isHealthy);
@@ -44,7 +37,7 @@ export class TestCluster {
     if (this.disks.has(name)) this.#restarting.add(name);
     const disk = this.disks.get(name) ?? new MemoryDisk();
     this.disks.set(name, disk);
-    this.#boots += 1;
+    this.boots += 1;
     assembleNode(
       {
         name,
@@ -54,7 +47,7 @@ export class TestCluster {
         engine: openMemory(disk, { clock: this.clock }),
         wire: this.network.wire(name),
         clock: this.clock,
-        random: this.#random.fork(`${name}/${this.#boots}`),
+        random: this.random.fork(`${name}/${this.boots}`),
         logger: silentLogger,
         pid: 1,
         version: "0.0.0",
@@ -74,26 +67,23 @@ export class TestCluster {
 
   /** Shuts a node down cleanly. */
   stop(name: string): void {
-    let isStopped = false;
-    this.node(name).stop({ handOver: true }, () => {
-      isStopped = true;
-    });
-    this.until(`${name} has stopped`, () => isStopped);
+    this.wait<void>(`${name} has stopped`, (done) => this.node(name).stop({ handOver: true }, done));
     this.nodes.delete(name);
-    this.disks.get(name)?.crash(this.#random, { keep: "all" });
+    this.disks.get(name)?.crash(this.random, { keep: "all" });
   }
 
   /** Simulates a power failure. */
   crash(name: string): void {
     this.node(name).kill();
     this.nodes.delete(name);
-    this.disks.get(name)?.crash(this.#random);
+    this.disks.get(name)?.crash(this.random);
   }
 
-  until(what: string, holds: () => boolean, limitMs = 60_000): void {
+  /** Checks only every 20 ms, because conditions on complete nodes are expensive. */
+  override until(what: string, holds: () => boolean, limitMs = 60_000): void {
     const endMs = this.clock.nowMs() + limitMs;
     while (!holds()) {
-      for (const error of this.fatal.values()) throw error;
+      this.throwIfFatal();
       if (this.clock.nowMs() >= endMs) throw new Error(`not within ${limitMs} virtual ms: ${what}`);
       this.clock.advance(20);
     }
@@ -142,11 +132,11 @@ export class TestCluster {
     parameters: Readonly<Record<string, unknown>> = {},
     through: AssembledNode = this.any,
   ): AdminResult {
-    return this.#wait(operation, (done) => through.router.admin({ operation, parameters }, 5_000, done));
+    return this.wait(operation, (done) => through.router.admin({ operation, parameters }, 5_000, done));
   }
 
   put(key: string, value: Uint8Array | string = key, through: AssembledNode = this.any): StepOutcome {
-    return this.#wait(`put ${key}`, (done) => this.write(key, value, done, through));
+    return this.wait(`put ${key}`, (done) => this.write(key, value, done, through));
   }
 
   /** Starts a put without waiting for its result. */
@@ -162,18 +152,11 @@ export class TestCluster {
   }
 
   get(key: string, through: AssembledNode = this.any): ReadOutcome {
-    return this.#wait(`get ${key}`, (done) =>
+    return this.wait(`get ${key}`, (done) =>
       through.router.read(
         { keyspace: "default", key: Buffer.from(key), consistency: "linearizable", timeoutMs: 5_000 },
         done,
       ),
     );
-  }
-
-  #wait<T>(what: string, send: (done: (result: T) => void) => void): T {
-    const results: T[] = [];
-    send((result) => results.push(result));
-    this.until(what, () => results.length > 0);
-    return results[0] as T;
   }
 }

@@ -32,12 +32,11 @@ export class Cluster extends TestCluster {
   recover(recovery: Recovery, ...names: readonly string[]): void {
     for (const name of names) {
       this.on(name, (engine) => {
-        const ends: (Error | undefined)[] = [];
-        applyRecovery(engine, recovery, this.clock.wallMicros() + this.hostOffsetMicros, (error) =>
-          ends.push(error),
+        const wallMicros = this.clock.wallMicros() + this.hostOffsetMicros;
+        const error = this.wait<Error | undefined>(`${name} is written`, (done) =>
+          applyRecovery(engine, recovery, wallMicros, done),
         );
-        this.until(`${name} is written`, () => ends.length > 0);
-        if (ends[0] !== undefined) throw ends[0];
+        if (error !== undefined) throw error;
       });
     }
   }

@@ -8,22 +8,14 @@ type View = Pick<ShardSnapshotReader, "next" | "close">;
 
 class Cluster extends TestCluster {
   open(start: Uint8Array, through: AssembledNode): Opened {
-    let outcome: SnapshotOutcome | undefined;
-    through.router.snapshot({ keyspace: "default", start, timeoutMs: 5_000 }, (answer) => {
-      outcome = answer;
-    });
-    this.until("a view", () => outcome !== undefined);
-    if (outcome?.kind !== "opened") throw new Error(JSON.stringify(outcome));
+    const intent = { keyspace: "default", start, timeoutMs: 5_000 };
+    const outcome = this.wait<SnapshotOutcome>("a view", (done) => through.router.snapshot(intent, done));
+    if (outcome.kind !== "opened") throw new Error(JSON.stringify(outcome));
     return outcome;
   }
 
   page(view: View): SnapshotPage {
-    let page: SnapshotPage | undefined;
-    view.next((answer) => {
-      page = answer;
-    });
-    this.until("a page", () => page !== undefined);
-    return page as SnapshotPage;
+    return this.wait("a page", (done) => view.next(done));
   }
 
   /** Writes to all keys at once. */

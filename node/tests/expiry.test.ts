@@ -1,7 +1,6 @@
 import { expect, it } from "vitest";
 import type { TxnOp } from "#proto";
 import type { TxnOutcome } from "#router/routing";
-import type { Clock, VirtualClock } from "#runtime";
 import { TestCluster } from "../testing/cluster.ts";
 
 const keyOf = (n: number): string => `key-${String(n).padStart(5, "0")}`;
@@ -9,14 +8,9 @@ const keyOf = (n: number): string => `key-${String(n).padStart(5, "0")}`;
 const latestMs = 1_000;
 
 class Cluster extends TestCluster {
-  run(...steps: readonly TxnOp[]): TxnOutcome {
-    let outcome: TxnOutcome | undefined;
-    const program = { guards: [], steps, otherwise: [] };
-    this.any.router.execute({ keyspace: "default", program, timeoutMs: 5_000 }, (done) => {
-      outcome = done;
-    });
-    this.until("the program", () => outcome !== undefined);
-    return outcome as TxnOutcome;
+  execute(...steps: readonly TxnOp[]): TxnOutcome {
+    const intent = { keyspace: "default", program: { guards: [], steps, otherwise: [] }, timeoutMs: 5_000 };
+    return this.wait("the transaction", (done) => this.any.router.execute(intent, done));
   }
 
   putFor(ttlMs: number, ...keys: readonly string[]): void {
@@ -28,7 +22,7 @@ class Cluster extends TestCluster {
       contentType: "",
       ttlMs,
     }));
-    expect(this.run(...steps)).toMatchObject({ kind: "ran", answer: { kind: "done" } });
+    expect(this.execute(...steps)).toMatchObject({ kind: "ran", answer: { kind: "done" } });
   }
 
   /** How many of the keys exist. */
@@ -90,31 +84,17 @@ it("R26: TTLs follow their keys through splits, moves and merges", () => {
   expect(c.left(40)).toBe(0);
 });
 
-/** A separate wall clock, which can jump. */
-class JumpingClock implements Clock {
-  readonly #true: VirtualClock;
-  jumpedMs = 0;
-
-  constructor(clock: VirtualClock) {
-    this.#true = clock;
-  }
-
-  readonly nowMs = (): number => this.#true.nowMs();
-  readonly wallMicros = (): number => this.#true.wallMicros() + this.jumpedMs * 1000;
-  readonly after: Clock["after"] = (delayMs, run) => this.#true.after(delayMs, run);
-  readonly soon: Clock["soon"] = (run) => this.#true.soon(run);
-  readonly idleMs = (): number => this.#true.idleMs();
-}
-
 it("R25: a leader whose clock jumps ahead expires no key early", () => {
   const c = new Cluster();
-  const clocks = new Map(names.map((name) => [name, new JumpingClock(c.clock)]));
-  for (const [name, clock] of clocks)
+  let ahead: string | undefined;
+  for (const name of names) {
+    const clock = c.skewedClock(() => (name === ahead ? 3_600_000_000 : 0));
     c.start(name, { clock, ...(name === "n1" ? { bootstrap: shape } : {}) });
+  }
   c.until("ready", () => c.nodes.size === 3 && c.isHealthy);
   c.putFor(60_000, keyOf(0));
   const leader = c.leaderOf(1);
-  clocks.get(leader)!.jumpedMs = 3_600_000;
+  ahead = leader;
   c.until("another leader", () => c.leaderOf(1) !== leader);
   c.clock.advance(20_000);
   expect(c.left(1)).toBe(1);

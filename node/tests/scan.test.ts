@@ -20,12 +20,9 @@ class Cluster extends TestCluster {
   scan(intent: Partial<ScanIntent>): Exclude<ScanOutcome, { kind: "failed" }> {
     const nodes = [...this.nodes.values()];
     const node = nodes[this.#turn++ % nodes.length] ?? this.any;
-    let outcome: ScanOutcome | undefined;
-    node.router.scan({ keyspace: "default", ...all, ...intent }, (answer) => {
-      outcome = answer;
-    });
-    this.until("a page", () => outcome !== undefined);
-    if (outcome?.kind !== "scanned") throw new Error(JSON.stringify(outcome));
+    const request = { keyspace: "default", ...all, ...intent };
+    const outcome = this.wait<ScanOutcome>("a page", (done) => node.router.scan(request, done));
+    if (outcome.kind !== "scanned") throw new Error(JSON.stringify(outcome));
     return outcome;
   }
 

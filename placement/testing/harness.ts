@@ -24,11 +24,11 @@ import {
 } from "#proto";
 import type { ConfChange, ConfState, Entry } from "#raft/core";
 import { defaultLimits, defaultTiming, type GroupView, Host, type StateMachine } from "#raft/host";
-import { type Logger, seededRandom, silentLogger, VirtualClock } from "#runtime";
+import { VirtualCluster } from "#raft/host/testing";
+import { silentLogger } from "#runtime";
 import type { Engine, OverlayBatch, Range } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
 import { JoinExchange, Mesh, Rpc } from "#transport";
-import { SimNetwork } from "#transport/testing";
 import { jobView, operationView } from "../admin/views.ts";
 import { type JoinOutcome, requestToJoin } from "../agent/join.ts";
 import type { PlacementDependencies } from "../dependencies.ts";
@@ -193,24 +193,15 @@ function ownPartsOf(name: string, shards: ReadonlyMap<GroupId, BareShard>, route
   };
 }
 
-export class PlacementHarness {
-  readonly clock: VirtualClock = new VirtualClock();
-  readonly network: SimNetwork;
+export class PlacementHarness extends VirtualCluster<string> {
   readonly nodes: Map<string, TestNode> = new Map();
-  readonly disks: Map<string, MemoryDisk> = new Map();
   readonly ids: Map<string, NodeId> = new Map();
   readonly wallSkewMicros: Map<string, number> = new Map();
-  readonly fatal: Error[] = [];
-  readonly #random: ReturnType<typeof seededRandom>;
-  readonly #logger: Logger;
   readonly #spec: KeyspaceSpec;
-  #boots = 0;
 
-  constructor(options: { seed?: number; defaultKeyspace?: Partial<KeyspaceSpec>; logger?: Logger } = {}) {
-    this.#random = seededRandom(options.seed ?? 1);
+  constructor(options: { seed?: number; defaultKeyspace?: Partial<KeyspaceSpec> } = {}) {
+    super(options.seed ?? 1);
     this.#spec = { shards: 16, replicas: 3, partition: "hash", ...options.defaultKeyspace };
-    this.#logger = options.logger ?? silentLogger;
-    this.network = new SimNetwork({ clock: this.clock, random: this.#random.fork("network") });
   }
 
   /** Starts the first node of the cluster. */
@@ -231,8 +222,8 @@ export class PlacementHarness {
 
   /** Requests to join. If the node is admitted, it is started before `outcome` is called. */
   join(name: string, nonce: string = `nonce-${name}`, outcome: (o: JoinOutcome) => void = () => {}): void {
-    const wire = this.network.wire(`joiner-${name}-${this.#boots++}`);
-    const self = `x${this.#random.hex(8)}`;
+    const wire = this.network.wire(`joiner-${name}-${this.boots++}`);
+    const self = `x${this.random.hex(8)}`;
     const joins = new JoinExchange({ clusterName, self, wire, logger: silentLogger });
     const request = { nonce, name, http: `${name}:7401`, labels: {}, version: "0.1.0", supports: 1 };
     requestToJoin({ joins, clock: this.clock }, request, 20_000, (result) => {
@@ -252,13 +243,12 @@ export class PlacementHarness {
     const nodeId = this.ids.get(name);
     const disk = this.disks.get(name);
     if (nodeId === undefined || disk === undefined) throw new Error(`${name} has no id`);
-    this.#boots += 1;
-    const boot = `boot${this.#boots}`;
-    const clock = this.#clockOf(name);
+    this.boots += 1;
+    const boot = `boot${this.boots}`;
+    const clock = this.skewedClock(() => this.wallSkewMicros.get(name) ?? 0);
     const engine = openMemory(disk, { clock });
     const wire = this.network.wire(name);
     const self = addressOf(nodeId);
-    const logger = this.#logger.child({ node: name });
     const mesh = new Mesh({ clusterName, clusterId, self, boot, wire, clock, logger: silentLogger });
     const rpc = new Rpc({ transport: mesh, boot, clock, logger: silentLogger });
     const joins = new JoinExchange({ clusterName, self, wire, logger: silentLogger });
@@ -267,7 +257,7 @@ export class PlacementHarness {
     mesh.handle("event", (_from, body) => routes.onDelta(body));
     const ref: { node?: TestNode } = {};
     const network = { transport: mesh, rpc, joins };
-    const base = { clusterId, nodeId, boot, engine, clock, logger, ...network };
+    const base = { clusterId, nodeId, boot, engine, clock, logger: silentLogger, ...network };
     const placement: Placement = new Placement({
       ...base,
       ...ownPartsOf(name, shards, routes),
@@ -288,8 +278,7 @@ export class PlacementHarness {
     });
     const host: Host = new Host({
       ...base,
-      random: this.#random.fork(boot),
-      logger: silentLogger,
+      random: this.random.fork(boot),
       timing: defaultTiming,
       limits: defaultLimits,
       factory: {
@@ -300,7 +289,7 @@ export class PlacementHarness {
           return shard;
         },
       },
-      onFatal: (error) => this.fatal.push(error),
+      onFatal: (error) => this.fatal.set(name, error),
       onLeadershipChange: (view) => placement.leadershipChanged(view),
     });
     host.start();
@@ -310,18 +299,6 @@ export class PlacementHarness {
     return ref.node;
   }
 
-  #clockOf(name: string): VirtualClock {
-    const clock = this.clock;
-    const skew = (): number => this.wallSkewMicros.get(name) ?? 0;
-    return new Proxy(clock, {
-      get: (target, key) => {
-        if (key === "wallMicros") return () => target.wallMicros() + skew();
-        const value = Reflect.get(target, key, target);
-        return typeof value === "function" ? value.bind(target) : value;
-      },
-    });
-  }
-
   /** Simulates a power failure. */
   crash(name: string): void {
     const node = this.node(name);
@@ -329,7 +306,7 @@ export class PlacementHarness {
     node.host.kill();
     node.rpc.close();
     void node.mesh.close();
-    this.disks.get(name)?.crash(this.#random);
+    this.disks.get(name)?.crash(this.random);
     this.nodes.delete(name);
   }
 
@@ -343,14 +320,6 @@ export class PlacementHarness {
     return [...this.nodes.values()].find((node) => node.placement.leads);
   }
 
-  until(what: string, holds: () => boolean, limitMs = 20_000): void {
-    const endMs = this.clock.nowMs() + limitMs;
-    while (!holds()) {
-      if (this.fatal.length > 0) throw this.fatal[0];
-      if (!this.clock.step(endMs)) throw new Error(`not within ${limitMs} virtual ms: ${what}`);
-    }
-  }
-
   /** Like `until`, but checks only every 50 ms. Use it for expensive conditions. */
   poll(what: string, holds: () => boolean, limitMs = 60_000): void {
     const endMs = this.clock.nowMs() + limitMs;
@@ -358,11 +327,6 @@ export class PlacementHarness {
       if (this.clock.nowMs() >= endMs) throw new Error(`not within ${limitMs} virtual ms: ${what}`);
       this.run(50);
     }
-  }
-
-  run(ms: number): void {
-    this.clock.advance(ms);
-    if (this.fatal.length > 0) throw this.fatal[0];
   }
 
   /** Starts a cluster and waits until the default keyspace is healthy and the placement group has its voters. */
@@ -384,14 +348,13 @@ export class PlacementHarness {
   admin(operation: string, parameters: Record<string, unknown> = {}, at?: string): AdminResponse {
     const caller = at === undefined ? this.leader() : this.node(at);
     if (caller === undefined) throw new Error("no placement leader");
-    let response: AdminResponse | undefined;
     const body = encodeAdminRequest({ operation, parameters });
-    caller.rpc.call(caller.mesh.self, adminMethod, body, 10_000, (result) => {
-      if (result.ok) response = decodeAdminResponse(result.body);
-      else throw new Error(`admin: ${result.reason}`);
-    });
-    this.until(`the response to ${operation}`, () => response !== undefined);
-    return response as AdminResponse;
+    return this.wait(`the response to ${operation}`, (done) =>
+      caller.rpc.call(caller.mesh.self, adminMethod, body, 10_000, (result) => {
+        if (!result.ok) throw new Error(`admin: ${result.reason}`);
+        done(decodeAdminResponse(result.body));
+      }),
+    );
   }
 
   /** Sends an admin request and ignores the response. */

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { Cluster } from "./testing/cluster.ts";
+import { Cluster, led } from "./testing/cluster.ts";
 
 const L = 200;
 /** R17 switched on: leases of 200 ms, ticks of 50 ms. */
@@ -8,8 +8,7 @@ const afterLease = L + L / 10;
 
 describe("pre-vote (thesis 9.6)", () => {
   it("a partitioned replica does not disrupt the leader when it returns", () => {
-    const cluster = new Cluster({ voters: [1, 2, 3], config: { preVote: true } });
-    cluster.elect(1);
+    const cluster = led({ config: { preVote: true } });
     cluster.isolate(3);
     cluster.tick(3, 50);
     cluster.settle();
@@ -47,8 +46,7 @@ describe("pre-vote (thesis 9.6)", () => {
   });
 
   it("a leader is elected when one candidate has the longer log and another has the higher term", () => {
-    const cluster = new Cluster({ voters: [1, 2], config: { preVote: true } });
-    cluster.elect(1);
+    const cluster = led({ voters: [1, 2], config: { preVote: true } });
     cluster.isolate(2);
     cluster.propose(1, "x");
     cluster.settle();
@@ -68,8 +66,7 @@ describe("pre-vote (thesis 9.6)", () => {
 
   it("a replica with a higher term makes the leader advance its term, so that it can rejoin", () => {
     for (const config of [{ preVote: true }, { checkQuorum: true }, { leaseMs: L }]) {
-      const cluster = new Cluster({ voters: [1, 2, 3], config });
-      cluster.elect(1);
+      const cluster = led({ config });
       cluster.receive(3, { kind: "appendResponse", from: 1, term: 9, index: 0 });
       cluster.settle();
       cluster.tick(1);
@@ -105,8 +102,7 @@ describe("check-quorum and stickiness (thesis 6.2, 4.2.3)", () => {
   });
 
   it("a follower in recent contact with its leader ignores a vote request of a higher term", () => {
-    const cluster = new Cluster({ voters: [1, 2, 3], config: { checkQuorum: true } });
-    cluster.elect(1);
+    const cluster = led({ config: { checkQuorum: true } });
     cluster.receive(2, { kind: "vote", from: 3, term: 9, index: 99, logTerm: 9 });
     expect(cluster.core(2)).toMatchObject({ term: 1, leader: 1 });
     cluster.tick(2, 10);
@@ -115,16 +111,14 @@ describe("check-quorum and stickiness (thesis 6.2, 4.2.3)", () => {
   });
 
   it("a follower grants its vote after forgetting its leader", () => {
-    const cluster = new Cluster({ voters: [1, 2, 3], config: { checkQuorum: true } });
-    cluster.elect(1);
+    const cluster = led({ config: { checkQuorum: true } });
     expect(cluster.step(2, { kind: "forgetLeader" })).toBe("ok");
     cluster.receive(2, { kind: "vote", from: 3, term: 9, index: 99, logTerm: 9 });
     expect(cluster.core(2).status()).toMatchObject({ term: 9, vote: 3 });
   });
 
   it("the next message restores a forgotten leader; leaders and lease readers do not forget", () => {
-    const cluster = new Cluster({ voters: [1, 2, 3] });
-    cluster.elect(1);
+    const cluster = led();
     expect(cluster.step(1, { kind: "forgetLeader" })).toBe("ignored");
     cluster.step(2, { kind: "forgetLeader" });
     expect(cluster.core(2)).toMatchObject({ role: "follower", term: 1, leader: 0 });
@@ -139,8 +133,7 @@ describe("check-quorum and stickiness (thesis 6.2, 4.2.3)", () => {
 
 describe("R17: no vote within a lease", () => {
   function withLeader(): Cluster {
-    const cluster = new Cluster({ voters: [1, 2, 3], config: leased });
-    cluster.elect(1);
+    const cluster = led({ config: leased });
     return cluster;
   }
   const request = { kind: "vote", from: 3, term: 2, index: 99, logTerm: 1 } as const;
@@ -219,8 +212,7 @@ describe("R17: no vote within a lease", () => {
   });
 
   it("a sole voter campaigns at once", () => {
-    const cluster = new Cluster({ voters: [1], config: { ...leased, noVoteBeforeMs: 9999 } });
-    cluster.elect(1);
+    const cluster = led({ voters: [1], config: { ...leased, noVoteBeforeMs: 9999 } });
     cluster.restart(1);
     expect(cluster.campaign(1)).toBe("ok");
     cluster.settle();
@@ -249,8 +241,7 @@ describe("campaign eligibility", () => {
   });
 
   it("a replica with a committed but unapplied configuration change does not campaign", () => {
-    const cluster = new Cluster({ voters: [1, 2, 3] });
-    cluster.elect(1);
+    const cluster = led();
     cluster.step(1, {
       kind: "proposeConfChange",
       change: { transition: "auto", changes: [{ kind: "learner", id: 4 }], context: new Uint8Array(0) },
@@ -276,8 +267,7 @@ describe("campaign eligibility", () => {
 
 describe("a rejected vote carries the commit index", () => {
   it("so that no replica is stuck in a joint configuration that the others have left", () => {
-    const cluster = new Cluster({ voters: [1, 2] });
-    cluster.elect(1);
+    const cluster = led({ voters: [1, 2] });
     const change = {
       transition: "explicit",
       changes: [{ kind: "learner", id: 1 }],
@@ -316,8 +306,7 @@ describe("a rejected vote carries the commit index", () => {
 
 describe("leader transfer (thesis 3.10)", () => {
   it("a caught-up target campaigns at once and wins without a pre-vote", () => {
-    const cluster = new Cluster({ voters: [1, 2, 3], config: leased });
-    cluster.elect(1);
+    const cluster = led({ config: leased });
     expect(cluster.step(1, { kind: "transferLeader", to: 2, nowMs: 0 })).toBe("ok");
     cluster.settle();
     expect(cluster.core(2)).toMatchObject({ role: "leader", term: 2 });
@@ -332,8 +321,7 @@ describe("leader transfer (thesis 3.10)", () => {
   });
 
   it("a lagging target is caught up first", () => {
-    const cluster = new Cluster({ voters: [1, 2, 3] });
-    cluster.elect(1);
+    const cluster = led();
     cluster.isolate(2);
     cluster.propose(1, "x");
     cluster.settle();
@@ -347,8 +335,7 @@ describe("leader transfer (thesis 3.10)", () => {
   });
 
   it("rejects proposals meanwhile, and is aborted after an election timeout", () => {
-    const cluster = new Cluster({ voters: [1, 2, 3] });
-    cluster.elect(1);
+    const cluster = led();
     cluster.isolate(2);
     cluster.step(1, { kind: "transferLeader", to: 2, nowMs: 0 });
     expect(cluster.propose(1, "x")).toBe("transferring");
@@ -364,15 +351,13 @@ describe("leader transfer (thesis 3.10)", () => {
     { name: "to a learner", to: 4, want: "not_voter" },
     { name: "to a non-member", to: 9, want: "not_voter" },
   ])("$name: $want", ({ to, want }) => {
-    const cluster = new Cluster({ voters: [1, 2, 3], learners: [4] });
-    cluster.elect(1);
+    const cluster = led({ learners: [4] });
     expect(cluster.step(1, { kind: "transferLeader", to, nowMs: 0 })).toBe(want);
     expect(cluster.propose(1, "x")).toBe("ok");
   });
 
   it("repeating the target changes nothing; a different target replaces it", () => {
-    const cluster = new Cluster({ voters: [1, 2, 3] });
-    cluster.elect(1);
+    const cluster = led();
     cluster.isolate(2);
     cluster.step(1, { kind: "transferLeader", to: 2, nowMs: 0 });
     expect(cluster.step(1, { kind: "transferLeader", to: 2, nowMs: 0 })).toBe("ignored");
@@ -382,8 +367,7 @@ describe("leader transfer (thesis 3.10)", () => {
   });
 
   it("is aborted by a higher term or by the target's removal", () => {
-    const cluster = new Cluster({ voters: [1, 2, 3] });
-    cluster.elect(1);
+    const cluster = led();
     cluster.isolate(2);
     cluster.step(1, { kind: "transferLeader", to: 2, nowMs: 0 });
     cluster.core(1).applyConfChange({
@@ -397,8 +381,7 @@ describe("leader transfer (thesis 3.10)", () => {
   });
 
   it("a follower forwards the request to the leader", () => {
-    const cluster = new Cluster({ voters: [1, 2, 3] });
-    cluster.elect(1);
+    const cluster = led();
     cluster.step(3, { kind: "transferLeader", to: 2, nowMs: 0 });
     cluster.settle();
     expect(cluster.core(2).role).toBe("leader");
@@ -408,8 +391,7 @@ describe("leader transfer (thesis 3.10)", () => {
   });
 
   it("an ineligible replica ignores TimeoutNow", () => {
-    const cluster = new Cluster({ voters: [1, 2, 3], learners: [4] });
-    cluster.elect(1);
+    const cluster = led({ learners: [4] });
     cluster.receive(4, { kind: "timeoutNow", from: 1, term: 1 });
     expect(cluster.core(4).role).toBe("follower");
   });

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { Inflights } from "./inflights.ts";
 import { Progress } from "./progress.ts";
-import { Cluster, confOf } from "./testing/cluster.ts";
+import { Cluster, confOf, led } from "./testing/cluster.ts";
 import { entryBytes, type ProgressStatus } from "./types.ts";
 
 function progressOf(cluster: Cluster, id: number): ProgressStatus {
@@ -131,8 +131,7 @@ describe("progress of a follower", () => {
 
 describe("sending", () => {
   it("probes with one append at a time; a heartbeat response allows the next", () => {
-    const cluster = new Cluster({ voters: [1, 2, 3] });
-    cluster.elect(1);
+    const cluster = led();
     cluster.step(1, { kind: "reportUnreachable", id: 2 });
     expect(progressOf(cluster, 2).state).toBe("Probe");
     for (const text of ["a", "b", "c"]) cluster.propose(1, text);
@@ -148,8 +147,7 @@ describe("sending", () => {
   });
 
   it("pipelines appends while replicating, up to the window", () => {
-    const cluster = new Cluster({ voters: [1, 2, 3], config: { maxInflightMessages: 4 } });
-    cluster.elect(1);
+    const cluster = led({ config: { maxInflightMessages: 4 } });
     cluster.lose(({ kind, from }) => from === 2 && kind === "appendResponse");
     for (let i = 0; i < 10; i++) cluster.propose(1, `${i}`);
     cluster.process(1);
@@ -158,8 +156,7 @@ describe("sending", () => {
   });
 
   it("a held member gets only heartbeats until it is released, from a new leader too (R39)", () => {
-    const cluster = new Cluster({ voters: [1, 2, 3] });
-    cluster.elect(1);
+    const cluster = led();
     cluster.step(1, { kind: "hold", id: 3, held: true });
     cluster.propose(1, "a");
     cluster.settle();
@@ -179,8 +176,7 @@ describe("sending", () => {
   });
 
   it("a heartbeat recovers from the loss of a whole window", () => {
-    const cluster = new Cluster({ voters: [1, 2, 3], config: { maxInflightMessages: 2 } });
-    cluster.elect(1);
+    const cluster = led({ config: { maxInflightMessages: 2 } });
     cluster.isolate(2);
     for (let i = 0; i < 5; i++) cluster.propose(1, `${i}`);
     cluster.settle();
@@ -208,8 +204,7 @@ describe("sending", () => {
 
   it("a message carries the entries that fit, and at least one", () => {
     const limit = 3 * entryBytes({ index: 1, term: 1, kind: "normal", data: new Uint8Array(1) });
-    const cluster = new Cluster({ voters: [1, 2], config: { maxEntriesBytesPerMessage: limit } });
-    cluster.elect(1);
+    const cluster = led({ voters: [1, 2], config: { maxEntriesBytesPerMessage: limit } });
     cluster.isolate(2);
     for (const text of ["a", "b", "c", "d", "0123456789".repeat(20), "e"]) cluster.propose(1, text);
     cluster.settle();
@@ -226,8 +221,7 @@ describe("sending", () => {
   });
 
   it("the commit index is sent only to followers that can use it", () => {
-    const cluster = new Cluster({ voters: [1, 2, 3] });
-    cluster.elect(1);
+    const cluster = led();
     cluster.settle();
     const before = cluster.sentOf("append").length;
     cluster.propose(1, "x");
@@ -248,8 +242,7 @@ describe("sending", () => {
 
 describe("snapshots to lagging followers (section 7)", () => {
   function lagging(): Cluster {
-    const cluster = new Cluster({ voters: [1, 2, 3] });
-    cluster.elect(1);
+    const cluster = led();
     cluster.isolate(3);
     for (let i = 0; i < 5; i++) cluster.propose(1, `${i}`);
     cluster.settle();
@@ -314,8 +307,7 @@ describe("snapshots to lagging followers (section 7)", () => {
   });
 
   it("an unresponsive follower gets no snapshot", () => {
-    const cluster = new Cluster({ voters: [1, 2, 3] });
-    cluster.elect(1);
+    const cluster = led();
     for (let i = 0; i < 3; i++) cluster.propose(1, `${i}`);
     cluster.settle();
     for (const id of [1, 2]) {
@@ -342,8 +334,7 @@ describe("uncommitted proposals", () => {
   const config = { maxUncommittedBytes: 10 };
 
   it("are rejected above the limit, and accepted again once some are applied", () => {
-    const cluster = new Cluster({ voters: [1, 2, 3], config });
-    cluster.elect(1);
+    const cluster = led({ config });
     cluster.isolate(2, 3);
     expect(cluster.propose(1, "01234")).toBe("ok");
     expect(cluster.propose(1, "56789")).toBe("ok");
@@ -357,8 +348,7 @@ describe("uncommitted proposals", () => {
   });
 
   it("an oversized proposal passes if none is pending; empty ones always pass", () => {
-    const cluster = new Cluster({ voters: [1, 2, 3], config });
-    cluster.elect(1);
+    const cluster = led({ config });
     cluster.isolate(2, 3);
     expect(cluster.propose(1, "0123456789 and more")).toBe("ok");
     expect(cluster.propose(1, "x")).toBe("uncommitted_limit");
@@ -366,8 +356,7 @@ describe("uncommitted proposals", () => {
   });
 
   it("all entries of a proposal count toward the limit", () => {
-    const cluster = new Cluster({ voters: [1, 2, 3], config });
-    cluster.elect(1);
+    const cluster = led({ config });
     cluster.isolate(2, 3);
     cluster.propose(1, "0");
     expect(cluster.propose(1, "01234", "56789")).toBe("uncommitted_limit");
@@ -375,8 +364,7 @@ describe("uncommitted proposals", () => {
   });
 
   it("a rejected configuration change is not left pending", () => {
-    const cluster = new Cluster({ voters: [1, 2, 3], config });
-    cluster.elect(1);
+    const cluster = led({ config });
     cluster.isolate(2, 3);
     cluster.propose(1, "0123456789");
     const change = {
@@ -418,8 +406,7 @@ describe("proposal handling", () => {
   });
 
   it("an empty proposal is ignored", () => {
-    const cluster = new Cluster({ voters: [1] });
-    cluster.elect(1);
+    const cluster = led({ voters: [1] });
     expect(cluster.step(1, { kind: "propose", data: [] })).toBe("ignored");
   });
 });

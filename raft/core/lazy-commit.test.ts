@@ -1,9 +1,8 @@
 import { describe, expect, it } from "vitest";
-import { Cluster } from "./testing/cluster.ts";
+import { type Cluster, led } from "./testing/cluster.ts";
 
-function led(): Cluster {
-  const cluster = new Cluster({ voters: [1, 2, 3], config: { lazyCommit: true } });
-  cluster.elect(1);
+function settled(): Cluster {
+  const cluster = led({ config: { lazyCommit: true } });
   cluster.settle();
   cluster.tick(1);
   cluster.settle();
@@ -17,7 +16,7 @@ function commits(cluster: Cluster): number[] {
 
 describe("lazyCommit", () => {
   it("a new commit index waits for the next append or heartbeat", () => {
-    const cluster = led();
+    const cluster = settled();
     cluster.propose(1, "x");
     cluster.settle();
     expect(commits(cluster)).toEqual([2, 1, 1]);
@@ -30,7 +29,7 @@ describe("lazyCommit", () => {
   });
 
   it("a follower's read gets the commit index without waiting for a heartbeat", () => {
-    const cluster = led();
+    const cluster = settled();
     cluster.propose(1, "x");
     cluster.settle();
     cluster.read(2, "r1");
@@ -40,7 +39,7 @@ describe("lazyCommit", () => {
   });
 
   it("shareCommit sends the commit index to all followers at once", () => {
-    const cluster = led();
+    const cluster = settled();
     cluster.propose(1, "x");
     cluster.settle();
     cluster.core(1).shareCommit();
@@ -49,7 +48,7 @@ describe("lazyCommit", () => {
   });
 
   it("the commit of a pending configuration change is broadcast at once", () => {
-    const cluster = led();
+    const cluster = settled();
     const change = {
       transition: "auto",
       changes: [{ kind: "learner", id: 4 }],

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { encodeConfChange } from "./conf-codec.ts";
-import { Cluster, type ClusterOptions, confOf } from "./testing/cluster.ts";
+import { type Cluster, confOf, led } from "./testing/cluster.ts";
 import type { ConfChange, MemberChange, StepResult } from "./types.ts";
 
 const none = new Uint8Array(0);
@@ -15,14 +15,6 @@ const leave = change("auto");
 
 function propose(cluster: Cluster, id: number, it: ConfChange): StepResult {
   return cluster.step(id, { kind: "proposeConfChange", change: it });
-}
-
-/** A cluster led by replica 1, with uninitialised newcomers. */
-function led(options: ClusterOptions, ...newcomers: readonly number[]): Cluster {
-  const cluster = new Cluster(options);
-  for (const id of newcomers) cluster.add(id);
-  cluster.elect(1);
-  return cluster;
 }
 
 /** Proposes a change and runs until every replica has applied it. */
@@ -157,7 +149,7 @@ describe("joint consensus (thesis 4.3)", () => {
   });
 
   it("a next learner votes in the outgoing half until the joint configuration is left", () => {
-    const cluster = led({ voters: [1, 2, 3] });
+    const cluster = led();
     carryOut(cluster, change("explicit", learner(3)));
     expect(cluster.core(1).conf).toMatchObject({ voters: [1, 2], outgoing: [1, 2, 3], learnersNext: [3] });
     expect(cluster.core(1).status().progress.get(3)?.isLearner).toBe(false);
@@ -242,7 +234,7 @@ describe("one change at a time", () => {
     { name: "removing every voter", it: change("auto", remove(1), remove(2), remove(3)) },
     { name: "an invalid replica id", it: change("auto", voter(0)) },
   ])("R12: $name is rejected before it is appended", ({ it: bad }) => {
-    const cluster = led({ voters: [1, 2, 3] });
+    const cluster = led();
     const { lastIndex } = cluster.core(1);
     expect(propose(cluster, 1, bad)).toBe("conf_change_invalid");
     expect(cluster.core(1).lastIndex).toBe(lastIndex);
@@ -255,7 +247,7 @@ describe("one change at a time", () => {
   });
 
   it("R12: a malformed forwarded change is rejected", () => {
-    const cluster = led({ voters: [1, 2, 3] });
+    const cluster = led();
     const entries = [{ index: 0, term: 0, kind: "conf", data: new Uint8Array([0xc1]) }] as const;
     const message = { kind: "propose", from: 2, to: 1, term: 0, entries } as const;
     expect(cluster.step(1, { kind: "message", message, nowMs: 0 })).toBe("conf_change_invalid");
@@ -303,7 +295,7 @@ describe("one change at a time", () => {
 
 describe("removal (thesis 4.2.2)", () => {
   it("a leader that removes itself leads until the change is applied, then steps down", () => {
-    const cluster = led({ voters: [1, 2, 3] });
+    const cluster = led();
     carryOut(cluster, change("auto", remove(1)));
     expect(cluster.core(1)).toMatchObject({ role: "follower", conf: { voters: [2, 3] } });
     expect(cluster.propose(1, "x")).toBe("no_leader");
@@ -320,7 +312,7 @@ describe("removal (thesis 4.2.2)", () => {
   });
 
   it("a leader that is demoted steps down", () => {
-    const cluster = led({ voters: [1, 2, 3] });
+    const cluster = led();
     carryOut(cluster, change("auto", learner(1)));
     expect(cluster.core(1).role).toBe("follower");
   });
@@ -334,7 +326,7 @@ describe("removal (thesis 4.2.2)", () => {
   });
 
   it("responses from non-members are ignored", () => {
-    const cluster = led({ voters: [1, 2, 3] });
+    const cluster = led();
     expect(cluster.receive(1, { kind: "appendResponse", from: 9, term: 50, index: 0 })).toBe("ignored");
     expect(cluster.core(1)).toMatchObject({ role: "leader", term: 1 });
   });

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { Core } from "./core.ts";
 import { MemoryLog } from "./memory-log.ts";
-import { Cluster, confOf, plainConfig } from "./testing/cluster.ts";
+import { Cluster, confOf, led, plainConfig } from "./testing/cluster.ts";
 import type { Entry, HardState, Message } from "./types.ts";
 
 const none = new Uint8Array(0);
@@ -210,8 +210,7 @@ describe("figure 2, rules for servers", () => {
   );
 
   it("all (5.3): committed entries are applied once, in order", () => {
-    const cluster = new Cluster({ voters: [1, 2, 3] });
-    cluster.elect(1);
+    const cluster = led();
     for (const text of ["a", "b", "c"]) {
       cluster.propose(1, text);
       cluster.settle();
@@ -312,8 +311,7 @@ describe("figure 2, rules for servers", () => {
   });
 
   it("leaders (5.2): contact all followers on election and at every heartbeat", () => {
-    const cluster = new Cluster({ voters: [1, 2, 3], config: { heartbeatTicks: 2 } });
-    cluster.elect(1);
+    const cluster = led({ config: { heartbeatTicks: 2 } });
     expect(new Set(cluster.sentOf("append").map(({ to }) => to))).toEqual(new Set([2, 3]));
     cluster.tick(1, 5);
     cluster.process(1);

@@ -1,14 +1,7 @@
 import { describe, expect, it } from "vitest";
-import { Cluster, type ClusterOptions } from "./testing/cluster.ts";
+import { Cluster, led } from "./testing/cluster.ts";
 
 const L = 200;
-
-function led(options: Partial<ClusterOptions> = {}): Cluster {
-  const cluster = new Cluster({ voters: [1, 2, 3], ...options });
-  cluster.elect(1);
-  cluster.settle();
-  return cluster;
-}
 
 /** The ids of the reads that were confirmed on replica `id`. */
 function confirmedReads(cluster: Cluster, id: number): string[] {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { Core } from "./core.ts";
 import { MemoryLog } from "./memory-log.ts";
-import { Cluster, confOf, plainConfig } from "./testing/cluster.ts";
+import { confOf, led, plainConfig } from "./testing/cluster.ts";
 import {
   type AppendAck,
   type CoreConfig,
@@ -69,8 +69,7 @@ describe("R2: messages sent before and after the write", () => {
   });
 
   it("a leader sends appends before its own write; a follower acknowledges after its write", () => {
-    const cluster = new Cluster({ voters: [1, 2, 3] });
-    cluster.elect(1);
+    const cluster = led();
     cluster.propose(1, "x");
     const leading = cluster.core(1).takeReady();
     expect(leading.sendNow.map(({ kind }) => kind)).toEqual(["append", "append"]);
@@ -98,8 +97,7 @@ describe("R2: messages sent before and after the write", () => {
   it.each([[1], [1, 2, 3]])(
     "a leader counts itself only once its append is durable: voters %j",
     (...voters) => {
-      const cluster = new Cluster({ voters });
-      cluster.elect(1);
+      const cluster = led({ voters });
       cluster.propose(1, "x");
       const leader = cluster.core(1);
       const { commit } = leader;
@@ -428,8 +426,7 @@ describe("invalid messages", () => {
 
 describe("a quiesced group (R20)", () => {
   it("may quiesce when all replicas are caught up, and wakes in the same state", () => {
-    const cluster = new Cluster({ voters: [1, 2, 3] });
-    cluster.elect(1);
+    const cluster = led();
     expect(cluster.core(1).isLevel).toBe(true);
     expect(cluster.core(2).isLevel).toBe(false);
     cluster.propose(1, "x");
@@ -446,8 +443,7 @@ describe("a quiesced group (R20)", () => {
   });
 
   it("is not idle while a follower lags or a leader transfer is in progress", () => {
-    const cluster = new Cluster({ voters: [1, 2, 3] });
-    cluster.elect(1);
+    const cluster = led();
     cluster.isolate(3);
     cluster.propose(1, "x");
     cluster.settle();

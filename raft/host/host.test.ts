@@ -1,20 +1,11 @@
 import { describe, expect, it } from "vitest";
-import { HostHarness } from "./testing/harness.ts";
+import { HostHarness, withLeaders } from "./testing/harness.ts";
 
 const three = [1, 2, 3];
 
-function started(options: ConstructorParameters<typeof HostHarness>[0] = {}): HostHarness {
-  const harness = new HostHarness(options);
-  for (let group = 1; group <= (options.groups ?? 1); group++) harness.create(group, three);
-  for (let group = 1; group <= (options.groups ?? 1); group++) {
-    harness.until(`leader of ${group}`, () => harness.leaderOf(group) !== undefined);
-  }
-  return harness;
-}
-
 describe("a group over three hosts", () => {
   it("elects a leader, commits, and applies the same commands on every replica", () => {
-    const h = started();
+    const h = withLeaders();
     expect(h.put(1, "a")).toBe("applied");
     expect(h.put(1, "b")).toBe("applied");
     h.run(1_000);
@@ -22,7 +13,7 @@ describe("a group over three hosts", () => {
   });
 
   it("puts the commands of one turn in one entry", () => {
-    const h = started();
+    const h = withLeaders();
     const leader = h.host(h.leaderOf(1) ?? 0);
     h.run(100);
     const before = leader.stats.entriesAppended;
@@ -36,7 +27,7 @@ describe("a group over three hosts", () => {
   });
 
   it("reads on any replica see all acknowledged writes (R18)", () => {
-    const h = started();
+    const h = withLeaders();
     for (let i = 0; i < 5; i++) {
       expect(h.put(1, `v${i}`)).toBe("applied");
       for (const node of three) {
@@ -48,22 +39,18 @@ describe("a group over three hosts", () => {
   });
 
   it("rejects proposals on a follower, naming the leader", () => {
-    const h = started();
+    const h = withLeaders();
     h.run(200);
     const leader = h.leaderOf(1) ?? 0;
     const follower = three.find((node) => node !== leader) ?? 0;
-    let outcome: unknown;
-    h.host(follower).propose(1, Buffer.from("x"), (o) => {
-      outcome = o;
-    });
-    h.until("outcome", () => outcome !== undefined);
+    const outcome = h.wait("outcome", (done) => h.host(follower).propose(1, Buffer.from("x"), done));
     expect(outcome).toMatchObject({ kind: "refused", leaderNode: leader });
   });
 });
 
 describe("failover", () => {
   it("another leader takes over after a crash and nothing acknowledged is lost", () => {
-    const h = started();
+    const h = withLeaders();
     h.run(1_000);
     expect(h.put(1, "before")).toBe("applied");
     const old = h.leaderOf(1) ?? 0;
@@ -79,7 +66,7 @@ describe("failover", () => {
   });
 
   it("a quiesced group whose leader's process died fails over on no-responders, soon after L (R21)", () => {
-    const h = started();
+    const h = withLeaders();
     h.run(3_000);
     const old = h.leaderOf(1) ?? 0;
     expect(h.host(old).view(1)?.quiesced).toBe(true);
@@ -94,7 +81,7 @@ describe("failover", () => {
 
   it("all nodes crash at once and come back with everything acknowledged", () => {
     for (let seed = 1; seed <= 10; seed++) {
-      const h = started({ seed });
+      const h = withLeaders({ seed });
       const acked: string[] = [];
       for (let i = 0; i < 10; i++) if (h.put(1, `v${i}`) === "applied") acked.push(`v${i}`);
       for (const node of three) h.crash(node);
@@ -108,7 +95,7 @@ describe("failover", () => {
   });
 
   it("a node that restarts while its groups are quiesced is detected by its boot id (R20)", () => {
-    const h = started();
+    const h = withLeaders();
     h.run(3_000);
     const old = h.leaderOf(1) ?? 0;
     h.crash(old);
@@ -131,7 +118,7 @@ describe("quiescing (R20)", () => {
   });
 
   it("an idle group sends nothing and wakes for a proposal and a read", () => {
-    const h = started({ groups: 5 });
+    const h = withLeaders({ groups: 5 });
     h.run(3_000);
     for (const node of three) {
       for (let group = 1; group <= 5; group++) expect(h.host(node).view(group)?.quiesced).toBe(true);
@@ -146,7 +133,7 @@ describe("quiescing (R20)", () => {
   });
 
   it("a follower that was down when the group quiesced catches up when it returns", () => {
-    const h = started();
+    const h = withLeaders();
     h.run(1_000);
     const leader = h.leaderOf(1) ?? 0;
     const away = three.find((node) => node !== leader) ?? 0;
@@ -161,7 +148,7 @@ describe("quiescing (R20)", () => {
 
 describe("snapshots", () => {
   it("a follower whose missing entries were compacted gets a snapshot, then continues from the log", () => {
-    const h = started({
+    const h = withLeaders({
       limits: { compactLogBytes: 2_000, compactCapBytes: 4_000, snapshotChunkBytes: 500 },
     });
     h.run(1_000);
@@ -183,7 +170,7 @@ describe("snapshots", () => {
 
 describe("the disk", () => {
   it("a failed sync stops the node without running the write's callback (R8)", () => {
-    const h = started();
+    const h = withLeaders();
     const leader = h.leaderOf(1) ?? 0;
     const disk = h.disks.get(leader);
     if (disk !== undefined) disk.faults.failSyncs = true;

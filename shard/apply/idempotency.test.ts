@@ -14,10 +14,9 @@ import {
   type TxnResponse,
   txnKeys,
 } from "#proto";
-import { OverlayBatch } from "#storage";
 import { idempotencyRange } from "../store/owned-rows.ts";
 import { allRows } from "../store/ranges.ts";
-import { ReplicaFixture, testCommand, testDescriptor } from "../testing/replica-fixture.ts";
+import { ReplicaFixture, testCommand, testDescriptor, writeRows } from "../testing/replica-fixture.ts";
 
 const k = Buffer.from("k");
 const l = Buffer.from("l");
@@ -43,12 +42,12 @@ function uuid7(ms: number, salt = 0): string {
   return `${time.slice(0, 8)}-${time.slice(8)}-7000-8000-${salt.toString(16).padStart(12, "0")}`;
 }
 
-interface Told {
+interface Reply {
   readonly answer: TxnResponse;
   readonly replayed: boolean;
 }
 
-function ask(replica: ReplicaFixture, stampMicros: number, command: KvCommand): Told {
+function ask(replica: ReplicaFixture, stampMicros: number, command: KvCommand): Reply {
   const result = replica.one(stampMicros, command);
   if (result?.kind !== "ran") throw new Error(`it was not run: ${result?.kind}`);
   return { answer: decodeTxnResponse(result.answer), replayed: result.replayed };
@@ -63,9 +62,9 @@ function recordsIn(replica: ReplicaFixture): number {
   return [...allRows(replica.engine, idempotencyRange(testDescriptor))].length;
 }
 
-const anew = { answer: { kind: "done" }, replayed: false };
-const refused = (reason: string): Told =>
-  ({ answer: { kind: "id_refused", reason }, replayed: false }) as Told;
+const fresh = { answer: { kind: "done" }, replayed: false };
+const refused = (reason: string): Reply =>
+  ({ answer: { kind: "id_refused", reason }, replayed: false }) as Reply;
 
 describe("a request with an idempotency key", () => {
   it("is applied once, and every retry gets the first response, also after a restart", () => {
@@ -112,8 +111,8 @@ describe("a request with an idempotency key", () => {
     ask(replica, 10, request("x", increment(k)));
     expect(ask(replica, 20, request("x", increment(k, 2)))).toEqual(refused("conflict"));
     expect(ask(replica, 30, request("x", increment(k), increment(l)))).toEqual(refused("conflict"));
-    expect(ask(replica, 40, request("x", increment(l)))).toMatchObject(anew);
-    expect(ask(replica, 50, request(batchIdempotencyKey("x", 0), increment(k)))).toMatchObject(anew);
+    expect(ask(replica, 40, request("x", increment(l)))).toMatchObject(fresh);
+    expect(ask(replica, 50, request(batchIdempotencyKey("x", 0), increment(k)))).toMatchObject(fresh);
     expect([countAt(replica, k), countAt(replica, l)]).toEqual([2, 1]);
   });
 
@@ -150,14 +149,14 @@ describe("idempotency records expire", () => {
     for (const [i, id] of ids.entries()) ask(replica, now + i, request(id, increment(k)));
     ask(replica, later - 1, request("another", increment(l)));
     expect(ask(replica, later, request(ids[0]!, increment(k)))).toEqual(refused("expired"));
-    expect(ask(replica, later, request("x", increment(k)))).toMatchObject(anew);
+    expect(ask(replica, later, request("x", increment(k)))).toMatchObject(fresh);
     expect(countAt(replica, k)).toBe(3);
   });
 
   it.each([
     [-86_400_000, refused("expired")],
-    [-86_399_999, anew],
-    [60_000, anew],
+    [-86_399_999, fresh],
+    [60_000, fresh],
     [60_001, refused("ahead")],
   ])("a UUIDv7 without a record, created %d ms from now", (offsetMs, expected) => {
     const replica = new ReplicaFixture();
@@ -171,7 +170,7 @@ describe("idempotency records expire", () => {
     const replica = new ReplicaFixture();
     ask(replica, now, request(uuid7(ms), increment(k)));
     ask(replica, now + 10 * 86_400 * second, request("x", increment(k)));
-    expect(ask(replica, now + 5_000, request(uuid7(ms + 5), increment(k)))).toMatchObject(anew);
+    expect(ask(replica, now + 5_000, request(uuid7(ms + 5), increment(k)))).toMatchObject(fresh);
     expect(ask(replica, now + 5_000, request(uuid7(ms), increment(k)))).toEqual(refused("expired"));
   });
 
@@ -180,8 +179,8 @@ describe("idempotency records expire", () => {
     replica.apply(now, encodeIdempotencyLimits({ keepMs: 60_000, keepPerShard: 10 }));
     for (let i = 1; i <= 500; i++) {
       const ahead = i % 10 === 0 ? 400 : 0;
-      const told = ask(replica, now + i * 1_000, request(uuid7(ms + i + ahead, i), increment(k)));
-      expect(told).toMatchObject(anew);
+      const reply = ask(replica, now + i * 1_000, request(uuid7(ms + i + ahead, i), increment(k)));
+      expect(reply).toMatchObject(fresh);
     }
   });
 
@@ -213,9 +212,7 @@ describe("idempotency records expire", () => {
       { ...testDescriptor, id: 20, start: Buffer.from("j"), epoch },
       replica.engine,
     );
-    const tx = new OverlayBatch(replica.engine);
-    init!.rows(tx);
-    replica.engine.write(tx.batch, { sync: false }, () => {});
+    writeRows(replica.engine, init!.rows);
     child.reload();
     const neighbour = new ReplicaFixture();
     neighbour.machine.idempotency.absorb(replica.machine.idempotency);
@@ -326,20 +323,24 @@ class Users {
   }
 
   /** Checks that the guarantee allows this response, and applies it to the model. */
-  hear(state: KeyState, by: number, told: Told, clockMicros: number): void {
+  receive(state: KeyState, by: number, reply: Reply, clockMicros: number): void {
     const ageMicros = clockMicros - state.atMicros;
     const isKept =
       state.first !== undefined && ageMicros < state.keepMs * 1_000 && state.later < state.keepPerShard;
     // A record may be kept longer than promised.
-    if (isKept || told.replayed || (told.answer.kind === "id_refused" && told.answer.reason === "conflict")) {
+    if (
+      isKept ||
+      reply.replayed ||
+      (reply.answer.kind === "id_refused" && reply.answer.reason === "conflict")
+    ) {
       const same = { answer: state.first, replayed: true };
-      expect(told).toEqual(by === state.by ? same : refused("conflict"));
+      expect(reply).toEqual(by === state.by ? same : refused("conflict"));
       return;
     }
-    if (told.answer.kind === "id_refused") {
+    if (reply.answer.kind === "id_refused") {
       expect(state.madeMs).toBeDefined();
       const isAhead = state.madeMs! * 1_000 > clockMicros + 60 * second;
-      expect(told.answer.reason).toBe(isAhead ? "ahead" : "expired");
+      expect(reply.answer.reason).toBe(isAhead ? "ahead" : "expired");
       // An id that is newer than every applied request cannot have expired.
       const isFresh = state.madeMs! * 1_000 > Math.max(this.lastDoneMicros, clockMicros - 500_000);
       expect(isAhead || state.runs > 0 || !isFresh).toBe(true);
@@ -347,7 +348,7 @@ class Users {
     }
     // A UUIDv7 must never be applied twice.
     if (state.madeMs !== undefined) expect(state.runs).toBe(0);
-    this.#done(state, by, told.answer, clockMicros);
+    this.#done(state, by, reply.answer, clockMicros);
   }
 
   #done(state: KeyState, by: number, answer: TxnResponse, clockMicros: number): void {
@@ -366,14 +367,14 @@ it("each id is applied once across retries, duplicates, reloads and expiry, on e
       let wall = 1_700_000_000 * second;
       const send = (state: KeyState, amount: number): void => {
         const command = request(state.id, increment(state.key, amount));
-        const told = ask(replica, wall, command);
+        const reply = ask(replica, wall, command);
         const result = replica.one(wall, command);
         other.one(wall, command);
         expect(other.one(wall, command)).toEqual(result);
         users.sent.push({ command, result });
         const { clockMicros } = replica.machine;
         const runs = state.runs;
-        users.hear(state, amount, told, clockMicros);
+        users.receive(state, amount, reply, clockMicros);
         if (state.runs > runs) users.counts[state.key === k ? 0 : 1]! += amount;
       };
       for (const now of acts) {

@@ -22,11 +22,11 @@ import { OverlayBatch } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
 import { ownedRanges } from "../store/owned-rows.ts";
 import { allRows } from "../store/ranges.ts";
-import { ReplicaFixture, testCommand, testDescriptor } from "../testing/replica-fixture.ts";
+import { ReplicaFixture, testCommand, testDescriptor, writeRows } from "../testing/replica-fixture.ts";
 import type { CommandResult, SplitResult } from "./command.ts";
 import { encodeEntry } from "./entry.ts";
 import { validateSplit } from "./split.ts";
-import { ShardStateMachine } from "./state-machine.ts";
+import type { ShardStateMachine } from "./state-machine.ts";
 
 const bytes = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text));
 const childReplicas = (base: number): SplitCommand["children"][number]["replicas"] =>
@@ -48,17 +48,8 @@ const splitOf = (result: CommandResult | undefined): SplitResult | undefined =>
 
 /** Writes a child's initial state as the host does, without the Raft rows. */
 function openChild(replica: ReplicaFixture, child: ChildInit): ShardStateMachine {
-  const tx = new OverlayBatch(replica.engine);
-  child.rows(tx);
-  replica.engine.write(tx.batch, { sync: false }, () => {});
-  const machine = new ShardStateMachine({
-    group: child.group,
-    replica: child.replica ?? 0,
-    engine: replica.engine,
-    clock: replica.clock,
-  });
-  machine.load();
-  return machine;
+  writeRows(replica.engine, child.rows);
+  return replica.open(child.group, child.replica ?? 0);
 }
 
 function applyTo(
@@ -299,25 +290,14 @@ class Family {
     for (const child of children) child.rows(tx);
     machine.checkpoint(tx);
     this.replica.engine.write(tx.batch, { sync: false }, () => {});
-    for (const child of children) this.machines.push(this.#open(child.group, child.replica!));
+    for (const child of children) this.machines.push(this.replica.open(child.group, child.replica!));
     return result!;
   }
 
   reload(): void {
     this.machines = this.machines.map(({ group, descriptor }) =>
-      this.#open(group, descriptor!.replicas[0]!.replicaId),
+      this.replica.open(group, descriptor!.replicas[0]!.replicaId),
     );
-  }
-
-  #open(group: number, replica: number): ShardStateMachine {
-    const machine = new ShardStateMachine({
-      group,
-      replica,
-      engine: this.replica.engine,
-      clock: this.replica.clock,
-    });
-    machine.load();
-    return machine;
   }
 }
 

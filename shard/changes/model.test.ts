@@ -18,13 +18,13 @@ import {
   type TxnOp,
 } from "#proto";
 import { VirtualClock } from "#runtime";
-import { type Engine, OverlayBatch } from "#storage";
+import type { Engine } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
 import { encodeEntry } from "../apply/entry.ts";
 import { ShardStateMachine } from "../apply/state-machine.ts";
 import { allRows } from "../store/ranges.ts";
 import { initialRows } from "../store/state-rows.ts";
-import { testCommand, testDescriptor } from "../testing/replica-fixture.ts";
+import { testCommand, testDescriptor, writeRows } from "../testing/replica-fixture.ts";
 import { TestWatcher } from "../testing/watcher.ts";
 import { readChanges, resolvePosition } from "./reader.ts";
 
@@ -43,7 +43,7 @@ class Replicas {
   #index = 0;
 
   constructor() {
-    this.#write((tx) => initialRows(first)(tx));
+    writeRows(this.engine, initialRows(first));
     this.open(first.id);
   }
 
@@ -52,12 +52,6 @@ class Replicas {
     const machine = new ShardStateMachine({ group, replica: 11, engine, clock: new VirtualClock() });
     machine.load();
     this.machines.set(group, machine);
-  }
-
-  #write(fill: (tx: OverlayBatch) => void): void {
-    const tx = new OverlayBatch(this.engine);
-    fill(tx);
-    this.engine.write(tx.batch, { sync: false }, () => {});
   }
 
   wait(group: GroupId, data: Uint8Array): void {
@@ -70,7 +64,7 @@ class Replicas {
       const group = this.#waiting[0]!.group;
       const machine = this.machines.get(group)!;
       const made: GroupId[] = [];
-      this.#write((tx) => {
+      writeRows(this.engine, (tx) => {
         while (this.#waiting[0]?.group === group) {
           const { data } = this.#waiting.shift()!;
           this.#index += 1;
@@ -88,7 +82,7 @@ class Replicas {
 
   /** Replaces this node's replica of a shard. */
   install(group: GroupId, from: Replicas): void {
-    this.#write((tx) => {
+    writeRows(this.engine, (tx) => {
       const ranges = this.machines.get(group)!.snapshotRanges();
       for (const range of ranges)
         for (const [row] of allRows(this.engine, range)) tx.delete(range.family, row);
@@ -298,16 +292,16 @@ class Reader {
   }
 
   #check(isWhole: boolean): void {
-    const { compacted, delivered: told } = this.#follower;
+    const { compacted, delivered } = this.#follower;
     const { truth, nowMicros, keepBytes } = this.#world;
     if (compacted) {
       const isOld = nowMicros - this.#levelMicros > 1000 * keepMs;
-      expect(isOld || keepBytes < 2 ** 20, "what is told lasts for the whole window").toBe(true);
+      expect(isOld || keepBytes < 2 ** 20, "changes are retained for the whole window").toBe(true);
     }
     for (const key of keys.filter((k) => inRange(k, this.#range.start, this.#range.end))) {
       const of = (changes: readonly Change[]) =>
         changes.filter((change) => Buffer.compare(change.key, key) === 0);
-      const got = of(told);
+      const got = of(delivered);
       const want = of(truth.slice(this.#since));
       const text = ({ kind, revision }: Change) => (kind === "put" ? `put ${revision}` : kind);
       expect(got.map(text)).toEqual(want.slice(0, isWhole && !compacted ? undefined : got.length).map(text));

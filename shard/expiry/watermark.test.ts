@@ -95,18 +95,15 @@ class Backlog extends ClusterFixture {
     this.cluster.run(this.expiresMs + ms - this.cluster.clock.wallMicros() / 1000);
   }
 
-  await<T>(start: (done: (result: T) => void) => void): T {
-    const results: T[] = [];
-    start((result) => results.push(result));
-    this.cluster.until("a response", () => results.length > 0);
-    return results[0]!;
-  }
-
   run(group: GroupId, ...steps: readonly TxnOp[]): unknown {
     this.sequence += 1;
     const command = programOf(steps, this.sequence, this.shard(group).epoch.version);
     const leader = this.cluster.leaderOf(group)!;
-    return resultsOf(this.await<WriteResponse>((done) => this.cluster.write(leader, group, command, done)));
+    return resultsOf(
+      this.cluster.wait<WriteResponse>("a response", (done) =>
+        this.cluster.write(leader, group, command, done),
+      ),
+    );
   }
 
   #terms(shard: GroupId, consistency: Consistency): ShardReadParams {
@@ -116,7 +113,7 @@ class Backlog extends ClusterFixture {
 
   #read(node: NodeId, group: GroupId, key: string, consistency: Consistency): ReadResponse {
     const request = { ...this.#terms(group, consistency), key: bytes(key) };
-    return this.await((done) => this.cluster.read(node, request, done));
+    return this.cluster.wait("a response", (done) => this.cluster.read(node, request, done));
   }
 
   get(node: NodeId, key: string, consistency: Consistency, group: GroupId = 1): string {
@@ -133,13 +130,15 @@ class Backlog extends ClusterFixture {
       strict: false,
       keysOnly: true,
     };
-    const { result } = this.await<ScanResponse>((done) => this.cluster.node(node).caller.scan(request, done));
+    const { result } = this.cluster.wait<ScanResponse>("a response", (done) =>
+      this.cluster.node(node).caller.scan(request, done),
+    );
     return result.kind === "page" ? result.rows.map(({ key }) => text(key)) : result.kind;
   }
 
   backUp(node: NodeId): readonly string[] {
     const ask = (method: number, body: Uint8Array): Uint8Array =>
-      this.await((done) => this.cluster.node(node).caller.call(method, body, done));
+      this.cluster.wait("a response", (done) => this.cluster.node(node).caller.call(method, body, done));
     const request = new ByteWriter();
     appendReadRequest(request, { ...this.#terms(1, "linearizable"), key: Uint8Array.of(0) });
     const opened = ask(shardSnapshotMethods.open, request.take());
@@ -161,7 +160,7 @@ class Backlog extends ClusterFixture {
     const ids = replicas.map((r) => ({ parent: r.replicaId, child: this.cluster.newReplica() }));
     const order = { expected: epoch, boundaries: [bytes(at)], children: [{ id: 2, replicas: ids }] };
     const { service } = this.cluster.node(1);
-    const outcome = this.await<SplitOutcome>((done) =>
+    const outcome = this.cluster.wait<SplitOutcome>("a response", (done) =>
       service.split(1, { ...order, partition: "range" }, done),
     );
     expect(outcome.kind).toBe("split");
@@ -169,7 +168,9 @@ class Backlog extends ClusterFixture {
 
   order(group: GroupId, step: MergeStep): void {
     const { service } = this.cluster.node(this.cluster.leaderOf(group)!);
-    expect(this.await<MergeOutcome>((done) => service.merge(group, step, done)).kind).toBe("done");
+    expect(
+      this.cluster.wait<MergeOutcome>("a response", (done) => service.merge(group, step, done)).kind,
+    ).toBe("done");
   }
 }
 
@@ -195,13 +196,13 @@ describe("R26: while deletion lags", () => {
     const s = new Backlog();
     const watch = { shard: 1, version: 1, keyspace: testKeyspace, start: bytes("l"), end: noBytes };
     const changes = (after?: { revision: number }) =>
-      s.await<ChangesResult>((done) =>
-        doors.changes(
+      s.cluster.wait<ChangesResult>("a response", (done) =>
+        caller.changes(
           { ...watch, ...(after && { after }), values: false, floor: false, waitMs: 0, maxBytes: 1e4 },
           done,
         ),
       );
-    const { caller: doors } = s.cluster.node(1);
+    const { caller } = s.cluster.node(1);
     const { upTo } = changes() as { upTo: number };
     s.pass(1_000);
     const ifAbsent = { ...putFor("lock", 60_000), condition: { noneMatch: "any" } } as TxnOp;

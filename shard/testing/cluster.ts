@@ -17,12 +17,11 @@ import {
   type WriteResponse,
 } from "#proto";
 import type { ConfChange, MemberChange } from "#raft/core";
-import { defaultLimits, defaultTiming, Host, type HostLimits, type StateMachine } from "#raft/host";
-import { type Logger, type Random, seededRandom, silentLogger, VirtualClock } from "#runtime";
+import type { Host, StateMachine } from "#raft/host";
+import { HostCluster, type HostClusterOptions } from "#raft/host/testing";
+import { type Logger, silentLogger } from "#runtime";
 import type { Engine } from "#storage";
-import { type CrashOptions, MemoryDisk, openMemory } from "#storage/testing";
-import { Mesh } from "#transport";
-import { SimNetwork } from "#transport/testing";
+import { openMemory } from "#storage/testing";
 import type { LogCommand } from "../apply/command.ts";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
 import { ShardService } from "../service/service.ts";
@@ -40,15 +39,12 @@ export interface TestNode {
   readonly host: Host;
   readonly engine: Engine;
   readonly service: ShardService;
-  readonly mesh: Mesh;
   readonly caller: ServiceCaller;
 }
 
-export interface ClusterOptions {
+export interface ClusterOptions extends HostClusterOptions {
   readonly seed: number;
   readonly nodes: number;
-  readonly limits?: Partial<HostLimits>;
-  readonly syncDelayMs?: (random: Random) => number;
   /** Wraps each state machine, to inject a bug. */
   readonly wrap?: (machine: StateMachine) => StateMachine;
   /** The log commands that a node's build supports; called when the node starts. */
@@ -60,31 +56,15 @@ export interface ClusterOptions {
 
 export const testKeyspace = 1;
 
-export class ShardCluster {
-  readonly clock: VirtualClock = new VirtualClock();
-  readonly network: SimNetwork;
+export class ShardCluster extends HostCluster<ClusterOptions> {
   readonly nodes: Map<NodeId, TestNode> = new Map();
-  readonly disks: Map<NodeId, MemoryDisk> = new Map();
-  readonly random: Random;
-  readonly fatal: Error[] = [];
   /** How often each message was logged, which shows the paths taken. */
   readonly logged: Map<string, number> = new Map();
-  readonly #options: ClusterOptions;
-  #boots = 0;
   #nextReplica = 100;
 
   constructor(options: ClusterOptions) {
-    this.#options = options;
-    this.random = seededRandom(`shards/${options.seed}`);
-    this.network = new SimNetwork({ clock: this.clock, random: this.random.fork("network") });
-    for (let id = 1; id <= options.nodes; id++) {
-      const disk = new MemoryDisk(2 ** 40);
-      const { syncDelayMs } = options;
-      const draws = this.random.fork(`disk${id}`);
-      if (syncDelayMs !== undefined) disk.faults.syncDelayMs = () => syncDelayMs(draws);
-      this.disks.set(id, disk);
-      this.boot(id);
-    }
+    super(`shards/${options.seed}`, options);
+    this.bootAll();
   }
 
   readonly #logger: Logger = {
@@ -98,14 +78,10 @@ export class ShardCluster {
   }
 
   boot(id: NodeId): void {
-    const disk = this.disks.get(id);
-    if (disk === undefined) throw new Error(`no node ${id}`);
-    this.#boots += 1;
-    const boot = `boot${this.#boots}`;
     const { clock } = this;
-    const engine = openMemory(disk, { clock });
+    const engine = openMemory(this.disk(id), { clock });
     const caller = new ServiceCaller();
-    const { commands, clusterVersion = () => supportedClusterVersion, requestLimits } = this.#options;
+    const { commands, clusterVersion = () => supportedClusterVersion, requestLimits } = this.options;
     const service = new ShardService({
       engine,
       clock,
@@ -120,47 +96,26 @@ export class ShardCluster {
       ...(commands === undefined ? {} : { commands: commands(id) }),
       clusterVersion,
     });
-    const mesh = new Mesh({
-      clusterName: "test",
-      clusterId: "0".repeat(32),
-      self: String(id),
-      boot,
-      wire: this.network.wire(`n${id}`),
-      clock,
-      logger: silentLogger,
-    });
-    const { wrap = (machine) => machine } = this.#options;
-    const host = new Host({
-      nodeId: id,
-      boot,
+    const { wrap = (machine) => machine } = this.options;
+    const host = this.createHost(id, {
       engine,
-      transport: mesh,
-      clock,
-      random: this.random.fork(boot),
       logger: this.#logger,
-      timing: defaultTiming,
-      limits: { ...defaultLimits, ...this.#options.limits },
       factory: {
         make: (group, replica) => {
           const machine = service.make(group, replica);
           return machine && wrap(machine);
         },
       },
-      onFatal: (error) => this.fatal.push(error),
     });
-    this.nodes.set(id, { id, host, engine, service, mesh, caller });
+    this.nodes.set(id, { id, host, engine, service, caller });
     host.start();
     service.start(host);
   }
 
-  /** Simulates a power failure. */
-  crash(id: NodeId, keep: CrashOptions["keep"] = "random"): void {
-    const node = this.node(id);
-    node.host.kill();
-    node.service.close();
+  protected override kill(id: NodeId): void {
+    super.kill(id);
+    this.node(id).service.close();
     this.nodes.delete(id);
-    void node.mesh.close();
-    this.disks.get(id)?.crash(this.random, { keep });
   }
 
   node(id: NodeId): TestNode {
@@ -200,12 +155,6 @@ export class ShardCluster {
     return this.nodes.get(id)?.service.machineOf(group);
   }
 
-  leaderOf(group: GroupId): NodeId | undefined {
-    const leaders = [...this.nodes.values()].filter(({ host }) => host.view(group)?.role === "leader");
-    leaders.sort((a, b) => (b.host.view(group)?.term ?? 0) - (a.host.view(group)?.term ?? 0));
-    return leaders[0]?.id;
-  }
-
   /** The newest descriptors that any node has, by shard. */
   descriptors(): Map<GroupId, ShardDescriptor> {
     const newest = new Map<GroupId, ShardDescriptor>();
@@ -226,22 +175,6 @@ export class ShardCluster {
 
   read(id: NodeId, request: ReadRequest, done: (answer: ReadResponse) => void): void {
     this.nodes.get(id)?.caller.read(request, done);
-  }
-
-  run(ms: number): void {
-    this.clock.advance(ms);
-    const [error] = this.fatal;
-    if (error !== undefined) throw error;
-  }
-
-  /** @throws Error past `limitMs` of virtual time */
-  until(what: string, holds: () => boolean, limitMs = 20_000): void {
-    const endMs = this.clock.nowMs() + limitMs;
-    while (!holds()) {
-      const [error] = this.fatal;
-      if (error !== undefined) throw error;
-      if (!this.clock.step(endMs)) throw new Error(`not within ${limitMs} virtual ms: ${what}`);
-    }
   }
 }
 

@@ -54,6 +54,16 @@ export function testCommand(
   };
 }
 
+/** Writes, without a sync, the rows that `fill` adds. @returns the result of `fill` */
+export function writeRows<T>(engine: Engine, fill: (tx: OverlayBatch) => T): T {
+  const tx = new OverlayBatch(engine);
+  const result = fill(tx);
+  engine.write(tx.batch, { sync: false }, (error) => {
+    if (error !== undefined) throw error;
+  });
+  return result;
+}
+
 export class ReplicaFixture {
   readonly engine: Engine;
   readonly clock: Clock = new VirtualClock();
@@ -70,9 +80,7 @@ export class ReplicaFixture {
     this.engine = engine;
     this.group = descriptor.id;
     this.replica = descriptor.replicas[0]?.replicaId ?? 1;
-    const tx = new OverlayBatch(engine);
-    initialRows(descriptor)(tx);
-    this.#write(tx);
+    writeRows(engine, initialRows(descriptor));
     this.machine = this.reload();
   }
 
@@ -89,6 +97,13 @@ export class ReplicaFixture {
     return this.machine;
   }
 
+  /** Loads the state machine of another shard in the same engine. */
+  open(group: GroupId, replica: ReplicaId): ShardStateMachine {
+    const machine = new ShardStateMachine({ group, replica, engine: this.engine, clock: this.clock });
+    machine.load();
+    return machine;
+  }
+
   /** Applies one entry with these commands. */
   apply(stampMicros: number, ...commands: readonly (KvCommand | Uint8Array)[]): readonly CommandResult[] {
     return this.applyData(
@@ -101,22 +116,16 @@ export class ReplicaFixture {
 
   applyData(data: Uint8Array): readonly CommandResult[] {
     this.#index += 1;
-    const tx = new OverlayBatch(this.engine);
-    const results = this.machine.apply({ index: this.#index, term: 1, kind: "normal", data }, tx);
-    this.machine.checkpoint(tx);
-    this.rowsWritten += tx.size;
-    this.#write(tx);
-    return results;
+    return writeRows(this.engine, (tx) => {
+      const results = this.machine.apply({ index: this.#index, term: 1, kind: "normal", data }, tx);
+      this.machine.checkpoint(tx);
+      this.rowsWritten += tx.size;
+      return results;
+    });
   }
 
   /** The result of one command in an entry of its own. */
   one(stampMicros: number, command: KvCommand): WriteResponse["result"] | undefined {
     return this.apply(stampMicros, command)[0]?.result;
-  }
-
-  #write(tx: OverlayBatch): void {
-    this.engine.write(tx.batch, { sync: false }, (error) => {
-      if (error !== undefined) throw error;
-    });
   }
 }

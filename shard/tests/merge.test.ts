@@ -141,7 +141,6 @@ class MergeFixture extends ClusterFixture {
   }
 
   read(node: NodeId, group: GroupId, key: string, consistency: "linearizable" | "stale"): ReadResult {
-    let result: ReadResult | undefined;
     const { version } = this.shard(group).epoch;
     const request: ReadRequest = {
       shard: group,
@@ -152,20 +151,14 @@ class MergeFixture extends ClusterFixture {
       consistency,
       timeoutMs: 1_000,
     };
-    this.cluster.read(node, request, (answer) => {
-      result = answer.result;
-    });
-    this.cluster.until("an answer", () => result !== undefined);
-    return result!;
+    return this.cluster.wait("a response", (done) =>
+      this.cluster.read(node, request, ({ result }) => done(result)),
+    );
   }
 
   order(group: GroupId, step: MergeStep): MergeOutcome {
-    let outcome: MergeOutcome | undefined;
-    this.cluster.node(this.cluster.leaderOf(group) ?? 0).service.merge(group, step, (said) => {
-      outcome = said;
-    });
-    this.cluster.until(step.kind, () => outcome !== undefined);
-    return outcome!;
+    const { service } = this.cluster.node(this.cluster.leaderOf(group) ?? 0);
+    return this.cluster.wait(step.kind, (done) => service.merge(group, step, done));
   }
 
   freeze(): MergeOutcome {
@@ -420,7 +413,7 @@ describe("a crash during a merge", () => {
       s.cluster.crash(node, keeps[(afterMs + node) % 3]);
       s.cluster.run(50);
       s.cluster.boot(node);
-      s.cluster.until("somebody leads", () => s.cluster.leaderOf(target) !== undefined);
+      s.cluster.until("a leader", () => s.cluster.leaderOf(target) !== undefined);
       // Placement repeats the step until it is reported. A repeated entry is void.
       s.cluster.until("it is merged", () => {
         const leader = s.cluster.leaderOf(target);

@@ -33,12 +33,9 @@ class SplitFixture extends ClusterFixture {
   }
 
   split(): SplitOutcome {
-    let outcome: SplitOutcome | undefined;
-    this.cluster.node(1).service.split(parent, this.order(), (done) => {
-      outcome = done;
-    });
-    this.cluster.until("the split", () => outcome !== undefined);
-    return outcome!;
+    return this.cluster.wait("the split", (done) =>
+      this.cluster.node(1).service.split(parent, this.order(), done),
+    );
   }
 
   /** Replaces the replica on `from` as placement does: add a learner, enter a joint configuration, leave it. */
@@ -106,7 +103,7 @@ class SplitFixture extends ClusterFixture {
     this.cluster.until("the child's leader", () => this.cluster.leaderOf(child) !== undefined);
     this.lead(child, 2);
     this.cluster.until(
-      "node 3 is told of the child",
+      "node 3 learns of the child",
       () => this.cluster.node(3).host.view(child) !== undefined,
     );
     expect(this.cluster.machine(3, parent)?.descriptor?.end).toEqual(none);

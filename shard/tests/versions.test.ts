@@ -56,13 +56,11 @@ class Upgrade {
         { id: 2, replicas: replicas.map((r) => ({ parent: r.replicaId, child: cluster.newReplica() })) },
       ],
     };
-    let outcome: SplitOutcome | undefined;
-    cluster.node(1).service.split(shard, order, (said) => {
-      outcome = said;
-    });
-    cluster.until("an outcome", () => outcome !== undefined);
+    const outcome = cluster.wait<SplitOutcome>("an outcome", (done) =>
+      cluster.node(1).service.split(shard, order, done),
+    );
     cluster.run(restMs);
-    return outcome!;
+    return outcome;
   }
 }
 

@@ -29,12 +29,8 @@ function question(part: Partial<ChangesRequest> = {}): ChangesRequest {
 }
 
 function ask(node: NodeId, part: Partial<ChangesRequest> = {}): ChangesResult {
-  let result: ChangesResult | undefined;
-  fixture.cluster.node(node).caller.changes(question(part), (said) => {
-    result = said;
-  });
-  fixture.cluster.until("an answer", () => result !== undefined);
-  return result!;
+  const { cluster } = fixture;
+  return cluster.wait("a response", (done) => cluster.node(node).caller.changes(question(part), done));
 }
 
 /** Starts a long poll. The returned function gives its response, or undefined while it waits. */
@@ -87,8 +83,8 @@ it("returns the changes after a position, on any replica", () => {
   fixture.put(group, "b", "2");
   fixture.cluster.run(100);
   for (const node of [1, 2, 3]) {
-    const told = ask(node, { after });
-    expect(told).toMatchObject({ kind: "changes", changes: [{ kind: "put" }, { kind: "put" }] });
+    const reply = ask(node, { after });
+    expect(reply).toMatchObject({ kind: "changes", changes: [{ kind: "put" }, { kind: "put" }] });
   }
 });
 
@@ -114,10 +110,10 @@ it("returns every change of independent ops, and one change per key of an atomic
       isDone = result.kind === "ran";
     });
     fixture.cluster.until("it ran", () => isDone);
-    const told = ask(1, { after });
-    if (told.kind !== "changes") throw new Error(told.kind);
-    expect(new Set(told.changes.map(({ revision }) => revision)).size).toBe(told.changes.length);
-    return told.changes.length;
+    const reply = ask(1, { after });
+    if (reply.kind !== "changes") throw new Error(reply.kind);
+    expect(new Set(reply.changes.map(({ revision }) => revision)).size).toBe(reply.changes.length);
+    return reply.changes.length;
   };
   ask(1);
   expect(changesOf({ isSeries: true })).toBe(3);
@@ -129,18 +125,18 @@ it("a poll waits for a change on any replica, and gets a response at its deadlin
   const after = now();
   fixture.cluster.run(100);
   for (const node of [1, 2, 3]) {
-    const told = wait(node, { after });
-    expect(told()).toBeUndefined();
+    const reply = wait(node, { after });
+    expect(reply()).toBeUndefined();
     fixture.cluster.run(900);
-    expect(told()).toBeUndefined();
+    expect(reply()).toBeUndefined();
     fixture.cluster.run(100);
-    expect(told()).toEqual({ kind: "changes", changes: [], upTo: after.revision, more: false });
+    expect(reply()).toEqual({ kind: "changes", changes: [], upTo: after.revision, more: false });
   }
   const all = [1, 2, 3].map((node) => wait(node, { after, values: false }));
   fixture.put(group, "a", "1");
   fixture.cluster.run(50);
-  for (const told of all) {
-    const [change] = (told() as Extract<ChangesResult, { kind: "changes" }>).changes;
+  for (const reply of all) {
+    const [change] = (reply() as Extract<ChangesResult, { kind: "changes" }>).changes;
     expect(change).toEqual({
       kind: "put",
       key: new Uint8Array(Buffer.from("a")),
@@ -151,13 +147,13 @@ it("a poll waits for a change on any replica, and gets a response at its deadlin
 
 it("a change outside the watched range wakes no poll", () => {
   const after = now();
-  const told = wait(2, { after, start: Buffer.from("b"), end: none });
+  const reply = wait(2, { after, start: Buffer.from("b"), end: none });
   fixture.put(group, "a", "1");
   fixture.cluster.run(100);
-  expect(told()).toBeUndefined();
+  expect(reply()).toBeUndefined();
   fixture.put(group, "b", "2");
   fixture.cluster.run(100);
-  expect(told()).toMatchObject({ kind: "changes", changes: [{ kind: "put" }] });
+  expect(reply()).toMatchObject({ kind: "changes", changes: [{ kind: "put" }] });
 });
 
 it("only the leader starts retention; other replicas redirect to it", () => {
@@ -178,10 +174,10 @@ it("R27: an idle shard's revision advances only when its leader is asked for a n
 
 it("a waiting poll learns of a split at once, and continues on the child", () => {
   const after = now();
-  const told = wait(2, { after });
+  const reply = wait(2, { after });
   split("m", 2);
   fixture.cluster.run(100);
-  const given = told() as Extract<ChangesResult, { kind: "changes" }>;
+  const given = reply() as Extract<ChangesResult, { kind: "changes" }>;
   expect(given.shard?.end).toEqual(new Uint8Array(Buffer.from("m")));
   const position = { revision: given.upTo, of: group };
   const { version } = fixture.shard(group).epoch;
@@ -204,12 +200,12 @@ it("a replica that applies a split late does not serve the keys that moved (R27)
   network.partition(["n3"], ["n1", "n2", "n4"]);
   split("m", 2);
   const { upTo } = ask(1, { ...whole, after }) as Extract<ChangesResult, { kind: "changes" }>;
-  const told = wait(3, { ...whole, after: { revision: upTo, of: group }, waitMs: 60_000 });
+  const reply = wait(3, { ...whole, after: { revision: upTo, of: group }, waitMs: 60_000 });
   network.heal();
   fixture.put(2, "n", "given away");
   fixture.put(group, "a", "kept");
-  fixture.cluster.until("an answer", () => told() !== undefined);
-  expect(told()).toMatchObject({ kind: "epoch_mismatch", current: [{ id: group }, { id: 2 }] });
+  fixture.cluster.until("an answer", () => reply() !== undefined);
+  expect(reply()).toMatchObject({ kind: "epoch_mismatch", current: [{ id: group }, { id: 2 }] });
 });
 
 it("a partitioned replica does not claim that nothing has changed", () => {
@@ -222,10 +218,10 @@ it("a partitioned replica does not claim that nothing has changed", () => {
 });
 
 it("removing a replica ends its waiting polls", () => {
-  const told = wait(3, { after: now() });
+  const reply = wait(3, { after: now() });
   fixture.cluster.node(3).host.destroy(group, () => {});
   fixture.cluster.run(100);
-  expect(told()).toEqual({ kind: "no_replica" });
+  expect(reply()).toEqual({ kind: "no_replica" });
 });
 
 describe("with a window of a second", () => {

@@ -101,9 +101,7 @@ it("four nodes under mixed load while shards are split, transferred, moved, scat
   expect(shape.violations).toEqual([]);
   await load.recorder.readAll(cluster.clients);
   expect(load.recorder.verdict()).toEqual([]);
-  printFigure(
-    `${load.recorder.history.operations.length} calls checked, ${load.recorder.acknowledged} writes acknowledged`,
-  );
+  printFigure(load.recorder.summary);
 });
 
 it("one of four nodes lost permanently under load: a dry run says where its replicas would go, each shard is back at three live voters, nothing is lost; decommissioning one of the remaining three is rejected at once (R10, R32)", async () => {
@@ -187,9 +185,7 @@ it("one of four nodes lost permanently under load: a dry run says where its repl
   expect(shape.violations).toEqual([]);
   await load.recorder.readAll(survivors);
   expect(load.recorder.verdict()).toEqual([]);
-  printFigure(
-    `${load.recorder.history.operations.length} calls checked, ${load.recorder.acknowledged} writes acknowledged`,
-  );
+  printFigure(load.recorder.summary);
 });
 
 function otherThan(leader: string | null, replicas: ShardView["replicas"]): string {

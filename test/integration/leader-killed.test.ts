@@ -105,9 +105,7 @@ it("the node catches up: its own replicas have each shard's last write", async (
 it("nothing that was acknowledged is lost", async () => {
   await load.recorder.readAll(cluster.clients);
   expect(load.recorder.verdict()).toEqual([]);
-  printFigure(
-    `${load.recorder.history.operations.length} calls checked, ${load.recorder.acknowledged} writes acknowledged`,
-  );
+  printFigure(load.recorder.summary);
   printFigure(
     `leaders at the end: ${JSON.stringify(Object.fromEntries(leadersPerNode(await cluster.shards())))}`,
   );

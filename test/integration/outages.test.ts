@@ -88,9 +88,7 @@ it("nats-server restarts under load: writes resume, leaders stay (R21), and fail
   await cluster.untilCaughtUp();
   await load.recorder.readAll(cluster.clients);
   expect(load.recorder.verdict()).toEqual([]);
-  printFigure(
-    `${load.recorder.history.operations.length} calls checked, ${load.recorder.acknowledged} writes acknowledged`,
-  );
+  printFigure(load.recorder.summary);
 });
 
 it("a stateless router serves the same API, and a node that gets SIGTERM transfers its leaderships without a failed request (R35)", async () => {
@@ -160,7 +158,7 @@ it("SIGSTOP of one node for 10 s: the others keep serving, and it rejoins afterw
   const backMs = performance.now();
   victim.process.signal("SIGCONT");
 
-  const during = load.results.filter((told) => told.startMs >= failoverMs && told.startMs + told.ms < backMs);
+  const during = load.results.filter((call) => call.startMs >= failoverMs && call.startMs + call.ms < backMs);
   const before = load.results.filter(({ startMs, ms }) => startMs >= calmMs && startMs + ms < haltedMs);
   printFigure(`gap without acknowledged writes: ${spread(gaps)}`);
   printFigure(`latency before the stop:         ${spread(before.map(({ ms }) => ms))}`);
@@ -189,7 +187,5 @@ it("SIGSTOP of one node for 10 s: the others keep serving, and it rejoins afterw
   printFigure(`calls that failed in all: ${JSON.stringify(load.failures())}`);
   await load.recorder.readAll(cluster.clients);
   expect(load.recorder.verdict()).toEqual([]);
-  printFigure(
-    `${load.recorder.history.operations.length} calls checked, ${load.recorder.acknowledged} writes acknowledged`,
-  );
+  printFigure(load.recorder.summary);
 });

@@ -16,14 +16,6 @@ function isAlive(pid: number): boolean {
   }
 }
 
-async function until(holds: () => boolean | Promise<boolean>, what: string): Promise<void> {
-  const giveUpMs = performance.now() + 10_000;
-  while (!(await holds())) {
-    if (performance.now() > giveUpMs) throw new Error(`waited in vain for ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 5));
-  }
-}
-
 function listens(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect(port, "127.0.0.1", () => resolve(socket.destroy() !== undefined));
@@ -91,10 +83,10 @@ it("R35: exits when its parent process dies, even by kill -9", async () => {
   parent.stdout.on("data", (data) => {
     output += data;
   });
-  await until(() => output.includes("\n"), "the port");
+  await expect.poll(() => output, { timeout: 10_000 }).toContain("\n");
   const port = Number(output);
   expect(await listens(port)).toBe(true);
   parent.kill("SIGKILL");
-  await until(async () => !(await listens(port)), "the server's end");
+  await expect.poll(() => listens(port), { timeout: 10_000 }).toBe(false);
   rmSync(directory, { recursive: true });
 });

@@ -1,26 +1,19 @@
 import { describe, expect, it } from "vitest";
 import type { NodeId } from "#proto";
 import type { Group } from "../group/group.ts";
-import { HostHarness } from "../testing/harness.ts";
+import { type HarnessOptions, type HostHarness, withLeaders } from "../testing/harness.ts";
 
 const three = [1, 2, 3];
 
-function written(count: number, options: ConstructorParameters<typeof HostHarness>[0] = {}): HostHarness {
-  const h = new HostHarness(options);
-  h.create(1, three);
-  h.until("leader", () => h.leaderOf(1) !== undefined);
+function written(count: number, options: HarnessOptions = {}): HostHarness {
+  const h = withLeaders(options);
   for (let i = 0; i < count; i++) expect(h.put(1, `v${i}`)).toBe("applied");
   h.run(500);
   return h;
 }
 
 function compact(h: HostHarness, node: NodeId): boolean {
-  let result: boolean | undefined;
-  h.host(node).compact(1, (compacted) => {
-    result = compacted;
-  });
-  h.until("the result", () => result !== undefined);
-  return result === true;
+  return h.wait("the result", (done) => h.host(node).compact(1, done));
 }
 
 const groupOn = (h: HostHarness, node: NodeId): Group => h.host(node).view(1) as Group;

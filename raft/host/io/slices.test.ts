@@ -2,7 +2,7 @@ import { describe, expect, it, vi } from "vitest";
 import { VirtualClock } from "#runtime";
 import type { Engine } from "#storage";
 import { installMarkerRow } from "../snapshots/rows.ts";
-import { HostHarness } from "../testing/harness.ts";
+import { type HostHarness, withLeaders } from "../testing/harness.ts";
 import { inSlices } from "./slices.ts";
 
 it.each([
@@ -29,9 +29,7 @@ describe("a deletion slice never rescans the rows of earlier slices (R13)", () =
   const rows = 20;
 
   function filled(): { h: HostHarness; follower: number } {
-    const h = new HostHarness({ limits: { compactLogBytes: 1_000, compactCapBytes: 2_000, sliceRows: 2 } });
-    h.create(1, [1, 2, 3]);
-    h.until("leader", () => h.leaderOf(1) !== undefined);
+    const h = withLeaders({ limits: { compactLogBytes: 1_000, compactCapBytes: 2_000, sliceRows: 2 } });
     for (let i = 0; i < rows; i++) h.put(1, `v${i}`);
     h.run(1_000);
     return { h, follower: h.leaderOf(1) === 1 ? 2 : 1 };

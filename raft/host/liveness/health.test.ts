@@ -1,13 +1,11 @@
 import { describe, expect, it } from "vitest";
 import type { NodeId } from "#proto";
-import { HostHarness } from "../testing/harness.ts";
+import { type HostHarness, withLeaders } from "../testing/harness.ts";
 
 const three = [1, 2, 3];
 
 function started(): HostHarness {
-  const h = new HostHarness();
-  h.create(1, three);
-  h.until("leader", () => h.leaderOf(1) !== undefined);
+  const h = withLeaders();
   h.put(1, "first");
   return h;
 }
@@ -95,9 +93,7 @@ describe("a node whose disk fills (R36, R39)", () => {
   });
 
   it("gets a new replica's snapshot once it has space, even if it shared no group with the leader meanwhile", () => {
-    const h = new HostHarness({ nodes: 4 });
-    h.create(1, three);
-    h.until("leader", () => h.leaderOf(1) !== undefined);
+    const h = withLeaders({ nodes: 4 });
     expect(h.put(1, "first")).toBe("applied");
     const leader = leaderOf(h);
     h.create(2, [leader, 4]);

@@ -1,16 +1,14 @@
 import { describe, expect, it } from "vitest";
 import type { NodeId } from "#proto";
 import type { ConfChange, MemberChange } from "#raft/core";
-import { HostHarness } from "../testing/harness.ts";
+import { type HostHarness, withLeaders } from "../testing/harness.ts";
 import { nodeOfReplica } from "../testing/list-machine.ts";
 
 const three = [1, 2, 3];
 const context = new Uint8Array(0);
 
 function started(voters: readonly NodeId[] = three, nodes = 4): HostHarness {
-  const h = new HostHarness({ nodes });
-  h.create(1, voters);
-  h.until("leader", () => h.leaderOf(1) !== undefined);
+  const h = withLeaders({ nodes }, voters);
   h.run(300);
   return h;
 }
@@ -92,9 +90,7 @@ describe("a removed replica is no longer needed once the change is acknowledged 
   it.each([1, 2, 3, 4])(
     "when a majority of the remaining voters restarts without the leader: seed %i",
     (seed) => {
-      const h = new HostHarness({ nodes: 5, seed, syncDelayMs: (random) => random.below(3) });
-      h.create(1, three);
-      h.until("leader", () => h.leaderOf(1) !== undefined);
+      const h = withLeaders({ nodes: 5, seed, syncDelayMs: (random) => random.below(3) });
       h.run(300);
       const stays = h.leaderOf(1) ?? 0;
       const leavers = three.filter((id) => id !== stays);

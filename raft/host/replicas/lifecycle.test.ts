@@ -3,14 +3,12 @@ import { ByteWriter } from "#proto";
 import type { Message } from "#raft/core";
 import { writeMessage } from "../io/wire.ts";
 import { readReplica, replicaRow } from "../log/rows.ts";
-import { HostHarness } from "../testing/harness.ts";
+import { type HarnessOptions, HostHarness, withLeaders } from "../testing/harness.ts";
 
 const three = [1, 2, 3];
 
-function started(options: ConstructorParameters<typeof HostHarness>[0] = {}): HostHarness {
-  const h = new HostHarness(options);
-  h.create(1, three);
-  h.until("leader", () => h.leaderOf(1) !== undefined);
+function started(options: HarnessOptions = {}): HostHarness {
+  const h = withLeaders(options);
   h.run(300);
   return h;
 }
@@ -77,11 +75,7 @@ describe("a destroyed replica", () => {
       h.boot(node);
       const engine = h.engines.get(node);
       const record = readReplica(engine?.get("meta", replicaRow(1)) ?? new Uint8Array(0));
-      let result: string | undefined;
-      h.createOne(1, node, node + 10, [node + 10], (outcome) => {
-        result = outcome;
-      });
-      h.until("the result", () => result !== undefined);
+      const result = h.wait("the result", (done) => h.createOne(1, node, node + 10, [node + 10], done));
       expect(result).toBe(record.state === "live" ? "exists" : "created");
       if (record.state === "live") continue;
       expect(h.host(node).view(1)?.replica).toBe(node + 10);
@@ -116,11 +110,7 @@ describe("a destroyed replica", () => {
     const greedy = h.machine(1, 1);
     const ranges = [...greedy.snapshotRanges(), ...h.machine(1, 2).snapshotRanges()];
     Object.defineProperty(greedy, "snapshotRanges", { value: () => ranges });
-    let done = false;
-    h.host(1).destroy(1, () => {
-      done = true;
-    });
-    h.until("destroyed", () => done);
+    h.wait<void>("destroyed", (done) => h.host(1).destroy(1, done));
     expect(h.machine(1, 2).commands()).toEqual(["mine"]);
   });
 

@@ -7,7 +7,7 @@ import type { Transport } from "#transport";
 import { defaultLimits } from "../config.ts";
 import type { Group } from "../group/group.ts";
 import { OutgoingSnapshots } from "../group/outgoing-snapshots.ts";
-import { HostHarness } from "../testing/harness.ts";
+import { type HarnessOptions, type HostHarness, withLeaders } from "../testing/harness.ts";
 import { SnapshotReceiver } from "./receive.ts";
 import { installMarkerRow, stagingRange } from "./rows.ts";
 import { SnapshotSender } from "./send.ts";
@@ -17,13 +17,11 @@ const three = [1, 2, 3];
 const conf = { voters: three, outgoing: [], learners: [], learnersNext: [], autoLeave: false };
 const small = { compactLogBytes: 1_000, compactCapBytes: 2_000, snapshotChunkBytes: 200, sliceRows: 3 };
 
-type Options = NonNullable<ConstructorParameters<typeof HostHarness>[0]>;
+type Options = NonNullable<HarnessOptions>;
 
 /** A group with one crashed follower whose missing entries have been compacted. */
 function lagging(options: Options): { h: HostHarness; away: NodeId; want: string[] } {
-  const h = new HostHarness({ limits: small, ...options });
-  h.create(1, three);
-  h.until("leader", () => h.leaderOf(1) !== undefined);
+  const h = withLeaders({ limits: small, ...options });
   h.run(1_000);
   const away = three.find((node) => node !== h.leaderOf(1)) ?? 0;
   h.put(1, "old");

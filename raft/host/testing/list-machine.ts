@@ -9,6 +9,7 @@ import {
   type ReplicaId,
 } from "#proto";
 import type { ConfChange, ConfState, Entry } from "#raft/core";
+import { fnv1a, fnv1aText } from "#runtime";
 import type { Engine, OverlayBatch, Range } from "#storage";
 import type { GroupView, StateMachine } from "../types.ts";
 
@@ -65,9 +66,8 @@ export class ListMachine implements StateMachine {
   }
 
   #link(entry: Entry): void {
-    let hash = this.#hash;
-    for (const byte of entry.data) hash = Math.imul(hash ^ byte, 0x01000193) >>> 0;
-    this.#hash = Math.imul(hash ^ entry.index, 0x01000193) >>> 0;
+    const hash = fnv1a(entry.data, 0, entry.data.length, this.#hash);
+    this.#hash = fnv1aText(String(entry.index), hash);
     this.onApplied(entry.index, this.#hash.toString(16));
   }
 

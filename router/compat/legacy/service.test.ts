@@ -2,12 +2,11 @@ import type { InjectOptions, LightMyRequestResponse } from "fastify";
 import { describe, expect, it, onTestFinished } from "vitest";
 import type { TxnOp } from "#proto";
 import { parseTokenFile, type TokenRule } from "#router/http";
-import { type HttpFixture, httpFixtures } from "#router/http/fixture";
+import { type HttpFixture, httpFixtures, served } from "#router/http/fixture";
 import type { ReadIntent, TxnIntent, TxnOutcome } from "#router/routing";
 import { legacyService } from "./service.ts";
 
 const make = httpFixtures(onTestFinished);
-const served = { shard: 7, servedBy: 2, attempts: 1 };
 const failed = { kind: "failed", code: "timeout", detail: "", outcome: "unknown", attempts: 1 } as const;
 
 const setUp = (isStrict = false, more: ConstructorParameters<typeof HttpFixture>[0] = {}): HttpFixture =>

@@ -3,11 +3,10 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import { decode, encode } from "#proto";
 import type { Failure } from "#router/routing";
 import { parseTokenFile, type TokenRule } from "../auth/access.ts";
-import { type HttpFixture, httpFixtures } from "../testing/fixture.ts";
+import { type HttpFixture, httpFixtures, ran, served } from "../testing/fixture.ts";
 
 const createFixture = httpFixtures(onTestFinished);
 
-const served = { shard: 7, servedBy: 2, attempts: 1 };
 const local = { host: "localhost", "content-type": "application/json" };
 
 function post(
@@ -86,12 +85,8 @@ describe("a batch", () => {
         return { kind: "failed", code: "timeout", detail: "d", outcome: "unknown", attempts: 1 };
       return { kind: "put", revision: 1, ...served };
     };
-    fixture.onRun = () => ({
-      kind: "ran",
-      replayed: false,
-      answer: { kind: "series", results: [{ kind: "refused", reason: "not_a_number", revision: 5 }] },
-      ...served,
-    });
+    fixture.onRun = () =>
+      ran({ kind: "series", results: [{ kind: "refused", reason: "not_a_number", revision: 5 }] });
     fixture.onRead = () => ({ kind: "absent", ...served });
     const ops = [
       { put: { key: "u/good", value: "" } },
@@ -154,19 +149,15 @@ describe("a batch", () => {
 
   it("consecutive writes to one key are sent to its shard as one request", async () => {
     const fixture = createFixture();
-    fixture.onRun = () => ({
-      kind: "ran",
-      replayed: false,
-      answer: {
+    fixture.onRun = () =>
+      ran({
         kind: "series",
         results: [
           { kind: "put", revision: 1 },
           { kind: "refused", reason: "precondition_failed", revision: 1 },
           { kind: "deleted", deleted: true, revision: 2 },
         ],
-      },
-      ...served,
-    });
+      });
     const ops = [
       { put: { key: "a", value: "" } },
       { put: { key: "b", value: "" } },
@@ -188,12 +179,8 @@ describe("a batch", () => {
 
   it("with an Idempotency-Key each write gets a key derived from its position, and gets are read again", async () => {
     const fixture = createFixture();
-    fixture.onRun = ({ id }) => ({
-      kind: "ran",
-      replayed: id === "x 3",
-      answer: { kind: "series", results: [{ kind: "put", revision: 1 }] },
-      ...served,
-    });
+    fixture.onRun = ({ id }) =>
+      ran({ kind: "series", results: [{ kind: "put", revision: 1 }] }, id === "x 3");
     const put = { put: { key: "a", value: "" } };
     const response = await post(
       fixture,

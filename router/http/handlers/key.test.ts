@@ -1,11 +1,10 @@
 import { describe, expect, it, onTestFinished } from "vitest";
 import type { Code, TxnOp, TxnResult } from "#proto";
 import type { TxnOutcome } from "#router/routing";
-import { type HttpFixture, httpFixtures } from "../testing/fixture.ts";
+import { type HttpFixture, httpFixtures, ran, served } from "../testing/fixture.ts";
 
 const createFixture = httpFixtures(onTestFinished);
 
-const served = { shard: 7, servedBy: 2, attempts: 1 };
 const key = Buffer.from("k");
 const at = 1_700_000_000_000;
 const iso = "2023-11-14T22:13:20.000Z";
@@ -226,12 +225,9 @@ describe("a write with an Idempotency-Key", () => {
   );
 
   it("marks a replayed response, even a rejection", async () => {
-    const fixture = fixtureWith({
-      kind: "ran",
-      replayed: true,
-      answer: done({ kind: "refused", reason: "precondition_failed", revision: 9 }),
-      ...served,
-    });
+    const fixture = fixtureWith(
+      ran(done({ kind: "refused", reason: "precondition_failed", revision: 9 }), true),
+    );
     const replayed = await send(fixture, "PUT", "/v1/kv/k", "a");
     expect([replayed.statusCode, replayed.headers["idempotent-replay"]]).toEqual([412, "true"]);
     expect(replayed.headers["etag"]).toBe('"9"');

@@ -1,11 +1,10 @@
 import { describe, expect, it, onTestFinished } from "vitest";
 import type { Txn, TxnResult } from "#proto";
 import { parseTokenFile, type TokenRule } from "../auth/access.ts";
-import { type HttpFixture, httpFixtures } from "../testing/fixture.ts";
+import { type HttpFixture, httpFixtures, ran, served } from "../testing/fixture.ts";
 
 const createFixture = httpFixtures(onTestFinished);
 
-const served = { shard: 7, servedBy: 2, attempts: 1 };
 const local = { host: "localhost", "content-type": "application/json" };
 
 function post(fixture: HttpFixture, payload: object | string, headers: object = {}, url = "/v1/txn") {
@@ -17,12 +16,8 @@ const key = Buffer.from("k");
 describe("a transaction", () => {
   it("is sent as one transaction, and returns its results", async () => {
     const fixture = createFixture();
-    fixture.onRun = () => ({
-      kind: "ran",
-      replayed: false,
-      answer: { kind: "done", succeeded: false, results: [{ kind: "put", revision: 5 }, { kind: "absent" }] },
-      ...served,
-    });
+    fixture.onRun = () =>
+      ran({ kind: "done", succeeded: false, results: [{ kind: "put", revision: 5 }, { kind: "absent" }] });
     const response = await post(
       fixture,
       {

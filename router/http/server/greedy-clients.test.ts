@@ -2,12 +2,11 @@ import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { connect, Socket } from "node:net";
 import { text as textOf } from "node:stream/consumers";
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
-import { countAlive, HttpFixture, rawRequest } from "../testing/fixture.ts";
+import { countAlive, HttpFixture, rawRequest, served } from "../testing/fixture.ts";
 import { unreadBytesSoftMax } from "./unread.ts";
 
 const mebibyte = 2 ** 20;
 const host = "Host: localhost\r\n";
-const served = { shard: 7, servedBy: 2, attempts: 1 };
 
 let fixture: HttpFixture;
 let port: number;

@@ -8,12 +8,11 @@ import { type Code, errorCodes } from "#proto";
 import type { ReadOutcome } from "#router/routing";
 import { silentLogger } from "#runtime";
 import { parseTokenFile, type TokenRule } from "../auth/access.ts";
-import { httpFixtures, rawRequest, type WriteOutcome } from "../testing/fixture.ts";
+import { httpFixtures, rawRequest, served, type WriteOutcome } from "../testing/fixture.ts";
 
 const createFixture = httpFixtures(onTestFinished);
 
 const local = { host: "localhost:7401" };
-const served = { shard: 7, servedBy: 2, attempts: 1 };
 
 describe("PUT", () => {
   it("passes key, value, type and condition to the router, and returns revision and ETag", async () => {

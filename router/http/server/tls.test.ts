@@ -5,7 +5,7 @@ import { type ConnectionOptions, connect, type TLSSocket } from "node:tls";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { parseTokenFile, type TokenRule } from "../auth/access.ts";
-import { type HttpFixture, httpFixtures } from "../testing/fixture.ts";
+import { type HttpFixture, httpFixtures, served } from "../testing/fixture.ts";
 
 const pem = (name: string): string =>
   readFileSync(fileURLToPath(new URL(`../../../transport/testing/${name}.pem`, import.meta.url)), "utf8");
@@ -14,7 +14,6 @@ const [ca, cert, key] = [pem("authority"), pem("certificate"), pem("key")];
 const renewed = pem("renewed");
 const createFixture = httpFixtures(onTestFinished);
 
-const served = { shard: 7, servedBy: 2, attempts: 1 };
 /** Larger than the kernel can buffer of an unread response. */
 const largeBytes = 8 * 2 ** 20;
 const large = Buffer.alloc(largeBytes, "x");

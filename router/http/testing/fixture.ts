@@ -1,7 +1,7 @@
 import { connect } from "node:net";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import type { AdminRequest } from "#proto";
+import type { AdminRequest, TxnResult } from "#proto";
 import {
   type AdminOutcome,
   type PlainWrite,
@@ -52,6 +52,14 @@ export function txnOutcomeOf(outcome: WriteOutcome): TxnOutcome {
   };
 }
 
+/** The shard and node that serve each request of the mock router. */
+export const served = { shard: 7, servedBy: 2, attempts: 1 } as const;
+
+/** The outcome of a transaction that was applied with this result. */
+export function ran(answer: TxnResult, replayed = false): TxnOutcome {
+  return { kind: "ran", answer, replayed, ...served };
+}
+
 type CreateFixture = (...args: ConstructorParameters<typeof HttpFixture>) => HttpFixture;
 
 /** @param onTestFinished - vitest's hook; each server is closed when the test that created it ends */
@@ -77,24 +85,14 @@ export class HttpFixture {
   onWrite: (intent: WriteIntent) => WriteOutcome | undefined = () => ({
     kind: "put",
     revision: 42,
-    shard: 7,
-    servedBy: 2,
-    attempts: 1,
+    ...served,
   });
-  onRun: (intent: TxnIntent) => TxnOutcome | undefined = () => ({
-    kind: "ran",
-    answer: { kind: "done", succeeded: true, results: [{ kind: "put", revision: 42 }] },
-    replayed: false,
-    shard: 7,
-    servedBy: 2,
-    attempts: 1,
-  });
+  onRun: (intent: TxnIntent) => TxnOutcome | undefined = () =>
+    ran({ kind: "done", succeeded: true, results: [{ kind: "put", revision: 42 }] });
   onRead: (intent: ReadIntent) => ReadOutcome | undefined = () => ({
     kind: "found",
     stored: { revision: 42, contentType: "text/plain", value: Buffer.from("value") },
-    shard: 7,
-    servedBy: 2,
-    attempts: 1,
+    ...served,
   });
   /** Emits the events of a watch. By default there are none. */
   onWatch: (listener: WatchListener) => void = () => {};

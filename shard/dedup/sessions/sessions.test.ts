@@ -1,12 +1,12 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { type Attempt, escapeKey, keyspaceRow, metaTags } from "#proto";
-import { type Engine, OverlayBatch } from "#storage";
+import type { Engine, OverlayBatch } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
 import { legacySessionsRange } from "../../store/owned-rows.ts";
 import { allRows } from "../../store/ranges.ts";
 import { sessionsRange } from "../../store/state-rows.ts";
-import { testDescriptor } from "../../testing/replica-fixture.ts";
+import { testDescriptor, writeRows } from "../../testing/replica-fixture.ts";
 import type { Effect } from "./effect.ts";
 import { hashOfKey, pageSequences } from "./page.ts";
 import { keepMicros, SessionTable } from "./sessions.ts";
@@ -21,9 +21,7 @@ class Replica {
   attempts: SessionTable = new SessionTable(group);
 
   write(run: (tx: OverlayBatch) => void): void {
-    const tx = new OverlayBatch(this.engine);
-    run(tx);
-    this.engine.write(tx.batch, { sync: false }, () => {});
+    writeRows(this.engine, run);
   }
 
   checkpoint(): void {

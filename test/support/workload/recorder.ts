@@ -149,6 +149,11 @@ export class Recorder {
     return violations;
   }
 
+  /** The size of the history, for the output of a test. */
+  get summary(): string {
+    return `${this.history.operations.length} calls checked, ${this.acknowledged} writes acknowledged`;
+  }
+
   /** Writes that were acknowledged. */
   get acknowledged(): number {
     return this.history.operations.filter(
