@@ -2,19 +2,19 @@ import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
-import { type AddressInfo, connect, createServer as createNetServer, type Socket } from "node:net";
+import { type AddressInfo, connect, createServer as createNetServer, Socket } from "node:net";
 import { Duplex } from "node:stream";
 import { setTimeout as pause } from "node:timers/promises";
 import { connect as connectSecurely } from "node:tls";
 import { fileURLToPath } from "node:url";
 import fc from "fast-check";
-import { afterEach, beforeEach, describe, expect, it, onTestFinished } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { realClock, silentLogger } from "#runtime";
 import { fullGrant, parseTokenFile, type TokenRule } from "../auth/access.ts";
 import { BodyBudget } from "../request/body.ts";
 import { HttpMetrics } from "../server/metrics.ts";
 import { stalledMs, UnreadResponses } from "../server/unread.ts";
-import { type HttpFixture, httpFixtures } from "../testing/fixture.ts";
+import { type HttpFixture, httpFixtures, served } from "../testing/fixture.ts";
 import { FastConnection, type FastPathService } from "./connection.ts";
 import { HeadParser } from "./head-parser.ts";
 
@@ -50,7 +50,6 @@ beforeEach(() => {
 });
 afterEach(() => unsubscribe("http.server.request.start", count));
 
-const served = { shard: 7, servedBy: 2, attempts: 1 };
 const host = "Host: localhost\r\n";
 const get = `GET /v1/kv/k HTTP/1.1\r\n${host}\r\n`;
 /** The response to this request shows that all earlier responses have arrived. */
@@ -456,22 +455,22 @@ describe.each(ways)("on one connection over $over", ({ way }) => {
     const { fixture, dial } = await serve(way);
     respondWith({ fixture, absent: false });
     const socket = dial().pause();
-    const requests = `GET /v1/kv/large HTTP/1.1\r\n${host}\r\n`.repeat(3_000);
-    socket.write(requests);
-    let before = -1;
-    await expect
-      .poll(
-        () => {
-          const isStalled = fixture.reads.length > 0 && fixture.reads.length === before;
-          before = fixture.reads.length;
-          return isStalled;
-        },
-        { interval: 100 },
-      )
-      .toBe(true);
+    // From here on, only the server pauses a socket.
+    const pauses = vi.spyOn(Socket.prototype, "pause");
+    onTestFinished(() => pauses.mockRestore());
+    const serverSide = () => pauses.mock.contexts.at(-1) as Socket | undefined;
+    const { onRead } = fixture;
+    let readsUnderBackpressure = 0;
+    fixture.onRead = (intent) => {
+      if (serverSide()?.writableNeedDrain) readsUnderBackpressure += 1;
+      return onRead(intent);
+    };
+    socket.write(`GET /v1/kv/large HTTP/1.1\r\n${host}\r\n`.repeat(3_000));
+    await expect.poll(() => serverSide()?.isPaused() && serverSide()?.writableNeedDrain).toBe(true);
     expect(fixture.reads.length).toBeLessThan(2_000);
     socket.resume();
     await expect.poll(() => fixture.reads.length, { timeout: 10_000 }).toBe(3_000);
+    expect(readsUnderBackpressure).toBe(0);
     socket.destroy();
   });
 });
