@@ -157,7 +157,7 @@ describe("idempotency keys", () => {
   });
 
   it.each(["bad_parameter", "idempotency_expired"])(
-    "are made anew where the clock was off: %s",
+    "are regenerated if the clock was off: %s",
     async (code) => {
       const fixture = new ClientFixture();
       fixture.serverOffMs = -3_600_000;

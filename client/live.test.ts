@@ -40,13 +40,13 @@ it("a live map starts with all keys, and reports changes until it is lost", asyn
     { pieces: [begun, put("t1", "a/1", 1), put("t2", "a/2", 2), ready] },
     { pieces: [put("t6", "a/2", 3), line("expire", "t7", { key: "a/1", revision: 4 })] },
   );
-  const told: unknown[] = [];
-  live.onChange((key, entry) => told.push([key, entry?.value]));
-  const end = live.onChange(() => told.push("no longer asked for"));
+  const notified: unknown[] = [];
+  live.onChange((key, entry) => notified.push([key, entry?.value]));
+  const end = live.onChange(() => notified.push("unsubscribed"));
   end();
   expect(contentOf(live)).toEqual(["a/1=v1", "a/2=v2"]);
   expect(await fixture.settle(lostOf(live))).toMatchObject({ code: "forbidden" });
-  expect(told).toEqual([
+  expect(notified).toEqual([
     ["a/2", "v3"],
     ["a/1", undefined],
   ]);
@@ -61,10 +61,10 @@ it("after compaction, a live map recovers what it missed, and is never empty", a
     problem(410, "compacted"),
     { pieces: [put("t8", "a/2", 2), put("t9", "a/3", 9), ready] },
   );
-  const told: unknown[] = [];
-  live.onChange((key, entry) => told.push([key, entry?.value, live.size]));
+  const notified: unknown[] = [];
+  live.onChange((key, entry) => notified.push([key, entry?.value, live.size]));
   await fixture.settle(lostOf(live));
-  expect(told).toEqual([
+  expect(notified).toEqual([
     ["a/3", "v9", 3],
     ["a/1", undefined, 2],
   ]);

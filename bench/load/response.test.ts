@@ -39,7 +39,7 @@ describe("a response is parsed", () => {
 
 it.each([
   { name: "no HTTP", answer: "SSH-2.0-x\r\n\r\n" },
-  { name: "no end told", answer: "HTTP/1.1 200 OK\r\n\r\n" },
+  { name: "no length given", answer: "HTTP/1.1 200 OK\r\n\r\n" },
   { name: "more than its length", answer: `${sized}!` },
   { name: "a chunk without a size", answer: "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nx\r\n" },
 ])("$name is rejected", ({ answer }) => {

@@ -192,7 +192,7 @@ describe("R1: a data directory from an older disk image", () => {
     );
     const image = imageOf(cluster, "n3");
     write(cluster, 20);
-    cluster.until("level", () => cluster.isCaughtUp);
+    cluster.until("all replicas are caught up", () => cluster.isCaughtUp);
     cluster.crash("n3");
     startCopy(cluster, image, { wire: withoutFence(cluster.network.wire("copy")) });
     cluster.until("it runs", () => cluster.nodes.has("copy"));

@@ -20,10 +20,10 @@ class Fixture {
   #written = 0;
 
   constructor() {
-    this.cluster.until("level", () => this.cluster.isCaughtUp);
+    this.cluster.until("all replicas are caught up", () => this.cluster.isCaughtUp);
     this.write();
     const leads = (name: string): boolean => this.cluster.node(name).host.view(group)?.role === "leader";
-    this.leader = names.find(leads) ?? "nobody";
+    this.leader = names.find(leads) ?? "none";
     [this.follower = "", this.other = ""] = names.filter((name) => !leads(name));
     this.tap.listen(300, () => this.write());
   }
@@ -65,7 +65,7 @@ class Fixture {
       for (let i = 1; i <= this.#written; i++)
         for (const node of this.cluster.nodes.values())
           expect(this.cluster.get(`k${i}`, node)).toMatchObject({ kind: "found" });
-      this.cluster.until("level", () => this.cluster.isCaughtUp);
+      this.cluster.until("all replicas are caught up", () => this.cluster.isCaughtUp);
     }
   }
 }

@@ -65,7 +65,7 @@ describe("two of three nodes permanently lost", () => {
     const { written, end } = load(c);
     c.until("much is written", () => written.length > 400);
     end();
-    c.until("all is level", () => c.isCaughtUp);
+    c.until("all replicas are caught up", () => c.isCaughtUp);
     for (const name of three) c.crash(name);
     const plan = c.plan("n3");
     expect(plan.lost.map(({ name }) => name)).toEqual(["n1", "n2"]);

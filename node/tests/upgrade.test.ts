@@ -108,7 +108,7 @@ describe("a rolling upgrade (R11)", () => {
     expect(c.admin("cluster.get").body).toMatchObject({ version: 2 });
     c.until("much is written", () => c.newEntries > 100 && written.size > before + 100);
     end();
-    c.until("all is level", () => c.isCaughtUp);
+    c.until("all replicas are caught up", () => c.isCaughtUp);
     expect(c.fatal.size).toBe(0);
     for (const node of c.nodes.values()) {
       for (const key of [...written].slice(-300))

@@ -6,7 +6,7 @@ const names = ["n1", "n2", "n3", "n4"];
 /** A client that watches all keys. When its watch ends, it resumes on the next node after its last event. */
 class Watcher {
   /** `key@revision` of each delivered event. */
-  readonly told: string[] = [];
+  readonly delivered: string[] = [];
   readonly #cluster: TestCluster;
   #token: string | undefined;
   #node = 0;
@@ -46,7 +46,8 @@ class Watcher {
           if (isOver()) return false;
           this.isOpen = true;
           this.#token = token;
-          if (event.kind === "change") this.told.push(`${Buffer.from(event.key)}@${event.change.revision}`);
+          if (event.kind === "change")
+            this.delivered.push(`${Buffer.from(event.key)}@${event.change.revision}`);
           return true;
         },
         ended: (code, detail) => {
@@ -60,9 +61,9 @@ class Watcher {
 }
 
 /** By key, in order of delivery. */
-function revisionsOf({ told }: Watcher): Map<string, readonly number[]> {
+function revisionsOf({ delivered }: Watcher): Map<string, readonly number[]> {
   const found = new Map<string, readonly number[]>();
-  for (const [key = "", revision] of told.map((change) => change.split("@")))
+  for (const [key = "", revision] of delivered.map((change) => change.split("@")))
     found.set(key, [...(found.get(key) ?? []), Number(revision)]);
   return found;
 }
@@ -107,32 +108,32 @@ it.each(["range", "hash"] as const)(
       const until = written + 200;
       writeUntil("a while without it", () => written > until);
       c.start(name);
-      writeUntil("all is whole", () => c.nodes.size === names.length && c.isHealthy);
+      writeUntil("the cluster is healthy", () => c.nodes.size === names.length && c.isHealthy);
     }
     order("shards.split", { id: 2, ways: 2 });
 
     const all = [steady, restless];
     expect([...all, late].map(({ end }) => end)).toEqual([undefined, undefined, undefined]);
-    c.until("all is told", () =>
-      all.every(({ told }) => acknowledged.every((change) => told.includes(change))),
+    c.until("every change is delivered", () =>
+      all.every(({ delivered }) => acknowledged.every((change) => delivered.includes(change))),
     );
     expect(acknowledged.length).toBeGreaterThan(500);
     const revisions = revisionsOf(steady);
-    for (const [key, told] of revisions) {
+    for (const [key, delivered] of revisions) {
       expect(
-        [...new Set(told)].sort((a, b) => a - b),
+        [...new Set(delivered)].sort((a, b) => a - b),
         key,
-      ).toEqual(told);
+      ).toEqual(delivered);
     }
     expect(revisionsOf(restless)).toEqual(revisions);
     // A late watcher has each key's state at its start, and all later changes.
     const isLevel = (): boolean => {
       const known = revisionsOf(late as Watcher);
-      return [...revisions].every(([key, told]) => known.get(key)?.at(-1) === told.at(-1));
+      return [...revisions].every(([key, delivered]) => known.get(key)?.at(-1) === delivered.at(-1));
     };
     c.until("the late one is level", isLevel);
-    for (const [key, told] of revisionsOf(late)) {
-      expect(told, key).toEqual(revisions.get(key)?.slice(-told.length));
+    for (const [key, delivered] of revisionsOf(late)) {
+      expect(delivered, key).toEqual(revisions.get(key)?.slice(-delivered.length));
     }
   },
 );
@@ -151,11 +152,11 @@ it("across merges a watch delivers each change once, or reports that history is 
     c.clock.advance(10);
   }
   expect(c.admin("operations.get", { id: body.operation }).body).toMatchObject({ state: "done" });
-  const hasAll = (): boolean => acknowledged.every((change) => watcher.told.includes(change));
+  const hasAll = (): boolean => acknowledged.every((change) => watcher.delivered.includes(change));
   c.until(
     "all changes are delivered, or the watch has ended",
     () => watcher.end?.startsWith("compacted") === true || hasAll(),
   );
   expect(acknowledged).toHaveLength(200);
-  expect(new Set(watcher.told).size).toBe(watcher.told.length);
+  expect(new Set(watcher.delivered).size).toBe(watcher.delivered.length);
 });

@@ -70,7 +70,7 @@ class Model {
   readonly answered = sessions.map(() => new Set<number>());
   readonly nextSequence = [1, 1];
   /** The highest `lowestUnanswered` of the applied commands. */
-  readonly told = [0, 0];
+  readonly watermarks = [0, 0];
   readonly made: KvCommand[] = [];
 
   lowestUnanswered(session: number): number {
@@ -88,7 +88,7 @@ class Model {
     const late = this.clock > attempt.deadlineMicros;
     const before = this.recorded.get(id);
     // The caller already has an outcome, so this duplicate has no effect, whatever its response.
-    if (attempt.sequence < this.told[session]!)
+    if (attempt.sequence < this.watermarks[session]!)
       return late ? [{ kind: "unknown" }, { kind: "deadline" }] : [{ kind: "unknown" }];
     if (before !== undefined) {
       const forgettable = this.clock > attempt.deadlineMicros + keepMicros;
@@ -99,7 +99,7 @@ class Model {
       return [{ kind: "epoch_mismatch", current: [testDescriptor] }];
     const result = this.#effect(key.toString(), operation as PlainOperation);
     this.recorded.set(id, result);
-    this.told[session] = Math.max(this.told[session]!, attempt.lowestUnanswered);
+    this.watermarks[session] = Math.max(this.watermarks[session]!, attempt.lowestUnanswered);
     return [result];
   }
 

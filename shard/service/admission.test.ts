@@ -28,16 +28,16 @@ interface Turn {
 
 /** Queues writes; admitted ones stay in flight. @returns their outcomes, in order */
 function queue(lane: Lane, turns: readonly Turn[], timeoutMs = 5_000): string[] {
-  const told: string[] = [];
+  const events: string[] = [];
   for (const { name, bytes } of turns) {
     const enter = (): void => {
       lane.enter(bytes);
-      told.push(name);
+      events.push(name);
     };
-    if (!lane.wait({ bytes, enter, timeOut: () => told.push(`${name} gave up`) }, maxBytes, timeoutMs))
-      told.push(`${name} refused`);
+    if (!lane.wait({ bytes, enter, timeOut: () => events.push(`${name} gave up`) }, maxBytes, timeoutMs))
+      events.push(`${name} refused`);
   }
-  return told;
+  return events;
 }
 
 it("R42: lowers the limit when writes are slow, and raises it when they are fast again", () => {
@@ -56,17 +56,17 @@ it("R42: admits in FIFO order, so later writes do not overtake a large one", () 
   const lane = narrowed(new VirtualClock());
   for (let i = 0; i < 4; i++) lane.enter(mebibyte);
   expect(lane.isOpen(maxBytes)).toBe(false);
-  const told = queue(lane, [
+  const events = queue(lane, [
     { name: "largest", bytes: 8 * mebibyte },
     { name: "later", bytes: mebibyte },
   ]);
   lane.leave(mebibyte, undefined);
-  expect(told).toEqual(["largest"]);
+  expect(events).toEqual(["largest"]);
   expect(lane.isOpen(maxBytes)).toBe(false);
   for (let i = 0; i < 3; i++) lane.leave(mebibyte, undefined);
-  expect(told).toEqual(["largest"]);
+  expect(events).toEqual(["largest"]);
   lane.leave(8 * mebibyte, undefined);
-  expect(told).toEqual(["largest", "later"]);
+  expect(events).toEqual(["largest", "later"]);
 });
 
 it("a queued write times out before its caller does, and the queue is bounded (R24, R41)", () => {
@@ -74,12 +74,12 @@ it("a queued write times out before its caller does, and the queue is bounded (R
   const lane = narrowed(clock);
   for (let i = 0; i < 4; i++) lane.enter(mebibyte);
   const many = Array.from({ length: 7 }, (_, i) => ({ name: `${i}`, bytes: 8 * mebibyte }));
-  const told = queue(lane, many, 700);
-  expect(told).toEqual(["6 refused"]);
+  const events = queue(lane, many, 700);
+  expect(events).toEqual(["6 refused"]);
   clock.advance(699);
-  expect(told).toHaveLength(1);
+  expect(events).toHaveLength(1);
   clock.advance(1);
-  expect(told.slice(1)).toEqual(["0", "1", "2", "3", "4", "5"].map((name) => `${name} gave up`));
+  expect(events.slice(1)).toEqual(["0", "1", "2", "3", "4", "5"].map((name) => `${name} gave up`));
   expect(lane.bytes).toBe(4 * mebibyte);
   expect(clock.pending).toBe(0);
 });

@@ -42,7 +42,7 @@ class FakeHost {
   proposeRefusal: Exclude<ProposeOutcome, { kind: "applied" }> | undefined;
   readRefusal: Extract<ReadOutcome, { kind: "refused" }> | undefined;
   staleness: number | undefined = 30;
-  room: GroupSpaceStatus = "enough";
+  space: GroupSpaceStatus = "enough";
   readonly reads: boolean[] = [];
   #index = 1;
 
@@ -73,7 +73,7 @@ class FakeHost {
   }
 
   spaceStatus(): GroupSpaceStatus {
-    return this.room;
+    return this.space;
   }
 
   stalenessMs(): number | undefined {
@@ -97,7 +97,7 @@ let disk: MemoryDisk;
 let engine: Engine;
 let host: FakeHost;
 let service: ShardService;
-let doors: ServiceCaller;
+let caller: ServiceCaller;
 
 const lead = (role: GroupView["role"], leaderNode?: number): void =>
   host.machine!.leadershipChanged({ role, term: 2, leaderNode } as GroupView);
@@ -106,12 +106,12 @@ beforeEach(() => {
   clock = new VirtualClock();
   disk = new MemoryDisk(2 ** 40);
   engine = openMemory(disk);
-  doors = new ServiceCaller();
+  caller = new ServiceCaller();
   service = new ShardService({
     engine,
     clock,
     logger: silentLogger,
-    rpc: doors,
+    rpc: caller,
     clusterVersion: () => supportedClusterVersion,
     settings: { maxValueBytes: 1024, maxInflightBytes: 1500, watch: { keepMs: 1_000, keepBytes: 2 ** 20 } },
   });
@@ -128,13 +128,13 @@ beforeEach(() => {
 });
 
 /** The response if it was synchronous. There is never a second one. */
-function told<T>(ask: (done: (answer: T) => void) => void): T | undefined {
-  let told: T | undefined;
-  ask((answer) => {
-    expect(told).toBeUndefined();
-    told = answer;
+function syncResponse<T>(send: (done: (answer: T) => void) => void): T | undefined {
+  let response: T | undefined;
+  send((answer) => {
+    expect(response).toBeUndefined();
+    response = answer;
   });
-  return told;
+  return response;
 }
 
 const far = { deadlineMicros: 2 ** 52 };
@@ -143,7 +143,7 @@ const command = (part: Parameters<typeof testCommand>[0] = {}): KvCommand =>
   testCommand({ ...part, attempt: { sequence: ++sequence, ...far, ...part.attempt } });
 
 const write = (command: KvCommand | Uint8Array, shard = group): WriteResponse | undefined =>
-  told((done) => doors.write(shard, command, done));
+  syncResponse((done) => caller.write(shard, command, done));
 
 function read(part: Partial<ReadRequest> = {}): ReadResponse | undefined {
   const request: ReadRequest = {
@@ -156,7 +156,7 @@ function read(part: Partial<ReadRequest> = {}): ReadResponse | undefined {
     timeoutMs: 1000,
     ...part,
   };
-  return told((done) => doors.read(request, done));
+  return syncResponse((done) => caller.read(request, done));
 }
 
 describe("writes", () => {
@@ -209,7 +209,7 @@ describe("writes", () => {
 
   it("that do not decode throw", () => {
     for (const method of Object.values(kvMethods))
-      expect(() => doors.call(method, Buffer.from([1, 2, 3]), () => {})).toThrow(ProtocolError);
+      expect(() => caller.call(method, Buffer.from([1, 2, 3]), () => {})).toThrow(ProtocolError);
   });
 
   it("with an older epoch are rejected with the descriptor, and not proposed", () => {
@@ -229,20 +229,20 @@ describe("writes", () => {
   });
 
   it("other than deletes are rejected on a full disk, or left to the next leader (R36, R39)", () => {
-    host.room = "none";
+    host.space = "none";
     expect(write(command())?.result.kind).toBe("storage_full");
     expect(write(command({ operation: { kind: "delete" } }))?.result.kind).toBe("deleted");
-    host.room = "elsewhere";
+    host.space = "elsewhere";
     expect(write(command())?.result.kind).toBe("not_now");
-    host.room = "enough";
+    host.space = "enough";
     expect(write(command())?.result.kind).toBe("put");
   });
 
   it("that were rejected are not applied when their packet is duplicated (R24)", () => {
     const answers: string[] = [];
-    host.room = "none";
-    const again = doors.write(group, command(), ({ result }) => answers.push(result.kind));
-    host.room = "enough";
+    host.space = "none";
+    const again = caller.write(group, command(), ({ result }) => answers.push(result.kind));
+    host.space = "enough";
     again();
     expect(answers).toEqual(["storage_full"]);
     expect(read()?.result.kind).toBe("absent");
@@ -256,13 +256,13 @@ describe("writes", () => {
 
   it("with a known idempotency key are replayed even on a full disk (R36)", () => {
     expect(write(once("x"))?.result).toMatchObject({ kind: "ran", replayed: false });
-    host.room = "none";
+    host.space = "none";
     expect(write(once("y"))?.result.kind).toBe("storage_full");
     expect(write(once("x"))?.result).toMatchObject({ kind: "ran", replayed: true });
   });
 
   it("with an idempotency key are preceded by changed limits, once per change (R38)", () => {
-    const told = () => service.machineOf(group)?.idempotency.limits;
+    const shardLimits = () => service.machineOf(group)?.idempotency.limits;
     const proposed: number[] = [];
     const propose = host.propose.bind(host);
     host.propose = (shard, bytes, done) => {
@@ -272,10 +272,10 @@ describe("writes", () => {
     const requestLimits = { keepMs: 5_000, keepPerShard: 7 };
     service.configure({ requestLimits });
     write(command());
-    expect(told()).toEqual(initialIdempotencyLimits);
+    expect(shardLimits()).toEqual(initialIdempotencyLimits);
     write(once("a"));
     write(once("b"));
-    expect(told()).toEqual(requestLimits);
+    expect(shardLimits()).toEqual(requestLimits);
     const { program } = operationTags;
     expect(proposed).toEqual([operationTags.put, idempotencyLimitsTag, program, program]);
     clock.advance(9_000);
@@ -380,7 +380,7 @@ describe("reads", () => {
     host.holding = true;
     const answers: ReadResponse[] = [];
     const ask = (version: number) =>
-      doors.read(
+      caller.read(
         {
           shard: group,
           version,
@@ -456,7 +456,7 @@ describe("scans", () => {
     ...part,
   });
   const scan = (part: Partial<ScanRequest> = {}): ScanResponse | undefined =>
-    told((done) => doors.scan(request(part), done));
+    syncResponse((done) => caller.scan(request(part), done));
 
   it("return the range as of the reported clock, up to the shard's end", () => {
     for (const key of ["a", "c", "s"]) write(command({ key: Buffer.from(key) }));
@@ -478,7 +478,7 @@ describe("scans", () => {
     write(command({ key: Buffer.from("c") }));
     const answers: string[] = [];
     const ask = (request: ScanRequest): void =>
-      doors.scan(request, ({ result }) => answers.push(result.kind));
+      caller.scan(request, ({ result }) => answers.push(result.kind));
     for (let i = 0; i < 40; i++) ask(request({ timeoutMs: i < 30 ? 1_000 : 0 }));
     expect(answers).toHaveLength(16);
     // A request that arrives in a later iteration queues after them.

@@ -82,15 +82,15 @@ const how = fc.record({
 
 it("pages by encoded key cover the range in order, at any page size", () => {
   fc.assert(
-    fc.property(keys, bounds, how, bounds, (present, { start, end }, wish, shard) => {
+    fc.property(keys, bounds, how, bounds, (present, { start, end }, options, shard) => {
       const engine = engineWith(present, (k) => (k[0] ?? 0) % 90);
       const inShard = inRange(start, shard.start, shard.end);
       fc.pre(inShard);
-      const found = pages(engine, { ...plain, ...wish, start, end }, { ...whole, ...shard });
+      const found = pages(engine, { ...plain, ...options, start, end }, { ...whole, ...shard });
       const want = present.filter((k) => inRange(k, start, end) && inRange(k, shard.start, shard.end));
       want.sort(compareBytes);
-      expect(found.flat().map(plainly)).toEqual((wish.reverse ? want.reverse() : want).map(plainly));
-      for (const page of found) expect(page.length).toBeLessThanOrEqual(wish.limit);
+      expect(found.flat().map(plainly)).toEqual((options.reverse ? want.reverse() : want).map(plainly));
+      for (const page of found) expect(page.length).toBeLessThanOrEqual(options.limit);
     }),
   );
 });
@@ -104,18 +104,18 @@ it("pages by user key merge any number of slots", () => {
       how,
       fc.integer({ min: 0, max: 16 }),
       part,
-      (present, within, wish, power, [a, b]) => {
+      (present, within, options, power, [a, b]) => {
         const slots = 2 ** power;
         const encoded = present.map((k) => encodeKey(k, "hash", slots));
         const engine = engineWith(encoded, (k) => (k[2] ?? 0) % 90);
         const [first, last] = [a % slots, b % slots].sort((x, y) => x - y) as [number, number];
         const start = first === 0 ? noBytes : slotBoundary(first);
         const end = last + 1 === slots ? noBytes : slotBoundary(last + 1);
-        const found = pages(engine, { ...plain, ...wish, start, end, keys: { ...within, slots } }, whole);
+        const found = pages(engine, { ...plain, ...options, start, end, keys: { ...within, slots } }, whole);
         const want = encoded.filter((k) => inRange(k, start, end)).map((k) => decodeKey(k, "hash"));
         const chosen = want.filter((k) => inRange(k, within.start, within.end)).sort(compareBytes);
         expect(found.flat().map((k) => plainly(decodeKey(k, "hash")))).toEqual(
-          (wish.reverse ? chosen.reverse() : chosen).map(plainly),
+          (options.reverse ? chosen.reverse() : chosen).map(plainly),
         );
       },
     ),

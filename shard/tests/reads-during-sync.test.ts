@@ -17,9 +17,9 @@ it.each([
   const leader = cluster.leaderOf(1) ?? 0;
 
   syncMs = 200;
-  const told: (WriteResult | ReadResult)["kind"][] = [];
+  const kinds: (WriteResult | ReadResult)["kind"][] = [];
   const command = testCommand({ version, attempt: { deadlineMicros: 2 ** 52 } });
-  cluster.write(leader, 1, command, ({ result }) => told.push(result.kind));
+  cluster.write(leader, 1, command, ({ result }) => kinds.push(result.kind));
   const isAppended = (id: number): boolean => {
     const view = cluster.node(id).host.view(1);
     return view !== undefined && view.lastIndex > view.commit;
@@ -36,8 +36,8 @@ it.each([
     timeoutMs: 1_000,
   };
   cluster.read(read.at === "leader" ? leader : (leader % 3) + 1, request, ({ result }) =>
-    told.push(result.kind),
+    kinds.push(result.kind),
   );
-  cluster.until("both answers", () => told.length === 2);
-  expect(told).toEqual(["absent", "put"]);
+  cluster.until("both responses", () => kinds.length === 2);
+  expect(kinds).toEqual(["absent", "put"]);
 });

@@ -32,15 +32,15 @@ class WatchedFuzz {
     const node = this.#random.chance(0.5) ? leader : nodes[this.#random.below(Math.max(1, nodes.length))];
     if (nodes.length === 0) return { kind: "no_replica" };
     if (node === undefined) return lost;
-    let told: ChangesResult | undefined;
+    let received: ChangesResult | undefined;
     const waitMs = this.#random.below(patienceMs);
     node.caller.changes({ ...request, waitMs }, (result) => {
-      told ??= result;
+      received ??= result;
     });
     const endMs = cluster.clock.nowMs() + patienceMs;
-    while (told === undefined && cluster.clock.step(endMs));
-    const result = told ?? lost;
-    told = result;
+    while (received === undefined && cluster.clock.step(endMs));
+    const result = received ?? lost;
+    received = result;
     return result;
   }
 
@@ -61,8 +61,8 @@ class WatchedFuzz {
   compare(): void {
     for (const { keys, values } of this.fuzz.writers) {
       for (const [i, key] of keys.entries()) {
-        const told = this.follower.delivered.filter((change) => Buffer.compare(change.key, key) === 0);
-        expect(told.map(({ value }) => Buffer.from(value ?? none).toString())).toEqual(values[i]);
+        const changes = this.follower.delivered.filter((change) => Buffer.compare(change.key, key) === 0);
+        expect(changes.map(({ value }) => Buffer.from(value ?? none).toString())).toEqual(values[i]);
       }
     }
   }

@@ -28,15 +28,15 @@ beforeAll(async () => {
 afterAll(() => scope.end());
 
 it("while nodes are killed in turn no call fails: counters are exact, and a watch receives every change once", async () => {
-  const told = new Map<string, number[]>();
+  const delivered = new Map<string, number[]>();
   const written = new Map<string, number[]>();
   const end = new AbortController();
   let isWatching = false;
   async function listen(): Promise<void> {
     for await (const change of kv.watch({ prefix: "log/" }, { signal: end.signal })) {
       if (change.type === "ready") isWatching = true;
-      else if (change.type === "put") note(told, change.entry.key, change.entry.revision);
-      else throw new Error(`nobody did this: ${change.type}`);
+      else if (change.type === "put") note(delivered, change.entry.key, change.entry.revision);
+      else throw new Error(`unexpected change: ${change.type}`);
     }
   }
   const watching = listen().catch((error: unknown) => {
@@ -68,8 +68,8 @@ it("while nodes are killed in turn no call fails: counters are exact, and a watc
   const [visits, ...turns] = await kv.getMany(["visits", "turns/0", "turns/1", "turns/2"]);
   expect(visits?.value).toBe(String(calls));
   expect(turns.reduce((sum, entry) => sum + Number(entry?.value), 0)).toBe(calls);
-  await until("the watch has heard of the last change", () =>
-    [...written].every(([key, revisions]) => told.get(key)?.at(-1) === revisions.at(-1)),
+  await until("the watch has received the last change", () =>
+    [...written].every(([key, revisions]) => delivered.get(key)?.at(-1) === revisions.at(-1)),
   );
   end.abort();
   await watching;
@@ -79,12 +79,12 @@ it("while nodes are killed in turn no call fails: counters are exact, and a watc
       key,
       revisions.map((revision) => ({ revision, isDelete: false })),
     );
-  expect(watchViolations({ name: "the watch", told, violations: [] }, done, true)).toEqual([]);
+  expect(watchViolations({ name: "the watch", delivered, violations: [] }, done, true)).toEqual([]);
   printFigure(`${3 * calls} calls; the longest turn of three took ${Math.round(longestMs)} ms`);
 });
 
 it.skipIf(browserPath === undefined)("a page from another origin gets, puts and watches", async () => {
-  const told = await runPage({
+  const reported = await runPage({
     folder: scope.folder(),
     async script(origin) {
       const router = cluster.router(1, ["--cors-origin", origin]);
@@ -99,15 +99,15 @@ it.skipIf(browserPath === undefined)("a page from another origin gets, puts and 
           else {
             const { value, revision } = await kv.get("page/a");
             const taken = await kv.put("page/a", 1, { ifAbsent: true });
-            tell({ before, heard: change.entry.value, value, isCurrent: taken.current === revision });
+            tell({ before, watched: change.entry.value, value, isCurrent: taken.current === revision });
             break;
           }
         }`;
     },
   });
-  expect(told).toEqual({
+  expect(reported).toEqual({
     before: null,
-    heard: { from: "a page" },
+    watched: { from: "a page" },
     value: { from: "a page" },
     isCurrent: true,
   });

@@ -160,17 +160,17 @@ it("bench measures in a keyspace of its own, which is gone afterwards", async ()
 describe("watch", () => {
   it("prints each change or passes it to a command, and exits cleanly on a signal", async () => {
     const { code, out, err } = await shell(`
-      timeout 100 kvorum watch --prefix w/ > told & watching=$!
+      timeout 100 kvorum watch --prefix w/ > watched & watching=$!
       timeout 100 kvorum watch w/a -- sh -c 'echo "$KVORUM_WATCH_TYPE <$(cat)>" >> ran' & running=$!
-      until test -s told && test -s ran; do kvorum put w/a 0 > first; done
+      until test -s watched && test -s ran; do kvorum put w/a 0 > first; done
       kvorum put w/a 1 --json; kvorum put w/b 2; kvorum del w/a
-      until grep -q delete told && grep -q delete ran; do sleep 0.1; done
+      until grep -q delete watched && grep -q delete ran; do sleep 0.1; done
       kill -INT $watching $running
       wait $watching && wait $running`);
     expect({ code, err }).toEqual({ code: 0, err: "" });
     expect(out).toContain("deleted");
-    const told = await shell("grep -v 'w/a.0' told; grep -v 0 ran");
-    expect(told.out).toBe("put\tw/a\t1\nput\tw/b\t2\ndelete\tw/a\nput <1>\ndelete <>\n");
+    const watched = await shell("grep -v 'w/a.0' watched; grep -v 0 ran");
+    expect(watched.out).toBe("put\tw/a\t1\nput\tw/b\t2\ndelete\tw/a\nput <1>\ndelete <>\n");
   });
 
   it("--initial starts with the existing keys", async () => {
@@ -189,10 +189,10 @@ describe("watch", () => {
     const numbers = shell("for i in $(seq 1 30); do kvorum put n/$i $i || exit; done");
     await cluster.member("n1").kill();
     expect(await numbers).toMatchObject({ code: 0 });
-    const told = await shell(
+    const watched = await shell(
       "until grep -q n/30 numbers; do sleep 0.1; done; kill $(cat pid); grep -v n/0 numbers | sort -t/ -k2n",
     );
-    expect(told.out).toBe(Array.from({ length: 30 }, (_, i) => `put\tn/${i + 1}\t${i + 1}\n`).join(""));
+    expect(watched.out).toBe(Array.from({ length: 30 }, (_, i) => `put\tn/${i + 1}\t${i + 1}\n`).join(""));
     expect((await shell("wc -l < lost")).out.trim()).toBe("1");
     cluster.member("n1").start();
     await cluster.member("n1").untilReady();

@@ -80,10 +80,10 @@ it("dev from nothing: 16 shards of three voters, every node reads every node's w
 });
 
 it("a NATS client without dev's token can neither read nor publish, and a router with a wrong token reports it and exits", async () => {
-  const heard = probeWithoutCredentials(ports.nats);
+  const probed = probeWithoutCredentials(ports.nats);
   expect((await n1.call("PUT", "/v1/kv/b", { body: "a value to overhear" })).status).toBe(200);
   // The server closes the connection, so this is everything that the client receives.
-  const text = await heard;
+  const text = await probed;
   expect(text).toContain("Authorization Violation");
   expect(text).not.toContain("MSG");
   expect(textOf(await n3.call("GET", "/v1/kv/b"))).toBe("a value to overhear");

@@ -173,7 +173,7 @@ it("values of 8 MiB over NATS, whose packets have 1 MiB: through every node and 
   const router = cluster.router(1);
   router.start();
   await router.untilReady();
-  const doors = [...cluster.clients, router.client];
+  const entryPoints = [...cluster.clients, router.client];
   const [n1] = cluster.clients;
   const refused = await n1?.call("PUT", "/v1/kv/refused", { body: randomBytes(2 ** 20 + 1) });
   expect(refused?.status).toBe(413);
@@ -183,9 +183,12 @@ it("values of 8 MiB over NATS, whose packets have 1 MiB: through every node and 
   });
   expect(changed?.status, changed?.body.toString()).toBe(200);
 
-  const values = doors.map(() => randomBytes(largest));
+  const values = entryPoints.map(() => randomBytes(largest));
   for (const [i, value] of values.entries()) {
-    const written = await doors[i]?.call("PUT", `/v1/kv/large-${i}?timeout=60s`, { body: value, timeoutMs });
+    const written = await entryPoints[i]?.call("PUT", `/v1/kv/large-${i}?timeout=60s`, {
+      body: value,
+      timeoutMs,
+    });
     expect(written?.status, written?.body.toString()).toBe(200);
   }
 
@@ -194,8 +197,8 @@ it("values of 8 MiB over NATS, whose packets have 1 MiB: through every node and 
   await cluster.untilHealthy();
   // Read each value through a different server than the one that wrote it.
   for (const [i, value] of values.entries()) {
-    const door = doors[(i + 1) % doors.length];
-    const read = await door?.call("GET", `/v1/kv/large-${i}?timeout=60s`, { timeoutMs });
+    const entryPoint = entryPoints[(i + 1) % entryPoints.length];
+    const read = await entryPoint?.call("GET", `/v1/kv/large-${i}?timeout=60s`, { timeoutMs });
     expect(read?.status).toBe(200);
     expect(read !== undefined && value.equals(read.body)).toBe(true);
   }

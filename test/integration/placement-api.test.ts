@@ -56,10 +56,10 @@ it("the placement API, over HTTP through any node and a router: responses, waiti
   await ask(n1, "PATCH", "config", { rebalance_enabled: false });
   const isIdle = async (): Promise<boolean> =>
     ((await ask(n1, "GET", "operations?state=running")).json["items"] as unknown[]).length === 0;
-  await until("nothing is under way", isIdle);
+  await until("no operation is running", isIdle);
 
   // Sizes are reported even for little data, because plans and their estimates depend on them.
-  await until("sizes are told", async () => {
+  await until("sizes are reported", async () => {
     const { json } = await ask(n2, "GET", "shards");
     return (json["items"] as { bytes: number; keys: number }[]).every(
       ({ bytes, keys }) => bytes > 0 && keys > 0,
@@ -123,8 +123,8 @@ it("the placement API, over HTTP through any node and a router: responses, waiti
   await cluster.member(going).terminate();
   expect((await ask(asker, "DELETE", `nodes/${going}`)).json).toMatchObject({ name: going, deleted: true });
   const { json: events } = await ask(asker, "GET", "events", undefined, { Accept: "application/json" });
-  const told = events["items"] as { kind: string; node?: string }[];
-  expect(told.filter(({ kind }) => /_(failed|cancelled)$/.test(kind))).toEqual([]);
+  const items = events["items"] as { kind: string; node?: string }[];
+  expect(items.filter(({ kind }) => /_(failed|cancelled)$/.test(kind))).toEqual([]);
 
   // With three nodes left, another decommission is rejected at once and starts nothing.
   const next = stays[1]!.name;

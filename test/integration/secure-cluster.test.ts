@@ -121,7 +121,7 @@ function command(...args: readonly string[]): Promise<CommandResult> {
 }
 
 /** The number of malformed packets that node 1 has received. */
-async function rubbishHeard(): Promise<number> {
+async function invalidReceived(): Promise<number> {
   const metrics = textOf(await ask(0, "GET", "/metrics", "root"));
   return Number(/^kvorum_transport_dropped_total\{kind="version"\} (\d+)$/m.exec(metrics)?.[1]);
 }
@@ -135,34 +135,34 @@ it("the holder of one node's certificate can neither read other nodes' messages 
     tls: { caFile, certificate },
   });
   scope.defer(() => thief.close());
-  const heard: string[] = [];
+  const subjects: string[] = [];
   for (const subject of [">", "kvorum.>", "kvorum.prod.*.*", "kvorum.prod.1.*", "kvorum-bulk.prod.2.*"]) {
-    thief.subscribe(subject, (on) => void heard.push(on));
+    thief.subscribe(subject, (on) => void subjects.push(on));
   }
   for (let i = 0; i < 16; i++) {
     expect((await ask(i % 2, "PUT", `/v1/kv/b/${i}`, "bob", "a value to overhear")).status).toBe(200);
   }
-  expect(await rubbishHeard()).toBe(0);
+  expect(await invalidReceived()).toBe(0);
   for (const subject of ["kvorum.prod.1.2", "kvorum.prod.1.1", "kvorum-bulk.prod.1.2", "kvorum.prod.1.x1"]) {
     thief.publish(subject, Buffer.from("rubbish"));
   }
   // A packet under its own id does arrive. It is sent last, so the earlier ones have been handled by then.
   thief.publish("kvorum.prod.1.3", Buffer.from("rubbish"));
-  await until("node 1 has heard it", async () => (await rubbishHeard()) > 0);
-  expect(await rubbishHeard()).toBe(1);
-  expect(heard).toEqual([]);
+  await until("node 1 has received it", async () => (await invalidReceived()) > 0);
+  expect(await invalidReceived()).toBe(1);
+  expect(subjects).toEqual([]);
 });
 
 it("a client without a certificate receives nothing and blocks no node, however many connections it opens", async () => {
   const strangers = Array.from({ length: 300 }, (_, i) =>
     probeWithoutCredentials(nats[i % nats.length]?.port ?? 0),
   );
-  const heard = Promise.allSettled(strangers);
+  const settled = Promise.allSettled(strangers);
   for (let i = 0; i < 16; i++) {
     expect((await ask(i % 2, "PUT", `/v1/kv/b/${i}`, "bob", "a value to overhear")).status).toBe(200);
   }
-  for (const got of await heard) if (got.status === "fulfilled") expect(got.value).not.toMatch(/MSG|PONG/);
-  expect(await rubbishHeard()).toBe(1);
+  for (const got of await settled) if (got.status === "fulfilled") expect(got.value).not.toMatch(/MSG|PONG/);
+  expect(await invalidReceived()).toBe(1);
 });
 
 it("a node that joins under a different id than its certificate's reports the mismatch and exits", async () => {

@@ -128,27 +128,30 @@ describe("watch -- CMD", () => {
   afterEach(() => rmSync(folder, { recursive: true }));
 
   /** Runs a script for each change; the last one stops the watch. */
-  async function ran(script: string, argv: readonly string[] = []): Promise<{ told: string; err: string }> {
+  async function ran(
+    script: string,
+    argv: readonly string[] = [],
+  ): Promise<{ written: string; err: string }> {
     const body = ndjson(progress("t0"), put("a", 1), gone("b", 2), put("end", 3));
     fixture.respond = () => ({ body, afterBody: "go on" });
-    const file = join(folder, "told");
+    const file = join(folder, "written");
     const watching = fixture.kvorum(["watch", ...argv, "--", "sh", "-c", script, "sh", file]);
     await vi.waitFor(() => expect(readFileSync(file, "utf8")).toContain("end"), { timeout: 20_000 });
     fixture.stop();
     const { code, err } = await watching;
     expect(code).toBe(0);
-    return { told: readFileSync(file, "utf8"), err };
+    return { written: readFileSync(file, "utf8"), err };
   }
 
   it("runs it for each change, in order, with the value on stdin", async () => {
-    const { told } = await ran(
+    const { written } = await ran(
       'echo "$KVORUM_WATCH_TYPE $KVORUM_WATCH_KEY $KVORUM_WATCH_REVISION <$(cat)>" >> "$1"',
     );
-    expect(told).toBe("put a 1 <a!>\ndelete b 2 <>\nput end 3 <end!>\n");
+    expect(written).toBe("put a 1 <a!>\ndelete b 2 <>\nput end 3 <end!>\n");
   });
 
   it("passes the event with --json", async () => {
-    expect((await ran('cat >> "$1"', ["--json"])).told).toBe(
+    expect((await ran('cat >> "$1"', ["--json"])).written).toBe(
       ndjson(put("a", 1), gone("b", 2), put("end", 3)),
     );
   });

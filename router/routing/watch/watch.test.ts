@@ -155,7 +155,7 @@ type Step =
   | { readonly kind: "split"; readonly key: string; readonly reported: boolean }
   | { readonly kind: "wait"; readonly ms: number }
   | { readonly kind: "again"; readonly back: number; readonly elsewhere: number | undefined }
-  | { readonly kind: "slow"; readonly room: number };
+  | { readonly kind: "slow"; readonly capacity: number };
 
 const stepOn = (key: fc.Arbitrary<string>): fc.Arbitrary<Step> =>
   fc.oneof(
@@ -172,7 +172,7 @@ const stepOn = (key: fc.Arbitrary<string>): fc.Arbitrary<Step> =>
     },
     {
       weight: 1,
-      arbitrary: fc.record({ kind: fc.constant("slow" as const), room: fc.integer({ min: 1, max: 4 }) }),
+      arbitrary: fc.record({ kind: fc.constant("slow" as const), capacity: fc.integer({ min: 1, max: 4 }) }),
     },
   );
 
@@ -192,7 +192,7 @@ function follow(b: WatchFixture, steps: readonly Step[], initial: boolean): read
     if (s.kind === "put") b.put(s.key);
     else if (s.kind === "split") b.split(s.key, s.reported);
     else if (s.kind === "wait") b.clock.advance(s.ms);
-    else if (s.kind === "slow") client.resume(s.room);
+    else if (s.kind === "slow") client.resume(s.capacity);
     else {
       // The client received everything up to a recent event, and lost the rest.
       const upTo = Math.max(client.received.length - s.back, 1);

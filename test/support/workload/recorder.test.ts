@@ -48,41 +48,41 @@ describe("the recorder reports", () => {
     {
       name: "an acknowledged write that is lost",
       calls: [put, get],
-      told: [json(200, { revision: 5 }), problem(404, "not_found")],
+      responses: [json(200, { revision: 5 }), problem(404, "not_found")],
       want: /k: not linearizable/,
     },
     {
       name: "an old value after a newer one was acknowledged",
       calls: [put, put, get],
-      told: [json(200, { revision: 5 }), json(200, { revision: 6 }), value("v1", 5)],
+      responses: [json(200, { revision: 5 }), json(200, { revision: 6 }), value("v1", 5)],
       want: /k: not linearizable/,
     },
     {
       name: "a write that was reported as not applied, but is read",
       calls: [put, get],
-      told: [problem(503, "unavailable", { outcome: "not_applied" }), value("v1", 5)],
+      responses: [problem(503, "unavailable", { outcome: "not_applied" }), value("v1", 5)],
       want: /R24/,
     },
     {
       name: "a write that took effect twice",
       calls: [put, get, get],
-      told: [problem(504, "timeout", { outcome: "unknown" }), value("v1", 5), value("v1", 7)],
+      responses: [problem(504, "timeout", { outcome: "unknown" }), value("v1", 5), value("v1", 7)],
       want: /applied twice/,
     },
     {
       name: "a failed write that does not say its outcome",
       calls: [put],
-      told: [problem(503, "unavailable")],
+      responses: [problem(503, "unavailable")],
       want: /without its outcome/,
     },
     {
       name: "an error that unavailability or overload cannot explain",
       calls: [get],
-      told: [problem(500, "internal")],
+      responses: [problem(500, "internal")],
       want: /unexpected response/,
     },
-  ])("$name", async ({ calls, told, want }) => {
-    answers = [...told];
+  ])("$name", async ({ calls, responses, want }) => {
+    answers = [...responses];
     for (const call of calls) await call();
     expect(recorder.verdict().join("\n")).toMatch(want);
   });

@@ -39,7 +39,7 @@ interface Line {
 export class Watcher {
   readonly name: string;
   /** The delivered revisions of each key, in order of arrival. */
-  readonly told: Map<string, number[]> = new Map();
+  readonly delivered: Map<string, number[]> = new Map();
   /** Responses that violate the API contract. */
   readonly violations: string[] = [];
   connections = 0;
@@ -64,7 +64,7 @@ export class Watcher {
 
   /** The number of changes delivered. */
   get changes(): number {
-    return [...this.told.values()].reduce((sum, revisions) => sum + revisions.length, 0);
+    return [...this.delivered.values()].reduce((sum, revisions) => sum + revisions.length, 0);
   }
 
   start(): void {
@@ -130,11 +130,11 @@ export class Watcher {
   describeLag(done: ReadonlyMap<string, readonly AcknowledgedChange[]>): string | undefined {
     for (const [key, changes] of done) {
       const last = changes.reduce((a, b) => (a.revision > b.revision ? a : b));
-      const told = this.told.get(key)?.at(-1);
+      const latest = this.delivered.get(key)?.at(-1);
       // A watch that starts from a snapshot never sees a key that was deleted before the snapshot.
-      if (told === undefined && last.isDelete && this.#options.initial === true) continue;
-      if ((told ?? 0) < last.revision)
-        return `${this.name} has received ${key} up to ${told}, not ${last.revision}; last connections: ${this.#lately.join(", ")}; token ${this.#token}`;
+      if (latest === undefined && last.isDelete && this.#options.initial === true) continue;
+      if ((latest ?? 0) < last.revision)
+        return `${this.name} has received ${key} up to ${latest}, not ${last.revision}; last connections: ${this.#lately.join(", ")}; token ${this.#token}`;
     }
     return undefined;
   }
@@ -151,17 +151,17 @@ export class Watcher {
     this.#token = token;
     this.longestToken = Math.max(this.longestToken, token.length);
     if (key === undefined || revision === undefined) return;
-    const before = this.told.get(key);
-    if (before === undefined) this.told.set(key, [revision]);
+    const before = this.delivered.get(key);
+    if (before === undefined) this.delivered.set(key, [revision]);
     else before.push(revision);
   }
 }
 
 export function acknowledged(
-  told: readonly Pick<CallResult, "key" | "answer">[],
+  results: readonly Pick<CallResult, "key" | "answer">[],
 ): ReadonlyMap<string, readonly AcknowledgedChange[]> {
   const found = new Map<string, AcknowledgedChange[]>();
-  for (const { key, answer } of told) {
+  for (const { key, answer } of results) {
     const isDelete = answer.kind === "deleted" && answer.deleted;
     if (answer.kind !== "put" && !isDelete) continue;
     found.set(key, [...(found.get(key) ?? []), { revision: answer.revision, isDelete }]);
@@ -186,21 +186,21 @@ export async function untilCaughtUp(
  * @param isFromStart - whether the watcher started before the first change
  */
 export function watchViolations(
-  { name, told, violations }: Pick<Watcher, "name" | "told" | "violations">,
+  { name, delivered, violations }: Pick<Watcher, "name" | "delivered" | "violations">,
   done: ReadonlyMap<string, readonly AcknowledgedChange[]>,
   isFromStart: boolean,
 ): readonly string[] {
   const found = [...violations];
-  for (const [key, revisions] of told) {
+  for (const [key, revisions] of delivered) {
     const at = revisions.findIndex((revision, i) => i > 0 && revision <= (revisions[i - 1] ?? 0));
     if (at >= 0) found.push(`${name}: ${key}: ${revisions[at]} was delivered after ${revisions[at - 1]}`);
   }
   for (const [key, changes] of done) {
-    const heard = new Set(told.get(key));
-    const first = isFromStart ? 0 : (told.get(key)?.[0] ?? Number.POSITIVE_INFINITY);
+    const seen = new Set(delivered.get(key));
+    const first = isFromStart ? 0 : (delivered.get(key)?.[0] ?? Number.POSITIVE_INFINITY);
     const missed = changes
       .map(({ revision }) => revision)
-      .filter((revision) => revision >= first && !heard.has(revision));
+      .filter((revision) => revision >= first && !seen.has(revision));
     if (missed.length > 0) found.push(`${name}: ${key}: never received ${missed.join(", ")}`);
   }
   return found;
