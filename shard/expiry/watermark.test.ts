@@ -95,15 +95,15 @@ class Backlog extends ClusterFixture {
     this.cluster.run(this.expiresMs + ms - this.cluster.clock.wallMicros() / 1000);
   }
 
+  await<T>(start: (done: (result: T) => void) => void): T {
+    return this.cluster.wait("a response", start);
+  }
+
   run(group: GroupId, ...steps: readonly TxnOp[]): unknown {
     this.sequence += 1;
     const command = programOf(steps, this.sequence, this.shard(group).epoch.version);
     const leader = this.cluster.leaderOf(group)!;
-    return resultsOf(
-      this.cluster.wait<WriteResponse>("a response", (done) =>
-        this.cluster.write(leader, group, command, done),
-      ),
-    );
+    return resultsOf(this.await<WriteResponse>((done) => this.cluster.write(leader, group, command, done)));
   }
 
   #terms(shard: GroupId, consistency: Consistency): ShardReadParams {
@@ -113,7 +113,7 @@ class Backlog extends ClusterFixture {
 
   #read(node: NodeId, group: GroupId, key: string, consistency: Consistency): ReadResponse {
     const request = { ...this.#terms(group, consistency), key: bytes(key) };
-    return this.cluster.wait("a response", (done) => this.cluster.read(node, request, done));
+    return this.await((done) => this.cluster.read(node, request, done));
   }
 
   get(node: NodeId, key: string, consistency: Consistency, group: GroupId = 1): string {
@@ -130,15 +130,13 @@ class Backlog extends ClusterFixture {
       strict: false,
       keysOnly: true,
     };
-    const { result } = this.cluster.wait<ScanResponse>("a response", (done) =>
-      this.cluster.node(node).caller.scan(request, done),
-    );
+    const { result } = this.await<ScanResponse>((done) => this.cluster.node(node).caller.scan(request, done));
     return result.kind === "page" ? result.rows.map(({ key }) => text(key)) : result.kind;
   }
 
   backUp(node: NodeId): readonly string[] {
     const ask = (method: number, body: Uint8Array): Uint8Array =>
-      this.cluster.wait("a response", (done) => this.cluster.node(node).caller.call(method, body, done));
+      this.await((done) => this.cluster.node(node).caller.call(method, body, done));
     const request = new ByteWriter();
     appendReadRequest(request, { ...this.#terms(1, "linearizable"), key: Uint8Array.of(0) });
     const opened = ask(shardSnapshotMethods.open, request.take());
@@ -160,7 +158,7 @@ class Backlog extends ClusterFixture {
     const ids = replicas.map((r) => ({ parent: r.replicaId, child: this.cluster.newReplica() }));
     const order = { expected: epoch, boundaries: [bytes(at)], children: [{ id: 2, replicas: ids }] };
     const { service } = this.cluster.node(1);
-    const outcome = this.cluster.wait<SplitOutcome>("a response", (done) =>
+    const outcome = this.await<SplitOutcome>((done) =>
       service.split(1, { ...order, partition: "range" }, done),
     );
     expect(outcome.kind).toBe("split");
@@ -168,9 +166,7 @@ class Backlog extends ClusterFixture {
 
   order(group: GroupId, step: MergeStep): void {
     const { service } = this.cluster.node(this.cluster.leaderOf(group)!);
-    expect(
-      this.cluster.wait<MergeOutcome>("a response", (done) => service.merge(group, step, done)).kind,
-    ).toBe("done");
+    expect(this.await<MergeOutcome>((done) => service.merge(group, step, done)).kind).toBe("done");
   }
 }
 
@@ -196,7 +192,7 @@ describe("R26: while deletion lags", () => {
     const s = new Backlog();
     const watch = { shard: 1, version: 1, keyspace: testKeyspace, start: bytes("l"), end: noBytes };
     const changes = (after?: { revision: number }) =>
-      s.cluster.wait<ChangesResult>("a response", (done) =>
+      s.await<ChangesResult>((done) =>
         caller.changes(
           { ...watch, ...(after && { after }), values: false, floor: false, waitMs: 0, maxBytes: 1e4 },
           done,
