@@ -23,7 +23,7 @@ it("every test file is in exactly one project", () => {
 
 it("npm test runs every project once", () => {
   const [stages = ""] = /const allStages = .*?\n\];/s.exec(read("scripts/test.mjs")) ?? [];
-  const named = [...stages.matchAll(/vitest\((.*)\)/g)].flatMap(([, names]) => JSON.parse(`[${names}]`));
+  const named = [...stages.matchAll(/vitest\((.*?)\)/g)].flatMap(([, names]) => JSON.parse(`[${names}]`));
   expect(named.toSorted()).toEqual(projects.toSorted());
 });
 
