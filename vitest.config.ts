@@ -24,8 +24,7 @@ const settings: Readonly<Record<Project, TestProjectInlineConfiguration>> = {
   fuzz: shared,
   cluster: shared,
   system: fromSources,
-  // `npm test` runs these at low priority, so they may wait long for a core.
-  scenarios: { ...shared, test: { ...shared.test, testTimeout: 600_000 } },
+  scenarios: shared,
   // One file at a time: clusters of real processes would starve each other of CPU.
   integration: {
     ...fromSources,

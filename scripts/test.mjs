@@ -40,10 +40,9 @@ const allStages = [
   { name: "type check of the scripts", command: [bin("tsc"), "-p", "scripts/tsconfig.json"] },
   { name: "lint", command: [bin("biome"), "check", "--diagnostic-level=error", "."] },
   vitest("unit"),
-  // One run for all three keeps every core busy until the last file.
-  vitest("cluster", "fuzz", "system"),
-  // The integration tests mostly wait. The simulator uses the idle time, and its results do not depend on real time.
-  { ...vitest("scenarios"), name: "scenarios (beside the integration tests)", isBackground: true },
+  // One run for all four keeps every core busy until the last file.
+  vitest("cluster", "fuzz", "scenarios", "system"),
+  // The integration tests mostly wait. The simulation needs one core, and its results do not depend on real time.
   {
     name: "simulation (beside the integration tests)",
     command: [process.execPath, "dist/sim/main.js", "--seeds", "20", "--fresh", "2"],
