@@ -72,7 +72,9 @@ export class Operator {
         throw new Error(answer.body.toString());
       });
       if (reply.status === 202) return (JSON.parse(reply.body.toString()) as Partial<PlanView>).operation;
-      if (problemOf(reply)?.code !== "conflict") {
+      // Leader balancing leaves a shard without a leader for a moment. The request is then built again.
+      const isElecting = problemOf(reply)?.code === "blocked" && /has no leader/.test(reply.body.toString());
+      if (problemOf(reply)?.code !== "conflict" && !isElecting) {
         throw new Error(`${what}: POST ${path}: ${reply.status} ${reply.body.toString()}`);
       }
       await delay(200);
