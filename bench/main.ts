@@ -8,6 +8,8 @@ import { describeEnvironment, type Environment, isReproducible, versionOf } from
 import { shardsReport, throughputReport } from "./report/report.ts";
 import { replaceSection } from "./report/table.ts";
 import { measureBeside } from "./scenarios/beside.ts";
+import { measureClients } from "./scenarios/client/measure.ts";
+import { clientReport } from "./scenarios/client/report.ts";
 import {
   dataGrowth,
   type Growth,
@@ -28,6 +30,7 @@ import { redisVersion, startRedis, waitEnvironment } from "./servers/redis.ts";
 import type { RunningSystem } from "./servers/served.ts";
 import {
   hasThroughput,
+  isCompleteClient,
   isCompleteRedis,
   isCompleteReshape,
   isCompleteShards,
@@ -66,6 +69,7 @@ async function run(requested: Settings): Promise<void> {
       log("the working tree is not a clean commit, so docs/benchmarks.md will not be updated");
     }
     const settings = { ...requested, docs: requested.docs && isReproducible(environment) };
+    if (settings.only.includes("client")) await runClient(settings, directory, environment);
     if (hasThroughput(settings)) await runThroughput(settings, directory, environment);
     if (ycsbWorkloads.some((part) => settings.only.includes(part)))
       await runYcsb(settings, directory, environment);
@@ -80,6 +84,17 @@ async function run(requested: Settings): Promise<void> {
   }
   // After a failure the directory is kept, for its logs.
   rmSync(directory, { recursive: true, force: true });
+}
+
+async function runClient(settings: Settings, directory: string, environment: Environment): Promise<void> {
+  const served = await startSystems(settings, join(directory, "client"));
+  const { clientKeys: keys, clientSeconds: seconds, warmUpSeconds } = settings;
+  // The application and its connections outlive each measurement, so half of the usual warm-up is enough.
+  const options = { ...measuring({ ...settings, seconds, warmUpSeconds: warmUpSeconds / 2 }, []), keys };
+  const samples = await measureClients(served, options, scope);
+  await scope.end();
+  const report = clientReport({ ...options, environment, versions: served, samples });
+  publish("client", report, settings.docs && isCompleteClient(settings));
 }
 
 async function runThroughput(settings: Settings, directory: string, environment: Environment): Promise<void> {

@@ -3,9 +3,12 @@ import { Command } from "commander";
 import { atMost, count, counts, positive, someOf } from "./arguments.ts";
 import { type Workload, ycsbWorkloads } from "./load/mixes.ts";
 import { keysMax, type System } from "./load/requests.ts";
+import { clientCalls } from "./scenarios/client/measure.ts";
+import type { ClientCall } from "./scenarios/client/process.ts";
 import type { ReshapePart } from "./scenarios/reshape/measure.ts";
 
 export type Part =
+  | "client"
   | Workload
   | "beside"
   | "data-growth"
@@ -22,6 +25,11 @@ export interface Settings {
   readonly seconds: number;
   readonly warmUpSeconds: number;
   readonly connections: readonly number[];
+  readonly clientCalls: readonly ClientCall[];
+  readonly inFlight: readonly number[];
+  readonly clientSeconds: number;
+  readonly clientWarmUpSeconds: number;
+  readonly clientKeys: number;
   readonly keys: number;
   readonly valueBytes: number;
   readonly ycsbValueBytes: number;
@@ -49,9 +57,10 @@ export interface Settings {
   readonly docs: boolean;
 }
 
-export const workloads: readonly Workload[] = ["put", "get", "stale"];
+export const workloads: readonly Workload[] = ["put", "put-keyed", "get", "stale"];
 const throughputParts: readonly Part[] = [...workloads, "beside"];
 const parts: readonly Part[] = [
+  "client",
   ...throughputParts,
   ...ycsbWorkloads,
   ...(["data-growth", "shard-growth", "shards", "reshape", "watchers", "redis"] as const),
@@ -69,6 +78,16 @@ export function parseSettings(argv: readonly string[]): Settings {
     .option("--seconds <N>", "length of each measurement", positive, 5)
     .option("--warm-up-seconds <N>", "warm-up before each measurement", positive, 1)
     .option("--connections <N,…>", "connections, spread over the three nodes", counts, [64, 256])
+    .option(
+      "--client-calls <NAMES>",
+      `client: any of ${clientCalls.join(", ")}`,
+      someOf(clientCalls),
+      clientCalls,
+    )
+    .option("--in-flight <N,…>", "client: concurrent calls", counts, [1, 64, 256])
+    .option("--client-seconds <N>", "client: length of each measurement", positive, 2)
+    .option("--client-warm-up-seconds <N>", "client: warm-up of each system at the start", positive, 20)
+    .option("--client-keys <N>", "client: number of keys", atMost(keysMax), 10_000)
     .option("--keys <N>", `number of keys, at most ${keysMax}`, atMost(keysMax), 100_000)
     .option("--value-bytes <N>", "value size", count, 128)
     .option("--ycsb-value-bytes <N>", "value size for ycsb-*", count, 1_000)
@@ -122,6 +141,14 @@ export function parseSettings(argv: readonly string[]): Settings {
 export function isCompleteThroughput({ only, connections }: Settings): boolean {
   return (
     throughputParts.every((part) => only.includes(part)) && [64, 256].every((n) => connections.includes(n))
+  );
+}
+
+export function isCompleteClient(settings: Settings): boolean {
+  return (
+    systems.every((system) => settings.systems.includes(system)) &&
+    clientCalls.every((call) => settings.clientCalls.includes(call)) &&
+    [1, 64, 256].every((count) => settings.inFlight.includes(count))
   );
 }
 

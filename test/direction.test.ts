@@ -46,7 +46,7 @@ const modules: Readonly<Record<string, Module>> = {
   web: { imports: ["client"] },
   bench: {
     imports: [...product, "client", "node", "sim", "test"],
-    packages: ["commander", "@msgpack/msgpack"],
+    packages: ["commander", "@msgpack/msgpack", "etcd3"],
   },
   test: {
     imports: [...product, "client", "node", "sim"],

@@ -1,8 +1,10 @@
 /** Requests as byte templates that are built once and then patched in place. @module */
+import { randomUUID } from "node:crypto";
 import type { Random } from "#runtime";
 
 export type System = "kvorum" | "etcd";
-export type RequestKind = "put" | "get" | "stale" | "scan";
+/** `put-keyed` is a PUT with a new `Idempotency-Key`. */
+export type RequestKind = "put" | "put-keyed" | "get" | "stale" | "scan";
 
 export interface HostPort {
   readonly host: string;
@@ -64,6 +66,7 @@ export class RequestTemplate {
   /** Negative if the request has no value. */
   readonly #valueAt: number;
   readonly #rowsAt: number;
+  readonly #idAt: number;
   /** Pads a number to three digits. JSON allows no leading zeros, and a URL allows no spaces. */
   readonly #filler: string;
 
@@ -84,6 +87,7 @@ export class RequestTemplate {
     this.#keyAt = text.indexOf(key);
     this.#valueAt = text.indexOf(value);
     this.#rowsAt = text.indexOf(rowsMark);
+    this.#idAt = text.indexOf(idMark);
     this.#filler = system === "etcd" ? " " : "0";
   }
 
@@ -91,6 +95,7 @@ export class RequestTemplate {
   fill(key: number, number: number): Buffer {
     this.#corpus.copyKey(key, this.#bytes, this.#keyAt);
     if (this.#valueAt >= 0) this.#corpus.copyValue(number, this.#bytes, this.#valueAt);
+    if (this.#idAt >= 0) this.#bytes.write(randomUUID(), this.#idAt, "latin1");
     if (this.#rowsAt >= 0) {
       const rows = String(1 + (number % scanRowsMax)).padStart(rowsMark.length, this.#filler);
       this.#bytes.write(rows, this.#rowsAt, "latin1");
@@ -101,6 +106,8 @@ export class RequestTemplate {
 
 /** The placeholder for a three-digit limit. */
 const rowsMark = "\x03\x03\x03";
+/** The placeholder for a UUID. */
+const idMark = "\x04".repeat(36);
 
 function kvorumRequest(
   kind: RequestKind,
@@ -112,8 +119,9 @@ function kvorumRequest(
   const path = keyspace === undefined ? "/v1" : `/v1/ks/${keyspace}`;
   const head = token === undefined ? host : `${host}Authorization: Bearer ${token}\r\n`;
   if (kind === "scan") return `GET ${path}/scan?start=${key}&limit=${rowsMark} HTTP/1.1\r\n${head}\r\n`;
-  if (kind === "put") {
-    return `PUT ${path}/kv/${key} HTTP/1.1\r\n${head}Content-Length: ${value.length}\r\n\r\n${value}`;
+  if (kind === "put" || kind === "put-keyed") {
+    const id = kind === "put" ? "" : `Idempotency-Key: ${idMark}\r\n`;
+    return `PUT ${path}/kv/${key} HTTP/1.1\r\n${head}${id}Content-Length: ${value.length}\r\n\r\n${value}`;
   }
   const query = kind === "stale" ? "?consistency=stale" : "";
   return `GET ${path}/kv/${key}${query} HTTP/1.1\r\n${head}\r\n`;
@@ -142,6 +150,6 @@ export function isSuccess(
   value: number,
 ): boolean {
   if (status !== 200) return false;
-  if (kind === "put") return bytes > 0;
+  if (kind === "put" || kind === "put-keyed") return bytes > 0;
   return system === "etcd" || kind === "scan" ? bytes > value : bytes === value;
 }

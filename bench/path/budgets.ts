@@ -24,7 +24,7 @@ const loads: readonly Load[] = [
   { shards: 1_000, clients: [256] },
 ].map((cell) => ({
   ...cell,
-  operations: ["put", "get", "stale"],
+  operations: ["put", "get", "stale", ...(cell.shards === 16 ? (["put-keyed"] as const) : [])],
   keys: 3_000,
   requests: 2_000,
   syncMs: 0.3,

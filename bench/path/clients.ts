@@ -2,8 +2,9 @@ import { executeSteps } from "#router/routing";
 import { invariant, type Random } from "#runtime";
 import type { Member, PathCluster } from "./cluster.ts";
 
-export type Operation = "put" | "get" | "stale";
-export const operations: readonly Operation[] = ["put", "get", "stale"];
+/** `put-keyed` is a put with a new idempotency key. */
+export type Operation = "put" | "put-keyed" | "get" | "stale";
+export const operations: readonly Operation[] = ["put", "get", "stale", "put-keyed"];
 
 const valueBytes = 128;
 /**
@@ -71,10 +72,11 @@ export class Clients {
   #send(member: Member, operation: Operation, at: number, done: () => void): void {
     const { router } = member.node;
     const target = { keyspace: "default", key: this.#keys[at] as Uint8Array, timeoutMs: this.#timeoutMs };
-    if (operation === "put") {
+    if (operation === "put" || operation === "put-keyed") {
       const value = this.#values[at % this.#values.length] as Uint8Array;
       const steps = [{ kind: "put", key: target.key, value, contentType: "" }] as const;
-      executeSteps(router, { ...target, steps }, ({ kind }) => {
+      const id = operation === "put" ? undefined : this.#random.hex(18);
+      executeSteps(router, { ...target, steps, id }, ({ kind }) => {
         invariant(kind === "put", `a put succeeds; got ${kind}`);
         done();
       });

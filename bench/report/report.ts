@@ -27,6 +27,7 @@ export interface ThroughputRun {
 
 const workloadNames: Readonly<Record<Workload, string>> = {
   put: "PUT",
+  "put-keyed": "PUT with Idempotency-Key",
   get: "linearizable GET",
   stale: "stale GET",
   "ycsb-a": "A: half updates",
@@ -49,7 +50,9 @@ export function throughputReport(run: ThroughputRun): string {
     ...(run.syncDelayMs === 0 ? [] : [`- **${run.syncDelayMs} ms added to every disk sync**`]),
   ];
   const tables = [
-    ...(samples.length === 0 ? [] : [throughputTable(samples), ...failureNote(samples)]),
+    ...(samples.length === 0
+      ? []
+      : [throughputTable(samples), ...keyedNote(samples), ...failureNote(samples)]),
     ...(beside.length === 0 ? [] : [besideTable(beside)]),
   ];
   return [about.join("\n"), ...tables].join("\n\n");
@@ -130,6 +133,23 @@ function pairedRatio(
     pairs.map(({ our }) => our),
     pairs.map(({ their }) => their),
   );
+}
+
+/** Compares a PUT with an `Idempotency-Key` to a plain one. */
+function keyedNote(samples: readonly Sample[]): readonly string[] {
+  const ratios = groupSamples(samples).flatMap((keyed) => {
+    if (keyed[0]?.workload !== "put-keyed") return [];
+    const count = keyed[0].connections;
+    const plain = samples.filter(
+      ({ system, workload, connections }) =>
+        system === "kvorum" && workload === "put" && connections === count,
+    );
+    const ratio = pairedRatio(keyed, plain, ({ perSecond }) => perSecond);
+    return plain.length === 0 ? [] : [`${formatNumber(ratio, 2)} at ${count} connections`];
+  });
+  return ratios.length === 0
+    ? []
+    : [`PUT with an \`Idempotency-Key\` ÷ plain PUT, in req/s: ${ratios.join(", ")}.`];
 }
 
 function failureNote(samples: readonly Sample[]): readonly string[] {

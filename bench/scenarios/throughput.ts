@@ -41,7 +41,7 @@ export interface Sample {
 const failureShareMax = 0.01;
 const fillConnections = 64;
 /** Lets most flushes and compactions of one measurement finish before the next. */
-const settleMs = 500;
+export const settleMs = 500;
 
 /**
  * Each repetition runs every workload against the systems back to back, in alternating order, so that the machine's
@@ -60,9 +60,11 @@ export async function measureThroughput(
   let newKeysFrom = options.keys;
   for (let repetition = 1; repetition <= repetitions; repetition++) {
     const order = repetition % 2 === 1 ? served : served.toReversed();
-    for (const workload of workloads) {
-      for (const count of connections) {
+    for (const count of connections) {
+      for (const workload of workloads) {
         for (const system of order) {
+          // etcd has no idempotency keys.
+          if (workload === "put-keyed" && system.system === "etcd") continue;
           await delay(settleMs);
           const sample = await measure(system, workload, count, { ...options, repetition, newKeysFrom });
           log(describe(sample, repetitions));
@@ -72,7 +74,7 @@ export async function measureThroughput(
       }
     }
   }
-  return samples;
+  return samples.sort((a, b) => workloads.indexOf(a.workload) - workloads.indexOf(b.workload));
 }
 
 /** Writes every key once. */
@@ -137,7 +139,11 @@ function target(served: RunningSystem): { readonly system: System; readonly host
 }
 
 /** @throws Error if too many requests failed for the figures to be meaningful */
-export function assertSuccess(served: RunningSystem, workload: Workload, summary: LoadSummary): void {
+export function assertSuccess(
+  served: RunningSystem,
+  workload: string,
+  summary: Pick<LoadSummary, "operations" | "failures" | "lastFailure">,
+): void {
   const { operations, failures, lastFailure } = summary;
   if (operations > 0 && failures <= operations * failureShareMax) return;
   served.assertAlive();
@@ -147,7 +153,14 @@ export function assertSuccess(served: RunningSystem, workload: Workload, summary
 }
 
 function describe(sample: Sample, repetitions: number): string {
-  const { workload, connections, system, repetition, perSecond, p50Us, p99Us } = sample;
+  const { workload, connections, system, repetition } = sample;
+  return `${repetition}/${repetitions} ${workload} ${connections} ${system}: ${describeFigures(sample)}`;
+}
+
+export function describeFigures(
+  sample: Pick<Sample, "perSecond" | "p50Us" | "p99Us" | "serverCpuUs" | "clientCpuUs" | "failures">,
+): string {
+  const { perSecond, p50Us, p99Us } = sample;
   const figures = [
     `${Math.round(perSecond)}/s`,
     `p50 ${(p50Us / 1000).toFixed(2)} ms`,
@@ -156,5 +169,5 @@ function describe(sample: Sample, repetitions: number): string {
     `client ${Math.round(sample.clientCpuUs)} µs/op`,
   ];
   const failed = sample.failures > 0 ? `  ${sample.failures} FAILED` : "";
-  return `${repetition}/${repetitions} ${workload} ${connections} ${system}: ${figures.join("  ")}${failed}`;
+  return `${figures.join("  ")}${failed}`;
 }

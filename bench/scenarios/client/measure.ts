@@ -1,0 +1,101 @@
+/** Measures what one Node application gets from each store through that store's own client. @module */
+import { setTimeout as delay } from "node:timers/promises";
+import type { Scope } from "#test/support";
+import type { System } from "../../load/requests.ts";
+import { type RunningSystem, urlOf } from "../../servers/served.ts";
+import { assertSuccess, describeFigures, fill, settleMs, type ThroughputOptions } from "../throughput.ts";
+import { Application } from "./application.ts";
+import type { ClientCall } from "./process.ts";
+
+export const clientCalls: readonly ClientCall[] = ["put", "get"];
+
+export interface ClientOptions extends ThroughputOptions {
+  readonly clientCalls: readonly ClientCall[];
+  readonly inFlight: readonly number[];
+  /** Unmeasured load on each system before the first repetition, while Node compiles the client and the nodes. */
+  readonly clientWarmUpSeconds: number;
+}
+
+export interface ClientSample {
+  readonly call: ClientCall;
+  readonly inFlight: number;
+  readonly system: System;
+  readonly perSecond: number;
+  readonly p50Us: number;
+  readonly p99Us: number;
+  /** Per call. */
+  readonly clientCpuUs: number;
+  /** Per call, summed over the system's processes. */
+  readonly serverCpuUs: number;
+  readonly failures: number;
+}
+
+/** Each repetition runs every cell against the systems back to back, in alternating order. */
+export async function measureClients(
+  served: readonly RunningSystem[],
+  options: ClientOptions,
+  scope: Scope,
+): Promise<readonly ClientSample[]> {
+  const { keys, valueBytes, repetitions, warmUpMs, measureMs, log } = options;
+  const targets = served.map((running) => {
+    const application = new Application({
+      system: running.system,
+      urls: running.hosts.map(urlOf),
+      keys,
+      valueBytes,
+    });
+    scope.defer(() => application.stop());
+    return { running, application };
+  });
+  for (const { running, application } of targets) {
+    log(`${running.system}: writing ${keys} keys, and warming up`);
+    await fill(running, options);
+    const eachMs = (options.clientWarmUpSeconds * 1000) / options.clientCalls.length;
+    const inFlight = Math.max(...options.inFlight);
+    for (const call of options.clientCalls)
+      await application.run({
+        call,
+        inFlight,
+        warmUpMs: eachMs,
+        measureMs: 0,
+        seed: "warm-up",
+        serverPids: [],
+      });
+  }
+  const cells = options.clientCalls.flatMap((call) =>
+    options.inFlight.map((inFlight) => ({ call, inFlight })),
+  );
+  const samples: ClientSample[] = [];
+  for (let repetition = 1; repetition <= repetitions; repetition++) {
+    for (const cell of cells) {
+      for (const { running, application } of repetition % 2 === 1 ? targets : targets.toReversed()) {
+        await delay(settleMs);
+        const seed = `${options.seed}/${cell.call}/${cell.inFlight}/${repetition}`;
+        const result = await application.run({
+          ...cell,
+          warmUpMs,
+          measureMs,
+          seed,
+          serverPids: running.pids(),
+        });
+        const { calls, seconds, p50Us, p99Us, failures, lastFailure } = result;
+        assertSuccess(running, cell.call, { operations: calls, failures, lastFailure });
+        const sample = {
+          ...cell,
+          system: running.system,
+          perSecond: calls / seconds,
+          p50Us,
+          p99Us,
+          clientCpuUs: result.clientCpuUs / calls,
+          serverCpuUs: result.serverCpuUs / calls,
+          failures,
+        };
+        log(
+          `${repetition}/${repetitions} ${cell.call} ${cell.inFlight} ${running.system}: ${describeFigures(sample)}`,
+        );
+        samples.push(sample);
+      }
+    }
+  }
+  return samples;
+}
