@@ -60,7 +60,7 @@ function pin<T>(
 
 describe("messages and commands keep their bytes and their optional fields", () => {
   const context = { expectedConfVersion: 3, replicas: [{ replicaId: 1, nodeId: 2 }] };
-  const register = { routes: { term: 2, sequence: 9 }, settingsVersion: 4 };
+  const register = { routes: { term: 2, sequence: 9 }, settingsVersion: 4, supports: 5 };
   pin("conf context", [context], proto.encodeConfContext, proto.decodeConfContext);
   pin("node report", samples.nodeReports, proto.encodeNodeReport, proto.decodeNodeReport);
   pin("report reply", samples.reportReplies, proto.encodeReportReply, proto.decodeReportReply);

@@ -91,6 +91,7 @@ export class Placement {
       },
       routes: () => this.#leader?.table ?? routes.table(),
       settings: () => ({ version: this.#agent.settingsVersion, values: this.#agent.settings }),
+      clusterVersion: () => this.clusterVersion,
     });
     this.#agent.start();
     const view = this.#parts.host().view(placementGroup);

@@ -21,6 +21,7 @@ export type Code =
   | "method_not_allowed"
   | "not_acceptable"
   | "cross_shard"
+  | "contention"
   | "not_a_number"
   | "out_of_range"
   | "idempotency_expired"
@@ -56,6 +57,7 @@ export const errorCodes: Readonly<Record<Code, CodePolicy>> = {
   method_not_allowed: { status: 405, title: "The method is not allowed", retryable: false },
   not_acceptable: { status: 406, title: "No acceptable media type is available", retryable: false },
   cross_shard: { status: 409, title: "The keys are in different shards", retryable: false },
+  contention: { status: 409, title: "Other transactions hold the keys", retryable: true },
   not_a_number: { status: 409, title: "The value is not a number", retryable: false },
   out_of_range: { status: 409, title: "The number is out of range", retryable: false },
   idempotency_expired: { status: 409, title: "The idempotency record has expired", retryable: false },

@@ -29,3 +29,11 @@ export function nodeOf(address: Address): NodeId | undefined {
 export function isName(text: string): boolean {
   return /^[a-z0-9][a-z0-9_-]{0,62}$/.test(text);
 }
+
+/**
+ * The internal keyspace, which placement creates on first use. `isName` rejects this name, so no request of a user
+ * can name it.
+ */
+export const systemKeyspace = "_system";
+/** The cluster version from which the internal keyspace may be created. */
+export const systemKeyspaceSince = 5;

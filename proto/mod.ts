@@ -43,6 +43,8 @@ export {
   nodeOf,
   placementGroup,
   type ReplicaId,
+  systemKeyspace,
+  systemKeyspaceSince,
 } from "./ids.ts";
 export {
   dataKey,

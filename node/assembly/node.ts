@@ -79,6 +79,7 @@ export class AssembledNode {
       rpc: this.rpc,
       cache: this.routes,
       self: this.nodeId,
+      clusterVersion: this.clusterVersion,
       lastSeenMs: (node) => this.mesh.lastSeenMs(addressOf(node)),
     });
     this.rpc.receive(relayMethod, (...request) => this.router.relay(...request));

@@ -1,5 +1,5 @@
-import { joinAsRouter } from "#placement";
-import { type Address, addressOf, type ClusterId, defaultSettings, type NodeId, type Settings } from "#proto";
+import { joinAsRouter, type RouterWelcome } from "#placement";
+import { type Address, addressOf, defaultSettings, type NodeId, type Settings } from "#proto";
 import { Registration, RouteCache, Router } from "#router/routing";
 import type { Clock, Logger, Random } from "#runtime";
 import { JoinExchange, Mesh, Rpc, type TransportLimits, type Wire, windowsFor } from "#transport";
@@ -30,7 +30,7 @@ export function assembleRouter(
   const cancel = joinAsRouter({ joins, clock }, Number.POSITIVE_INFINITY, (welcome) => {
     joins.close();
     if (welcome !== undefined) {
-      done(new AssembledRouter(options, self, welcome.clusterId, welcome.members));
+      done(new AssembledRouter(options, self, welcome));
     }
   });
   return () => {
@@ -48,18 +48,18 @@ export class AssembledRouter {
   readonly #guard: RouterGuard;
   readonly #transportLimits: Partial<TransportLimits> | undefined;
   #settings: Settings = defaultSettings;
-  #clusterVersion = 1;
+  #clusterVersion: number;
   #stopped = false;
 
   constructor(
     options: AssembleRouterOptions,
     self: Address,
-    clusterId: ClusterId,
-    members: readonly NodeId[],
+    { clusterId, members, clusterVersion }: RouterWelcome,
   ) {
     const { cluster, wire, clock, random, logger, transportLimits: limits } = options;
     const boot = random.hex(6);
     this.#transportLimits = limits;
+    this.#clusterVersion = clusterVersion;
     this.mesh = new Mesh({
       clusterName: cluster,
       clusterId,
@@ -81,6 +81,7 @@ export class AssembledRouter {
       logger,
       rpc: this.rpc,
       cache: this.routes,
+      clusterVersion: this.clusterVersion,
       lastSeenMs,
     });
     this.#registration = new Registration({

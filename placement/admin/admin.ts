@@ -1,4 +1,4 @@
-import type { AdminResponse } from "#proto";
+import { type AdminResponse, systemKeyspace } from "#proto";
 import { mismatchDetail } from "../state/apply/apply.ts";
 import { stateSchema } from "../state/records.ts";
 import { awaitSettingsDelivered, setConfig } from "./config.ts";
@@ -28,6 +28,7 @@ import { AdminError, Parameters } from "./parameters.ts";
 import { rebalance } from "./rebalance.ts";
 import { mergeShards, moveReplica, scatterShard, splitShard, transferLeader } from "./shards.ts";
 import { takeSnapshots } from "./snapshot.ts";
+import { ensureSystemKeyspace } from "./system-keyspace.ts";
 import {
   clusterView,
   eventView,
@@ -129,9 +130,11 @@ const handlers: ReadonlyMap<string, Handler> = new Map(
     snapshot: takeSnapshots,
     "keyspaces.list": readOnly(({ model }, parameters) => {
       parameters.end();
-      return list([...model.state.keyspaces.values()].map((keyspace) => keyspaceView(model, keyspace)));
+      const listed = [...model.state.keyspaces.values()].filter(({ name }) => name !== systemKeyspace);
+      return list(listed.map((keyspace) => keyspaceView(model, keyspace)));
     }),
     "keyspaces.create": createKeyspace,
+    "keyspaces.ensureSystem": ensureSystemKeyspace,
     "keyspaces.delete": deleteKeyspace,
     "config.get": readOnly(({ model }, parameters) => {
       parameters.end();

@@ -1,4 +1,4 @@
-import { defaultSlots, isName } from "#proto";
+import { defaultSlots, isName, systemKeyspace } from "#proto";
 import { defaultKeyspace, planKeyspace } from "../checkers/keyspaces.ts";
 import { nameRule } from "../state/apply/result.ts";
 import { findKeyspace } from "../state/state.ts";
@@ -82,6 +82,7 @@ export function deleteKeyspace(context: AdminContext, parameters: Parameters, re
   const { model } = context;
   const name = parameters.requiredText("name");
   parameters.end();
+  if (name === systemKeyspace) throw new AdminError("no_such_keyspace", `keyspace ${name} not found`);
   const { id } = requireKeyspace(model, name);
   if (name === defaultKeyspace) {
     throw new AdminError("conflict", "the default keyspace cannot be deleted");

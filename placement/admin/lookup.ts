@@ -2,6 +2,7 @@ import { encodeKey, inRange } from "#proto";
 import { type GroupModel, type Health, type Model, nameOf } from "../model/model.ts";
 import { type AdminContext, list, requireKeyspace } from "./context.ts";
 import { AdminError, type Parameters } from "./parameters.ts";
+import { isListed } from "./system-keyspace.ts";
 import { shardView } from "./views.ts";
 
 const pageDefault = 1_000;
@@ -23,7 +24,7 @@ export function listShards({ model }: AdminContext, parameters: Parameters): unk
   const found = [...model.shards.values()]
     .filter((shard) => shard.id > cursor)
     .filter((shard) => state === undefined || shard.health === state)
-    .filter((shard) => keyspace === undefined || shard.keyspace?.name === keyspace)
+    .filter((shard) => (keyspace === undefined ? isListed(shard) : shard.keyspace?.name === keyspace))
     .filter(
       (shard) =>
         node === undefined || shard.descriptor.replicas.some((r) => nameOf(model, r.nodeId) === node),

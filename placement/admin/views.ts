@@ -9,11 +9,12 @@ import type { PlacementEvent } from "../state/events.ts";
 import type { JobRow, OperationRow, Step, Task } from "../state/records.ts";
 import { canLose } from "./can-lose.ts";
 import { isoOf } from "./iso.ts";
+import { isListed } from "./system-keyspace.ts";
 
 export function clusterView(model: Model): ApiType<"Cluster"> {
   const { state, placement } = model;
   const nodes = [...model.nodes.values()];
-  const shards = [...model.shards.values()];
+  const shards = [...model.shards.values()].filter(isListed);
   const live = (liveness: string): number => nodes.filter((node) => node.liveness === liveness).length;
   const health = (kind: string): number => shards.filter((shard) => shard.health === kind).length;
   return {
@@ -46,7 +47,7 @@ export function clusterView(model: Model): ApiType<"Cluster"> {
 
 export function nodeView(model: Model, node: NodeModel): ApiType<"Node"> {
   const { row, reported, liveness } = node;
-  const groups = [...model.shards.values()];
+  const groups = [...model.shards.values()].filter(isListed);
   return {
     name: row.name,
     id: row.id,

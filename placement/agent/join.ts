@@ -1,5 +1,6 @@
 import {
   type Address,
+  buildTooOldError,
   type ClusterId,
   decodeJoinReply,
   decodeJoinRequest,
@@ -10,10 +11,12 @@ import {
   type NodeId,
   ProtocolError,
   type RouteTable,
+  supportedClusterVersion,
   type VersionedSettings,
 } from "#proto";
 import type { Cancel, Clock, Logger } from "#runtime";
 import type { JoinExchange, JoinResponse } from "#transport";
+import { isRouterTooOld } from "../model/routers.ts";
 
 type NodeRequest = Extract<JoinRequest, { readonly kind: "node" }>;
 
@@ -28,6 +31,7 @@ export interface JoinMember {
   admit(from: Address, request: NodeRequest, reply: (reply: JoinReply) => void): boolean;
   routes(): RouteTable | undefined;
   settings(): VersionedSettings;
+  clusterVersion(): number;
 }
 
 /** Responds to probes and to the join requests of nodes and routers. */
@@ -57,12 +61,23 @@ function handleJoin(
 ): void {
   const { clusterId } = member;
   if (request.kind === "router") {
+    const clusterVersion = member.clusterVersion();
+    if (isRouterTooOld(request.supports, clusterVersion)) {
+      const detail = buildTooOldError(request.supports, clusterVersion) ?? "";
+      member.logger.warn(
+        { from, clusterVersion },
+        "rejected a router whose build is too old for the cluster",
+      );
+      reply({ kind: "refused", clusterId, detail });
+      return;
+    }
     const routes = member.routes();
     reply({
       kind: "router",
       clusterId,
       members: member.members(),
       settings: member.settings(),
+      clusterVersion,
       ...(routes === undefined ? {} : { routes }),
     });
     return;
@@ -156,7 +171,7 @@ export function joinAsRouter(
   done: (welcome: RouterWelcome | undefined) => void,
 ): Cancel {
   let welcome: RouterWelcome | undefined;
-  return requestRepeatedly(parts, { kind: "router" }, timeoutMs, {
+  return requestRepeatedly(parts, { kind: "router", supports: supportedClusterVersion }, timeoutMs, {
     onReply: (reply) => {
       // A node that has just started knows no members yet, and a router needs at least one to contact.
       if (reply.kind !== "router" || reply.members.length === 0) return false;

@@ -38,14 +38,14 @@ export const recordNodes: Checker = (model) => {
 };
 
 /**
- * Raises the cluster version to the lowest that any node supports (R11). A node that is down counts with the
- * version it last reported, because it will return with the same build.
+ * Raises the cluster version to the lowest that any node or stateless router supports (R11, R58). A node that is down
+ * counts with the version it last reported, because it will return with the same build.
  */
-export const raiseClusterVersion: Checker = ({ state, nodes }) => {
+export const raiseClusterVersion: Checker = ({ state, nodes, routersSupport = Number.POSITIVE_INFINITY }) => {
   const supported = [...nodes.values()].map(({ row, reported }) =>
     Math.min(row.supports, reported?.info.supports ?? row.supports),
   );
-  const version = Math.min(...supported);
+  const version = Math.min(...supported, routersSupport);
   return state.cluster !== undefined && version > state.cluster.version
     ? [{ name: "cluster.raise", version }]
     : [];

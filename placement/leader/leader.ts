@@ -26,6 +26,7 @@ import { AgeTracker } from "../model/ages.ts";
 import type { Liveness } from "../model/liveness.ts";
 import { buildModel, buildNodes, type Model, type ModelInput, nameOf } from "../model/model.ts";
 import { ReportStore } from "../model/reports.ts";
+import { isRouterTooOld, RouterVersions } from "../model/routers.ts";
 import { planOrders } from "../operators/orders.ts";
 import { PlanCache } from "../schedulers/plan-cache.ts";
 import { checkClusterVersion } from "../state/command-versions.ts";
@@ -67,6 +68,7 @@ export class Leader {
   readonly #reports: ReportStore;
   readonly #ages = new AgeTracker();
   readonly #routes: RoutePublisher;
+  readonly #routers = new RouterVersions();
   /** The plans that dry runs returned in this term. */
   readonly plans: PlanCache;
   #active = false;
@@ -205,7 +207,8 @@ export class Leader {
 
   model(): Model {
     const input = this.#input();
-    return buildModel({ ...input, ages: this.#ages.update(input.state, input.nowMs) });
+    const model = buildModel({ ...input, ages: this.#ages.update(input.state, input.nowMs) });
+    return { ...model, routersSupport: this.#routers.supported(input.nowMs, this.#termStartMs) };
   }
 
   /** Schedules a pass after a report or an applied entry. Changes in quick succession share one pass. */
@@ -394,11 +397,25 @@ export class Leader {
 
   onRegister(from: Sender, request: RegisterRequest): RegisterReply {
     if (!this.#active) return { kind: "not_leader" };
+    this.#recordRouter(from.address, request.supports);
     this.#routes.onVersionReported(from.address, request.routes);
     const { settings, settingsVersion } = this.#machine.state;
     const current = request.settingsVersion === settingsVersion;
     const update = current ? {} : { settings: { version: settingsVersion, values: settings } };
     return { kind: "ok", ...update, clusterVersion: this.#clusterVersion };
+  }
+
+  /** Records a router's build, and tells the operator once if it is older than this node's (R58). */
+  #recordRouter(address: Address, supports: number): void {
+    const { clock } = this.#parts;
+    const isNew = this.#routers.record(address, supports, clock.nowMs());
+    const own = this.#machine.state.nodes.get(this.#parts.nodeId)?.supports ?? 1;
+    if (!isNew || !isRouterTooOld(supports, own)) return;
+    const effect = isRouterTooOld(supports, this.#clusterVersion)
+      ? "fails requests that need the cluster's version"
+      : "keeps the cluster version from rising";
+    const reason = `router ${address} has an older build, which ${effect}: upgrade it`;
+    this.#ring.add({ atMicros: clock.wallMicros(), kind: "router_outdated", reason });
   }
 
   /**

@@ -75,6 +75,8 @@ export interface Model {
    * and no new work is scheduled.
    */
   readonly warm: boolean;
+  /** The highest cluster version that the stateless routers allow (R58). Absent: any. */
+  readonly routersSupport?: number;
   readonly nodes: ReadonlyMap<NodeId, NodeModel>;
   /** All groups except the placement group. */
   readonly shards: ReadonlyMap<GroupId, GroupModel>;

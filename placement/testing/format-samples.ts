@@ -88,7 +88,7 @@ export const registerReplies: readonly RegisterReply[] = [
 
 export const joinRequests: readonly JoinRequest[] = [
   { kind: "probe" },
-  { kind: "router" },
+  { kind: "router", supports: 5 },
   { kind: "node", nonce: "abc", name: "n1", ...build },
 ];
 
@@ -100,12 +100,13 @@ export const joinReplies: readonly JoinReply[] = [
   { kind: "member", clusterId: "c", leader: 2 },
   { kind: "joined", clusterId: "c", nodeId: 5, members: [1] },
   { kind: "refused", clusterId: "c", detail: "d" },
-  { kind: "router", clusterId: "c", members: [1, 2], settings },
+  { kind: "router", clusterId: "c", members: [1, 2], settings, clusterVersion: 5 },
   {
     kind: "router",
     clusterId: "c",
     members: [],
     settings,
+    clusterVersion: 5,
     routes: { ...table, routes: [{ shard, leader: 2 }] },
   },
 ];

@@ -21,7 +21,7 @@ const records = {
         /** The highest cluster version that its build supports. */
         supports: "ClusterVersion",
       },
-      router: {},
+      router: { supports: "ClusterVersion" },
     },
   },
   JoinReply: {
@@ -37,11 +37,12 @@ const records = {
         /** Absent if the responding node has no route table yet. */
         routes: "RouteTable?",
         settings: "VersionedSettings",
+        clusterVersion: "ClusterVersion",
       },
     },
   },
   /** Subscribes a stateless router to route changes. The router repeats it to stay subscribed. */
-  RegisterRequest: { routes: "...RouteVersion", settingsVersion: "uint" },
+  RegisterRequest: { routes: "...RouteVersion", settingsVersion: "uint", supports: "ClusterVersion" },
   RegisterReply: {
     tag: "kind",
     variants: {

@@ -43,6 +43,7 @@ export {
   type StepsRequest,
   stepFailureTexts,
 } from "./steps.ts";
+export type { InKeyspace, RangeCount, TxnRequest } from "./transactions/request.ts";
 export { type PlainWrite, plainWriteOf, type TxnIntent } from "./txn.ts";
 export { decodeToken, encodeToken } from "./watch/token.ts";
 export type { WatchEvent, WatchListener } from "./watch/watch.ts";

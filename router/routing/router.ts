@@ -1,4 +1,4 @@
-import { type AdminRequest, type Code, type NodeId, txnKeys } from "#proto";
+import { type AdminRequest, type Code, type NodeId, systemKeyspace, txnKeys } from "#proto";
 import { type Clock, invariant, type Logger, type Random } from "#runtime";
 import type { RequestHandler, Rpc } from "#transport";
 import { AdminCall, type AdminOutcome } from "./calls/admin-call.ts";
@@ -24,6 +24,7 @@ import {
 } from "./outcome.ts";
 import type { RouteCache } from "./routes/route-cache.ts";
 import type { KeyspaceRoutes } from "./routes/route-map.ts";
+import { SystemKeyspace } from "./routes/system-keyspace.ts";
 import { type KeyspaceAccess, RangeDelete, type RangeDeleteIntent } from "./scan/range-delete.ts";
 import { Scan, type ScanParams } from "./scan/scan.ts";
 import { SnapshotCall, type SnapshotOutcome } from "./scan/snapshot-call.ts";
@@ -46,6 +47,8 @@ export interface RouterOptions {
   /** This process's node; absent in a stateless router. */
   readonly self?: NodeId;
   readonly limits?: RouterLimits;
+  /** The cluster version, which limits what may be sent to shards (R11). Default: 1. */
+  readonly clusterVersion?: () => number;
   /** When the last packet from a node arrived, in monotonic ms. A node that still sends is slow, not down (R42). */
   readonly lastSeenMs: (node: NodeId) => number | undefined;
 }
@@ -77,14 +80,17 @@ export interface SnapshotIntent {
  */
 export class Router {
   readonly stats: RouterStats = emptyRouterStats();
+  readonly clusterVersion: () => number;
   readonly #context: Context;
   #closed = false;
   readonly #adminCalls = new Set<AdminCall>();
   readonly #watches: Watches;
   readonly #relay: Relay;
+  readonly #system: SystemKeyspace;
 
   constructor(options: RouterOptions) {
     const { clock, random, logger, rpc, cache } = options;
+    this.clusterVersion = options.clusterVersion ?? (() => 1);
     this.#context = {
       clock,
       random,
@@ -102,6 +108,7 @@ export class Router {
     };
     this.#watches = new Watches(this.#context);
     this.#relay = new Relay(this.#context);
+    this.#system = new SystemKeyspace(this.#context, (...request) => this.admin(...request));
     const { shards } = this.#context;
     cache.onLeaderChange((shard) => shards.wake(shard));
     cache.onChange(() => shards.prune((id) => cache.shard(id) !== undefined));
@@ -269,6 +276,8 @@ export class Router {
       // It may exist by now: the route delta that announced it can have been lost.
       if (cache.ageMs >= knownAbsentMs) cache.refresh();
       reject("unavailable", "the default keyspace does not exist yet: waiting for enough nodes to join");
+    } else if (name === systemKeyspace) {
+      this.#system.create(timeoutMs, start, reject);
     } else if (cache.ageMs < knownAbsentMs) {
       reject("no_such_keyspace", `keyspace ${name} does not exist`);
     } else {

@@ -11,11 +11,13 @@ import {
 import type { Failure } from "./outcome.ts";
 import type { RouteCache } from "./routes/route-cache.ts";
 import { encodedIn, type KeyspaceRoutes } from "./routes/route-map.ts";
+import type { TxnRequest } from "./transactions/request.ts";
 
 /** The argument of `Router.execute`. Keys are user keys, not encoded ones. */
 export interface TxnIntent {
+  /** The keyspace of the conditions and operations that name none. */
   readonly keyspace: string;
-  readonly program: Txn;
+  readonly program: TxnRequest;
   /**
    * Idempotency key: the transaction is applied at most once, however often and through whichever routers it is sent. The
    * record is stored with the transaction's first key.

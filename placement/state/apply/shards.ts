@@ -7,6 +7,7 @@ import {
   noBytes,
   type ShardDescriptor,
   splitDescriptors,
+  systemKeyspace,
 } from "#proto";
 import type { CommandOf } from "../commands.ts";
 import type { NewEvent } from "../events.ts";
@@ -24,7 +25,7 @@ export function createKeyspace(
   stampMicros: number,
 ): Applied {
   const { state } = tables;
-  if (!isName(c.keyspace))
+  if (!isName(c.keyspace) && c.keyspace !== systemKeyspace)
     return rejected(`invalid keyspace name ${JSON.stringify(c.keyspace)}: must be ${nameRule}`);
   if (findKeyspace(state, c.keyspace) !== undefined) return rejected(`keyspace ${c.keyspace} already exists`);
   const error = validatePlacements(tables, c);

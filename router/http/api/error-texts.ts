@@ -20,6 +20,8 @@ export const errorTexts: Readonly<Record<Code, string>> = {
   not_acceptable: "The `Accept` header excludes every media type in which this resource is available.",
   cross_shard:
     "The keys of a transaction are in different shards; `detail` names the shards. In a hash keyspace, give the keys the same `{tag}`.",
+  contention:
+    "Other transactions held keys of this request until its timeout. Nothing was applied. Retry, with the same `Idempotency-Key` if there is one.",
   not_a_number: "The value cannot be incremented because it is not a decimal integer.",
   out_of_range: "The result of the increment would exceed ±(2^53 − 1).",
   idempotency_expired:

@@ -6,6 +6,7 @@ import {
   noBytes,
   ProtocolError,
   placementMethods,
+  supportedClusterVersion,
   type VersionedSettings,
 } from "#proto";
 import type { Cancel, Clock, Logger, Random } from "#runtime";
@@ -66,7 +67,11 @@ export class Registration {
       this.#schedule(this.#tryNextMember());
       return;
     }
-    const request = encodeRegisterRequest({ routes: cache.version, settingsVersion: this.#settingsVersion });
+    const request = encodeRegisterRequest({
+      routes: cache.version,
+      settingsVersion: this.#settingsVersion,
+      supports: supportedClusterVersion,
+    });
     this.#isInFlight = true;
     rpc.call(to, placementMethods.register, request, timeoutMs, (result) => {
       this.#isInFlight = false;

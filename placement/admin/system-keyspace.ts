@@ -1,0 +1,50 @@
+import { defaultSlots, evenBoundaries, systemKeyspace, systemKeyspaceSince } from "#proto";
+import { planKeyspace } from "../checkers/keyspaces.ts";
+import type { GroupModel, Model } from "../model/model.ts";
+import type { Command } from "../state/commands.ts";
+import { findKeyspace } from "../state/state.ts";
+import { type AdminContext, type Respond, submit } from "./context.ts";
+import { AdminError, type Parameters } from "./parameters.ts";
+
+/** Creates the internal keyspace unless it exists. Routers request this on first use; no HTTP route leads here. */
+export function ensureSystemKeyspace(context: AdminContext, parameters: Parameters, respond: Respond): void {
+  const { model } = context;
+  parameters.end();
+  if (findKeyspace(model.state, systemKeyspace) !== undefined)
+    return respond({ kind: "ok", status: 200, body: {} });
+  const version = model.state.cluster?.version ?? 1;
+  if (version < systemKeyspaceSince) {
+    throw new AdminError(
+      "blocked",
+      `this request needs cluster version ${systemKeyspaceSince}, but the cluster is at version ${version}: upgrade every node and router first`,
+    );
+  }
+  submit(context, { command: planSystemKeyspace(model), status: 200, body: {}, isOperation: false }, respond);
+}
+
+/** One shard, which splits like any other. A node that is down gets a replica if the others are a quorum. */
+function planSystemKeyspace(model: Model): Command {
+  const { replicas } = model.settings;
+  const spec = { keyspace: systemKeyspace, partition: "hash", slots: defaultSlots(1), replicas } as const;
+  const planned = planKeyspace(model, { ...spec, shards: 1 });
+  if (typeof planned !== "string") return planned;
+  const active = [...model.nodes.values()].filter(({ row }) => row.membership === "active");
+  const usable = active.filter((node) => node.usable);
+  if (active.length < replicas || usable.length <= replicas / 2) throw new AdminError("blocked", planned);
+  const nodes = [...usable, ...active.filter((node) => !node.usable)]
+    .slice(0, replicas)
+    .map(({ row }) => row.id);
+  const reason = `keyspace ${systemKeyspace}: 1 shard with ${replicas} replicas`;
+  return {
+    name: "keyspace.create",
+    ...spec,
+    bounds: evenBoundaries(spec.slots, 1),
+    placements: [nodes],
+    reason,
+  };
+}
+
+/** Whether listings and counts include the shard. An internal shard appears only while it needs attention. */
+export function isListed({ keyspace, health, creation }: GroupModel): boolean {
+  return keyspace?.name !== systemKeyspace || (health !== "healthy" && creation === undefined);
+}
