@@ -109,17 +109,49 @@ export {
   commandId,
   commandKey,
   commandKeyspace,
+  commandStep,
   commandStored,
   commandTxn,
   commandValueBytes,
   commandVersion,
   commandWindow,
   encodeCommand,
+  isCompact,
   type KvCommand,
   type KvOperation,
   operationTags,
   type PlainOperation,
 } from "./log/command.ts";
+export {
+  type CommitResponse,
+  type Decided,
+  decodeCommitResponse,
+  encodeCommitResponse,
+  type Receipt,
+  type Voted,
+} from "./log/commit-response.ts";
+export {
+  addressFields,
+  type BranchFailure,
+  type BranchTrial,
+  type CommitStep,
+  type CountedRange,
+  commitStepsSince,
+  type Decide,
+  decodeCommitStep,
+  encodeCommitStep,
+  firstFailure,
+  type KeyBounds,
+  type PartAddress,
+  type Prepare,
+  readAddress,
+  type TxnPart,
+  type TxnTry,
+  txnReadBytesMax,
+  txnShardsMax,
+  type Verdict,
+  type Vote,
+} from "./log/commit-step.ts";
 export { type Condition, conditionRevisionsMax } from "./log/condition.ts";
 export {
   decodeExpire,
@@ -136,6 +168,8 @@ export {
   batchIdempotencyKey,
   decodeIdempotencyLimits,
   encodeIdempotencyLimits,
+  type Fingerprint,
+  fingerprintOf,
   type IdempotencyLimits,
   idempotencyLimitsTag,
   initialIdempotencyLimits,
@@ -157,6 +191,14 @@ export {
   mergeTags,
   readFrozen,
 } from "./log/merge.ts";
+export {
+  type CommitRecord,
+  decodeSettle,
+  encodeSettle,
+  type SettleCommand,
+  settleTag,
+  type TxnResolver,
+} from "./log/settle.ts";
 export {
   checkedCommand,
   commandTag,

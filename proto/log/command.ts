@@ -5,6 +5,7 @@ import { readU16, readU32, readU48, readU64 } from "../codec/numbers.ts";
 import { shortText } from "../codec/short-text.ts";
 import { encodedKeyBytesMax } from "../keys/keys.ts";
 import { contentTypeBytesMax } from "../keys/value-row.ts";
+import { type CommitStep, decodeCommitStep } from "./commit-step.ts";
 import { type Condition, conditionRevisionsMax } from "./condition.ts";
 import { isCommandId } from "./idempotency.ts";
 import { decodeTxn, type TxnOp } from "./txn.ts";
@@ -42,7 +43,9 @@ export type KvOperation =
    * `program` is a transaction from `encodeTxn`. It is applied at most once per idempotency key `id`
    * (`idempotency.ts`).
    */
-  | { readonly kind: "program"; readonly program: Uint8Array; readonly id?: string };
+  | { readonly kind: "program"; readonly program: Uint8Array; readonly id?: string }
+  /** `program` is a step of a two-phase commit, from `encodeCommitStep`. Only a decide may have an `id`. */
+  | { readonly kind: "step"; readonly program: Uint8Array; readonly id?: string };
 
 /** One write in a shard's log. It is opaque to Raft; the leader's write handler and apply read it. */
 export interface KvCommand {
@@ -60,7 +63,7 @@ export const sequenceMax: number = 2 ** 48 - 1;
 export const keyspaceMax: number = 2 ** 32 - 1;
 
 /** Tags never change. A new operation takes a new tag below 64; higher tags are for the shard's internal commands. */
-export const operationTags = { put: 1, delete: 2, program: 3 } as const;
+export const operationTags = { put: 1, delete: 2, program: 3, step: 4 } as const;
 
 /**
  * The layout of a command, little-endian. The router's bytes go unchanged into the log entry and to the followers, and
@@ -72,6 +75,7 @@ export const operationTags = { put: 1, delete: 2, program: 3 } as const;
  * with `flagCondition`: u16 match | u16 none match | u64 for each listed revision, those of match first
  * put: u8 length, content type | value, to the end
  * transaction: u8 length, idempotency key | MessagePack, to the end; the key above is its first key
+ * commit step: u8 length, idempotency key | MessagePack, to the end
  * ```
  *
  * The end of a put has the same layout as the end of a `data` row. Each side of a condition is the number of listed
@@ -96,7 +100,7 @@ const sideAbsent = 0xfffe;
  */
 export function appendCommand(to: ByteWriter, command: KvCommand): void {
   const { attempt, key, operation } = command;
-  const condition = operation.kind === "program" ? undefined : operation.condition;
+  const condition = "program" in operation ? undefined : operation.condition;
   to.u8(operationTags[operation.kind]);
   to.u8(condition === undefined ? 0 : flagCondition);
   to.u16(Math.min(key.length, 0xffff));
@@ -109,7 +113,7 @@ export function appendCommand(to: ByteWriter, command: KvCommand): void {
   to.u48(attempt.lowestUnanswered);
   to.bytes(key);
   if (condition !== undefined) appendCondition(to, condition);
-  if (operation.kind === "program") {
+  if ("program" in operation) {
     appendShortText(to, operation.id ?? "");
     to.bytes(operation.program);
   } else if (operation.kind === "put") {
@@ -155,6 +159,8 @@ export const commandKey = (bytes: Uint8Array): Uint8Array =>
 export const commandWindow = (bytes: Uint8Array): number =>
   readU48(bytes, sequenceAt) - readU48(bytes, lowestAt);
 export const isPut = (bytes: Uint8Array): boolean => bytes[0] === operationTags.put;
+/** Whether the command is a compact put or delete. */
+export const isCompact = (bytes: Uint8Array): boolean => (bytes[0] ?? 0) < operationTags.program;
 export const commandAttempt = (bytes: Uint8Array): Attempt => ({
   session: sessionName(bytes, sessionAt),
   sequence: readU48(bytes, sequenceAt),
@@ -171,7 +177,7 @@ export const commandTxn = (bytes: Uint8Array): Uint8Array =>
 /** The idempotency key of a transaction command; empty if it has none. */
 export const commandId = (bytes: Uint8Array): Uint8Array => {
   const at = keyAt + readU16(bytes, keyBytesAt);
-  return bytes[0] === operationTags.program ? bytes.subarray(at + 1, textEnd(bytes, at)) : noBytes;
+  return isCompact(bytes) ? noBytes : bytes.subarray(at + 1, textEnd(bytes, at));
 };
 /** The size of the largest value that the command writes. */
 export const commandValueBytes = (bytes: Uint8Array): number => {
@@ -182,9 +188,19 @@ export const commandValueBytes = (bytes: Uint8Array): number => {
 export const commandGrows = (bytes: Uint8Array): boolean =>
   isPut(bytes) || txnOps(bytes).some((step) => "value" in step || step.kind === "increment");
 
+let lastStep: { readonly command: Uint8Array; readonly step: CommitStep } | undefined;
+
+/** The step of a commit step command. The last one is cached, because the leader's checks read it several times. */
+export function commandStep(command: Uint8Array): CommitStep {
+  if (lastStep?.command !== command) lastStep = { command, step: decodeCommitStep(commandTxn(command)) };
+  return lastStep.step;
+}
+
 function txnOps(bytes: Uint8Array): readonly TxnOp[] {
-  if (bytes[0] !== operationTags.program) return [];
-  const { steps, otherwise } = decodeTxn(commandTxn(bytes));
+  if (isCompact(bytes)) return [];
+  const step = bytes[0] === operationTags.step ? commandStep(bytes) : undefined;
+  if (step !== undefined && !("part" in step)) return [];
+  const { steps, otherwise } = step?.part.txn ?? decodeTxn(commandTxn(bytes));
   return [...steps, ...otherwise];
 }
 
@@ -197,7 +213,7 @@ export function checkCommand(bytes: Uint8Array): void {
   const tag = bytes[0];
   const flags = bytes[1] ?? 0;
   const keyBytes = readU16(bytes, keyBytesAt);
-  if (tag === undefined || tag < operationTags.put || tag > operationTags.program)
+  if (tag === undefined || tag < operationTags.put || tag > operationTags.step)
     fail(`unknown operation ${tag}`);
   if (flags > flagCondition) fail(`unknown flags ${flags}`);
   if (keyBytes === 0 || keyBytes > encodedKeyBytesMax) fail(`invalid key length ${keyBytes}`);
@@ -211,7 +227,7 @@ export function checkCommand(bytes: Uint8Array): void {
   let at = keyAt + keyBytes;
   if (flags !== 0) at = checkCondition(bytes, at);
   if (tag === operationTags.put) checkContentType(bytes, at);
-  else if (tag === operationTags.program) checkTxn(bytes, flags);
+  else if (tag !== operationTags.delete) checkTxn(bytes, flags);
   else if (bytes.length !== at) fail("trailing bytes");
 }
 
@@ -233,6 +249,10 @@ function checkTxn(bytes: Uint8Array, flags: number): void {
   if (idAt === bytes.length || textEnd(bytes, idAt) > bytes.length) fail("truncated idempotency key");
   const id = commandId(bytes);
   if (id.length > 0 && !isCommandId(latin1Of(id))) fail("invalid idempotency key");
+  if (bytes[0] === operationTags.step) {
+    if (commandStep(bytes).kind !== "decide" && id.length > 0) fail("only a decide has an idempotency key");
+    return;
+  }
   const { guards, steps, otherwise } = decodeTxn(commandTxn(bytes));
   const first = guards[0] ?? steps[0] ?? otherwise[0];
   if (first === undefined || !equalBytes(first.key, commandKey(bytes)))
@@ -240,9 +260,10 @@ function checkTxn(bytes: Uint8Array, flags: number): void {
 }
 
 function readOperation(bytes: Uint8Array): KvOperation {
-  if (bytes[0] === operationTags.program) {
+  if (!isCompact(bytes)) {
+    const kind = bytes[0] === operationTags.step ? "step" : "program";
     const [program, id] = [commandTxn(bytes), latin1Of(commandId(bytes))];
-    return id === "" ? { kind: "program", program } : { kind: "program", program, id };
+    return id === "" ? { kind, program } : { kind, program, id };
   }
   const at = bodyAt(bytes);
   const condition = commandCondition(bytes);

@@ -3,6 +3,7 @@
  * the record with the first key of the write.
  * @module
  */
+import { crc32 } from "node:zlib";
 import { encode, FieldReader } from "../codec/msgpack.ts";
 
 /** Whether `text` is a valid idempotency key from a client: 1 to 128 visible ASCII characters. */
@@ -21,6 +22,17 @@ export const idempotencyKeyBytesMax = 160;
 /** Whether `text` is valid in a command: a client's idempotency key, optionally with a batch index. */
 export function isCommandId(text: string): boolean {
   return text.length <= idempotencyKeyBytesMax && /^[\x21-\x7e]+(?: \d+)?$/.test(text);
+}
+
+/** Identifies a request, to detect a different one under the same idempotency key. */
+export interface Fingerprint {
+  readonly length: number;
+  readonly checksum: number;
+}
+
+/** @param txn - the encoded transaction */
+export function fingerprintOf(txn: Uint8Array): Fingerprint {
+  return { length: txn.length, checksum: crc32(txn) };
 }
 
 export const idempotencyLimitsTag = 71;

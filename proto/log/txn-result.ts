@@ -103,7 +103,7 @@ export function decodeTxnResponse(bytes: Uint8Array): TxnResponse {
   }
 }
 
-function resultFields(result: TxnOpResult | TxnOpRejection): readonly unknown[] {
+export function resultFields(result: TxnOpResult | TxnOpRejection): readonly unknown[] {
   const tag = resultTags[result.kind];
   switch (result.kind) {
     case "put":
@@ -123,7 +123,8 @@ function resultFields(result: TxnOpResult | TxnOpRejection): readonly unknown[] 
   }
 }
 
-function readResultOrRejection(value: unknown): TxnOpResult | TxnOpRejection {
+/** @throws ProtocolError */
+export function readResultOrRejection(value: unknown): TxnOpResult | TxnOpRejection {
   const f = new FieldReader(value, "operation result");
   if (f.any() !== resultTags.refused) return readResult(value);
   return { kind: "refused", reason: f.choice(txnOpFailures), revision: f.integer() };

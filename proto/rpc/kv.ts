@@ -30,6 +30,7 @@ const writeKinds = {
   precondition_failed: 4,
   ran: 5,
   replayed: 6,
+  locked: 7,
 } as const;
 const readKinds = { found: 1, absent: 2 } as const;
 /** Means "no limit" in a request and "not reported" in a response. */
@@ -38,6 +39,8 @@ const noStaleness = 0xffffffff;
 /**
  * The result of one write attempt.
  * - `put`, `deleted`, `precondition_failed` and `ran` are final results from apply.
+ * - `locked`: a transaction's lock is in the way. No attempt with this sequence number was or will be applied, so the
+ *   write may be sent again under a new one (R51). A prepare has no such promise: its try must be given up.
  * - `deadline`: rejected at apply.
  * - `dropped`: appended to the log but overwritten, so this attempt will never be applied.
  * - `unknown`: leadership was lost before the result was known.
@@ -58,6 +61,8 @@ export type WriteResult =
       readonly answer: Uint8Array;
       readonly replayed: boolean;
     }
+  /** `revision` is the shard's clock. */
+  | { readonly kind: "locked"; readonly revision: number }
   | { readonly kind: "epoch_mismatch"; readonly current: readonly ShardDescriptor[] }
   | { readonly kind: "deadline" }
   | { readonly kind: "not_leader"; readonly leader?: NodeId }
@@ -90,6 +95,7 @@ export function appendWriteResponse(to: ByteWriter, { clockMicros, result }: Wri
   switch (result.kind) {
     case "put":
     case "precondition_failed":
+    case "locked":
       return appendRevision(to, writeKinds[result.kind], clockMicros, result.revision);
     case "deleted":
       return appendRevision(
@@ -133,6 +139,8 @@ export function readWriteResponse(message: Uint8Array, start: number, end: numbe
       return { clockMicros, result: { kind: "deleted", deleted: kind === writeKinds.deleted, revision } };
     case writeKinds.precondition_failed:
       return { clockMicros, result: { kind: "precondition_failed", revision } };
+    case writeKinds.locked:
+      return { clockMicros, result: { kind: "locked", revision } };
     case writeKinds.ran:
     case writeKinds.replayed: {
       const answer = message.subarray(start + 17, end);
@@ -272,7 +280,7 @@ export function readReadResponse(message: Uint8Array, start: number, end: number
 
 type RareResult = Exclude<
   WriteResult | ReadResult,
-  { kind: "put" | "deleted" | "precondition_failed" | "ran" | "found" | "absent" }
+  { kind: "put" | "deleted" | "precondition_failed" | "ran" | "locked" | "found" | "absent" }
 >;
 
 function rareFields(r: RareResult): readonly unknown[] {

@@ -8,13 +8,14 @@ import {
   commandVersion,
   decodeTxn,
   encodeTxnResponse,
+  fingerprintOf,
   operationTags,
   txnKeys,
   type WriteResponse,
   type WriteResult,
 } from "#proto";
 import type { OverlayBatch } from "#storage";
-import { fingerprintOf, idempotencyRowOf } from "../dedup/idempotency/record-row.ts";
+import { idempotencyRowOf } from "../dedup/idempotency/record-row.ts";
 import type { Effect } from "../dedup/sessions/effect.ts";
 import { hashOfKey } from "../dedup/sessions/page.ts";
 import type { KnownWrite } from "../dedup/sessions/sessions.ts";

@@ -1,4 +1,3 @@
-import { crc32 } from "node:zlib";
 import {
   ByteReader,
   ByteWriter,
@@ -6,6 +5,7 @@ import {
   commandKey,
   commandKeyspace,
   escapeKey,
+  type Fingerprint,
   keyspaceRow,
   latin1Of,
   metaTags,
@@ -27,11 +27,6 @@ export interface IdempotencyRecord {
   readonly response: Uint8Array;
 }
 
-export interface Fingerprint {
-  readonly length: number;
-  readonly checksum: number;
-}
-
 const format = 1;
 const keyAt = 5;
 const writer = new ByteWriter();
@@ -50,10 +45,6 @@ export function idOfRow(row: Uint8Array): Uint8Array {
   const key = unescapeKey(row.subarray(keyAt));
   if (key === undefined) throw new ProtocolError("idempotency record: unterminated key");
   return row.subarray(keyAt + key.length);
-}
-
-export function fingerprintOf(txn: Uint8Array): Fingerprint {
-  return { length: txn.length, checksum: crc32(txn) };
 }
 
 export function encodeRecord({ atMicros, fingerprint, response }: IdempotencyRecord): Uint8Array {

@@ -1,6 +1,7 @@
 import {
   encode,
   FieldReader,
+  type Fingerprint,
   type GroupId,
   type IdempotencyLimits,
   type IdempotencyRejection,
@@ -12,7 +13,7 @@ import {
 import type { Engine, OverlayBatch } from "#storage";
 import { idempotencyRange } from "../../store/owned-rows.ts";
 import { type RowsCopy, type RowWriter, stateParts, stateRow } from "../../store/state-rows.ts";
-import { decodeRecord, encodeRecord, type Fingerprint, idOfRow, timeOfId } from "./record-row.ts";
+import { decodeRecord, encodeRecord, idOfRow, timeOfId } from "./record-row.ts";
 import { type Bucket, RecordWindow } from "./window.ts";
 
 /** A request with an idempotency key, `id`. */

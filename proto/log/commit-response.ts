@@ -1,0 +1,155 @@
+import { encode, FieldReader } from "../codec/msgpack.ts";
+import {
+  addressFields,
+  type BranchFailure,
+  failureFields,
+  optionalFailure,
+  type PartAddress,
+  readAddress,
+  readIntegers,
+  readTxnId,
+  readVerdict,
+  readVote,
+  type Verdict,
+  type Vote,
+  verdicts,
+  voteFields,
+} from "./commit-step.ts";
+import {
+  decodeTxnResponse,
+  encodeTxnResponse,
+  readResultOrRejection,
+  resultFields,
+  type TxnOpRejection,
+  type TxnOpResult,
+  type TxnResponse,
+} from "./txn-result.ts";
+
+/** The results of one part. `at` has the position of each in the whole transaction's branch. */
+export interface Receipt {
+  readonly at: readonly number[];
+  /** Only a best-effort transaction has rejections. */
+  readonly results: readonly (TxnOpResult | TxnOpRejection)[];
+}
+
+/** The response to a prepare. */
+export interface Voted extends Vote {
+  readonly kind: "voted";
+  /** False if a condition failed and the transaction has no second branch: nothing was stored, and no finish is due. */
+  readonly isLocked: boolean;
+  /** The number of keys in each of the part's ranges; empty unless `isLocked`. */
+  readonly counts: readonly number[];
+}
+
+/** The response to a decide. It is stored under the idempotency key, so a replay may name an earlier try. */
+export interface Decided {
+  readonly kind: "decided";
+  readonly txnId: string;
+  /** Whether all conditions held. */
+  readonly succeeded: boolean;
+  /** `abort` if an op failed, or if a condition failed and the transaction has no second branch. */
+  readonly verdict: Verdict;
+  readonly failure?: BranchFailure;
+  /** The parts in the commit record. Empty if there is no record. */
+  readonly parts: readonly PartAddress[];
+  /** The results of the home's part. */
+  readonly receipt: Receipt;
+}
+
+/**
+ * The response to a commit step or a transaction. Both share the records of idempotency keys, so after a split or a
+ * merge either can replay the response of the other.
+ */
+export type CommitResponse =
+  | TxnResponse
+  | Voted
+  | Decided
+  /** The decide was rejected, because its ticket is not above `fence` (R47). */
+  | { readonly kind: "fenced"; readonly fence: number }
+  /** The prepare or decide was rejected, because counting its ranges exceeds `txnReadBytesMax`. */
+  | { readonly kind: "read_limit" }
+  /** The part holds no lock any more. There is no receipt after an abort, or if it has aged out. */
+  | { readonly kind: "finished"; readonly receipt?: Receipt }
+  | { readonly kind: "resolved"; readonly verdict: Verdict }
+  | { readonly kind: "forgotten" };
+
+/** Above the tags of `TxnResponse`. */
+const tags = {
+  voted: 16,
+  decided: 17,
+  fenced: 18,
+  read_limit: 19,
+  finished: 20,
+  resolved: 21,
+  forgotten: 22,
+} as const;
+
+export function encodeCommitResponse(response: CommitResponse): Uint8Array {
+  switch (response.kind) {
+    case "voted":
+      return encode([tags.voted, voteFields(response), response.isLocked, response.counts]);
+    case "decided":
+      return encode([
+        tags.decided,
+        response.txnId,
+        response.succeeded,
+        verdicts.indexOf(response.verdict),
+        failureFields(response.failure),
+        response.parts.map(addressFields),
+        receiptFields(response.receipt),
+      ]);
+    case "fenced":
+      return encode([tags.fenced, response.fence]);
+    case "finished":
+      return encode([tags.finished, response.receipt === undefined ? null : receiptFields(response.receipt)]);
+    case "resolved":
+      return encode([tags.resolved, verdicts.indexOf(response.verdict)]);
+    case "read_limit":
+    case "forgotten":
+      return encode([tags[response.kind]]);
+    default:
+      return encodeTxnResponse(response);
+  }
+}
+
+/** @throws ProtocolError; keys and values are views */
+export function decodeCommitResponse(bytes: Uint8Array): CommitResponse {
+  // Every response is a short array whose first field is a one-byte tag.
+  if ((bytes[1] ?? 0) < tags.voted) return decodeTxnResponse(bytes);
+  const f = FieldReader.of(bytes, "commit response");
+  switch (f.choice(Object.values(tags))) {
+    case tags.voted:
+      return { kind: "voted", ...readVote(f.any()), isLocked: f.boolean(), counts: readIntegers(f) };
+    case tags.decided:
+      return {
+        kind: "decided",
+        txnId: readTxnId(f.any()),
+        succeeded: f.boolean(),
+        verdict: readVerdict(f),
+        ...optionalFailure(f),
+        parts: f.list(readAddress),
+        receipt: readReceipt(f),
+      };
+    case tags.fenced:
+      return { kind: "fenced", fence: f.integer() };
+    case tags.finished: {
+      const receipt = f.optional(readReceipt);
+      return receipt === undefined ? { kind: "finished" } : { kind: "finished", receipt };
+    }
+    case tags.resolved:
+      return { kind: "resolved", verdict: readVerdict(f) };
+    case tags.read_limit:
+      return { kind: "read_limit" };
+    default:
+      return { kind: "forgotten" };
+  }
+}
+
+function receiptFields({ at, results }: Receipt): readonly unknown[] {
+  return [at, results.map(resultFields)];
+}
+
+function readReceipt(outer: FieldReader): Receipt {
+  const f = new FieldReader(outer.any(), "receipt");
+  return { at: readIntegers(f), results: f.list(readResultOrRejection) };
+}

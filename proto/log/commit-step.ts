@@ -1,0 +1,280 @@
+/**
+ * The steps of the two-phase commit of a transaction over several shards (ADR 28). A router sends each as an ordinary
+ * write, addressed by a key, so sessions deduplicate it (R23, R49). All keys and bounds are encoded keys.
+ * @module
+ */
+import { encode, FieldReader, ProtocolError } from "../codec/msgpack.ts";
+import { encodedKeyBytesMax } from "../keys/keys.ts";
+import type { Fingerprint } from "./idempotency.ts";
+import { decodeTxn, encodeTxn, type Txn, txnKeys, txnOpsMax } from "./txn.ts";
+import { type TxnOpFailure, txnOpFailures } from "./txn-result.ts";
+
+/** The cluster version that introduced the steps. */
+export const commitStepsSince = 5;
+/** Limit of shards in one transaction. The router enforces it. */
+export const txnShardsMax = 256;
+/** Limit of the bytes that one transaction reads on all shards together, counted ranges included. */
+export const txnReadBytesMax: number = 4 * 2 ** 20;
+const txnIdLengthMax = 64;
+
+/** The address of a part or of a home: the key by which its steps are routed. */
+export interface PartAddress {
+  readonly keyspace: number;
+  readonly key: Uint8Array;
+}
+
+/** Keys between two bounds. An empty `end` is unbounded. */
+export interface KeyBounds {
+  readonly start: Uint8Array;
+  readonly end: Uint8Array;
+}
+
+/** A range whose keys are counted. It must lie within one shard (R46). */
+export interface CountedRange extends KeyBounds {
+  /** For a hash keyspace: only the user keys in these bounds. `start` and `end` are then slot boundaries. */
+  readonly keys?: KeyBounds;
+  /** If present, the part's conditions hold only if the range has exactly this many keys. */
+  readonly count?: number;
+}
+
+/** One shard's share of a transaction. It may be empty. */
+export interface TxnPart {
+  /** Atomic or best-effort, never independent. */
+  readonly txn: Txn;
+  readonly ranges: readonly CountedRange[];
+  /** The position of each op in the whole transaction's branch. Results and failures name these positions. */
+  readonly stepsAt: readonly number[];
+  readonly otherwiseAt: readonly number[];
+}
+
+/** The first op of a branch that fails. `step` is its position in the whole transaction's branch. */
+export interface BranchFailure {
+  readonly step: number;
+  readonly reason: TxnOpFailure;
+  readonly revision: number;
+}
+
+/** What a branch would do. `readBytes` includes the counted ranges. */
+export interface BranchTrial {
+  readonly readBytes: number;
+  readonly failure?: BranchFailure;
+}
+
+/** The vote of one part, or of several combined. */
+export interface Vote {
+  /** Whether all conditions hold. */
+  readonly holds: boolean;
+  readonly steps: BranchTrial;
+  readonly otherwise: BranchTrial;
+}
+
+/** What the prepares and the decide of one try have in common. */
+export interface TxnTry {
+  /** Random, and new for every try. At most 64 visible ASCII characters. */
+  readonly txnId: string;
+  /** The home's clock as the router last received it; at least 1 (R47). */
+  readonly ticket: number;
+  /** When the first try started, in µs since 1970. The older transaction waits for a lock, and the younger gives up. */
+  readonly priority: number;
+  /** Whether the whole transaction has ops in `otherwise`. If not, a failed condition ends it and needs no lock. */
+  readonly hasOtherwise: boolean;
+  readonly part: TxnPart;
+}
+
+/** Locks a part and votes. */
+export interface Prepare extends TxnTry {
+  readonly kind: "prepare";
+  readonly home: PartAddress;
+  /** True if this is the try's only prepare. It then holds no lock while it waits, so it may wait at any age. */
+  readonly isSole: boolean;
+}
+
+/** Chooses the branch and executes the home's part: the serialization point. */
+export interface Decide extends TxnTry {
+  readonly kind: "decide";
+  /** The combined votes of all other parts. */
+  readonly votes: Vote;
+  /** The parts that hold locks. */
+  readonly parts: readonly PartAddress[];
+  /** Of the whole request. It is compared under the command's idempotency key. */
+  readonly fingerprint: Fingerprint;
+}
+
+/** The branch that every part executes, or `abort`. */
+export type Verdict = (typeof verdicts)[number];
+export const verdicts = ["abort", "steps", "otherwise"] as const;
+
+/** Executes and unlocks the part at the command's key. If the part is gone, it returns the receipt. */
+export interface Finish {
+  readonly kind: "finish";
+  readonly txnId: string;
+  readonly verdict: Verdict;
+}
+
+/** Asks the home for the verdict. Without a commit record, the home fences the ticket (R47). */
+export interface Resolve {
+  readonly kind: "resolve";
+  readonly txnId: string;
+  readonly ticket: number;
+}
+
+/** Deletes commit records whose parts have all finished (R50). Ids without a record in this shard are ignored. */
+export interface Forget {
+  readonly kind: "forget";
+  readonly txnIds: readonly string[];
+}
+
+export type CommitStep = Prepare | Decide | Finish | Resolve | Forget;
+
+const tags = { prepare: 1, decide: 2, finish: 3, resolve: 4, forget: 5 } as const;
+
+export function encodeCommitStep(step: CommitStep): Uint8Array {
+  return encode([tags[step.kind], ...stepFields(step)]);
+}
+
+function stepFields(step: CommitStep): readonly unknown[] {
+  switch (step.kind) {
+    case "prepare":
+      return [...tryFields(step), addressFields(step.home), step.isSole];
+    case "decide": {
+      const { length, checksum } = step.fingerprint;
+      return [...tryFields(step), voteFields(step.votes), step.parts.map(addressFields), length, checksum];
+    }
+    case "finish":
+      return [step.txnId, verdicts.indexOf(step.verdict)];
+    case "resolve":
+      return [step.txnId, step.ticket];
+    default:
+      return [step.txnIds];
+  }
+}
+
+/**
+ * Decodes and validates a step completely: one that passes cannot make apply throw (R12). Keys and values are views.
+ * @throws ProtocolError
+ */
+export function decodeCommitStep(bytes: Uint8Array): CommitStep {
+  const f = FieldReader.of(bytes, "commit step");
+  switch (f.choice(Object.values(tags))) {
+    case tags.prepare:
+      return { kind: "prepare", ...readTry(f), home: readAddress(f.any()), isSole: f.boolean() };
+    case tags.decide:
+      return {
+        kind: "decide",
+        ...readTry(f),
+        votes: readVote(f.any()),
+        parts: atMost(f.list(readAddress), txnOpsMax, "parts"),
+        fingerprint: { length: f.integer(), checksum: f.integer() },
+      };
+    case tags.finish:
+      return { kind: "finish", txnId: readTxnId(f.any()), verdict: readVerdict(f) };
+    case tags.resolve:
+      return { kind: "resolve", txnId: readTxnId(f.any()), ticket: f.integer(1) };
+    default:
+      return { kind: "forget", txnIds: atMost(f.list(readTxnId), txnOpsMax, "transaction ids") };
+  }
+}
+
+function tryFields({ txnId, ticket, priority, hasOtherwise, part }: TxnTry): readonly unknown[] {
+  const ranges = part.ranges.map(({ start, end, keys, count }) => [
+    start,
+    end,
+    keys === undefined ? null : [keys.start, keys.end],
+    count ?? null,
+  ]);
+  const txn = txnKeys(part.txn).length === 0 ? null : encodeTxn(part.txn, (key) => key);
+  return [txnId, ticket, priority, hasOtherwise, txn, ranges, part.stepsAt, part.otherwiseAt];
+}
+
+function readTry(f: FieldReader): TxnTry {
+  const txnId = readTxnId(f.any());
+  const [ticket, priority, hasOtherwise] = [f.integer(1), f.integer(), f.boolean()];
+  const txn = f.optional((r) => decodeTxn(r.bytes())) ?? { guards: [], steps: [], otherwise: [] };
+  const part = { txn, ranges: f.list(readRange), stepsAt: readIntegers(f), otherwiseAt: readIntegers(f) };
+  if (txnKeys(txn).length + part.ranges.length > txnOpsMax) fail(`more than ${txnOpsMax} operations`);
+  if (txn.isSeries === true) fail("a part cannot be in independent mode");
+  if (part.stepsAt.length !== txn.steps.length || part.otherwiseAt.length !== txn.otherwise.length)
+    fail("expected one position per operation");
+  if (!hasOtherwise && txn.otherwise.length > 0) fail("unexpected operations in the second branch");
+  return { txnId, ticket, priority, hasOtherwise, part };
+}
+
+function readRange(value: unknown): CountedRange {
+  const f = new FieldReader(value, "counted range");
+  const bounds = readBounds(f);
+  const keys = f.optional((r) => readBounds(new FieldReader(r.any(), "counted keys")));
+  const count = f.optional((r) => r.integer());
+  if (keys !== undefined && ![bounds.start, bounds.end].every(({ length }) => length === 0 || length === 2))
+    fail("a range of user keys must lie between slots");
+  return { ...bounds, ...(keys === undefined ? {} : { keys }), ...(count === undefined ? {} : { count }) };
+}
+
+function readBounds(f: FieldReader): KeyBounds {
+  const bounds = { start: f.bytes(), end: f.bytes() };
+  // The bound after the longest key has one more byte.
+  if (Math.max(bounds.start.length, bounds.end.length) > encodedKeyBytesMax + 1) fail("a bound is too long");
+  return bounds;
+}
+
+export function addressFields({ keyspace, key }: PartAddress): readonly unknown[] {
+  return [keyspace, key];
+}
+
+/** @throws ProtocolError */
+export function readAddress(value: unknown): PartAddress {
+  const f = new FieldReader(value, "part address");
+  const address = { keyspace: f.integer(1), key: f.bytes() };
+  if (address.key.length === 0 || address.key.length > encodedKeyBytesMax) fail("invalid key length");
+  return address;
+}
+
+export function voteFields({ holds, steps, otherwise }: Vote): readonly unknown[] {
+  return [holds, ...[steps, otherwise].flatMap((trial) => [trial.readBytes, failureFields(trial.failure)])];
+}
+
+/** @throws ProtocolError */
+export function readVote(value: unknown): Vote {
+  const f = new FieldReader(value, "vote");
+  const readTrial = (): BranchTrial => ({ readBytes: f.integer(), ...optionalFailure(f) });
+  return { holds: f.boolean(), steps: readTrial(), otherwise: readTrial() };
+}
+
+export function failureFields(failure: BranchFailure | undefined): unknown {
+  return failure === undefined ? null : [failure.step, failure.reason, failure.revision];
+}
+
+/** @throws ProtocolError */
+export function optionalFailure(f: FieldReader): { failure?: BranchFailure } {
+  const r = f.optional((outer) => new FieldReader(outer.any(), "failure"));
+  if (r === undefined) return {};
+  return { failure: { step: r.integer(), reason: r.choice(txnOpFailures), revision: r.integer() } };
+}
+
+/** The failure that comes first in the branch. */
+export function firstFailure(a?: BranchFailure, b?: BranchFailure): BranchFailure | undefined {
+  return a === undefined || (b !== undefined && b.step < a.step) ? b : a;
+}
+
+/** @throws ProtocolError */
+export function readVerdict(f: FieldReader): Verdict {
+  return verdicts[f.integer()] ?? fail("unknown verdict");
+}
+
+/** @throws ProtocolError */
+export function readIntegers(f: FieldReader): number[] {
+  return f.list((n) => (typeof n === "number" && Number.isSafeInteger(n) && n >= 0 ? n : fail("bad number")));
+}
+
+/** @throws ProtocolError */
+export function readTxnId(value: unknown): string {
+  const isValid = typeof value === "string" && value.length <= txnIdLengthMax && /^[\x21-\x7e]+$/.test(value);
+  return isValid ? value : fail("invalid transaction id");
+}
+
+function atMost<T>(list: T[], max: number, what: string): T[] {
+  return list.length <= max ? list : fail(`more than ${max} ${what}`);
+}
+
+function fail(reason: string): never {
+  throw new ProtocolError(`commit step: ${reason}`);
+}
