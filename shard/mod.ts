@@ -7,5 +7,6 @@ export { ShardState } from "./apply/shard-state.ts";
 export { ShardStateMachine } from "./apply/state-machine.ts";
 export { ShardService } from "./service/service.ts";
 export type { ShardSettings } from "./service/write-handler.ts";
+export { KeyOrder } from "./store/key-order.ts";
 export { initialRows, putDescriptor, sessionsRange } from "./store/state-rows.ts";
 export { readExpiryRow } from "./store/ttl-index.ts";

@@ -48,4 +48,6 @@ export {
 } from "./journal/records.ts";
 export { openRocks } from "./rocks/load.ts";
 export type { RocksOptions } from "./rocks/rocks.ts";
+export { keyBytes, keyText } from "./rows/key-text.ts";
+export { OpBatch } from "./rows/op-batch.ts";
 export { OverlayBatch } from "./rows/overlay.ts";

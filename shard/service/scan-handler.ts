@@ -1,4 +1,5 @@
 import { appendScanPage, decodeScanRequest, type ScanRequest, type ShardDescriptor } from "#proto";
+import type { KeyOrder } from "../store/key-order.ts";
 import { earliestExpiryMs, readPage } from "../store/scan.ts";
 import { type PendingRead, ReadHandler } from "./read-handler.ts";
 
@@ -7,6 +8,9 @@ const pageCostBytes = 64 * 1024;
 
 /** Serves scans, one page per request. */
 export class ScanHandler extends ReadHandler<ScanRequest> {
+  /** The cache of key order, if the engine has one. */
+  order: KeyOrder | undefined;
+
   protected override parse(message: Uint8Array, start: number, end: number): ScanRequest {
     return decodeScanRequest(message.subarray(start, end));
   }
@@ -21,7 +25,7 @@ export class ScanHandler extends ReadHandler<ScanRequest> {
     stalenessMs: number | undefined,
   ): void {
     const { request, shard, responder, number } = read;
-    const page = readPage(this.engine, request, descriptor, shard.machine.watermarkMs);
+    const page = readPage(this.engine, request, descriptor, shard.machine.watermarkMs, this.order);
     const bytes = page.rows.reduce((sum, { length }) => sum + length, 0);
     this.throttle.spend(bytes + pageCostBytes);
     if (this.divertsForExpiry(read, earliestExpiryMs(page.rows), stalenessMs)) return;

@@ -21,6 +21,7 @@ import type { ShardStateMachine } from "../apply/state-machine.ts";
 import { OverdueReads } from "../expiry/overdue-reads.ts";
 import { ExpirySweeper } from "../expiry/sweeper.ts";
 import { type SplitSpec, type SplitSuggestion, splitByLoad, splitBySize } from "../stats/split-keys.ts";
+import type { KeyOrder } from "../store/key-order.ts";
 import { ChangesHandler } from "./changes-handler.ts";
 import { GetHandler } from "./get-handler.ts";
 import { LocalShards, type ShardReport } from "./local-shards.ts";
@@ -42,6 +43,8 @@ import { type ShardSettings, type WriteGate, WriteHandler } from "./write-handle
 
 export interface ShardServiceOptions {
   readonly engine: Engine;
+  /** Makes short scans of hash shards cheaper. Every write to `engine` must pass through it. */
+  readonly keyOrder?: KeyOrder;
   readonly rpc: Pick<Rpc, "receive">;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -94,6 +97,7 @@ export class ShardService implements StateMachineFactory {
     const overdue = new OverdueReads(clock, this.#expiry, () => clusterVersion() >= watermarkSince);
     const reads = new GetHandler(host, engine, this.#shards, readThrottle, overdue);
     const scans = new ScanHandler(host, engine, this.#shards, new ReadThrottle(clock), overdue);
+    scans.order = this.#options.keyOrder;
     const snapshots = new SnapshotHandler(host, engine, this.#shards, readThrottle, overdue, clock);
     this.#snapshots = snapshots;
     const changes = new ChangesHandler(host, this.#shards, proposer, {

@@ -2,6 +2,7 @@ import {
   compareBytes,
   dataKey,
   encodedKeyOf,
+  encodeKey,
   expiryOfRow,
   keyAfter,
   type RawPage,
@@ -12,7 +13,10 @@ import {
   slotBoundary,
   slotsOf,
 } from "#proto";
-import type { Engine, Range, Rows } from "#storage";
+import { invariant } from "#runtime";
+import { type Engine, keyBytes, keyText, type Range, type Rows } from "#storage";
+import type { KeyOrder, Slots } from "./key-order.ts";
+import { type Interval, unbounded } from "./known-keys.ts";
 import { dataRange, type KeyRange } from "./owned-rows.ts";
 
 /**
@@ -26,6 +30,11 @@ const bytesMax = 1024 * 1024;
 const readBytesMax = 4 * 1024 * 1024;
 /** Limits the engine scans for one page. */
 const seeksMax = 256;
+/** Up to this many rows per slot, a point read of each row costs less than a seek in each slot. */
+const pointReadsPerSlot = 4;
+/** The rows that are read ahead to fill the cache of key order: in all, and at most from one slot. */
+const readAheadRows = 1_024;
+const readAheadRowsOfSlot = 64;
 
 /** Offsets in a row key: of the encoded key, and of the user's key in a hash keyspace. */
 const encodedAt = 4;
@@ -37,14 +46,16 @@ type ByKeys = ScanRequest & Required<Pick<ScanRequest, "keys">>;
 /**
  * @param shard - holds `start`
  * @param watermarkMs - rows whose TTL ends at or before it are left out (R26)
+ * @param order - a cache that mirrors `engine`
  */
 export function readPage(
   engine: Engine,
   request: ScanRequest,
   shard: ShardDescriptor,
   watermarkMs = 0,
+  order?: KeyOrder,
 ): Found {
-  const page = readRows(engine, request, request, shard, watermarkMs);
+  const page = readRows(engine, request, request, shard, watermarkMs, order);
   if (watermarkMs === 0 || page.rows.length > 0 || page.rest === undefined) return page;
   // With a small limit, a long run of hidden rows would otherwise take one request for every few rows.
   return readRows(engine, { ...request, limit: rowsMax, maxBytes: bytesMax }, request, shard, watermarkMs);
@@ -64,6 +75,7 @@ function readRows(
   wanted: ScanRequest,
   shard: ShardDescriptor,
   watermarkMs: number,
+  order?: KeyOrder,
 ): Found {
   const isCut =
     shard.end.length > 0 && (request.end.length === 0 || compareBytes(shard.end, request.end) < 0);
@@ -71,7 +83,16 @@ function readRows(
   const part = { keyspace, start, end: isCut ? shard.end : request.end };
   const upTo = isCut ? shard.end : undefined;
   if (hasKeys(request)) {
-    const { runs, upTo: readTo = upTo } = readSlots(engine, request, part);
+    const slots = { keyspace, ...slotsOf(part, request.keys.slots) };
+    const cache = isShort(request, slots) ? order : undefined;
+    const known = cache === undefined ? undefined : readKnown(engine, request, slots, cache);
+    if (known !== undefined) {
+      const { rows, rest = known.rest } = pageOf([known.run], wanted, userKeyAt, watermarkMs);
+      return { rows, rest, upTo };
+    }
+    const { runs, upTo: slotsLeft } = readSlots(engine, request, part, cache?.readsAhead === true);
+    if (slotsLeft === undefined) cache?.learn(slots, intervalOf(runs, request));
+    const readTo = slotsLeft ?? upTo;
     return { ...pageOf(runs, wanted, userKeyAt, watermarkMs), upTo: readTo };
   }
   const { reverse } = request;
@@ -85,15 +106,77 @@ function hasKeys(request: ScanRequest): request is ByKeys {
   return request.keys !== undefined;
 }
 
+/** Whether the cache of key order makes the page cheaper. */
+function isShort({ limit }: ScanRequest, { first, end }: Slots): boolean {
+  const slots = end - first;
+  return slots > 1 && slots <= seeksMax && limit <= Math.min(slots * pointReadsPerSlot, rowsMax);
+}
+
+/**
+ * Reads a page by point reads, if the cache knows its keys.
+ * @returns `rest`: where to resume if all of `run` fits in the page
+ */
+function readKnown(
+  engine: Engine,
+  request: ByKeys,
+  slots: Slots,
+  order: KeyOrder,
+): { run: Rows; rest: Uint8Array | undefined } | undefined {
+  const { keyspace, keys, limit, reverse } = request;
+  const { from, to } = boundsOf(request);
+  const first = order.first(slots, from, to, limit, reverse);
+  if (first === undefined) return undefined;
+  const maxBytes = request.keysOnly ? readBytesMax : Math.min(request.maxBytes, bytesMax);
+  const rows: Uint8Array[] = [];
+  let bytes = 0;
+  for (const text of first.keys) {
+    if (bytes >= maxBytes) return { run: { rows, finished: false }, rest: undefined };
+    const key = dataKey(keyspace, encodeKey(keyBytes(text), "hash", keys.slots));
+    const row = engine.get("data", key);
+    invariant(row !== undefined, "the cache of key order lists a key that is not stored");
+    rows.push(key, row);
+    bytes += key.length + row.length;
+  }
+  return { run: { rows, finished: true }, rest: first.rest === undefined ? undefined : keyBytes(first.rest) };
+}
+
+function boundsOf({ keys }: ByKeys): Omit<Interval, "keys"> {
+  return { from: keyText(keys.start), to: keys.end.length === 0 ? unbounded : keyText(keys.end) };
+}
+
+/** The interval whose keys the runs of all slots contain completely. It ends with the first unfinished run. */
+function intervalOf(runs: readonly Rows[], request: ByKeys): Interval {
+  let { from, to } = boundsOf(request);
+  const keys: string[] = [];
+  for (const { rows, finished } of runs) {
+    let key = "";
+    for (let i = 0; i < rows.length; i += 2) {
+      key = keyText((rows[i] as Uint8Array).subarray(userKeyAt));
+      keys.push(key);
+    }
+    if (finished) continue;
+    if (request.reverse) from = key > from ? key : from;
+    else to = key < to ? `${key}\0` : to;
+  }
+  return { from, to, keys: keys.filter((key) => key >= from && key < to).sort() };
+}
+
 /**
  * Reads the first rows of each slot. The page ends early if it uses up the rows read from one slot.
  * @returns `upTo`: the first slot that was not read, if a limit was reached
  */
-function readSlots(engine: Engine, request: ByKeys, part: KeyRange): { runs: Rows[]; upTo?: Uint8Array } {
+function readSlots(
+  engine: Engine,
+  request: ByKeys,
+  part: KeyRange,
+  readsAhead: boolean,
+): { runs: Rows[]; upTo?: Uint8Array } {
   const { keys, reverse, keysOnly } = request;
   const { first, end } = slotsOf(part, keys.slots);
-  const limit = rowsOfSlot(Math.min(request.limit, rowsMax), end - first);
-  const bytesWanted = keysOnly ? readBytesMax : Math.min(2 * request.maxBytes, readBytesMax);
+  const ahead = readsAhead ? Math.min(Math.ceil(readAheadRows / (end - first)), readAheadRowsOfSlot) : 0;
+  const limit = Math.max(rowsOfSlot(Math.min(request.limit, rowsMax), end - first), ahead);
+  const pageBytes = Math.max(2 * request.maxBytes, readsAhead ? bytesMax : 0);
+  const bytesWanted = keysOnly ? readBytesMax : Math.min(pageBytes, readBytesMax);
   const maxBytes = Math.ceil(bytesWanted / (end - first));
   const runs: Rows[] = [];
   let bytes = 0;

@@ -1,0 +1,154 @@
+import fc from "fast-check";
+import { expect, it } from "vitest";
+import {
+  dataKey,
+  decodeKey,
+  encodeKey,
+  encodeValueRow,
+  inRange,
+  noBytes,
+  type ScanRequest,
+  slotBoundary,
+  slotOf,
+} from "#proto";
+import { EngineWrapper, type Family, keyText, type Range, type Rows, type ScanOptions } from "#storage";
+import { MemoryDisk, openMemory } from "#storage/testing";
+import { testDescriptor } from "../testing/replica-fixture.ts";
+import { KeyOrder } from "./key-order.ts";
+import { readPage } from "./scan.ts";
+
+const slots = 16;
+
+class CountingEngine extends EngineWrapper {
+  seeks = 0;
+  rows = 0;
+
+  override get(family: Family, key: Uint8Array): Uint8Array | undefined {
+    this.rows += 1;
+    return super.get(family, key);
+  }
+
+  override scan(range: Range, options: ScanOptions): Rows {
+    const page = super.scan(range, options);
+    this.seeks += 1;
+    this.rows += page.rows.length / 2;
+    return page;
+  }
+}
+
+interface Scan extends Pick<ScanRequest, "start" | "end" | "limit"> {
+  readonly reverse?: boolean;
+  readonly maxBytes?: number;
+  /** The shard's first slot. */
+  readonly firstSlot?: number;
+}
+
+class Fixture {
+  readonly counts = new CountingEngine(openMemory(new MemoryDisk()));
+  readonly order: KeyOrder;
+
+  constructor(bytesMax?: number) {
+    this.order = new KeyOrder(this.counts, bytesMax);
+  }
+
+  write(keys: readonly Uint8Array[], exists = true): void {
+    const batch = this.order.batch();
+    for (const key of keys) {
+      const row = dataKey(1, encodeKey(key, "hash", slots));
+      if (exists) batch.put("data", row, encodeValueRow({ revision: 1, contentType: "", value: key }));
+      else batch.delete("data", row);
+    }
+    this.order.write(batch, { sync: false }, () => {});
+  }
+
+  page({ start, end, limit, reverse = false, maxBytes = 100_000, firstSlot = 0 }: Scan): {
+    keys: string[];
+    rest: Uint8Array | undefined;
+  } {
+    const bounds = { start: firstSlot === 0 ? noBytes : slotBoundary(firstSlot), end: noBytes };
+    const request: ScanRequest = {
+      ...{ shard: 7, version: 3, keyspace: 1, consistency: "linearizable", minRevision: 0, timeoutMs: 1 },
+      ...{ ...bounds, keys: { start, end, slots }, reverse, limit, maxBytes, strict: false, keysOnly: false },
+    };
+    const { rows, rest } = readPage(this.order, request, { ...testDescriptor, ...bounds }, 0, this.order);
+    return { keys: rows.filter((_, i) => i % 2 === 0).map((key) => keyText(decodeKey(key, "hash"))), rest };
+  }
+}
+
+const numbered = (at: number): Buffer => Buffer.from(`k${String(at).padStart(5, "0")}`);
+const manyKeys = Array.from({ length: 5_000 }, (_, at) => numbered(at));
+
+it("reads only the rows of a short page, with no seek, once their order is known", () => {
+  const fixture = new Fixture();
+  const { counts } = fixture;
+  fixture.write(manyKeys);
+  const scanAll = (): void => {
+    for (let at = 0; at < 4_990; at += 10) {
+      const { keys } = fixture.page({ start: numbered(at), end: noBytes, limit: 8 });
+      expect(keys).toEqual(manyKeys.slice(at, at + 8).map(keyText));
+    }
+  };
+  scanAll();
+  expect(counts.seeks).toBeLessThan(10 * slots);
+  fixture.write(manyKeys.slice(0, 1_000));
+  counts.seeks = counts.rows = 0;
+  scanAll();
+  expect(counts).toMatchObject({ seeks: 0, rows: 499 * 8 });
+});
+
+it("stays within its memory, and stops reading ahead when the keys do not fit", () => {
+  const fixture = new Fixture(20_000);
+  fixture.write(manyKeys);
+  for (let at = 0; at < 200; at++) {
+    fixture.page({ start: numbered((at * 1_237) % 4_900), end: noBytes, limit: 8 });
+    expect(fixture.order.bytes).toBeLessThanOrEqual(20_000);
+  }
+  expect(fixture.counts.rows / 200).toBeLessThan(5 * slots);
+});
+
+it("forgets a shard that is written but no longer scanned", () => {
+  const fixture = new Fixture();
+  fixture.page({ start: noBytes, end: noBytes, limit: 8 });
+  expect(fixture.order.bytes).toBeGreaterThan(0);
+  for (let round = 0; round < 3; round++) fixture.write(manyKeys);
+  expect(fixture.order.bytes).toBe(0);
+});
+
+it("returns exactly the stored keys, across writes, deletes, evictions and changes of the shard's slots", () => {
+  const byte = fc.constantFrom(0, 1, 2, 97, 98, 128, 254, 255);
+  const key = fc.array(byte, { minLength: 1, maxLength: 4 }).map((bytes) => Buffer.from(bytes));
+  const bound = fc.oneof(fc.constant(noBytes), key);
+  const step = fc.record({
+    keys: fc.array(key, { maxLength: 40, size: "max" }),
+    exists: fc.boolean(),
+    scan: fc.record({
+      ...{ start: bound, end: bound, reverse: fc.boolean(), limit: fc.integer({ min: 1, max: 12 }) },
+      ...{ maxBytes: fc.integer({ min: 1, max: 300 }), firstSlot: fc.constantFrom(0, 0, 0, 0, 0, 0, 12) },
+    }),
+  });
+  const initial = fc.array(key, { minLength: 600, maxLength: 600 });
+  const steps = fc.array(step, { maxLength: 20, size: "max" });
+  fc.assert(
+    fc.property(fc.constantFrom(8_000, 2 ** 20), initial, steps, (bytesMax, first, all) => {
+      const fixture = new Fixture(bytesMax);
+      const stored = new Map(first.map((k) => [keyText(k), k]));
+      fixture.write(first);
+      for (const { keys, exists, scan } of all) {
+        fixture.write(keys, exists);
+        for (const k of keys) exists ? stored.set(keyText(k), k) : stored.delete(keyText(k));
+        // The second page is served from what the first has read.
+        for (const page of [fixture.page(scan), fixture.page(scan)]) {
+          const start = scan.reverse ? (page.rest ?? scan.start) : scan.start;
+          const end = scan.reverse ? scan.end : (page.rest ?? scan.end);
+          const covered = [...stored].filter(
+            ([, k]) => inRange(k, start, end) && slotOf(k, slots) >= scan.firstSlot,
+          );
+          const want = covered.map(([text]) => text).sort();
+          expect(page.keys).toEqual(scan.reverse ? want.toReversed() : want);
+          if (page.rest !== undefined) expect(page.keys.length).toBeGreaterThan(0);
+        }
+      }
+    }),
+    { numRuns: 60 },
+  );
+});
