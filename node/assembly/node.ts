@@ -15,7 +15,7 @@ import type { GroupView } from "#raft/host";
 import { defaultLimits, defaultTiming, Host, type HostLimits, type HostTiming } from "#raft/host";
 import { RouteCache, Router } from "#router/routing";
 import type { Cancel } from "#runtime";
-import { initialRows, ShardService, type ShardSettings } from "#shard";
+import { initialRows, KeyOrder, ShardService, type ShardSettings } from "#shard";
 import { JoinExchange, Mesh, Rpc, windowsFor } from "#transport";
 import { type BootstrapSpec, type Member, writeIdentity } from "../identity/identity.ts";
 import { OtherClusters } from "../identity/other-clusters.ts";
@@ -65,7 +65,8 @@ export class AssembledNode {
     this.nodeId = identity.nodeId;
     this.clusterId = identity.clusterId;
     this.boot = fence.boot;
-    this.engine = new MeteredEngine(fence.engine, clock);
+    const keyOrder = new KeyOrder(fence.engine);
+    this.engine = new MeteredEngine(keyOrder, clock);
     const timing = { ...defaultTiming, ...options.timing };
     this.mesh = this.#makeMesh(timing);
     this.rpc = new Rpc({ transport: this.mesh, boot: this.boot, clock, logger });
@@ -86,7 +87,7 @@ export class AssembledNode {
     // No request limits until the real settings arrive: the default could make shards drop idempotency records early.
     const settings = { ...shardSettings(defaultSettings), requestLimits: undefined };
     const { engine, rpc, clusterVersion } = this;
-    this.shards = new ShardService({ engine, rpc, clock, logger, settings, clusterVersion });
+    this.shards = new ShardService({ engine, keyOrder, rpc, clock, logger, settings, clusterVersion });
     this.placement = new Placement(this.#placementParts());
     this.host = this.#makeHost(timing);
     this.#others = new OtherClusters({
