@@ -74,7 +74,7 @@ const real: readonly RegExp[] = [
   /^storage\/disk\/(ballast|data-directory)\.ts$/,
   /^storage\/journal\/node-files\.ts$/,
   /^adapters\/(unstorage|express-session)\.ts$/,
-  /^client\/(defaults|testing\/fixture)\.ts$/,
+  /^client\/(defaults|node-fetch|testing\/fixture)\.ts$/,
   /^sim\/(main|cli)[^/]*\.ts$/,
   /^sim\/kit\/real-world\.ts$/,
   /^(web|test|bench)\//,
@@ -227,14 +227,14 @@ function importViolations(file: string, name: string): string[] {
       : [`${file}: ${name} leaves the module: import #${moduleOf(target)}`];
   }
   const inTests = testing.test(file) || from === "test";
-  // A leaf that the client must ship and the server shares.
-  if (name === "#client/duration" && from !== "client") return [];
+  // Leaves that the client must ship and the server shares.
+  if (/^#client\/(duration|frames)$/.test(name) && from !== "client") return [];
   if (name.startsWith("#")) {
     // Tests may use the fixtures of other modules.
     const entry = inTests ? name.slice(1).replace(/\/fixture$/, "") : name.slice(1);
     // `kvorum demo` is shipped, and takes only the checker of histories from the simulator.
     const target = entry
-      .replace(/^(node|client|test)\/\w+$/, "$1")
+      .replace(/^(node|client|test)\/[\w-]+$/, "$1")
       .replace(/^sim\/(history|linearizability)$/, "sim")
       .replace(/\/testing(\/.+)?$/, "");
     if (modules[target] === undefined) return [`${file}: ${name} is not the entry point of a module`];

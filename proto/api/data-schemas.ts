@@ -59,6 +59,47 @@ export const dataSchemas = {
     ],
     examples: ["greeting", { base64: "/wA=" }],
   },
+  Frames: {
+    description:
+      "Frames, each of which is the lengths of its head and body (32 bits, big-endian), the head in UTF-8, and the body. A request's head is `METHOD PATH`, and a response's is `INDEX STATUS`; header lines follow",
+    type: "string",
+    contentMediaType: "application/vnd.kvorum.multiplex",
+  },
+  Routes: {
+    description: "The shards of a keyspace, as far as this node knows them",
+    type: "object",
+    required: ["partition", "shards"],
+    properties: {
+      partition: { type: "string", enum: ["hash", "range"] },
+      slots: { description: "For a hash keyspace: the number of slots", type: "integer" },
+      shards: {
+        description: "In key order",
+        type: "array",
+        items: {
+          type: "object",
+          required: ["start", "leader"],
+          properties: {
+            start: {
+              description:
+                "The first key in base64; in a hash keyspace, the first slot as two big-endian bytes",
+              type: "string",
+            },
+            leader: { description: "The name of the leader's node", type: ["string", "null"] },
+          },
+        },
+      },
+    },
+    examples: [
+      {
+        partition: "hash",
+        slots: 256,
+        shards: [
+          { start: "", leader: "n1" },
+          { start: "AIA=", leader: "n2" },
+        ],
+      },
+    ],
+  },
   Status: {
     description: "The check passed",
     type: "object",

@@ -12,7 +12,9 @@ import { BackupHandler } from "./handlers/backup.ts";
 import { BatchHandler } from "./handlers/batch.ts";
 import { nodeNames } from "./handlers/failures.ts";
 import { KeyHandlers } from "./handlers/key.ts";
+import { MultiplexHandler, type MultiplexOptions } from "./handlers/multiplex.ts";
 import { type HttpGauges, Pages, type PagesOptions } from "./handlers/pages.ts";
+import { serveRouteTable } from "./handlers/route-table.ts";
 import { ScanHandler } from "./handlers/scan.ts";
 import { TransactionHandler } from "./handlers/transaction.ts";
 import { WatchHandler } from "./handlers/watch.ts";
@@ -36,6 +38,7 @@ export class ApiService implements Service {
     options: Backend & PagesOptions,
     counts: Omit<HttpGauges, "streams">,
     compat: Service | undefined,
+    multiplexing: MultiplexOptions,
   ) {
     const { router, cache, name, limits, clock } = options;
     const nodeName = nodeNames(name, cache);
@@ -48,10 +51,15 @@ export class ApiService implements Service {
     const transaction = new TransactionHandler({ router, nodeName, limits });
     const backup = new BackupHandler({ router, cache, nodeName });
     const pages = new Pages(options, { ...counts, streams: () => this.#admin.streams + this.#watch.count });
+    const multiplex = new MultiplexHandler(multiplexing, (exchange, body) =>
+      (exchange.target.name === "txn" ? transaction : this.keys).serve(exchange, body),
+    );
     this.#handlers = {
       key: (exchange, body) => this.keys.serve(exchange, body),
       batch: (exchange, body) => batch.serve(exchange, body),
       txn: (exchange, body) => transaction.serve(exchange, body),
+      routes: (exchange) => serveRouteTable(exchange, cache),
+      multiplex: (exchange, body) => multiplex.serve(exchange, body),
       watch: (exchange) => this.#watch.serve(exchange),
       scan: (exchange) => this.#scan.serve(exchange),
       backup: (exchange) => backup.serve(exchange),

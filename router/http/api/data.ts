@@ -36,6 +36,25 @@ export const dataResources = {
       ],
     },
   },
+  routes: {
+    path: "/v1/routes",
+    GET: {
+      id: "getRoutes",
+      summary: "Get the leader of each shard, so that a client can send each key to its leader",
+      responses: { 200: "Routes" },
+    },
+  },
+  multiplex: {
+    path: "/v1/multiplex",
+    isClusterWide: true,
+    POST: {
+      id: "multiplex",
+      summary:
+        "Send up to 256 requests for keys or transactions in one, and receive each response when it is ready",
+      body: "Frames",
+      responses: { 200: "Frames" },
+    },
+  },
   watch: {
     path: "/v1/watch",
     GET: {

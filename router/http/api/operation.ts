@@ -33,4 +33,6 @@ export interface Resource extends Readonly<Partial<Record<Method, Operation>>> {
   readonly path: string;
   /** Whether the resource is accessible without a token. */
   readonly isOpen?: boolean;
+  /** Whether a data resource has no variant for each keyspace. */
+  readonly isClusterWide?: boolean;
 }

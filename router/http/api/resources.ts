@@ -71,7 +71,7 @@ export function variantsOf(resource: Registered): readonly Variant[] {
   if (kind === "key") {
     variants.push({ ...resource, path: path.slice(0, -"/{key}".length), suffix: "ByQuery", tag: kind });
   }
-  if (kind !== "key" && kind !== "data") return variants;
+  if ((kind !== "key" && kind !== "data") || resource.isClusterWide === true) return variants;
   const perKeyspace = variants.map((variant) => ({
     ...variant,
     path: variant.path.replace("/v1/", "/v1/ks/{keyspace}/"),

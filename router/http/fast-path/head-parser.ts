@@ -107,7 +107,7 @@ function nameOf(spelling: string): string {
  * @param text - the header lines, each preceded by CRLF
  * @returns undefined if the fast path does not support these headers
  */
-function readFields(text: string): ParsedFields | undefined {
+export function readFields(text: string): ParsedFields | undefined {
   if (unsupportedCharacter.test(text)) return undefined;
   const headers: IncomingHttpHeaders = {};
   const [start, ...lines] = text.split("\r\n");

@@ -18,6 +18,8 @@ export interface Readiness {
 }
 
 export interface PagesOptions {
+  /** The name of this node or stateless router. */
+  readonly name: string;
   readonly version: string;
   readonly router: Pick<Router, "stats" | "inFlight" | "inFlightBytes">;
   readonly cache: Pick<RouteCache, "stats">;
@@ -63,7 +65,8 @@ export class Pages {
     const { ready, reasons } = this.#options.readiness();
     if (!ready)
       throw new Problem("unavailable", reasons.join("; "), { fields: { reasons }, retryAfterMs: 1_000 });
-    exchange.json(200, noStore, { status: "ready" });
+    // Clients learn from this header which node an address leads to.
+    exchange.json(200, `Kvorum-Served-By: ${this.#options.name}\r\n${noStore}`, { status: "ready" });
   }
 
   local(exchange: Exchange): void {

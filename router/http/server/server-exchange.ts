@@ -118,7 +118,7 @@ export class ServerExchange extends Exchange implements OpenStream {
   }
 
   /** Writes a chunk of a streamed response. @param onWritten - called when the next chunk may be written */
-  write(part: string, onWritten: () => void): void {
+  write(part: string | Uint8Array, onWritten: () => void): void {
     const chunk = chunkOf(part);
     const bytes = chunkOverheadBytes + chunk.length;
     this.#count(bytes);

@@ -1,0 +1,98 @@
+/**
+ * The framing of `POST /v1/multiplex`, shared by the client and the server. A frame is the lengths of its head and body
+ * as two big-endian 32-bit integers, then the head in UTF-8, then the body.
+ * @module
+ */
+
+export const multiplexType = "application/vnd.kvorum.multiplex";
+/** The most requests in one multiplexed request. */
+export const framesMax = 256;
+
+const prefixBytes = 8;
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+
+export interface Frame {
+  readonly head: string;
+  readonly body: string | Uint8Array;
+}
+
+/** Encodes the frames into one buffer. */
+export function encodeFrames(frames: readonly Frame[]): Uint8Array {
+  // UTF-8 takes at most three bytes for a code unit. Most text is ASCII, so that size is only the second try.
+  return encodeWithin(frames, 1) ?? (encodeWithin(frames, 3) as Uint8Array);
+}
+
+/** @returns undefined if the text needs more than `unitBytes` for each code unit */
+function encodeWithin(frames: readonly Frame[], unitBytes: number): Uint8Array | undefined {
+  let size = 0;
+  for (const { head, body } of frames)
+    size += prefixBytes + head.length * unitBytes + body.length * (typeof body === "string" ? unitBytes : 1);
+  const bytes = new Uint8Array(size);
+  const view = new DataView(bytes.buffer);
+  let at = 0;
+  const write = (part: string | Uint8Array, lengthAt: number): boolean => {
+    let { length } = part;
+    if (typeof part === "string") {
+      const { read, written } = encoder.encodeInto(part, bytes.subarray(at, at + length * unitBytes));
+      if (read < length) return false;
+      length = written;
+    } else bytes.set(part, at);
+    view.setUint32(lengthAt, length);
+    at += length;
+    return true;
+  };
+  for (const { head, body } of frames) {
+    const start = at;
+    at += prefixBytes;
+    if (!write(head, start) || !write(body, start + 4)) return undefined;
+  }
+  return bytes.subarray(0, at);
+}
+
+/** Decodes frames from chunks of any size. It allocates only for bytes that have arrived, never for an announced length. */
+export class FrameReader {
+  #chunks: Uint8Array[] = [];
+  #bytes = 0;
+  #wantedBytes = prefixBytes;
+
+  /** Whether the input so far ends in the middle of a frame. */
+  get isPartial(): boolean {
+    return this.#bytes > 0;
+  }
+
+  /** @param onFrame - `body` is a view of the input */
+  push(chunk: Uint8Array, onFrame: (head: string, body: Uint8Array) => void): void {
+    this.#chunks.push(chunk);
+    this.#bytes += chunk.length;
+    if (this.#bytes < this.#wantedBytes) return;
+    const bytes = joined(this.#chunks);
+    const view = new DataView(bytes.buffer, bytes.byteOffset);
+    let at = 0;
+    for (;;) {
+      this.#wantedBytes = prefixBytes;
+      if (at + prefixBytes > bytes.length) break;
+      const bodyAt = at + prefixBytes + view.getUint32(at);
+      const end = bodyAt + view.getUint32(at + 4);
+      this.#wantedBytes = end - at;
+      if (end > bytes.length) break;
+      onFrame(decoder.decode(bytes.subarray(at + prefixBytes, bodyAt)), bytes.subarray(bodyAt, end));
+      at = end;
+    }
+    this.#bytes = bytes.length - at;
+    this.#chunks = this.#bytes > 0 ? [bytes.subarray(at)] : [];
+  }
+}
+
+/** Concatenates chunks. A single chunk is not copied. */
+export function joined(chunks: readonly Uint8Array[]): Uint8Array {
+  const [first] = chunks;
+  if (first !== undefined && chunks.length === 1) return first;
+  const bytes = new Uint8Array(chunks.reduce((sum, { length }) => sum + length, 0));
+  let at = 0;
+  for (const chunk of chunks) {
+    bytes.set(chunk, at);
+    at += chunk.length;
+  }
+  return bytes;
+}
