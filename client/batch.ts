@@ -4,8 +4,9 @@ import type { Decoding } from "./entry.ts";
 import type { Result } from "./errors.ts";
 import { KvorumError } from "./errors.ts";
 import { errorOfProblem, Unfinished } from "./failure.ts";
+import { replyOf } from "./http.ts";
 import { bodiesOf, getOperation, type Operation, type OperationResult } from "./operations.ts";
-import { freshness, type Space } from "./space.ts";
+import { freshness, jsonOf, type Space } from "./space.ts";
 import type { Entry, Key, Read, Write } from "./types.ts";
 
 /** The server's limit for one request. */
@@ -76,7 +77,7 @@ async function send(
   let last: readonly OperationResult[] | undefined;
   try {
     return await caller.open(request, options, async (response) => {
-      const { results } = (await response.json()) as { results: readonly OperationResult[] };
+      const { results } = jsonOf<{ results: readonly OperationResult[] }>(await replyOf(response));
       last = results;
       const failed = results.find(({ error }) => error?.retryable);
       if (failed?.error && keys.size === operations.length) throw new Unfinished(failed.error);

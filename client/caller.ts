@@ -1,12 +1,16 @@
 import { msOf } from "./duration.ts";
 import { type Attempt, type Code, KvorumError } from "./errors.ts";
 import { type Failure, failureOfError, failureOfResponse } from "./failure.ts";
+import { checkHeader, type HttpFetch, type HttpResponse, type Reply, replyOf } from "./http.ts";
 import { WriteIds } from "./ids.ts";
+import { Leaders } from "./leaders.ts";
+import { Multiplexer, type Outgoing } from "./multiplexer.ts";
 import type { Seams } from "./seams.ts";
 import type { Call, Write } from "./types.ts";
 import { pause, within } from "./within.ts";
 
-export type { Failure };
+export type { Failure, Reply };
+export { replyOf };
 
 /** Bounds of the exponential backoff between rounds through all addresses. */
 const pauseMsMin = 50;
@@ -17,6 +21,12 @@ const serverMsMax = 60_000;
  * The server's timeout is shorter than the client's by up to this much, so that it can still report a write's outcome.
  */
 const responseMarginMsMax = 500;
+/** An attempt gets at least a third of the remaining time, however many addresses are left. */
+const sharesMax = 3;
+/** The time limit of a request for routes. */
+const routesMs = 2_000;
+/** The requests that the server accepts inside a multiplexed one. */
+const sharedPath = /^\/v1(\/ks\/[^/]+)?\/(kv[/?]|txn$)/;
 
 export type Query = Readonly<Record<string, string | number | boolean | undefined>>;
 
@@ -33,38 +43,17 @@ export interface Request {
   readonly accepts?: readonly Code[];
 }
 
-export interface Reply {
-  readonly status: number;
-  readonly headers: Pick<Headers, "get">;
-  readonly body: Uint8Array;
-}
-
-/** The part of `Response` that a caller uses. */
-export interface HttpResponse extends Pick<Response, "ok" | "status" | "text" | "arrayBuffer"> {
-  readonly headers: Pick<Headers, "get">;
-}
-
-/** A `Headers` object, or a `Map`. */
-export interface HeaderList extends Iterable<[string, string]> {
-  set(name: string, value: string): void;
-}
-
-export interface HttpInit {
-  readonly method: string;
-  readonly headers: HeaderList;
-  readonly body: string | Uint8Array | null;
-  readonly signal: AbortSignal;
-}
-
 export interface CallerOptions<R> {
   readonly urls: readonly string[];
   readonly token: () => string | undefined | Promise<string | undefined>;
   readonly timeoutMs: number;
   readonly retry: boolean;
   readonly seams: Omit<Seams, "fetch">;
-  readonly fetch: (url: string, init: HttpInit) => Promise<R>;
-  /** Injected with `fetch`: the global `Headers` makes Node load all of its `fetch`, which slows a short-lived process. */
-  readonly newHeaders: (init: Request["headers"]) => HeaderList;
+  readonly fetch: HttpFetch<R>;
+  /** Whether concurrent calls share HTTP requests. */
+  readonly batching?: boolean;
+  /** Whether a call for a key starts with the address of the key's leader. */
+  readonly leaderRouting?: boolean;
   /** The index of the address to try first. Default: a random one, so that clients spread over the nodes. */
   readonly first?: number;
   /** Decides whether to go on after a failed attempt. Default: if the failure is retryable. */
@@ -77,12 +66,15 @@ export interface CallOptions extends Call {
 
 /**
  * Sends requests with failover: tries the addresses in turn, with backoff between rounds, until one succeeds or the
- * call times out. A call starts with the address that last succeeded.
+ * call times out. A call starts with the address of its key's leader, or else with the one that last succeeded.
  */
-export class Caller<R extends HttpResponse = Response> {
+export class Caller<R extends HttpResponse = HttpResponse> {
   declare readonly seams: Omit<Seams, "fetch">;
   readonly #options: CallerOptions<R>;
   readonly #ids: WriteIds;
+  /** One for each address, if calls share requests. */
+  readonly #multiplexers: readonly Multiplexer[];
+  readonly #leaders: Leaders | undefined;
   #first: number;
 
   constructor(options: CallerOptions<R>) {
@@ -90,15 +82,48 @@ export class Caller<R extends HttpResponse = Response> {
     this.seams = options.seams;
     this.#ids = new WriteIds(options.seams);
     this.#first = options.first ?? Number.parseInt(options.seams.hex(3), 16) % options.urls.length;
+    const { urls, seams, batching, leaderRouting } = options;
+    this.#multiplexers = batching
+      ? urls.map((url) => new Multiplexer(url, { ...options, fetch: this.#fetch }))
+      : [];
+    const get = (target: string, at = this.#first): Promise<Reply> =>
+      this.#sendAlone(at, { method: "GET", target, headers: {}, body: null }, routesMs, undefined, replyOf);
+    if (leaderRouting && urls.length > 1)
+      this.#leaders = new Leaders({ addresses: urls.length, nowMs: seams.nowMs, get });
   }
 
   /** @returns the complete response @throws KvorumError, or the signal's reason */
   call(request: Request, options: CallOptions = {}): Promise<Reply> {
-    return this.open(request, options, replyOf);
+    const isShared = sharedPath.test(request.path);
+    const route = this.#leaders?.routeOf(request.path, this.seams.nowMs());
+    const { signal } = options;
+    return this.#retry(request, options, route?.at, async (at, outgoing, ms) => {
+      const multiplexer = isShared ? this.#multiplexers[at] : undefined;
+      const reply = await (multiplexer?.send(outgoing, ms, signal) ??
+        this.#sendAlone(at, outgoing, ms, signal, replyOf));
+      if (!isResult(request, options, reply)) return failureOfResponse(reply.status, reply.body);
+      if (route && request.once) this.#leaders?.onWritten(route, reply.headers.get("kvorum-served-by"));
+      return { result: reply };
+    });
   }
 
   /** @param read - consumes the response. It is part of the attempt, so it is timed and retried with it. */
-  async open<T>(request: Request, options: CallOptions, read: (response: R) => Promise<T>): Promise<T> {
+  open<T>(request: Request, options: CallOptions, read: (response: R) => Promise<T>): Promise<T> {
+    return this.#retry(request, options, undefined, (at, outgoing, ms) =>
+      this.#sendAlone(at, outgoing, ms, options.signal, async (response) => {
+        if (isResult(request, options, response)) return { result: await read(response) };
+        return failureOfResponse(response.status, (await replyOf(response)).body);
+      }),
+    );
+  }
+
+  /** @param leader - the index of the address to try first, if the key's leader is known */
+  async #retry<T>(
+    request: Request,
+    options: CallOptions,
+    leader: number | undefined,
+    send: Send<T>,
+  ): Promise<T> {
     const { urls, retry, seams, goesOn } = this.#options;
     const { nowMs } = seams;
     const endMs = nowMs() + this.timeoutMs(options);
@@ -106,17 +131,26 @@ export class Caller<R extends HttpResponse = Response> {
       request,
       options.idempotencyKey ?? (request.once ? this.#ids.next() : undefined),
     );
-    const first = this.#first;
+    const first = leader ?? this.#first;
     const retryAtMs: number[] = [];
     for (let turn = 0, pauseMs = pauseMsMin; ; turn++) {
       const at = (first + turn) % urls.length;
       const url = urls[at] ?? "";
       const startMs = nowMs();
       // Leave time for the remaining addresses of this round.
-      const shareMs = (endMs - startMs) / (retry ? urls.length - (turn % urls.length) : 1);
-      const tried = await this.#attempt(url, shareMs, state, options, read);
+      const shareMs =
+        (endMs - startMs) / (retry ? Math.min(sharesMax, urls.length - (turn % urls.length)) : 1);
+      const outgoing = this.#outgoing(state, options, shareMs);
+      let tried: Tried<T>;
+      try {
+        tried = await send(at, outgoing, shareMs);
+      } catch (error) {
+        options.signal?.throwIfAborted();
+        tried = failureOfError(error);
+        this.#leaders?.onUnreachable(at);
+      }
       if ("result" in tried) {
-        this.#first = at;
+        if (at !== leader) this.#first = at;
         return tried.result;
       }
       const isIdSkewed =
@@ -149,36 +183,57 @@ export class Caller<R extends HttpResponse = Response> {
     return (ms * (256 + Number.parseInt(this.seams.hex(1), 16))) / 512;
   }
 
-  /** Makes one attempt at one address. @throws the reason of the caller's signal */
-  async #attempt<T>(
-    url: string,
-    ms: number,
-    { request, id }: CallState,
-    { signal, trace }: CallOptions,
-    read: (response: R) => Promise<T>,
-  ): Promise<{ readonly result: T } | Failure> {
-    const { method, path, query, body = null, accepts } = request;
-    const headers = this.#options.newHeaders(request.headers);
-    if (id) headers.set("idempotency-key", id);
-    if (trace !== undefined) headers.set("kvorum-trace", "1");
-    const timeout = `${Math.max(1, Math.floor(Math.min(serverMsMax, ms - Math.min(responseMarginMsMax, ms / 10))))}ms`;
-    const target = `${url}${path}${path.includes("?") ? "&" : "?"}${queryText({ ...query, timeout })}`;
-    try {
-      return await within(this.seams, ms, signal, async (ended) => {
-        const token = await this.#options.token();
-        if (token !== undefined) headers.set("authorization", `Bearer ${token}`);
-        const response = await this.#options.fetch(target, { method, headers, body, signal: ended });
-        this.#ids.follow(response.headers.get("date"));
-        trace?.(response.headers.get("server-timing") ?? "");
-        const code = response.headers.get("kvorum-code") as Code;
-        if (response.ok || accepts?.includes(code)) return { result: await read(response) };
-        return failureOfResponse(response.status, await response.text());
-      });
-    } catch (error) {
-      signal?.throwIfAborted();
-      return failureOfError(error);
-    }
+  /** Builds the HTTP request of an attempt that may take `ms`. @throws TypeError if a header is invalid */
+  #outgoing({ request, id }: CallState, { trace }: CallOptions, ms: number): Outgoing {
+    const headers = { ...request.headers };
+    if (id) headers["idempotency-key"] = id;
+    if (trace !== undefined) headers["kvorum-trace"] = "1";
+    for (const name in headers) checkHeader(name, headers[name] ?? "");
+    const timeoutMs = Math.max(
+      1,
+      Math.floor(Math.min(serverMsMax, ms - Math.min(responseMarginMsMax, ms / 10))),
+    );
+    return {
+      method: request.method,
+      target: targetOf(request, timeoutMs),
+      headers,
+      body: request.body ?? null,
+    };
   }
+
+  /** Sends an HTTP request that no other call shares. @throws as `Multiplexer.send` does */
+  #sendAlone<T>(
+    at: number,
+    { target, method, headers, body }: Outgoing,
+    ms: number,
+    signal: AbortSignal | undefined,
+    read: (response: R) => Promise<T>,
+  ): Promise<T> {
+    return within(this.seams, ms, signal, async (ended) => {
+      const token = await this.#options.token();
+      const all = token === undefined ? headers : { ...headers, authorization: `Bearer ${token}` };
+      const init = { method, headers: all, body, signal: ended };
+      return read(await this.#fetch(this.#options.urls[at] + target, init));
+    });
+  }
+
+  readonly #fetch: HttpFetch<R> = async (url, init) => {
+    const response = await this.#options.fetch(url, init);
+    this.#ids.follow(response.headers.get("date"));
+    return response;
+  };
+}
+
+/** The outcome of one attempt. */
+type Tried<T> = { readonly result: T } | Failure;
+
+/** Makes an attempt at the address with this index. @throws as `Multiplexer.send` does */
+type Send<T> = (at: number, outgoing: Outgoing, ms: number) => Promise<Tried<T>>;
+
+/** Passes the server's timing to the call. @returns whether the response is the call's result */
+function isResult({ accepts }: Request, { trace }: Call, { status, headers }: Omit<Reply, "body">): boolean {
+  trace?.(headers.get("server-timing") ?? "");
+  return (status >= 200 && status < 300) || accepts?.includes(headers.get("kvorum-code") as Code) === true;
 }
 
 /** One request and the history of its attempts. */
@@ -212,8 +267,8 @@ class CallState {
 
   failure(last: Failure): KvorumError {
     const { method, path, once } = this.request;
-    // A 409 or 412 is the recorded result for the idempotency key, so it covers all attempts. Other errors do not.
-    const isSettled = last.status === 409 || last.status === 412;
+    // A final 409 or 412 is the recorded result for the idempotency key, so it covers all attempts. Other errors do not.
+    const isSettled = (last.status === 409 || last.status === 412) && !last.retryable;
     const outcome = this.#inDoubt && !isSettled ? "unknown" : last.outcome;
     const isWrite = once || (method !== "GET" && method !== "POST");
     return new KvorumError(last.code, `${method} ${path}: ${last.detail}${this.#attemptSummary()}`, {
@@ -234,17 +289,11 @@ class CallState {
   }
 }
 
-/** Reads the complete response. */
-export async function replyOf(response: HttpResponse): Promise<Reply> {
-  return {
-    status: response.status,
-    headers: response.headers,
-    body: new Uint8Array(await response.arrayBuffer()),
-  };
-}
-
-function queryText(query: Query): string {
-  return Object.entries(query)
-    .flatMap(([name, value]) => (value === undefined ? [] : `${name}=${encodeURIComponent(value)}`))
-    .join("&");
+function targetOf({ path, query }: Request, timeoutMs: number): string {
+  let target = path + (path.includes("?") ? "&" : "?");
+  for (const name in query) {
+    const value = query[name];
+    if (value !== undefined && name !== "timeout") target += `${name}=${encodeURIComponent(value)}&`;
+  }
+  return `${target}timeout=${timeoutMs}ms`;
 }

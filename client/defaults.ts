@@ -1,22 +1,49 @@
-import type { Seams } from "./seams.ts";
+import type { HttpFetch } from "./http.ts";
+import { builtin, canBypassFetch, nodeFetch, pooled } from "./node-fetch.ts";
+import type { Fetch, Seams } from "./seams.ts";
 
 /** 24.8 days. A timer with a longer delay would fire immediately. */
 const delayMsMax = 2 ** 31 - 1;
 
-/** The real clock, randomness and network, in Node or a browser. */
-export const defaultSeams: Seams = {
-  // Looked up for each call, as tests and instrumentation replace it.
-  fetch: (url, init) => globalThis.fetch(url, init),
+/** Random digits are drawn in blocks, because each call of `getRandomValues` costs microseconds. */
+let digits = "";
+
+/** The real clock and randomness, in Node or a browser. */
+export const defaultSeams: Omit<Seams, "fetch"> = {
   nowMs: () => performance.now(),
   wallMs: () => Date.now(),
   after(delayMs, run) {
     const timer = setTimeout(run, Math.min(delayMs, delayMsMax));
     return () => clearTimeout(timer);
   },
-  hex: (bytes) =>
-    Array.from(crypto.getRandomValues(new Uint8Array(bytes)), (byte) =>
-      byte.toString(16).padStart(2, "0"),
-    ).join(""),
+  soon: builtin<{ setImmediate: Seams["soon"] }>("timers")?.setImmediate,
+  hex(bytes) {
+    while (digits.length < 2 * bytes) {
+      const words = crypto.getRandomValues(new Uint32Array(256));
+      digits += Array.from(words, (word) => word.toString(16).padStart(8, "0")).join("");
+    }
+    const drawn = digits.slice(0, 2 * bytes);
+    digits = digits.slice(2 * bytes);
+    return drawn;
+  },
+};
+
+/** The transport over a program's `fetch`. */
+export function overFetch(fetch: Fetch): HttpFetch {
+  return (url, init) => fetch(url, { ...init, headers: new Headers(init.headers) } as RequestInit);
+}
+
+const overGlobalFetch = overFetch((url, init) => globalThis.fetch(url, init));
+
+/** The cheapest transport that behaves like the global `fetch`. */
+export const defaultFetch: HttpFetch = async (url, init) => {
+  if (canBypassFetch()) {
+    const response = await nodeFetch(url, init, pooled(url, init.method));
+    // Only a proxy redirects. `fetch` knows the rules for following it.
+    if (response.status < 301 || response.status > 308 || response.status === 304) return response;
+    void response.cancel();
+  }
+  return await overGlobalFetch(url, init);
 };
 
 /** `KVORUM_URL`, which `kvorum dev -- CMD` sets; in a browser, the page's origin. */

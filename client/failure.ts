@@ -38,9 +38,9 @@ export class Unfinished extends Error {
 const unconnected = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|UND_ERR_CONNECT_TIMEOUT)$/;
 
 /** @param body - the body of an error response */
-export function failureOfResponse(status: number, body: string): Failure {
+export function failureOfResponse(status: number, body: Uint8Array): Failure {
   try {
-    return failureOfProblem(status, { ...JSON.parse(body) });
+    return failureOfProblem(status, { ...JSON.parse(new TextDecoder().decode(body)) });
   } catch {
     return failureOfProblem(status, {});
   }

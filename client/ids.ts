@@ -24,7 +24,8 @@ export class WriteIds {
 
   /** Corrects the offset. @param date - the `Date` header of a fresh response, which is accurate to one second */
   follow(date: string | null): void {
-    const fromMs = Date.parse(date ?? "") - this.#seams.wallMs();
+    if (date === null) return;
+    const fromMs = Date.parse(date) - this.#seams.wallMs();
     if (Number.isNaN(fromMs)) return;
     this.#offsetMs = Math.min(Math.max(this.#offsetMs, fromMs), fromMs + 1_000);
   }

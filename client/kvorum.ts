@@ -1,8 +1,8 @@
 import { type Admin, adminOf } from "./admin.ts";
 import { type BatchResults, runBatch } from "./batch.ts";
-import { Caller, type CallerOptions } from "./caller.ts";
+import { Caller } from "./caller.ts";
 import { anyValue, type Codec } from "./codec.ts";
-import { defaultSeams, defaultToken, defaultUrls } from "./defaults.ts";
+import { defaultFetch, defaultSeams, defaultToken, defaultUrls, overFetch } from "./defaults.ts";
 import { msOf } from "./duration.ts";
 import { acquireLock } from "./lock.ts";
 import type { Operation } from "./operations.ts";
@@ -34,6 +34,10 @@ export interface KvorumOptions {
   readonly timeout?: Duration | undefined;
   /** If false, each call makes one attempt at one address. Default: true. */
   readonly retry?: boolean | undefined;
+  /** If false, concurrent calls do not share HTTP requests. Default: true. */
+  readonly batching?: boolean | undefined;
+  /** If false, a key is not sent to the address of its shard's leader. Default: true. */
+  readonly leaderRouting?: boolean | undefined;
   readonly fetch?: Fetch | undefined;
   /** Replaces the clock, timers and randomness. `kvorum/testing` uses this. */
   readonly seams?: Partial<Seams> | undefined;
@@ -133,14 +137,16 @@ function callerFor({
   ...options
 }: KvorumOptions): Caller {
   const seams = { ...defaultSeams, ...options.seams };
+  const custom = options.fetch ?? seams.fetch;
   return new Caller({
     urls: addressesOf(urls),
     token: typeof token === "function" ? token : () => token,
     timeoutMs: options.timeout === undefined ? timeoutMsDefault : msOf(options.timeout),
     retry: options.retry ?? true,
     seams,
-    fetch: (options.fetch ?? seams.fetch) as CallerOptions<Response>["fetch"],
-    newHeaders: (init) => new Headers(init),
+    fetch: custom === undefined ? defaultFetch : overFetch(custom),
+    batching: options.batching ?? true,
+    leaderRouting: options.leaderRouting ?? true,
   });
 }
 

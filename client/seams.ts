@@ -12,6 +12,8 @@ export interface Seams {
   readonly wallMs: () => number;
   /** Sets a timer. @param isAwaited - the client waits only for this timer, so a simulation must advance the clock */
   readonly after: (delayMs: number, run: () => void, isAwaited?: boolean) => Cancel;
+  /** Runs a function after the other callbacks of this iteration of the event loop. If absent, a microtask is used. */
+  readonly soon?: ((run: () => void) => void) | undefined;
   /** Returns that many random bytes as hexadecimal digits. */
   readonly hex: (bytes: number) => string;
 }

@@ -1,6 +1,7 @@
 import { type JsonBytes, textOf, toBytes } from "./bytes.ts";
 import { KvorumError } from "./errors.ts";
 import { errorOfProblem, type Problem } from "./failure.ts";
+import type { HttpResponse } from "./http.ts";
 import type { ScannedItem } from "./scan.ts";
 import type { Seams } from "./seams.ts";
 import type { Space } from "./space.ts";
@@ -91,11 +92,12 @@ export class KeyWatch<T> implements Watch<T> {
 
 /** Parses NDJSON until the connection ends or goes idle. @throws the signal's reason */
 async function* linesOf(
-  { body }: Response,
+  { body }: HttpResponse,
   seams: Pick<Seams, "after">,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<Line> {
-  const reader = (body as ReadableStream<Uint8Array>).getReader();
+  const reader = body?.getReader();
+  if (reader === undefined) return;
   const decoder = new TextDecoder();
   let rest = "";
   try {

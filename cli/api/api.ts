@@ -1,11 +1,11 @@
 import { Caller, type Reply, replyOf } from "#client/caller";
 import { defaultSeams } from "#client/defaults";
+import { type NodeResponse, nodeFetch } from "#client/node-fetch";
 import { timeout, tlsCa, tlsCert, tlsKey, token, url } from "../args/flags.ts";
 import { pair, UsageError } from "../args/setting.ts";
 import type { Context } from "../command.ts";
 import { CommandError, exitCodes } from "../exit-codes.ts";
 import { linesOf } from "./lines.ts";
-import { type ClientTls, type NodeResponse, nodeFetch } from "./node-fetch.ts";
 import { errorCode, type Request, RetryPolicy, targetOf } from "./request.ts";
 
 export const defaultUrls: readonly string[] = ["http://127.0.0.1:7401"];
@@ -58,13 +58,14 @@ export function openApi(
       retry: true,
       goesOn: (failure, base) => policy.goesOn(failure, base),
       seams: { ...defaultSeams, nowMs: io.nowMs, after },
-      newHeaders: (init = {}) => new Map(Object.entries(init)),
-      fetch: (target, init) => nodeFetch(target, init, tls, policy.startAttempt()),
+      fetch: (target, init) => nodeFetch(target, init, { ...tls, agent: false }, policy.startAttempt()),
     });
     const { idempotencyKey, query: _, ...rest } = request;
     return caller
       .open({ ...rest, path: targetOf(request) }, { idempotencyKey }, read)
       .catch((error: Error) => {
+        // A header that cannot be sent.
+        if (error instanceof TypeError) throw new CommandError(exitCodes.failed, error.message);
         throw error.name === "KvorumError" ? policy.error : error;
       });
   }
@@ -143,4 +144,13 @@ export function parseResponse(text: string): unknown {
   } catch {
     throw new CommandError(exitCodes.failed, "the response is not JSON: is this a Kvorum node?");
   }
+}
+
+/** TLS material for `https:` URLs, in PEM. */
+interface ClientTls {
+  /** The CAs that signed the servers' certificates. Default: those that Node trusts. */
+  readonly ca?: Buffer;
+  /** For servers that require a client certificate. */
+  readonly cert?: Buffer;
+  readonly key?: Buffer;
 }

@@ -29,6 +29,7 @@ export function clientOptions({ clock, pausedTime, random, time, ...world }: Cli
         end();
       };
     },
+    soon: undefined,
     hex: (bytes) => Array.from({ length: bytes }, () => hexByte(random.below(256))).join(""),
   };
   return { fetch: world.fetch, seams };

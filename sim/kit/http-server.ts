@@ -23,8 +23,8 @@ export interface HttpResponse {
 /** A Node stream. The kit uses only its events and its iterator. */
 export type BodyStream = NodeJS.ReadableStream;
 
-/** The routes whose responses stream indefinitely. */
-const streamingPaths = /\/(watch|events)$/;
+/** The routes whose responses are streams. */
+const streamingPaths = /\/(watch|events|multiplex)$/;
 
 /** The HTTP server of one node process. Requests are injected without a socket. */
 export class SocketlessServer {

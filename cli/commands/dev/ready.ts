@@ -1,5 +1,5 @@
 /** Checks the readiness of a dev cluster through its public HTTP API. @module */
-import { nodeFetch } from "../../api/node-fetch.ts";
+import { nodeFetch } from "#client/node-fetch";
 
 export interface Readiness {
   readonly ready: boolean;
@@ -63,16 +63,20 @@ function isHealthy(shard: unknown): boolean {
 
 /** @param token - the bearer token, if the cluster requires one */
 export function httpFetch(token: string | undefined): Fetch {
-  const headers = new Map(token === undefined ? [] : [["authorization", `Bearer ${token}`]]);
+  const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
   return async (url) => {
     try {
-      const response = await nodeFetch(url, {
-        method: "GET",
-        headers,
-        body: null,
-        signal: AbortSignal.timeout(2000),
-      });
-      const text = await response.text();
+      const response = await nodeFetch(
+        url,
+        {
+          method: "GET",
+          headers,
+          body: null,
+          signal: AbortSignal.timeout(2000),
+        },
+        { agent: false },
+      );
+      const text = Buffer.from(await response.arrayBuffer()).toString();
       return { ok: response.status === 200, body: text.startsWith("{") ? JSON.parse(text) : undefined };
     } catch {
       // Not listening yet, or busy starting.

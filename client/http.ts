@@ -1,0 +1,45 @@
+/** The part of HTTP that the client uses. The global `fetch` and the transport for Node both provide it. @module */
+
+export interface HttpInit {
+  readonly method: string;
+  /** Keyed by lower-case name. */
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body: string | Uint8Array | null;
+  readonly signal: AbortSignal;
+}
+
+export interface ChunkReader {
+  read(): Promise<{ readonly value?: Uint8Array | undefined }>;
+  cancel(): Promise<void>;
+}
+
+export interface HttpResponse {
+  readonly status: number;
+  readonly headers: Pick<Headers, "get">;
+  readonly body: { getReader(): ChunkReader } | null;
+  arrayBuffer(): Promise<ArrayBuffer>;
+}
+
+export type HttpFetch<R = HttpResponse> = (url: string, init: HttpInit) => Promise<R>;
+
+/** A complete response. */
+export interface Reply {
+  readonly status: number;
+  readonly headers: Pick<Headers, "get">;
+  readonly body: Uint8Array;
+}
+
+/** Reads the complete response. */
+export async function replyOf(response: HttpResponse): Promise<Reply> {
+  return {
+    status: response.status,
+    headers: response.headers,
+    body: new Uint8Array(await response.arrayBuffer()),
+  };
+}
+
+/** Guards against header injection. @throws TypeError, as `Headers` does */
+export function checkHeader(name: string, value: string): string {
+  if (/[^\t -~\x80-\xff]/.test(value)) throw new TypeError(`the header ${name} has an invalid character`);
+  return value;
+}

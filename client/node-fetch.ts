@@ -1,0 +1,147 @@
+import type { Agent, IncomingMessage, RequestOptions } from "node:http";
+import { joined } from "./frames.ts";
+import type { ChunkReader, HttpInit, HttpResponse } from "./http.ts";
+
+/** An idle connection is closed after this long, or earlier if the server's `Keep-Alive` header says so. */
+const idleMs = 30_000;
+
+interface Globals {
+  readonly process?: { getBuiltinModule?(name: string): unknown };
+  readonly [dispatcher: symbol]: Readonly<Record<symbol, object>> | undefined;
+}
+
+type HttpModule = Pick<typeof import("node:http"), "request" | "Agent">;
+
+/** Returns a module of Node without an import, which bundlers for browsers would try to resolve. */
+export function builtin<T>(name: string): T | undefined {
+  return (globalThis as unknown as Globals).process?.getBuiltinModule?.(name) as T | undefined;
+}
+
+let checkedFetch: unknown;
+let isNodeFetch = false;
+let checkedDispatcher: unknown;
+let isDefaultDispatcher = true;
+
+/**
+ * Whether `node:http` would do what the global `fetch` does. It would not if a program has replaced `fetch`, as tests and
+ * instrumentation do, or has given it a dispatcher with a proxy or TLS options. Both can happen at any time.
+ */
+export function canBypassFetch(): boolean {
+  const { fetch } = globalThis;
+  if (fetch !== checkedFetch) {
+    checkedFetch = fetch;
+    isNodeFetch = `${fetch}`.includes("internal/deps/undici") && builtin("http") !== undefined;
+  }
+  const dispatcher = (globalThis as unknown as Globals)[Symbol.for("undici.globalDispatcher.1")];
+  if (dispatcher !== checkedDispatcher) {
+    checkedDispatcher = dispatcher;
+    isDefaultDispatcher = dispatcher === undefined || isPlainAgent(dispatcher);
+  }
+  return isNodeFetch && isDefaultDispatcher;
+}
+
+function isPlainAgent(dispatcher: Readonly<Record<symbol, object>>): boolean {
+  const options = Object.getOwnPropertySymbols(dispatcher).find((key) => key.description === "options");
+  if (dispatcher.constructor.name !== "Agent" || options === undefined) return false;
+  return Object.values(dispatcher[options] ?? {}).every((value) => value === undefined || value === Infinity);
+}
+
+const agents = new Map<string, Agent>();
+
+/** The options that reuse connections. Idle connections do not keep the process alive. */
+export function pooled(url: string, method: string): RequestOptions {
+  const protocol = protocolOf(url);
+  // A connection leaves the server's fast path at its first other request (ADR 6), so those have their own pool.
+  const pool = protocol + (method !== "POST" && url.includes("/kv/"));
+  let agent = agents.get(pool);
+  if (agent === undefined) {
+    agent = new (builtin(protocol) as HttpModule).Agent({ keepAlive: true, timeout: idleMs });
+    agents.set(pool, agent);
+  }
+  return { agent };
+}
+
+function protocolOf(url: string): string {
+  return url.startsWith("https:") ? "https" : "http";
+}
+
+/**
+ * A `fetch` on `node:http`, which takes a fraction of the CPU time of the global one. It does not follow redirects.
+ * @param onConnect - called when a new connection is established, after which the request may have reached the server
+ * @throws TypeError with the socket's error as its `cause`, like the global `fetch`
+ */
+export function nodeFetch(
+  url: string,
+  { method, headers, body, signal }: HttpInit,
+  options: RequestOptions,
+  onConnect?: () => void,
+): Promise<NodeResponse> {
+  const protocol = protocolOf(url);
+  return new Promise((resolve, reject) => {
+    signal.throwIfAborted();
+    const request = (builtin(protocol) as HttpModule).request(
+      url,
+      { ...options, method, headers },
+      (stream) => resolve(new NodeResponse(stream)),
+    );
+    signal.addEventListener("abort", () => request.destroy(new Error("aborted")));
+    if (onConnect) {
+      const event = protocol === "http" ? "connect" : "secureConnect";
+      request.once("socket", (socket) => socket.once(event, onConnect));
+    }
+    request.on("error", (cause) => reject(new TypeError("fetch failed", { cause })));
+    // node:http frames the body of a DELETE only if it is told the length.
+    const bytes = typeof body === "string" ? Buffer.from(body) : body;
+    if (bytes !== null) request.setHeader("content-length", bytes.length);
+    request.end(bytes);
+  });
+}
+
+export class NodeResponse implements HttpResponse, ChunkReader {
+  declare readonly status: number;
+  declare readonly headers: HttpResponse["headers"];
+  /** The body, unread. Destroying it closes the connection. */
+  declare readonly stream: IncomingMessage;
+  #wake: (() => void) | undefined;
+
+  constructor(stream: IncomingMessage) {
+    this.status = stream.statusCode ?? 0;
+    this.headers = { get: (name) => stream.headers[name]?.toString() ?? null };
+    this.stream = stream;
+  }
+
+  get body(): this {
+    return this;
+  }
+
+  getReader(): ChunkReader {
+    const wake = (): void => this.#wake?.();
+    this.stream.on("readable", wake).on("error", wake).on("close", wake);
+    return this;
+  }
+
+  async read(): Promise<{ readonly value?: Uint8Array }> {
+    const { stream } = this;
+    for (;;) {
+      const value: Uint8Array | null = stream.read();
+      if (value !== null) return { value };
+      if (stream.complete) return {};
+      if (stream.destroyed) throw new TypeError("terminated", { cause: stream.errored });
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve;
+      });
+    }
+  }
+
+  cancel(): Promise<void> {
+    this.stream.destroy();
+    return Promise.resolve();
+  }
+
+  async arrayBuffer(): Promise<ArrayBuffer> {
+    const reader = this.getReader();
+    const chunks: Uint8Array[] = [];
+    for (let part = await reader.read(); part.value; part = await reader.read()) chunks.push(part.value);
+    return new Uint8Array(joined(chunks)).buffer;
+  }
+}

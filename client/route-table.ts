@@ -1,0 +1,44 @@
+import type { ApiType } from "#proto";
+
+/** The leaders of one keyspace's shards. Keys are binary strings here: one character for each byte. */
+export class RouteTable {
+  readonly #slots: number | undefined;
+  /** In key order. */
+  readonly #shards: { readonly start: string; leader: string | null }[];
+
+  constructor({ partition, slots, shards }: ApiType<"Routes">) {
+    this.#slots = partition === "hash" ? slots : undefined;
+    this.#shards = shards.map(({ start, leader }) => ({ start: atob(start), leader }));
+  }
+
+  get size(): number {
+    return this.#shards.length;
+  }
+
+  shardOf(key: string): { leader: string | null } | undefined {
+    let encoded = key;
+    if (this.#slots !== undefined) {
+      const slot = slotOf(key, this.#slots);
+      encoded = String.fromCharCode(slot >> 8, slot & 0xff);
+    }
+    let low = 0;
+    for (let high = this.#shards.length; low < high; ) {
+      const middle = (low + high) >>> 1;
+      if ((this.#shards[middle]?.start ?? "") <= encoded) low = middle + 1;
+      else high = middle;
+    }
+    return this.#shards[low - 1];
+  }
+}
+
+/** The slot of a key, as the servers compute it: FNV-1a of the key or its hash tag, then MurmurHash3's finaliser. */
+export function slotOf(key: string, slots: number): number {
+  const open = key.indexOf("{");
+  const close = open < 0 ? 0 : key.indexOf("}", open);
+  const tag = open >= 0 && close > open + 1 ? key.slice(open + 1, close) : key;
+  let hash = 0x811c9dc5;
+  for (let i = 0; i < tag.length; i++) hash = Math.imul(hash ^ tag.charCodeAt(i), 0x01000193);
+  hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
+  hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
+  return (hash ^ (hash >>> 16)) & (slots - 1);
+}
