@@ -1,4 +1,5 @@
-import { areNeighbours, boundaryNear, encodeKey, inRange, slotOf } from "#proto";
+import { areNeighbours, boundaryNear, encodeKey, inRange, type NodeId, slotOf } from "#proto";
+import { hostConflict } from "../checkers/jobs.ts";
 import { isOneSlot } from "../checkers/splits.ts";
 import { type GroupModel, isCaughtUp, isVoter, type Model, type NodeModel } from "../model/model.ts";
 import { beginMerge, beginMove, beginSplit, beginTransfer, splitAt } from "../operators/create.ts";
@@ -37,14 +38,19 @@ export function moveReplica(context: AdminContext, parameters: Parameters, respo
     throw new AdminError("conflict", `${to.row.name} already has a replica of shard ${shard.id}`);
   }
   requireNoOperation(shard);
-  requireMoveTarget(model, shard, to);
+  requireMoveTarget(model, shard, from.row.id, to);
   const reason = `operator request: move shard ${shard.id} from ${from.row.name} to ${to.row.name}`;
   const move = { from: from.row.id, to: to.row.id };
   const command = beginMove(shard, move, { kind: "move_replica", reason, waitForLimiter: true });
   submit(context, { command, status: 202, body: {}, isOperation: true }, respond);
 }
 
-function requireMoveTarget(model: Model, shard: GroupModel, { row, usable, liveness }: NodeModel): void {
+function requireMoveTarget(
+  model: Model,
+  shard: GroupModel,
+  from: NodeId,
+  { row, usable, liveness }: NodeModel,
+): void {
   const blocked = (reason: string): never => {
     throw new AdminError("blocked", reason, { blockers: [{ shard: shard.id, node: row.name, reason }] });
   };
@@ -52,9 +58,11 @@ function requireMoveTarget(model: Model, shard: GroupModel, { row, usable, liven
     const state = row.membership === "active" ? liveness : row.membership;
     return blocked(`${row.name} is ${state} and cannot accept replicas`);
   }
+  const conflict = hostConflict(model, shard, from, row.id);
+  if (conflict !== undefined) return blocked(conflict);
   const layout = buildLayout(model, { background: false });
   const layoutShard = layout.shards.get(shard.id);
-  if (layoutShard !== undefined && !layout.fits(layoutShard, row.id)) {
+  if (layoutShard !== undefined && !layout.fits(layoutShard, row.id, from)) {
     blocked(`${row.name} has too little disk space for shard ${shard.id} (${layoutShard.bytes} bytes)`);
   }
 }

@@ -4,6 +4,7 @@ import { loadOf } from "../model/load.ts";
 import { type GroupModel, type Model, type NodeModel, nameOf } from "../model/model.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
 import { groupOf } from "../operators/progress.ts";
+import { buildLayout } from "../planner/build-layout.ts";
 import { etaOf, planDecommission } from "../schedulers/plans.ts";
 import type { PlacementEvent } from "../state/events.ts";
 import type { JobRow, OperationRow, Step, Task } from "../state/records.ts";
@@ -292,9 +293,14 @@ function taskView(model: Model, task: Task): ApiType<"Task"> {
 /** Returns a shard's location and the latest decisions about it, oldest first. */
 export function whyView(model: Model, shard: GroupModel): ApiType<"Why"> {
   const decisions = model.state.decisions.get(shard.id) ?? [];
+  const layout = buildLayout(model, { background: false });
+  const copysets = new Set(layout.on(shard.id).map((node) => layout.copysetOf(node)));
   return {
     ...locateView(model, shard),
     keyspace: shard.keyspace?.name ?? null,
+    copysets: [...copysets]
+      .filter((nodes) => nodes.length > 0)
+      .map((nodes) => nodes.map((node) => nameOf(model, node))),
     decisions: decisions.map(({ atMicros, kind, reason }) => ({ at: isoOf(atMicros), kind, reason })),
   };
 }

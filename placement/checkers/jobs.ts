@@ -1,8 +1,18 @@
 import type { NodeId } from "#proto";
-import { type Checker, isCaughtUp, isIdle, isStaying, isVoter, type Model, nameOf } from "../model/model.ts";
+import {
+  type Checker,
+  type GroupModel,
+  isCaughtUp,
+  isIdle,
+  isStaying,
+  isVoter,
+  type Model,
+  nameOf,
+} from "../model/model.ts";
 import { beginMove, beginTransfer } from "../operators/create.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
 import { buildLayout } from "../planner/build-layout.ts";
+import { needsDistinctHosts, sharesHost } from "../planner/failure-domains.ts";
 import { evacuate } from "../planner/replica-moves.ts";
 import type { Command } from "../state/commands.ts";
 import type { JobRow, Task } from "../state/records.ts";
@@ -133,7 +143,23 @@ function settle(
   if (target === undefined || target.liveness === "down" || !isStaying(target.row.membership)) {
     return failed(`${nameOf(model, to)} is ${target === undefined ? "deleted" : target.row.membership}`);
   }
-  return undefined;
+  // The plan may rely on a move that failed, or on labels that have changed.
+  const conflict = action === "move" && idle ? hostConflict(model, shard, from, to) : undefined;
+  return conflict === undefined ? undefined : failed(conflict);
+}
+
+/** Explains why R60 forbids this move, or returns undefined if it does not. */
+export function hostConflict(model: Model, shard: GroupModel, from: NodeId, to: NodeId): string | undefined {
+  const { replicas } = shard.descriptor;
+  const target = model.nodes.get(to)?.row;
+  const other = replicas
+    .flatMap((r) => (r.nodeId === from ? [] : (model.nodes.get(r.nodeId)?.row ?? [])))
+    .find((row) => target !== undefined && sharesHost(target, [row]));
+  if (other === undefined) return undefined;
+  const all = [...model.nodes.values()].map(({ row }) => row);
+  return needsDistinctHosts(all, replicas.length)
+    ? `${nameOf(model, to)} is on the same host as ${other.name}, which has a replica of shard ${shard.id}`
+    : undefined;
 }
 
 function failed(detail: string): { readonly state: "failed"; readonly detail: string } {

@@ -1,5 +1,6 @@
 import { defaultSlots, evenBoundaries, type Partition } from "#proto";
 import { type Checker, type Model, missingInitialReplicas, nameOf } from "../model/model.ts";
+import { countHosts, needsDistinctHosts } from "../planner/failure-domains.ts";
 import { type Site, spreadShards } from "../planner/initial-placement.ts";
 import type { Command } from "../state/commands.ts";
 import { findKeyspace } from "../state/state.ts";
@@ -53,8 +54,14 @@ export function planKeyspace(
   },
 ): Command | string {
   const sites = usableSites(model, spec.replicas);
-  const placements = spreadShards(sites, spec.shards, spec.replicas);
+  const distinctHosts = needsDistinctHosts([...model.state.nodes.values()], spec.replicas);
+  const existing = [...model.shards.values()].map(({ descriptor }) =>
+    descriptor.replicas.map((r) => r.nodeId),
+  );
+  const placements = spreadShards(sites, spec.shards, spec.replicas, { existing, distinctHosts });
   if (placements === undefined) {
+    if (sites.length >= spec.replicas)
+      return `keyspace ${spec.keyspace} needs ${spec.replicas} hosts, but the available nodes are on ${countHosts(sites)}`;
     return `keyspace ${spec.keyspace} needs ${spec.replicas} nodes, but only ${sites.length} are available`;
   }
   const { keyspace, partition, slots, replicas } = spec;
@@ -68,7 +75,7 @@ export function planKeyspace(
   return { name: "keyspace.create", ...command };
 }
 
-/** Returns the usable nodes. Nodes with an unhealthy disk are included only if fewer than `replicas` others exist. */
+/** Returns the usable nodes. Nodes with an unhealthy disk are included only if the others are too few, or on too few hosts. */
 function usableSites(model: Model, replicas: number): Site[] {
   const counts = new Map<number, number>();
   for (const { descriptor } of model.shards.values()) {
@@ -76,7 +83,9 @@ function usableSites(model: Model, replicas: number): Site[] {
   }
   const usable = [...model.nodes.values()].filter((node) => node.usable);
   const healthy = usable.filter((node) => node.reported?.ailment === undefined);
-  return (healthy.length < replicas ? usable : healthy).map(({ row }) => ({
+  const isEnough =
+    countHosts(healthy.map(({ row }) => row)) >= Math.min(replicas, countHosts(usable.map(({ row }) => row)));
+  return (isEnough && healthy.length >= replicas ? healthy : usable).map(({ row }) => ({
     id: row.id,
     labels: row.labels,
     replicas: counts.get(row.id) ?? 0,

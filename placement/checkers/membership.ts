@@ -10,6 +10,8 @@ import {
   nameOf,
 } from "../model/model.ts";
 import { goneSteps, leave, stepsTo } from "../operators/create.ts";
+import { conflictsWith, type Located, needsDistinctHosts, sharesHost } from "../planner/failure-domains.ts";
+import { lowest } from "../planner/rank.ts";
 import type { Command } from "../state/commands.ts";
 import type { Step } from "../state/records.ts";
 
@@ -55,7 +57,7 @@ export const checkLearners: Checker = (model) => {
 };
 
 /**
- * Keeps the placement group at 1, 3 or 5 voters: as many as `placement_replicas` and the available nodes allow. A
+ * Keeps the placement group at 1, 3 or 5 voters: as many as `placement_replicas` and the available hosts allow. A
  * voter on a node that is down or leaving is removed only when another node can replace it.
  */
 export const checkPlacementVoters: Checker = (model) => {
@@ -95,14 +97,33 @@ function chooseVoters(
     if (held?.row.membership === "draining" && isExpectedBack(model, held)) return true;
     return held !== undefined && held.liveness !== "down" && isStaying(held.row.membership);
   };
-  const kept = voters.filter(stays).sort((a, b) => Number(b === leader) - Number(a === leader) || a - b);
+  const rowsOf = (nodes: readonly NodeId[]): Located[] =>
+    nodes.flatMap((id) => model.nodes.get(id)?.row ?? []);
+  const kept = rowsOf(
+    voters.filter(stays).sort((a, b) => Number(b === leader) - Number(a === leader) || a - b),
+  );
   const fresh = [...model.nodes.values()]
     .filter((node) => node.usable && !voters.includes(node.row.id) && node.row.id !== without)
-    .sort((a, b) => Number(a.reported?.ailment !== undefined) - Number(b.reported?.ailment !== undefined))
-    .map((node) => node.row.id);
-  const there = kept.length + fresh.length;
-  const possible = Math.min(wanted, there % 2 === 0 ? there - 1 : there);
+    .map((node) => node.row);
+  const all = [...model.nodes.values()].map((node) => node.row);
+  const chosen: Located[] = [];
+  while (chosen.length < wanted) {
+    // A voter that shares a host may stay until a node on another host can replace it, but none is added (R60).
+    const isStrict = needsDistinctHosts(all, (chosen.length + 1) | 1);
+    const candidates = [...kept, ...fresh.filter((node) => !(isStrict && sharesHost(node, chosen)))];
+    const next = lowest(
+      candidates.filter((node) => !chosen.includes(node)),
+      (node) => {
+        if (kept.includes(node)) return [Number(sharesHost(node, chosen)), 0];
+        const isAiling = model.nodes.get(node.id)?.reported?.ailment !== undefined;
+        return [Number(sharesHost(node, chosen)), 1, Number(isAiling), conflictsWith(node, chosen)];
+      },
+    );
+    if (next === undefined) break;
+    chosen.push(next);
+  }
+  const there = chosen.length;
   // The group shrinks only if the setting is lowered, never because nodes are missing.
-  const size = Math.max(possible, Math.min(voters.length, wanted));
-  return there < size || size < 1 ? undefined : new Set([...kept, ...fresh].slice(0, size));
+  const size = Math.max(there % 2 === 0 ? there - 1 : there, Math.min(voters.length, wanted));
+  return there < size || size < 1 ? undefined : new Set(chosen.slice(0, size).map(({ id }) => id));
 }

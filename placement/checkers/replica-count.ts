@@ -11,7 +11,9 @@ import {
 import { beginMove, stepsTo } from "../operators/create.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
 import { buildLayout } from "../planner/build-layout.ts";
+import { countHosts, needsDistinctHosts } from "../planner/failure-domains.ts";
 import type { Layout } from "../planner/layout.ts";
+import { lowest } from "../planner/rank.ts";
 import type { Command } from "../state/commands.ts";
 
 /**
@@ -43,12 +45,15 @@ function grow(model: Model, layout: Layout, shard: GroupModel, limiter: MoveLimi
   const held = layout.on(shard.id);
   const layoutShard = layout.shards.get(shard.id);
   if (layoutShard === undefined) return undefined;
-  const [first, second] = [...layout.nodes.keys()]
-    .filter((node) => layout.fits(layoutShard, node))
-    .sort(
-      (a, b) =>
-        layout.conflicts([...held, a]) - layout.conflicts([...held, b]) || layout.load(a) - layout.load(b),
+  const choose = (others: readonly NodeId[]): NodeId | undefined =>
+    lowest(
+      [...layout.nodes.keys()].filter(
+        (node) => layout.fits(layoutShard, node) && !others.includes(node) && layout.allowsHost(node, others),
+      ),
+      (node) => [layout.conflicts([...others, node]), layout.load(node)],
     );
+  const first = choose(held);
+  const second = first === undefined ? undefined : choose([...held, first]);
   if (first === undefined || second === undefined) return undefined;
   const moves = [first, second].map((to) => ({ to, bytes: layoutShard.bytes }));
   if (!moves.every((move) => limiter.has(move))) return undefined;
@@ -89,21 +94,11 @@ function leastNeeded(model: Model, layout: Layout, shard: GroupModel): NodeId[] 
   };
   while (removed.length < 2) {
     const left = layout.on(shard.id).filter((node) => !removed.includes(node));
-    const ranked = left.map((node) => ({ node, rank: rank(node) }));
-    ranked.sort((a, b) => compare(a.rank, b.rank));
-    const [least] = ranked;
+    const least = lowest(left, rank);
     if (least === undefined) break;
-    removed.push(least.node);
+    removed.push(least);
   }
   return removed;
-}
-
-function compare(a: readonly number[], b: readonly number[]): number {
-  for (const [i, value] of a.entries()) {
-    const difference = value - (b[i] ?? 0);
-    if (difference !== 0) return difference;
-  }
-  return 0;
 }
 
 function isAvailable(model: Model, shard: GroupModel, node: NodeId): boolean {
@@ -112,13 +107,15 @@ function isAvailable(model: Model, shard: GroupModel, node: NodeId): boolean {
   return replica !== undefined && isUp && shard.present.has(replica.replicaId);
 }
 
-/** Describes each keyspace that needs more replicas than there are nodes to hold them. */
+/** Describes each keyspace that needs more replicas than there are nodes or hosts to hold them. */
 export function tooFewNodes(model: Model): string[] {
-  const nodes = [...model.nodes.values()].filter(({ row }) => isStaying(row.membership)).length;
-  return [...model.state.keyspaces.values()]
-    .filter(({ replicas }) => replicas > nodes)
-    .map(
-      ({ name, replicas }) =>
-        `keyspace ${name} needs ${replicas} replicas, but only ${nodes} nodes can hold them: start ${replicas - nodes} more or lower the replicas setting`,
-    );
+  const all = [...model.nodes.values()].map(({ row }) => row);
+  const staying = all.filter((row) => isStaying(row.membership));
+  return [...model.state.keyspaces.values()].flatMap(({ name, replicas }) => {
+    const isByHost = staying.length >= replicas && needsDistinctHosts(all, replicas);
+    const [count, what] = isByHost ? [countHosts(staying), "hosts"] : [staying.length, "nodes"];
+    return count >= replicas
+      ? []
+      : `keyspace ${name} needs ${replicas} replicas, but only ${count} ${what} can hold them: start ${replicas - count} more or lower the replicas setting`;
+  });
 }

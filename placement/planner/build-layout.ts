@@ -54,6 +54,7 @@ export function buildLayout(
       ...(shard.leader === undefined ? {} : { leader: shard.leader.nodeId }),
       bytes: bytesOf(shard),
       movable: free,
+      isMoving: options.background && shard.operation?.kind === "move_replica",
     };
   });
   return new Layout(nodes, shards);

@@ -1,76 +1,78 @@
 import type { NodeId } from "#proto";
+import { formCopysets, Peers } from "./copysets.ts";
+import { conflictsWith, countHosts, type Located, sharesHost } from "./failure-domains.ts";
 import { leaderMoves } from "./leader-moves.ts";
+import { lowest } from "./rank.ts";
 
-export interface Site {
-  readonly id: NodeId;
-  readonly labels: Readonly<Record<string, string>>;
+export interface Site extends Located {
   /** The number of replicas that the node already holds. */
   readonly replicas: number;
 }
 
-/** The labels that define failure domains, largest first. Sharing a zone is worse than sharing a host. */
-const failureLabels = ["zone", "host"];
+export interface SpreadOptions {
+  /** The nodes of each existing shard. New shards use the same copysets. */
+  readonly existing?: readonly (readonly NodeId[])[];
+  /** Whether two replicas of a shard must not share a host (R60). */
+  readonly distinctHosts?: boolean;
+}
 
 /**
  * Chooses `replicas` distinct nodes for each of `shards` new shards, and lists each shard's first leader first. A
- * replica prefers a zone and host that its shard does not use yet, and then the node with the fewest replicas.
- * Without labels, replica counts that start within one of each other stay so. Leaders are as balanced as the
- * replicas allow.
- * @returns undefined if there are fewer sites than replicas
+ * shard goes to the copyset whose nodes hold the fewest replicas. There, a replica prefers a zone and host that its
+ * shard does not use yet, and then the node with the fewest replicas. Without labels, replica counts that start equal
+ * stay within one of each other. Leaders are as balanced as the replicas allow.
+ * @returns undefined if there are fewer sites, or required hosts, than replicas
  */
 export function spreadShards(
   sites: readonly Site[],
   shards: number,
   replicas: number,
+  { existing = [], distinctHosts = false }: SpreadOptions = {},
 ): NodeId[][] | undefined {
-  if (sites.length < replicas) return undefined;
+  const canHold = (nodes: readonly Site[]): boolean =>
+    (distinctHosts ? countHosts(nodes) : nodes.length) >= replicas;
+  if (!canHold(sites)) return undefined;
+  const size = existing.reduce((most, on) => Math.max(most, on.length), replicas);
+  const formed = formCopysets(sites, new Peers(existing), size);
+  const copysets = formed.every(canHold) ? formed : [sites];
   const counts = new Map(sites.map((site) => [site.id, site.replicas]));
+  const countOf = ({ id }: Site): number => counts.get(id) ?? 0;
+  const offerOf = (copyset: readonly Site[], shard: number): Site[] =>
+    pick(copyset, replicas, distinctHosts, (site) => [
+      countOf(site),
+      // Ties are broken in round-robin order.
+      (copyset.indexOf(site) + copyset.length - (shard % copyset.length)) % copyset.length,
+    ]);
+  const offers = copysets.map((copyset) => ({ copyset, shards: 0, next: offerOf(copyset, 0) }));
   const chosen: NodeId[][] = [];
-  for (let shard = 0; shard < shards; shard++) {
-    const taken: Site[] = [];
-    for (let i = 0; i < replicas; i++) {
-      const best = pick(sites, taken, counts, shard);
-      if (best === undefined) return undefined;
-      taken.push(best);
-      counts.set(best.id, (counts.get(best.id) ?? 0) + 1);
-    }
-    chosen.push(taken.map((site) => site.id));
+  while (chosen.length < shards) {
+    const offer = lowest(offers, ({ next }) => next.map(countOf).sort((a, b) => b - a));
+    if (offer === undefined) return undefined;
+    for (const site of offer.next) counts.set(site.id, countOf(site) + 1);
+    chosen.push(offer.next.map((site) => site.id));
+    offer.shards += 1;
+    offer.next = offerOf(offer.copyset, offer.shards);
   }
   return withEvenLeaders(sites, chosen);
 }
 
+/** Picks the sites of one shard: those with the fewest conflicts, and then those with the lowest rank. */
 function pick(
   sites: readonly Site[],
-  taken: readonly Site[],
-  counts: ReadonlyMap<NodeId, number>,
-  shard: number,
-): Site | undefined {
-  let best: { site: Site; rank: readonly number[] } | undefined;
-  for (const [i, site] of sites.entries()) {
-    if (taken.includes(site)) continue;
-    const together = failureLabels.map((label) => taken.filter((other) => shares(site, other, label)).length);
-    // The last element breaks ties in round-robin order.
-    const rank = [
-      ...together,
-      counts.get(site.id) ?? 0,
-      (i + sites.length - (shard % sites.length)) % sites.length,
-    ];
-    if (best === undefined || isLess(rank, best.rank)) best = { site, rank };
+  replicas: number,
+  distinctHosts: boolean,
+  rankOf: (site: Site) => readonly number[],
+): Site[] {
+  const taken: Site[] = [];
+  while (taken.length < replicas) {
+    const allowed = sites.filter(
+      (site) => !taken.includes(site) && !(distinctHosts && sharesHost(site, taken)),
+    );
+    const best = lowest(allowed, (site) => [conflictsWith(site, taken), ...rankOf(site)]);
+    if (best === undefined) break;
+    taken.push(best);
   }
-  return best?.site;
-}
-
-function shares(a: Site, b: Site, label: string): boolean {
-  const value = a.labels[label];
-  return value !== undefined && value === b.labels[label];
-}
-
-function isLess(a: readonly number[], b: readonly number[]): boolean {
-  for (const [i, value] of a.entries()) {
-    const other = b[i] ?? 0;
-    if (value !== other) return value < other;
-  }
-  return false;
+  return taken;
 }
 
 /** Reassigns the first leaders among each shard's nodes to balance the leader counts. */

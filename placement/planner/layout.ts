@@ -1,4 +1,7 @@
 import type { GroupId, NodeId } from "#proto";
+import { formCopysets, Peers } from "./copysets.ts";
+import { conflictsAmong, type Located, needsDistinctHosts, sharesHost } from "./failure-domains.ts";
+import { lowest } from "./rank.ts";
 
 export interface LayoutNode {
   readonly id: NodeId;
@@ -18,6 +21,8 @@ export interface LayoutShard {
   readonly bytes: number;
   /** False if the shard is busy or cannot have a leader. Plans do not move it. */
   readonly movable: boolean;
+  /** Balancing is moving one of its replicas. */
+  readonly isMoving?: boolean;
 }
 
 export interface ReplicaMove {
@@ -26,11 +31,6 @@ export interface ReplicaMove {
   readonly to: NodeId;
   readonly bytes: number;
 }
-
-/** The labels that define failure domains, largest first. Sharing a zone is worse than sharing a host. */
-const failureLabels = ["zone", "host"] as const;
-/** A pair in one zone outweighs any number of pairs on one host. */
-const labelWeights = [1_000, 1] as const;
 
 /** The lower bound of the size unit. Much smaller shards are balanced by count alone. */
 const sizeUnitMinBytes = 1024 * 1024;
@@ -47,6 +47,9 @@ export class Layout {
   readonly #free = new Map<NodeId, number>();
   readonly #held = new Map<NodeId, Set<GroupId>>();
   readonly #unit: number;
+  readonly #distinctHosts = new Map<number, boolean>();
+  #copysets: readonly (readonly NodeId[])[] | undefined;
+  #copysetOf: ReadonlyMap<NodeId, readonly NodeId[]> | undefined;
 
   constructor(nodes: readonly LayoutNode[], shards: readonly LayoutShard[]) {
     this.nodes = new Map(nodes.map((node) => [node.id, node]));
@@ -62,6 +65,47 @@ export class Layout {
       this.#on.set(shard.id, [...shard.on]);
       for (const node of shard.on) this.#put(shard, node);
     }
+  }
+
+  /** Returns an independent layout in the current state, with the same copysets. */
+  copy(): Layout {
+    const nodes = [...this.nodes.values()].map((node) => ({
+      ...node,
+      freeBytes: this.#free.get(node.id) ?? 0,
+    }));
+    const shards = [...this.shards.values()].map((shard) => ({ ...shard, on: this.on(shard.id) }));
+    const copy = new Layout(nodes, shards);
+    copy.#copysets = this.copysets;
+    return copy;
+  }
+
+  peers(): Peers {
+    return new Peers(this.#on.values());
+  }
+
+  /** The copysets of the nodes that accept replicas. Simulated moves do not change them. */
+  get copysets(): readonly (readonly NodeId[])[] {
+    if (this.#copysets !== undefined) return this.#copysets;
+    const nodes = [...this.nodes.values()].filter((node) => node.acceptsReplicas);
+    const placements = [...this.shards.values()].map(({ on }) => on);
+    const size = placements.reduce((most, on) => Math.max(most, on.length), 0);
+    const copysets = formCopysets(nodes, new Peers(placements), size);
+    this.#copysets = copysets.map((copyset) => copyset.map(({ id }) => id).sort((a, b) => a - b));
+    return this.#copysets;
+  }
+
+  /** Returns the node's copyset, which is empty if the node accepts no replicas. */
+  copysetOf(node: NodeId): readonly NodeId[] {
+    this.#copysetOf ??= new Map(
+      this.copysets.flatMap((copyset) => copyset.map((id) => [id, copyset] as const)),
+    );
+    return this.#copysetOf.get(node) ?? [];
+  }
+
+  /** Counts the shard's replicas, other than the one on `except`, in the copyset of `node`. */
+  replicasNear(shard: GroupId, node: NodeId, except: NodeId): number {
+    const copyset = this.copysetOf(node);
+    return this.on(shard).filter((other) => other !== except && copyset.includes(other)).length;
   }
 
   #put(shard: LayoutShard, node: NodeId): void {
@@ -92,12 +136,41 @@ export class Layout {
     return this.costOf(shard) / (this.nodes.get(node)?.weight ?? 1);
   }
 
-  /** Whether the node accepts replicas, has no replica of this shard, and has space for one. */
-  fits(shard: LayoutShard, node: NodeId): boolean {
-    const there = this.nodes.get(node);
+  /**
+   * Whether the node accepts replicas, has no replica of this shard, has space for one, and is on a host that may hold
+   * one (R60).
+   * @param from - the node whose replica the new one replaces, if any
+   */
+  fits(shard: LayoutShard, node: NodeId, from?: NodeId): boolean {
+    const on = this.on(shard.id);
+    if (this.nodes.get(node)?.acceptsReplicas !== true || on.includes(node)) return false;
     return (
-      there?.acceptsReplicas === true && !this.on(shard.id).includes(node) && this.#hasSpace(shard, node)
+      this.#hasSpace(shard, node) &&
+      this.allowsHost(
+        node,
+        on.filter((other) => other !== from),
+      )
     );
+  }
+
+  /** Whether R60 allows a replica on `node` in a group whose other replicas are on `others`. */
+  allowsHost(node: NodeId, others: readonly NodeId[]): boolean {
+    if (
+      !sharesHost(
+        this.#located(node),
+        others.map((other) => this.#located(other)),
+      )
+    )
+      return true;
+    // Groups grow by two replicas at a time, to an odd size.
+    const size = (others.length + 1) | 1;
+    const isStrict = this.#distinctHosts.get(size) ?? needsDistinctHosts([...this.nodes.values()], size);
+    this.#distinctHosts.set(size, isStrict);
+    return !isStrict;
+  }
+
+  #located(id: NodeId): Located {
+    return this.nodes.get(id) ?? { id, labels: {} };
   }
 
   #hasSpace(shard: LayoutShard, node: NodeId): boolean {
@@ -120,19 +193,7 @@ export class Layout {
 
   /** Scores how much these nodes share failure domains. 0 means not at all. */
   conflicts(on: readonly NodeId[]): number {
-    let sum = 0;
-    for (const [i, a] of on.entries()) {
-      for (const b of on.slice(i + 1)) sum += this.#pairConflicts(a, b);
-    }
-    return sum;
-  }
-
-  #pairConflicts(a: NodeId, b: NodeId): number {
-    const [one, other] = [this.nodes.get(a)?.labels ?? {}, this.nodes.get(b)?.labels ?? {}];
-    return failureLabels.reduce((sum, label, i) => {
-      const same = one[label] !== undefined && one[label] === other[label];
-      return same ? sum + (labelWeights[i] ?? 0) : sum;
-    }, 0);
+    return conflictsAmong(on.map((node) => this.#located(node)));
   }
 
   /** Returns the shard's conflict score after a move from `from` to `to`. */
@@ -140,20 +201,16 @@ export class Layout {
     return this.conflicts(this.on(shard).map((node) => (node === from ? to : node)));
   }
 
-  /** Chooses the target for the replica on `from`: the node with the fewest conflicts, then with the lowest load. */
+  /**
+   * Chooses the target for the replica on `from`: the node with the fewest conflicts, then with the lowest load. A node
+   * in the copyset of the shard's other replicas wins if its load is higher by less than half a replica.
+   */
   bestFor(shard: LayoutShard, from: NodeId): NodeId | undefined {
-    let best: { node: NodeId; conflicts: number; load: number } | undefined;
-    for (const node of this.nodes.keys()) {
-      if (!this.fits(shard, node)) continue;
-      const conflicts = this.conflictsAfter(shard.id, from, node);
-      const load = this.load(node) + this.share(shard, node);
-      const better =
-        best === undefined ||
-        conflicts < best.conflicts ||
-        (conflicts === best.conflicts && load < best.load);
-      if (better) best = { node, conflicts, load };
-    }
-    return best?.node;
+    const targets = [...this.nodes.keys()].filter((node) => this.fits(shard, node, from));
+    return lowest(targets, (node) => {
+      const shares = this.replicasNear(shard.id, node, from) > 0 ? 0.5 : 1;
+      return [this.conflictsAfter(shard.id, from, node), this.load(node) + shares * this.share(shard, node)];
+    });
   }
 
   /** Returns the `spread` of the loads of the nodes that accept replicas. 0 is perfect balance. */

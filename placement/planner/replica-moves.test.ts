@@ -214,7 +214,7 @@ describe("separating replicas that share a failure domain", () => {
     expect(planSeparation(new Layout(two, [shard(1, [1, 2, 3])]), 10)).toEqual([]);
   });
 
-  it("ranks a shared zone as worse than a shared host", () => {
+  it("R60: does not leave a shared zone for a shared host", () => {
     const here = { zone: "a", host: "x" };
     const layout = new Layout(
       [
@@ -225,7 +225,6 @@ describe("separating replicas that share a failure domain", () => {
       ],
       [shard(1, [1, 2, 3])],
     );
-    const [move] = planSeparation(layout, 10);
-    expect(move?.to).toBe(4);
+    expect(planSeparation(layout, 10)).toEqual([]);
   });
 });

@@ -1,5 +1,6 @@
 import type { GroupId, NodeId } from "#proto";
 import type { Layout, LayoutShard, ReplicaMove } from "./layout.ts";
+import { lowest } from "./rank.ts";
 
 /**
  * A move needs a load difference of at least this fraction of the replica's shares on both nodes together. With
@@ -31,54 +32,75 @@ export function planReplicaBalance(layout: Layout, tolerance: number, limit: num
 }
 
 type Move = Pick<ReplicaMove, "shard" | "from" | "to">;
+/** The nodes that have received a replica of each shard in this plan. */
+type Arrived = ReadonlyMap<GroupId, ReadonlySet<NodeId>>;
 
-function nextMove(
-  layout: Layout,
-  tolerance: number,
-  arrived: ReadonlyMap<GroupId, ReadonlySet<NodeId>>,
-): Move | undefined {
+function nextMove(layout: Layout, tolerance: number, arrived: Arrived): Move | undefined {
   // A node that accepts no replicas is not a source either. Other checkers drain or empty it.
   const nodes = [...layout.nodes.values()].filter((node) => node.acceptsReplicas).map((node) => node.id);
   const byLoad = nodes.sort((a, b) => layout.load(b) - layout.load(a) || a - b);
   const mean = byLoad.reduce((sum, node) => sum + layout.load(node), 0) / Math.max(1, byLoad.length);
+  const differenceMin = tolerance * mean;
   for (const from of byLoad) {
     for (const to of [...byLoad].reverse()) {
       const difference = layout.load(from) - layout.load(to);
-      if (difference <= 0 || difference < tolerance * mean) break;
-      const shard = pick(layout, from, to, difference, arrived);
-      if (shard !== undefined) return { shard: shard.id, from, to };
+      if (difference <= 0 || difference < differenceMin) break;
+      const shard = pick(layout, from, to, arrived);
+      if (shard === undefined) continue;
+      return gatheringMove(layout, differenceMin, arrived) ?? { shard: shard.id, from, to };
     }
   }
   return undefined;
+}
+
+/** Whether the move is allowed, and lowers the sum of squared loads. */
+function isUseful(layout: Layout, shard: LayoutShard, from: NodeId, to: NodeId, arrived: Arrived): boolean {
+  const difference = layout.load(from) - layout.load(to);
+  if (difference < minimumGain * (layout.share(shard, from) + layout.share(shard, to))) return false;
+  if (!layout.fits(shard, to, from) || arrived.get(shard.id)?.has(from)) return false;
+  return layout.conflictsAfter(shard.id, from, to) <= layout.conflicts(layout.on(shard.id));
+}
+
+/**
+ * Finds a useful move of a shard that spans copysets, into a copyset that holds another of its replicas. Load then
+ * passes between copysets in whole shards. A shard that is still moving counts too: its next move cannot start yet, but
+ * planning it keeps a second shard from leaving its copyset instead.
+ */
+function gatheringMove(layout: Layout, differenceMin: number, arrived: Arrived): Move | undefined {
+  if (layout.copysets.length < 2) return undefined;
+  const moves: Move[] = [];
+  for (const shard of layout.shards.values()) {
+    if (!shard.movable && shard.isMoving !== true) continue;
+    const on = layout.on(shard.id);
+    const copysets = new Set(on.map((node) => layout.copysetOf(node)));
+    if (copysets.size < 2) continue;
+    for (const from of on.filter((node) => layout.nodes.get(node)?.acceptsReplicas)) {
+      for (const to of [...copysets].flatMap((copyset) => (copyset.includes(from) ? [] : copyset))) {
+        const isNeeded = layout.load(from) - layout.load(to) >= differenceMin;
+        if (isNeeded && isUseful(layout, shard, from, to, arrived)) moves.push({ shard: shard.id, from, to });
+      }
+    }
+  }
+  return lowest(moves, ({ shard, from, to }) => [
+    -layout.replicasNear(shard, to, from),
+    layout.load(to) - layout.load(from),
+  ]);
 }
 
 /**
  * Picks the replica to move from `from` to `to`: a follower if possible, then the one that best balances the two
  * nodes.
  */
-function pick(
-  layout: Layout,
-  from: NodeId,
-  to: NodeId,
-  difference: number,
-  arrived: ReadonlyMap<GroupId, ReadonlySet<NodeId>>,
-): LayoutShard | undefined {
-  let best: { shard: LayoutShard; rest: number; leads: boolean } | undefined;
-  for (const id of layout.held(from)) {
-    const shard = layout.shards.get(id);
-    if (shard?.movable !== true || !layout.fits(shard, to) || arrived.get(id)?.has(from)) continue;
-    const rest = difference - layout.share(shard, from) - layout.share(shard, to);
-    if (difference < minimumGain * (layout.share(shard, from) + layout.share(shard, to))) continue;
-    if (layout.conflictsAfter(id, from, to) > layout.conflicts(layout.on(id))) continue;
-    const leads = shard.leader === from;
-    const better =
-      best === undefined ||
-      Number(leads) < Number(best.leads) ||
-      (leads === best.leads && Math.abs(rest) < Math.abs(best.rest)) ||
-      (leads === best.leads && Math.abs(rest) === Math.abs(best.rest) && id < best.shard.id);
-    if (better) best = { shard, rest, leads };
-  }
-  return best?.shard;
+function pick(layout: Layout, from: NodeId, to: NodeId, arrived: Arrived): LayoutShard | undefined {
+  const difference = layout.load(from) - layout.load(to);
+  const shards = [...layout.held(from)]
+    .flatMap((id) => layout.shards.get(id) ?? [])
+    .filter((shard) => shard.movable && isUseful(layout, shard, from, to, arrived));
+  return lowest(shards, (shard) => [
+    Number(shard.leader === from),
+    Math.abs(difference - layout.share(shard, from) - layout.share(shard, to)),
+    shard.id,
+  ]);
 }
 
 /** Plans moves that separate replicas which share a zone or host, and applies them to `layout`. */

@@ -8,6 +8,7 @@ import {
   planReplicaBalance,
   planSeparation,
 } from "../planner/replica-moves.ts";
+import { areNodesStarting, hasEmptyNode, regroupForNewNodes } from "./regroup.ts";
 
 /**
  * The maximum number of moves planned in one pass. Moves that exceed the concurrency limit are planned again later.
@@ -69,7 +70,13 @@ export const balanceReplicas: Checker = (model) => {
   if (staying.some((node) => node.liveness === "suspect")) return [];
   const layout = buildLayout(model, { background: true });
   const before = new Map([...layout.nodes.keys()].map((node) => [node, layout.load(node)]));
+  const hasNewNode = hasEmptyNode(layout);
   const moves = planReplicaBalance(layout, backgroundTolerance, movesPerPass);
+  if (hasNewNode && moves.length > 0) {
+    if (areNodesStarting(model)) return [];
+    const job = regroupForNewNodes(model);
+    if (job.length > 0) return job;
+  }
   return beginMoves(model, moves, "move_replica", (move) => replicaBalanceReason(model, move, before));
 };
 

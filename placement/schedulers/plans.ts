@@ -1,16 +1,18 @@
 import type { NodeId } from "#proto";
-import { newTask } from "../checkers/jobs.ts";
+import { hostConflict, newTask } from "../checkers/jobs.ts";
 import { canReplacePlacementVoter } from "../checkers/membership.ts";
 import { tooFewNodes } from "../checkers/replica-count.ts";
 import { canHaveLeader, type GroupModel, isStaying, isVoter, type Model, nameOf } from "../model/model.ts";
 import { buildLayout } from "../planner/build-layout.ts";
 import { Layout, type ReplicaMove, spread } from "../planner/layout.ts";
 import { type Leadership, leaderMoves } from "../planner/leader-moves.ts";
+import { planRegrouping } from "../planner/regroup.ts";
 import { type Evacuation, evacuate, planReplicaBalance, planSeparation } from "../planner/replica-moves.ts";
 import type { Task } from "../state/records.ts";
 import { leaderBalanceReason } from "./balance-leaders.ts";
 import { replicaBalanceReason, separationReason } from "./balance-replicas.ts";
 import type { Blocker, Plan, PlannedStep } from "./plan-cache.ts";
+import { regroupReason } from "./regroup.ts";
 
 /**
  * The time a move takes besides copying data: adding the learner, and entering and leaving the joint configuration.
@@ -18,7 +20,7 @@ import type { Blocker, Plan, PlannedStep } from "./plan-cache.ts";
 const moveOverheadMs = 2_000;
 const transferEtaMs = 500;
 
-/** Plans all the work of the background schedulers at once: separate replicas, balance replicas, balance leaders. */
+/** Plans all the work of the background schedulers at once: separate, regroup and balance replicas, and balance leaders. */
 export function planRebalance(model: Model): Plan {
   const layout = buildLayout(model, { background: false });
   const before = Math.max(layout.imbalance(), leaderSpread(model, leadersNow(model)));
@@ -27,12 +29,15 @@ export function planRebalance(model: Model): Plan {
   const separations = planSeparation(layout, unlimited).map((move) =>
     moveStep(model, move, separationReason(model, move)),
   );
+  const regrouping = (planRegrouping(layout)?.moves ?? []).map((move) =>
+    moveStep(model, move, regroupReason(model, layout, move)),
+  );
   const balancing = planReplicaBalance(layout, 0, unlimited).map((move) =>
     moveStep(model, move, replicaBalanceReason(model, move, loads)),
   );
   const leaderships = leadershipsAfter(model, layout);
   const transfers = transferSteps(model, layout, leaderships);
-  const steps = [...separations, ...balancing, ...transfers];
+  const steps = [...separations, ...regrouping, ...balancing, ...transfers];
   const leaders = new Map(leaderships.map((leadership) => [leadership.group, leadership.leader]));
   for (const { shard, to } of transfers) leaders.set(shard, to);
   const after = Math.max(layout.imbalance(), leaderSpread(model, leaders));
@@ -45,7 +50,7 @@ export function planRebalance(model: Model): Plan {
     reason:
       steps.length === 0
         ? `nothing to do: replicas and leaders are balanced across ${layout.nodes.size} nodes`
-        : `move ${separations.length + balancing.length} replicas and transfer ${transfers.length} leaders to balance the nodes`,
+        : `move ${steps.length - transfers.length} replicas and transfer ${transfers.length} leaders to balance the nodes`,
   };
 }
 
@@ -166,7 +171,8 @@ export function planDecommission(model: Model, node: NodeId): Plan {
 function decommissionBlockers(model: Model, node: NodeId, { stuck }: Evacuation): Blocker[] {
   const blockers: Blocker[] = [];
   const name = nameOf(model, node);
-  const others = [...model.nodes.values()].filter((n) => n.usable && n.row.id !== node).length;
+  const usable = [...model.nodes.values()].filter((n) => n.usable && n.row.id !== node).map((n) => n.row.id);
+  const others = usable.length;
   const short = stuck.filter(({ shard }) => shard.movable && shard.on.length > others);
   if (short.length > 0) {
     const size = Math.max(...short.map(({ shard }) => shard.on.length));
@@ -179,7 +185,12 @@ function decommissionBlockers(model: Model, node: NodeId, { stuck }: Evacuation)
     const group = model.shards.get(shard.id);
     if (group === undefined || short.some((s) => s.shard === shard)) continue;
     if (!canHaveLeader(model, group)) blockers.push(...leaderless(model, [group]));
-    else {
+    else if (
+      usable.every((to) => shard.on.includes(to) || hostConflict(model, group, node, to) !== undefined)
+    ) {
+      const reason = `every other host has a replica of shard ${shard.id}: start a node on another host`;
+      blockers.push({ shard: shard.id, reason });
+    } else {
       const reason = `shard ${shard.id} has ${shard.bytes} bytes, and no eligible node has enough free space: free disk space or start another node`;
       blockers.push({ shard: shard.id, reason });
     }

@@ -21,12 +21,19 @@ const nowMicros = 1e12;
 export function modelOf(
   nodes: number,
   shards: readonly ShardSpec[],
-  parts: { readonly settings?: Partial<Settings>; readonly operations?: readonly OperationRow[] } = {},
+  parts: {
+    readonly settings?: Partial<Settings>;
+    readonly operations?: readonly OperationRow[];
+    readonly labels?: (node: NodeId) => NodeRow["labels"];
+    readonly voters?: readonly NodeId[];
+  } = {},
 ): Model {
   const state = emptyState();
   state.settings = { ...defaultSettings, ...parts.settings };
   for (const row of parts.operations ?? []) state.operations.set(row.id, row);
   const ids = Array.from({ length: nodes }, (_, i) => i + 1);
+  const models = ids.map((id) => nodeOf(id, parts.labels?.(id) ?? {}));
+  for (const { row } of models) state.nodes.set(row.id, row);
   return {
     nowMs: 1e6,
     wallMicros: nowMicros,
@@ -38,9 +45,9 @@ export function modelOf(
       nodes: new Map(),
     },
     warm: true,
-    nodes: new Map(ids.map((id) => [id, nodeOf(id)])),
+    nodes: new Map(models.map((node) => [node.row.id, node])),
     shards: new Map(shards.map((spec) => [spec.id, groupOf(spec)])),
-    placement: groupOf({ id: 0, on: ids.slice(0, 1) }),
+    placement: groupOf({ id: 0, on: parts.voters ?? ids.slice(0, 1) }),
   };
 }
 
@@ -64,12 +71,12 @@ export function operationOf(parts: Pick<OperationRow, "kind"> & Partial<Operatio
   };
 }
 
-function nodeOf(id: NodeId): NodeModel {
+function nodeOf(id: NodeId, labels: NodeRow["labels"]): NodeModel {
   const row: NodeRow = {
     id,
     name: `n${id}`,
     http: "",
-    labels: {},
+    labels,
     startLabels: {},
     weight: 1,
     membership: "active",

@@ -212,6 +212,11 @@ export const adminSchemas = {
       replicas: { type: "array", items: { type: "string" } },
       epoch: { $ref: "#/components/schemas/Epoch" },
       keyspace: { type: ["string", "null"] },
+      copysets: {
+        description: "The nodes of each copyset that holds a replica of the shard; normally there is one",
+        type: "array",
+        items: { type: "array", items: { type: "string" } },
+      },
       decisions: {
         type: "array",
         items: {

@@ -41,7 +41,10 @@ export const why: Run = async (context) => {
     ({ at, kind, reason }) => `${show(at)}  ${show(kind)}: ${show(reason)}\n`,
   );
   const lines = decisions.length === 0 ? ["no placement decision is recorded for this shard\n"] : decisions;
-  return print(context, found, () => `${facts(locationFacts(found))}\n${lines.join("")}`);
+  const copysets = (found.copysets ?? []).map((names): [string, unknown] => ["copyset", names]);
+  if (copysets.length > 1)
+    lines.push("the shard spans several copysets: kvorum rebalance regroups the shards if many do\n");
+  return print(context, found, () => `${facts([...locationFacts(found), ...copysets])}\n${lines.join("")}`);
 };
 
 function findKey<Name extends "Location" | "Why">(context: Context, path: string): Promise<Received<Name>> {

@@ -1,0 +1,52 @@
+/** Zones and hosts: which nodes should not, and which must not, hold replicas of the same group. @module */
+import type { NodeId } from "#proto";
+
+/** The label that `kvorum host` gives each of its nodes. */
+const coreLabel = "kvorum/core";
+
+/** A node and its topology labels. */
+export interface Located {
+  readonly id: NodeId;
+  readonly labels: Readonly<Record<string, string>>;
+}
+
+/** A pair in one zone outweighs any number of pairs on one host. */
+const sameZoneScore = 1_000;
+
+function shares(a: Located, b: Located, label: "zone" | "host"): boolean {
+  const value = a.labels[label];
+  return value !== undefined && value === b.labels[label];
+}
+
+/** Scores how much `node` shares failure domains with `others`. 0 means not at all. */
+export function conflictsWith(node: Located, others: readonly Located[]): number {
+  let sum = 0;
+  for (const other of others) {
+    if (shares(node, other, "zone")) sum += sameZoneScore;
+    if (shares(node, other, "host")) sum += 1;
+  }
+  return sum;
+}
+
+/** Scores how much these nodes share failure domains with each other. */
+export function conflictsAmong(nodes: readonly Located[]): number {
+  return nodes.reduce((sum, node, at) => sum + conflictsWith(node, nodes.slice(0, at)), 0);
+}
+
+export function sharesHost(node: Located, others: readonly Located[]): boolean {
+  return others.some((other) => shares(node, other, "host"));
+}
+
+/** Counts the hosts. A node without a `host` label counts as a host of its own. */
+export function countHosts(nodes: readonly Located[]): number {
+  return new Set(nodes.map(({ id, labels }) => labels["host"] ?? id)).size;
+}
+
+/**
+ * Whether a group of this size must have each replica on a different host (R60). The only exception is a cluster of
+ * individually started nodes on fewer hosts than replicas, such as a test cluster on one machine.
+ * @param nodes - all nodes of the cluster, including those that are down: a failure must not lift the rule
+ */
+export function needsDistinctHosts(nodes: readonly Located[], replicas: number): boolean {
+  return nodes.some(({ labels }) => labels[coreLabel] !== undefined) || countHosts(nodes) >= replicas;
+}

@@ -1,0 +1,112 @@
+/** Plans the moves that bring every shard into one copyset. @module */
+import type { NodeId } from "#proto";
+import type { Layout, LayoutShard, ReplicaMove } from "./layout.ts";
+import { lowest } from "./rank.ts";
+import { planReplicaBalance } from "./replica-moves.ts";
+
+/** Regrouping must leave at most this fraction of the pairs of peers. Repeated plans therefore converge. */
+const pairsFractionMax = 0.8;
+
+export interface Regrouping {
+  readonly moves: readonly ReplicaMove[];
+  /** The number of moves that would only balance the nodes. */
+  readonly balancingMoves: number;
+}
+
+/**
+ * Plans moves that leave the nodes balanced and the shards in copysets, and applies them to `layout`. No move adds a
+ * failure domain conflict, and no replica moves twice.
+ * @returns undefined, with `layout` unchanged, if balancing alone leaves about as few pairs of peers
+ */
+export function planRegrouping(layout: Layout): Regrouping | undefined {
+  if (layout.copysets.length < 2) return undefined;
+  const unlimited = Number.POSITIVE_INFINITY;
+  const balanced = layout.copy();
+  const balancingMoves = planReplicaBalance(balanced, 0, unlimited).length;
+  const draft = layout.copy();
+  for (const [shard, home] of chooseHomes(layout)) moveInto(draft, shard, home);
+  planReplicaBalance(draft, 0, unlimited);
+  if (draft.peers().pairs > pairsFractionMax * balanced.peers().pairs) return undefined;
+  const moves = [...layout.shards.values()].flatMap((shard) => moveTo(layout, shard, draft.on(shard.id)));
+  return { moves, balancingMoves };
+}
+
+interface Home {
+  readonly nodes: readonly NodeId[];
+  readonly weight: number;
+  cost: number;
+}
+
+/** Gives each copyset its share of the shards by weight, and prefers the shards of which it holds the most replicas. */
+function chooseHomes(layout: Layout): Map<LayoutShard, readonly NodeId[]> {
+  const homes = layout.copysets.map((nodes): Home => {
+    const weight = nodes.reduce((sum, node) => sum + (layout.nodes.get(node)?.weight ?? 0), 0);
+    return { nodes, weight, cost: 0 };
+  });
+  const costOf = (shard: LayoutShard): number => layout.costOf(shard) * shard.on.length;
+  const shards = [...layout.shards.values()].sort((a, b) => costOf(b) - costOf(a));
+  const meanLoad =
+    shards.reduce((sum, shard) => sum + costOf(shard), 0) /
+    homes.reduce((sum, { weight }) => sum + weight, 0);
+  const chosen = new Map<LayoutShard, readonly NodeId[]>();
+  const assign = (shard: LayoutShard, home: Home): void => {
+    chosen.set(shard, home.nodes);
+    home.cost += costOf(shard);
+  };
+  const held = (shard: LayoutShard, home: Home): number =>
+    layout.on(shard.id).filter((node) => home.nodes.includes(node)).length;
+  const offers = shards
+    .flatMap((shard) =>
+      homes.map((home) => ({ shard, home, held: held(shard, home) })).filter((o) => o.held > 0),
+    )
+    .sort((a, b) => Number(a.shard.movable) - Number(b.shard.movable) || b.held - a.held);
+  for (const { shard, home } of offers) {
+    // The small addition absorbs rounding errors.
+    const hasShare = home.cost + costOf(shard) <= meanLoad * home.weight + 1e-6;
+    if (!chosen.has(shard) && (hasShare || !shard.movable)) assign(shard, home);
+  }
+  for (const shard of shards) {
+    if (chosen.has(shard)) continue;
+    const home = lowest(homes, (each) => [(each.cost + costOf(shard)) / each.weight, -held(shard, each)]);
+    if (home !== undefined) assign(shard, home);
+  }
+  return chosen;
+}
+
+function moveInto(layout: Layout, shard: LayoutShard, home: readonly NodeId[]): void {
+  while (shard.movable) {
+    const on = layout.on(shard.id);
+    const before = layout.conflicts(on);
+    const moves = on
+      // Replicas on nodes that accept none are left to repair and decommissioning.
+      .filter((from) => !home.includes(from) && layout.nodes.get(from)?.acceptsReplicas === true)
+      .flatMap((from) => home.map((to) => ({ shard: shard.id, from, to })))
+      .filter(
+        ({ from, to }) => layout.fits(shard, to, from) && layout.conflictsAfter(shard.id, from, to) <= before,
+      );
+    const move = lowest(moves, ({ to }) => [layout.load(to) + layout.share(shard, to)]);
+    if (move === undefined) return;
+    layout.move(move);
+  }
+}
+
+/** Moves the shard to these nodes directly. A replica is replaced within its zone or host where possible (R60). */
+function moveTo(layout: Layout, shard: LayoutShard, wanted: readonly NodeId[]): ReplicaMove[] {
+  const moves: ReplicaMove[] = [];
+  for (;;) {
+    const on = layout.on(shard.id);
+    const before = layout.conflicts(on);
+    const possible = on
+      .filter((from) => !wanted.includes(from))
+      .flatMap((from) => wanted.map((to) => ({ shard: shard.id, from, to })))
+      .filter(
+        ({ from, to }) => layout.fits(shard, to, from) && layout.conflictsAfter(shard.id, from, to) <= before,
+      );
+    const move = lowest(possible, ({ from, to }) => [
+      -layout.conflicts([from, to]),
+      Number(from === shard.leader),
+    ]);
+    if (move === undefined) return moves;
+    moves.push(layout.move(move));
+  }
+}

@@ -1,0 +1,61 @@
+import { newTask } from "../checkers/jobs.ts";
+import { type Checker, isStaying, type Model, nameOf } from "../model/model.ts";
+import { buildLayout } from "../planner/build-layout.ts";
+import type { Layout, ReplicaMove } from "../planner/layout.ts";
+import { planRegrouping } from "../planner/regroup.ts";
+import type { Task } from "../state/records.ts";
+
+/** Regrouping starts by itself only if it needs at most this multiple of the moves that balancing needs anyway. */
+const movesFactorMax = 4;
+/** A failed or cancelled rebalance is not followed by another for this long. */
+const cooldownMicros = 600_000_000;
+
+/** Whether the cluster is large enough for several copysets, and has a node that could take replicas but holds none. */
+export function hasEmptyNode(layout: Layout): boolean {
+  const nodes = [...layout.nodes.values()];
+  return (
+    nodes.some((node) => node.acceptsReplicas && layout.held(node.id).size === 0) &&
+    layout.copysets.length > 1
+  );
+}
+
+/**
+ * Fills new nodes with one rebalance job that keeps the shards in copysets. Single moves would take replicas from all
+ * nodes, and make the new node a peer of each. A cluster without a new node is regrouped only on request.
+ */
+export const regroupForNewNodes: Checker = (model) => {
+  if (hasAbandonedRebalance(model)) return [];
+  const layout = buildLayout(model, { background: false });
+  const { moves = [], balancingMoves = 0 } = planRegrouping(layout) ?? {};
+  if (moves.length === 0 || moves.length > movesFactorMax * balancingMoves) return [];
+  const tasks = moves.map(
+    (move): Task => ({ ...move, ...newTask, action: "move", reason: regroupReason(model, layout, move) }),
+  );
+  const reason = `nodes have joined: move ${tasks.length} replicas to balance them in ${layout.copysets.length} copysets`;
+  return [{ name: "job.begin", job: { kind: "rebalance", reason, shards: [], total: tasks.length, tasks } }];
+};
+
+/** Whether a node has started so recently that the others of its host or batch may still follow. */
+export function areNodesStarting(model: Model): boolean {
+  return [...model.nodes.values()].some(
+    ({ row, liveness, settled, usable, reported }) =>
+      isStaying(row.membership) &&
+      liveness === "up" &&
+      (reported === undefined || (usable && reported.ailment === undefined)) &&
+      !settled,
+  );
+}
+
+function hasAbandonedRebalance({ state, wallMicros }: Model): boolean {
+  return [...state.jobs.values()].some(
+    (job) =>
+      job.kind === "rebalance" &&
+      job.state !== "done" &&
+      wallMicros - (job.finishedMicros ?? wallMicros) < cooldownMicros,
+  );
+}
+
+export function regroupReason(model: Model, layout: Layout, { shard, from, to }: ReplicaMove): string {
+  const names = layout.copysetOf(to).map((node) => nameOf(model, node));
+  return `shard ${shard} joins the copyset ${names.join(", ")}: move a replica from ${nameOf(model, from)} to ${nameOf(model, to)}`;
+}
