@@ -28,6 +28,7 @@ export type Code =
   | "conflict"
   | "blocked"
   | "compacted"
+  | "snapshot_gone"
   | "precondition_failed"
   | "value_too_large"
   | "request_too_large"
@@ -64,6 +65,7 @@ export const errorCodes: Readonly<Record<Code, CodePolicy>> = {
   conflict: { status: 409, title: "The request conflicts with the current state", retryable: false },
   blocked: { status: 409, title: "The operation is blocked", retryable: false },
   compacted: { status: 410, title: "The requested history is no longer retained", retryable: false },
+  snapshot_gone: { status: 410, title: "The snapshot is no longer open", retryable: false },
   precondition_failed: { status: 412, title: "The precondition failed", retryable: false },
   value_too_large: { status: 413, title: "The value is too large", retryable: false },
   request_too_large: { status: 413, title: "The request is too large", retryable: false },

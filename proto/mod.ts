@@ -154,6 +154,17 @@ export {
 } from "./log/commit-step.ts";
 export { type Condition, conditionRevisionsMax } from "./log/condition.ts";
 export {
+  type CutCommand,
+  type CutLimits,
+  type CutTtl,
+  cutNameLength,
+  cutTag,
+  decodeCutCommand,
+  encodeCutCommand,
+  snapshotsSince,
+  snapshotTtlMsMax,
+} from "./log/cut.ts";
+export {
   decodeExpire,
   decodeWatermark,
   type ExpireCommand,
@@ -308,6 +319,18 @@ export {
   type Position,
   readChange,
 } from "./rpc/changes.ts";
+export {
+  appendCutResponse,
+  type CutCount,
+  type CutRequest,
+  type CutResponse,
+  type CutResult,
+  type CutStep,
+  cutMethod,
+  decodeCutRequest,
+  encodeCutRequest,
+  readCutResponse,
+} from "./rpc/cut.ts";
 export {
   appendFoundRow,
   appendReadRejection,

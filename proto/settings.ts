@@ -51,6 +51,15 @@ export interface Settings {
   readonly watch_keep_ms: number;
   /** Size limit of the changes that a shard retains for watches. The oldest are dropped first. */
   readonly watch_keep_bytes: number;
+  /** Maximum number of open snapshots that cover one shard. */
+  readonly max_open_snapshots: number;
+  /**
+   * The longest time for which opening a snapshot may pause a shard's writes, for each 256 shards that it covers and at most
+   * 10 s in all. The pause then ends, and the router tries again.
+   */
+  readonly snapshot_pause_ms: number;
+  /** Size limit of the old values that a shard keeps for one snapshot. A snapshot that needs more is closed. */
+  readonly snapshot_keep_bytes: number;
 }
 
 type SettingName = keyof Settings;
@@ -108,6 +117,9 @@ const rules: Readonly<Record<SettingName, Rule>> = {
   max_clock_skew_ms: integer(500, 10, 60_000),
   watch_keep_ms: integer(3_600_000, 1_000, 30 * 86_400_000),
   watch_keep_bytes: integer(64 * mib, 64 * kib, 2 ** 40),
+  max_open_snapshots: integer(64, 1, 1_000),
+  snapshot_pause_ms: integer(500, 10, 10_000),
+  snapshot_keep_bytes: integer(256 * mib, kib, 2 ** 40),
 };
 
 export const defaultSettings: Settings = Object.fromEntries(

@@ -17,6 +17,7 @@ export const metaTags = {
   shardDedup: 0x11,
   shardIdempotency: 0x12,
   shardExpiry: 0x13,
+  shardUndo: 0x14,
   placement: 0x20,
 } as const;
 

@@ -1,10 +1,12 @@
 import type { ByteWriter } from "../codec/byte-writer.ts";
+import { latin1Of } from "../codec/bytes.ts";
 import { decode, encode, FieldReader, ProtocolError } from "../codec/msgpack.ts";
 import { readU32, readU64 } from "../codec/numbers.ts";
 import type { GroupId, NodeId } from "../ids.ts";
 import { descriptorFields, readDescriptor, type ShardDescriptor } from "../keys/shards.ts";
 import { decodeValueRow, type StoredValue } from "../keys/value-row.ts";
 import { appendCommand, type KvCommand } from "../log/command.ts";
+import { cutNameLength } from "../log/cut.ts";
 
 /**
  * The RPC methods between routers and shards. Common requests and results have a fixed little-endian layout that is
@@ -14,7 +16,7 @@ import { appendCommand, type KvCommand } from "../log/command.ts";
  * write request:  u64 shard | command
  * write response: u8 kind | u64 clock | u64 revision | for a transaction: its encoded response
  * read request:   u64 shard | u64 version | u64 minimum revision | u32 keyspace | u32 timeout in ms
- * u32 maximum staleness in ms | u8 consistency | key
+ * u32 maximum staleness in ms | u8 consistency, plus 128 if the name of a cut follows | key
  * read response:  u8 kind | u64 clock | u32 staleness in ms | the stored row
  * ```
  *
@@ -35,6 +37,8 @@ const writeKinds = {
 const readKinds = { found: 1, absent: 2 } as const;
 /** Means "no limit" in a request and "not reported" in a response. */
 const noStaleness = 0xffffffff;
+/** Added to the consistency byte of a read at a cut. */
+const atCut = 0x80;
 
 /**
  * The result of one write attempt.
@@ -169,6 +173,8 @@ export interface ShardReadParams {
   readonly minRevision: number;
   /** The time left until the request's deadline. */
   readonly timeoutMs: number;
+  /** Reads the rows of this cut instead of the live ones. */
+  readonly cut?: string | undefined;
 }
 
 /** A request to read one key. */
@@ -182,6 +188,8 @@ export type ReadResult =
   | { readonly kind: "found"; readonly stored: StoredValue; readonly stalenessMs?: number }
   | { readonly kind: "absent"; readonly stalenessMs?: number }
   | { readonly kind: "too_stale" }
+  /** The requested cut is not open in this shard. */
+  | { readonly kind: "no_cut" }
   | { readonly kind: "epoch_mismatch"; readonly current: readonly ShardDescriptor[] }
   | { readonly kind: "not_leader"; readonly leader?: NodeId }
   | { readonly kind: "no_replica" }
@@ -200,15 +208,18 @@ export function appendReadRequest(to: ByteWriter, r: ReadRequest): void {
   to.u32(r.keyspace);
   to.u32(Math.ceil(r.timeoutMs));
   to.u32(r.maxStalenessMs === undefined ? noStaleness : Math.min(r.maxStalenessMs, noStaleness - 1));
-  to.u8(consistencies.indexOf(r.consistency));
+  to.u8(consistencies.indexOf(r.consistency) + (r.cut === undefined ? 0 : atCut));
+  if (r.cut !== undefined) to.bytes(Buffer.from(r.cut, "latin1"));
   to.bytes(r.key);
 }
 
 /** @throws ProtocolError; the key is a view */
 export function readReadRequest(message: Uint8Array, start: number, end: number): ReadRequest {
-  const consistency = consistencies[message[start + 36] ?? 255];
+  const level = message[start + 36] ?? 255;
+  const consistency = consistencies[level & ~atCut];
+  const keyAt = start + 37 + (level < atCut ? 0 : cutNameLength);
   const keyspace = readU32(message, start + 24);
-  if (end - start < 38 || consistency === undefined || keyspace === 0)
+  if (end <= keyAt || consistency === undefined || keyspace === 0)
     throw new ProtocolError("read request: truncated, or invalid consistency or keyspace");
   const maxStalenessMs = readU32(message, start + 32);
   return {
@@ -218,7 +229,8 @@ export function readReadRequest(message: Uint8Array, start: number, end: number)
     keyspace,
     timeoutMs: readU32(message, start + 28),
     consistency,
-    key: message.subarray(start + 37, end),
+    key: message.subarray(keyAt, end),
+    cut: level < atCut ? undefined : latin1Of(message.subarray(start + 37, keyAt)),
     maxStalenessMs: maxStalenessMs === noStaleness ? undefined : maxStalenessMs,
   };
 }
@@ -310,7 +322,15 @@ const rareWrites = [
   "dropped",
   "unknown",
 ] as const;
-const rareReads = ["too_stale", "epoch_mismatch", "not_leader", "no_replica", "too_busy", "timeout"] as const;
+const rareReads = [
+  "too_stale",
+  "no_cut",
+  "epoch_mismatch",
+  "not_leader",
+  "no_replica",
+  "too_busy",
+  "timeout",
+] as const;
 
 function readRare<Kind extends RareResult["kind"]>(
   message: Uint8Array,

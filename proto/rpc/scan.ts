@@ -87,6 +87,7 @@ export function encodeScanRequest(r: ScanRequest): Uint8Array {
     r.maxBytes,
     r.strict,
     r.keysOnly,
+    ...(r.cut === undefined ? [] : [r.cut]),
   ]);
 }
 
@@ -108,6 +109,7 @@ export function decodeScanRequest(bytes: Uint8Array): ScanRequest {
     maxBytes: f.integer(1),
     strict: f.boolean(),
     keysOnly: f.boolean(),
+    cut: f.optional((r) => r.text()),
   };
 }
 

@@ -36,6 +36,8 @@ export { Contributions } from "./scan/contributions.ts";
 export type { RangeDeleteIntent } from "./scan/range-delete.ts";
 export type { ShardSnapshotReader, SnapshotPage } from "./scan/shard-snapshot.ts";
 export type { SnapshotOutcome } from "./scan/snapshot-call.ts";
+export type { OpenOutcome } from "./snapshots/opener.ts";
+export type { CloseOutcome, OpenIntent, RenewOutcome } from "./snapshots/snapshots.ts";
 export {
   executeSteps,
   outcomeOfStep,

@@ -122,6 +122,9 @@ export function emptyRouterStats(): RouterStats {
   };
 }
 
+export const snapshotGoneText =
+  "the snapshot was deleted, has expired, exceeded snapshot_keep_bytes, or was ended by a merge or a recovery";
+
 /** Creates a failure and counts it in `stats`. */
 export function failureOf(stats: RouterStats, code: Code, detail: string, served: Served): Failure {
   if (code === "timeout") stats.timeouts++;

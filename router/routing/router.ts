@@ -1,4 +1,12 @@
-import { type AdminRequest, type Code, type NodeId, systemKeyspace, txnKeys } from "#proto";
+import {
+  type AdminRequest,
+  type Code,
+  keyAfter,
+  type NodeId,
+  noBytes,
+  systemKeyspace,
+  txnKeys,
+} from "#proto";
 import { type Clock, invariant, type Logger, type Random } from "#runtime";
 import type { RequestHandler, Rpc } from "#transport";
 import { AdminCall, type AdminOutcome } from "./calls/admin-call.ts";
@@ -23,11 +31,13 @@ import {
   type TxnOutcome,
 } from "./outcome.ts";
 import type { RouteCache } from "./routes/route-cache.ts";
-import type { KeyspaceRoutes } from "./routes/route-map.ts";
+import type { KeyRange, KeyspaceRoutes } from "./routes/route-map.ts";
 import { SystemKeyspace } from "./routes/system-keyspace.ts";
 import { type KeyspaceAccess, RangeDelete, type RangeDeleteIntent } from "./scan/range-delete.ts";
 import { Scan, type ScanParams } from "./scan/scan.ts";
 import { SnapshotCall, type SnapshotOutcome } from "./scan/snapshot-call.ts";
+import { openPartAtCut } from "./snapshots/backup-part.ts";
+import { Snapshots } from "./snapshots/snapshots.ts";
 import { plainWriteOf, type TxnIntent, txnBytes, txnOperation } from "./txn.ts";
 import type { WatchListener } from "./watch/watch.ts";
 import { Watches, type WatchIntent } from "./watch/watches.ts";
@@ -68,6 +78,8 @@ export interface SnapshotIntent {
   readonly keyspace: string;
   /** An encoded key. The snapshot covers this key's shard, from this key to the end of the shard. */
   readonly start: Uint8Array;
+  /** The id of the snapshot over all shards to read. Default: the shard's present state. */
+  readonly snapshot?: string | undefined;
   readonly timeoutMs: number;
 }
 
@@ -81,6 +93,7 @@ export interface SnapshotIntent {
 export class Router {
   readonly stats: RouterStats = emptyRouterStats();
   readonly clusterVersion: () => number;
+  readonly snapshots: Snapshots;
   readonly #context: Context;
   #closed = false;
   readonly #adminCalls = new Set<AdminCall>();
@@ -108,6 +121,11 @@ export class Router {
     };
     this.#watches = new Watches(this.#context);
     this.#relay = new Relay(this.#context);
+    this.snapshots = new Snapshots(this.#context, {
+      clusterVersion: this.clusterVersion,
+      isClosed: () => this.#closed,
+      resolve: (...request) => this.#resolveKeyspace(...request),
+    });
     this.#system = new SystemKeyspace(this.#context, (...request) => this.admin(...request));
     const { shards } = this.#context;
     cache.onLeaderChange((shard) => shards.wake(shard));
@@ -168,6 +186,12 @@ export class Router {
     const { key } = intent;
     const bytes = overheadBytes + key.length;
     this.#admit(intent, bytes, done, (keyspace, timeoutMs) => {
+      const { snapshot } = intent;
+      if (
+        snapshot !== undefined &&
+        this.#rejectsRead(snapshot, keyspace, { start: key, end: keyAfter(key) }, bytes, done)
+      )
+        return;
       new ReadCall(this.#context, keyspace, key, intent, timeoutMs, bytes, done).advance();
     });
   }
@@ -179,6 +203,8 @@ export class Router {
   scan(intent: ScanIntent, done: (outcome: ScanOutcome) => void): void {
     this.stats.scans++;
     this.#admit(intent, overheadBytes, done, (keyspace, timeoutMs) => {
+      const { snapshot, range } = intent;
+      if (snapshot !== undefined && this.#rejectsRead(snapshot, keyspace, range, overheadBytes, done)) return;
       new Scan(this.#context, keyspace, intent, timeoutMs, overheadBytes, done).advance();
     });
   }
@@ -187,7 +213,13 @@ export class Router {
   snapshot(intent: SnapshotIntent, done: (outcome: SnapshotOutcome) => void): void {
     this.stats.scans++;
     this.#admit(intent, overheadBytes, done, (keyspace, timeoutMs) => {
-      new SnapshotCall(this.#context, keyspace, intent.start, timeoutMs, overheadBytes, done).advance();
+      const { snapshot: id, start } = intent;
+      if (id === undefined)
+        new SnapshotCall(this.#context, keyspace, start, timeoutMs, overheadBytes, done).advance();
+      else if (!this.#rejectsRead(id, keyspace, { start: noBytes, end: noBytes }, overheadBytes, done)) {
+        this.#context.inFlight.leave(overheadBytes);
+        openPartAtCut(this.#context, keyspace, { id, start, timeoutMs }, done);
+      }
     });
   }
 
@@ -229,6 +261,7 @@ export class Router {
   /** Fails all requests in flight with the outcome known so far, and rejects new ones. */
   close(): void {
     this.#closed = true;
+    this.snapshots.expire("this node is shutting down");
     for (const call of this.#context.shards.all()) call.expire("this node is shutting down");
     for (const call of [...this.#adminCalls]) call.expire("this node is shutting down");
     this.#watches.close("this node is shutting down");
@@ -258,6 +291,21 @@ export class Router {
       inFlight.leave(bytes);
       reject(failureOf(this.stats, code, detail, noAttempts));
     });
+  }
+
+  /** Fails an admitted read of keys that the snapshot does not cover. */
+  #rejectsRead(
+    snapshot: string,
+    keyspace: KeyspaceRoutes,
+    range: KeyRange,
+    bytes: number,
+    reject: (failure: Failure) => void,
+  ): boolean {
+    const failure = this.snapshots.checkRead(snapshot, keyspace, range);
+    if (failure === undefined) return false;
+    this.#context.inFlight.leave(bytes);
+    reject(failure);
+    return true;
   }
 
   /** Resolves a keyspace that is not in the cache. It may exist nevertheless, because the cache can lag. */

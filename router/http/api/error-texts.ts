@@ -32,6 +32,8 @@ export const errorTexts: Readonly<Record<Code, string>> = {
     "The operation cannot start, and no part of it was started. `blockers` lists what must change first, by shard and node.",
   compacted:
     "The history after this watch token is no longer retained, or the token was issued before a recovery, by another cluster, or for a keyspace that was deleted. Read the current state and watch from there.",
+  snapshot_gone:
+    "The snapshot was deleted, its TTL ended, it had to keep more than `snapshot_keep_bytes` of old values in a shard, or a merge or a recovery ended it. Open a new snapshot and read everything again.",
   precondition_failed:
     "The `If-Match` or `If-None-Match` condition is false. `ETag` and `revision` give the current revision. If the key does not exist, there is no `ETag` and `revision` is 0.",
   value_too_large: "A value can have at most `max_value_bytes` bytes (1 MiB by default).",

@@ -1,7 +1,8 @@
 import type { Code, Consistency, NodeId, ReadRejection, ReadRequest } from "#proto";
 import type { RpcFailure } from "#transport";
-import { type Failure, failureOf } from "../outcome.ts";
+import { type Failure, failureOf, snapshotGoneText } from "../outcome.ts";
 import type { KeyspaceRoutes, RouteEntry } from "../routes/route-map.ts";
+import { cutNameOf } from "../routes/snapshot-id.ts";
 import { Attempt, Call, type Context } from "./call.ts";
 import { chooseReplica } from "./replica-choice.ts";
 
@@ -12,6 +13,8 @@ export interface ReadSpec {
   readonly consistency: Consistency;
   readonly maxStalenessMs?: number | undefined;
   readonly minRevision?: number | undefined;
+  /** The id of the snapshot to read. The consistency must then be `linearizable`. */
+  readonly snapshot?: string | undefined;
 }
 
 /**
@@ -53,7 +56,7 @@ export abstract class ReplicaReadCall extends Call {
   /** The request fields that all kinds of read share. */
   protected requestOf({ shard, version }: Attempt): ReadRequest {
     const stale = this.#consistency === "stale";
-    const { maxStalenessMs, minRevision = 0 } = this.spec;
+    const { maxStalenessMs, minRevision = 0, snapshot } = this.spec;
     return {
       shard,
       version,
@@ -63,6 +66,7 @@ export abstract class ReplicaReadCall extends Call {
       minRevision: stale ? minRevision : 0,
       timeoutMs: this.deadlineMs - this.context.clock.nowMs(),
       maxStalenessMs: stale ? maxStalenessMs : undefined,
+      cut: snapshot === undefined ? undefined : cutNameOf(this.context.cache.clusterId, snapshot),
     };
   }
 
@@ -122,6 +126,9 @@ export abstract class ReplicaReadCall extends Call {
         this.#consistency = "linearizable";
         this.#rejectedBy = noNodes;
         break;
+      case "no_cut":
+        this.#fail("snapshot_gone", snapshotGoneText);
+        return;
       case "epoch_mismatch":
         this.lastError = "the shard is being split or merged";
         if (!this.repairRoutes(attempt, result.current)) {

@@ -1,5 +1,6 @@
 import {
   addressOf,
+  type Code,
   encodeSnapshotPageRequest,
   type NodeId,
   ProtocolError,
@@ -19,7 +20,7 @@ type SnapshotContext = Pick<Context, "clock" | "logger" | "rpc" | "stats">;
 export type SnapshotPage =
   | { readonly kind: "page"; readonly rows: readonly ScannedRow[]; readonly isLast: boolean }
   /** The snapshot is lost. The pages read so far are useless, because a new snapshot may show a different state. */
-  | { readonly kind: "gone"; readonly detail: string };
+  | { readonly kind: "gone"; readonly code?: Code; readonly detail: string };
 
 /** Reads an open snapshot page by page, in encoded-key order, from the node that holds it. */
 export class ShardSnapshotReader {

@@ -1,0 +1,88 @@
+import { encode, FieldReader, ProtocolError } from "../codec/msgpack.ts";
+
+/**
+ * The log commands of snapshots over several shards. A *cut* is one shard's share of such a snapshot: the shard's state at
+ * one reading of its clock.
+ * @module
+ */
+export const cutTag = 90;
+/** The cluster version that introduced snapshots. */
+export const snapshotsSince = 5;
+/** The longest time that a snapshot stays open without a renewal. */
+export const snapshotTtlMsMax = 3_600_000;
+/** The length of a cut's name, which is lower-case hex. */
+export const cutNameLength = 32;
+
+/** A cut, and how long it stays open from now. */
+export interface CutTtl {
+  readonly name: string;
+  readonly ttlMs: number;
+}
+
+/** The settings that apply to a new cut. They pass through the log, so that every replica uses the same. */
+export interface CutLimits {
+  readonly openMax: number;
+  readonly keepBytes: number;
+}
+
+export type CutCommand =
+  /** Starts to watch for changes. */
+  | { readonly kind: "hold" }
+  /** Opens the cuts, provided that nothing has changed since the hold at `heldMicros` (R54). */
+  | ({ readonly kind: "release"; readonly heldMicros: number; readonly cuts: readonly CutTtl[] } & CutLimits)
+  | ({ readonly kind: "renew" } & CutTtl)
+  /** Closes the named cuts, which may be none, and the expired ones. It also deletes a slice of unneeded undo rows. */
+  | { readonly kind: "close"; readonly names: readonly string[] };
+
+export function encodeCutCommand(command: CutCommand): Uint8Array {
+  const head = [cutTag, command.kind];
+  switch (command.kind) {
+    case "release": {
+      const { heldMicros, cuts, openMax, keepBytes } = command;
+      return encode([...head, heldMicros, cuts.map(cutTtlFields), openMax, keepBytes]);
+    }
+    case "renew":
+      return encode([...head, cutTtlFields(command)]);
+    case "close":
+      return encode([...head, command.names]);
+    default:
+      return encode(head);
+  }
+}
+
+/** @throws ProtocolError */
+export function decodeCutCommand(bytes: Uint8Array): CutCommand {
+  const f = FieldReader.of(bytes, "cut command");
+  f.choice([cutTag]);
+  const kind = f.choice(["hold", "release", "renew", "close"] as const);
+  switch (kind) {
+    case "release": {
+      const [heldMicros, cuts] = [f.integer(), f.list(readCutTtl)];
+      return { kind, heldMicros, cuts, openMax: f.integer(1), keepBytes: f.integer(1) };
+    }
+    case "renew":
+      return { kind, ...readCutTtl(f.any()) };
+    case "close":
+      return { kind, names: f.list(readCutName) };
+    default:
+      return { kind };
+  }
+}
+
+export function cutTtlFields({ name, ttlMs }: CutTtl): unknown[] {
+  return [name, ttlMs];
+}
+
+/** @throws ProtocolError */
+export function readCutTtl(value: unknown): CutTtl {
+  const f = new FieldReader(value, "cut");
+  const [name, ttlMs] = [readCutName(f.any()), f.integer(1)];
+  if (ttlMs > snapshotTtlMsMax) throw new ProtocolError("cut: the TTL is too long");
+  return { name, ttlMs };
+}
+
+/** @throws ProtocolError */
+export function readCutName(value: unknown): string {
+  if (typeof value === "string" && value.length === cutNameLength) return value;
+  throw new ProtocolError("cut: invalid name");
+}

@@ -1,0 +1,67 @@
+import { createHash } from "node:crypto";
+import {
+  type ClusterId,
+  compareBytes,
+  cutNameLength,
+  encode,
+  FieldReader,
+  ProtocolError,
+  snapshotTtlMsMax,
+} from "#proto";
+import type { KeyRange } from "./route-map.ts";
+
+/** Limits of a snapshot's scope, which keep its id short enough for a URL. */
+export const snapshotKeyspacesMax = 256;
+export const snapshotBoundBytesMax = 256;
+
+const format = 1;
+
+/** The keys that a snapshot covers: the same range of user keys in each keyspace. */
+export interface SnapshotScope {
+  /** Keyspace ids, ascending. */
+  readonly keyspaces: readonly number[];
+  readonly range: KeyRange;
+}
+
+/** The content of a snapshot's id. It names the shards that have the snapshot, so any router can serve it. */
+export interface SnapshotId extends SnapshotScope {
+  readonly nonce: Uint8Array;
+  readonly ttlMs: number;
+}
+
+export function encodeSnapshotId({ nonce, ttlMs, keyspaces, range }: SnapshotId): string {
+  return Buffer.from(encode([format, nonce, ttlMs, keyspaces, range.start, range.end])).toString("base64url");
+}
+
+/** Returns undefined if `text` is not the id of a snapshot. */
+export function decodeSnapshotId(text: string): SnapshotId | undefined {
+  try {
+    const f = FieldReader.of(Buffer.from(text, "base64url"), "snapshot id");
+    f.choice([format]);
+    const [nonce, ttlMs] = [f.bytes(), f.integer(1)];
+    const keyspaces = f.list((keyspace) => new FieldReader([keyspace], "keyspace id").integer(1));
+    const id = { nonce, ttlMs, keyspaces, range: { start: f.bytes(), end: f.bytes() } };
+    const isValid = ttlMs <= snapshotTtlMsMax && scopeError(keyspaces.length, id.range) === undefined;
+    return isValid && encodeSnapshotId(id) === text ? id : undefined;
+  } catch (error) {
+    if (error instanceof ProtocolError) return undefined;
+    throw error;
+  }
+}
+
+/** Returns the reason why no snapshot can have this scope, if there is one. */
+export function scopeError(keyspaces: number, { start, end }: KeyRange): string | undefined {
+  if (keyspaces < 1 || keyspaces > snapshotKeyspacesMax)
+    return `a snapshot covers 1 to ${snapshotKeyspacesMax} keyspaces, not ${keyspaces}`;
+  if (Math.max(start.length, end.length) > snapshotBoundBytesMax)
+    return `the prefix, start and end of a snapshot have at most ${snapshotBoundBytesMax} bytes`;
+  return end.length > 0 && compareBytes(start, end) >= 0 ? "the end must be after the start" : undefined;
+}
+
+/**
+ * The name under which shards know the snapshot. It depends on the whole id, so an id with an altered scope names nothing.
+ * It also depends on the cluster, so no snapshot outlives a recovery, which may have lost some of its rows (R43).
+ */
+export function cutNameOf(cluster: ClusterId, id: string): string {
+  return createHash("sha256").update(`${cluster}/${id}`).digest("hex").slice(0, cutNameLength);
+}

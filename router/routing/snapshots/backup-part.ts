@@ -1,0 +1,66 @@
+import { noBytes } from "#proto";
+import type { Context } from "../calls/call.ts";
+import type { Failure, PageOutcome } from "../outcome.ts";
+import { originOf } from "../routes/origin.ts";
+import type { KeyRange, KeyspaceRoutes } from "../routes/route-map.ts";
+import { PageCall } from "../scan/page-call.ts";
+import type { SnapshotPage } from "../scan/shard-snapshot.ts";
+import type { SnapshotOutcome } from "../scan/snapshot-call.ts";
+
+const pageSize = { limit: 1_000, maxBytes: 256 * 1024, strict: false };
+/** The time limit of each page after the first. It outlasts an election or a move. */
+const pageMs = 15_000;
+
+type Page = Exclude<PageOutcome, Failure>;
+
+/**
+ * Reads one part of a backup from a snapshot: the keys from `start` to the end of their shard, in encoded order. Each page is
+ * an ordinary scan at the cut, so the part continues through an election, a move or a split.
+ */
+export function openPartAtCut(
+  context: Context,
+  keyspace: KeyspaceRoutes,
+  { id, start, timeoutMs }: { readonly id: string; readonly start: Uint8Array; readonly timeoutMs: number },
+  done: (outcome: SnapshotOutcome) => void,
+): void {
+  const spec = { consistency: "linearizable", reverse: false, keysOnly: false, snapshot: id } as const;
+  const read = (keys: KeyRange, limitMs: number, found: (outcome: PageOutcome) => void): void => {
+    context.inFlight.join();
+    new PageCall(context, keyspace, spec, { ...keys, ...pageSize }, limitMs, found).advance();
+  };
+  read({ start, end: noBytes }, timeoutMs, (first) => {
+    if (first.kind === "failed") return done(first);
+    const { shard, servedBy, attempts, clockMicros: revision, upTo: end = noBytes } = first;
+    let from = first.rest;
+    let unread: SnapshotPage | undefined = pageOf(first, from);
+    const next = (found: (page: SnapshotPage) => void): void => {
+      const page = unread;
+      unread = undefined;
+      if (page !== undefined) return context.clock.soon(() => found(page));
+      read({ start: from ?? end, end }, pageMs, (outcome) => {
+        if (outcome.kind === "failed")
+          return found({ kind: "gone", code: outcome.code, detail: outcome.detail });
+        from = outcome.rest ?? outcome.upTo;
+        found(pageOf(outcome, from));
+      });
+    };
+    const { descriptor } = keyspace;
+    const origin = originOf(context.cache.clusterId, descriptor);
+    const snapshot = { next, close: () => {} };
+    done({
+      kind: "opened",
+      keyspace: descriptor,
+      origin,
+      revision,
+      end,
+      snapshot,
+      shard,
+      servedBy,
+      attempts,
+    });
+  });
+}
+
+function pageOf({ rows }: Page, next: Uint8Array | undefined): SnapshotPage {
+  return { kind: "page", rows, isLast: next === undefined };
+}
