@@ -21,7 +21,7 @@ async function demonstrate(urls: readonly string[], log: (line: string) => void)
   };
   const admin = new Admin(cluster);
   const shards = await admin.shards();
-  const keys = await findProbeKeys(admin, shards.length);
+  const keys = await findProbeKeys(admin);
   const servers = urls.map(
     (_, at) => new Kvorum({ urls: [...urls.slice(at), ...urls.slice(0, at)], timeout: timeoutMs }),
   );

@@ -18,8 +18,8 @@ export interface Kill {
   /** Shards that the dead node led. */
   readonly led: number;
   /**
-   * The longest wait for a write, over all shards. Each shard that the dead node led gets one write at the moment of
-   * the kill, and every other shard gets one soon after.
+   * From the kill until every shard had acknowledged a write that was sent after it. The shards that the dead node led
+   * are written first.
    */
   readonly gapMs: number;
   /** The median wait among the shards that the dead node led. */
@@ -39,6 +39,10 @@ const pauseMs = 20;
 const timeoutMs = 6000;
 /** The wait before each kill, during which leaders are rebalanced. */
 const calmMs = 3000;
+/** Beyond this many shards, a connection writes to several shards in turn. */
+const probeConnectionsMax = 1000;
+/** The wait after the connections are opened, during which the servers accept them. */
+const acceptMs = 1000;
 const gapLimitMs = 60_000;
 const probeRetryMs = 10;
 /** Writes to the other shards are spread over this time, because a thousand simultaneous writes would be a load spike. */
@@ -49,7 +53,7 @@ export async function measureFailover(kvorum: Kvorum, options: FailoverOptions):
   const { kills, shards, log } = options;
   const admin = new Admin(kvorum);
   log("finding a key for every shard");
-  const probes = await findProbeKeys(admin, shards);
+  const probes = await findProbeKeys(admin);
   const load = new Workload({ pattern: "readAfterWrite", servers: () => kvorum.clients, clients, pauseMs });
   load.start();
   const results: Kill[] = [];
@@ -76,18 +80,24 @@ async function killOnce(kvorum: Kvorum, admin: Admin, probes: ReadonlyMap<number
   if (own === undefined) {
     throw new Error(`process ${victim.pid} of ${victim.name} does not belong to the cluster`);
   }
-  const survivors = kvorum.hosts.filter((_, at) => nodes[at]?.name !== victim.name);
+  const survivors = kvorum.hosts.filter(({ port }) => !victim.http.endsWith(`:${port}`));
   const led = new Set(shards.filter(({ leader }) => leader === victim.name).map(({ id }) => id));
-  const callers = await openCallers(survivors, probes, led);
+  const queue = [...probes].toSorted(([a], [b]) => Number(led.has(b)) - Number(led.has(a)));
+  const callers = await openCallers(survivors, Math.min(queue.length, probeConnectionsMax));
   const startedMs = performance.now();
   process.kill(own.pid, "SIGKILL");
-  const gaps = await Promise.all(
-    callers.map(async ({ shard, caller, key }, at) => {
-      if (!led.has(shard)) await delay(((at - led.size + 1) / callers.length) * othersSpreadMs);
-      return { shard, ms: await gapOf(caller, key) };
+  const gaps: { readonly shard: number; readonly ms: number }[] = [];
+  let next = callers.length;
+  await Promise.all(
+    callers.map(async (caller, at) => {
+      if (at >= led.size) await delay(((at - led.size + 1) / callers.length) * othersSpreadMs);
+      for (let probe = queue[at]; probe !== undefined; probe = queue[next++]) {
+        const [shard, key] = probe;
+        gaps.push({ shard, ms: await gapOf(caller, key, startedMs) });
+      }
     }),
   );
-  for (const { caller } of callers) caller.close();
+  for (const caller of callers) caller.close();
   await untilHealthy(kvorum, admin, probes.size);
   const recoveryMs = performance.now() - startedMs;
   const ofLed = gaps.filter(({ shard }) => led.has(shard)).map(({ ms }) => ms);
@@ -104,28 +114,16 @@ function describe({ led, gapMs, medianShardMs, recoveryMs }: Kill): string {
   return `led ${led}, gap ${gap} ms, median shard ${middle} ms, recovered after ${whole} ms`;
 }
 
-interface Probe {
-  readonly shard: number;
-  readonly key: string;
-  readonly caller: Caller;
+/** Connects before the kill, so that the gap excludes connection time. */
+async function openCallers(survivors: readonly HostPort[], count: number): Promise<readonly Caller[]> {
+  const callers = Array.from({ length: count }, (_, at) => new Caller(survivors, at, timeoutMs));
+  await Promise.all(callers.map((caller) => caller.open()));
+  await delay(acceptMs);
+  return callers;
 }
 
-/** Connects before the kill, so that the gap excludes connection time. Shards that will lose their leader come first. */
-async function openCallers(
-  survivors: readonly HostPort[],
-  probes: ReadonlyMap<number, string>,
-  led: ReadonlySet<number>,
-): Promise<readonly Probe[]> {
-  const list = [...probes]
-    .toSorted(([a], [b]) => Number(led.has(b)) - Number(led.has(a)))
-    .map(([shard, key], at) => ({ shard, key, caller: new Caller(survivors, at, timeoutMs) }));
-  await Promise.all(list.map(({ caller }) => caller.open()));
-  return list;
-}
-
-/** Retries a write until it succeeds, as a client would. */
-async function gapOf(caller: Caller, key: string): Promise<number> {
-  const startedMs = performance.now();
+/** Retries a write until it succeeds, as a client would. @returns the time since the kill */
+async function gapOf(caller: Caller, key: string, startedMs: number): Promise<number> {
   for (;;) {
     const reply = await caller.call("PUT", `/v1/kv/${key}`, "probe");
     const ms = performance.now() - startedMs;

@@ -1,7 +1,7 @@
 /** A client of the admin API. `kvorum demo` ships it, so it must not import `#test/support`. @module */
 import { randomUUID } from "node:crypto";
 import { setTimeout as delay } from "node:timers/promises";
-import type { ApiType } from "#proto";
+import { type ApiType, slotAt, slotOf } from "#proto";
 import { type RunningSystem, urlOf } from "./served.ts";
 
 const attemptsMax = 10;
@@ -61,18 +61,6 @@ export class Admin {
     }
   }
 
-  /** Finds a key's shard from the header of a read, which is far cheaper than a request to placement. */
-  async shardOf(key: string): Promise<number> {
-    const { hosts } = this.#kvorum;
-    const host = hosts[this.#next++ % hosts.length];
-    if (host === undefined) throw new Error("the cluster has no hosts");
-    const response = await fetch(`${urlOf(host)}/v1/kv/${key}?consistency=stale`, { method: "HEAD" });
-    const shard = Number(response.headers.get("Kvorum-Shard") ?? Number.NaN);
-    if (Number.isNaN(shard))
-      throw new Error(`no Kvorum-Shard in the response for ${key} (${response.status})`);
-    return shard;
-  }
-
   async #list<T>(path: string): Promise<readonly T[]> {
     const items: T[] = [];
     let cursor: string | null = null;
@@ -114,20 +102,21 @@ export function busiestLeader<Node extends Pick<NodeRow, "name">>(
   return most;
 }
 
-/** @returns one key for each of the `count` shards, by shard id */
-export async function findProbeKeys(admin: Admin, count: number): Promise<ReadonlyMap<number, string>> {
+/** @returns one key for each shard of the default keyspace, by shard id */
+export async function findProbeKeys(admin: Admin): Promise<ReadonlyMap<number, string>> {
+  const keyspaces = await admin.get<{ items: ApiType<"Keyspace">[] }>("/v1/admin/keyspaces");
+  const slots = keyspaces.items.find(({ name }) => name === "default")?.slots;
+  if (slots === undefined) throw new Error("the default keyspace must be partitioned by hash");
+  const shards = (await admin.shards()).filter(({ keyspace }) => keyspace === "default");
+  const byFirstSlot = new Map(shards.map(({ id, start }) => [slotAt(Buffer.from(start, "hex")), id]));
   const found = new Map<number, string>();
-  // About count × ln(count) keys are needed on average (coupon collector), so this bound is almost never reached.
-  const keysMax = Math.ceil(count * (Math.log(count) + 20));
-  let next = 0;
-  const searchers = Array.from({ length: 16 }, async () => {
-    while (found.size < count && next < keysMax) {
-      const key = `probe/${next++}`;
-      found.set(await admin.shardOf(key), key);
-    }
-  });
-  await Promise.all(searchers);
-  if (found.size < count) throw new Error(`found keys of ${found.size} of ${count} shards`);
+  for (let number = 0; found.size < byFirstSlot.size; number++) {
+    const key = `probe/${number}`;
+    let slot = slotOf(Buffer.from(key), slots);
+    while (slot > 0 && !byFirstSlot.has(slot)) slot -= 1;
+    const shard = byFirstSlot.get(slot);
+    if (shard !== undefined) found.set(shard, key);
+  }
   return found;
 }
 
@@ -141,10 +130,9 @@ export async function untilHealthy(kvorum: AdminTarget, admin: Admin, shards: nu
   }
 }
 
+/** Uses the summary, because listing thousands of shards would slow the recovery that is being timed. */
 async function isHealthy(admin: Admin, count: number): Promise<boolean> {
-  const nodes = await admin.nodes();
-  if (nodes.length < 3 || nodes.some(({ liveness }) => liveness !== "up")) return false;
-  const shards = await admin.shards();
-  const healthy = shards.filter(({ health, leader }) => health === "healthy" && leader != null);
-  return shards.length >= count && healthy.length === shards.length;
+  const { nodes, shards } = await admin.get<ApiType<"Cluster">>("/v1/admin/cluster");
+  const isUp = nodes.up >= 3 && nodes.suspect + nodes.down === 0;
+  return isUp && shards.total >= count && shards.healthy === shards.total;
 }
