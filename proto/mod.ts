@@ -99,12 +99,15 @@ export {
   type StoredValue,
   valueRowOf,
 } from "./keys/value-row.ts";
+export { type ClientWrite, clientSessionsSince, idempotencyKeyOf } from "./log/client-write.ts";
 export {
   type Attempt,
   checkCommand,
   commandAttempt,
+  commandClientWrite,
   commandCondition,
   commandDeadline,
+  commandFingerprint,
   commandGrows,
   commandId,
   commandKey,
@@ -116,11 +119,13 @@ export {
   commandVersion,
   commandWindow,
   encodeCommand,
+  hasClientIdentity,
   isCompact,
   type KvCommand,
   type KvOperation,
   operationTags,
   type PlainOperation,
+  sequenceMax,
 } from "./log/command.ts";
 export {
   type CommitResponse,

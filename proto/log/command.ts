@@ -5,9 +5,10 @@ import { readU16, readU32, readU48, readU64 } from "../codec/numbers.ts";
 import { shortText } from "../codec/short-text.ts";
 import { encodedKeyBytesMax } from "../keys/keys.ts";
 import { contentTypeBytesMax } from "../keys/value-row.ts";
+import type { ClientWrite } from "./client-write.ts";
 import { type CommitStep, decodeCommitStep } from "./commit-step.ts";
 import { type Condition, conditionRevisionsMax } from "./condition.ts";
-import { isCommandId } from "./idempotency.ts";
+import { type Fingerprint, fingerprintOf, isCommandId } from "./idempotency.ts";
 import { decodeTxn, type TxnOp } from "./txn.ts";
 
 /**
@@ -37,7 +38,20 @@ export type PlainOperation =
     }
   | { readonly kind: "delete"; readonly condition?: Condition };
 
-export type KvOperation =
+/**
+ * How a client identifies a write, beyond a transaction's `id`. A command has at most one of the three. Both of these
+ * need `clientSessionsSince`.
+ */
+export interface ClientIdentity {
+  /** Not for a commit step. */
+  readonly client?: ClientWrite | undefined;
+  /** The idempotency key of a compact command, with the fingerprint of the transaction that the command stands for. */
+  readonly keyed?: { readonly id: string; readonly fingerprint: Fingerprint } | undefined;
+}
+
+export type KvOperation = ClientIdentity & Operation;
+
+type Operation =
   | PlainOperation
   /**
    * `program` is a transaction from `encodeTxn`. It is applied at most once per idempotency key `id`
@@ -72,6 +86,8 @@ export const operationTags = { put: 1, delete: 2, program: 3, step: 4 } as const
  * ```
  * u8 operation | u8 flags | u16 key length | u32 keyspace | 8 bytes session | u64 version
  * u64 deadline | u48 sequence | u48 lowest unanswered | key
+ * with `flagKeyed`: u32 length and u32 checksum of the transaction | u8 length, idempotency key
+ * with `flagClient`: 8 bytes session | u48 sequence | u48 lowest unanswered | u48 start, ms
  * with `flagCondition`: u16 match | u16 none match | u64 for each listed revision, those of match first
  * put: u8 length, content type | value, to the end
  * transaction: u8 length, idempotency key | MessagePack, to the end; the key above is its first key
@@ -91,6 +107,10 @@ const sequenceAt = 32;
 const lowestAt = 38;
 const keyAt = 44;
 const flagCondition = 1;
+const flagKeyed = 2;
+const flagClient = 4;
+const fingerprintBytes = 8;
+const clientWriteBytes = 26;
 const sideAny = 0xffff;
 const sideAbsent = 0xfffe;
 
@@ -102,7 +122,8 @@ export function appendCommand(to: ByteWriter, command: KvCommand): void {
   const { attempt, key, operation } = command;
   const condition = "program" in operation ? undefined : operation.condition;
   to.u8(operationTags[operation.kind]);
-  to.u8(condition === undefined ? 0 : flagCondition);
+  const { client, keyed } = operation;
+  to.u8((condition ? flagCondition : 0) | (keyed ? flagKeyed : 0) | (client ? flagClient : 0));
   to.u16(Math.min(key.length, 0xffff));
   to.u32(command.keyspace);
   to.u32(bigEndianOf(attempt.session, 0));
@@ -112,6 +133,12 @@ export function appendCommand(to: ByteWriter, command: KvCommand): void {
   to.u48(attempt.sequence);
   to.u48(attempt.lowestUnanswered);
   to.bytes(key);
+  if (keyed !== undefined) {
+    to.u32(keyed.fingerprint.length);
+    to.u32(keyed.fingerprint.checksum);
+    appendShortText(to, keyed.id);
+  }
+  if (client !== undefined) appendClientWrite(to, client);
   if (condition !== undefined) appendCondition(to, condition);
   if ("program" in operation) {
     appendShortText(to, operation.id ?? "");
@@ -120,6 +147,17 @@ export function appendCommand(to: ByteWriter, command: KvCommand): void {
     appendShortText(to, operation.contentType);
     to.bytes(operation.value);
   }
+}
+
+function appendClientWrite(
+  to: ByteWriter,
+  { session, sequence, lowestUnanswered, startedMs }: ClientWrite,
+): void {
+  to.u32(bigEndianOf(session, 0));
+  to.u32(bigEndianOf(session, 8));
+  to.u48(sequence);
+  to.u48(lowestUnanswered);
+  to.u48(startedMs);
 }
 
 /** Writes a string with a one-byte length prefix. */
@@ -153,8 +191,7 @@ function digit(code: number): number {
 export const commandKeyspace = (bytes: Uint8Array): number => readU32(bytes, keyspaceAt);
 export const commandVersion = (bytes: Uint8Array): number => readU64(bytes, versionAt);
 export const commandDeadline = (bytes: Uint8Array): number => readU64(bytes, deadlineAt);
-export const commandKey = (bytes: Uint8Array): Uint8Array =>
-  bytes.subarray(keyAt, keyAt + readU16(bytes, keyBytesAt));
+export const commandKey = (bytes: Uint8Array): Uint8Array => bytes.subarray(keyAt, afterKey(bytes));
 /** The distance from the lowest unanswered sequence number to the command's own. */
 export const commandWindow = (bytes: Uint8Array): number =>
   readU48(bytes, sequenceAt) - readU48(bytes, lowestAt);
@@ -168,16 +205,36 @@ export const commandAttempt = (bytes: Uint8Array): Attempt => ({
   deadlineMicros: readU64(bytes, deadlineAt),
 });
 export const commandCondition = (bytes: Uint8Array): Condition | undefined =>
-  bytes[1] === 0 ? undefined : readCondition(bytes, keyAt + readU16(bytes, keyBytesAt));
+  hasFlag(bytes, flagCondition) ? readCondition(bytes, afterIdentity(bytes)) : undefined;
 /** A put's content type and value, in the layout that ends a `data` row (`valueRowOf`). */
 export const commandStored = (bytes: Uint8Array): Uint8Array => bytes.subarray(bodyAt(bytes));
 /** The encoded transaction of a transaction command. */
 export const commandTxn = (bytes: Uint8Array): Uint8Array =>
-  bytes.subarray(textEnd(bytes, keyAt + readU16(bytes, keyBytesAt)));
-/** The idempotency key of a transaction command; empty if it has none. */
+  bytes.subarray(textEnd(bytes, afterIdentity(bytes)));
+/** The idempotency key of a command; empty if it has none. */
 export const commandId = (bytes: Uint8Array): Uint8Array => {
-  const at = keyAt + readU16(bytes, keyBytesAt);
-  return isCompact(bytes) ? noBytes : bytes.subarray(at + 1, textEnd(bytes, at));
+  if (isCompact(bytes) && !hasFlag(bytes, flagKeyed)) return noBytes;
+  const at = isCompact(bytes) ? afterKey(bytes) + fingerprintBytes : afterIdentity(bytes);
+  return bytes.subarray(at + 1, textEnd(bytes, at));
+};
+/** Whether the command has a field of `ClientIdentity`. */
+export const hasClientIdentity = (bytes: Uint8Array): boolean => hasFlag(bytes, flagKeyed | flagClient);
+export const commandClientWrite = (bytes: Uint8Array): ClientWrite | undefined => {
+  if (!hasFlag(bytes, flagClient)) return undefined;
+  const at = afterKey(bytes);
+  return {
+    session: sessionName(bytes, at),
+    sequence: readU48(bytes, at + 8),
+    lowestUnanswered: readU48(bytes, at + 14),
+    startedMs: readU48(bytes, at + 20),
+  };
+};
+/** Tells the request of a put, delete or transaction command from others under the same idempotency key. */
+export const commandFingerprint = (bytes: Uint8Array): Fingerprint => {
+  if (!isCompact(bytes)) return fingerprintOf(commandTxn(bytes));
+  if (!hasFlag(bytes, flagKeyed)) return fingerprintOf(bytes.subarray(afterIdentity(bytes)));
+  const at = afterKey(bytes);
+  return { length: readU32(bytes, at), checksum: readU32(bytes, at + 4) };
 };
 /** The size of the largest value that the command writes. */
 export const commandValueBytes = (bytes: Uint8Array): number => {
@@ -215,7 +272,7 @@ export function checkCommand(bytes: Uint8Array): void {
   const keyBytes = readU16(bytes, keyBytesAt);
   if (tag === undefined || tag < operationTags.put || tag > operationTags.step)
     fail(`unknown operation ${tag}`);
-  if (flags > flagCondition) fail(`unknown flags ${flags}`);
+  if (flags > (flagClient | flagCondition)) fail(`unknown flags ${flags}`);
   if (keyBytes === 0 || keyBytes > encodedKeyBytesMax) fail(`invalid key length ${keyBytes}`);
   if (bytes.length < keyAt + keyBytes) fail("truncated key");
   if (readU32(bytes, keyspaceAt) === 0) fail("missing keyspace");
@@ -224,10 +281,11 @@ export function checkCommand(bytes: Uint8Array): void {
   if (!numbersAreSafe) fail("a number is out of range");
   if (readU48(bytes, lowestAt) > readU48(bytes, sequenceAt))
     fail("the sequence is below the lowest pending one");
-  let at = keyAt + keyBytes;
-  if (flags !== 0) at = checkCondition(bytes, at);
+  if (flags > flagCondition) checkIdentity(bytes);
+  let at = afterIdentity(bytes);
+  if (hasFlag(bytes, flagCondition)) at = checkCondition(bytes, at);
   if (tag === operationTags.put) checkContentType(bytes, at);
-  else if (tag !== operationTags.delete) checkTxn(bytes, flags);
+  else if (tag !== operationTags.delete) checkTxn(bytes);
   else if (bytes.length !== at) fail("trailing bytes");
 }
 
@@ -239,13 +297,33 @@ export function readCommand(bytes: Uint8Array): KvCommand {
     version: commandVersion(bytes),
     keyspace: commandKeyspace(bytes),
     key: commandKey(bytes),
-    operation: readOperation(bytes),
+    operation: { ...readOperation(bytes), ...readIdentity(bytes) },
   };
 }
 
-function checkTxn(bytes: Uint8Array, flags: number): void {
-  if (flags !== 0) fail("a transaction cannot have an outer condition");
-  const idAt = keyAt + readU16(bytes, keyBytesAt);
+function checkIdentity(bytes: Uint8Array): void {
+  if (afterIdentity(bytes) > bytes.length) fail("truncated client identity");
+  const client = commandClientWrite(bytes);
+  if (client === undefined) {
+    if (!isCompact(bytes)) fail("only a compact command has a fingerprint");
+    if (!isCommandId(latin1Of(commandId(bytes)))) fail("invalid idempotency key");
+    return;
+  }
+  if (bytes[0] === operationTags.step || commandId(bytes).length > 0)
+    fail("a client's sequence number excludes an idempotency key and a commit step");
+  if (client.lowestUnanswered > client.sequence)
+    fail("the client's sequence is below its lowest pending one");
+}
+
+function readIdentity(bytes: Uint8Array): ClientIdentity {
+  if (hasFlag(bytes, flagClient)) return { client: commandClientWrite(bytes) };
+  if (!hasFlag(bytes, flagKeyed)) return {};
+  return { keyed: { id: latin1Of(commandId(bytes)), fingerprint: commandFingerprint(bytes) } };
+}
+
+function checkTxn(bytes: Uint8Array): void {
+  if (hasFlag(bytes, flagCondition)) fail("a transaction cannot have an outer condition");
+  const idAt = afterIdentity(bytes);
   if (idAt === bytes.length || textEnd(bytes, idAt) > bytes.length) fail("truncated idempotency key");
   const id = commandId(bytes);
   if (id.length > 0 && !isCommandId(latin1Of(id))) fail("invalid idempotency key");
@@ -277,8 +355,24 @@ function readOperation(bytes: Uint8Array): KvOperation {
 
 /** The offset after the key and condition of a validated command, where a put has its content type. */
 function bodyAt(bytes: Uint8Array): number {
-  const at = keyAt + readU16(bytes, keyBytesAt);
-  return bytes[1] === 0 ? at : at + 4 + 8 * (listed(readU16(bytes, at)) + listed(readU16(bytes, at + 2)));
+  const at = afterIdentity(bytes);
+  if (!hasFlag(bytes, flagCondition)) return at;
+  return at + 4 + 8 * (listed(readU16(bytes, at)) + listed(readU16(bytes, at + 2)));
+}
+
+function hasFlag(bytes: Uint8Array, flag: number): boolean {
+  return ((bytes[1] ?? 0) & flag) !== 0;
+}
+
+function afterKey(bytes: Uint8Array): number {
+  return keyAt + readU16(bytes, keyBytesAt);
+}
+
+/** The offset after the key and the fields of `ClientIdentity`. */
+function afterIdentity(bytes: Uint8Array): number {
+  const at = afterKey(bytes);
+  if (hasFlag(bytes, flagKeyed)) return textEnd(bytes, at + fingerprintBytes);
+  return hasFlag(bytes, flagClient) ? at + clientWriteBytes : at;
 }
 
 /** The end offset of the length-prefixed string at `at`. */

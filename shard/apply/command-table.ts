@@ -1,5 +1,6 @@
 import {
   checkedCommand,
+  clientSessionsSince,
   commandTxn,
   decodeExpire,
   decodeIdempotencyLimits,
@@ -9,6 +10,7 @@ import {
   decodeTxn,
   decodeWatermark,
   expireTag,
+  hasClientIdentity,
   type IdempotencyLimits,
   idempotencyLimitsTag,
   type KeepHistory,
@@ -31,6 +33,15 @@ import { applyWrite } from "./write.ts";
 /** Merge steps are proposed by the shard's leader at placement's request. */
 const mergeStep = { read: decodeMergeStep, apply: applyMergeStep } satisfies Partial<LogCommand<MergeStep>>;
 
+const identitySince = (bytes: Uint8Array): number => (hasClientIdentity(bytes) ? clientSessionsSince : 1);
+
+const compactWrite = {
+  since: 1,
+  sinceOf: identitySince,
+  read: checkedCommand,
+  apply: applyWrite,
+} satisfies Partial<LogCommand<Uint8Array>>;
+
 /** The cluster version that introduced the expiry watermark. */
 export const watermarkSince = 5;
 
@@ -45,13 +56,13 @@ function applyIdempotencyLimits(shard: ShardState, limits: IdempotencyLimits): C
  * until every node supports it (R11).
  */
 export const logCommands: readonly LogCommand[] = [
-  { tag: operationTags.put, name: "put", since: 1, read: checkedCommand, apply: applyWrite },
-  { tag: operationTags.delete, name: "delete", since: 1, read: checkedCommand, apply: applyWrite },
+  { tag: operationTags.put, name: "put", ...compactWrite },
+  { tag: operationTags.delete, name: "delete", ...compactWrite },
   {
     tag: operationTags.program,
     name: "program",
     since: 2,
-    sinceOf: (bytes) => txnMinClusterVersion(decodeTxn(commandTxn(bytes))),
+    sinceOf: (bytes) => Math.max(identitySince(bytes), txnMinClusterVersion(decodeTxn(commandTxn(bytes)))),
     read: checkedCommand,
     apply: applyWrite,
   },

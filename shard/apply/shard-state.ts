@@ -8,6 +8,7 @@ import {
 } from "#proto";
 import { invariant } from "#runtime";
 import type { Engine, OverlayBatch } from "#storage";
+import { ClientTable } from "../dedup/clients/clients.ts";
 import { IdempotencyRecords } from "../dedup/idempotency/records.ts";
 import type { Effect } from "../dedup/sessions/effect.ts";
 import { SessionTable } from "../dedup/sessions/sessions.ts";
@@ -53,6 +54,7 @@ export interface TtlObserver {
 export class ShardState {
   readonly group: GroupId;
   readonly sessions: SessionTable;
+  readonly clients: ClientTable;
   readonly idempotency: IdempotencyRecords;
   readonly ttls: TtlObserver | undefined;
   readonly history: History;
@@ -83,6 +85,7 @@ export class ShardState {
     this.group = group;
     this.ttls = ttls;
     this.sessions = new SessionTable(group);
+    this.clients = new ClientTable(group);
     this.history = new History(group, engine);
     this.idempotency = new IdempotencyRecords(group);
     this.#engine = engine;
@@ -206,6 +209,7 @@ export class ShardState {
   absorb(source: ShardState, merged: ShardDescriptor, tx: RowWriter): void {
     this.setDescriptor(merged, tx);
     this.sessions.absorb(source.sessions);
+    this.clients.absorb(source.clients);
     this.idempotency.absorb(source.idempotency);
     this.#advanceClock(Math.max(this.#clockMicros, source.#clockMicros));
     this.#takenOver = [...this.#takenOver, ...source.#takenOver, source.group].slice(-mergedIdsMax);
@@ -223,6 +227,7 @@ export class ShardState {
     }
     if (this.#descriptor !== undefined) this.sessions.checkpoint(tx, this.#descriptor);
     this.history.checkpoint(this.#clockMicros, tx);
+    this.clients.checkpoint(tx);
     this.idempotency.checkpoint(tx);
   }
 
@@ -240,6 +245,7 @@ export class ShardState {
     this.#clockMicros = Math.max(this.#writtenMicros, this.sessions.load(engine, this.#descriptor));
     this.#isClockRecorded = true;
     this.history.load(this.#clockMicros);
+    this.clients.load(engine);
     this.idempotency.load(engine);
   }
 
@@ -247,6 +253,7 @@ export class ShardState {
     this.#noteUnrecorded();
     if (Math.floor(micros / pruneEveryMicros) > Math.floor(this.#clockMicros / pruneEveryMicros)) {
       this.sessions.prune(micros);
+      this.clients.prune(micros / 1_000);
       this.idempotency.age(micros);
     }
     this.#clockMicros = micros;

@@ -1,5 +1,4 @@
 import {
-  commandId,
   commandTag,
   type GroupId,
   type NodeId,
@@ -12,7 +11,6 @@ import type { ConfChange, ConfState, Entry } from "#raft/core";
 import type { ChildInit, GroupView, StateMachine, TakeOver } from "#raft/host";
 import { type Clock, InvariantError, pushed } from "#runtime";
 import type { Engine, OverlayBatch, Range } from "#storage";
-import { idempotencyRowOf } from "../dedup/idempotency/record-row.ts";
 import { ownedRanges } from "../store/owned-rows.ts";
 import { hashRows } from "../store/ranges.ts";
 import { estimateSize } from "../store/user-rows.ts";
@@ -20,6 +18,7 @@ import type { ApplyContext, CommandResult, LogCommand } from "./command.ts";
 import { logCommands } from "./command-table.ts";
 import { decodeEntry, encodeEntry, stampMicrosMax } from "./entry.ts";
 import { withConfiguration } from "./membership.ts";
+import { hasRecord } from "./once.ts";
 import { type Locate, ShardState, type TtlObserver } from "./shard-state.ts";
 
 const formerNodesMax = 16;
@@ -152,9 +151,9 @@ export class ShardStateMachine extends ShardState implements StateMachine {
     }
   }
 
-  /** Whether the command's idempotency key has a record. Replaying it needs no disk space. */
+  /** Whether the command's idempotency key or client session has a record of it. Replaying it needs no disk space. */
   hasIdempotencyRecord(command: Uint8Array): boolean {
-    return commandId(command).length > 0 && this.#engine.get("meta", idempotencyRowOf(command)) !== undefined;
+    return hasRecord(this, command, (row) => this.#engine.get("meta", row) !== undefined);
   }
 
   /** Returns the reason why `command` must not be proposed at this cluster version, if any (R11). */

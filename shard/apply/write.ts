@@ -1,6 +1,5 @@
 import {
   commandAttempt,
-  commandId,
   commandKey,
   commandKeyspace,
   commandTag,
@@ -8,18 +7,19 @@ import {
   commandVersion,
   decodeTxn,
   encodeTxnResponse,
-  fingerprintOf,
+  hasClientIdentity,
+  isCompact,
   operationTags,
   txnKeys,
   type WriteResponse,
   type WriteResult,
 } from "#proto";
 import type { OverlayBatch } from "#storage";
-import { idempotencyRowOf } from "../dedup/idempotency/record-row.ts";
 import type { Effect } from "../dedup/sessions/effect.ts";
 import { hashOfKey } from "../dedup/sessions/page.ts";
 import type { KnownWrite } from "../dedup/sessions/sessions.ts";
 import type { ApplyContext } from "./command.ts";
+import { evaluateOnce, txnEffect } from "./once.ts";
 import type { ShardState } from "./shard-state.ts";
 import { TxnEvaluator } from "./txn.ts";
 
@@ -64,9 +64,10 @@ function checkAndEvaluate(
     // A leader whose clock lags the watermark must not set a TTL that has already ended (R26).
     wallMicros = Math.max(stampMicros, (shard.watermarkMs + 1) * 1000);
   }
-  const effect = isTxn
-    ? evaluateOnce(shard, command, tx, wallMicros)
-    : new TxnEvaluator(shard, keyspace, tx, wallMicros).runCompact(command, key);
+  const effect =
+    isTxn || hasClientIdentity(command)
+      ? evaluateOnce(shard, command, tx, wallMicros, evaluate)
+      : new TxnEvaluator(shard, keyspace, tx, wallMicros).runCompact(command, key);
   shard.record(attempt, keyHash, effect);
   return effect;
 }
@@ -82,26 +83,8 @@ function resultOfDuplicate(known: KnownWrite): WriteResult {
   }
 }
 
-/**
- * Evaluates a transaction at most once per idempotency key. The key is looked up before any condition is evaluated;
- * otherwise a retry of a successful compare-and-swap would fail against its own write (R22).
- */
-function evaluateOnce(shard: ShardState, command: Uint8Array, tx: OverlayBatch, wallMicros: number): Effect {
-  const id = commandId(command);
-  const txn = commandTxn(command);
-  const request =
-    id.length === 0 ? undefined : { row: idempotencyRowOf(command), id, fingerprint: fingerprintOf(txn) };
-  const known =
-    request && shard.idempotency.find(tx, request, { clockMicros: shard.clockMicros, wallMicros });
-  if (known?.kind === "done") return txnEffect(shard, known.response, true);
-  if (known !== undefined)
-    return txnEffect(shard, encodeTxnResponse({ kind: "id_refused", reason: known.reason }), false);
+function evaluate(shard: ShardState, command: Uint8Array, tx: OverlayBatch, wallMicros: number): Effect {
   const evaluator = new TxnEvaluator(shard, commandKeyspace(command), tx, wallMicros);
-  const response = encodeTxnResponse(evaluator.run(decodeTxn(txn)));
-  if (request !== undefined) shard.idempotency.record(tx, request, response, shard.clockMicros);
-  return txnEffect(shard, response, false);
-}
-
-function txnEffect(shard: ShardState, response: Uint8Array, replayed: boolean): Effect {
-  return { kind: "ran", revision: shard.clockMicros, answer: response, replayed };
+  if (isCompact(command)) return evaluator.runCompact(command, commandKey(command));
+  return txnEffect(shard, encodeTxnResponse(evaluator.run(decodeTxn(commandTxn(command)))), false);
 }

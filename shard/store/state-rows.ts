@@ -27,6 +27,7 @@ export const stateParts = {
   idempotency: 5,
   history: 6,
   watermark: 7,
+  clients: 13,
 } as const;
 
 const stateFormat = 1;

@@ -1,12 +1,10 @@
 import {
   ByteReader,
   ByteWriter,
-  commandId,
   commandKey,
   commandKeyspace,
   escapeKey,
   type Fingerprint,
-  keyspaceRow,
   latin1Of,
   metaTags,
   ProtocolError,
@@ -31,13 +29,15 @@ const format = 1;
 const keyAt = 5;
 const writer = new ByteWriter();
 
-/** The row key for a command's idempotency key. */
-export function idempotencyRowOf(command: Uint8Array): Uint8Array {
+/** The row key for a command under the idempotency key `id`. */
+export function idempotencyRowOf(command: Uint8Array, id: Uint8Array): Uint8Array {
   const key = escapeKey(commandKey(command));
-  return Buffer.concat([
-    keyspaceRow(metaTags.shardIdempotency, commandKeyspace(command), key),
-    commandId(command),
-  ]);
+  const row = Buffer.allocUnsafe(keyAt + key.length + id.length);
+  row[0] = metaTags.shardIdempotency;
+  row.writeUInt32BE(commandKeyspace(command), 1);
+  row.set(key, keyAt);
+  row.set(id, keyAt + key.length);
+  return row;
 }
 
 /** The idempotency key in a row key. @throws ProtocolError */
@@ -67,6 +67,8 @@ export function decodeRecord(value: Uint8Array): IdempotencyRecord {
 
 /** The time in a UUIDv7, which may be followed by a batch index, in ms since 1970. Undefined for any other id. */
 export function timeOfId(id: Uint8Array): number | undefined {
+  // The version digit excludes most other ids without a string.
+  if (id[14] !== 0x37) return undefined;
   const parts = /^([\da-f]{8})-([\da-f]{4})-7[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}(?: \d+)?$/i.exec(
     latin1Of(id),
   );

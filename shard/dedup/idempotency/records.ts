@@ -14,7 +14,7 @@ import type { Engine, OverlayBatch } from "#storage";
 import { idempotencyRange } from "../../store/owned-rows.ts";
 import { type RowsCopy, type RowWriter, stateParts, stateRow } from "../../store/state-rows.ts";
 import { decodeRecord, encodeRecord, idOfRow, timeOfId } from "./record-row.ts";
-import { type Bucket, RecordWindow } from "./window.ts";
+import { RecordWindow } from "./window.ts";
 
 /** A request with an idempotency key, `id`. */
 export interface IdempotentRequest {
@@ -217,7 +217,7 @@ export class IdempotencyRecords {
       this.#passCutoffMicros,
       this.#dueRows,
       cutoffMicros,
-      buckets.flatMap(({ untilMicros, count }) => [untilMicros, count]),
+      buckets,
     ]);
   }
 
@@ -235,16 +235,9 @@ export class IdempotencyRecords {
     this.#dueRows = f?.integer() ?? 0;
     const cutoffMicros = f?.integer() ?? 0;
     this.#window.load(
-      bucketsOf(f?.list((n) => new FieldReader([n], "idempotency state").integer()) ?? []),
+      f?.list((n) => new FieldReader([n], "idempotency state").integer()) ?? [],
       cutoffMicros,
     );
     this.#isDirty = false;
   }
-}
-
-function bucketsOf(numbers: readonly number[]): readonly Bucket[] {
-  const buckets: Bucket[] = [];
-  for (let i = 0; i + 1 < numbers.length; i += 2)
-    buckets.push({ untilMicros: numbers[i] ?? 0, count: numbers[i + 1] ?? 0 });
-  return buckets;
 }

@@ -1,9 +1,3 @@
-/** A run of consecutive records: their count, and the shard's clock at the last one, in µs. */
-export interface Bucket {
-  readonly untilMicros: number;
-  readonly count: number;
-}
-
 /** Each bucket adds bytes to a row that is written with every batch that adds a record. */
 const bucketsMax = 64;
 
@@ -12,7 +6,7 @@ const bucketsMax = 64;
  * buckets, the two smallest neighbours merge. Buckets thus stay similar in size, and small counts are exact.
  */
 export class RecordWindow {
-  #buckets: Bucket[] = [];
+  #buckets: number[] = [];
   #count = 0;
   #cutoffMicros = 0;
 
@@ -21,28 +15,33 @@ export class RecordWindow {
     return this.#cutoffMicros;
   }
 
-  get buckets(): readonly Bucket[] {
+  /**
+   * Two numbers for each bucket, which is a run of consecutive records: the shard's clock at the last one, in µs, and
+   * their count. This is also the stored form, so a batch encodes it without copying.
+   */
+  get buckets(): readonly number[] {
     return this.#buckets;
   }
 
   /** `untilMicros` must be later than every earlier bucket. */
   add(untilMicros: number, count: number): void {
-    this.#buckets.push({ untilMicros, count });
+    this.#buckets.push(untilMicros, count);
     this.#count += count;
-    if (this.#buckets.length > bucketsMax) this.#mergeSmallest();
+    if (this.#buckets.length > 2 * bucketsMax) this.#mergeSmallest();
   }
 
   /** Expires buckets that end by `endMicros`, and the oldest ones beyond `countMax`, except the last. */
   shrink(endMicros: number, countMax: number): void {
-    let expired = 0;
-    for (const { untilMicros, count } of this.#buckets) {
-      const isTooMany = this.#count > countMax && expired + 1 < this.#buckets.length;
+    const buckets = this.#buckets;
+    let at = 0;
+    for (; at < buckets.length; at += 2) {
+      const untilMicros = buckets[at] as number;
+      const isTooMany = this.#count > countMax && at + 2 < buckets.length;
       if (untilMicros > endMicros && !isTooMany) break;
       this.#cutoffMicros = Math.max(this.#cutoffMicros, untilMicros);
-      this.#count -= count;
-      expired += 1;
+      this.#count -= buckets[at + 1] as number;
     }
-    if (expired > 0) this.#buckets.splice(0, expired);
+    if (at > 0) buckets.splice(0, at);
   }
 
   /** Merges another shard's histogram, with the later of the two cutoffs. */
@@ -50,28 +49,30 @@ export class RecordWindow {
     this.load([...this.#buckets, ...other.#buckets], Math.max(this.#cutoffMicros, other.#cutoffMicros));
   }
 
-  load(buckets: readonly Bucket[], cutoffMicros: number): void {
+  load(buckets: readonly number[], cutoffMicros: number): void {
+    const pairs: (readonly [untilMicros: number, count: number])[] = [];
+    for (let at = 0; at + 1 < buckets.length; at += 2)
+      pairs.push([buckets[at] as number, buckets[at + 1] as number]);
     this.#buckets = [];
     this.#count = 0;
     this.#cutoffMicros = cutoffMicros;
-    for (const { untilMicros, count } of [...buckets].sort((a, b) => a.untilMicros - b.untilMicros))
+    for (const [untilMicros, count] of pairs.sort((a, b) => a[0] - b[0]))
       if (untilMicros > cutoffMicros) this.add(untilMicros, count);
   }
 
   #mergeSmallest(): void {
+    const buckets = this.#buckets;
     let at = 0;
     let least = Number.POSITIVE_INFINITY;
-    for (let i = 0; i + 1 < this.#buckets.length; i++) {
-      const sum = this.#countAt(i) + this.#countAt(i + 1);
+    for (let i = 0; i + 3 < buckets.length; i += 2) {
+      const sum = (buckets[i + 1] as number) + (buckets[i + 3] as number);
       if (sum >= least) continue;
       least = sum;
       at = i;
     }
-    const untilMicros = this.#buckets[at + 1]?.untilMicros ?? 0;
-    this.#buckets.splice(at, 2, { untilMicros, count: least });
-  }
-
-  #countAt(i: number): number {
-    return this.#buckets[i]?.count ?? 0;
+    buckets[at + 3] = least;
+    for (let i = at + 2; i < buckets.length; i++) buckets[i - 2] = buckets[i] as number;
+    buckets.pop();
+    buckets.pop();
   }
 }

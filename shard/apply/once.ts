@@ -1,0 +1,127 @@
+/**
+ * Evaluates a write at most once, although its client may retry it through other routers. The write is looked up before
+ * any condition is evaluated; otherwise a retry of a successful compare-and-swap would fail against its own write (R22).
+ * @module
+ */
+import {
+  type ClientWrite,
+  commandClientWrite,
+  commandFingerprint,
+  commandId,
+  commandKey,
+  commandKeyspace,
+  encodeTxnResponse,
+  type IdempotencyRejection,
+  idempotencyKeyOf,
+} from "#proto";
+import type { OverlayBatch } from "#storage";
+import { idempotencyRowOf } from "../dedup/idempotency/record-row.ts";
+import type { IdempotentRequest } from "../dedup/idempotency/records.ts";
+import type { Effect } from "../dedup/sessions/effect.ts";
+import { hashOfKey } from "../dedup/sessions/page.ts";
+import type { ShardState } from "./shard-state.ts";
+
+export type Evaluate = (
+  shard: ShardState,
+  command: Uint8Array,
+  tx: OverlayBatch,
+  wallMicros: number,
+) => Effect;
+
+/** Calls `evaluate` unless the command's idempotency key or client session has a record of it, or excludes it. */
+export function evaluateOnce(
+  shard: ShardState,
+  command: Uint8Array,
+  tx: OverlayBatch,
+  wallMicros: number,
+  evaluate: Evaluate,
+): Effect {
+  const client = commandClientWrite(command);
+  if (client !== undefined) return evaluateInSession(shard, command, tx, wallMicros, evaluate, client);
+  const id = commandId(command);
+  if (id.length === 0) return evaluate(shard, command, tx, wallMicros);
+  const request = requestOf(command, id);
+  const known = findRow(shard, tx, request, wallMicros);
+  if (known !== undefined) return known;
+  const effect = evaluate(shard, command, tx, wallMicros);
+  shard.idempotency.record(tx, request, responseOf(effect), shard.clockMicros);
+  return effect;
+}
+
+/** The record of a write is in its session or, if that was full, in an idempotency row (R59). */
+function evaluateInSession(
+  shard: ShardState,
+  command: Uint8Array,
+  tx: OverlayBatch,
+  wallMicros: number,
+  evaluate: Evaluate,
+  write: ClientWrite,
+): Effect {
+  const { clients } = shard;
+  const keyHash = hashOfKey(commandKeyspace(command), commandKey(command));
+  const known = clients.find(write, keyHash);
+  if (typeof known === "string") return rejection(shard, known);
+  if (known !== undefined) return txnEffect(shard, responseOf(known), true);
+  const inRow = clients.mayHaveRow(write)
+    ? findRow(shard, tx, overflowOf(command, write), wallMicros)
+    : undefined;
+  if (inRow !== undefined) return inRow;
+  const wallMs = wallMicros / 1_000;
+  const reason = clients.checkStart(write, wallMs);
+  if (reason !== undefined) return rejection(shard, reason);
+  const effect = evaluate(shard, command, tx, wallMicros);
+  if (!clients.record(write, keyHash, effect, wallMs))
+    shard.idempotency.record(tx, overflowOf(command, write), responseOf(effect), shard.clockMicros);
+  return effect;
+}
+
+/** Whether a retry of the command would be answered from a record, and therefore needs no disk space. */
+export function hasRecord(
+  shard: ShardState,
+  command: Uint8Array,
+  hasRow: (row: Uint8Array) => boolean,
+): boolean {
+  const write = commandClientWrite(command);
+  if (write === undefined) {
+    const id = commandId(command);
+    return id.length > 0 && hasRow(idempotencyRowOf(command, id));
+  }
+  const keyHash = hashOfKey(commandKeyspace(command), commandKey(command));
+  return shard.clients.find(write, keyHash) !== undefined || hasRow(overflowOf(command, write).row);
+}
+
+function requestOf(command: Uint8Array, id: Uint8Array): IdempotentRequest {
+  return { row: idempotencyRowOf(command, id), id, fingerprint: commandFingerprint(command) };
+}
+
+function overflowOf(command: Uint8Array, write: ClientWrite): IdempotentRequest {
+  return requestOf(command, Buffer.from(idempotencyKeyOf(write), "latin1"));
+}
+
+function findRow(
+  shard: ShardState,
+  tx: OverlayBatch,
+  request: IdempotentRequest,
+  wallMicros: number,
+): Effect | undefined {
+  const known = shard.idempotency.find(tx, request, { clockMicros: shard.clockMicros, wallMicros });
+  if (known === undefined) return undefined;
+  return known.kind === "done" ? txnEffect(shard, known.response, true) : rejection(shard, known.reason);
+}
+
+/** A compact command has the response of the transaction that it stands for, so either encoding can replay the other. */
+function responseOf(effect: Effect): Uint8Array {
+  if (effect.kind === "ran") return effect.answer;
+  const { kind, revision } = effect;
+  const result =
+    kind === "precondition_failed" ? ({ kind: "refused", reason: kind, revision } as const) : effect;
+  return encodeTxnResponse({ kind: "series", results: [result] });
+}
+
+function rejection(shard: ShardState, reason: IdempotencyRejection): Effect {
+  return txnEffect(shard, encodeTxnResponse({ kind: "id_refused", reason }), false);
+}
+
+export function txnEffect(shard: ShardState, response: Uint8Array, replayed: boolean): Effect {
+  return { kind: "ran", revision: shard.clockMicros, answer: response, replayed };
+}

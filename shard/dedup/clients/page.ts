@@ -1,0 +1,92 @@
+import { ByteReader, ByteWriter, bytesOfHex, type GroupId, hexOf, noBytes, ProtocolError } from "#proto";
+import { stateParts, stateRow } from "../../store/state-rows.ts";
+import { effectOf, kindOf } from "../sessions/effect.ts";
+import type { SessionRecord } from "../sessions/page.ts";
+
+export interface ClientRecord extends SessionRecord {
+  readonly sequence: number;
+}
+
+/** A client session's state apart from its records. Each number only increases. */
+export interface Progress {
+  /** The client never sends a lower sequence number again. */
+  lowWatermark: number;
+  /** The latest start of an evaluated write, in ms since 1970. */
+  latestMs: number;
+  /** Writes with a lower sequence number may have their record in an idempotency row. */
+  rowsBelow: number;
+}
+
+/**
+ * Some records of a client session, in the order of their evaluation, stored in one row. A shard receives only a part of
+ * a client's sequence numbers, so pages of consecutive numbers would be nearly empty. The page holds the session's
+ * progress as of its last change, so rows depend only on the applied entries (R38).
+ */
+export interface ClientPage extends Progress {
+  readonly row: Uint8Array;
+  readonly number: number;
+  readonly records: ClientRecord[];
+  isDeleted: boolean;
+}
+
+const sessionBytes = 8;
+const numberBytes = 6;
+
+/** The row key of a page: shard, session, page number. */
+export function clientPageRow(group: GroupId, session: string, number: number): Uint8Array {
+  const row = Buffer.concat([
+    stateRow(group, stateParts.clients),
+    bytesOfHex(session) ?? noBytes,
+    Buffer.alloc(numberBytes),
+  ]);
+  row.writeUIntBE(number, row.length - numberBytes, numberBytes);
+  return row;
+}
+
+export function emptyPage(row: Uint8Array, number: number): ClientPage {
+  return { row, number, lowWatermark: 0, latestMs: 0, rowsBelow: 0, records: [], isDeleted: false };
+}
+
+const format = 1;
+const writer = new ByteWriter();
+
+/**
+ * `u8 format | u64 low watermark | u64 latest start | u64 rows below`, then for each record `u64 sequence | u8 kind | u32
+ * key hash | u64 revision`, followed for a transaction by `u32 length | response`.
+ */
+export function encodeClientPage({ lowWatermark, latestMs, rowsBelow, records }: ClientPage): Uint8Array {
+  writer.u8(format);
+  writer.u64(lowWatermark);
+  writer.u64(latestMs);
+  writer.u64(rowsBelow);
+  for (const { sequence, effect, keyHash } of records) {
+    writer.u64(sequence);
+    writer.u8(kindOf(effect));
+    writer.u32(keyHash);
+    writer.u64(effect.revision);
+    if (effect.kind !== "ran") continue;
+    writer.u32(effect.answer.length);
+    writer.bytes(effect.answer);
+  }
+  return writer.take();
+}
+
+/** @throws ProtocolError */
+export function decodeClientPage(
+  row: Uint8Array,
+  value: Uint8Array,
+): { readonly session: string; readonly page: ClientPage } {
+  const numberAt = row.length - numberBytes;
+  const page = emptyPage(row, Buffer.from(row).readUIntBE(numberAt, numberBytes));
+  const r = new ByteReader(value, "client session page");
+  if (r.u8() !== format) throw new ProtocolError("client session page: unknown format");
+  page.lowWatermark = r.u64();
+  page.latestMs = r.u64();
+  page.rowsBelow = r.u64();
+  while (r.remaining > 0) {
+    const [sequence, kind, keyHash] = [r.u64(), r.u8(), r.u32()];
+    const effect = effectOf(kind, r.u64(), () => new Uint8Array(r.bytes(r.u32())));
+    page.records.push({ sequence, effect, keyHash });
+  }
+  return { session: hexOf(row.subarray(numberAt - sessionBytes, numberAt)), page };
+}
