@@ -1,5 +1,6 @@
 import type { IncomingHttpHeaders } from "node:http";
 import type { RequestFields } from "../server/exchange.ts";
+import { FieldsCache } from "./fields-cache.ts";
 
 /** Each connection caches its last head, so these limits are small. */
 const lineBytesMax = 16 * 1024;
@@ -21,9 +22,6 @@ export interface ParsedFields extends RequestFields {
 /**
  * Parses the heads of plain requests: a strict subset of HTTP/1.1 on which all parsers agree. Anything unusual or
  * invalid, or anything that changes the state of the connection, is `unsupported`; this parser never rejects a request.
- *
- * Clients usually repeat the same headers on a connection, so the parsed headers are cached and reused while their
- * bytes are identical.
  */
 export class HeadParser {
   method = "";
@@ -32,24 +30,24 @@ export class HeadParser {
   fields: ParsedFields = { headers: {}, contentType: undefined, contentLength: 0 };
   /** The offset just after the head. */
   end = 0;
-  /** The bytes of the last headers, from the end of the request line to the end of the blank line. */
-  #cachedFields: Buffer = Buffer.alloc(0);
+  #cache: FieldsCache<ParsedFields> | undefined;
 
   read(bytes: Buffer, at: number): ParseResult {
     const lineEnd = bytes.indexOf(carriageReturn, at);
     if (lineEnd < 0) return isStartOfLine(bytes, at) ? "partial" : "unsupported";
     if (lineEnd - at > lineBytesMax || !this.#readLine(bytes.toString("latin1", at, lineEnd)))
       return "unsupported";
-    if (!this.#matchesCache(bytes, lineEnd)) {
+    let fields = this.#cache?.match(bytes, lineEnd);
+    if (this.#cache === undefined || fields === undefined) {
       const blank = bytes.indexOf("\r\n\r\n", lineEnd, "latin1");
       if ((blank < 0 ? bytes.length : blank) - lineEnd > fieldsBytesMax) return "unsupported";
       if (blank < 0) return "partial";
-      const fields = readFields(bytes.toString("latin1", lineEnd, blank));
+      fields = readFields(bytes.toString("latin1", lineEnd, blank));
       if (fields === undefined) return "unsupported";
-      this.fields = fields;
-      this.#cachedFields = Buffer.from(bytes.subarray(lineEnd, blank + 4));
+      this.#cache = new FieldsCache(bytes.subarray(lineEnd, blank + 4), fields);
     }
-    this.end = lineEnd + this.#cachedFields.length;
+    this.fields = fields;
+    this.end = lineEnd + this.#cache.length;
     return "complete";
   }
 
@@ -59,14 +57,6 @@ export class HeadParser {
     this.method = method;
     this.url = line.slice(method.length + 1, -version.length);
     return plainUrl.test(this.url);
-  }
-
-  #matchesCache(bytes: Buffer, at: number): boolean {
-    const known = this.#cachedFields;
-    const { length } = known;
-    if (length === 0 || at + length > bytes.length) return false;
-    for (let i = 0; i < length; i++) if (bytes[at + i] !== known[i]) return false;
-    return true;
   }
 }
 
