@@ -6,6 +6,7 @@ import { WriteIds } from "./ids.ts";
 import { Leaders } from "./leaders.ts";
 import { Multiplexer, type Outgoing } from "./multiplexer.ts";
 import type { Seams } from "./seams.ts";
+import { Session } from "./session.ts";
 import type { Call, Write } from "./types.ts";
 import { pause, within } from "./within.ts";
 
@@ -25,7 +26,7 @@ const responseMarginMsMax = 500;
 const sharesMax = 3;
 /** The time limit of a request for routes. */
 const routesMs = 2_000;
-/** The requests that the server accepts inside a multiplexed one. */
+/** The requests that the server accepts inside a multiplexed one, and in a session. */
 const sharedPath = /^\/v1(\/ks\/[^/]+)?\/(kv[/?]|txn$)/;
 
 export type Query = Readonly<Record<string, string | number | boolean | undefined>>;
@@ -37,7 +38,7 @@ export interface Request {
   readonly query?: Query | undefined;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array;
-  /** The request needs an idempotency key. All other requests are safe to repeat without one. */
+  /** The request needs an idempotency key or a sequence number. All other requests are safe to repeat without one. */
   readonly once?: boolean;
   /** Error codes that are returned as responses instead of thrown. */
   readonly accepts?: readonly Code[];
@@ -72,6 +73,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
   declare readonly seams: Omit<Seams, "fetch">;
   readonly #options: CallerOptions<R>;
   readonly #ids: WriteIds;
+  readonly #session: Session = new Session(() => this.seams.hex(8));
   /** One for each address, if calls share requests. */
   readonly #multiplexers: readonly Multiplexer[];
   readonly #leaders: Leaders | undefined;
@@ -97,19 +99,21 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     const isShared = sharedPath.test(request.path);
     const route = this.#leaders?.routeOf(request.path, this.seams.nowMs());
     const { signal } = options;
-    return this.#retry(request, options, route?.at, async (at, outgoing, ms) => {
+    const state = this.#begin(request, options, isShared);
+    return this.#retry(state, options, route?.at, async (at, outgoing, ms) => {
       const multiplexer = isShared ? this.#multiplexers[at] : undefined;
       const reply = await (multiplexer?.send(outgoing, ms, signal) ??
         this.#sendAlone(at, outgoing, ms, signal, replyOf));
       if (!isResult(request, options, reply)) return failureOfResponse(reply.status, reply.body);
       if (route && request.once) this.#leaders?.onWritten(route, reply.headers.get("kvorum-served-by"));
+      if (state.id && reply.headers.get("kvorum-sessions")) this.#session.onOffer(this.seams.nowMs());
       return { result: reply };
     });
   }
 
   /** @param read - consumes the response. It is part of the attempt, so it is timed and retried with it. */
   open<T>(request: Request, options: CallOptions, read: (response: R) => Promise<T>): Promise<T> {
-    return this.#retry(request, options, undefined, (at, outgoing, ms) =>
+    return this.#retry(this.#begin(request, options, false), options, undefined, (at, outgoing, ms) =>
       this.#sendAlone(at, outgoing, ms, options.signal, async (response) => {
         if (isResult(request, options, response)) return { result: await read(response) };
         return failureOfResponse(response.status, (await replyOf(response)).body);
@@ -117,9 +121,18 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     );
   }
 
+  /** Chooses how servers recognise the call's retries. */
+  #begin(request: Request, options: CallOptions, allowsSession: boolean): CallState {
+    const { idempotencyKey } = options;
+    if (idempotencyKey !== undefined || !request.once) return new CallState(request, idempotencyKey);
+    const sequence = allowsSession ? this.#session.begin(this.timeoutMs(options)) : 0;
+    if (sequence === 0) return new CallState(request, this.#ids.next());
+    return new CallState(request, "", sequence, Math.floor(this.#ids.nowMs));
+  }
+
   /** @param leader - the index of the address to try first, if the key's leader is known */
   async #retry<T>(
-    request: Request,
+    state: CallState,
     options: CallOptions,
     leader: number | undefined,
     send: Send<T>,
@@ -127,44 +140,49 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     const { urls, retry, seams, goesOn } = this.#options;
     const { nowMs } = seams;
     const endMs = nowMs() + this.timeoutMs(options);
-    const state = new CallState(
-      request,
-      options.idempotencyKey ?? (request.once ? this.#ids.next() : undefined),
-    );
     const first = leader ?? this.#first;
     const retryAtMs: number[] = [];
-    for (let turn = 0, pauseMs = pauseMsMin; ; turn++) {
-      const at = (first + turn) % urls.length;
-      const url = urls[at] ?? "";
-      const startMs = nowMs();
-      // Leave time for the remaining addresses of this round.
-      const shareMs =
-        (endMs - startMs) / (retry ? Math.min(sharesMax, urls.length - (turn % urls.length)) : 1);
-      const outgoing = this.#outgoing(state, options, shareMs);
-      let tried: Tried<T>;
-      try {
-        tried = await send(at, outgoing, shareMs);
-      } catch (error) {
-        options.signal?.throwIfAborted();
-        tried = failureOfError(error);
-        this.#leaders?.onUnreachable(at);
+    const { sequence } = state;
+    try {
+      for (let turn = 0, pauseMs = pauseMsMin; ; turn++) {
+        const at = (first + turn) % urls.length;
+        const url = urls[at] ?? "";
+        const startMs = nowMs();
+        // Leave time for the remaining addresses of this round.
+        const shareMs =
+          (endMs - startMs) / (retry ? Math.min(sharesMax, urls.length - (turn % urls.length)) : 1);
+        const outgoing = this.#outgoing(state, options, shareMs);
+        let tried: Tried<T>;
+        try {
+          tried = await send(at, outgoing, shareMs);
+        } catch (error) {
+          options.signal?.throwIfAborted();
+          tried = failureOfError(error);
+          this.#leaders?.onUnreachable(at);
+        }
+        if ("result" in tried) {
+          if (at !== leader) this.#first = at;
+          return tried.result;
+        }
+        const isReplaced =
+          options.idempotencyKey === undefined &&
+          state.rejectsId(tried) &&
+          (sequence > 0 || this.#ids.isSkewed(state.id));
+        state.note(tried, { url, code: tried.label, ms: Math.round(nowMs() - startMs) });
+        if (isReplaced) {
+          if (sequence > 0) this.#session.onRejected();
+          state.id = this.#ids.next();
+        } else if (!(goesOn?.(tried, url) ?? (retry && tried.retryable))) throw state.failure(tried);
+        retryAtMs[at] = nowMs() + tried.retryAfterMs;
+        const isRound = (turn + 1) % urls.length === 0;
+        const retryInMs = (retryAtMs[(at + 1) % urls.length] ?? 0) - nowMs();
+        const waitMs = Math.max(retryInMs, isRound && !isReplaced ? this.jittered(pauseMs) : 0);
+        if (isRound) pauseMs = Math.min(2 * pauseMs, pauseMsMax);
+        if (nowMs() + waitMs >= endMs) throw state.failure(tried);
+        if (waitMs > 0) await pause(seams, waitMs, options.signal);
       }
-      if ("result" in tried) {
-        if (at !== leader) this.#first = at;
-        return tried.result;
-      }
-      const isIdSkewed =
-        options.idempotencyKey === undefined && state.rejectsId(tried) && this.#ids.isSkewed(state.id);
-      state.note(tried, { url, code: tried.label, ms: Math.round(nowMs() - startMs) });
-      if (isIdSkewed) state.id = this.#ids.next();
-      else if (!(goesOn?.(tried, url) ?? (retry && tried.retryable))) throw state.failure(tried);
-      retryAtMs[at] = nowMs() + tried.retryAfterMs;
-      const isRound = (turn + 1) % urls.length === 0;
-      const retryInMs = (retryAtMs[(at + 1) % urls.length] ?? 0) - nowMs();
-      const waitMs = Math.max(retryInMs, isRound && !isIdSkewed ? this.jittered(pauseMs) : 0);
-      if (isRound) pauseMs = Math.min(2 * pauseMs, pauseMsMax);
-      if (nowMs() + waitMs >= endMs) throw state.failure(tried);
-      if (waitMs > 0) await pause(seams, waitMs, options.signal);
+    } finally {
+      if (sequence > 0) this.#session.end(sequence);
     }
   }
 
@@ -184,18 +202,20 @@ export class Caller<R extends HttpResponse = HttpResponse> {
   }
 
   /** Builds the HTTP request of an attempt that may take `ms`. @throws TypeError if a header is invalid */
-  #outgoing({ request, id }: CallState, { trace }: CallOptions, ms: number): Outgoing {
+  #outgoing({ request, id, sequence, startedMs }: CallState, { trace }: CallOptions, ms: number): Outgoing {
     const headers = { ...request.headers };
     if (id) headers["idempotency-key"] = id;
     if (trace !== undefined) headers["kvorum-trace"] = "1";
     for (const name in headers) checkHeader(name, headers[name] ?? "");
+    const isInSession = sequence > 0 && !id;
+    if (isInSession) headers["kvorum-session"] = this.#session.header(sequence, startedMs);
     const timeoutMs = Math.max(
       1,
       Math.floor(Math.min(serverMsMax, ms - Math.min(responseMarginMsMax, ms / 10))),
     );
     return {
       method: request.method,
-      target: targetOf(request, timeoutMs),
+      target: targetOf(request, timeoutMs) + (isInSession ? "&session=true" : ""),
       headers,
       body: request.body ?? null,
     };
@@ -239,18 +259,24 @@ function isResult({ accepts }: Request, { trace }: Call, { status, headers }: Om
 /** One request and the history of its attempts. */
 class CallState {
   declare readonly request: Request;
-  /** The idempotency key; empty if none is needed. */
+  /** The idempotency key, or empty. It takes the place of a sequence number that was rejected. */
   declare id: string;
+  /** The write's number in the client's session, or 0. */
+  declare readonly sequence: number;
+  /** When a write with a sequence number started, by the servers' clock. */
+  declare readonly startedMs: number;
   readonly #attempts: Attempt[] = [];
   /** An earlier attempt may have been applied. */
   #inDoubt = false;
   /** No attempt so far has had any effect, so the ID may still be replaced. */
   #isIdUnused: boolean;
 
-  constructor(request: Request, id = "") {
+  constructor(request: Request, id = "", sequence = 0, startedMs = 0) {
     this.request = request;
     this.id = id;
-    this.#isIdUnused = id !== "";
+    this.sequence = sequence;
+    this.startedMs = startedMs;
+    this.#isIdUnused = id !== "" || sequence > 0;
   }
 
   note(failure: Failure, attempt: Attempt): void {
@@ -260,7 +286,7 @@ class CallState {
     if (this.#inDoubt || failure.isPartial || this.rejectsId(failure)) this.#isIdUnused = false;
   }
 
-  /** Whether the failure may be a rejection of the idempotency key, which no attempt has used yet. */
+  /** Whether the failure may be a rejection of the idempotency key or sequence number, which no attempt has used yet. */
   rejectsId({ code }: Failure): boolean {
     return this.#isIdUnused && (code === "bad_parameter" || code === "idempotency_expired");
   }

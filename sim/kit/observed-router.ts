@@ -31,6 +31,7 @@ export function observeRouter(router: Router, { history, isUp, noteActivity }: O
     get inFlightBytes() {
       return router.inFlightBytes;
     },
+    clusterVersion: router.clusterVersion,
     read: (intent, done) => router.read(intent, recording(history.read(intent), done)),
     execute: (intent, done) => router.execute(intent, recording(history.program(intent), done)),
     scan: (intent, done) => router.scan(intent, recording(history.scan(intent), done)),

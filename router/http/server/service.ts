@@ -28,6 +28,7 @@ export interface Backend {
     | "deleteRange"
     | "watch"
     | "admin"
+    | "clusterVersion"
     | "stats"
     | "inFlight"
     | "inFlightBytes"

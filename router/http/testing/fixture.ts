@@ -1,7 +1,7 @@
 import { connect } from "node:net";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import type { AdminRequest, TxnResult } from "#proto";
+import { type AdminRequest, supportedClusterVersion, type TxnResult } from "#proto";
 import {
   type AdminOutcome,
   type PlainWrite,
@@ -153,6 +153,7 @@ export class HttpFixture {
       version: "0.0.1",
       router: {
         stats,
+        clusterVersion: () => supportedClusterVersion,
         inFlight: 0,
         inFlightBytes: 0,
         execute: (intent, done) => {
