@@ -1,0 +1,116 @@
+import { describe, expect, it, onTestFinished } from "vitest";
+import { encodeFrames, type Frame, FrameReader, multiplexType } from "#client/frames";
+import { parseTokenFile, type TokenRule } from "../auth/access.ts";
+import { type HttpFixture, httpFixtures } from "../testing/fixture.ts";
+
+const fixture = httpFixtures(onTestFinished);
+const put = (key: string, more = ""): Frame => ({ head: `PUT /v1/kv/${key}${more}`, body: "v" });
+
+async function post(f: HttpFixture, body: readonly Frame[] | Uint8Array, headers = {}) {
+  const response = await f.server.inject({
+    method: "POST",
+    url: "/v1/multiplex",
+    headers: { "content-type": multiplexType, ...headers },
+    payload: Buffer.from(body instanceof Uint8Array ? body : encodeFrames(body)),
+  });
+  const results: string[] = [];
+  if (response.statusCode === 200) {
+    new FrameReader().push(response.rawPayload, (head, content) => {
+      const [, index, status] = /^(\d+) (\d+)/.exec(head)!;
+      results[Number(index)] = `${status} ${/Kvorum-Code: (\w+)/.exec(head)?.[1] ?? Buffer.from(content)}`;
+    });
+  }
+  return { response, results };
+}
+
+describe("POST /v1/multiplex", () => {
+  it("gives each request its own response or error", async () => {
+    const { results } = await post(fixture(), [
+      put("a"),
+      { head: "GET /v1/ks/other/kv/b?consistency=stale", body: "" },
+      put("c", "?ttl=never"),
+      { head: "PUT /v1/kv/d", body: "x".repeat(1024 * 1024 + 1) },
+      {
+        head: "POST /v1/txn\r\ncontent-type: application/json",
+        body: '{"then":[{"put":{"key":"e","value":"v"}}]}',
+      },
+    ]);
+    expect(results).toEqual([
+      '200 {"revision":42}',
+      "200 value",
+      "400 bad_parameter",
+      "413 value_too_large",
+      '200 {"succeeded":true,"results":[{"revision":42}]}',
+    ]);
+  });
+
+  it("checks the token for each key", async () => {
+    const f = fixture({
+      tokens: parseTokenFile("secret-token-0123456789 write mine/") as TokenRule[],
+    });
+    const frames = [put("mine/a"), put("other/b")];
+    expect((await post(f, frames)).response.statusCode).toBe(401);
+    const { results } = await post(f, frames, { authorization: "Bearer secret-token-0123456789" });
+    expect(results).toEqual(['200 {"revision":42}', "403 forbidden"]);
+    expect(f.writes).toHaveLength(1);
+  });
+
+  it.each<[readonly Frame[] | Uint8Array, string]>([
+    [[], "needs at least one frame"],
+    [Array.from({ length: 257 }, () => put("a")), "at most 256 frames"],
+    [encodeFrames([put("a"), put("b")]).slice(0, -1), "frame 1: it is incomplete"],
+    [[put("a"), { head: "nonsense", body: "" }], "frame 1: its head must start with a method"],
+    [[put("a"), { head: "DELETE /v1/admin/nodes/n1", body: "" }], "frame 1: only requests for a key"],
+    [[put("a"), { head: "GET /v1/txn", body: "" }], "frame 1: only requests for a key"],
+    [[put("a"), put("b", "\r\ncontent-type: a\nb")], "frame 1: a header is malformed"],
+    [[put("a"), put("b", "\r\nauthorization: Bearer x")], "frame 1: it cannot have its own Authorization"],
+    [[put("a"), { head: "DELETE /v1/kv/b", body: "x" }], "frame 1: a DELETE for a key takes no body"],
+    [[put("a"), put("b".repeat(70_000))], "frame 1: its head has more than 65536 bytes"],
+  ])("runs nothing of a malformed body (%#)", async (body, detail) => {
+    const f = fixture();
+    const { response } = await post(f, body);
+    expect(response.json()).toMatchObject({
+      detail: expect.stringContaining(detail),
+      outcome: "not_applied",
+    });
+    expect(f.writes).toEqual([]);
+  });
+
+  it("R41: releases the memory of all bodies", async () => {
+    const f = fixture();
+    await post(f, [put("a"), put("b", "?bad=1"), put("c")]);
+    expect((await f.server.inject({ url: "/metrics" })).body).toMatch(/^kvorum_http_body_bytes 0$/m);
+  });
+});
+
+describe("GET /v1/routes", () => {
+  it("shows a restricted token no boundary outside its prefix", async () => {
+    const f = fixture({ tokens: parseTokenFile("secret-token-0123456789 read@sorted m/") as TokenRule[] });
+    const starts = ["", "a-secret", "m/5", "z-secret", ""];
+    f.cache.applyTable({
+      ...f.cache.table(),
+      version: { term: 1, sequence: 2 },
+      keyspaces: [{ id: 2, name: "sorted", partition: "range", slots: 0, replicas: 1 }],
+      routes: starts.slice(1).map((end, i) => ({
+        shard: {
+          id: i + 1,
+          keyspace: 2,
+          start: Buffer.from(starts[i]!),
+          end: Buffer.from(end),
+          epoch: { version: 1, confVersion: 1 },
+          replicas: [{ id: 1, nodeId: 1 + (i % 2), role: "voter" }],
+        },
+        leader: 1 + (i % 2),
+      })),
+    });
+    const headers = { authorization: "Bearer secret-token-0123456789" };
+    expect((await f.server.inject({ url: "/v1/ks/sorted/routes", headers })).json()).toEqual({
+      partition: "range",
+      shards: [
+        { start: btoa("m/"), leader: "n2" },
+        { start: btoa("m/5"), leader: "n1" },
+      ],
+    });
+    expect((await f.server.inject({ url: "/v1/routes", headers })).statusCode).toBe(403);
+  });
+});
