@@ -1,7 +1,7 @@
 import { type Admin, adminOf } from "./admin.ts";
 import { type BatchResults, runBatch } from "./batch.ts";
 import { Caller } from "./caller.ts";
-import { anyValue, type Codec } from "./codec.ts";
+import { anyValue, bytes, type Codec } from "./codec.ts";
 import { defaultFetch, defaultSeams, defaultToken, defaultUrls, overFetch } from "./defaults.ts";
 import { msOf } from "./duration.ts";
 import { acquireLock } from "./lock.ts";
@@ -9,8 +9,10 @@ import type { Operation } from "./operations.ts";
 import type { Fetch, Seams } from "./seams.ts";
 import type { Space } from "./space.ts";
 import { runTransaction, type Transaction, type TransactionResult } from "./transaction.ts";
+import { runCallback } from "./tx-run.ts";
+import type { Tx } from "./tx-types.ts";
 import { TypedKeys } from "./typed-keys.ts";
-import type { Duration, Key, Keys, Lock, LockOptions, Read, Value, Write } from "./types.ts";
+import type { Call, Duration, Key, Keys, Lock, LockOptions, Read, Value, Write } from "./types.ts";
 
 const timeoutMsDefault = 10_000;
 
@@ -108,7 +110,6 @@ export class Kvorum extends TypedKeys<Value> {
 
   /**
    * Runs a transaction atomically: `then` if all conditions are met, otherwise `else`.
-   * @throws KvorumError `cross_shard` if the keys are not in one shard; give them the same `{tag}`
    */
   txn<
     const Then extends readonly Operation<unknown>[] = [],
@@ -118,6 +119,19 @@ export class Kvorum extends TypedKeys<Value> {
     options?: Omit<Write, "ttl">,
   ): Promise<TransactionResult<Then, Else>> {
     return runTransaction(this.#space, transaction, options);
+  }
+
+  /**
+   * Runs `callback` as one serializable transaction over any keys, and returns its result. Its writes are applied together
+   * when it returns, and not at all if it throws. If another write has changed what it read, it runs again, so it must have
+   * no other effects. The timeout covers all runs.
+   * @throws KvorumError `contention` if every run conflicted; or what the callback throws
+   */
+  transaction<R>(callback: (tx: Tx) => R | Promise<R>, options: Call = {}): Promise<R> {
+    const { keyspace = "default" } = this.#options;
+    const keysOf = (name: string): Keys<Uint8Array> =>
+      (name === keyspace ? this : this.keyspace(name)).at("", bytes);
+    return runCallback({ space: this.#space, keyspace, keysOf }, callback, options);
   }
 
   /**

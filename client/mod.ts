@@ -11,6 +11,7 @@ export { type Addresses, Kvorum, type KvorumOptions } from "./kvorum.ts";
 export {
   type Condition,
   type Conditions,
+  inKeyspace,
   type Operation,
   type Operations,
   op,
@@ -19,6 +20,7 @@ export {
 } from "./operations.ts";
 export type { Fetch, Seams } from "./seams.ts";
 export type { Transaction, TransactionResult } from "./transaction.ts";
+export type { Tx, TxKeys, TxScan, TxScanOptions } from "./tx-types.ts";
 export type {
   Call,
   Change,

@@ -1,9 +1,10 @@
+import { boundsOf } from "./bounds.ts";
 import { toJson } from "./bytes.ts";
 import { anyValue, type Codec, contentTypeOf, encodeValue } from "./codec.ts";
 import { countedOf, type Decoding, entryOf, type Item, storedOf } from "./entry.ts";
 import type { Problem } from "./failure.ts";
 import { expectedRevision, ttlOf } from "./space.ts";
-import type { Counted, Done, Duration, Entry, If, Key, Refused, Value } from "./types.ts";
+import type { Counted, Done, Duration, Entry, If, Key, Range, Refused, Value } from "./types.ts";
 
 /** An operation of a batch or transaction, created with `op`. `R` is its result. */
 export interface Operation<R> {
@@ -92,6 +93,8 @@ export interface Conditions {
   value<T = Value>(key: Key, value: T, codec?: Codec<T>): Condition;
   exists(key: Key): Condition;
   absent(key: Key): Condition;
+  /** The range holds exactly `count` keys. */
+  count(range: Range, count: number): Condition;
 }
 
 /** Creates conditions for `txn`. */
@@ -102,7 +105,23 @@ export const when: Conditions = {
   }),
   exists: (key) => condition(key, { exists: true }),
   absent: (key) => condition(key, { exists: false }),
+  count: (range, count) => ({
+    body() {
+      const { start, end } = boundsOf(range);
+      return Promise.resolve({ start: toJson(start), end: toJson(end), count });
+    },
+  }),
 };
+
+/** Returns a condition or operation of a `txn` for another keyspace than the client's. */
+export function inKeyspace<Part extends Condition | Operation<unknown>>(keyspace: string, part: Part): Part {
+  const body = async (): Promise<object> => {
+    const fields = await part.body();
+    if (!("read" in part)) return { ...fields, keyspace };
+    return Object.fromEntries(Object.entries(fields).map(([kind, own]) => [kind, { ...own, keyspace }]));
+  };
+  return { ...part, body };
+}
 
 export function bodiesOf(parts: readonly { readonly body: () => Promise<object> }[]): Promise<object[]> {
   return Promise.all(parts.map(({ body }) => body()));

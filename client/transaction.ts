@@ -3,7 +3,7 @@ import { bodiesOf, type Condition, type Operation, type OperationResult } from "
 import { callJson, type Space } from "./space.ts";
 import type { Write } from "./types.ts";
 
-/** All keys of a transaction must be in one shard. Keys that contain the same `{tag}` always are. */
+/** A transaction over any keys. It is fastest if they are in one shard, as keys with the same `{tag}` are. */
 export interface Transaction<
   Then extends readonly Operation<unknown>[],
   Else extends readonly Operation<unknown>[],
@@ -28,34 +28,19 @@ type StepResults<Steps extends readonly Operation<unknown>[]> = {
 };
 
 /**
- * @throws KvorumError `cross_shard`, or the error of a failed operation; nothing was applied then. `invalid_value` with
+ * @throws KvorumError `contention`, or the error of a failed operation; nothing was applied then. `invalid_value` with
  * the outcome `unknown` means that the transaction was applied, but a codec rejects a value that it read.
  */
 export async function runTransaction<
   const Then extends readonly Operation<unknown>[],
   const Else extends readonly Operation<unknown>[],
 >(
-  { caller, path }: Space,
+  space: Space,
   transaction: Transaction<Then, Else>,
   options?: Omit<Write, "ttl">,
 ): Promise<TransactionResult<Then, Else>> {
-  const { if: conditions = [], then: onTrue = [], else: onFalse = [] } = transaction;
-  const body = {
-    if: await bodiesOf(conditions),
-    then: await bodiesOf(onTrue),
-    else: await bodiesOf(onFalse),
-  };
-  const { succeeded, results } = await callJson<{ succeeded: boolean; results: OperationResult[] }>(
-    caller,
-    {
-      method: "POST",
-      path: `${path}/txn`,
-      headers: { "content-type": "application/json" },
-      body: JSON.stringify(body),
-      once: true,
-    },
-    options,
-  );
+  const { then: onTrue = [], else: onFalse = [] } = transaction;
+  const { succeeded, results } = await sendTransaction(space, transaction, true, options);
   const steps = succeeded ? onTrue : onFalse;
   const read = await Promise.all(results.map((result, i) => steps[i]?.read(result))).catch(
     (error: unknown) => {
@@ -66,4 +51,22 @@ export async function runTransaction<
     },
   );
   return { succeeded, results: read } as TransactionResult<Then, Else>;
+}
+
+type Operations = readonly Operation<unknown>[];
+
+/** @param once - false only if the transaction writes nothing, so that it is safe to repeat */
+export async function sendTransaction(
+  { caller, path }: Space,
+  { if: conditions = [], then: onTrue = [], else: onFalse = [] }: Transaction<Operations, Operations>,
+  once: boolean,
+  options?: Omit<Write, "ttl">,
+): Promise<{ readonly succeeded: boolean; readonly results: readonly OperationResult[] }> {
+  const body = JSON.stringify({
+    if: await bodiesOf(conditions),
+    then: await bodiesOf(onTrue),
+    else: await bodiesOf(onFalse),
+  });
+  const headers = { "content-type": "application/json" };
+  return callJson(caller, { method: "POST", path: `${path}/txn`, headers, body, once }, options);
 }
