@@ -135,6 +135,11 @@ const handlers: ReadonlyMap<string, Handler> = new Map(
     }),
     "keyspaces.create": createKeyspace,
     "keyspaces.ensureSystem": ensureSystemKeyspace,
+    "keyspaces.exists": readOnly(({ model }, parameters) => {
+      const id = parameters.integer("id", 1) ?? 0;
+      parameters.end();
+      return model.state.keyspaces.has(id);
+    }),
     "keyspaces.delete": deleteKeyspace,
     "config.get": readOnly(({ model }, parameters) => {
       parameters.end();

@@ -12,6 +12,7 @@ export const operationSchemas = {
         required: ["key", "value"],
         additionalProperties: false,
         properties: {
+          keyspace: { $ref: "#/components/schemas/KeyspaceOfPart" },
           key: { $ref: "#/components/schemas/Bytes" },
           value: { $ref: "#/components/schemas/Bytes" },
           content_type: { type: "string", maxLength: 128 },
@@ -23,13 +24,17 @@ export const operationSchemas = {
         type: "object",
         required: ["key"],
         additionalProperties: false,
-        properties: { key: { $ref: "#/components/schemas/Bytes" } },
+        properties: {
+          keyspace: { $ref: "#/components/schemas/KeyspaceOfPart" },
+          key: { $ref: "#/components/schemas/Bytes" },
+        },
       },
       delete: {
         type: "object",
         required: ["key"],
         additionalProperties: false,
         properties: {
+          keyspace: { $ref: "#/components/schemas/KeyspaceOfPart" },
           key: { $ref: "#/components/schemas/Bytes" },
           if_revision: { $ref: "#/components/schemas/PresentRevision" },
         },
@@ -39,6 +44,7 @@ export const operationSchemas = {
         required: ["key", "by"],
         additionalProperties: false,
         properties: {
+          keyspace: { $ref: "#/components/schemas/KeyspaceOfPart" },
           key: { $ref: "#/components/schemas/Bytes" },
           by: { type: "integer" },
           ttl: { $ref: "#/components/schemas/TimeToLive" },
@@ -49,6 +55,7 @@ export const operationSchemas = {
         required: ["key", "ttl"],
         additionalProperties: false,
         properties: {
+          keyspace: { $ref: "#/components/schemas/KeyspaceOfPart" },
           key: { $ref: "#/components/schemas/Bytes" },
           ttl: { $ref: "#/components/schemas/TimeToLive" },
         },
@@ -147,19 +154,31 @@ export const operationSchemas = {
     },
     examples: [{ results: [{ revision: 1795251623667083 }, { value: null, revision: 0 }] }],
   },
+  KeyspaceOfPart: {
+    description: "Only in a transaction: the keyspace, if it is not that of the path",
+    type: "string",
+  },
   Condition: {
-    description: "A condition on `key`: exactly one of `revision`, `value` and `exists`",
+    description:
+      "A condition on `key`, with exactly one of `revision`, `value` and `exists`; or the `count` of keys with a `prefix`, or from `start` to before `end`",
     type: "object",
-    required: ["key"],
-    minProperties: 2,
-    maxProperties: 2,
+    minProperties: 1,
     additionalProperties: false,
     properties: {
+      keyspace: { $ref: "#/components/schemas/KeyspaceOfPart" },
       key: { $ref: "#/components/schemas/Bytes" },
       revision: { $ref: "#/components/schemas/PresentRevision" },
       value: { $ref: "#/components/schemas/Bytes" },
       exists: { type: "boolean" },
+      prefix: { $ref: "#/components/schemas/Bytes" },
+      start: { $ref: "#/components/schemas/Bytes" },
+      end: { $ref: "#/components/schemas/Bytes" },
+      count: { type: "integer", minimum: 0 },
     },
+    examples: [
+      { key: "lock", exists: false },
+      { keyspace: "users", prefix: "email/", count: 0 },
+    ],
   },
   Transaction: {
     type: "object",

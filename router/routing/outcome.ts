@@ -97,6 +97,11 @@ export interface RouterStats {
   /** Failed writes that may have been applied. */
   unknownOutcomes: number;
   malformed: number;
+  /** Transactions run by two-phase commit. */
+  crossShardTxns: number;
+  /** Their tries that were given up because of a lock. */
+  txnConflicts: number;
+  contention: number;
 }
 
 export function emptyRouterStats(): RouterStats {
@@ -119,6 +124,9 @@ export function emptyRouterStats(): RouterStats {
     timeouts: 0,
     unknownOutcomes: 0,
     malformed: 0,
+    crossShardTxns: 0,
+    txnConflicts: 0,
+    contention: 0,
   };
 }
 
@@ -130,6 +138,7 @@ export function failureOf(stats: RouterStats, code: Code, detail: string, served
   if (code === "timeout") stats.timeouts++;
   if (code === "unavailable") stats.unavailable++;
   if (code === "too_busy") stats.tooBusy++;
+  if (code === "contention") stats.contention++;
   const retryAfterMs = code === "unavailable" ? 1_000 : code === "too_busy" ? 200 : undefined;
   return { kind: "failed", code, detail, ...(retryAfterMs === undefined ? {} : { retryAfterMs }), ...served };
 }

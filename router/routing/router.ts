@@ -5,9 +5,9 @@ import {
   type NodeId,
   noBytes,
   systemKeyspace,
-  txnKeys,
+  type TxnResolver,
 } from "#proto";
-import { type Clock, invariant, type Logger, type Random } from "#runtime";
+import type { Clock, Logger, Random } from "#runtime";
 import type { RequestHandler, Rpc } from "#transport";
 import { AdminCall, type AdminOutcome } from "./calls/admin-call.ts";
 import type { Context } from "./calls/call.ts";
@@ -31,14 +31,17 @@ import {
   type TxnOutcome,
 } from "./outcome.ts";
 import type { RouteCache } from "./routes/route-cache.ts";
-import type { KeyRange, KeyspaceRoutes } from "./routes/route-map.ts";
+import { encodedIn, type KeyRange, type KeyspaceRoutes } from "./routes/route-map.ts";
 import { SystemKeyspace } from "./routes/system-keyspace.ts";
 import { type KeyspaceAccess, RangeDelete, type RangeDeleteIntent } from "./scan/range-delete.ts";
 import { Scan, type ScanParams } from "./scan/scan.ts";
 import { SnapshotCall, type SnapshotOutcome } from "./scan/snapshot-call.ts";
 import { openPartAtCut } from "./snapshots/backup-part.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
-import { plainWriteOf, type TxnIntent, txnBytes, txnOperation } from "./txn.ts";
+import { keyspacesOf } from "./transactions/request.ts";
+import { Resolver } from "./transactions/resolver.ts";
+import { Transactions } from "./transactions/transactions.ts";
+import { plainWriteOf, type TxnIntent, txnBytes } from "./txn.ts";
 import type { WatchListener } from "./watch/watch.ts";
 import { Watches, type WatchIntent } from "./watch/watches.ts";
 
@@ -94,6 +97,9 @@ export class Router {
   readonly stats: RouterStats = emptyRouterStats();
   readonly clusterVersion: () => number;
   readonly snapshots: Snapshots;
+  readonly transactions: Transactions;
+  /** Lets the shards that this node leads settle the transactions of failed routers. */
+  readonly resolver: TxnResolver;
   readonly #context: Context;
   #closed = false;
   readonly #adminCalls = new Set<AdminCall>();
@@ -127,6 +133,12 @@ export class Router {
       resolve: (...request) => this.#resolveKeyspace(...request),
     });
     this.#system = new SystemKeyspace(this.#context, (...request) => this.admin(...request));
+    this.transactions = new Transactions(this.#context, this.clusterVersion, (request, start, reject) => {
+      const known = cache.keyspace(request.keyspace);
+      if (known === undefined) this.#resolveKeyspace(request, start, reject);
+      else start(known);
+    });
+    this.resolver = new Resolver(this.transactions.sender, (...request) => this.admin(...request));
     const { shards } = this.#context;
     cache.onLeaderChange((shard) => shards.wake(shard));
     cache.onChange(() => shards.prune((id) => cache.shard(id) !== undefined));
@@ -156,29 +168,38 @@ export class Router {
   }
 
   /**
-   * Executes a transaction on the shard of its first key. Every write takes this path: a plain put or delete is proposed in
-   * the compact log encoding, and anything else in the general one.
-   *
-   * Only the shard can reject keys that belong to another shard, because it may already have applied the transaction before
-   * a split.
+   * Executes a transaction over any keys. Every write takes this path: a plain put or delete is proposed in the compact log
+   * encoding, a transaction of one shard as one entry, and any other runs by two-phase commit.
    */
   execute(intent: TxnIntent, done: (outcome: TxnOutcome) => void): void {
+    this.#execute(intent, true, done);
+  }
+
+  #execute(intent: TxnIntent, maySpan: boolean, done: (outcome: TxnOutcome) => void): void {
     this.stats.writes++;
-    const { program } = intent;
+    const reject = (failure: Failure): void => done({ ...failure, outcome: "not_applied" });
     const plain = plainWriteOf(intent);
-    const key = plain?.key ?? txnKeys(program)[0];
-    invariant(key !== undefined, "a transaction has at least one key");
-    const bytes =
-      overheadBytes + (plain === undefined ? txnBytes(program) : key.length + payloadBytes(plain));
-    this.#admit(
-      intent,
-      bytes,
-      (failure) => done({ ...failure, outcome: "not_applied" }),
-      (keyspace, timeoutMs) => {
-        const operation = plain ?? txnOperation(intent, keyspace);
-        new WriteCall(this.#context, keyspace, key, program, operation, timeoutMs, bytes, done).advance();
-      },
-    );
+    if (plain !== undefined) {
+      const bytes = overheadBytes + plain.key.length + payloadBytes(plain);
+      this.#admit(intent, bytes, reject, (keyspace, timeoutMs) => {
+        new WriteCall(
+          this.#context,
+          keyspace,
+          encodedIn(keyspace, plain.key),
+          plain,
+          timeoutMs,
+          bytes,
+          done,
+        ).advance();
+      });
+      return;
+    }
+    const bytes = overheadBytes + txnBytes(intent.program);
+    const names = keyspacesOf(intent.program, intent.keyspace);
+    const first = { keyspace: names[0] ?? intent.keyspace, timeoutMs: intent.timeoutMs };
+    this.#admit(first, bytes, reject, (keyspace, timeoutMs) => {
+      this.transactions.run({ intent, names, keyspace, timeoutMs, bytes, maySpan, done });
+    });
   }
 
   read(intent: ReadIntent, done: (outcome: ReadOutcome) => void): void {
@@ -228,7 +249,8 @@ export class Router {
     const { keyspace } = intent;
     const access: KeyspaceAccess = {
       scan: (params, timeoutMs, found) => this.scan({ ...params, keyspace, timeoutMs }, found),
-      execute: (program, timeoutMs, executed) => this.execute({ keyspace, program, timeoutMs }, executed),
+      execute: (program, timeoutMs, executed) =>
+        this.#execute({ keyspace, program, timeoutMs }, false, executed),
     };
     new RangeDelete(access, this.#context, intent, done).advance();
   }
@@ -261,6 +283,7 @@ export class Router {
   /** Fails all requests in flight with the outcome known so far, and rejects new ones. */
   close(): void {
     this.#closed = true;
+    this.transactions.sender.close();
     this.snapshots.expire("this node is shutting down");
     for (const call of this.#context.shards.all()) call.expire("this node is shutting down");
     for (const call of [...this.#adminCalls]) call.expire("this node is shutting down");

@@ -1,11 +1,9 @@
 import {
-  encodeTxn,
+  commitStepsSince,
   type IdempotencyRejection,
   type KvOperation,
   type PlainOperation,
   type Txn,
-  type TxnResponse,
-  type TxnResult,
   txnKeys,
 } from "#proto";
 import type { Failure } from "./outcome.ts";
@@ -36,18 +34,21 @@ export function plainWriteOf({ program, id }: TxnIntent): PlainWrite | undefined
   const { steps, isSeries } = program;
   const step = steps[0];
   if (step === undefined || steps.length > 1 || isSeries !== true || id !== undefined) return undefined;
+  if (step.keyspace !== undefined) return undefined;
   return step.kind === "delete" || (step.kind === "put" && step.ttlMs === undefined) ? step : undefined;
 }
 
-/** Encodes a transaction in the general log encoding. */
-export function txnOperation({ program, id }: TxnIntent, keyspace: KeyspaceRoutes): KvOperation {
-  const encoded = encodeTxn(program, (key) => encodedIn(keyspace, key));
-  return { kind: "program", program: encoded, ...(id === undefined ? {} : { id }) };
+/** The fields of a command by which a shard recognises a request that its client has sent before. */
+export type WriteIdentity = Omit<Extract<KvOperation, { readonly program: Uint8Array }>, "kind" | "program">;
+
+export function identityOf({ id }: TxnIntent): WriteIdentity | undefined {
+  return id === undefined ? undefined : { id };
 }
 
 /** Estimates the encoded size of a transaction. */
-export function txnBytes({ guards, steps, otherwise }: Txn): number {
+export function txnBytes({ guards, steps, otherwise, counts = [] }: TxnRequest): number {
   let bytes = 0;
+  for (const { start, end } of counts) bytes += start.length + end.length + 16;
   for (const part of [...guards, ...steps, ...otherwise])
     bytes += part.key.length + 16 + ("value" in part ? part.value.length : 0);
   return bytes;
@@ -55,7 +56,7 @@ export function txnBytes({ guards, steps, otherwise }: Txn): number {
 
 type TxnRejection = Required<Pick<Failure, "code" | "detail" | "outcome">>;
 
-const idRejections: Readonly<Record<IdempotencyRejection, TxnRejection>> = {
+export const idRejections: Readonly<Record<IdempotencyRejection, TxnRejection>> = {
   conflict: {
     code: "idempotency_conflict",
     detail: "this Idempotency-Key was already used for a different request on this key",
@@ -73,21 +74,11 @@ const idRejections: Readonly<Record<IdempotencyRejection, TxnRejection>> = {
   },
 };
 
-/** Explains why a shard rejected a transaction without evaluating it. */
-export function txnRejection(
-  rejection: Exclude<TxnResponse, TxnResult>,
-  txn: Txn,
-  keyspace: KeyspaceRoutes,
-  cache: RouteCache,
-): TxnRejection {
-  if (rejection.kind === "id_refused") return idRejections[rejection.reason];
+/** Explains why a shard rejected a transaction that may not span shards. */
+export function crossShardDetail(txn: Txn, keyspace: KeyspaceRoutes, cache: RouteCache): string {
   const ids = txnKeys(txn).flatMap((key) => cache.lookup(keyspace, encodedIn(keyspace, key))?.shard.id ?? []);
   const shards = [...new Set(ids)].sort((a, b) => a - b).join(", ");
   const advice =
     keyspace.descriptor.partition === "hash" ? "; keys with the same {tag} are always in the same shard" : "";
-  return {
-    code: "cross_shard",
-    detail: `the keys span shards ${shards}${advice}`,
-    outcome: "not_applied",
-  };
+  return `the keys span shards ${shards}, which needs cluster version ${commitStepsSince}${advice}`;
 }

@@ -18,7 +18,7 @@ export const dataResources = {
     path: "/v1/txn",
     POST: {
       id: "transact",
-      summary: "Run a transaction atomically on keys of one shard",
+      summary: "Run a transaction atomically on any keys",
       headers: ["Idempotency-Key"],
       body: "Transaction",
       responses: { 200: "TransactionResults" },
@@ -29,6 +29,7 @@ export const dataResources = {
         "value_too_large",
         "not_found",
         "cross_shard",
+        "contention",
         "not_a_number",
         "out_of_range",
         "precondition_failed",

@@ -72,6 +72,15 @@ export const commonMetrics = {
     type: "counter",
     help: "Failed writes that may have been applied.",
   },
+  kvorum_router_cross_shard_transactions_total: {
+    type: "counter",
+    help: "Transactions that this router ran by two-phase commit: over several shards, or with ranges.",
+  },
+  kvorum_router_transaction_conflicts_total: {
+    type: "counter",
+    help: "Tries of such transactions that were given up because of another transaction's locks.",
+  },
+  kvorum_router_contention_total: { type: "counter", help: "Requests that failed with contention." },
   kvorum_router_malformed_total: {
     type: "counter",
     help: "Responses and relayed requests that the router could not decode.",

@@ -12,6 +12,13 @@ export type OperationName = keyof typeof apiSchemas.DataOperation.properties;
 const schemas: Readonly<Record<OperationName, { readonly properties: object }>> =
   apiSchemas.DataOperation.properties;
 
+const fieldsBy = (allows: (field: string) => boolean): Readonly<Record<string, readonly string[]>> =>
+  Object.fromEntries(
+    Object.entries(schemas).map(([name, { properties }]) => [name, Object.keys(properties).filter(allows)]),
+  );
+const transactionFields = fieldsBy(() => true);
+const batchFields = fieldsBy((field) => field !== "keyspace");
+
 export interface OperationRules {
   readonly grant: Grant;
   readonly valueBytesMax: number;
@@ -47,15 +54,26 @@ export interface Operation {
   readonly step: TxnOp | Problem;
 }
 
-/** @throws Problem if even the kind of operation cannot be determined */
-export function readOperation(value: unknown, where: string, rules: OperationRules): Operation {
+/**
+ * @param inTransaction - allows the field `keyspace`, which the caller reads
+ * @throws Problem if even the kind of operation cannot be determined
+ */
+export function readOperation(
+  value: unknown,
+  where: string,
+  rules: OperationRules,
+  inTransaction = false,
+): Operation {
   const [name = "", ...others] = isObject(value) ? Object.keys(value) : [];
   if (!isObject(value) || others.length > 0 || !isOperationName(name)) {
     const known = Object.keys(schemas).join(", ");
     throw new Problem("bad_request", `${where} must be an object with one of ${known}`);
   }
   try {
-    const step = stepOf(name, new OperationFields(value[name], Object.keys(schemas[name].properties)));
+    const step = stepOf(
+      name,
+      new OperationFields(value[name], (inTransaction ? transactionFields : batchFields)[name] ?? []),
+    );
     checkStep(step, rules);
     return { name, step };
   } catch (error) {

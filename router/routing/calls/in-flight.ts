@@ -27,9 +27,10 @@ export class InFlight {
     return true;
   }
 
-  /** Counts a sub-request of an admitted request. Never rejects. */
-  join(): void {
+  /** Counts a sub-request or a continuation of an admitted request. Never rejects. */
+  join(bytes = 0): void {
     this.requests += 1;
+    this.bytes += bytes;
   }
 
   /**

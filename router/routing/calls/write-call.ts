@@ -2,20 +2,21 @@ import {
   appendWriteRequest,
   type ByteWriter,
   type Code,
-  decodeTxnResponse,
+  type CommitResponse,
+  decodeCommitResponse,
   type KvOperation,
   kvMethods,
   type NodeId,
   type Outcome,
+  ProtocolError,
   readWriteResponse,
-  type Txn,
-  type TxnResponse,
+  type TxnResult,
   type WriteResponse,
 } from "#proto";
 import type { RpcFailure } from "#transport";
-import { failureOf, type TxnOutcome } from "../outcome.ts";
-import { encodedIn, type KeyspaceRoutes, type RouteEntry } from "../routes/route-map.ts";
-import { txnRejection } from "../txn.ts";
+import { failureOf, type Served, type TxnOutcome } from "../outcome.ts";
+import type { KeyspaceRoutes, RouteEntry } from "../routes/route-map.ts";
+import { idRejections } from "../txn.ts";
 import { Attempt, Call, type Context } from "./call.ts";
 import type { Session } from "./session.ts";
 
@@ -27,9 +28,17 @@ const busyPauseMs = 250;
 const fullPauseShare = 1 / 40;
 const fullPauseMsMin = 5;
 /** No retry starts with less time left: if it timed out, a certain `not_applied` would become `unknown`. */
-const lastAttemptMs = 50;
+export const lastAttemptMs = 50;
 /** Shards keep the record of an unacknowledged write for at least this long past its deadline (R23). */
 const recordRetentionMicros = 600_000_000;
+
+/** A shard's response that is not the outcome of a transaction. Only a commit step is told of `locked`. */
+export interface Responded extends Served {
+  readonly kind: "responded";
+  readonly response:
+    | Exclude<CommitResponse, TxnResult | { readonly kind: "id_refused" }>
+    | { readonly kind: "locked" };
+}
 
 /**
  * One write. All attempts carry the same session and sequence number, so the write is applied at most once (R23). The
@@ -43,28 +52,32 @@ const recordRetentionMicros = 600_000_000;
  */
 export class WriteCall extends Call {
   readonly method: number = kvMethods.write;
-  readonly #txn: Txn;
   /** The transaction in its log encoding. */
   readonly #operation: KvOperation;
   readonly #done: (outcome: TxnOutcome) => void;
+  readonly #onResponded: ((responded: Responded) => void) | undefined;
   /** Undefined until the first attempt is sent. */
   #session: Session | undefined;
   #sequence = 0;
   #deadlineMicros = 0;
   #lastCode: Code = "unavailable";
 
+  /**
+   * @param key - encoded
+   * @param onResponded - called instead of `done`. A compact put or delete needs none.
+   */
   constructor(
     context: Context,
     keyspace: KeyspaceRoutes,
     key: Uint8Array,
-    txn: Txn,
     operation: KvOperation,
     timeoutMs: number,
     bytes: number,
     done: (outcome: TxnOutcome) => void,
+    onResponded?: (responded: Responded) => void,
   ) {
-    super(context, keyspace, encodedIn(keyspace, key), timeoutMs, bytes);
-    this.#txn = txn;
+    super(context, keyspace, key, timeoutMs, bytes);
+    this.#onResponded = onResponded;
     this.#operation = operation;
     this.#done = done;
   }
@@ -226,8 +239,11 @@ export class WriteCall extends Call {
         return;
       }
       case "ran":
-        this.#applied(attempt, decodeTxnResponse(result.answer), result.replayed);
+        this.#applied(attempt, decodeCommitResponse(result.answer), result.replayed);
         this.#succeeded(attempt);
+        return;
+      case "locked":
+        this.#onLocked(attempt);
         return;
       case "storage_full":
         this.#fail("storage_full", "the disk of the shard's leader is nearly full", attempt);
@@ -275,16 +291,42 @@ export class WriteCall extends Call {
   }
 
   /** Finishes with the result that the shard computed when it applied the command. */
-  #applied({ shard, target: servedBy }: Attempt, response: TxnResponse, replayed: boolean): void {
+  #applied(
+    { shard, target: servedBy }: Attempt,
+    response: CommitResponse | Responded["response"],
+    replayed: boolean,
+  ): void {
     const { attempts } = this;
-    if (response.kind !== "id_refused" && response.kind !== "cross_shard") {
+    if (response.kind === "series" || response.kind === "done" || response.kind === "failed") {
       this.#finish({ kind: "ran", answer: response, replayed, shard, servedBy, attempts });
+    } else if (response.kind === "id_refused") {
+      const { stats } = this.context;
+      const { code, detail, outcome } = idRejections[response.reason];
+      if (outcome === "unknown") stats.unknownOutcomes++;
+      this.#finish({ ...failureOf(stats, code, detail, { shard, servedBy, attempts, replayed }), outcome });
+    } else {
+      if (this.#onResponded === undefined) throw new ProtocolError(`a plain write got ${response.kind}`);
+      this.#release();
+      this.#onResponded({ kind: "responded", response, replayed, shard, servedBy, attempts });
+    }
+  }
+
+  /**
+   * Handles a lock that outlasted the leader's wait. No attempt with this sequence number was or will be applied, so the
+   * write starts again under a new one (R51). A commit step must not: its coordinator gives the try up (R49).
+   */
+  #onLocked(attempt: Attempt): void {
+    if (this.#operation.kind === "step") {
+      this.#applied(attempt, { kind: "locked" }, false);
       return;
     }
-    const { cache, stats } = this.context;
-    const { code, detail, outcome } = txnRejection(response, this.#txn, this.keyspace, cache);
-    if (outcome === "unknown") stats.unknownOutcomes++;
-    this.#finish({ ...failureOf(stats, code, detail, { shard, servedBy, attempts, replayed }), outcome });
+    for (let open = this.latest; open !== undefined; open = open.older) this.context.rpc.forget(open);
+    this.latest = undefined;
+    this.lostAttempts = 0;
+    this.#session?.close(this.#sequence);
+    this.#session = undefined;
+    this.#lastCode = "contention";
+    this.#retryAfterBackoff("a transaction holds a lock on the key");
   }
 
   #succeeded({ route, shard, target: node }: Attempt): void {
@@ -368,14 +410,18 @@ export class WriteCall extends Call {
   }
 
   #finish(outcome: TxnOutcome): void {
+    this.#release();
+    this.#done(outcome);
+  }
+
+  #release(): void {
     this.end();
     this.#session?.close(this.#sequence);
-    this.#done(outcome);
   }
 }
 
 /** The size of a command's value or encoded transaction. */
 export function payloadBytes(operation: KvOperation): number {
   if (operation.kind === "put") return operation.value.length;
-  return operation.kind === "program" ? operation.program.length : 0;
+  return operation.kind === "delete" ? 0 : operation.program.length;
 }

@@ -149,6 +149,10 @@ export class RouteCache {
     return this.#map.keyspace(name);
   }
 
+  keyspaceById(id: number): KeyspaceRoutes | undefined {
+    return this.#map.keyspaceById(id);
+  }
+
   keyspaces(): KeyspaceRoutes[] {
     return [...this.#map.keyspaces];
   }

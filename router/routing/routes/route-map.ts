@@ -57,6 +57,10 @@ export class RouteMap {
     return this.#byName.get(name);
   }
 
+  keyspaceById(id: number): KeyspaceRoutes | undefined {
+    return this.#byId.get(id);
+  }
+
   shard(id: GroupId): RouteEntry | undefined {
     return this.#shards.get(id);
   }

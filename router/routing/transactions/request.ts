@@ -17,3 +17,11 @@ export interface TxnRequest extends Txn {
   /** Further conditions: `steps` runs only if these and all of `guards` hold. */
   readonly counts?: readonly InKeyspace<RangeCount>[];
 }
+
+/** The keyspaces of a transaction, in the order of their first use. */
+export function keyspacesOf({ guards, steps, otherwise, counts = [] }: TxnRequest, own: string): string[] {
+  const names: string[] = [];
+  for (const list of [guards, steps, otherwise, counts])
+    for (const { keyspace = own } of list) if (!names.includes(keyspace)) names.push(keyspace);
+  return names;
+}

@@ -1,0 +1,126 @@
+import { isName, keyBytesMax, noBytes, prefixEnd, type TxnCompare, type TxnOp, txnOpsMax } from "#proto";
+import type { InKeyspace, RangeCount, TxnRequest } from "#router/routing";
+import { Problem } from "../api/problem.ts";
+import { authorise, authoriseRange, type Grant, grantWithin } from "../auth/access.ts";
+import { textIn } from "./byte-values.ts";
+import { isObject, OperationFields } from "./operation-fields.ts";
+import { type OperationRules, readOperation } from "./operations.ts";
+
+const parts = ["if", "then", "else"];
+const compareKinds = ["revision", "value", "exists"] as const;
+const compareFields = ["key", ...compareKinds, "keyspace"];
+const countFields = ["prefix", "start", "end", "count", "keyspace"];
+
+/**
+ * Parses the body of `POST /v1/txn`, and checks the token for every key and range.
+ * @param rules - for the keyspace of the path
+ * @param grant - the token's own grant, for other keyspaces
+ * @throws Problem if any part is invalid or not allowed
+ */
+export function readTransaction(value: unknown, rules: OperationRules, grant: Grant): TxnRequest {
+  if (!isObject(value) || !Object.keys(value).every((name) => parts.includes(name)))
+    throw new Problem("bad_request", 'the body must be {"if":[…],"then":[…],"else":[…]}');
+  const [conditions = [], steps = [], otherwise = []] = parts.map((name) => listIn(value, name));
+  const length = conditions.length + steps.length + otherwise.length;
+  if (length === 0 || length > txnOpsMax) {
+    throw new Problem(
+      "bad_request",
+      `a transaction must have 1 to ${txnOpsMax} conditions and operations, not ${length}`,
+    );
+  }
+  const located = <T>(fields: unknown, read: (rules: OperationRules) => T): T | InKeyspace<T> => {
+    const keyspace = keyspaceIn(fields);
+    if (keyspace === undefined) return read(rules);
+    return { ...read({ ...rules, grant: grantWithin(grant, keyspace) }), keyspace };
+  };
+  const guards: InKeyspace<TxnCompare>[] = [];
+  const counts: InKeyspace<RangeCount>[] = [];
+  for (const [i, condition] of conditions.entries()) {
+    within("if", i, () =>
+      isCount(condition)
+        ? counts.push(located(condition, (own) => readCount(condition, own)))
+        : guards.push(located(condition, (own) => readCompare(condition, own))),
+    );
+  }
+  const branch = (name: string, ops: readonly unknown[]): InKeyspace<TxnOp>[] =>
+    ops.map((op, i) =>
+      within(name, i, () =>
+        located(isObject(op) ? Object.values(op)[0] : undefined, (own) => readStep(op, own)),
+      ),
+    );
+  const txn = { guards, steps: branch("then", steps), otherwise: branch("else", otherwise) };
+  return counts.length === 0 ? txn : { ...txn, counts };
+}
+
+function listIn(value: Readonly<Record<string, unknown>>, name: string): readonly unknown[] {
+  const list = value[name] ?? [];
+  if (Array.isArray(list)) return list;
+  throw new Problem("bad_request", `${name} must be an array`);
+}
+
+/** Runs `read`, and prefixes any `Problem` with the position in the transaction. */
+function within<T>(part: string, index: number, read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    if (!(error instanceof Problem)) throw error;
+    const fields = part === "if" ? {} : { op: index };
+    throw new Problem(error.code, `${part}[${index}]: ${error.message}`, { ...error.more, fields });
+  }
+}
+
+/** @throws Problem */
+function keyspaceIn(fields: unknown): string | undefined {
+  const given = isObject(fields) ? fields["keyspace"] : undefined;
+  if (given === undefined) return undefined;
+  const name = textIn(given);
+  if (name === undefined) throw new Problem("bad_parameter", 'field "keyspace": must be text');
+  if (isName(name)) return name;
+  throw new Problem("no_such_keyspace", `${JSON.stringify(name.slice(0, 128))} is not a valid keyspace name`);
+}
+
+/** @throws Problem */
+function readStep(value: unknown, rules: OperationRules): TxnOp {
+  const { step } = readOperation(value, "an operation", rules, true);
+  if (step instanceof Problem) throw step;
+  return step;
+}
+
+/** @throws Problem */
+function readCompare(value: unknown, { grant }: OperationRules): TxnCompare {
+  const fields = new OperationFields(value, compareFields);
+  const key = fields.key();
+  authorise(grant, "read", key);
+  const [kind, ...others] = compareKinds.filter((name) => fields.has(name));
+  if (kind === undefined || others.length > 0) {
+    throw new Problem(
+      "bad_request",
+      `a condition must have a key and exactly one of ${compareKinds.join(", ")}`,
+    );
+  }
+  if (kind === "revision") return { kind, key, revision: fields.integer(kind) };
+  return kind === "value"
+    ? { kind, key, value: fields.bytes(kind) }
+    : { kind, key, exists: fields.boolean(kind) };
+}
+
+function isCount(condition: unknown): boolean {
+  return isObject(condition) && ["count", "prefix", "start", "end"].some((name) => name in condition);
+}
+
+/** As in a scan, a missing or empty bound is unbounded. @throws Problem */
+function readCount(value: unknown, { grant }: OperationRules): RangeCount {
+  const fields = new OperationFields(value, countFields);
+  const bound = (name: string, bytesMax: number): Uint8Array => {
+    const bytes = fields.has(name) ? fields.bytes(name) : noBytes;
+    if (bytes.length <= bytesMax) return bytes;
+    throw new Problem("key_too_large", `${name} has ${bytes.length} bytes; the limit is ${bytesMax}`);
+  };
+  if (fields.has("prefix") && (fields.has("start") || fields.has("end")))
+    throw new Problem("bad_parameter", "prefix cannot be combined with start or end");
+  const start = bound(fields.has("prefix") ? "prefix" : "start", keyBytesMax);
+  // The first key after the longest one has one more byte.
+  const end = fields.has("prefix") ? (prefixEnd(start) ?? noBytes) : bound("end", keyBytesMax + 1);
+  authoriseRange(grant, "read", { start, end });
+  return { start, end, count: fields.integer("count") };
+}

@@ -1,0 +1,113 @@
+import type { Decided, Receipt, TxnOpRejection, TxnOpResult, TxnResult } from "#proto";
+import type { Context } from "../calls/call.ts";
+import { failureOf, type Served, type TxnOutcome } from "../outcome.ts";
+import type { Target } from "./plan.ts";
+import type { TxnRequest } from "./request.ts";
+import { backgroundMs, type StepResult, type StepSender } from "./step-sender.ts";
+
+/** A decision, from this request's own decide or replayed under its idempotency key. */
+export interface Decision {
+  readonly request: TxnRequest;
+  readonly home: Target;
+  readonly decided: Decided;
+  readonly served: Served;
+  readonly deadlineMs: number;
+}
+
+/**
+ * Finishes the parts of a decided transaction, and builds its result from their receipts. The transaction has been
+ * applied by now, so a missing receipt makes the outcome `unknown`, never `not_applied` (R48).
+ */
+export class Completion {
+  readonly #context: Context;
+  readonly #sender: StepSender;
+  readonly #decision: Decision;
+  #done: ((outcome: TxnOutcome) => void) | undefined;
+  readonly #results: (TxnOpResult | TxnOpRejection)[] = [];
+  #missingResults: number;
+  #pendingParts: number;
+  #attempts: number;
+  /** Why a part has not acknowledged its finish. */
+  #unfinished: string | undefined;
+
+  constructor(context: Context, sender: StepSender, decision: Decision, done: (outcome: TxnOutcome) => void) {
+    const { request, decided, served } = decision;
+    this.#context = context;
+    this.#sender = sender;
+    this.#decision = decision;
+    this.#done = done;
+    this.#missingResults = decided.verdict === "abort" ? 0 : request[decided.verdict].length;
+    this.#pendingParts = decided.parts.length;
+    this.#attempts = served.attempts;
+  }
+
+  start(): void {
+    const { txnId, verdict, parts, receipt } = this.#decision.decided;
+    this.#take(receipt);
+    const leftMs = this.#decision.deadlineMs - this.#context.clock.nowMs();
+    const timeoutMs = this.#missingResults > 0 ? leftMs : backgroundMs;
+    for (const part of parts) {
+      const target = this.#sender.targetOf(part);
+      if (target === undefined) this.#onFinished(undefined);
+      else
+        this.#sender.send(target, { kind: "finish", txnId, verdict }, timeoutMs, (result) =>
+          this.#onFinished(result),
+        );
+    }
+    this.#respondIfComplete();
+  }
+
+  #onFinished(result: StepResult | undefined): void {
+    this.#pendingParts -= 1;
+    this.#attempts += result?.attempts ?? 0;
+    if (result?.kind === "responded" && result.response.kind === "finished")
+      this.#take(result.response.receipt);
+    else this.#unfinished = result?.kind === "failed" ? result.detail : "a shard did not finish its part";
+    const { home, decided } = this.#decision;
+    if (this.#pendingParts === 0 && this.#unfinished === undefined) this.#sender.forget(home, decided.txnId);
+    this.#respondIfComplete();
+  }
+
+  #take(receipt: Receipt | undefined): void {
+    if (receipt === undefined || this.#missingResults === 0) return;
+    for (const [i, result] of receipt.results.entries()) this.#results[receipt.at[i] ?? 0] = result;
+    this.#missingResults -= receipt.results.length;
+  }
+
+  /** Parts without an operation in the chosen branch are not waited for. */
+  #respondIfComplete(): void {
+    const done = this.#done;
+    if (done === undefined || (this.#missingResults > 0 && this.#pendingParts > 0)) return;
+    this.#done = undefined;
+    const served = { replayed: false, ...this.#decision.served, attempts: this.#attempts };
+    if (this.#missingResults <= 0) {
+      done({ ...served, kind: "ran", answer: this.#answer() });
+      return;
+    }
+    const { stats } = this.#context;
+    stats.unknownOutcomes++;
+    const failure =
+      this.#unfinished === undefined
+        ? failureOf(
+            stats,
+            "idempotency_expired",
+            "the transaction was applied, but its results have expired",
+            served,
+          )
+        : failureOf(
+            stats,
+            "timeout",
+            `the transaction is committed, but results are missing: ${this.#unfinished}`,
+            served,
+          );
+    done({ ...failure, outcome: "unknown" });
+  }
+
+  #answer(): TxnResult {
+    const { request, decided } = this.#decision;
+    const { succeeded, failure } = decided;
+    if (failure !== undefined) return { kind: "failed", succeeded, ...failure };
+    if (succeeded && request.isLenient === true) return { kind: "series", results: this.#results };
+    return { kind: "done", succeeded, results: this.#results.filter((result) => result.kind !== "refused") };
+  }
+}

@@ -1,0 +1,102 @@
+import { type CommitStep, encodeCommitStep, type PartAddress } from "#proto";
+import type { Cancel } from "#runtime";
+import type { Context } from "../calls/call.ts";
+import { type Responded, WriteCall } from "../calls/write-call.ts";
+import { type Failure, failureOf, type TxnOutcome } from "../outcome.ts";
+import type { WriteIdentity } from "../txn.ts";
+import type { Target } from "./plan.ts";
+
+/** The timeout of a step for which no caller waits. If it fails, the shard's leader settles the transaction. */
+export const backgroundMs = 1_000;
+/** Forgets wait this long, so that those of one shard share an entry. It is well below the age at which leaders settle. */
+const forgetDelayMs = 100;
+const forgetIdsMax = 500;
+
+export type StepResult = TxnOutcome | Responded;
+
+/** Sends the steps of two-phase commits. They belong to admitted requests, or free locks, so none is rejected (R56). */
+export class StepSender {
+  readonly #context: Context;
+  /** The commit records to delete, by home shard. */
+  readonly #forgets = new Map<number | undefined, { readonly home: Target; readonly txnIds: string[] }>();
+  /** The timers, with their callbacks. */
+  readonly #timers = new Map<Cancel, () => void>();
+  #isClosed = false;
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  /** Sends a step under one sequence number, so that it is applied at most once (R49). */
+  send(
+    { keyspace, key }: Target,
+    step: CommitStep,
+    timeoutMs: number,
+    done: (result: StepResult) => void,
+    identity?: WriteIdentity,
+  ): void {
+    const context = this.#context;
+    if (this.#isClosed) {
+      done(this.shuttingDown());
+      return;
+    }
+    const operation = { kind: "step", program: encodeCommitStep(step), ...identity } as const;
+    context.inFlight.join();
+    new WriteCall(context, keyspace, key, operation, timeoutMs, 0, done, done).advance();
+  }
+
+  /** @returns undefined if the route cache does not know the keyspace */
+  targetOf({ keyspace: id, key }: PartAddress): Target | undefined {
+    const keyspace = this.#context.cache.keyspaceById(id);
+    return keyspace && { keyspace, key };
+  }
+
+  /** Deletes a commit record soon. Every part must have acknowledged its finish (R50). */
+  forget(home: Target, txnId: string): void {
+    const shard = this.#context.cache.lookup(home.keyspace, home.key)?.shard.id;
+    const batch = this.#forgets.get(shard);
+    if (batch !== undefined && batch.txnIds.length < forgetIdsMax) {
+      batch.txnIds.push(txnId);
+      return;
+    }
+    const next = { home, txnIds: [txnId] };
+    this.#forgets.set(shard, next);
+    this.after(forgetDelayMs, () => {
+      if (this.#forgets.get(shard) === next) this.#forgets.delete(shard);
+      this.send(home, { kind: "forget", txnIds: next.txnIds }, backgroundMs, () => {});
+    });
+  }
+
+  /** Runs `run` after the delay, or as soon as the router closes. */
+  after(delayMs: number, run: () => void): void {
+    if (this.#isClosed) {
+      run();
+      return;
+    }
+    const cancel = this.#context.clock.after(delayMs, () => {
+      this.#timers.delete(cancel);
+      run();
+    });
+    this.#timers.set(cancel, run);
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  shuttingDown(): Failure {
+    const failure = failureOf(this.#context.stats, "unavailable", "this node is shutting down", {
+      attempts: 0,
+    });
+    return { ...failure, outcome: "not_applied" };
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const [cancel, run] of this.#timers) {
+      cancel();
+      run();
+    }
+    this.#timers.clear();
+  }
+}

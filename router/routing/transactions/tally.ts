@@ -1,0 +1,48 @@
+import { type BranchTrial, type CountedRange, firstFailure, type Vote, type Voted } from "#proto";
+import type { Part } from "./plan.ts";
+import type { RangeCount } from "./request.ts";
+
+const nothingRead: BranchTrial = { readBytes: 0 };
+/** The votes of a transaction with a failed condition and no second branch. */
+export const failedVote: Vote = { holds: false, steps: nothingRead, otherwise: nothingRead };
+
+/** Combines the votes of one try into what its decide carries. */
+export class Tally {
+  #vote: Vote = { ...failedVote, holds: true };
+  /** For each range condition, the number of keys that the shards which have not voted must have. */
+  readonly #remaining: number[];
+
+  constructor(counts: readonly RangeCount[]) {
+    this.#remaining = counts.map(({ count }) => count);
+  }
+
+  add({ rangesAt }: Part, voted: Voted): void {
+    const { holds, steps, otherwise } = this.#vote;
+    this.#vote = {
+      holds: holds && voted.holds,
+      steps: combined(steps, voted.steps),
+      otherwise: combined(otherwise, voted.otherwise),
+    };
+    for (const [i, at] of rangesAt.entries())
+      this.#remaining[at] = (this.#remaining[at] ?? 0) - (voted.counts[i] ?? 0);
+  }
+
+  /** The home judges each range of which it has a piece: that piece must hold the keys that the others lack. */
+  close(home: Part): { readonly votes: Vote; readonly ranges: readonly CountedRange[] } {
+    const remaining = this.#remaining;
+    const ranges = home.ranges.map((range, i) => ({
+      ...range,
+      count: Math.max(0, remaining[home.rangesAt[i] ?? 0] ?? 0),
+    }));
+    const areCountsPossible = remaining.every(
+      (left, at) => left === 0 || (left > 0 && home.rangesAt.includes(at)),
+    );
+    return { votes: areCountsPossible ? this.#vote : { ...this.#vote, holds: false }, ranges };
+  }
+}
+
+function combined(a: BranchTrial, b: BranchTrial): BranchTrial {
+  const readBytes = a.readBytes + b.readBytes;
+  const failure = firstFailure(a.failure, b.failure);
+  return failure === undefined ? { readBytes } : { readBytes, failure };
+}

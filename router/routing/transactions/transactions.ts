@@ -1,0 +1,147 @@
+import { type Code, commitStepsSince, encodeTxn, inRange, systemKeyspace, txnKeys } from "#proto";
+import { invariant } from "#runtime";
+import type { Context } from "../calls/call.ts";
+import { type Responded, WriteCall } from "../calls/write-call.ts";
+import { failureOf, type TxnOutcome } from "../outcome.ts";
+import { encodedIn, type KeyspaceRoutes } from "../routes/route-map.ts";
+import { crossShardDetail, identityOf, type TxnIntent } from "../txn.ts";
+import { Completion } from "./completion.ts";
+import { Coordinator } from "./coordinator.ts";
+import { neutralKeyspace } from "./plan.ts";
+import { StepSender } from "./step-sender.ts";
+
+/** Looks a keyspace up, and asks placement if the cache lacks it. */
+export type KeyspaceLookup = (
+  request: { readonly keyspace: string; readonly timeoutMs: number },
+  start: (keyspace: KeyspaceRoutes) => void,
+  reject: (code: Code, detail: string) => void,
+) => void;
+
+/** A transaction that the router has admitted. Whoever holds it must release its bytes. */
+export interface Admitted {
+  readonly intent: TxnIntent;
+  /** The names of its keyspaces, and the routes of the first. */
+  readonly names: readonly string[];
+  readonly keyspace: KeyspaceRoutes;
+  readonly timeoutMs: number;
+  readonly bytes: number;
+  /** False if keys in several shards must fail with `cross_shard`. */
+  readonly maySpan: boolean;
+  readonly done: (outcome: TxnOutcome) => void;
+}
+
+/** Chooses how a transaction runs: as one entry if it has one shard and no range, otherwise by two-phase commit. */
+export class Transactions {
+  readonly sender: StepSender;
+  readonly #context: Context;
+  readonly #clusterVersion: () => number;
+  readonly #lookUp: KeyspaceLookup;
+
+  constructor(context: Context, clusterVersion: () => number, lookUp: KeyspaceLookup) {
+    this.sender = new StepSender(context);
+    this.#context = context;
+    this.#clusterVersion = clusterVersion;
+    this.#lookUp = lookUp;
+  }
+
+  run(txn: Admitted): void {
+    const { intent, keyspace, timeoutMs, bytes, done } = txn;
+    const context = this.#context;
+    const deadlineMs = context.clock.nowMs() + timeoutMs;
+    const { program } = intent;
+    if (txn.names.length > 1 || (program.counts?.length ?? 0) > 0) return this.#coordinate(txn, deadlineMs);
+    const [first] = txnKeys(program);
+    invariant(first !== undefined, "a transaction has at least one key");
+    const key = encodedIn(keyspace, first);
+    const shard = context.cache.lookup(keyspace, key)?.shard;
+    let spans = false;
+    const encoded = encodeTxn(program, (userKey) => {
+      if (userKey === first) return key;
+      const other = encodedIn(keyspace, userKey);
+      spans ||= shard !== undefined && !inRange(other, shard.start, shard.end);
+      return other;
+    });
+    // If it cannot span, only the shard may reject it, because it may have applied the transaction before a split.
+    if (spans && this.#canSpan(txn)) return this.#coordinate(txn, deadlineMs);
+    const operation = { kind: "program", program: encoded, ...identityOf(intent) } as const;
+    const onResponse = (responded: Responded): void => this.#onResponse(txn, key, deadlineMs, responded);
+    new WriteCall(context, keyspace, key, operation, timeoutMs, bytes, done, onResponse).advance();
+  }
+
+  #canSpan({ intent, maySpan }: Admitted): boolean {
+    return maySpan && intent.program.isSeries !== true && this.#clusterVersion() >= commitStepsSince;
+  }
+
+  /** Handles a response to the single entry that is no result: the shards are not as the cache had them. */
+  #onResponse(txn: Admitted, key: Uint8Array, deadlineMs: number, responded: Responded): void {
+    const { intent, keyspace, bytes, done } = txn;
+    const { cache, inFlight, stats } = this.#context;
+    const { kind: _, response, ...served } = responded;
+    if (response.kind === "decided") {
+      // The first request with this idempotency key spanned shards, which have since been merged.
+      const decision = {
+        request: intent.program,
+        home: { keyspace, key },
+        decided: response,
+        served,
+        deadlineMs,
+      };
+      new Completion(this.#context, this.sender, decision, done).start();
+    } else if (response.kind !== "cross_shard") {
+      done({
+        ...failureOf(stats, "internal", `a shard responded with ${response.kind}`, served),
+        outcome: "unknown",
+      });
+    } else if (this.#canSpan(txn)) {
+      inFlight.join(bytes);
+      this.#coordinate(txn, deadlineMs);
+    } else {
+      const detail = crossShardDetail(intent.program, keyspace, cache);
+      done({ ...failureOf(stats, "cross_shard", detail, served), outcome: "not_applied" });
+    }
+  }
+
+  #coordinate(admitted: Admitted, deadlineMs: number): void {
+    const { intent, names, bytes } = admitted;
+    const { clock, inFlight, stats } = this.#context;
+    const done = (outcome: TxnOutcome): void => {
+      inFlight.leave(bytes);
+      admitted.done(outcome);
+    };
+    const reject = (code: Code, detail: string): void =>
+      done({ ...failureOf(stats, code, detail, { attempts: 0 }), outcome: "not_applied" });
+    if (!this.#canSpan(admitted)) {
+      const needed = `cluster version ${commitStepsSince}: upgrade every node and router`;
+      return reject("cross_shard", `a transaction over ranges or several keyspaces needs ${needed}`);
+    }
+    stats.crossShardTxns++;
+    const found = new Map<string, KeyspaceRoutes>();
+    const routesOf = (name = intent.keyspace): KeyspaceRoutes => {
+      const routes = found.get(name);
+      invariant(routes !== undefined, "all keyspaces have been looked up");
+      return routes;
+    };
+    const needsNeutral =
+      names.length > 1 && !names.includes(systemKeyspace) && !names.includes(neutralKeyspace);
+    const wanted = needsNeutral ? [...names, neutralKeyspace] : names;
+    const next = (): void => {
+      const keyspace = wanted[found.size];
+      if (keyspace === undefined) {
+        const txn = { request: intent.program, names, routesOf };
+        new Coordinator(
+          this.#context,
+          this.sender,
+          { txn, identity: identityOf(intent), deadlineMs },
+          done,
+        ).start();
+        return;
+      }
+      const take = (routes: KeyspaceRoutes): void => {
+        found.set(keyspace, routes);
+        next();
+      };
+      this.#lookUp({ keyspace, timeoutMs: deadlineMs - clock.nowMs() }, take, reject);
+    };
+    next();
+  }
+}
