@@ -183,7 +183,7 @@ export function describeOperation(o: Operation): string {
   return `#${o.id} ${o.client} ${describeCall(o.key, o.call)} → ${describeResponse(o.answer)} ${span}`;
 }
 
-function describeCall(key: string, call: Call): string {
+export function describeCall(key: string, call: Call): string {
   switch (call.kind) {
     case "put":
       return `put ${key}=${call.value}${describeTtl(call.ttlMs)}${describeCondition(call.condition)}`;
@@ -215,7 +215,7 @@ function describeCondition(condition: HistoryCondition | undefined): string {
   return condition === undefined ? "" : ` if ${JSON.stringify(condition)}`;
 }
 
-function describeResponse(response: CallResponse | undefined): string {
+export function describeResponse(response: CallResponse | undefined): string {
   if (response === undefined) return "(none)";
   switch (response.kind) {
     case "put":
