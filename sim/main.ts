@@ -9,14 +9,16 @@ import { productAssembly } from "./cluster/product-assembly.ts";
 import { watchRuns } from "./main-watchdog.ts";
 import { hunt } from "./mutants/hunt.ts";
 import { mutants } from "./mutants/mod.ts";
+import { planRun } from "./plan.ts";
 import { describeFailure, describePlan } from "./report.ts";
 import { type RunResult, runSeed } from "./run.ts";
+import { planStoreRun } from "./store-plan.ts";
 
 /** A normal run takes seconds. */
 const hangsAfterMs = 240_000;
 
-const usage = `usage: npm run sim -- [--seeds N] [--from S] [--minutes M] [--fresh N] [--verbose]
-       npm run sim -- --mutants [--only NAME] [--seeds N] [--from S]`;
+const usage = `usage: npm run sim -- [--transactions] [--seeds N] [--from S] [--minutes M] [--fresh N] [--verbose]
+       npm run sim -- --mutants [--only NAME,...] [--seeds N] [--from S]`;
 
 function main(): number {
   const { values } = parseArgs({
@@ -25,6 +27,7 @@ function main(): number {
       from: { type: "string" },
       minutes: { type: "string" },
       fresh: { type: "string" },
+      transactions: { type: "boolean" },
       mutants: { type: "boolean" },
       only: { type: "string" },
       verbose: { type: "boolean" },
@@ -37,7 +40,8 @@ function main(): number {
   if (minutes !== undefined && !(minutes > 0)) throw new Error("--minutes: expected a positive number");
   const fresh = values.fresh === undefined ? 0 : positiveInteger(values.fresh, "--fresh");
   const fixed = seeds ?? (minutes === undefined ? 10 : Number.POSITIVE_INFINITY);
-  return search(chooseSeeds(from, fixed, fresh), seeds === 1, minutes, values.verbose === true);
+  const { transactions = false, verbose = false } = values;
+  return search(chooseSeeds(from, fixed, fresh), { hashing: seeds === 1, minutes, transactions, verbose });
 }
 
 /** Yields `count` consecutive seeds starting at `from`, then `fresh` random ones. */
@@ -47,12 +51,16 @@ function* chooseSeeds(from: number, count: number, fresh: number): Generator<num
   for (let i = 0; i < fresh; i++) yield 1_000_000 + random.below(1_000_000_000);
 }
 
-function search(
-  seeds: Iterable<number>,
-  hashing: boolean,
-  minutes: number | undefined,
-  verbose: boolean,
-): number {
+interface SearchOptions {
+  readonly hashing: boolean;
+  readonly minutes: number | undefined;
+  /** Every seed has transactions across shards, snapshots and leases. */
+  readonly transactions: boolean;
+  readonly verbose: boolean;
+}
+
+function search(seeds: Iterable<number>, { hashing, minutes, transactions, verbose }: SearchOptions): number {
+  const planOf = transactions ? planStoreRun : planRun;
   const clock = realClock();
   const endMs = minutes === undefined ? Number.POSITIVE_INFINITY : clock.nowMs() + minutes * 60_000;
   const total = new Totals();
@@ -61,17 +69,18 @@ function search(
     if (clock.nowMs() >= endMs) break;
     onRunStart(seed);
     const startMs = clock.nowMs();
-    const result = runSeed(seed, { assembly: productAssembly, hashing });
+    const result = runSeed(seed, { assembly: productAssembly, hashing, adjust: () => planOf(seed) });
     total.add(result);
     const ms = Math.round(clock.nowMs() - startMs);
     if (verbose)
       print(
         `${describePlan(result.plan)}: ${result.operations} operations, ${result.events} events, ${ms} ms`,
       );
-    if (result.violation !== undefined) print(describeFailure(result));
+    if (result.violation !== undefined) print(describeFailure(result, transactions ? "--transactions " : ""));
     if (result.trace !== undefined) print(`trace ${result.trace}`);
   }
   if (verbose) print(`faults: ${JSON.stringify(total.faults)}`);
+  if (transactions || verbose) print(total.describeExercised());
   if (total.failed > 0) print(`${total.failed} seeds failed`);
   print(total.describe());
   return total.failed === 0 ? 0 : 1;
@@ -79,6 +88,8 @@ function search(
 
 class Totals {
   readonly faults: Record<string, number> = {};
+  /** For each feature: how often it was exercised, and in how many seeds. */
+  readonly #exercised = new Map<string, { times: number; seeds: number }>();
   run = 0;
   operations = 0;
   failed = 0;
@@ -90,6 +101,17 @@ class Totals {
     for (const [kind, count] of Object.entries(result.faults)) {
       this.faults[kind] = (this.faults[kind] ?? 0) + count;
     }
+    for (const [what, count] of Object.entries(result.exercised)) {
+      const { times = 0, seeds = 0 } = this.#exercised.get(what) ?? {};
+      this.#exercised.set(what, { times: times + count, seeds: seeds + 1 });
+    }
+  }
+
+  describeExercised(): string {
+    const lines = [...this.#exercised].map(
+      ([what, { times, seeds }]) => `${what}: ${times} in ${seeds} seeds`,
+    );
+    return lines.sort().join("\n");
   }
 
   describe(): string {
@@ -99,7 +121,7 @@ class Totals {
 }
 
 function runMutants(from: number, seedsMax: number, only: string | undefined, verbose: boolean): number {
-  const chosen = mutants.filter((mutant) => only === undefined || mutant.name === only);
+  const chosen = mutants.filter((mutant) => only === undefined || only.split(",").includes(mutant.name));
   if (chosen.length === 0) throw new Error(`--only: unknown mutant "${only}"`);
   let missed = 0;
   for (const mutant of chosen) {

@@ -23,3 +23,4 @@ export { hunt, type Mutant, mutants } from "./mutants/mod.ts";
 export { noCalls, type Plan, planRun } from "./plan.ts";
 export { describeFailure, describePlan } from "./report.ts";
 export { type RunOptions, type RunResult, runSeed } from "./run.ts";
+export { planMixedRun, planStoreRun } from "./store-plan.ts";

@@ -1,5 +1,6 @@
 import { type Random, seededRandom } from "#runtime";
 import { type Fault, type FaultKind, faultKinds, planFaults } from "./faults/schedule.ts";
+import type { StorePlan } from "./workload/store/plan.ts";
 
 /** The relative weight of each kind of call. */
 export interface Mix {
@@ -91,6 +92,8 @@ export interface MachinesPlan {
   readonly pollMicrosMax: number;
   /** The fraction of process starts whose event loop reports no idle time. */
   readonly busyShare: number;
+  /** The cluster version that the nodes support until they are upgraded. Default: that of this build. */
+  readonly initialVersion?: number;
 }
 
 /** All parameters of a run. A plan is a function of the seed alone. */
@@ -121,6 +124,8 @@ export interface Plan extends MachinesPlan {
   readonly servesAfterMs?: number;
   readonly faultKinds: readonly FaultKind[];
   readonly faults: readonly Fault[];
+  /** Transactions across shards, snapshots and leases, in keyspaces of their own. */
+  readonly store?: StorePlan;
 }
 
 /** Whether shards may have been merged. A merge may happen even if its request timed out or was rejected. */

@@ -10,6 +10,7 @@ it("a failure report gives the violation, the preceding events and the replay co
     operations: 0,
     answered: 0,
     faults: {},
+    exercised: {},
     elections: 0,
     statesCompared: 0,
     virtualMs: 1234.5,

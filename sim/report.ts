@@ -4,19 +4,29 @@ import type { RunResult } from "./run.ts";
 /** Summarizes a plan in one line. */
 export function describePlan(plan: Plan): string {
   const { nodes, replicas, shards, partition, clients, keys, timing, faultKinds } = plan;
-  return `seed ${plan.seed}: ${nodes} nodes, ${replicas} replicas, ${shards} ${partition} shards, ${plan.statelessRouters} routers, ${clients} clients, ${keys} keys, election ${timing.electionMinMs} ms, faults ${faultKinds.join(" ") || "none"}`;
+  const kinds = [...faultKinds, ...(plan.store?.faultKinds ?? [])];
+  return `seed ${plan.seed}: ${nodes} nodes, ${replicas} replicas, ${shards} ${partition} shards, ${plan.statelessRouters} routers, ${clients} clients, ${keys} keys, election ${timing.electionMinMs} ms, faults ${kinds.join(" ") || "none"}${describeStore(plan)}`;
+}
+
+function describeStore({ store }: Plan): string {
+  if (store === undefined) return "";
+  const clients = Object.entries(store.clients).filter(([, count]) => count > 0);
+  return `; clients for ${clients.map(([name, count]) => `${name} ${count}`).join(", ")}`;
 }
 
 const timelineLines = 60;
 
-/** Formats a failure: the seed, the violation, the preceding events and the command that replays the run. */
-export function describeFailure(result: RunResult): string {
+/**
+ * Formats a failure: the seed, the violation, the preceding events and the command that replays the run.
+ * @param flags - those that selected the plan
+ */
+export function describeFailure(result: RunResult, flags = ""): string {
   const { plan, violation, timeline, virtualMs } = result;
   return [
     `seed ${plan.seed} FAILED at ${virtualMs.toFixed(1)} ms: ${violation?.message ?? ""}`,
     `  ${describePlan(plan)}`,
     "  timeline (virtual ms):",
     ...timeline.slice(-timelineLines).map((line) => `  ${line}`),
-    `  replay: npm run sim -- --seeds 1 --from ${plan.seed}`,
+    `  replay: npm run sim -- ${flags}--seeds 1 --from ${plan.seed}`,
   ].join("\n");
 }

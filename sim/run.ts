@@ -5,6 +5,7 @@ import { checkExpiry } from "./checker/invariants/expiry.ts";
 import { checkHistory, checkRevisionOrder } from "./checker/invariants/linearizable-history.ts";
 import { checkService } from "./checker/invariants/service.ts";
 import type { Clocks } from "./checker/register.ts";
+import { valueOfBytes } from "./checker/values.ts";
 import { unexpectedException, Violation } from "./checker/violation.ts";
 import type { Assembly } from "./cluster/assembly.ts";
 import { SimCluster } from "./cluster/cluster.ts";
@@ -14,8 +15,9 @@ import type { Mutant } from "./mutants/mutant.ts";
 import { mayMerge, type Plan, planRun } from "./plan.ts";
 import { Monitor } from "./probes/monitor.ts";
 import { Trace } from "./probes/trace.ts";
+import { StorePhases } from "./store-phases.ts";
 import { allOf } from "./workload/keys.ts";
-import { Watcher } from "./workload/watcher.ts";
+import { knownChanges, Watcher } from "./workload/watcher.ts";
 import { Workload } from "./workload/workload.ts";
 
 export interface RunOptions {
@@ -34,6 +36,8 @@ export interface RunResult {
   readonly answered: number;
   /** Counts by kind. */
   readonly faults: Readonly<Record<string, number>>;
+  /** How often the store workload exercised each feature. */
+  readonly exercised: Readonly<Record<string, number>>;
   readonly elections: number;
   readonly statesCompared: number;
   readonly virtualMs: number;
@@ -71,6 +75,7 @@ class Run {
   readonly #history = new History();
   readonly #workload: Workload;
   readonly #watchers: readonly Watcher[];
+  readonly #store: StorePhases | undefined;
   #events = 0;
 
   constructor(plan: Plan, options: RunOptions) {
@@ -109,8 +114,14 @@ class Run {
       const name = `w${i + 1}`;
       const endpoints = (): readonly Endpoint[] => this.#cluster.endpoints;
       const { clock } = world;
-      return new Watcher({ name, plan, clock, history: this.#history, endpoints, random: random.fork(name) });
+      return new Watcher({
+        ...{ name, keyspace: "default", partition: plan.partition, mayMerge: mayMerge(plan) },
+        ...{ textOf: valueOfBytes, clock, history: this.#history, endpoints, random: random.fork(name) },
+      });
     });
+    this.#store =
+      plan.store &&
+      new StorePhases(plan, plan.store, this.#cluster, this.#history, (...wait) => this.#await(...wait));
   }
 
   execute(): RunResult {
@@ -131,11 +142,12 @@ class Run {
     return {
       plan: this.#plan,
       violation,
-      operations: this.#history.operations.length,
+      operations: this.#history.operations.length + (this.#store?.workload.operations ?? 0),
       answered: this.#history.operations.filter(
         ({ answer: response }) => response !== undefined && isCertain(response),
       ).length,
       faults: faults.counts,
+      exercised: this.#store?.workload.counts ?? {},
       elections: this.#monitor.leaders.elections,
       statesCompared: this.#monitor.agreement.statesCompared,
       virtualMs: this.#clock.nowMs(),
@@ -154,9 +166,11 @@ class Run {
       this.#until("the cluster forms", 20_000 + 20 * electionMaxMs, () => cluster.isReady);
       this.#note("the cluster is ready; load and faults begin");
       this.#configure();
+      this.#store?.prepare();
     }
     cluster.setNetwork({ ...calmLink, ...this.#plan.network });
     this.#workload.start();
+    this.#store?.workload.start();
     for (const watcher of this.#watchers) watcher.start();
     cluster.faults.schedule(this.#plan.faults);
     const faultsMs = this.#clock.nowMs();
@@ -168,6 +182,7 @@ class Run {
     // minute).
     this.#advance(500);
     this.#workload.stop();
+    this.#store?.stop();
     this.#until("the cluster heals", 90_000 + 20 * electionMaxMs, () => {
       // No replica can be placed while most nodes are draining.
       cluster.admin.activate();
@@ -195,6 +210,7 @@ class Run {
     this.#checkKeysExpire();
     this.#checkShardsServe();
     this.#checkWatchDelivery();
+    this.#store?.settle();
     this.#until("replicas catch up", 8000 + 20 * electionMaxMs, () => cluster.isCaughtUp);
     cluster.compareStates();
     cluster.checkTiling();
@@ -202,6 +218,7 @@ class Run {
     checkHistory(this.#history, { clockDriftMax, clocks: this.#clocks });
     checkExpiry(this.#history, this.#clocks);
     checkRevisionOrder(this.#history, (key) => this.#clockOf(key));
+    this.#store?.workload.check(2 * this.#clocks.offMsMax);
     let stopped = false;
     cluster.stop(() => {
       stopped = true;
@@ -234,14 +251,10 @@ class Run {
   #checkWatchDelivery(): void {
     for (const watcher of this.#watchers) watcher.disableBackpressure();
     const missing = (): string | undefined =>
-      this.#watchers.map((watcher) => watcher.missing()).find((what) => what !== undefined);
-    this.#until(
-      "watchers receive every change",
-      10_000 + 20 * this.#plan.timing.electionMaxMs,
-      () => missing() === undefined,
-      () => missing() ?? "",
-      100,
-    );
+      this.#watchers
+        .map((one) => one.missing(knownChanges(this.#history)))
+        .find((what) => what !== undefined);
+    this.#await("watchers receive every change", 10_000 + 20 * this.#plan.timing.electionMaxMs, missing);
     for (const watcher of this.#watchers) watcher.stop();
   }
 
@@ -360,6 +373,17 @@ class Run {
       }
       this.#advance(everyMs);
     }
+  }
+
+  /** Like `#until`, for an expensive condition that describes what is still `pending`. */
+  #await(what: string, boundMs: number, pending: () => string | undefined): void {
+    this.#until(
+      what,
+      boundMs,
+      () => pending() === undefined,
+      () => pending() ?? "",
+      100,
+    );
   }
 
   #momentMs = -1;

@@ -29,6 +29,8 @@ export interface NodeParts extends ProcessParts {
     readonly replicas: number;
     readonly partition: "hash" | "range";
   };
+  /** The cluster version of the build. Undefined for the current build. */
+  readonly supports: number | undefined;
   readonly engine: Engine;
   readonly timing: TimingPlan;
   readonly limits: LimitsPlan;

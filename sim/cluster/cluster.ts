@@ -62,6 +62,7 @@ export class SimCluster {
       links: this.links,
       copies: this.copies,
       nodes: () => this.nodes,
+      routers: this.routers,
       leaderOf: (shard) => this.leaderOf(this.groupAt(shard)),
       canLose: (node) => this.#canLose(node),
       replace: (gone) => this.#replace(gone),
@@ -177,10 +178,10 @@ export class SimCluster {
     return leader;
   }
 
-  shardOf(key: string): GroupId | undefined {
+  shardOf(key: string, name = "default"): GroupId | undefined {
     for (const endpoint of [...this.nodes, ...this.routers]) {
       const routes = endpoint.process?.routes;
-      const keyspace = routes?.keyspace("default");
+      const keyspace = routes?.keyspace(name);
       if (routes === undefined || keyspace === undefined) continue;
       const { partition, slots } = keyspace.descriptor;
       const entry = routes.lookup(

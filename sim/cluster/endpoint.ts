@@ -6,6 +6,7 @@ export type RouterRequest<T> = (router: Router, done: (response: T) => void) => 
 /** A node or a stateless router, as seen by a client that bypasses HTTP. */
 export interface Endpoint {
   readonly name: string;
+  readonly isStateless: boolean;
   /** Increases whenever the process is killed, paused or resumed. Earlier requests may then get no response. */
   readonly disturbances: number;
   readonly alive: boolean;

@@ -50,6 +50,9 @@ export interface SimNodeOptions {
 /** A simulated machine: a disk and, while it is running, the node's process. */
 export class SimNode implements Endpoint {
   readonly name: string;
+  readonly isStateless = false;
+  /** The cluster version of the installed build, from the next start on. Undefined for the current build. */
+  supports: number | undefined;
   readonly #options: SimNodeOptions;
   readonly #random: Random;
   #disk: MemoryDisk;
@@ -71,6 +74,7 @@ export class SimNode implements Endpoint {
     this.#options = options;
     this.name = options.name;
     const { plan, random } = options.world;
+    this.supports = plan.initialVersion;
     this.#random = random.fork(`node ${options.name}`);
     const syncs = this.#random.fork("syncs");
     const micros = plan.syncMsMax * 1000;
@@ -186,6 +190,7 @@ export class SimNode implements Endpoint {
       ...(bootstrap && this.#wipes === 0
         ? { bootstrap: { shards: plan.shards, replicas: plan.replicas, partition: plan.partition } }
         : {}),
+      supports: this.supports,
       engine,
       timing: { ...plan.timing, ...mutant?.timing },
       limits: plan.limits,

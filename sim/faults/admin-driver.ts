@@ -2,6 +2,7 @@ import { equalBytes, type GroupId, type ShardDescriptor } from "#proto";
 import type { PlacementView } from "../cluster/assembly.ts";
 import type { SimNode } from "../cluster/sim-node.ts";
 import type { World } from "../cluster/world.ts";
+import { scratchKeyspace } from "../workload/store/names.ts";
 import type { AdminAction } from "./schedule.ts";
 
 /** What the driver needs to know about the cluster. */
@@ -44,6 +45,10 @@ export class AdminDriver {
         return this.#membership(node(action.node), "nodes.drain", "nodes.undrain");
       case "decommission":
         return this.#membership(node(action.node), "nodes.decommission", "nodes.recommission");
+      case "deleteKeyspace":
+        return this.#submit("keyspaces.delete", { name: scratchKeyspace })
+          ? () => this.createKeyspace({ name: scratchKeyspace, shards: 1 })
+          : undefined;
       default:
         return this.#submit("rebalance", {}) ? () => {} : undefined;
     }
@@ -81,6 +86,10 @@ export class AdminDriver {
   #membership(name: string | undefined, operation: string, opposite: string): (() => void) | undefined {
     if (name === undefined || !this.#submit(operation, { name })) return undefined;
     return () => void this.#submit(opposite, { name });
+  }
+
+  createKeyspace(parameters: Readonly<Record<string, unknown>>): void {
+    this.#submit("keyspaces.create", parameters);
   }
 
   /** Changes cluster settings, retrying until the change is accepted. */

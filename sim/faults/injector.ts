@@ -1,9 +1,12 @@
 import type { Random } from "#runtime";
 import type { SimNode } from "../cluster/sim-node.ts";
+import type { SimRouter } from "../cluster/sim-router.ts";
 import type { World } from "../cluster/world.ts";
 import type { DirectoryCopies } from "./directory-copies.ts";
 import type { Links } from "./links.ts";
+import { injectRouterFault } from "./router-faults.ts";
 import type { AdminAction, CopyFault, Fault, Target } from "./schedule.ts";
+import type { RouterFault, Upgrade } from "./store-faults.ts";
 
 /** The parts of the cluster that faults act on. */
 export interface FaultContext {
@@ -11,6 +14,7 @@ export interface FaultContext {
   readonly links: Links;
   readonly copies: DirectoryCopies;
   readonly nodes: () => readonly SimNode[];
+  readonly routers: readonly SimRouter[];
   /** Returns the leader of the group at this position, where 0 is placement. */
   readonly leaderOf: (shard: number) => SimNode | undefined;
   /** Whether every shard keeps a quorum of initialized replicas without this node's disk. */
@@ -99,7 +103,16 @@ export class FaultInjector {
       case "decommission":
       case "rebalance":
       case "merge":
+      case "deleteKeyspace":
         return this.#context.reshape(fault);
+      case "routerCrash":
+      case "routerDelay":
+      case "routerPause": {
+        const router = this.#context.routers[fault.router];
+        return router === undefined ? undefined : injectRouterFault(this.#context.world, router, fault);
+      }
+      case "upgrade":
+        return this.#upgrade(this.#context.nodes()[fault.node]);
       case "wipe":
         return this.#wipe(fault);
       case "duplicateProcess":
@@ -119,6 +132,8 @@ export class FaultInjector {
       Fault,
       | AdminAction
       | CopyFault
+      | RouterFault
+      | Upgrade
       | { kind: "partition" | "natsRestart" | "transferLeader" | "wipe" | "powerLoss" }
     >,
   ): (() => void) | undefined {
@@ -153,6 +168,13 @@ export class FaultInjector {
       default:
         return this.#injectDiskFault(node, fault);
     }
+  }
+
+  #upgrade(node: SimNode | undefined): (() => void) | undefined {
+    if (node === undefined) return undefined;
+    this.#note(`${node.name} is upgraded`);
+    node.supports = undefined;
+    return this.#kill(node, "all");
   }
 
   #copy(fault: CopyFault): void {

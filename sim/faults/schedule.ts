@@ -1,4 +1,5 @@
 import type { Random } from "#runtime";
+import type { RouterFault, Upgrade } from "./store-faults.ts";
 
 /** The kinds of fault. Some last for a whole run (`wholeRunKinds`); the others are scheduled events. */
 export const faultKinds = [
@@ -76,6 +77,8 @@ export type Fault = { readonly atMs: number; readonly forMs: number } & (
   | { readonly kind: "transferLeader"; readonly shard: number; readonly to: number }
   | AdminAction
   | Copy
+  | RouterFault
+  | Upgrade
 );
 
 /**
@@ -103,6 +106,8 @@ export type AdminAction =
   | { readonly kind: "drain"; readonly node: number }
   | { readonly kind: "decommission"; readonly node: number }
   | { readonly kind: "rebalance" }
+  /** Deletes the store workload's scratch keyspace. It is created again when the action ends. */
+  | { readonly kind: "deleteKeyspace" }
   /** Merges the shard with its right neighbour or, if it has none, with its left. */
   | { readonly kind: "merge"; readonly shard: number };
 

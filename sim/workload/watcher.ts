@@ -2,25 +2,38 @@ import { type Change, decodeKey, noBytes } from "#proto";
 import type { WatchListener } from "#router/routing";
 import type { Random, VirtualClock } from "#runtime";
 import { partsOf } from "../checker/effects.ts";
-import type { History, KeyCall, KeyResponse, Moment } from "../checker/history.ts";
-import { valueOfBytes } from "../checker/values.ts";
+import type { History, KeyResponse, Moment } from "../checker/history.ts";
 import { Violation } from "../checker/violation.ts";
 import type { Endpoint } from "../cluster/endpoint.ts";
-import { mayMerge, type Plan } from "../plan.ts";
 
 /** A change as a watcher received it. */
-interface WatchedChange {
+export interface WatchedChange {
   readonly kind: Change["kind"];
   readonly revision: number;
   readonly value: string | undefined;
 }
 
+/** A change that a client knows to be committed. */
+export interface KnownChange {
+  readonly key: string;
+  readonly kind: Change["kind"];
+  readonly revision: number;
+  /** Undefined if the client does not know the value, or the change has none. */
+  readonly value: string | undefined;
+  /** When the client requested the change. Undefined if it only read the result. */
+  readonly called: Moment | undefined;
+}
+
 export interface WatcherOptions {
   readonly name: string;
-  readonly plan: Plan;
+  readonly keyspace: string;
+  readonly partition: "hash" | "range";
+  readonly mayMerge: boolean;
+  readonly textOf: (bytes: Uint8Array) => string;
+  readonly onChange?: (key: string, change: WatchedChange) => void;
   readonly clock: VirtualClock;
   readonly random: Random;
-  readonly history: History;
+  readonly history: Pick<History, "moment">;
   readonly endpoints: () => readonly Endpoint[];
 }
 
@@ -92,7 +105,7 @@ export class Watcher {
     const from = this.#token === undefined ? {} : { from: this.#token };
     const ranges = [{ start: noBytes, end: noBytes }];
     const options = { initial: this.#isInitial, values: true, timeoutMs: startTimeoutMs };
-    const intent = { keyspace: "default", ranges, ...options, ...from };
+    const intent = { keyspace: this.#options.keyspace, ranges, ...options, ...from };
     endpoint.request<void>((router, done) => router.watch(intent, this.#listener(isSuperseded, done)), next);
     // Sometimes switch routers even though nothing has failed.
     if (random.chance(0.5)) clock.after(random.below(3000), next);
@@ -121,7 +134,7 @@ export class Watcher {
       },
       ended: (code, detail) => {
         // Changes from before a merge are not retained (ADR 10).
-        if (code === "compacted" && mayMerge(this.#options.plan)) this.#restart();
+        if (code === "compacted" && this.#options.mayMerge) this.#restart();
         else if (code !== "unavailable" && code !== "timeout" && code !== "too_busy")
           throw new Violation("watches can resume", `${this.#options.name}: ${code}: ${detail}`);
         done();
@@ -136,8 +149,8 @@ export class Watcher {
   }
 
   #receive({ kind, key: encoded, revision, value }: Change): void {
-    const { plan, name } = this.#options;
-    const key = Buffer.from(decodeKey(encoded, plan.partition)).toString("latin1");
+    const { partition, name, textOf, onChange } = this.#options;
+    const key = Buffer.from(decodeKey(encoded, partition)).toString("latin1");
     const received = this.#received.get(key) ?? [];
     const last = received.at(-1);
     const isAbsent = last !== undefined && last.kind !== "put";
@@ -148,38 +161,57 @@ export class Watcher {
         `${name}: ${key} ${kind} ${revision}${before}`,
       );
     }
-    received.push({ kind, revision, value: value === undefined ? undefined : valueOfBytes(value) });
+    const change = { kind, revision, value: value === undefined ? undefined : textOf(value) };
+    received.push(change);
+    onChange?.(key, change);
     this.#received.set(key, received);
   }
 
   /** Describes the first change that should have been delivered but is missing or different, if there is one. */
-  missing(): string | undefined {
-    const { history } = this.#options;
-    for (const operation of history.operations) {
-      for (const { key, call, observed } of operation.answer === undefined
-        ? []
-        : partsOf(operation, operation.answer)) {
-        const expected = changeOf(call, observed);
-        if (expected === undefined) continue;
-        const received = this.#received.get(key) ?? [];
-        const isCovered =
-          operation.called.order > (this.#startedAt?.order ?? Number.POSITIVE_INFINITY) ||
-          expected.revision > (received[0]?.revision ?? Number.POSITIVE_INFINITY);
-        if (!isCovered) continue;
-        const found = received.find(({ revision }) => revision === expected.revision);
-        if (found?.kind !== expected.kind || found.value !== expected.value)
-          return `${key}: ${JSON.stringify(expected)}, received ${JSON.stringify(found ?? "nothing")}`;
-      }
+  missing(changes: Iterable<KnownChange>): string | undefined {
+    for (const { key, called, ...expected } of changes) {
+      const received = this.#received.get(key) ?? [];
+      const isCovered =
+        (called?.order ?? -1) > (this.#startedAt?.order ?? Number.POSITIVE_INFINITY) ||
+        expected.revision > (received[0]?.revision ?? Number.POSITIVE_INFINITY);
+      if (!isCovered) continue;
+      const found = received.find(({ revision }) => revision === expected.revision);
+      if (found?.kind !== expected.kind || found.value !== (expected.value ?? found.value))
+        return `${key}: ${JSON.stringify(expected)}, received ${JSON.stringify(found ?? "nothing")}`;
     }
+    return undefined;
+  }
+
+  /** Describes a key whose last event is a put although `isAbsent` says that it is gone, if there is one. */
+  missingDelete(isAbsent: (key: string) => boolean): string | undefined {
+    for (const [key, changes] of this.#received)
+      if (isAbsent(key) && changes.at(-1)?.kind === "put") return `${key}: its deletion was not delivered`;
     return undefined;
   }
 }
 
-/** Returns the watch event that a call must produce, if any. */
-function changeOf(call: KeyCall, observed: KeyResponse | undefined): WatchedChange | undefined {
+/** Returns the changes that the writes of a history are known to have made. */
+export function* knownChanges({ operations }: History): Iterable<KnownChange> {
+  for (const operation of operations) {
+    if (operation.answer === undefined) continue;
+    for (const { key, call, observed } of partsOf(operation, operation.answer)) {
+      const change = changeOf(call.kind === "put" ? call.value : undefined, observed);
+      if (change !== undefined) yield { ...change, key, called: operation.called };
+    }
+  }
+}
+
+/**
+ * Returns the watch event that a write must produce, if any.
+ * @param value - the value that was put
+ */
+export function changeOf(
+  value: string | undefined,
+  observed: KeyResponse | undefined,
+): WatchedChange | undefined {
   switch (observed?.kind) {
     case "put":
-      return { kind: "put", revision: observed.revision, value: call.kind === "put" ? call.value : "" };
+      return { kind: "put", revision: observed.revision, value };
     case "counted":
       return { kind: "put", revision: observed.revision, value: String(observed.value) };
     case "deleted":

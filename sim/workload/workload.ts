@@ -1,4 +1,4 @@
-import { invariant, type Random, type VirtualClock } from "#runtime";
+import type { Random, VirtualClock } from "#runtime";
 import {
   type Call,
   type CallResponse,
@@ -13,11 +13,13 @@ import {
   type WriteCall,
 } from "../checker/history.ts";
 import { Violation } from "../checker/violation.ts";
-import type { Endpoint, RouterRequest } from "../cluster/endpoint.ts";
+import type { Endpoint } from "../cluster/endpoint.ts";
 import type { Mix, Plan } from "../plan.ts";
 import { batchRequest, recordBatch } from "./batches.ts";
+import { pickOne, weighted } from "./choices.ts";
 import { allOf, type Keys, keysOf } from "./keys.ts";
 import { rangeDeleteRequest, recordRangeDelete } from "./range-deletes.ts";
+import { Requests } from "./requests.ts";
 import { submitCall, submitTransaction } from "./router-calls.ts";
 import { recordScan, type ScanCall, scanRequest } from "./scans.ts";
 
@@ -36,9 +38,6 @@ type MultiCall = "scan" | "deleteRange" | "series";
 /** Some TTLs end while a call is in flight; others outlast the load. */
 const ttlsMs = [40, 200, 700, 2000] as const;
 
-/** A router must respond by the call's deadline. If it is later by more than this, it has lost the call. */
-const responseGraceMs = 1000;
-
 /** Closed-loop clients: each has one call in flight, and waits for a think time before the next. */
 export class Workload {
   readonly #options: WorkloadOptions;
@@ -46,16 +45,17 @@ export class Workload {
   /** The highest revision that any client has seen, by key. Used to build conditions, some of which hold. */
   readonly #revisions = new Map<string, number>();
   #stopped = false;
-  #running = 0;
+  readonly #requests: Requests;
 
   constructor(options: WorkloadOptions) {
     this.#options = options;
     this.keys = keysOf(options.plan);
+    this.#requests = new Requests(options.clock);
   }
 
   /** The number of calls in flight. */
   get running(): number {
-    return this.#running;
+    return this.#requests.running;
   }
 
   start(): void {
@@ -120,7 +120,7 @@ export class Workload {
     const { clock, history, onResponse } = this.#options;
     const operation = history.begin(client, key, call, clock.nowMs());
     const lost: CallResponse = { kind: isRead(call) ? "noAnswer" : "unknown" };
-    this.#request<CallResponse>(
+    this.#requests.send<CallResponse>(
       endpoint,
       timeoutMs,
       (router, respond) => submitCall(router, key, call, timeoutMs, respond),
@@ -172,7 +172,7 @@ export class Workload {
     const sendCopy = (): void => {
       const alive = endpoints().filter((endpoint) => endpoint.alive);
       if (alive.length === 0) return onCopyResponse({ kind: "notApplied" });
-      this.#request<CallResponse>(
+      this.#requests.send<CallResponse>(
         pickOne(random, alive),
         plan.callTimeoutMs,
         (router, respond) =>
@@ -183,46 +183,6 @@ export class Workload {
     };
     sendCopy();
     for (let i = 1; i < copies; i++) clock.after(random.below(2 * plan.callTimeoutMs), sendCopy);
-  }
-
-  /**
-   * Checks that a request gets exactly one response, in time. `done` receives undefined if the process was killed or
-   * paused.
-   */
-  #request<T>(
-    endpoint: Endpoint,
-    timeoutMs: number,
-    send: RouterRequest<T>,
-    describe: () => string,
-    done: (response: T | undefined) => void,
-  ): void {
-    const { disturbances } = endpoint;
-    this.#running += 1;
-    let open = true;
-    let hasResponse = false;
-    const end = (response: T | undefined): void => {
-      if (!open) return;
-      open = false;
-      this.#running -= 1;
-      cancel();
-      done(response);
-    };
-    const isDisturbed = (): boolean => endpoint.disturbances !== disturbances;
-    const cancel = this.#options.clock.after(timeoutMs + responseGraceMs, () => {
-      if (endpoint.alive && !endpoint.paused && !isDisturbed())
-        throw new Violation("one response per call", `${endpoint.name} did not respond to: ${describe()}`);
-      end(undefined);
-    });
-    if (!endpoint.alive) {
-      this.#options.clock.after(0, () => end(undefined));
-      return;
-    }
-    endpoint.request(send, (response) => {
-      if (hasResponse && !isDisturbed())
-        throw new Violation("one response per call", `${endpoint.name} responded twice to: ${describe()}`);
-      hasResponse ||= response !== undefined;
-      end(response);
-    });
   }
 
   #scan(endpoint: Endpoint, client: string, random: Random, done: (hasResponse: boolean) => void): void {
@@ -237,7 +197,7 @@ export class Workload {
       isStale: random.chance(0.3),
     };
     const called = history.moment(clock.nowMs());
-    this.#request(
+    this.#requests.send(
       endpoint,
       plan.callTimeoutMs,
       scanRequest(scan, plan.callTimeoutMs),
@@ -263,7 +223,7 @@ export class Workload {
       end: random.chance(0.4) ? "" : pickOne(random, keys),
     };
     const called = history.moment(clock.nowMs());
-    this.#request(
+    this.#requests.send(
       endpoint,
       plan.callTimeoutMs,
       rangeDeleteRequest(range, plan.callTimeoutMs),
@@ -280,7 +240,7 @@ export class Workload {
     const key = pickOne(random, allOf(this.keys));
     const calls = Array.from({ length: 2 + random.below(3) }, (_, i) => this.#write(random, key, i));
     const operations = calls.map((call) => history.begin(client, key, call, clock.nowMs()));
-    this.#request(
+    this.#requests.send(
       endpoint,
       plan.callTimeoutMs,
       batchRequest(key, calls, plan.callTimeoutMs),
@@ -406,20 +366,4 @@ export class Workload {
     const floor = known !== undefined && random.chance(0.4) ? { minRevision: known } : {};
     return { kind: "staleGet", ...bound, ...floor };
   }
-}
-
-function pickOne<T>(random: Random, from: readonly T[]): T {
-  const chosen = from[random.below(from.length)];
-  invariant(chosen !== undefined, "the list of choices is not empty");
-  return chosen;
-}
-
-function weighted(random: Random, mix: Mix): keyof Mix {
-  const entries = Object.entries(mix) as [keyof Mix, number][];
-  let left = random.below(entries.reduce((sum, [, share]) => sum + share, 0));
-  for (const [kind, share] of entries) {
-    if (left < share) return kind;
-    left -= share;
-  }
-  return "get";
 }

@@ -1,0 +1,73 @@
+import type { History } from "./checker/history.ts";
+import { Violation } from "./checker/violation.ts";
+import type { SimCluster } from "./cluster/cluster.ts";
+import { mayMerge, type Plan } from "./plan.ts";
+import { addressOf, scratchKeyspace, textOf } from "./workload/store/names.ts";
+import type { StorePlan } from "./workload/store/plan.ts";
+import { StoreWorkload } from "./workload/store/store-workload.ts";
+
+/** Advances time until `pending` returns undefined. After `boundMs`, it fails the run with the text of `pending`. */
+export type Await = (what: string, boundMs: number, pending: () => string | undefined) => void;
+
+/** The part that the store workload has in each phase of a run. */
+export class StorePhases {
+  readonly workload: StoreWorkload;
+  readonly #plan: StorePlan;
+  readonly #cluster: SimCluster;
+  readonly #await: Await;
+  readonly #healMs: number;
+
+  constructor(plan: Plan, store: StorePlan, cluster: SimCluster, history: History, wait: Await) {
+    const { clock, random } = cluster.world;
+    this.#plan = store;
+    this.#cluster = cluster;
+    this.#await = wait;
+    // A lease that was renewed under a clock that had jumped ahead lasts that much longer.
+    this.#healMs = 30_000 + 20 * plan.timing.electionMaxMs;
+    this.workload = new StoreWorkload({
+      ...{ plan: store, clock, history, random: random.fork("store"), mayMerge: mayMerge(plan) },
+      endpoints: () => cluster.endpoints,
+      shardOf: (name) => cluster.shardOf(textOf(addressOf(name).key), addressOf(name).keyspace),
+    });
+  }
+
+  /** Creates the keyspaces, and waits until every router knows them. */
+  prepare(): void {
+    const { shards, hasScratch } = this.#plan;
+    const wanted = [
+      { name: "hash", partition: "hash", shards: shards.hash, slots: 16 },
+      { name: "range", partition: "range", shards: shards.range },
+      ...(hasScratch ? [{ name: scratchKeyspace, shards: 1 }] : []),
+    ];
+    const { admin, nodes, routers } = this.#cluster;
+    for (const keyspace of wanted) admin.createKeyspace(keyspace);
+    const isKnown = (name: string): boolean =>
+      [...nodes, ...routers].every(({ process }) => process?.routes.keyspace(name) !== undefined);
+    this.#await("keyspaces are created", this.#healMs, () =>
+      this.#cluster.isReady
+        ? wanted.find(({ name }) => !isKnown(name))?.name
+        : this.#cluster.describeReadiness(),
+    );
+  }
+
+  /** Ends the load. */
+  stop(): void {
+    this.workload.stop();
+    if (this.#plan.mustProgress && !this.#cluster.admin.settle())
+      throw new Violation(
+        "splits make progress",
+        "a split did not finish while transactions kept its shard busy",
+      );
+  }
+
+  /** Liveness: once all faults are healed, all keys can be read, leases end, and nothing is left behind. */
+  settle(): void {
+    const { workload } = this;
+    this.#await("transactions finish", this.#healMs, () => workload.unfinished);
+    workload.startFinalReads();
+    this.#await("all keys can be read, and leases end", this.#healMs, () => workload.unfinished);
+    for (const watcher of workload.watchers.all) watcher.disableBackpressure();
+    this.#await("watchers receive every change", this.#healMs, () => workload.undelivered());
+    for (const watcher of workload.watchers.all) watcher.stop();
+  }
+}

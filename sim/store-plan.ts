@@ -1,0 +1,96 @@
+/**
+ * Plans for the store workload: transactions across shards and keyspaces, snapshots and leases.
+ * @module
+ */
+import { type Random, seededRandom } from "#runtime";
+import { type Fault, type FaultKind, planFaults } from "./faults/schedule.ts";
+import { type StoreFaultKind, storeFaultKinds } from "./faults/store-faults.ts";
+import { planStoreFaults } from "./faults/store-schedule.ts";
+import { type Plan, pick, planRun } from "./plan.ts";
+import type { StorePlan } from "./workload/store/plan.ts";
+
+/** Long enough for a lease to expire, and for a leader to resolve a part, while clients still run. */
+const storeFaultMs = 3000;
+
+/** Plans a short run in which nearly all load is the store workload. */
+export function planStoreRun(seed: number): Plan {
+  const plan = planRun(seed, storeFaultMs);
+  const nodes = Math.min(plan.nodes, 3 + (seed % 3));
+  const small: Plan = {
+    ...plan,
+    ...{ nodes, replicas: Math.min(plan.replicas, nodes < 5 ? 3 : 5), shards: 1 + (seed % 2) },
+    ...{ clients: 1, keys: 1, counters: 0, pairs: 0, watchers: 0, valueBytesMax: 16, thinkMsMax: 200 },
+  };
+  const planned = withStore(small);
+  return seededRandom(`progress/${seed}`).chance(0.1) ? withProgress(planned) : planned;
+}
+
+/** Gives every fourth seed the store workload, in place of half its clients and half its duration. */
+export function planMixedRun(seed: number): Plan {
+  if (seed % 4 !== 0) return planRun(seed);
+  const plan = planRun(seed, storeFaultMs);
+  return withStore({ ...plan, clients: Math.ceil(plan.clients / 2) });
+}
+
+/** Adds the store workload and its faults. The plan's faults are drawn again, so that they reach the new shards. */
+function withStore(plan: Plan): Plan {
+  const random = seededRandom(`store/${plan.seed}`);
+  const kinds = storeFaultKinds.filter((kind) => random.fork(kind).chance(kind === "upgrade" ? 0.1 : 0.35));
+  const store = planStore(random.fork("workload"), kinds);
+  const isUpgraded = kinds.includes("upgrade");
+  // The machines that these faults start run the new build, which would raise the cluster version too early.
+  const startsMachine = (kind: FaultKind): boolean =>
+    ["wipe", "duplicateProcess", "diskRolledBack"].includes(kind);
+  const faultKinds = plan.faultKinds.filter((kind) => !(isUpgraded && startsMachine(kind)));
+  const setting = {
+    ...{ ...plan, intensity: 1, windowBytes: plan.limits.windowBytes },
+    // The shards of the internal keyspace and of splits come after these.
+    shards: plan.shards + store.shards.hash + store.shards.range + 3,
+  };
+  const statelessRouters = Math.max(1, plan.statelessRouters);
+  const faults = [
+    ...planFaults(random.fork("faults"), faultKinds, setting),
+    ...planStoreFaults(random.fork("store faults"), kinds, { ...setting, statelessRouters }),
+  ];
+  return {
+    ...{ ...plan, store, faultKinds, statelessRouters, early: false },
+    ...(isUpgraded ? { initialVersion: 4 } : {}),
+    faults: faults.sort((a, b) => a.atMs - b.atMs),
+  };
+}
+
+/** Each run has leases and snapshots, and two of the other scenarios, so that their few keys are contended. */
+function planStore(random: Random, faultKinds: readonly StoreFaultKind[]): StorePlan {
+  const first = pick(random, ["randomCalls", "randomCalls", "lists"] as const);
+  const second = pick(random, ["lists", "bank", "reservations", "orderedWriter"] as const);
+  const clients = { randomCalls: 0, lists: 0, bank: 0, reservations: 0, orderedWriter: 0 };
+  clients[first] += 2 + random.below(2);
+  clients[second] += second === "orderedWriter" ? 1 : 2;
+  return {
+    shards: { hash: 2 + random.below(2), range: pick(random, [1, 2, 2]) },
+    clients,
+    snapshotReaders: pick(random, [1, 1, 2]),
+    snapshotPauseMsMax: pick(random, [20, 100, 400]),
+    isWatched: random.chance(0.5),
+    hasScratch: faultKinds.includes("deleteKeyspace"),
+    idShare: pick(random, [0, 0.2, 0.6]),
+    thinkMsMax: pick(random, [30, 60, 120]),
+    timeoutMs: pick(random, [300, 1000, 3000]),
+    mustProgress: false,
+    faultKinds,
+  };
+}
+
+/** Replaces all faults by splits. Writers of hot keys, snapshots and the splits must then all make progress. */
+export function withProgress({ initialVersion: _, ...plan }: Plan): Plan {
+  const splits = [0, 1, 2].map(
+    (i): Fault => ({ kind: "split", atMs: 200 * i, forMs: 1, shard: plan.shards + i, ways: 2 }),
+  );
+  const calm = { hasScratch: false, faultKinds: [], timeoutMs: 5000, mustProgress: true };
+  return {
+    ...plan,
+    ...(plan.store === undefined ? {} : { store: { ...plan.store, ...calm } }),
+    network: { ...plan.network, delayMsMax: Math.min(2, plan.network.delayMsMax), loss: 0, reorder: 0 },
+    ...{ faultKinds: ["split"], faults: splits, downAfterMs: undefined },
+  };
+}

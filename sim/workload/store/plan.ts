@@ -1,0 +1,23 @@
+import type { StoreFaultKind } from "../../faults/store-faults.ts";
+
+export type ScenarioName = "randomCalls" | "lists" | "bank" | "reservations" | "orderedWriter";
+
+/** The parameters of the store workload. */
+export interface StorePlan {
+  /** The initial number of shards of each keyspace. */
+  readonly shards: { readonly hash: number; readonly range: number };
+  readonly clients: Readonly<Record<ScenarioName, number>>;
+  readonly snapshotReaders: number;
+  /** The maximum pause of a snapshot's reader, in which the keys change. */
+  readonly snapshotPauseMsMax: number;
+  readonly isWatched: boolean;
+  /** Some transactions and leases also use a keyspace that faults delete. */
+  readonly hasScratch: boolean;
+  /** The fraction of transactions that have an idempotency key. */
+  readonly idShare: number;
+  readonly thinkMsMax: number;
+  readonly timeoutMs: number;
+  /** No request may fail, and splits must finish under load. */
+  readonly mustProgress: boolean;
+  readonly faultKinds: readonly StoreFaultKind[];
+}

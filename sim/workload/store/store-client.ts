@@ -1,0 +1,218 @@
+import type { Failure, ReadOutcome, ScanOutcome, TxnOutcome } from "#router/routing";
+import type { Random, VirtualClock } from "#runtime";
+import type { History, KeyResponse, Moment } from "../../checker/history.ts";
+import {
+  describeStoreOperation,
+  type StoreCall,
+  type StoreOperation,
+  type StoreOutcome,
+  unconditional,
+} from "../../checker/store/history.ts";
+import { Violation } from "../../checker/violation.ts";
+import type { Endpoint, RouterRequest } from "../../cluster/endpoint.ts";
+import { pickOne } from "../choices.ts";
+import type { Requests } from "../requests.ts";
+import { coveredRange } from "../scans.ts";
+import { addressOf, isWithin, type NameRange, nameOf, scratchKeyspace } from "./names.ts";
+import type { StorePlan } from "./plan.ts";
+import type { Scenario } from "./scenario.ts";
+import { type Script, together, wait } from "./script.ts";
+import { outcomeOf, requestOf, resultOfRead } from "./translation.ts";
+
+/** What all clients of the workload share. */
+export interface StoreContext {
+  readonly plan: StorePlan;
+  readonly clock: VirtualClock;
+  readonly history: Pick<History, "moment">;
+  readonly requests: Requests;
+  readonly endpoints: () => readonly Endpoint[];
+  readonly shardOf: (name: string) => number | undefined;
+  /** Counts an event for the run's summary. */
+  readonly count: (what: string, times?: number) => void;
+  /** Called with each failure that a router reports. */
+  readonly onFailure: (failure: Failure, what: string) => void;
+}
+
+/** What reads returned, by key. */
+export type Readings = ReadonlyMap<string, KeyResponse>;
+
+/** Covers the drift between the clock that measured a read's staleness and the simulation's. */
+const stalenessSlackMs = 5;
+
+/** One client of the store. It sends requests through changing routers, and records them in a scenario's history. */
+export class StoreClient {
+  readonly name: string;
+  readonly random: Random;
+  readonly context: StoreContext;
+  #serial = 0;
+
+  constructor(name: string, random: Random, context: StoreContext) {
+    this.name = name;
+    this.random = random;
+    this.context = context;
+  }
+
+  /** Returns a word that no other call returns. */
+  unique(): string {
+    return `${this.name}.${++this.#serial}`;
+  }
+
+  now(): Moment {
+    return this.context.history.moment(this.context.clock.nowMs());
+  }
+
+  sleep(ms: number): Script {
+    return wait((done) => void this.context.clock.after(ms, () => done(undefined)));
+  }
+
+  /** @returns undefined if the router was killed or paused */
+  *send<T extends { readonly kind: string }>(
+    what: string,
+    request: RouterRequest<T | Failure>,
+  ): Script<T | Failure | undefined> {
+    const { endpoints, requests, plan, onFailure } = this.context;
+    const all = endpoints();
+    // Faults target the stateless routers at each step of the protocol, so those get half of all requests.
+    const stateless = all.filter(({ isStateless, alive }) => isStateless && alive);
+    const alive =
+      stateless.length > 0 && this.random.chance(0.5) ? stateless : all.filter((one) => one.alive);
+    const endpoint = pickOne(this.random, alive.length > 0 ? alive : all);
+    const response = yield* wait<T | Failure | undefined>((done) =>
+      requests.send(endpoint, plan.timeoutMs, request, () => `${this.name} ${what}`, done),
+    );
+    if (response?.kind === "failed")
+      onFailure(response as Failure, `${this.name} ${what} through ${endpoint.name}`);
+    return response;
+  }
+
+  /** Records an operation that returns now. */
+  record(scenario: Scenario, called: Moment, call: StoreCall, outcome: StoreOutcome): void {
+    const { operations } = scenario;
+    operations.push({ id: called.order, client: this.name, call, called, returned: this.now(), outcome });
+  }
+
+  /**
+   * Runs a transaction. Some are sent several times with one idempotency key, concurrently or after a failure. All
+   * copies together must have one effect and the same response (R22).
+   */
+  *run(scenario: Scenario, call: StoreCall): Script<StoreOutcome> {
+    const { plan } = this.context;
+    const called = this.now();
+    const operation: StoreOperation = { id: called.order, client: this.name, call, called };
+    scenario.operations.push(operation);
+    const id = this.random.chance(plan.idShare) ? { id: this.unique() } : {};
+    const sent = this.#withScratch(call);
+    const intent = { ...requestOf(sent), ...id, timeoutMs: plan.timeoutMs };
+    const copy = (afterMs: number): Script => this.#sendCopy(operation, intent, afterMs);
+    const isRepeated = "id" in id && this.random.chance(0.3);
+    yield* together(isRepeated ? [copy(0), copy(this.random.below(20))] : [copy(0)]);
+    if ("id" in id && (operation.outcome?.kind === "unknown" || this.random.chance(0.2))) yield* copy(0);
+    const outcome = operation.outcome ?? { kind: "unknown" };
+    this.#countTransaction(call, outcome);
+    return outcome;
+  }
+
+  *#sendCopy(
+    operation: StoreOperation,
+    intent: ReturnType<typeof requestOf> & { readonly id?: string; readonly timeoutMs: number },
+    afterMs: number,
+  ): Script {
+    if (afterMs > 0) yield* this.sleep(afterMs);
+    const what = describeStoreOperation(operation);
+    const response = yield* this.send<TxnOutcome>(what, (router, done) => router.execute(intent, done));
+    const [outcome, earlier] = [outcomeOf(response), operation.outcome];
+    if (response?.kind === "ran" && response.replayed) this.context.count("replayed responses");
+    if (earlier?.kind === "ran" || earlier?.kind === "stopped") {
+      const isCertain = outcome.kind === "ran" || outcome.kind === "stopped";
+      if (!isCertain || JSON.stringify(outcome) === JSON.stringify(earlier)) return;
+      const both = `${describeStoreOperation(operation)}, and then ${JSON.stringify(outcome)}`;
+      throw new Violation("one response per idempotency key", both);
+    }
+    if (earlier?.kind === "unknown" && outcome.kind === "notApplied") return;
+    operation.outcome = outcome;
+    operation.returned = this.now();
+  }
+
+  /** Adds a write to the keyspace that is deleted under load. It comes last, so that the results keep their positions. */
+  #withScratch(call: StoreCall): StoreCall {
+    if (!this.context.plan.hasScratch || call.steps.length < 2 || !this.random.chance(0.3)) return call;
+    const put = { kind: "put", key: `${scratchKeyspace}:${this.random.below(4)}`, value: "" } as const;
+    return { ...call, steps: [...call.steps, put] };
+  }
+
+  #countTransaction({ conditions, steps, otherwise }: StoreCall, outcome: StoreOutcome): void {
+    const { count, shardOf } = this.context;
+    const parts = [...conditions, ...steps, ...otherwise];
+    const shards = new Set(parts.map((part) => shardOf("key" in part ? part.key : part.start)));
+    if (outcome.kind === "unknown") count("unknown outcomes");
+    if (outcome.kind !== "ran") return;
+    count(shards.size > 1 ? "transactions across shards" : "writes to one shard");
+    if (outcome.held && conditions.some(({ kind }) => kind === "count")) count("range counts that held");
+  }
+
+  /** Reads one key outside a transaction, at a random consistency level. @returns undefined after a failure */
+  *read(scenario: Scenario, name: string): Script<KeyResponse | undefined> {
+    const called = this.now();
+    const consistency = pickOne(this.random, ["linearizable", "linearizable", "leader", "stale"] as const);
+    const intent = { ...addressOf(name), consistency, timeoutMs: this.context.plan.timeoutMs };
+    const outcome = yield* this.send<ReadOutcome>(`get ${name}`, (router, done) => router.read(intent, done));
+    if (outcome === undefined || outcome.kind === "failed") return undefined;
+    const result = resultOfRead(outcome.kind === "found" ? outcome.stored : undefined);
+    this.#recordReads(scenario, called, outcome.stalenessMs, new Map([[name, result]]));
+    return result;
+  }
+
+  /** Reads one page. It counts as a separate read of each key that it covers, because a page is not a transaction. */
+  *scan(scenario: Scenario, range: NameRange): Script<Readings> {
+    const called = this.now();
+    const consistency = this.random.chance(0.2) ? "stale" : "linearizable";
+    const page = yield* this.page(scenario.keys, range, { consistency });
+    if (page !== undefined) this.#recordReads(scenario, called, page.stalenessMs, page.readings);
+    return page?.readings ?? new Map();
+  }
+
+  /**
+   * Reads one page without recording it.
+   * @param names - all keys that can exist in the range
+   */
+  *page(
+    names: readonly string[],
+    range: NameRange,
+    source: { readonly consistency: "linearizable" | "stale"; readonly snapshot?: string },
+  ): Script<{ readonly readings: Readings; readonly stalenessMs: number | undefined } | undefined> {
+    const { keyspace, key: start } = addressOf(range.start);
+    const intent = {
+      ...{ ...source, keyspace, range: { start, end: addressOf(range.end).key } },
+      ...{ reverse: this.random.chance(0.3), limit: pickOne(this.random, [2, 1000, 1000]) },
+      ...{ maxBytes: 2 ** 20, keysOnly: false, timeoutMs: this.context.plan.timeoutMs },
+    };
+    const what = `scan from ${range.start}`;
+    const outcome = yield* this.send<ScanOutcome>(what, (router, done) => router.scan(intent, done));
+    if (outcome === undefined || outcome.kind === "failed") return undefined;
+    const part = coveredRange(intent.range, intent.reverse, outcome.rest);
+    const covered = { start: nameOf(keyspace, part.start), end: nameOf(keyspace, part.end) };
+    const found = new Map(outcome.items.map(({ key, stored }) => [nameOf(keyspace, key), stored]));
+    const inPage = names.filter((name) => isWithin(name, covered) && isWithin(name, range));
+    if (inPage.filter((name) => found.has(name)).length !== outcome.items.length)
+      throw new Violation("scan results are valid", `${what} returned ${[...found.keys()].join(" ")}`);
+    const readings = new Map(inPage.map((name) => [name, resultOfRead(found.get(name))]));
+    return { readings, stalenessMs: outcome.stalenessMs };
+  }
+
+  /** A stale read may take effect as long before its call as the staleness that it reports (R19). */
+  #recordReads(
+    scenario: Scenario,
+    called: Moment,
+    stalenessMs: number | undefined,
+    readings: Readings,
+  ): void {
+    const from =
+      stalenessMs === undefined ? called : { ...called, ms: called.ms - stalenessMs - stalenessSlackMs };
+    for (const [key, result] of readings)
+      this.record(scenario, from, unconditional({ kind: "get", key }), {
+        kind: "ran",
+        held: true,
+        results: [result],
+      });
+  }
+}

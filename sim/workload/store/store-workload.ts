@@ -1,0 +1,147 @@
+import type { Failure } from "#router/routing";
+import type { Random } from "#runtime";
+import { appliedSteps } from "../../checker/store/history.ts";
+import { Violation } from "../../checker/violation.ts";
+import { Requests } from "../requests.ts";
+import { Bank, Lists, OrderedWriter, Reservations } from "./applications.ts";
+import type { ScenarioName } from "./plan.ts";
+import { RandomCalls } from "./random-calls.ts";
+import { type Scenario, valueIn } from "./scenario.ts";
+import { runScript, type Script } from "./script.ts";
+import { readSnapshot } from "./snapshot-reader.ts";
+import { StoreClient, type StoreContext } from "./store-client.ts";
+import { StoreWatchers } from "./store-watchers.ts";
+import { outcomeOfFailure } from "./translation.ts";
+
+export interface StoreWorkloadOptions extends Omit<StoreContext, "requests" | "count" | "onFailure"> {
+  readonly random: Random;
+  readonly mayMerge: boolean;
+}
+
+/** Closed-loop clients that run transactions across shards and keyspaces, read snapshots and hold leases. */
+export class StoreWorkload {
+  /** How often each feature was exercised. */
+  readonly counts: Record<string, number> = {};
+  readonly watchers: StoreWatchers;
+  readonly #context: StoreContext;
+  readonly #random: Random;
+  readonly #scenarios: ReadonlyMap<Scenario, number>;
+  /** The values that the final reads returned. */
+  readonly #final = new Map<string, string | undefined>();
+  /** The scripts that are running, with what each is waiting for. */
+  readonly #running = new Map<string, string>();
+  #stopped = false;
+
+  constructor({ random, mayMerge, ...shared }: StoreWorkloadOptions) {
+    this.#random = random;
+    this.#context = {
+      ...shared,
+      requests: new Requests(shared.clock),
+      count: (what, times = 1) => {
+        this.counts[what] = (this.counts[what] ?? 0) + times;
+      },
+      onFailure: (failure, what) => this.#onFailure(failure, what),
+    };
+    const all: Readonly<Record<ScenarioName, Scenario>> = {
+      ...{ randomCalls: new RandomCalls(), lists: new Lists(), bank: new Bank() },
+      ...{ reservations: new Reservations(), orderedWriter: new OrderedWriter() },
+    };
+    const clients = Object.entries(shared.plan.clients) as [ScenarioName, number][];
+    this.#scenarios = new Map(
+      clients.filter(([, count]) => count > 0).map(([name, count]) => [all[name], count]),
+    );
+    this.watchers = new StoreWatchers(
+      [...this.#scenarios.keys()],
+      this.#context,
+      random.fork("watchers"),
+      mayMerge,
+    );
+  }
+
+  /** Describes the clients that have not finished, or returns undefined if all have. */
+  get unfinished(): string | undefined {
+    if (this.#running.size === 0) return undefined;
+    return [...this.#running].map(([name, state]) => `${name}: ${state}`).join("; ");
+  }
+
+  start(): void {
+    const { plan } = this.#context;
+    const scenarios = [...this.#scenarios.keys()];
+    let clients = 0;
+    for (const [scenario, count] of this.#scenarios) {
+      for (let i = 0; i < count; i++)
+        this.#spawn(`t${++clients}`, (client) => this.#repeat(client, () => scenario.act(client)));
+    }
+    for (let i = 1; i <= plan.snapshotReaders; i++)
+      this.#spawn(`s${i}`, (client) => this.#repeat(client, () => readSnapshot(client, scenarios)));
+    for (const watcher of plan.isWatched ? this.watchers.all : []) watcher.start();
+  }
+
+  /** Starts no further action. */
+  stop(): void {
+    this.#stopped = true;
+  }
+
+  /** Reads all keys until that succeeds, and until no key remains that belongs to a lease. */
+  startFinalReads(): void {
+    for (const scenario of this.#scenarios.keys())
+      this.#spawn(`last of ${scenario.name}`, (client) => this.#readFinally(client, scenario));
+  }
+
+  /** Describes a committed change that the watchers have not received, if there is one. */
+  undelivered(): string | undefined {
+    return this.watchers.missing((name) => this.#final.get(name) === undefined);
+  }
+
+  /** @throws Violation unless every scenario's history is strictly serializable */
+  check(clockErrorMs: number): void {
+    this.watchers.recordUnexplained();
+    for (const scenario of this.#scenarios.keys()) {
+      const verdict = scenario.check(clockErrorMs);
+      if (verdict.ok) continue;
+      const lines = verdict.around.map((line) => `\n    ${line}`).join("");
+      const what = `${scenario.name}: ${verdict.undecided ? "undecided: " : ""}${verdict.why}${lines}`;
+      throw new Violation("strictly serializable history", what);
+    }
+  }
+
+  get operations(): number {
+    return [...this.#scenarios.keys()].reduce((sum, { operations }) => sum + operations.length, 0);
+  }
+
+  #spawn(name: string, script: (client: StoreClient) => Script): void {
+    this.#running.set(name, "a request is in flight");
+    const client = new StoreClient(name, this.#random.fork(name), this.#context);
+    runScript(script(client), () => this.#running.delete(name));
+  }
+
+  *#repeat(client: StoreClient, act: () => Script): Script {
+    const { thinkMsMax } = this.#context.plan;
+    for (;;) {
+      yield* client.sleep(1 + client.random.below(thinkMsMax * 1000) / 1000);
+      if (this.#stopped) return;
+      yield* act();
+    }
+  }
+
+  *#readFinally(client: StoreClient, scenario: Scenario): Script {
+    for (; ; yield* client.sleep(300)) {
+      const call = scenario.readAll();
+      const outcome = yield* client.run(scenario, call);
+      const reads = appliedSteps({ id: 0, client: client.name, called: client.now(), call, outcome });
+      for (const { step, result } of reads) this.#final.set(step.key, valueIn(result));
+      const leased = reads.filter(({ result }) => result === undefined);
+      if (outcome.kind === "ran" && leased.length === 0) return;
+      const keys = leased.map(({ step }) => step.key).join(" ");
+      this.#running.set(client.name, outcome.kind === "ran" ? `${keys} outlived their lease` : outcome.kind);
+    }
+  }
+
+  #onFailure(failure: Failure, what: string): void {
+    const { code, detail } = failure;
+    if (code === "contention") this.#context.count("contention failures");
+    const isOrdinary = outcomeOfFailure(failure).kind === "stopped" || code === "snapshot_gone";
+    if (this.#context.plan.mustProgress && !isOrdinary)
+      throw new Violation("clients make progress", `${what}: ${code}: ${detail}`);
+  }
+}
