@@ -2,6 +2,8 @@ import {
   checkedCommand,
   clientSessionsSince,
   commandTxn,
+  cutTag,
+  decodeCutCommand,
   decodeExpire,
   decodeIdempotencyLimits,
   decodeKeepHistory,
@@ -19,11 +21,13 @@ import {
   mergeTags,
   noopTag,
   operationTags,
+  snapshotsSince,
   splitTag,
   txnMinClusterVersion,
   watermarkTag,
 } from "#proto";
 import type { ClockResult, LogCommand } from "./command.ts";
+import { applyCut } from "./cut.ts";
 import { applyExpire, applyWatermark } from "./expiry.ts";
 import { applyMergeStep } from "./merge.ts";
 import type { ShardState } from "./shard-state.ts";
@@ -98,6 +102,7 @@ export const logCommands: readonly LogCommand[] = [
       return { clockMicros: shard.clockMicros };
     },
   },
+  { tag: cutTag, name: "snapshot", since: snapshotsSince, read: decodeCutCommand, apply: applyCut },
   { tag: splitTag, name: "split", since: 1, read: decodeSplit, apply: applySplit },
   { tag: mergeTags.freeze, name: "freeze", since: 1, ...mergeStep },
   { tag: mergeTags.merge, name: "merge", since: 1, ...mergeStep },

@@ -28,6 +28,7 @@ import {
   stateParts,
   stateRow,
 } from "../store/state-rows.ts";
+import { CutTable } from "./cut-table.ts";
 
 /** How many ids of merged shards are kept. A snapshot may overwrite a leftover replica of one of them. */
 const mergedIdsMax = 1_024;
@@ -58,6 +59,7 @@ export class ShardState {
   readonly idempotency: IdempotencyRecords;
   readonly ttls: TtlObserver | undefined;
   readonly history: History;
+  readonly cuts: CutTable;
   readonly #engine: Engine;
   readonly #locate: Locate;
   readonly #clockRow: Uint8Array;
@@ -87,6 +89,7 @@ export class ShardState {
     this.sessions = new SessionTable(group);
     this.clients = new ClientTable(group);
     this.history = new History(group, engine);
+    this.cuts = new CutTable(group);
     this.idempotency = new IdempotencyRecords(group);
     this.#engine = engine;
     this.#locate = locate;
@@ -122,6 +125,7 @@ export class ShardState {
   raiseWatermark(ms: number, tx: RowWriter): void {
     if (ms <= this.#watermarkMs) return;
     this.#watermarkMs = ms;
+    this.cuts.endHold();
     putWatermark(tx, this.group, ms);
     this.ttls?.watermarkRaised(this.group);
   }
@@ -202,6 +206,7 @@ export class ShardState {
   setFrozen(frozen: Frozen | undefined, tx: RowWriter): void {
     putFrozen(tx, this.group, frozen);
     this.#frozen = frozen;
+    this.cuts.endHold();
     this.history.wakeWatchers();
   }
 
@@ -209,6 +214,7 @@ export class ShardState {
   absorb(source: ShardState, merged: ShardDescriptor, tx: RowWriter): void {
     this.setDescriptor(merged, tx);
     this.sessions.absorb(source.sessions);
+    this.cuts.absorb(source.cuts);
     this.clients.absorb(source.clients);
     this.idempotency.absorb(source.idempotency);
     this.#advanceClock(Math.max(this.#clockMicros, source.#clockMicros));
@@ -229,6 +235,7 @@ export class ShardState {
     this.history.checkpoint(this.#clockMicros, tx);
     this.clients.checkpoint(tx);
     this.idempotency.checkpoint(tx);
+    this.cuts.checkpoint(tx);
   }
 
   /** Reloads the state from the engine. @throws ProtocolError */
@@ -247,6 +254,7 @@ export class ShardState {
     this.history.load(this.#clockMicros);
     this.clients.load(engine);
     this.idempotency.load(engine);
+    this.cuts.load(engine);
   }
 
   #advanceClock(micros: number): void {

@@ -55,7 +55,13 @@ const idempotencyRecords: KeyedRows = {
   key: escapeKey,
 };
 
-const keyed: readonly KeyedRows[] = [legacySessions, idempotencyRecords, ttlIndex, data];
+const undo: KeyedRows = {
+  family: "meta",
+  prefix: (keyspace) => keyspaceRow(metaTags.shardUndo, keyspace, noBytes),
+  key: escapeKey,
+};
+
+const keyed: readonly KeyedRows[] = [legacySessions, idempotencyRecords, ttlIndex, undo, data];
 /** Rows keyed by the shard's id. */
 const named: readonly ((group: GroupId) => Range)[] = [stateRange, historyRange];
 
@@ -81,6 +87,10 @@ export function dataRange(keys: KeyRange): Range {
 
 export function ttlIndexRange(shard: ShardDescriptor): Range {
   return rangeOf(ttlIndex, shard);
+}
+
+export function undoRange(keys: KeyRange): Range {
+  return rangeOf(undo, keys);
 }
 
 export function idempotencyRange(shard: ShardDescriptor): Range {

@@ -1,6 +1,9 @@
 import { keyAfter } from "#proto";
 import type { Engine, Range } from "#storage";
 
+/** Where user rows are read: the engine, or the rows at a cut. */
+export type RowSource = Pick<Engine, "get" | "scan">;
+
 const pageRows = 1024;
 const pageBytes = 1 << 20;
 

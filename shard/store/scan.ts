@@ -14,10 +14,11 @@ import {
   slotsOf,
 } from "#proto";
 import { invariant } from "#runtime";
-import { type Engine, keyBytes, keyText, type Range, type Rows } from "#storage";
+import { keyBytes, keyText, type Range, type Rows } from "#storage";
 import type { KeyOrder, Slots } from "./key-order.ts";
 import { type Interval, unbounded } from "./known-keys.ts";
 import { dataRange, type KeyRange } from "./owned-rows.ts";
+import type { RowSource } from "./ranges.ts";
 
 /**
  * Reads one page of a scan. A page is read without yielding, so it shows one state of the shard. The limits keep that
@@ -49,7 +50,7 @@ type ByKeys = ScanRequest & Required<Pick<ScanRequest, "keys">>;
  * @param order - a cache that mirrors `engine`
  */
 export function readPage(
-  engine: Engine,
+  engine: RowSource,
   request: ScanRequest,
   shard: ShardDescriptor,
   watermarkMs = 0,
@@ -70,7 +71,7 @@ export function earliestExpiryMs(rows: Found["rows"]): number {
 
 /** Reads as much as `request` allows, and returns as much of it as `wanted` allows. */
 function readRows(
-  engine: Engine,
+  engine: RowSource,
   request: ScanRequest,
   wanted: ScanRequest,
   shard: ShardDescriptor,
@@ -117,7 +118,7 @@ function isShort({ limit }: ScanRequest, { first, end }: Slots): boolean {
  * @returns `rest`: where to resume if all of `run` fits in the page
  */
 function readKnown(
-  engine: Engine,
+  engine: RowSource,
   request: ByKeys,
   slots: Slots,
   order: KeyOrder,
@@ -166,7 +167,7 @@ function intervalOf(runs: readonly Rows[], request: ByKeys): Interval {
  * @returns `upTo`: the first slot that was not read, if a limit was reached
  */
 function readSlots(
-  engine: Engine,
+  engine: RowSource,
   request: ByKeys,
   part: KeyRange,
   readsAhead: boolean,

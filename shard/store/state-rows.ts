@@ -28,9 +28,10 @@ export const stateParts = {
   history: 6,
   watermark: 7,
   clients: 13,
+  cuts: 15,
 } as const;
 
-const stateFormat = 1;
+export const stateFormat = 1;
 
 export type RowWriter = Pick<Batch, "put" | "delete">;
 

@@ -24,6 +24,11 @@ export interface WriteTarget {
     put(row: Uint8Array, value: Uint8Array): void;
     recordRemoval(kind: "delete" | "expire", row: Uint8Array, revision: number): void;
   };
+  /** The hold and the open snapshots, which must learn of every change before it is written (R54, R55). */
+  readonly cuts: {
+    readonly isActive: boolean;
+    beforeChange(batch: OverlayBatch, keyspace: number, key: Uint8Array): void;
+  };
   readonly ttls: { ttlSet(group: GroupId, key: Uint8Array, expiresMs: number): void } | undefined;
 }
 
@@ -148,6 +153,8 @@ export class WriteSet {
 
   #write(change: StagedChange): void {
     const { key, revision } = change;
+    const { cuts } = this.#shard;
+    if (cuts.isActive) cuts.beforeChange(this.#batch, this.#keyspace, key);
     const row = dataKey(this.#keyspace, key);
     if (change.kind === "delete" || change.kind === "expire") {
       if (change.kind === "expire") this.dropIndexEntry(key);
