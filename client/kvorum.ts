@@ -7,6 +7,7 @@ import { msOf } from "./duration.ts";
 import { acquireLock } from "./lock.ts";
 import type { Operation } from "./operations.ts";
 import type { Fetch, Seams } from "./seams.ts";
+import { openSnapshot, type Snapshot, type SnapshotOptions } from "./snapshot.ts";
 import type { Space } from "./space.ts";
 import { runTransaction, type Transaction, type TransactionResult } from "./transaction.ts";
 import { runCallback } from "./tx-run.ts";
@@ -132,6 +133,15 @@ export class Kvorum extends TypedKeys<Value> {
     const keysOf = (name: string): Keys<Uint8Array> =>
       (name === keyspace ? this : this.keyspace(name)).at("", bytes);
     return runCallback({ space: this.#space, keyspace, keysOf }, callback, options);
+  }
+
+  /**
+   * Opens a snapshot, which shows all shards at one point in time: `await using snapshot = await kv.snapshot()`. It renews
+   * itself until it is closed.
+   * @throws KvorumError `conflict` if `max_open_snapshots` are open
+   */
+  snapshot(options: SnapshotOptions = {}): Promise<Snapshot> {
+    return openSnapshot(this.#space.caller, this, this.#options.keyspace ?? "default", options);
   }
 
   /**

@@ -19,6 +19,7 @@ export {
   when,
 } from "./operations.ts";
 export type { Fetch, Seams } from "./seams.ts";
+export type { Snapshot, SnapshotKeys, SnapshotKeyspace, SnapshotOptions } from "./snapshot.ts";
 export type { Transaction, TransactionResult } from "./transaction.ts";
 export type { Tx, TxKeys, TxScan, TxScanOptions } from "./tx-types.ts";
 export type {

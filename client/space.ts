@@ -21,6 +21,7 @@ export function jsonOf<T>({ body }: Reply): T {
 
 export function freshness(consistency: Consistency | undefined): Query {
   if (typeof consistency !== "object") return { consistency };
+  if ("snapshot" in consistency) return { snapshot: consistency.snapshot };
   return "minRevision" in consistency
     ? { min_revision: consistency.minRevision }
     : { max_staleness: spanOf(consistency.maxStaleness) };

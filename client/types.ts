@@ -43,13 +43,15 @@ export type Duration = number | `${number}${"ms" | "s" | "m" | "h" | "d"}`;
  * - `leader`: the same without a quorum round trip, provided that the nodes' clocks run at about the same rate.
  * - `stale`: served by the nearest replica, which may lag.
  * - `{ maxStaleness }`, `{ minRevision }`: a stale read that satisfies the given bound.
+ * - `{ snapshot }`: reads the state at the open snapshot with this id.
  */
 export type Consistency =
   | "linearizable"
   | "leader"
   | "stale"
   | { readonly maxStaleness: Duration }
-  | { readonly minRevision: number };
+  | { readonly minRevision: number }
+  | { readonly snapshot: string };
 
 /** Options that every call accepts. */
 export interface Call {

@@ -1,0 +1,119 @@
+import { toJson } from "./bytes.ts";
+import type { Caller } from "./caller.ts";
+import { anyValue, type Codec } from "./codec.ts";
+import { msOf, spanOf } from "./duration.ts";
+import { KvorumError } from "./errors.ts";
+import { callJson } from "./space.ts";
+import type {
+  Call,
+  Duration,
+  Entry,
+  Key,
+  Keys,
+  OnInvalid,
+  Range,
+  Scan,
+  ScanOptions,
+  Value,
+} from "./types.ts";
+import { sleep } from "./within.ts";
+
+export interface SnapshotOptions extends Call {
+  /** The keyspaces to cover. Default: the client's. */
+  readonly keyspaces?: readonly string[];
+  /** Covers only the keys with this prefix, or those from `start` to `end`. Fewer shards may then take part. */
+  readonly prefix?: Key;
+  readonly start?: Key;
+  readonly end?: Key;
+  /** How long the snapshot outlives this process if it is not closed. Default: 1 min. */
+  readonly ttl?: Duration;
+}
+
+type SnapshotScanOptions = Omit<ScanOptions, "consistency">;
+
+/** Reads keys as they were at a snapshot. Each method throws `snapshot_gone` if the snapshot is no longer open. */
+export interface SnapshotKeys<T> {
+  get(key: Key, options?: Call): Promise<Entry<T> | null>;
+  getMany<const K extends readonly Key[]>(
+    keys: K,
+    options?: Call & OnInvalid,
+  ): Promise<{ [I in keyof K]: Entry<T> | null }>;
+  scan(range: Range, options: SnapshotScanOptions & { readonly keysOnly: true }): Scan<undefined>;
+  scan(range: Range, options?: SnapshotScanOptions): Scan<T>;
+}
+
+/** One keyspace at a snapshot. */
+export interface SnapshotKeyspace extends SnapshotKeys<Value> {
+  /** Like `Kvorum.at`. */
+  at(prefix: string): SnapshotKeys<Value>;
+  at<T>(prefix: string, codec: Codec<T>): SnapshotKeys<T>;
+}
+
+/** The state of all shards at one point in time. It renews itself until it is closed. */
+export interface Snapshot extends SnapshotKeyspace, AsyncDisposable {
+  /** Any client can read the snapshot with `consistency: { snapshot: id }`. */
+  readonly id: string;
+  /** Reads another of the snapshot's `keyspaces`. */
+  keyspace(name: string): SnapshotKeyspace;
+  /** Never throws: a snapshot that cannot be deleted expires. */
+  close(): Promise<void>;
+}
+
+/** The part of `Kvorum` that a snapshot reads through. */
+interface Keyspace {
+  at<T>(prefix: string, codec: Codec<T>): Keys<T>;
+  keyspace(name: string): Keyspace;
+}
+
+/** @param name - the name of `own` */
+export async function openSnapshot(
+  caller: Caller,
+  own: Keyspace,
+  name: string,
+  { keyspaces = [name], prefix, start, end, ttl = 60_000, ...call }: SnapshotOptions,
+): Promise<Snapshot> {
+  const bound = (key: Key | undefined) => (key === undefined ? key : toJson(key));
+  const scope = { keyspaces, prefix: bound(prefix), start: bound(start), end: bound(end) };
+  const body = JSON.stringify({ ...scope, ttl: spanOf(ttl) });
+  const headers = { "content-type": "application/json" };
+  const { id } = await callJson<{ id: string }>(
+    caller,
+    { method: "POST", path: "/v1/snapshots", headers, body },
+    call,
+  );
+  const path = `/v1/snapshots/${id}`;
+  const control = new AbortController();
+  // The next read reports a snapshot that is gone.
+  keepOpen(caller, path, msOf(ttl), control.signal).catch(() => {});
+  const close = async (): Promise<void> => {
+    control.abort();
+    await caller.call({ method: "DELETE", path }).catch(() => {});
+  };
+  const keyspace = (other: string): SnapshotKeyspace => keyspaceAt(own.keyspace(other), id);
+  return { ...keyspaceAt(own, id), id, keyspace, close, [Symbol.asyncDispose]: close };
+}
+
+/** Renews the snapshot until `signal` aborts or the snapshot is gone. */
+async function keepOpen(caller: Caller, path: string, ttlMs: number, signal: AbortSignal): Promise<void> {
+  for (;;) {
+    await sleep(caller.seams, ttlMs / 3, signal);
+    await caller.call({ method: "POST", path: `${path}/renew` }, { signal }).catch((error: unknown) => {
+      if (signal.aborted || KvorumError.is(error, "snapshot_gone")) throw error;
+    });
+  }
+}
+
+function keyspaceAt(keyspace: Keyspace, snapshot: string): SnapshotKeyspace {
+  const consistency = { snapshot };
+  const at = <T>(prefix: string, codec = anyValue as Codec<T>): SnapshotKeys<T> => {
+    const keys = keyspace.at(prefix, codec);
+    const scan = (range: Range, options?: SnapshotScanOptions) =>
+      keys.scan(range, { ...options, consistency });
+    return {
+      get: (key, options) => keys.get(key, { ...options, consistency }),
+      getMany: (many, options) => keys.getMany(many, { ...options, consistency }),
+      scan: scan as SnapshotKeys<T>["scan"],
+    };
+  };
+  return { ...at<Value>(""), at };
+}
