@@ -18,6 +18,7 @@ export type Code =
   | "not_found"
   | "no_such_route"
   | "no_such_keyspace"
+  | "no_such_lease"
   | "method_not_allowed"
   | "not_acceptable"
   | "cross_shard"
@@ -55,6 +56,7 @@ export const errorCodes: Readonly<Record<Code, CodePolicy>> = {
   not_found: { status: 404, title: "The resource was not found", retryable: false },
   no_such_route: { status: 404, title: "No route matches the path", retryable: false },
   no_such_keyspace: { status: 404, title: "The keyspace does not exist", retryable: false },
+  no_such_lease: { status: 404, title: "The lease does not exist", retryable: false },
   method_not_allowed: { status: 405, title: "The method is not allowed", retryable: false },
   not_acceptable: { status: 406, title: "No acceptable media type is available", retryable: false },
   cross_shard: { status: 409, title: "The keys are in different shards", retryable: false },

@@ -99,6 +99,23 @@ export {
   type StoredValue,
   valueRowOf,
 } from "./keys/value-row.ts";
+export {
+  isLeaseId,
+  type LeaseId,
+  leaseIdOfHex,
+  leaseOfRowKey,
+  leaseRowKey,
+  leasesSince,
+} from "./leases/ids.ts";
+export {
+  decodeLeaseMembers,
+  decodeMember,
+  encodeLeaseMembers,
+  encodeMember,
+  type LeaseMember,
+  type LeaseMembers,
+  leaseKeysMax,
+} from "./leases/members.ts";
 export { type ClientWrite, clientSessionsSince, idempotencyKeyOf } from "./log/client-write.ts";
 export {
   type Attempt,

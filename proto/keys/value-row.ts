@@ -1,5 +1,6 @@
 import { ProtocolError } from "../codec/msgpack.ts";
 import { shortText } from "../codec/short-text.ts";
+import { bytesOfLeaseId, type LeaseId, leaseIdBytes, leaseIdOfBytes } from "../leases/ids.ts";
 
 /** Maximum length of a content type in UTF-8. */
 export const contentTypeBytesMax = 128;
@@ -10,27 +11,48 @@ export interface StoredValue {
   readonly contentType: string;
   /** Wall-clock time in ms since 1970; absent without a TTL. */
   readonly expiresMs?: number;
+  /** The lease that the key is attached to. A key has a TTL or a lease, never both. */
+  readonly lease?: LeaseId;
+  /** The end of the lease detaches the key instead of deleting it, as a Consul session releases its locks. */
+  readonly outlivesLease?: true;
   readonly value: Uint8Array;
 }
 
 /**
  * The layout of a row in the `data` family, which is also the wire format of a read result: `u8 format | f64 revision |
- * [f64 expiresMs] | u8 length, content type | value`, big-endian. It is encoded by hand because every put and get
- * handles one. A double represents every safe integer exactly.
+ * [f64 expiresMs, or 16 bytes of lease id] | u8 length, content type | value`, big-endian. It is encoded by hand because
+ * every put and get handles one. A double represents every safe integer exactly.
  */
 const formatPlain = 1;
 const formatExpiring = 2;
+const formatLeased = 3;
+const formatOutlivingLease = 4;
 const revisionAt = 1;
 const expiresAt = 9;
+const leaseAt = 9;
+
+/** The offset of the content type's length. */
+function headBytes(format: number | undefined): number {
+  if (format === formatPlain) return expiresAt;
+  return format === formatExpiring ? expiresAt + 8 : leaseAt + leaseIdBytes;
+}
+
+function formatOf({ expiresMs, lease, outlivesLease }: StoredValue): number {
+  if (expiresMs !== undefined) return formatExpiring;
+  if (lease === undefined) return formatPlain;
+  return outlivesLease === true ? formatOutlivingLease : formatLeased;
+}
 
 export function encodeValueRow(stored: StoredValue): Uint8Array {
-  const { revision, contentType, expiresMs, value } = stored;
+  const { revision, contentType, expiresMs, lease, value } = stored;
   const typeBytes = Buffer.byteLength(contentType);
-  let at = expiresMs === undefined ? expiresAt : expiresAt + 8;
+  const format = formatOf(stored);
+  let at = headBytes(format);
   const row = Buffer.allocUnsafe(at + 1 + typeBytes + value.length);
-  row[0] = expiresMs === undefined ? formatPlain : formatExpiring;
+  row[0] = format;
   row.writeDoubleBE(revision, revisionAt);
   if (expiresMs !== undefined) row.writeDoubleBE(expiresMs, expiresAt);
+  else if (lease !== undefined) row.set(bytesOfLeaseId(lease), leaseAt);
   row[at++] = typeBytes;
   row.write(contentType, at, "utf8");
   row.set(value, at + typeBytes);
@@ -51,22 +73,24 @@ export function valueRowOf(revision: number, stored: Uint8Array): Uint8Array {
  * @throws ProtocolError
  */
 export function decodeValueRow(bytes: Uint8Array, start = 0, end: number = bytes.length): StoredValue {
-  const expiring = bytes[start] === formatExpiring;
-  const typeAt = start + (expiring ? expiresAt + 9 : expiresAt + 1);
+  const format = bytes[start] ?? 0;
+  const typeAt = start + headBytes(format) + 1;
   const valueAt = typeAt + (bytes[typeAt - 1] ?? 0);
-  if ((!expiring && bytes[start] !== formatPlain) || typeAt > end || valueAt > end)
+  if (format < formatPlain || format > formatOutlivingLease || typeAt > end || valueAt > end)
     throw new ProtocolError("value row: unknown format or too short");
   const revision = readInteger(bytes, start + revisionAt);
   const contentType = shortText(bytes, typeAt, valueAt);
   const value = bytes.subarray(valueAt, end);
-  return expiring
-    ? { revision, contentType, expiresMs: readInteger(bytes, start + expiresAt), value }
-    : { revision, contentType, value };
+  if (format === formatPlain) return { revision, contentType, value };
+  if (format === formatExpiring)
+    return { revision, contentType, expiresMs: readInteger(bytes, start + expiresAt), value };
+  const lease = leaseIdOfBytes(bytes.subarray(start + leaseAt, typeAt - 1));
+  return { revision, contentType, lease, ...(format === formatLeased ? {} : { outlivesLease: true }), value };
 }
 
 /** Returns a view of the row with an empty value. */
 export function rowWithoutValue(row: Uint8Array): Uint8Array {
-  const typeAt = row[0] === formatExpiring ? expiresAt + 9 : expiresAt + 1;
+  const typeAt = headBytes(row[0]) + 1;
   return row.subarray(0, typeAt + (row[typeAt - 1] ?? 0));
 }
 

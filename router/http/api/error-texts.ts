@@ -15,6 +15,8 @@ export const errorTexts: Readonly<Record<Code, string>> = {
   not_found: "The key, node, shard or operation does not exist.",
   no_such_route: "No route matches the path. `/openapi.json` lists all routes.",
   no_such_keyspace: "The keyspace does not exist. `GET /v1/admin/keyspaces` lists them.",
+  no_such_lease:
+    "The lease has expired, was revoked, or never existed. An ended lease cannot be renewed: grant a new one, and put its keys again.",
   method_not_allowed:
     "The route exists but does not support this method. The `Allow` header lists the supported methods.",
   not_acceptable: "The `Accept` header excludes every media type in which this resource is available.",
