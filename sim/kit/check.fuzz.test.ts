@@ -47,6 +47,13 @@ class User {
       () => kv.batch([op.put(key, "batch"), op.get(this.#pick(keys)), op.increment("n"), op.delete("b")]),
       () =>
         kv.txn({
+          if: [when.count({ prefix: "{t}" }, this.#random.below(4))],
+          then: [op.put("a", "x"), op.increment("n"), op.get("b"), op.put("a", "y")],
+          else: [op.delete("b"), op.get("a")],
+        }),
+      () => kv.transaction(async (tx) => tx.put(this.#pick(["a", "b"]), (await tx.get(key))?.revision ?? 0)),
+      () =>
+        kv.txn({
           if: [this.#pick([when.exists("{t}1"), when.value("{t}1", "x"), when.revision("{t}3", ifRevision)])],
           then: [op.put("{t}1", "x"), op.get("{t}2"), op.increment("{t}4")],
           else: this.#pick([

@@ -55,24 +55,7 @@ export function withDistinctValues(operations: readonly Operation[]): readonly O
 
   return operations.map((operation) => {
     const { key, call, answer: response } = operation;
-    if (call.kind !== "transaction") {
-      const observed = response === undefined ? {} : { answer: responseOf(key, response) };
-      return { ...operation, call: callOf(key, call, response as KeyResponse | undefined), ...observed };
-    }
-    const responses = response?.kind === "ran" ? response.responses : [];
-    const parts = call.parts.map((part, i) => ({
-      key: part.key,
-      call: callOf(part.key, part.call, responses[i]),
-    }));
-    const observed =
-      response?.kind === "ran"
-        ? {
-            answer: {
-              ...response,
-              responses: responses.map((one, i) => responseOf(parts[i]?.key ?? "", one)),
-            },
-          }
-        : {};
-    return { ...operation, call: { ...call, parts }, ...observed };
+    const observed = response === undefined ? {} : { answer: responseOf(key, response) };
+    return { ...operation, call: callOf(key, call, response as KeyResponse | undefined), ...observed };
   });
 }

@@ -11,7 +11,10 @@ export interface Observers {
 }
 
 /** Wraps a node's router to record users' requests and their responses in the history. */
-export function observeRouter(router: Router, { history, isUp, noteActivity }: Observers): ObservedRouter {
+export function observeRouter(
+  router: Router,
+  { history, isUp, noteActivity }: Observers,
+): ObservedRouter & { readonly snapshots: Pick<Router["snapshots"], "open" | "renew" | "close"> } {
   const recording =
     <T>(note: (outcome: T) => void, done: (outcome: T) => void) =>
     (outcome: T): void => {
@@ -36,6 +39,17 @@ export function observeRouter(router: Router, { history, isUp, noteActivity }: O
     execute: (intent, done) => router.execute(intent, recording(history.program(intent), done)),
     scan: (intent, done) => router.scan(intent, recording(history.scan(intent), done)),
     snapshot: (intent, done) => router.snapshot(intent, recording(noRecord, done)),
+    snapshots: {
+      open: (intent, done) => {
+        const opened = history.openSnapshot();
+        router.snapshots.open(
+          intent,
+          recording((outcome) => outcome.kind === "opened" && opened(outcome.id), done),
+        );
+      },
+      renew: (intent, done) => router.snapshots.renew(intent, recording(noRecord, done)),
+      close: (intent, done) => router.snapshots.close(intent, recording(noRecord, done)),
+    },
     deleteRange: (intent, done) => {
       history.rangeDelete(intent);
       router.deleteRange(intent, recording(noRecord, done));

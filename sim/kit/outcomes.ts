@@ -1,5 +1,6 @@
 /** Translates router requests and outcomes into history calls and responses. @module */
-import type { StoredValue, TxnOp, TxnOpRejection, TxnOpResult, TxnResult } from "#proto";
+import type { StoredValue, TxnOpRejection, TxnOpResult, TxnResult } from "#proto";
+import type { TxnRequest } from "#router/routing";
 import type { Call, CallResponse, KeyCall, KeyResponse } from "../checker/history.ts";
 import { contentOf } from "./contents.ts";
 
@@ -25,8 +26,8 @@ export interface NamedOp {
   readonly call: KeyCall;
 }
 
-export function namedOp(step: TxnOp, keyOf: (key: Uint8Array) => string): NamedOp {
-  const { key: bytes, ...call } = step;
+export function namedOp(step: TxnRequest["steps"][number], keyOf: (key: Uint8Array) => string): NamedOp {
+  const { key: bytes, keyspace: _keyspace, ...call } = step;
   const key = keyOf(bytes);
   if (call.kind === "replace" && call.lifetime.kind === "kept") {
     const condition = call.condition === undefined ? {} : { condition: call.condition };
@@ -39,50 +40,19 @@ export function namedOp(step: TxnOp, keyOf: (key: Uint8Array) => string): NamedO
   return { key, call: { ...rest, value: contentOf(call) } };
 }
 
-/** The parts of a transaction that the history records. */
+/** The two branches of a transaction. Each operation is checked on its own key, during the transaction's request. */
 export interface NamedTxn {
-  /** Set only if the transaction has exactly one comparison, on a revision. The history cannot express others. */
-  readonly guard?: { readonly key: string; readonly revision: number };
   readonly steps: readonly NamedOp[];
   readonly otherwise: readonly NamedOp[];
-  readonly isSeries: boolean;
 }
 
-/** Returns everything that a transaction of unknown outcome may have done. */
-export function exchangesInDoubt({ guard, steps, otherwise, isSeries }: NamedTxn): readonly Exchange[] {
-  const unknown = { kind: "unknown" } as const;
-  return isSeries ? steps : [...joined(steps, unknown, guard), ...joined(otherwise, unknown, undefined)];
-}
-
-export function exchangesOfResult(txn: NamedTxn, result: TxnResult): readonly Exchange[] {
-  const { steps, otherwise, guard } = txn;
-  if (result.kind === "series") {
-    return steps.flatMap((step, i) => exchangesOfOp(step, result.results[i]));
-  }
-  const chosen = result.succeeded ? steps : otherwise;
-  if (result.kind === "failed") {
-    const step = chosen[result.step];
-    return step === undefined ? [] : exchangesOfOp(step, { ...result, kind: "refused" });
-  }
-  const responses = result.results.map(responseOfOp);
-  const isReading = chosen.every(({ call }) => call.kind === "get");
-  if (result.succeeded) return joined(chosen, { kind: "ran", held: true, responses }, guard);
-  if (isReading) return joined(chosen, { kind: "ran", held: false, responses }, guard);
-  return joined(chosen, { kind: "ran", held: true, responses }, undefined);
-}
-
-function joined(
-  parts: readonly NamedOp[],
-  response: CallResponse,
-  guard: NamedTxn["guard"],
-): readonly Exchange[] {
-  const [first] = parts;
-  if (first === undefined) return [];
-  if (parts.length === 1 && guard === undefined) {
-    return [{ ...first, answer: response.kind === "ran" ? (response.responses[0] ?? response) : response }];
-  }
-  const call: Call = { kind: "transaction", parts, ...(guard === undefined ? {} : { guard }) };
-  return [{ key: first.key, call, answer: response }];
+export function exchangesOfResult({ steps, otherwise }: NamedTxn, result: TxnResult): readonly Exchange[] {
+  const chosen = result.kind === "series" || result.succeeded ? steps : otherwise;
+  if (result.kind !== "failed") return chosen.flatMap((step, i) => exchangesOfOp(step, result.results[i]));
+  const step = chosen[result.step];
+  // If an earlier operation wrote the key, the failure describes a state that never took effect.
+  if (step === undefined || chosen.slice(0, result.step).some(({ key }) => key === step.key)) return [];
+  return exchangesOfOp(step, { ...result, kind: "refused" });
 }
 
 function exchangesOfOp(step: NamedOp, result: TxnOpResult | TxnOpRejection | undefined): readonly Exchange[] {

@@ -1,5 +1,6 @@
 import { type Duration, Kvorum, type KvorumOptions } from "#client";
 import { checkHistory } from "../checker/invariants/linearizable-history.ts";
+import { checkTransactions } from "../checker/invariants/serializable-history.ts";
 import { unexpectedException } from "../checker/violation.ts";
 import { clientOptions } from "./clients.ts";
 import { msOf } from "./duration.ts";
@@ -126,7 +127,8 @@ export class Cluster implements TestCluster {
       if (monitor.violation !== undefined) throw monitor.violation;
       cluster.checkTiling();
       cluster.compareStates();
-      checkHistory(this.#history.joined(), { clocks });
+      checkHistory(this.#history.byKey(), { clocks });
+      for (const group of this.#history.byTransaction()) checkTransactions(group);
       return Promise.resolve();
     } catch (error) {
       const { message } = error instanceof Error ? error : new Error(String(error));

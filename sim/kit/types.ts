@@ -70,8 +70,8 @@ export interface TestCluster extends AsyncDisposable {
   /** Advances cluster time by `duration`, then by up to one more second until all expired keys have been deleted. */
   advance(duration: Duration): Promise<void>;
   /**
-   * Verifies the run so far: the history of all clients must be linearizable, and no node may have violated a protocol
-   * invariant.
+   * Verifies the run so far: the history of all clients must be linearizable, their transactions and snapshots must be
+   * strictly serializable, and no node may have violated a protocol invariant.
    * @throws Error that names the violated invariant and the seed that reproduces it
    */
   check(): Promise<void>;

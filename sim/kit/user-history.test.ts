@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import type { StoredValue } from "#proto";
 import { checkHistory } from "../checker/invariants/linearizable-history.ts";
+import { checkTransactions } from "../checker/invariants/serializable-history.ts";
 import { UserHistory } from "./user-history.ts";
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
@@ -56,7 +57,7 @@ class ScriptedUser {
 const stored = (value: string, revision: number): StoredValue => ({
   ...{ value: bytes(value), revision, contentType: "text/plain" },
 });
-const check = ({ history }: ScriptedUser): void => checkHistory(history.joined(), {});
+const check = ({ history }: ScriptedUser): void => checkHistory(history.byKey(), {});
 
 describe("the history of users' requests", () => {
   it.each([
@@ -97,4 +98,54 @@ describe("the history of users' requests", () => {
     },
     { name: "a scan omits a write", script: () => new ScriptedUser().put("x", 1).scan([]) },
   ])("must fail: $name", ({ script }) => expect(() => check(script())).toThrow("lineariz"));
+});
+
+describe("the history of users' transactions", () => {
+  /** A transaction writes `a` and, in another keyspace, `b`. `observe` runs while it is in flight. */
+  function during(observe: (history: UserHistory) => void): () => void {
+    let nowMs = 0;
+    const history = new UserHistory(() => nowMs++);
+    const put = { kind: "put", value: bytes("x"), contentType: "text/plain" } as const;
+    const steps = [
+      { ...put, key: bytes("a") },
+      { ...put, key: bytes("b"), keyspace: "other" },
+    ];
+    const end = history.program({ keyspace, program: { guards: [], steps, otherwise: [] } });
+    observe(history);
+    const results = steps.map(() => ({ kind: "put", revision: 1 }) as const);
+    end({ ...served, kind: "ran", answer: { kind: "done", succeeded: true, results }, replayed: false });
+    checkHistory(history.byKey(), {});
+    return () => history.byTransaction().forEach(checkTransactions);
+  }
+
+  function read(history: UserHistory, key: "a" | "b", isFound: boolean, snapshot?: string): void {
+    const at = { keyspace: key === "a" ? keyspace : "other", key: bytes(key), ...(snapshot && { snapshot }) };
+    const end = history.read({ ...at, consistency: "linearizable", timeoutMs: 1_000 });
+    end(isFound ? { ...served, kind: "found", stored: stored("x", 1) } : { ...served, kind: "absent" });
+  }
+
+  it("may show the old value of one key and then the new value of the other", () => {
+    const check = during((history) => {
+      read(history, "a", false);
+      read(history, "b", true);
+    });
+    expect(check).not.toThrow();
+  });
+
+  it("must not show the new value first, although each key alone is linearizable (R45)", () => {
+    const check = during((history) => {
+      read(history, "a", true);
+      read(history, "b", false);
+    });
+    expect(check).toThrow("strictly serializable history: no serial order");
+  });
+
+  it("must not show half of a transaction in a snapshot (R54)", () => {
+    const check = during((history) => {
+      history.openSnapshot()("s");
+      read(history, "a", false, "s");
+      read(history, "b", true, "s");
+    });
+    expect(check).toThrow("strictly serializable history: no serial order");
+  });
 });

@@ -1,4 +1,4 @@
-import { type AdminRequest, inRange, type Txn, txnKeys } from "#proto";
+import { type AdminRequest, inRange, keyAfter } from "#proto";
 import type {
   KeyRange,
   RangeDeleteIntent,
@@ -6,26 +6,34 @@ import type {
   ReadOutcome,
   ScanIntent,
   ScanOutcome,
+  TxnIntent,
   TxnOutcome,
+  TxnRequest,
 } from "#router/routing";
 import { entryOf } from "../checker/entry-of.ts";
 import type { Call, History, KeyResponse, Moment, Operation } from "../checker/history.ts";
+import type { StoreOperation } from "../checker/store/history.ts";
 import { coveredRange } from "../workload/scans.ts";
 import { nameOfKey } from "./contents.ts";
 import { withDistinctValues } from "./distinct-values.ts";
 import {
   type Exchange,
-  exchangesInDoubt,
   exchangesOfResult,
+  type NamedOp,
   type NamedTxn,
   namedOp,
   responseOfStored,
 } from "./outcomes.ts";
+import { type Span, transactionGroups, UserTransactions } from "./user-transactions.ts";
+
+type WriteIntent = Omit<TxnIntent, "timeoutMs">;
 
 /** A write that may be in flight. Retries with the same idempotency key are copies of one write. */
 interface Write {
   readonly called: Moment;
-  readonly program: NamedTxn;
+  readonly keyspace: string;
+  readonly program: TxnRequest;
+  readonly branches: NamedTxn;
   /** The number of copies that may have been applied. */
   inDoubt: number;
 }
@@ -52,6 +60,9 @@ export class UserHistory {
   readonly #keys = new Map<string, { readonly keyspace: string; readonly key: Uint8Array }>();
   /** Deleted keyspaces. They are not checked, because a later key may belong to a new keyspace of the same name. */
   readonly #removed = new Set<string>();
+  readonly #transactions = new UserTransactions();
+  /** The requests that opened snapshots, by snapshot id. Every read of a snapshot takes effect during that request. */
+  readonly #snapshots = new Map<string, Required<Span>>();
   #order = 0;
 
   /** @param nowMs - the simulation's clock */
@@ -61,6 +72,7 @@ export class UserHistory {
 
   read(intent: ReadIntent): (outcome: ReadOutcome) => void {
     const called = this.#moment();
+    const opened = this.#snapshots.get(intent.snapshot ?? "");
     const { keyspace, consistency, maxStalenessMs, minRevision } = intent;
     const key = this.#name(keyspace, intent.key);
     const bounds = {
@@ -76,15 +88,20 @@ export class UserHistory {
       const response: KeyResponse =
         outcome.kind === "absent" ? { kind: "absent" } : responseOfStored(outcome.stored);
       const staleness = stalenessMs === undefined ? {} : { stalenessMs };
-      this.#add(called, this.#moment(), { key, call, answer: { ...response, ...staleness } });
+      const span = opened ?? { called, returned: this.#moment() };
+      this.#add(span.called, span.returned, { key, call, answer: { ...response, ...staleness } });
+      const stored = outcome.kind === "found" ? outcome.stored : undefined;
+      if (opened !== undefined) this.#transactions.readInSnapshot(opened, keyspace, intent.key, stored);
+      else if (consistency !== "stale") this.#transactions.read(span, keyspace, intent.key, stored);
     };
   }
 
-  program(intent: {
-    readonly keyspace: string;
-    readonly program: Txn;
-    readonly id?: string | undefined;
-  }): (outcome: TxnOutcome) => void {
+  openSnapshot(): (id: string) => void {
+    const called = this.#moment();
+    return (id) => this.#snapshots.set(id, this.#snapshots.get(id) ?? { called, returned: this.#moment() });
+  }
+
+  program(intent: WriteIntent): (outcome: TxnOutcome) => void {
     const write = this.#writeOf(intent);
     write.inDoubt += 1;
     return (outcome) => {
@@ -94,16 +111,24 @@ export class UserHistory {
       }
       if (!this.#writes.delete(write)) return;
       const returned = this.#moment();
-      for (const exchange of exchangesOfResult(write.program, outcome.answer))
+      for (const exchange of exchangesOfResult(write.branches, outcome.answer))
         this.#add(write.called, returned, exchange);
+      this.#transactions.write(
+        { called: write.called, returned },
+        write.keyspace,
+        write.program,
+        outcome.answer,
+      );
     };
   }
 
-  scan({ keyspace, range, reverse, keysOnly, consistency }: ScanIntent): (outcome: ScanOutcome) => void {
-    const called = this.#moment();
+  scan(intent: ScanIntent): (outcome: ScanOutcome) => void {
+    const { keyspace, range, reverse, keysOnly, consistency } = intent;
+    const opened = this.#snapshots.get(intent.snapshot ?? "");
+    const called = opened?.called ?? this.#moment();
     return (outcome) => {
       if (outcome.kind === "failed") return;
-      const returned = this.#moment();
+      const returned = opened?.returned ?? this.#moment();
       const { items, rest, stalenessMs } = outcome;
       const isStale = consistency === "stale";
       const call: Call = { kind: isStale ? "staleGet" : "get" };
@@ -114,15 +139,17 @@ export class UserHistory {
         found.add(key);
         if (keysOnly) continue;
         this.#add(called, returned, { key, call, answer: { ...responseOfStored(stored), ...staleness } });
+        if (opened !== undefined) this.#transactions.readInSnapshot(opened, keyspace, bytes, stored);
       }
       const exchange = { call, answer: { kind: "absent", ...staleness } } as const;
       const covered = coveredRange(range, reverse, rest);
       this.#rangeOperations.push({ called, returned, keyspace, range: covered, except: found, exchange });
+      if (opened !== undefined) this.#transactions.listInSnapshot(opened, keyspace, covered, items);
     };
   }
 
   /** Records a range delete. Regardless of its response, each key in the range may be deleted at any later time. */
-  rangeDelete({ keyspace, range }: RangeDeleteIntent): void {
+  rangeDelete({ keyspace, range }: Pick<RangeDeleteIntent, "keyspace" | "range">): void {
     const exchange = { call: { kind: "delete" } } as const;
     this.#rangeOperations.push({ called: this.#moment(), keyspace, range, except: new Set(), exchange });
   }
@@ -131,14 +158,15 @@ export class UserHistory {
     if (operation === "keyspaces.delete") this.#removed.add(String(parameters["name"]));
   }
 
-  /** Returns the history for the checker, partitioned into independent registers. */
-  joined(): Pick<History, "registers" | "of"> {
+  /** Returns the history for the checker, with each key as a register. */
+  byKey(): Pick<History, "registers" | "of"> {
     const operations = [...this.#operations];
     const add = (called: Moment, returned: Moment | undefined, exchange: Exchange): void => {
       operations.push(this.#operation(operations.length, called, returned, exchange));
     };
-    for (const { called, program, inDoubt } of this.#writes) {
-      if (inDoubt > 0) for (const exchange of exchangesInDoubt(program)) add(called, undefined, exchange);
+    for (const { called, branches, inDoubt } of this.#writes) {
+      for (const op of inDoubt > 0 ? [...branches.steps, ...branches.otherwise] : [])
+        add(called, undefined, op);
     }
     for (const { called, returned, keyspace, range, except, exchange } of this.#rangeOperations) {
       for (const [key, known] of this.#keys) {
@@ -147,8 +175,24 @@ export class UserHistory {
       }
     }
     const known = operations.filter(({ key }) => !this.#isRemoved(key));
-    const registers = joinedByKeys(withDistinctValues(known));
+    const registers = new Map<string, Operation[]>();
+    for (const operation of withDistinctValues(known))
+      entryOf(registers, operation.key, () => []).push(operation);
     return { registers: [...registers.keys()], of: (register) => registers.get(register) ?? [] };
+  }
+
+  /** Returns the history as transactions, in groups that share no key. */
+  byTransaction(): readonly (readonly StoreOperation[])[] {
+    const open = new UserTransactions();
+    for (const { called, keyspace, program, inDoubt } of this.#writes)
+      if (inDoubt > 0) open.write({ called }, keyspace, program, undefined);
+    for (const { called, keyspace, range, exchange } of this.#rangeOperations) {
+      for (const known of exchange.call.kind === "delete" ? this.#keys.values() : []) {
+        if (known.keyspace === keyspace && inRange(known.key, range.start, range.end))
+          open.mayDelete(called, keyspace, known.key);
+      }
+    }
+    return transactionGroups([...this.#transactions.operations, ...open.operations], this.#removed);
   }
 
   #isRemoved(key: string): boolean {
@@ -156,26 +200,22 @@ export class UserHistory {
     return keyspace !== undefined && this.#removed.has(keyspace);
   }
 
-  #writeOf({ keyspace, program, id }: { keyspace: string; program: Txn; id?: string | undefined }): Write {
-    const keyOf = (key: Uint8Array): string => this.#name(keyspace, key);
-    const [first] = txnKeys(program);
-    const name = id === undefined || first === undefined ? undefined : `${id} ${keyOf(first)}`;
+  #writeOf({ keyspace, program, id }: WriteIntent): Write {
+    const [first] = [...program.guards, ...program.steps, ...program.otherwise];
+    const name = id && first && `${id} ${this.#name(first.keyspace ?? keyspace, first.key)}`;
     const known = name === undefined ? undefined : this.#writesById.get(name);
     if (known !== undefined) return known;
-    const { guards, steps, otherwise, isSeries = false } = program;
-    const [guard] = guards;
-    const isKnown = guards.length === 1 && guard?.kind === "revision";
-    const write: Write = {
-      called: this.#moment(),
-      program: {
-        ...(isKnown ? { guard: { key: keyOf(guard.key), revision: guard.revision } } : {}),
-        steps: steps.map((step) => namedOp(step, keyOf)),
-        otherwise: otherwise.map((step) => namedOp(step, keyOf)),
-        isSeries,
-      },
-      inDoubt: 0,
-    };
+    const called = this.#moment();
+    const named = (ops: TxnRequest["steps"]): NamedOp[] =>
+      ops.map((op) => namedOp(op, (key) => this.#name(op.keyspace ?? keyspace, key)));
+    const branches = { steps: named(program.steps), otherwise: named(program.otherwise) };
+    const write: Write = { called, keyspace, program, branches, inDoubt: 0 };
     this.#writes.add(write);
+    for (const op of [...program.steps, ...program.otherwise]) {
+      // A key may be deleted at any time after it has been attached to a lease.
+      const range = { start: op.key.slice(), end: keyAfter(op.key) };
+      if ("lease" in op) this.rangeDelete({ keyspace: op.keyspace ?? keyspace, range });
+    }
     if (name !== undefined) this.#writesById.set(name, write);
     return write;
   }
@@ -197,24 +237,4 @@ export class UserHistory {
   #operation(id: number, called: Moment, returned: Moment | undefined, exchange: Exchange): Operation {
     return { id, client: "user", called, ...(returned === undefined ? {} : { returned }), ...exchange };
   }
-}
-
-/** Groups operations into registers by union-find: the keys of a transaction share a register. */
-function joinedByKeys(operations: readonly Operation[]): ReadonlyMap<string, readonly Operation[]> {
-  const parents = new Map<string, string>();
-  const rootOf = (key: string): string => {
-    let root = key;
-    for (let up = parents.get(root); up !== undefined; up = parents.get(root)) root = up;
-    return root;
-  };
-  for (const { key, call } of operations) {
-    if (call.kind !== "transaction") continue;
-    for (const other of [...call.parts, ...(call.guard === undefined ? [] : [call.guard])]) {
-      const [a, b] = [rootOf(key), rootOf(other.key)];
-      if (a !== b) parents.set(b, a);
-    }
-  }
-  const registers = new Map<string, Operation[]>();
-  for (const operation of operations) entryOf(registers, rootOf(operation.key), () => []).push(operation);
-  return registers;
 }

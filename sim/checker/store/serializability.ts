@@ -31,7 +31,7 @@ export interface SerializabilityOptions {
 /** Checks the operations on a set of keys that no other operation uses. They may be passed in any order. */
 export function checkSerializable(
   operations: readonly StoreOperation[],
-  { clockErrorMs = Number.POSITIVE_INFINITY, statesMax = 200_000 }: SerializabilityOptions = {},
+  { clockErrorMs = Number.POSITIVE_INFINITY, statesMax = 500_000 }: SerializabilityOptions = {},
 ): Verdict {
   return new Search(operations, clockErrorMs).run(statesMax);
 }
@@ -86,7 +86,7 @@ class Search {
       ...{ hash: 0, done: 0, ahead: [], doubts: 0n, cost: 0 },
     };
     this.#push(longest);
-    for (let states = 0; states < statesMax; states++) {
+    while (this.#seen.size < statesMax) {
       const prefix = this.#pop();
       if (prefix === undefined) return this.#failure(longest, false);
       if (prefix.done === this.#certain.length) return { ok: true };

@@ -54,7 +54,7 @@ export class StoreClient {
 
   /** Returns a word that no other call returns. */
   unique(): string {
-    return `${this.name}.${++this.#serial}`;
+    return `${this.name}-${++this.#serial}`;
   }
 
   now(): Moment {

@@ -1,5 +1,6 @@
 import type { Failure } from "#router/routing";
 import type { Random } from "#runtime";
+import { violationOf } from "../../checker/invariants/serializable-history.ts";
 import { appliedSteps } from "../../checker/store/history.ts";
 import { Violation } from "../../checker/violation.ts";
 import { Requests } from "../requests.ts";
@@ -98,10 +99,7 @@ export class StoreWorkload {
     this.watchers.recordUnexplained();
     for (const scenario of this.#scenarios.keys()) {
       const verdict = scenario.check(clockErrorMs);
-      if (verdict.ok) continue;
-      const lines = verdict.around.map((line) => `\n    ${line}`).join("");
-      const what = `${scenario.name}: ${verdict.undecided ? "undecided: " : ""}${verdict.why}${lines}`;
-      throw new Violation("strictly serializable history", what);
+      if (!verdict.ok) throw violationOf({ ...verdict, why: `${scenario.name}: ${verdict.why}` });
     }
   }
 
