@@ -8,43 +8,27 @@ import {
   metaTags,
   type ReplicaId,
 } from "#proto";
-import { type Batch, type Engine, EngineWrapper, type Family } from "#storage";
+import { type Batch, type Engine, EngineWrapper, type Family, OpBatch } from "#storage";
 import { Violation } from "../checker/violation.ts";
 import type { Monitor } from "./monitor.ts";
 
-/** A batch that also records its writes. */
-export class RecordedBatch implements Batch {
+/** A batch that keeps its writes and also adds them to the batch of the engine beneath. */
+export class RecordedBatch extends OpBatch {
   readonly inner: Batch;
-  readonly families: Family[] = [];
-  readonly keys: Uint8Array[] = [];
-  readonly values: (Uint8Array | undefined)[] = [];
 
   constructor(inner: Batch) {
+    super();
     this.inner = inner;
   }
 
-  get size(): number {
-    return this.inner.size;
-  }
-
-  get bytes(): number {
-    return this.inner.bytes;
-  }
-
-  put(family: Family, key: Uint8Array, value: Uint8Array): void {
-    this.#note(family, key, value);
+  override put(family: Family, key: Uint8Array, value: Uint8Array): void {
+    super.put(family, key, value);
     this.inner.put(family, key, value);
   }
 
-  delete(family: Family, key: Uint8Array): void {
-    this.#note(family, key, undefined);
+  override delete(family: Family, key: Uint8Array): void {
+    super.delete(family, key);
     this.inner.delete(family, key);
-  }
-
-  #note(family: Family, key: Uint8Array, value: Uint8Array | undefined): void {
-    this.families.push(family);
-    this.keys.push(key);
-    this.values.push(value);
   }
 }
 
