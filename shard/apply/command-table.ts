@@ -2,12 +2,14 @@ import {
   checkedCommand,
   clientSessionsSince,
   commandTxn,
+  commitStepsSince,
   cutTag,
   decodeCutCommand,
   decodeExpire,
   decodeIdempotencyLimits,
   decodeKeepHistory,
   decodeMergeStep,
+  decodeSettle,
   decodeSplit,
   decodeTxn,
   decodeWatermark,
@@ -21,12 +23,14 @@ import {
   mergeTags,
   noopTag,
   operationTags,
+  settleTag,
   snapshotsSince,
   splitTag,
   txnMinClusterVersion,
   watermarkTag,
 } from "#proto";
 import type { ClockResult, LogCommand } from "./command.ts";
+import { applySettle } from "./commit-step.ts";
 import { applyCut } from "./cut.ts";
 import { applyExpire, applyWatermark } from "./expiry.ts";
 import { applyMergeStep } from "./merge.ts";
@@ -70,6 +74,14 @@ export const logCommands: readonly LogCommand[] = [
     read: checkedCommand,
     apply: applyWrite,
   },
+  {
+    tag: operationTags.step,
+    name: "commit step",
+    since: commitStepsSince,
+    read: checkedCommand,
+    apply: applyWrite,
+  },
+  { tag: settleTag, name: "settle", since: commitStepsSince, read: decodeSettle, apply: applySettle },
   { tag: expireTag, name: "expire", since: 2, read: decodeExpire, apply: applyExpire },
   {
     tag: watermarkTag,

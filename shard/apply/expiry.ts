@@ -1,17 +1,26 @@
 import type { ExpireCommand, WatermarkCommand } from "#proto";
+import { keyFootprint } from "../transactions/footprint.ts";
 import type { ApplyContext, ClockResult, ExpireApplied } from "./command.ts";
 import type { ShardState } from "./shard-state.ts";
 import { TxnEvaluator } from "./txn.ts";
 
-/** Deletes keys whose TTL has ended (R26). Skips keys that now belong to another shard. */
+/** Deletes keys whose TTL has ended (R26). Skips keys that are locked (R44) or now belong to another shard. */
 export function applyExpire(
   shard: ShardState,
   { keyspace, keys }: ExpireCommand,
   { tx, stampMicros }: ApplyContext,
 ): ExpireApplied {
-  const held = shard.frozen === undefined ? keys.filter(({ key }) => shard.holds(keyspace, key)) : [];
+  const held =
+    shard.frozen === undefined
+      ? keys.filter(({ key }) => shard.holds(keyspace, key) && !isLocked(shard, key))
+      : [];
   const expired = new TxnEvaluator(shard, keyspace, tx, stampMicros).deleteExpired(held);
   return { clockMicros: shard.clockMicros, expired };
+}
+
+/** Whether a transaction holds any lock on the key, or on a range around it. */
+export function isLocked({ transactions: { locks } }: ShardState, key: Uint8Array): boolean {
+  return locks.size > 0 && locks.conflict(keyFootprint(key, "write"), 0) !== undefined;
 }
 
 /**

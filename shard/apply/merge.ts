@@ -10,6 +10,7 @@ import {
 import { invariant } from "#runtime";
 import { namedRanges } from "../store/owned-rows.ts";
 import type { ApplyContext, MergeApplied, MergeResult } from "./command.ts";
+import { lockedReason } from "./locks.ts";
 import type { ShardState } from "./shard-state.ts";
 
 type StepOf<K extends MergeStep["kind"]> = Extract<MergeStep, { kind: K }>;
@@ -69,7 +70,9 @@ export function applyMergeStep(shard: ShardState, step: MergeStep, at: ApplyCont
 }
 
 function applyStep(shard: ShardState, step: MergeStep, at: ApplyContext): MergeResult {
-  const reason = validateMergeStep(step, shard.currentDescriptor, shard.frozen);
+  const reason =
+    validateMergeStep(step, shard.currentDescriptor, shard.frozen) ??
+    (step.kind === "freeze" ? lockedReason(shard) : undefined);
   if (reason !== undefined) return { kind: "void", reason };
   if (step.kind === "merge") return mergeSource(shard, step, at);
   if (step.kind === "freeze") {

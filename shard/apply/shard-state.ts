@@ -28,6 +28,7 @@ import {
   stateParts,
   stateRow,
 } from "../store/state-rows.ts";
+import { TransactionState } from "../transactions/transaction-state.ts";
 import { CutTable } from "./cut-table.ts";
 
 /** How many ids of merged shards are kept. A snapshot may overwrite a leftover replica of one of them. */
@@ -59,6 +60,7 @@ export class ShardState {
   readonly idempotency: IdempotencyRecords;
   readonly ttls: TtlObserver | undefined;
   readonly history: History;
+  readonly transactions: TransactionState;
   readonly cuts: CutTable;
   readonly #engine: Engine;
   readonly #locate: Locate;
@@ -91,6 +93,7 @@ export class ShardState {
     this.history = new History(group, engine);
     this.cuts = new CutTable(group);
     this.idempotency = new IdempotencyRecords(group);
+    this.transactions = new TransactionState(group);
     this.#engine = engine;
     this.#locate = locate;
     this.#clockRow = stateRow(group, stateParts.clock);
@@ -217,6 +220,7 @@ export class ShardState {
     this.cuts.absorb(source.cuts);
     this.clients.absorb(source.clients);
     this.idempotency.absorb(source.idempotency);
+    this.transactions.absorb(source.transactions, tx);
     this.#advanceClock(Math.max(this.#clockMicros, source.#clockMicros));
     this.#takenOver = [...this.#takenOver, ...source.#takenOver, source.group].slice(-mergedIdsMax);
     putTakenOver(tx, this.group, this.#takenOver);
@@ -254,6 +258,7 @@ export class ShardState {
     this.history.load(this.#clockMicros);
     this.clients.load(engine);
     this.idempotency.load(engine);
+    this.transactions.load(engine);
     this.cuts.load(engine);
   }
 

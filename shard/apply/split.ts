@@ -15,6 +15,7 @@ import type { ChildInit } from "#raft/host";
 import { keyedRanges } from "../store/owned-rows.ts";
 import { initialRows, putWatermark, type RowsCopy, type RowWriter } from "../store/state-rows.ts";
 import type { ApplyContext, SplitApplied, SplitResult } from "./command.ts";
+import { lockedReason } from "./locks.ts";
 import type { ShardState } from "./shard-state.ts";
 
 /** Length of a boundary in a hash keyspace. */
@@ -79,7 +80,10 @@ function split(
   { tx, replica, childInits }: ApplyContext,
 ): SplitResult {
   const current = shard.currentDescriptor;
-  const reason = shard.frozen === undefined ? validateSplit(command, current) : "the shard is being merged";
+  const reason =
+    shard.frozen === undefined
+      ? (validateSplit(command, current) ?? lockedReason(shard))
+      : "the shard is being merged";
   if (reason !== undefined) return { kind: "void", reason, current };
   const { parent, children } = splitDescriptors(command, current);
   const history = shard.split(parent, children, tx);
@@ -89,7 +93,8 @@ function split(
   if (watermarkMs > 0) copies.push((group, rows) => putWatermark(rows, group, watermarkMs));
   for (const [i, child] of children.entries()) {
     const localReplica = localReplicaOf(command.children[i], replica);
-    childInits.push(childInitOf(child, localReplica, shard.clockMicros, { copies, history }));
+    const own = [...copies, shard.transactions.splitOff(child, tx)];
+    childInits.push(childInitOf(child, localReplica, shard.clockMicros, { copies: own, history }));
   }
   return { kind: "split", shards: [parent, ...children] };
 }

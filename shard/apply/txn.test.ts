@@ -13,11 +13,11 @@ import {
   type TxnOp,
   type TxnResponse,
   txnKeys,
+  txnReadBytesMax,
 } from "#proto";
 import { ttlIndexRange } from "../store/owned-rows.ts";
 import { allRows } from "../store/ranges.ts";
 import { ReplicaFixture, testCommand, testDescriptor } from "../testing/replica-fixture.ts";
-import { readBytesMax } from "./txn.ts";
 
 const k = Buffer.from("k");
 const l = Buffer.from("l");
@@ -167,7 +167,7 @@ it("a transaction with keys of another shard has no effect", () => {
 
 it("the total size of the values that a transaction reads is limited", () => {
   const replica = new ReplicaFixture();
-  run(replica, 1, put(k, "x".repeat(readBytesMax / 2 + 1)));
+  run(replica, 1, put(k, "x".repeat(txnReadBytesMax / 2 + 1)));
   expect(run(replica, 2, get(k))).toMatchObject({ kind: "done" });
   expect(run(replica, 3, get(k), get(k))).toMatchObject({
     kind: "failed",
@@ -373,7 +373,7 @@ it("a best-effort transaction commits its successful ops together, or nothing if
 
 it("a best-effort transaction that exceeds the read limit changes nothing", () => {
   const replica = new ReplicaFixture();
-  run(replica, 1, put(k, "v".repeat(readBytesMax)), put(l, "v"));
+  run(replica, 1, put(k, "v".repeat(txnReadBytesMax)), put(l, "v"));
   const steps: TxnOp[] = [get(k), { kind: "delete", key: k }, get(l), { kind: "delete", key: l }];
   expect(answerOf(replica, 2, txnCommand({ steps, isLenient: true }))).toMatchObject({
     kind: "failed",
@@ -381,5 +381,5 @@ it("a best-effort transaction that exceeds the read limit changes nothing", () =
     reason: "request_too_large",
   });
   expect(textAt(replica, l)).toBe("v");
-  expect(textAt(replica, k)).toHaveLength(readBytesMax);
+  expect(textAt(replica, k)).toHaveLength(txnReadBytesMax);
 });

@@ -19,15 +19,13 @@ import {
   type TxnOpResult,
   type TxnResponse,
   txnKeys,
+  txnReadBytesMax,
 } from "#proto";
 import { invariant } from "#runtime";
 import type { OverlayBatch } from "#storage";
 import type { Effect } from "../dedup/sessions/effect.ts";
 import { WriteSet } from "../store/write-set.ts";
 import type { ShardState } from "./shard-state.ts";
-
-/** Limits the value bytes that one transaction reads, because its response is stored for retries. */
-export const readBytesMax: number = 4 * 2 ** 20;
 
 /** The single op of a compact command. A put's content type and value stay encoded, in `body`. */
 type CompactOp = { readonly key: Uint8Array; readonly condition: Condition | undefined } & (
@@ -38,8 +36,8 @@ type OpOf<Kind extends TxnOp["kind"]> = Extract<TxnOp, { kind: Kind }>;
 type Outcome = TxnOpResult | TxnOpFailure;
 
 /**
- * Evaluates every change of user keys: transactions, compact puts and deletes, and expiry. It runs in log order, so
- * conditions need no locks. An instance makes one call, and writes through one `WriteSet`.
+ * Evaluates every change of user keys: transactions, compact puts and deletes, and expiry. It runs in log order, and
+ * its callers check the locks (R44). An instance evaluates one command, and writes through one `WriteSet`.
  */
 export class TxnEvaluator {
   readonly #shard: ShardState;
@@ -60,9 +58,49 @@ export class TxnEvaluator {
   run(txn: Txn): TxnResponse {
     if (!txnKeys(txn).every((key) => this.#shard.holds(this.#keyspace, key))) return { kind: "cross_shard" };
     if (txn.isSeries === true) return this.#runIndependent(txn.steps);
-    const succeeded = txn.guards.every((compare) => this.#compare(compare));
-    if (txn.isLenient === true && succeeded) return this.#runBestEffort(txn.steps);
-    return this.#runAtomic(succeeded ? txn.steps : txn.otherwise, succeeded);
+    const succeeded = this.holds(txn.guards);
+    const isBestEffort = txn.isLenient === true && succeeded;
+    const { results, rejection } = this.stage(succeeded ? txn.steps : txn.otherwise, isBestEffort, 0);
+    if (rejection !== undefined) return { ...rejection, kind: "failed", succeeded, step: results.length };
+    this.commit();
+    // In atomic mode, `stage` stops at the first rejection.
+    return isBestEffort
+      ? { kind: "series", results }
+      : { kind: "done", succeeded, results: results as TxnOpResult[] };
+  }
+
+  holds(guards: readonly TxnCompare[]): boolean {
+    return guards.every((compare) => this.#compare(compare));
+  }
+
+  /**
+   * Runs ops without committing them, up to the first one that aborts the transaction. In best-effort mode only
+   * exceeding the read limit does, and other failing ops are skipped.
+   * @param readBytes - what the transaction has read already
+   */
+  stage(
+    ops: readonly TxnOp[],
+    isBestEffort: boolean,
+    readBytes: number,
+  ): { readonly results: readonly (TxnOpResult | TxnOpRejection)[]; readonly rejection?: TxnOpRejection } {
+    this.#readBytes = readBytes;
+    const results: (TxnOpResult | TxnOpRejection)[] = [];
+    for (const op of ops) {
+      const result = this.#runOp(op);
+      if (result.kind === "refused" && (!isBestEffort || result.reason === "request_too_large"))
+        return { results, rejection: result };
+      results.push(result);
+    }
+    return { results };
+  }
+
+  commit(): void {
+    this.#writes.commit();
+  }
+
+  /** The value bytes read so far. They are limited, because the response is stored for retries. */
+  get readBytes(): number {
+    return this.#readBytes;
   }
 
   /** Runs a compact put or delete as a transaction of one op. */
@@ -119,18 +157,6 @@ export class TxnEvaluator {
     this.#writes.commit();
   }
 
-  /** The first failing op aborts the transaction. */
-  #runAtomic(ops: readonly TxnOp[], succeeded: boolean): TxnResponse {
-    const results: TxnOpResult[] = [];
-    for (const op of ops) {
-      const result = this.#runOp(op);
-      if (result.kind === "refused") return { ...result, kind: "failed", succeeded, step: results.length };
-      results.push(result);
-    }
-    this.#writes.commit();
-    return { kind: "done", succeeded, results };
-  }
-
   /** Each op commits or fails on its own. */
   #runIndependent(ops: readonly TxnOp[]): TxnResponse {
     const results = ops.map((op) => {
@@ -138,19 +164,6 @@ export class TxnEvaluator {
       if (result.kind !== "refused") this.#writes.commit();
       return result;
     });
-    return { kind: "series", results };
-  }
-
-  /** Failing ops are skipped and the others commit together. Only exceeding the read limit aborts. */
-  #runBestEffort(ops: readonly TxnOp[]): TxnResponse {
-    const results: (TxnOpResult | TxnOpRejection)[] = [];
-    for (const op of ops) {
-      const result = this.#runOp(op);
-      if (result.kind === "refused" && result.reason === "request_too_large")
-        return { ...result, kind: "failed", succeeded: true, step: results.length };
-      results.push(result);
-    }
-    this.#writes.commit();
     return { kind: "series", results };
   }
 
@@ -224,7 +237,7 @@ export class TxnEvaluator {
   #get(current: StoredValue | undefined): Outcome {
     if (current === undefined) return { kind: "absent" };
     this.#readBytes += current.value.length;
-    return this.#readBytes > readBytesMax ? "request_too_large" : { kind: "found", stored: current };
+    return this.#readBytes > txnReadBytesMax ? "request_too_large" : { kind: "found", stored: current };
   }
 
   #put({ key, value, contentType }: OpOf<"put" | "replace">, expiresMs: number | undefined): TxnOpResult {

@@ -19,6 +19,8 @@ import type { Effect } from "../dedup/sessions/effect.ts";
 import { hashOfKey } from "../dedup/sessions/page.ts";
 import type { KnownWrite } from "../dedup/sessions/sessions.ts";
 import type { ApplyContext } from "./command.ts";
+import { evaluateStep } from "./commit-step.ts";
+import { lockedEffect, lockStatus } from "./locks.ts";
 import { evaluateOnce, txnEffect } from "./once.ts";
 import type { ShardState } from "./shard-state.ts";
 import { TxnEvaluator } from "./txn.ts";
@@ -30,7 +32,7 @@ const reusedSequence: WriteResult = {
 /** The caller already has an outcome, so this response has no receiver and must not claim one. */
 const lateDuplicate: WriteResult = { kind: "unknown" };
 
-/** Applies a router's write: a compact put, a compact delete or a transaction. */
+/** Applies a router's write: a compact put, a compact delete, a transaction or a step of a two-phase commit. */
 export function applyWrite(shard: ShardState, command: Uint8Array, at: ApplyContext): WriteResponse {
   const result = checkAndEvaluate(shard, command, at);
   return { clockMicros: shard.clockMicros, result };
@@ -56,20 +58,34 @@ function checkAndEvaluate(
   if (shard.clockMicros > attempt.deadlineMicros) return { kind: "deadline" };
   if (current !== undefined) return { kind: "epoch_mismatch", current };
 
-  const isTxn = commandTag(command) === operationTags.program;
-  let wallMicros = stampMicros;
-  if (shard.watermarkMs > 0) {
-    const keys = isTxn ? txnKeys(decodeTxn(commandTxn(command))) : [key];
-    new TxnEvaluator(shard, keyspace, tx, stampMicros).deleteHidden(keys);
-    // A leader whose clock lags the watermark must not set a TTL that has already ended (R26).
-    wallMicros = Math.max(stampMicros, (shard.watermarkMs + 1) * 1000);
-  }
-  const effect =
-    isTxn || hasClientIdentity(command)
-      ? evaluateOnce(shard, command, tx, wallMicros, evaluate)
-      : new TxnEvaluator(shard, keyspace, tx, wallMicros).runCompact(command, key);
+  const effect = evaluateWrite(shard, command, key, tx, stampMicros);
   shard.record(attempt, keyHash, effect);
   return effect;
+}
+
+function evaluateWrite(
+  shard: ShardState,
+  command: Uint8Array,
+  key: Uint8Array,
+  tx: OverlayBatch,
+  stampMicros: number,
+): Effect {
+  const tag = commandTag(command);
+  const { watermarkMs } = shard;
+  // A leader whose clock lags the watermark must not set a TTL that has already ended (R26).
+  const wallMicros = watermarkMs > 0 ? Math.max(stampMicros, (watermarkMs + 1) * 1000) : stampMicros;
+  if (tag === operationTags.step) return evaluateStep(shard, command, tx, wallMicros);
+  const status = lockStatus(shard, command, tx);
+  if (status === "locked") return lockedEffect(shard);
+  const isTxn = tag === operationTags.program;
+  const keyspace = commandKeyspace(command);
+  if (watermarkMs > 0 && status === "free") {
+    const keys = isTxn ? txnKeys(decodeTxn(commandTxn(command))) : [key];
+    new TxnEvaluator(shard, keyspace, tx, stampMicros).deleteHidden(keys);
+  }
+  return isTxn || hasClientIdentity(command)
+    ? evaluateOnce(shard, command, tx, wallMicros, evaluate)
+    : new TxnEvaluator(shard, keyspace, tx, wallMicros).runCompact(command, key);
 }
 
 function resultOfDuplicate(known: KnownWrite): WriteResult {

@@ -1,5 +1,6 @@
 import { type ExpireCommand, type Expired, type GroupId, latin1Of, type WatermarkCommand } from "#proto";
 import type { Engine, Range } from "#storage";
+import { isLocked } from "../apply/expiry.ts";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
 import { ttlIndexRange } from "../store/owned-rows.ts";
 import { indexedExpiryMs, scanTtlIndex } from "../store/ttl-index.ts";
@@ -14,6 +15,8 @@ const sliceBytes = 2 ** 20;
 const lagMsMax = 300;
 /** Minimum time between two raises of a shard's watermark. */
 const raiseEveryMs = 200;
+/** How long the deletion of a locked key is postponed. */
+const lockedRetryMs = 200;
 
 /** Proposes commands to the log of a shard led here. `done` receives undefined if a command may not have been applied. */
 export interface ExpiryLog {
@@ -45,6 +48,8 @@ export class ShardExpiry {
   #unread: Range | undefined;
   #unreadSinceMs: number | undefined;
   #isInFlight = false;
+  /** Until this time, `#upcoming` may list a locked key later than it is due. */
+  #postponedUntilMs = 0;
   #lastRaise: Raise | undefined;
   /** Entries of earlier leaders were not applied at the election. They may set TTLs that have ended already. */
   #hasInheritedEntries: boolean;
@@ -141,6 +146,7 @@ export class ShardExpiry {
     const { nextMs } = this.#upcoming;
     if (nextMs <= dueMs) return "more";
     if (watermarkMs === 0) return nextMs === Number.POSITIVE_INFINITY ? "nothing" : "later";
+    if (dueMs < this.#postponedUntilMs || this.#mayFinishHidden()) return "later";
     // Every row was read and none is due, so the watermark hides nothing.
     this.#isInFlight = true;
     this.#log.watermark(
@@ -164,10 +170,27 @@ export class ShardExpiry {
       const isHeld = this.#machine.holds(keyspace, key);
       const expiresMs = isHeld ? indexedExpiryMs(this.#engine, keyspace, key) : undefined;
       if (expiresMs === undefined) this.#upcoming.delete(name);
-      else if (expiresMs <= nowMs) due.push({ key, expiresMs });
-      else this.#upcoming.set(name, expiresMs);
+      else if (expiresMs > nowMs) this.#upcoming.set(name, expiresMs);
+      else if (isLocked(this.#machine, key)) this.#postpone(name, nowMs);
+      else due.push({ key, expiresMs });
     }
     return due;
+  }
+
+  /**
+   * A locked key cannot be deleted (R44). The watermark makes its locks exclusive, so that a stream of shared locks
+   * cannot keep it alive, and hides it as soon as they are released.
+   */
+  #postpone(name: string, nowMs: number): void {
+    this.#postponedUntilMs = nowMs + lockedRetryMs;
+    this.#upcoming.set(name, this.#postponedUntilMs);
+    this.raise(nowMs);
+  }
+
+  /** Whether a part, whose TTLs count from its prepare, may yet write a row that the watermark hides. */
+  #mayFinishHidden(): boolean {
+    const { transactions, watermarkMs } = this.#machine;
+    return [...transactions.locks.holders].some(({ wallMicros }) => wallMicros / 1000 <= watermarkMs);
   }
 
   #readSlice(range: Range): void {

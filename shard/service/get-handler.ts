@@ -1,5 +1,6 @@
 import { appendFoundRow, type ReadRequest, readReadRequest, type ShardDescriptor } from "#proto";
 import { readKey } from "../store/user-rows.ts";
+import { keyFootprint } from "../transactions/footprint.ts";
 import { type PendingRead, ReadHandler } from "./read-handler.ts";
 
 /** Smaller rows are too cheap to count against the throttle. */
@@ -22,6 +23,8 @@ export class GetHandler extends ReadHandler<ReadRequest> {
   ): void {
     const { request, shard, responder, number } = read;
     const { keyspace, key } = request;
+    const hasLocks = shard.machine.transactions.locks.size > 0;
+    if (hasLocks && this.waitsForLocks(read, keyFootprint(key, "read"), stalenessMs)) return;
     const { row, expiresMs, bytesRead } = readKey(this.engine, keyspace, key, shard.machine.watermarkMs);
     if (bytesRead > largeBytesMin) this.throttle.spend(bytesRead);
     if (this.divertsForExpiry(read, expiresMs, stalenessMs)) return;

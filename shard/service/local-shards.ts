@@ -44,6 +44,8 @@ export class LocalShards implements StateMachineFactory {
   readonly #led: Set<GroupId> = new Set();
   /** Called when a shard has something new for watchers, or is closed. */
   onChanges: (group: GroupId) => void = () => {};
+  /** Called when a shard's transactions or its leader have changed, or it is closed. */
+  onLocks: (machine: ShardStateMachine) => void = () => {};
 
   /**
    * @param expiry - receives the events of all state machines
@@ -79,6 +81,7 @@ export class LocalShards implements StateMachineFactory {
       sibling: (other) => this.#shards.get(other)?.machine,
       commands: this.#commands,
     });
+    machine.transactions.onChange = () => this.onLocks(machine);
     const shard = {
       machine,
       load: new ShardLoad(this.#clock, machine),
@@ -98,6 +101,21 @@ export class LocalShards implements StateMachineFactory {
   /** Returns any replica and allocates nothing, because every request calls it. */
   find(group: GroupId): LocalShard | undefined {
     return this.#shards.get(group);
+  }
+
+  isOpen(machine: ShardStateMachine): boolean {
+    return this.#shards.get(machine.group)?.machine === machine;
+  }
+
+  /** The parts and commit records in the shards that this node leads. */
+  openTransactions(): { readonly parts: number; readonly commitRecords: number } {
+    const open = { parts: 0, commitRecords: 0 };
+    for (const group of this.#led) {
+      const transactions = this.#shards.get(group)?.machine.transactions;
+      open.parts += transactions?.locks.size ?? 0;
+      open.commitRecords += transactions?.commits.size ?? 0;
+    }
+    return open;
   }
 
   /** The local shard that holds an encoded key. A linear search, so use it only for rejections. */
@@ -154,11 +172,13 @@ export class LocalShards implements StateMachineFactory {
     if (view.role === "leader") this.#led.add(group);
     else this.#led.delete(group);
     this.#expiry.leadershipChanged(machine, view);
+    this.onLocks(machine);
   }
 
   #closed(machine: ShardStateMachine): void {
+    this.onLocks(machine);
     // A newer replica of the same group may already be registered.
-    if (this.#shards.get(machine.group)?.machine !== machine) return;
+    if (!this.isOpen(machine)) return;
     this.#shards.delete(machine.group);
     this.#led.delete(machine.group);
     this.#expiry.closed(machine);

@@ -4,11 +4,13 @@ import {
   encodeKeepHistory,
   encodeMergeStep,
   encodeNoop,
+  encodeSettle,
   encodeSplit,
   encodeWatermark,
   type GroupId,
   type KeepHistory,
   type MergeStep,
+  type SettleCommand,
   type SplitCommand,
   type WatermarkCommand,
 } from "#proto";
@@ -81,6 +83,11 @@ export function expireProposal(command: ExpireCommand): Proposal<number> {
 /** Moves a shard's expiry watermark (R26). The result is the shard's clock. */
 export function watermarkProposal(command: WatermarkCommand): Proposal<number> {
   return { ...noopProposal, encode: () => encodeWatermark(command) };
+}
+
+/** Finishes a part or deletes a commit record in place of their coordinator. The result is the shard's clock. */
+export function settleProposal(command: SettleCommand): Proposal<number> {
+  return { ...noopProposal, encode: () => encodeSettle(command) };
 }
 
 /** Starts or extends the change log. The result is the shard's clock. */

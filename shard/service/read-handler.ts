@@ -3,6 +3,8 @@ import type { GroupHost, ReadOutcome } from "#raft/host";
 import type { Engine } from "#storage";
 import type { Responder } from "#transport";
 import type { OverdueReads } from "../expiry/overdue-reads.ts";
+import { blockerOfRead, type ReadWaits } from "../locking/read-waits.ts";
+import type { Footprint } from "../transactions/footprint.ts";
 import type { LocalShard, LocalShards } from "./local-shards.ts";
 import type { ReadThrottle } from "./read-throttle.ts";
 
@@ -14,6 +16,14 @@ export interface PendingRead<Request> {
   readonly number: number;
   /** The leader has expired what was due when the request arrived. */
   readonly hasExpired?: true;
+  /** Set once the read has met a lock: the shard's clock at that time, and how long the read has waited since. */
+  readonly lockWait?: { readonly sinceMicros: number; readonly waitedMs: number };
+}
+
+/** What can delay a read after its consistency level is satisfied. */
+export interface ReadDelays {
+  readonly overdue: OverdueReads;
+  readonly locks: ReadWaits;
 }
 
 /**
@@ -29,19 +39,21 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
   readonly #host: GroupHost;
   readonly #shards: LocalShards;
   readonly #overdue: OverdueReads;
+  readonly #locks: ReadWaits;
 
   constructor(
     host: GroupHost,
     engine: Engine,
     shards: LocalShards,
     throttle: ReadThrottle,
-    overdue: OverdueReads,
+    { overdue, locks }: ReadDelays,
   ) {
     this.#host = host;
     this.engine = engine;
     this.throttle = throttle;
     this.#shards = shards;
     this.#overdue = overdue;
+    this.#locks = locks;
   }
 
   /** @throws ProtocolError */
@@ -97,6 +109,34 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
     this.#overdue.expire(machine.group, (mayRead) => {
       if (mayRead) this.#read({ ...read, hasExpired: true }, undefined);
       else reject(read, notLeader(machine.leadership.leaderNode));
+    });
+    return true;
+  }
+
+  /**
+   * Keeps a read from returning a key that a decided transaction has yet to write (R45). A stale read falls back to a
+   * confirmed one, which waits for the part and reads again. Callers skip this while the shard has no locks.
+   * @returns true if the request was taken over, and the caller must not respond
+   */
+  protected waitsForLocks(
+    read: PendingRead<Request>,
+    footprint: Footprint,
+    stalenessMs: number | undefined,
+  ): boolean {
+    const { machine } = read.shard;
+    const { sinceMicros, waitedMs } = read.lockWait ?? { sinceMicros: machine.clockMicros, waitedMs: 0 };
+    const part = blockerOfRead(machine, footprint, sinceMicros);
+    if (part === undefined) return false;
+    if (stalenessMs !== undefined) {
+      reject(read, { kind: "too_stale" });
+      return true;
+    }
+    this.#locks.wait(machine, part, read.request.timeoutMs - waitedMs, (how, tookMs) => {
+      if (how === "released")
+        this.#read({ ...read, lockWait: { sinceMicros, waitedMs: waitedMs + tookMs } }, undefined);
+      else if (how === "too_busy")
+        reject(read, { kind: how, detail: "too many reads are waiting for locks" });
+      else reject(read, { kind: how === "closed" ? "no_replica" : how });
     });
     return true;
   }

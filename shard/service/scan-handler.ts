@@ -1,6 +1,13 @@
-import { appendScanPage, decodeScanRequest, type ScanRequest, type ShardDescriptor } from "#proto";
+import {
+  appendScanPage,
+  decodeScanRequest,
+  type RawPage,
+  type ScanRequest,
+  type ShardDescriptor,
+} from "#proto";
 import type { KeyOrder } from "../store/key-order.ts";
 import { earliestExpiryMs, readPage } from "../store/scan.ts";
+import { type Footprint, rangeFootprint } from "../transactions/footprint.ts";
 import { type PendingRead, ReadHandler } from "./read-handler.ts";
 
 /** The fixed cost of a page, in bytes of the throttle's budget. */
@@ -28,6 +35,8 @@ export class ScanHandler extends ReadHandler<ScanRequest> {
     const page = readPage(this.engine, request, descriptor, shard.machine.watermarkMs, this.order);
     const bytes = page.rows.reduce((sum, { length }) => sum + length, 0);
     this.throttle.spend(bytes + pageCostBytes);
+    const hasLocks = shard.machine.transactions.locks.size > 0;
+    if (hasLocks && this.waitsForLocks(read, footprintOfPage(request, page), stalenessMs)) return;
     if (this.divertsForExpiry(read, earliestExpiryMs(page.rows), stalenessMs)) return;
     const [first] = page.rows;
     if (first !== undefined) shard.load.sample.add(first);
@@ -35,4 +44,12 @@ export class ScanHandler extends ReadHandler<ScanRequest> {
     const { clockMicros } = shard.machine;
     responder.respond(number, { ...page, clockMicros, stalenessMs }, appendScanPage, bytes);
   }
+}
+
+/** The keys that a page reports as present or absent. */
+function footprintOfPage(request: ScanRequest, { rest, upTo }: Pick<RawPage, "rest" | "upTo">): Footprint {
+  const read = { start: request.start, end: upTo ?? request.end };
+  const { start, end } = request.keys ?? read;
+  const covered = request.reverse ? { start: rest ?? start, end } : { start, end: rest ?? end };
+  return rangeFootprint(request.keys === undefined ? covered : { ...read, keys: covered });
 }

@@ -10,6 +10,7 @@ import {
   type ShardRates,
   type SplitCommand,
   shardSnapshotMethods,
+  type TxnResolver,
 } from "#proto";
 import type { GroupHost, StateMachine, StateMachineFactory } from "#raft/host";
 import type { Clock, Logger } from "#runtime";
@@ -20,6 +21,8 @@ import { watermarkSince } from "../apply/command-table.ts";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
 import { OverdueReads } from "../expiry/overdue-reads.ts";
 import { ExpirySweeper } from "../expiry/sweeper.ts";
+import { Locking } from "../locking/locking.ts";
+import type { LockStats } from "../locking/stats.ts";
 import { type SplitSpec, type SplitSuggestion, splitByLoad, splitBySize } from "../stats/split-keys.ts";
 import type { KeyOrder } from "../store/key-order.ts";
 import { ChangesHandler } from "./changes-handler.ts";
@@ -32,6 +35,7 @@ import {
   type Proposal,
   Proposer,
   type SplitOutcome,
+  settleProposal,
   splitProposal,
   type Undecided,
   watermarkProposal,
@@ -63,6 +67,7 @@ export class ShardService implements StateMachineFactory {
   readonly #options: ShardServiceOptions;
   readonly #shards: LocalShards;
   readonly #expiry: ExpirySweeper;
+  readonly #locking: Locking;
   #settings: ShardSettings;
   #proposer: Proposer | undefined;
   #changes: ChangesHandler | undefined;
@@ -79,6 +84,16 @@ export class ShardService implements StateMachineFactory {
       watermark: (group, command, done) => this.#proposeMaintenance(group, watermarkProposal(command), done),
     });
     this.#shards = new LocalShards(engine, clock, this.#expiry, commands);
+    this.#locking = new Locking(
+      engine,
+      clock,
+      (group, command, done) =>
+        this.#proposeMaintenance(group, settleProposal(command), (clockMicros) =>
+          done(clockMicros !== undefined),
+        ),
+      (machine) => this.#shards.isOpen(machine),
+    );
+    this.#shards.onLocks = (machine) => this.#locking.changed(machine);
   }
 
   /** Registers the handlers. It is separate from the constructor because the host needs this object as its factory. */
@@ -92,13 +107,14 @@ export class ShardService implements StateMachineFactory {
       clusterVersion,
       beforeWrite: (group) => this.#expiry.beforeWrite(group),
     };
-    const writes = new WriteHandler(host, this.#shards, gate, clock);
+    const writes = new WriteHandler(host, this.#shards, gate, clock, this.#locking);
     const readThrottle = new ReadThrottle(clock);
     const overdue = new OverdueReads(clock, this.#expiry, () => clusterVersion() >= watermarkSince);
-    const reads = new GetHandler(host, engine, this.#shards, readThrottle, overdue);
-    const scans = new ScanHandler(host, engine, this.#shards, new ReadThrottle(clock), overdue);
+    const delays = { overdue, locks: this.#locking.reads };
+    const reads = new GetHandler(host, engine, this.#shards, readThrottle, delays);
+    const scans = new ScanHandler(host, engine, this.#shards, new ReadThrottle(clock), delays);
     scans.order = this.#options.keyOrder;
-    const snapshots = new SnapshotHandler(host, engine, this.#shards, readThrottle, overdue, clock);
+    const snapshots = new SnapshotHandler(host, engine, this.#shards, readThrottle, delays, clock);
     this.#snapshots = snapshots;
     const changes = new ChangesHandler(host, this.#shards, proposer, {
       clock,
@@ -117,6 +133,7 @@ export class ShardService implements StateMachineFactory {
 
   close(): void {
     this.#expiry.close();
+    this.#locking.settler.close();
     this.#changes?.close();
     this.#snapshots?.close();
   }
@@ -128,6 +145,16 @@ export class ShardService implements StateMachineFactory {
   /** Updates live settings. */
   configure(settings: Partial<ShardSettings>): void {
     this.#settings = { ...this.#settings, ...settings };
+  }
+
+  /** Lets leaders settle the transactions of failed coordinators through the node's router. */
+  setResolver(resolver: TxnResolver): void {
+    this.#locking.settler.resolver = resolver;
+  }
+
+  /** Counters since the node started, and the transactions that are open in the shards that it leads. */
+  get lockStats(): Readonly<LockStats> & { readonly parts: number; readonly commitRecords: number } {
+    return { ...this.#locking.stats, ...this.#shards.openTransactions() };
   }
 
   /** While this node's clock is skewed, it proposes nothing (R25). */
@@ -176,12 +203,25 @@ export class ShardService implements StateMachineFactory {
    * expects (R6).
    */
   split(group: GroupId, request: SplitCommand, done: (outcome: SplitOutcome) => void): void {
-    this.#propose(group, splitProposal(request), done);
+    this.#proposeDrained(group, splitProposal(request), done);
   }
 
   /** Proposes a merge step in a shard that this node leads. A retry is safe. */
   merge(group: GroupId, step: MergeStep, done: (outcome: MergeOutcome) => void): void {
-    this.#propose(group, mergeProposal(step), done);
+    if (step.kind === "freeze") this.#proposeDrained(group, mergeProposal(step), done);
+    else this.#propose(group, mergeProposal(step), done);
+  }
+
+  /** Proposes a command that is void while the shard has parts (R53). New prepares wait, so that it cannot starve. */
+  #proposeDrained<Result>(
+    group: GroupId,
+    proposal: Proposal<Result>,
+    done: (outcome: Result | Undecided) => void,
+  ): void {
+    const shard = this.#shards.get(group);
+    const propose = (): void => this.#propose(group, proposal, done);
+    if (shard?.machine.leadership.isLeader !== true || proposal.resultIfVoid(shard) !== undefined) propose();
+    else this.#locking.writes.drain(shard.machine, propose);
   }
 
   /** Proposes a maintenance command. `done` receives undefined if it may not have been applied. */

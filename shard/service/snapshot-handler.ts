@@ -14,10 +14,10 @@ import type { GroupHost } from "#raft/host";
 import type { Cancel, Clock } from "#runtime";
 import type { Engine } from "#storage";
 import type { Responder } from "#transport";
-import type { OverdueReads } from "../expiry/overdue-reads.ts";
 import { SnapshotCursor } from "../store/user-rows.ts";
+import { rangeFootprint } from "../transactions/footprint.ts";
 import type { LocalShards } from "./local-shards.ts";
-import { type PendingRead, ReadHandler } from "./read-handler.ts";
+import { type PendingRead, type ReadDelays, ReadHandler } from "./read-handler.ts";
 import type { ReadThrottle } from "./read-throttle.ts";
 
 /** An open snapshot pins files that compaction has replaced. */
@@ -46,10 +46,10 @@ export class SnapshotHandler extends ReadHandler<ReadRequest> {
     engine: Engine,
     shards: LocalShards,
     throttle: ReadThrottle,
-    overdue: OverdueReads,
+    delays: ReadDelays,
     clock: Clock,
   ) {
-    super(host, engine, shards, throttle, overdue);
+    super(host, engine, shards, throttle, delays);
     this.#clock = clock;
   }
 
@@ -81,9 +81,12 @@ export class SnapshotHandler extends ReadHandler<ReadRequest> {
   }
 
   protected override serve(
-    { request, shard, responder, number }: PendingRead<ReadRequest>,
+    read: PendingRead<ReadRequest>,
     { end }: ShardDescriptor,
+    stalenessMs: number | undefined,
   ): void {
+    const { request, shard, responder, number } = read;
+    if (this.waitsForLocks(read, rangeFootprint({ start: request.key, end }), stalenessMs)) return;
     const { clockMicros, watermarkMs } = shard.machine;
     if (this.#snapshots.size >= snapshotsMax) {
       const result = {

@@ -6,6 +6,7 @@ import {
   commandId,
   commandKey,
   commandKeyspace,
+  commandStep,
   commandValueBytes,
   commandVersion,
   commandWindow,
@@ -13,6 +14,7 @@ import {
   type GroupId,
   type IdempotencyLimits,
   type KeepHistory,
+  operationTags,
   ProtocolError,
   requestedShard,
   requestHeaderBytes,
@@ -24,6 +26,7 @@ import type { GroupHost, ProposeOutcome } from "#raft/host";
 import type { Clock } from "#runtime";
 import type { Responder } from "#transport";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
+import type { Locking } from "../locking/locking.ts";
 import { WriteAdmission } from "./admission.ts";
 import type { LocalShard, LocalShards } from "./local-shards.ts";
 import { RejectedWrites } from "./rejected-writes.ts";
@@ -66,10 +69,12 @@ export class WriteHandler {
   readonly #shards: LocalShards;
   readonly #gate: WriteGate;
   readonly #clock: Clock;
+  readonly #locking: Locking;
   readonly #admission: WriteAdmission;
   readonly #rejected: RejectedWrites = new RejectedWrites();
 
-  constructor(host: GroupHost, shards: LocalShards, gate: WriteGate, clock: Clock) {
+  constructor(host: GroupHost, shards: LocalShards, gate: WriteGate, clock: Clock, locking: Locking) {
+    this.#locking = locking;
     this.#clock = clock;
     this.#admission = new WriteAdmission(clock);
     this.#host = host;
@@ -91,8 +96,9 @@ export class WriteHandler {
     }
     const result = this.#validate(command, shard, descriptor);
     if (result !== undefined) this.#reject(shard, responder, number, result);
+    else if (releasesLocks(command)) this.#propose(group, command, shard, responder, number);
     else if (this.#admission.laneOf(command.length).isOpen(this.#gate.settings().maxInflightBytes))
-      this.#propose(group, command, shard, responder, number);
+      this.#proposeUnlocked(group, command, shard, responder, number);
     else this.#enqueue(group, command, shard, responder, number);
   }
 
@@ -110,20 +116,49 @@ export class WriteHandler {
         detail: "too many bytes of writes are in flight on this node",
       });
     const enter = (): void => {
-      if (this.#rejected.has(responder, number)) return;
-      // Validate again: the state may have changed during the wait.
-      const descriptor = shard.machine.descriptor;
-      const result =
-        descriptor === undefined
-          ? ({ kind: "no_replica" } as const)
-          : this.#validate(command, shard, descriptor);
-      if (result === undefined) this.#propose(group, command, shard, responder, number);
-      else this.#reject(shard, responder, number, result);
+      if (this.#isStillValid(command, shard, responder, number))
+        this.#proposeUnlocked(group, command, shard, responder, number);
     };
     const queued = { bytes: command.length, enter, timeOut };
     const lane = this.#admission.laneOf(command.length);
     if (!lane.wait(queued, this.#gate.settings().maxInflightBytes, this.#queueTimeoutMs(command, shard)))
       timeOut();
+  }
+
+  /** Validates a write again, because the state may have changed while it waited. Rejects it if necessary. */
+  #isStillValid(command: Uint8Array, shard: LocalShard, responder: Responder, number: number): boolean {
+    if (this.#rejected.has(responder, number)) return false;
+    const descriptor = this.#shards.isOpen(shard.machine) ? shard.machine.descriptor : undefined;
+    const result =
+      descriptor === undefined ? this.#redirect(command) : this.#validate(command, shard, descriptor);
+    if (result !== undefined) this.#reject(shard, responder, number, result);
+    return result === undefined;
+  }
+
+  /** Proposes the write once no transaction's lock is in its way. */
+  #proposeUnlocked(
+    group: GroupId,
+    command: Uint8Array,
+    shard: LocalShard,
+    responder: Responder,
+    number: number,
+  ): void {
+    if (this.#locking.writes.concerns(shard.machine, command))
+      this.#contend(command, shard, responder, number);
+    else this.#propose(group, command, shard, responder, number);
+  }
+
+  #contend(command: Uint8Array, shard: LocalShard, responder: Responder, number: number): void {
+    const { machine } = shard;
+    this.#locking.writes.enter(machine, {
+      command,
+      timeoutMs: this.#queueTimeoutMs(command, shard),
+      propose: (hasWaited, done) => {
+        if (hasWaited && !this.#isStillValid(command, shard, responder, number)) done?.();
+        else this.#propose(machine.group, command, shard, responder, number, done);
+      },
+      reject: (result) => this.#reject(shard, responder, number, result),
+    });
   }
 
   /** Ends shortly before the caller's deadline, so that the caller learns that the write was not applied (R24). */
@@ -163,16 +198,19 @@ export class WriteHandler {
     shard: LocalShard,
     responder: Responder,
     number: number,
+    done?: () => void,
   ): void {
     if (commandId(command).length > 0) this.#proposeLimits(group, shard);
     this.#gate.beforeWrite(group);
     const lane = this.#admission.laneOf(command.length);
     const enteredAtMs = lane.enter(command.length);
     this.#host.propose(group, command, (outcome) => {
+      done?.();
       lane.leave(command.length, enteredAtMs);
       if (outcome.kind === "applied") {
         shard.load.addWrite();
         const response = outcome.result as WriteResponse;
+        if (response.result.kind === "locked") this.#locking.stats.conflicts += 1;
         const bytes = response.result.kind === "ran" ? response.result.answer.length : 0;
         responder.respond(number, response, appendWriteResponse, bytes);
       } else this.#reject(shard, responder, number, resultOf(outcome));
@@ -215,10 +253,15 @@ export class WriteHandler {
     const { maxValueBytes } = this.#gate.settings();
     if (commandValueBytes(command) > maxValueBytes)
       return { kind: "bad_command", detail: `value is larger than ${maxValueBytes} bytes` };
-    if (commandWindow(command) > windowMax)
+    if (commandWindow(command) > windowMax && !releasesLocks(command))
       return { kind: "too_busy", detail: "too many writes were sent after one that is still unacknowledged" };
     return undefined;
   }
+}
+
+/** Finish, resolve and forget pass all admission limits: the writes that fill the queues may be waiting for them (R56). */
+function releasesLocks(command: Uint8Array): boolean {
+  return command[0] === operationTags.step && !("part" in commandStep(command));
 }
 
 /** Returns the reason why the command is malformed, if it is. */

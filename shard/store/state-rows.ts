@@ -27,6 +27,9 @@ export const stateParts = {
   idempotency: 5,
   history: 6,
   watermark: 7,
+  fence: 8,
+  parts: 9,
+  commits: 10,
   clients: 13,
   cuts: 15,
 } as const;

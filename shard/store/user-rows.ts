@@ -1,4 +1,4 @@
-import { dataKey, encodedKeyOf, expiryOfRow } from "#proto";
+import { dataKey, encodedKeyOf, expiryOfRow, revisionOfRow } from "#proto";
 import type { Engine, RangeCursor } from "#storage";
 import { dataRange, type KeyRange } from "./owned-rows.ts";
 
@@ -29,6 +29,12 @@ export function readKey(engine: Engine, keyspace: number, key: Uint8Array, water
 /** When the stored value's TTL ends, hidden or not; infinite without a TTL or a value. @throws ProtocolError */
 export function storedExpiryMs(rows: Pick<Engine, "get">, keyspace: number, key: Uint8Array): number {
   return expiryOfRow(rows.get("data", dataKey(keyspace, key)));
+}
+
+/** The stored value's revision, hidden or not; 0 without a value. @throws ProtocolError */
+export function storedRevision(rows: Pick<Engine, "get">, keyspace: number, key: Uint8Array): number {
+  const row = rows.get("data", dataKey(keyspace, key));
+  return row === undefined ? 0 : revisionOfRow(row);
 }
 
 /** Iterates over a range of keys as it was when the cursor was created. */

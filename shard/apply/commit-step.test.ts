@@ -1,0 +1,373 @@
+import { describe, expect, it } from "vitest";
+import {
+  type CommitStep,
+  decodeCommitStep,
+  decodeValueRow,
+  encodeCommitStep,
+  encodeExpire,
+  encodeMergeStep,
+  encodeSettle,
+  encodeSplit,
+  encodeTxn,
+  encodeWatermark,
+  fingerprintOf,
+  type KvOperation,
+  latin1Of,
+  noBytes,
+  ProtocolError,
+  type ShardDescriptor,
+  type StoredValue,
+  type Txn,
+  txnReadBytesMax,
+  type Verdict,
+} from "#proto";
+import { putDescriptor } from "../store/state-rows.ts";
+import { readKey } from "../store/user-rows.ts";
+import {
+  bytes,
+  decideStep,
+  elsewhere,
+  getOp,
+  prepareStep,
+  putOp,
+  responseOf,
+  stepOperation,
+} from "../testing/commit-steps.ts";
+import { ReplicaFixture, testCommand, testDescriptor, writeRows } from "../testing/replica-fixture.ts";
+
+/** One replica of the keys from "a" to "t". It is reloaded after every entry, so all state must be in its rows. */
+class Shard {
+  readonly replica: ReplicaFixture;
+  sequence = 0;
+  nowMs = 1_000;
+
+  constructor(descriptor: ShardDescriptor = testDescriptor) {
+    this.replica = new ReplicaFixture(descriptor);
+  }
+
+  /** @param again - the sequence number of an earlier command to repeat */
+  send(key: string, operation: KvOperation, again?: number): ReturnType<typeof responseOf> {
+    const attempt = { sequence: again ?? ++this.sequence };
+    const result = this.replica.one(this.nowMs * 1000, testCommand({ key: bytes(key), operation, attempt }));
+    this.replica.reload();
+    return responseOf(result);
+  }
+
+  step(step: CommitStep, key = "k", id?: string): ReturnType<typeof responseOf> {
+    return this.send(key, stepOperation(step, id));
+  }
+
+  finish(txnId: string, verdict: Verdict = "steps"): ReturnType<typeof responseOf> {
+    return this.step({ kind: "finish", txnId, verdict });
+  }
+
+  put(key: string, value: string, again?: number): ReturnType<typeof responseOf> {
+    return this.send(key, { kind: "put", value: bytes(value), contentType: "" }, again);
+  }
+
+  run(spec: Partial<Txn>, id?: string): ReturnType<typeof responseOf> {
+    const txn = { guards: [], steps: [], otherwise: [], ...spec };
+    const key = latin1Of((txn.guards[0] ?? txn.steps[0])?.key ?? noBytes);
+    const program = encodeTxn(txn, (encoded) => encoded);
+    return this.send(key, { kind: "program", program, ...(id === undefined ? {} : { id }) });
+  }
+
+  internal(command: Uint8Array): unknown {
+    const [result] = this.replica.apply(this.nowMs * 1000, command);
+    return result;
+  }
+
+  stored(key: string): StoredValue | undefined {
+    const { row } = readKey(this.replica.engine, 1, bytes(key), 0);
+    return row && decodeValueRow(row);
+  }
+
+  text(key: string): string | undefined {
+    const stored = this.stored(key);
+    return stored && latin1Of(stored.value);
+  }
+}
+
+const locked = { kind: "locked" };
+const exists = (key: string, is = true) => ({ kind: "exists", key: bytes(key), exists: is }) as const;
+const between = (start: string, end: string) => ({ start: bytes(start), end: bytes(end) });
+const splitAtM = encodeSplit({
+  expected: testDescriptor.epoch,
+  partition: "range",
+  boundaries: [bytes("m")],
+  children: [{ id: 8, replicas: [11, 12, 13].map((parent) => ({ parent, child: parent + 10 })) }],
+});
+
+describe("a part", () => {
+  it("R52: changes nothing until its finish, which draws the revisions and keeps the prepare's wall time", () => {
+    const shard = new Shard();
+    const vote = shard.step(prepareStep("t", { steps: [putOp("k", "new", 500), getOp("k")] }));
+    expect(vote).toMatchObject({ kind: "voted", holds: true, isLocked: true, steps: { readBytes: 3 } });
+    expect(shard.stored("k")).toBeUndefined();
+    shard.nowMs += 100;
+    shard.put("l", "between");
+    const finished = shard.finish("t");
+    expect(finished).toMatchObject({
+      receipt: { at: [0, 2], results: [{ kind: "put" }, { kind: "found" }] },
+    });
+    expect(shard.stored("k")?.revision).toBeGreaterThan(shard.stored("l")?.revision ?? Number.NaN);
+    expect(shard.stored("k")?.expiresMs).toBe(1_500);
+    expect(shard.finish("t")).toEqual(finished);
+    expect(shard.replica.machine.transactions.isSettled).toBe(true);
+  });
+
+  it("R44: locks what either branch writes exclusively, and what it reads or counts shared", () => {
+    const shard = new Shard();
+    const part = { guards: [exists("g", false)], steps: [putOp("k", "1")], otherwise: [putOp("e", "1")] };
+    shard.step(prepareStep("t", { ...part, ranges: [between("p", "r")] }));
+    for (const key of ["g", "k", "e", "q"]) expect(shard.put(key, "x"), key).toMatchObject(locked);
+    for (const key of ["k", "e"]) expect(shard.run({ steps: [getOp(key)] })).toMatchObject(locked);
+    expect(shard.run({ steps: [getOp("g"), getOp("q"), putOp("r", "x")] })).toMatchObject({ kind: "done" });
+    expect(shard.step(prepareStep("u", { ranges: [between("j", "l")] }))).toMatchObject(locked);
+    expect(shard.step(decideStep("u", { steps: [putOp("g", "x")] }))).toMatchObject(locked);
+    expect(shard.finish("t", "abort")).toEqual({ kind: "finished" });
+    expect(shard.stored("k")).toBeUndefined();
+    for (const key of ["g", "k", "e", "q"]) expect(shard.put(key, "x")).toMatchObject({ kind: "put" });
+  });
+
+  it("reports the first failing op of each branch by its position in the whole transaction", () => {
+    const shard = new Shard();
+    shard.put("k", "text");
+    const steps = [putOp("l", "1"), { kind: "increment", key: bytes("k"), by: 1 } as const];
+    expect(shard.step(prepareStep("t", { steps, otherwise: [getOp("k")] }))).toMatchObject({
+      steps: { failure: { step: 2, reason: "not_a_number" } },
+      otherwise: { readBytes: 4 },
+    });
+    expect(shard.finish("t", "otherwise")).toMatchObject({ receipt: { results: [{ kind: "found" }] } });
+    expect(shard.stored("l")).toBeUndefined();
+  });
+
+  it("takes no lock if a condition fails and there is no second branch, even under another's lock", () => {
+    const shard = new Shard();
+    shard.put("k", "1");
+    const revision = shard.stored("k")?.revision ?? 0;
+    const swap = {
+      guards: [{ kind: "revision", key: bytes("k"), revision } as const],
+      steps: [putOp("k", "x")],
+    };
+    shard.step(prepareStep("t", swap));
+    expect(shard.step(prepareStep("u", swap))).toMatchObject(locked);
+    shard.finish("t");
+    expect(shard.step(prepareStep("u", swap))).toMatchObject({ holds: false, isLocked: false });
+    shard.step(prepareStep("v", { steps: [putOp("k", "y")] }));
+    expect(shard.step(prepareStep("w", swap))).toMatchObject({ holds: false, isLocked: false });
+    expect(shard.run(swap)).toEqual({ kind: "done", succeeded: false, results: [] });
+    expect(shard.step(prepareStep("x", swap, { hasOtherwise: true }))).toMatchObject(locked);
+  });
+
+  it("R46: is rejected whole if a key or a range reaches beyond the shard", () => {
+    const shard = new Shard();
+    for (const spec of [
+      { steps: [putOp("k", "1"), putOp("z", "1")] },
+      { ranges: [between("k", "u")] },
+      { ranges: [between("k", "")] },
+    ])
+      expect(shard.step(prepareStep("t", spec))).toEqual({ kind: "cross_shard" });
+    expect(shard.replica.machine.transactions.isSettled).toBe(true);
+  });
+
+  it("R49: is not prepared again by a duplicate that arrives after its finish", () => {
+    const shard = new Shard();
+    const step = prepareStep("t", { steps: [putOp("k", "1")] });
+    const vote = shard.step(step);
+    shard.finish("t");
+    expect(shard.send("k", stepOperation(step), 1)).toEqual(vote);
+    expect(shard.replica.machine.transactions.isSettled).toBe(true);
+  });
+
+  it("R51: `locked` is final for its sequence number, and not for its idempotency key", () => {
+    const shard = new Shard();
+    shard.step(prepareStep("t", { steps: [putOp("k", "1")] }));
+    expect(shard.put("k", "late")).toMatchObject(locked);
+    const { sequence } = shard;
+    expect(shard.run({ steps: [putOp("k", "keyed")] }, "id")).toMatchObject(locked);
+    shard.finish("t");
+    expect(shard.put("k", "late", sequence)).toMatchObject(locked);
+    expect(shard.text("k")).toBe("1");
+    expect(shard.run({ steps: [putOp("k", "keyed")] }, "id")).toMatchObject({ kind: "done" });
+  });
+
+  it("R53: voids a split and a freeze", () => {
+    const shard = new Shard();
+    const freeze = encodeMergeStep({
+      kind: "freeze",
+      operation: 1,
+      target: 8,
+      expected: testDescriptor.epoch,
+    });
+    shard.step(prepareStep("t", { guards: [exists("k", false)] }));
+    expect(shard.internal(splitAtM)).toMatchObject({ split: { kind: "void" } });
+    expect(shard.internal(freeze)).toMatchObject({ merge: { kind: "void" } });
+    shard.finish("t");
+    expect(shard.internal(splitAtM)).toMatchObject({ split: { kind: "split" } });
+  });
+
+  it("R44: keeps its keys from expiring, by deletion and by the watermark", () => {
+    const shard = new Shard();
+    shard.run({ steps: [putOp("k", "lease", 100)] });
+    shard.step(prepareStep("t", { guards: [exists("k")], steps: [getOp("k")] }));
+    shard.nowMs += 200;
+    const expire = encodeExpire({ keyspace: 1, keys: [{ key: bytes("k"), expiresMs: 1_100 }] });
+    expect(shard.internal(expire)).toMatchObject({ expired: 0 });
+    shard.internal(encodeWatermark({ kind: "raise", ms: shard.nowMs }));
+    expect(shard.run({ steps: [getOp("k")] })).toMatchObject(locked);
+    expect(shard.finish("t")).toMatchObject({ receipt: { results: [{ kind: "found" }] } });
+    expect(shard.run({ steps: [getOp("k")] })).toMatchObject({ results: [{ kind: "absent" }] });
+  });
+
+  it("R57: is finished by its leader after a recovery has shrunk the shard, without the keys that have left", () => {
+    const shard = new Shard();
+    shard.step(prepareStep("t", { steps: [putOp("p", "1"), putOp("b", "1")] }), "p");
+    writeRows(shard.replica.engine, (tx) => putDescriptor(tx, { ...testDescriptor, end: bytes("m") }));
+    shard.replica.reload();
+    shard.internal(encodeSettle({ kind: "finish", txnId: "t", key: bytes("p"), verdict: "steps" }));
+    expect([shard.text("b"), shard.text("p")]).toEqual(["1", undefined]);
+    expect(shard.replica.reload().transactions.isSettled).toBe(true);
+  });
+});
+
+describe("a counted range", () => {
+  it("counts the user keys of all its slots, and locks only those bounds", () => {
+    const shard = new Shard({ ...testDescriptor, start: noBytes, end: noBytes });
+    for (const key of ["\0\x01a1", "\0\x01b", "\x02\0a2", "\xff\xffa3", "\xff\xffc"]) shard.put(key, "v");
+    const range = { start: noBytes, end: noBytes, keys: between("a", "b") };
+    const open = { ...range, keys: between("b", "") };
+    expect(shard.step(prepareStep("t", { ranges: [open] }))).toMatchObject({ counts: [2] });
+    shard.finish("t");
+    expect(shard.step(prepareStep("u", { ranges: [{ ...range, count: 3 }] }))).toMatchObject({
+      holds: true,
+      counts: [3],
+    });
+    expect(shard.put("\x07\x07a4", "phantom")).toMatchObject(locked);
+    expect(shard.put("\x07\x07b4", "outside")).toMatchObject({ kind: "put" });
+  });
+
+  it("is a condition of a decide without other parts, and sees the writes of its own entry", () => {
+    const shard = new Shard();
+    const step = decideStep(
+      "t",
+      { ranges: [{ ...between("k", "l"), count: 0 }], steps: [putOp("b", "1")] },
+      { parts: [] },
+    );
+    const commands = [
+      testCommand(),
+      testCommand({ operation: stepOperation(step), attempt: { sequence: 2 } }),
+    ];
+    const [, decided] = shard.replica.apply(1, ...commands);
+    expect(responseOf(decided?.result)).toMatchObject({ succeeded: false, verdict: "abort" });
+  });
+
+  it("is rejected beyond the read limit, which all shards share", () => {
+    const shard = new Shard();
+    for (const key of ["k1", "k2"]) shard.put(key, "v".repeat(txnReadBytesMax / 2));
+    expect(shard.step(prepareStep("t", { ranges: [between("k", "l")] }))).toEqual({ kind: "read_limit" });
+    const votes = { holds: true, steps: { readBytes: txnReadBytesMax / 2 + 1 }, otherwise: { readBytes: 0 } };
+    expect(shard.step(decideStep("t", { steps: [getOp("k1")] }, { votes }))).toMatchObject({
+      failure: { reason: "request_too_large" },
+    });
+    expect(shard.replica.machine.transactions.isSettled).toBe(true);
+  });
+});
+
+describe("a home", () => {
+  const write = { steps: [putOp("k", "1")] };
+
+  it("R50: executes its part, and keeps the commit record until it is told to forget it", () => {
+    const shard = new Shard();
+    expect(shard.step(decideStep("t", write))).toMatchObject({ verdict: "steps", parts: [elsewhere] });
+    expect(shard.text("k")).toBe("1");
+    shard.nowMs += 3_600;
+    expect(shard.step({ kind: "resolve", txnId: "t", ticket: 1 })).toEqual({
+      kind: "resolved",
+      verdict: "steps",
+    });
+    expect(shard.replica.machine.transactions.fence).toBe(0);
+    shard.step({ kind: "forget", txnIds: ["t", "unknown"] });
+    expect(shard.replica.machine.transactions.isSettled).toBe(true);
+  });
+
+  it("applies nothing if an op fails on another shard, and takes the second branch if a condition does", () => {
+    const shard = new Shard();
+    const failure = { step: 1, reason: "not_found", revision: 0 } as const;
+    const votes = { holds: true, steps: { readBytes: 0, failure }, otherwise: { readBytes: 0 } };
+    expect(shard.step(decideStep("t", write, { votes }))).toMatchObject({
+      verdict: "abort",
+      failure,
+      parts: [],
+    });
+    expect(shard.stored("k")).toBeUndefined();
+    const either = decideStep(
+      "u",
+      { ...write, otherwise: [putOp("k", "else")] },
+      { votes: { ...votes, holds: false } },
+    );
+    expect(shard.step(either)).toMatchObject({ verdict: "otherwise", succeeded: false });
+    expect(shard.text("k")).toBe("else");
+  });
+
+  it("R47: rejects a decide that a resolve has overtaken, and accepts a later ticket", () => {
+    const shard = new Shard();
+    expect(shard.step({ kind: "resolve", txnId: "t", ticket: 50 })).toMatchObject({ verdict: "abort" });
+    expect(shard.step(decideStep("t", write, { ticket: 50 }), "k", "id")).toEqual({
+      kind: "fenced",
+      fence: 50,
+    });
+    expect(shard.stored("k")).toBeUndefined();
+    expect(shard.step(decideStep("u", write, { ticket: 51 }), "k", "id")).toMatchObject({ verdict: "steps" });
+  });
+
+  it("R47: a split copies the fence and divides the commit records, and a merge joins them", () => {
+    const shard = new Shard();
+    const { replica } = shard;
+    shard.step(decideStep("left", {}), "k");
+    shard.step(decideStep("right", {}), "p");
+    shard.step({ kind: "resolve", txnId: "t", ticket: 50 });
+    shard.internal(splitAtM);
+    for (const { rows } of replica.machine.takeChildren()) writeRows(replica.engine, rows);
+    const [parent, child] = [replica.reload(), replica.open(8, 21)];
+    const stateOf = ({ transactions }: typeof parent) => [transactions.fence, ...transactions.commits.keys()];
+    expect([stateOf(parent), stateOf(child)]).toEqual([
+      [50, "left"],
+      [50, "right"],
+    ]);
+    writeRows(replica.engine, (tx) => {
+      child.transactions.raiseFence(60, tx);
+      parent.absorb(child, testDescriptor, tx);
+    });
+    expect(stateOf(replica.reload())).toEqual([60, "left", "right"]);
+  });
+
+  it("R22: replays the first decision under an idempotency key, also after the request met `cross_shard`", () => {
+    const shard = new Shard();
+    const whole = { guards: [], steps: [putOp("k", "1"), putOp("z", "1")], otherwise: [] };
+    const fingerprint = fingerprintOf(encodeTxn(whole, (key) => key));
+    expect(shard.run(whole, "id")).toEqual({ kind: "cross_shard" });
+    const first = shard.step(decideStep("t", write, { fingerprint }), "k", "id");
+    expect(first).toMatchObject({ txnId: "t", verdict: "steps" });
+    expect(shard.step(decideStep("u", write, { fingerprint }), "k", "id")).toEqual(first);
+    expect(shard.run(whole, "id")).toEqual(first);
+    expect(shard.step(decideStep("v", write), "k", "id")).toEqual({ kind: "id_refused", reason: "conflict" });
+    expect([...shard.replica.machine.transactions.commits.keys()]).toEqual(["t"]);
+  });
+});
+
+it("R12: a malformed step does not decode", () => {
+  const step = prepareStep("t", { steps: [putOp("k", "1")], ranges: [{ ...between("a", "b"), count: 2 }] });
+  expect(decodeCommitStep(encodeCommitStep(step))).toEqual(step);
+  const { part } = step;
+  const broken: Partial<typeof step>[] = [
+    { txnId: "a b" },
+    { ticket: 0 },
+    { part: { ...part, stepsAt: [] } },
+    { part: { ...part, txn: { ...part.txn, isSeries: true } } },
+    { part: { ...part, ranges: [{ ...between("a", "b"), keys: between("", "") }] } },
+    { part: { ...part, ranges: Array.from({ length: 1_000 }, () => between("a", "b")) } },
+  ];
+  for (const fields of broken)
+    expect(() => decodeCommitStep(encodeCommitStep({ ...step, ...fields }))).toThrow(ProtocolError);
+});

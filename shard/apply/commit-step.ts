@@ -1,0 +1,84 @@
+import {
+  type CommitResponse,
+  commandId,
+  commandKey,
+  commandStep,
+  type Decide,
+  encodeCommitResponse,
+  equalBytes,
+  type SettleCommand,
+} from "#proto";
+import type { OverlayBatch } from "#storage";
+import { idempotencyRowOf } from "../dedup/idempotency/record-row.ts";
+import type { Effect } from "../dedup/sessions/effect.ts";
+import type { ApplyContext, ClockResult } from "./command.ts";
+import { decide, resolve } from "./home.ts";
+import { lockedEffect } from "./locks.ts";
+import { txnEffect } from "./once.ts";
+import { finish, prepare } from "./participant.ts";
+import type { ShardState } from "./shard-state.ts";
+
+const crossShard = encodeCommitResponse({ kind: "cross_shard" });
+
+/** Evaluates a router's step of a two-phase commit, which has passed the checks of every write. */
+export function evaluateStep(
+  shard: ShardState,
+  command: Uint8Array,
+  tx: OverlayBatch,
+  wallMicros: number,
+): Effect {
+  const step = commandStep(command);
+  switch (step.kind) {
+    case "prepare":
+      return effectOf(shard, prepare(shard, command, step, tx, wallMicros));
+    case "decide":
+      return decideOnce(shard, command, step, tx, wallMicros);
+    case "finish":
+      return txnEffect(shard, finish(shard, { ...step, key: commandKey(command) }, tx), false);
+    case "resolve":
+      return effectOf(shard, { kind: "resolved", verdict: resolve(shard, step.txnId, step.ticket, tx) });
+    default:
+      for (const txnId of step.txnIds) shard.transactions.forget(txnId, tx);
+      return effectOf(shard, { kind: "forgotten" });
+  }
+}
+
+/** Applies the leader's own finish or forget. Has no effect on a frozen shard. */
+export function applySettle(shard: ShardState, command: SettleCommand, { tx }: ApplyContext): ClockResult {
+  if (shard.frozen === undefined) {
+    if (command.kind === "finish") finish(shard, command, tx);
+    else shard.transactions.forget(command.txnId, tx);
+  }
+  return { clockMicros: shard.clockMicros };
+}
+
+/** Decides at most once per idempotency key. Only a decision is recorded: a rejected try may be repeated (R22, R51). */
+function decideOnce(
+  shard: ShardState,
+  command: Uint8Array,
+  step: Decide,
+  tx: OverlayBatch,
+  wallMicros: number,
+): Effect {
+  const id = commandId(command);
+  const request =
+    id.length === 0 ? undefined : { row: idempotencyRowOf(command, id), id, fingerprint: step.fingerprint };
+  const known =
+    request && shard.idempotency.find(tx, request, { clockMicros: shard.clockMicros, wallMicros });
+  if (known?.kind === "rejected") return effectOf(shard, { kind: "id_refused", reason: known.reason });
+  // A record of `cross_shard` says that the request was sent to one shard first, and has not run.
+  if (known !== undefined && !equalBytes(known.response, crossShard))
+    return txnEffect(shard, known.response, true);
+  const response = decide(shard, command, step, tx, wallMicros);
+  if (request === undefined || response === "locked" || response.kind !== "decided")
+    return effectOf(shard, response);
+  const encoded = encodeCommitResponse(response);
+  shard.idempotency.record(tx, request, encoded, shard.clockMicros);
+  return txnEffect(shard, encoded, false);
+}
+
+function effectOf(shard: ShardState, response: CommitResponse | "locked"): Effect {
+  return response === "locked"
+    ? lockedEffect(shard)
+    : txnEffect(shard, encodeCommitResponse(response), false);
+}

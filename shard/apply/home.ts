@@ -1,0 +1,75 @@
+/**
+ * The steps of a two-phase commit in the transaction's home (ADR 28).
+ * @module
+ */
+import {
+  type CommitResponse,
+  commandKey,
+  type Decide,
+  type Decided,
+  firstFailure,
+  txnReadBytesMax,
+  type Verdict,
+} from "#proto";
+import type { OverlayBatch } from "#storage";
+import { lockStatus } from "./locks.ts";
+import { PartEvaluator } from "./part.ts";
+import type { ShardState } from "./shard-state.ts";
+
+/**
+ * Chooses the branch. Unless an op fails on any shard, it executes the home's part and writes the commit record. This
+ * is the serialization point: every other part is locked, and the home's part runs at once.
+ */
+export function decide(
+  shard: ShardState,
+  command: Uint8Array,
+  step: Decide,
+  tx: OverlayBatch,
+  wallMicros: number,
+): CommitResponse | "locked" {
+  const { txnId, votes, parts, hasOtherwise } = step;
+  const { transactions } = shard;
+  const aborted: Decided = {
+    kind: "decided",
+    txnId,
+    succeeded: false,
+    verdict: "abort",
+    parts: [],
+    receipt: { at: [], results: [] },
+  };
+  if (!votes.holds && !hasOtherwise) return aborted;
+  // A participant may have aborted already (R47).
+  if (parts.length > 0 && step.ticket <= transactions.fence)
+    return { kind: "fenced", fence: transactions.fence };
+  const part = new PartEvaluator(shard, step.part, tx, wallMicros);
+  if (!part.isHeld) return { kind: "cross_shard" };
+  const status = lockStatus(shard, command, tx);
+  if (status !== "free") return status === "locked" ? status : aborted;
+  part.deleteHidden();
+  const checked = part.check();
+  if (checked === undefined) return { kind: "read_limit" };
+  const succeeded = votes.holds && checked.holds;
+  if (!succeeded && !hasOtherwise) return aborted;
+  const verdict = succeeded ? "steps" : "otherwise";
+  const readBytes = checked.readBytes + votes[verdict].readBytes;
+  if (readBytes > txnReadBytesMax && votes[verdict].failure === undefined) return { kind: "read_limit" };
+  const staged = part.stage(verdict, readBytes);
+  const failure = firstFailure(votes[verdict].failure, staged.failure);
+  if (failure !== undefined) return { ...aborted, succeeded, failure };
+  staged.commit();
+  if (parts.length > 0) transactions.addCommit({ txnId, key: commandKey(command), verdict, parts }, tx);
+  return { kind: "decided", txnId, succeeded, verdict, parts, receipt: staged.receipt };
+}
+
+/** Without a commit record, the same entry fences the ticket, so that a delayed decide cannot commit (R47). */
+export function resolve(
+  { transactions }: ShardState,
+  txnId: string,
+  ticket: number,
+  tx: OverlayBatch,
+): Verdict {
+  const commit = transactions.commits.get(txnId);
+  if (commit !== undefined) return commit.verdict;
+  transactions.raiseFence(ticket, tx);
+  return "abort";
+}

@@ -1,0 +1,138 @@
+import {
+  type BranchFailure,
+  type CountedRange,
+  compareBytes,
+  type Receipt,
+  type TxnOp,
+  type TxnPart,
+  txnKeys,
+  txnReadBytesMax,
+} from "#proto";
+import type { OverlayBatch } from "#storage";
+import { KeyCounter } from "../store/count.ts";
+import { storedExpiryMs } from "../store/user-rows.ts";
+import type { ShardState } from "./shard-state.ts";
+import { TxnEvaluator } from "./txn.ts";
+
+export type Branch = "steps" | "otherwise";
+
+/** The outcome of a part's conditions. */
+export interface Checked {
+  readonly holds: boolean;
+  /** The number of keys in each range. */
+  readonly counts: readonly number[];
+  readonly readBytes: number;
+  /** The earliest end of a TTL among the counted keys, in ms since 1970. */
+  readonly expiresMs: number;
+}
+
+/** A branch whose changes are staged. They take effect only through `commit`. */
+export interface StagedBranch {
+  readonly receipt: Receipt;
+  readonly failure: BranchFailure | undefined;
+  readonly readBytes: number;
+  commit(): void;
+}
+
+/** Evaluates one shard's part of a transaction. No other transaction's lock may be in its way. */
+export class PartEvaluator {
+  readonly #shard: ShardState;
+  readonly #keyspace: number;
+  readonly #part: TxnPart;
+  readonly #tx: OverlayBatch;
+  readonly #wallMicros: number;
+
+  constructor(shard: ShardState, part: TxnPart, tx: OverlayBatch, wallMicros: number) {
+    this.#shard = shard;
+    this.#keyspace = shard.currentDescriptor.keyspace;
+    this.#part = part;
+    this.#tx = tx;
+    this.#wallMicros = wallMicros;
+  }
+
+  /** Whether the shard holds every key and range of the part (R46). */
+  get isHeld(): boolean {
+    const { txn, ranges } = this.#part;
+    const holdsKey = (key: Uint8Array): boolean => this.#shard.holds(this.#keyspace, key);
+    return txnKeys(txn).every(holdsKey) && ranges.every((range) => this.#holdsRange(range));
+  }
+
+  /** The earliest end of a TTL among the part's keys, in ms since 1970. */
+  get expiresMs(): number {
+    const times = txnKeys(this.#part.txn).map((key) => storedExpiryMs(this.#tx, this.#keyspace, key));
+    return Math.min(...times);
+  }
+
+  /** Deletes the part's keys that the watermark hides (R26). Must precede `check` and the first `stage`. */
+  deleteHidden(): void {
+    if (this.#shard.watermarkMs > 0) this.#evaluator().deleteHidden(txnKeys(this.#part.txn));
+  }
+
+  /** Evaluates the conditions. Returns undefined if counting the ranges exceeds the read limit. */
+  check(): Checked | undefined {
+    const { txn, ranges } = this.#part;
+    const counter = new KeyCounter(this.#tx, this.#keyspace, this.#shard.watermarkMs, txnReadBytesMax);
+    const counts = ranges.map((range) => counter.count(range));
+    if (counter.isOverLimit) return undefined;
+    const countsHold = ranges.every(({ count }, i) => count === undefined || count === counts[i]);
+    const holds = countsHold && this.#evaluator().holds(txn.guards);
+    return { holds, counts, readBytes: counter.bytes, expiresMs: counter.expiresMs };
+  }
+
+  /** @param readBytes - what the transaction has read already */
+  stage(branch: Branch, readBytes: number): StagedBranch {
+    const { txn } = this.#part;
+    const evaluator = this.#evaluator();
+    const at = this.#positions(branch);
+    const { results, rejection } = evaluator.stage(txn[branch], this.#isBestEffort(branch), readBytes);
+    return {
+      receipt: { at, results },
+      failure: rejection && {
+        step: at[results.length] ?? 0,
+        reason: rejection.reason,
+        revision: rejection.revision,
+      },
+      readBytes: evaluator.readBytes,
+      commit: () => evaluator.commit(),
+    };
+  }
+
+  /**
+   * Executes a branch that the part has voted for. The locks have kept its rows unchanged, so it does what `stage` did,
+   * under new revisions (R52). It skips keys that a recovery has given to another shard (R57).
+   */
+  execute(branch: Branch): Receipt {
+    const isBestEffort = this.#isBestEffort(branch);
+    const positions = this.#positions(branch);
+    const at: number[] = [];
+    const ops: TxnOp[] = [];
+    for (const [i, op] of this.#part.txn[branch].entries()) {
+      if (!this.#shard.holds(this.#keyspace, op.key)) continue;
+      at.push(positions[i] ?? 0);
+      // The vote has settled each condition. One on a key that the branch itself writes would now see another revision.
+      ops.push("condition" in op && !isBestEffort ? { ...op, condition: {} } : op);
+    }
+    const evaluator = this.#evaluator();
+    const { results } = evaluator.stage(ops, true, 0);
+    evaluator.commit();
+    return { at, results };
+  }
+
+  #isBestEffort(branch: Branch): boolean {
+    return branch === "steps" && this.#part.txn.isLenient === true;
+  }
+
+  #positions(branch: Branch): readonly number[] {
+    return branch === "steps" ? this.#part.stepsAt : this.#part.otherwiseAt;
+  }
+
+  #holdsRange(range: CountedRange): boolean {
+    const { start, end } = this.#shard.currentDescriptor;
+    if (compareBytes(range.start, start) < 0) return false;
+    return end.length === 0 || (range.end.length > 0 && compareBytes(range.end, end) <= 0);
+  }
+
+  #evaluator(): TxnEvaluator {
+    return new TxnEvaluator(this.#shard, this.#keyspace, this.#tx, this.#wallMicros);
+  }
+}

@@ -1,0 +1,88 @@
+/**
+ * The steps of a two-phase commit in a shard that is not the transaction's home (ADR 28).
+ * @module
+ */
+import {
+  type BranchTrial,
+  type CommitResponse,
+  commandKey,
+  commandTxn,
+  encodeCommitResponse,
+  type Prepare,
+  type Verdict,
+  type Voted,
+} from "#proto";
+import type { OverlayBatch } from "#storage";
+import { receiptRequest } from "../transactions/receipts.ts";
+import { lockStatus } from "./locks.ts";
+import { type Branch, PartEvaluator } from "./part.ts";
+import type { ShardState } from "./shard-state.ts";
+
+const untried: BranchTrial = { readBytes: 0 };
+/** A failed condition ends a transaction without a second branch, so the vote itself is its serialization point. */
+const finalVote: Voted = {
+  kind: "voted",
+  holds: false,
+  steps: untried,
+  otherwise: untried,
+  isLocked: false,
+  counts: [],
+};
+const noReceipt = encodeCommitResponse({ kind: "finished" });
+
+/** Evaluates a part's conditions, tries its branches without effect, and stores it with its locks (R44, R46). */
+export function prepare(
+  shard: ShardState,
+  command: Uint8Array,
+  step: Prepare,
+  tx: OverlayBatch,
+  wallMicros: number,
+): CommitResponse | "locked" {
+  const key = commandKey(command);
+  const part = new PartEvaluator(shard, step.part, tx, wallMicros);
+  if (!part.isHeld) return { kind: "cross_shard" };
+  const status = lockStatus(shard, command, tx);
+  if (status === "locked" || shard.transactions.part(step.txnId, key) !== undefined) return "locked";
+  if (status === "outdated") return finalVote;
+  part.deleteHidden();
+  const checked = part.check();
+  if (checked === undefined) return { kind: "read_limit" };
+  const { holds, counts } = checked;
+  if (!holds && !step.hasOtherwise) return finalVote;
+  const tryBranch = (branch: Branch): BranchTrial => {
+    const { readBytes, failure } = part.stage(branch, checked.readBytes);
+    return failure === undefined ? { readBytes } : { readBytes, failure };
+  };
+  const steps = holds ? tryBranch("steps") : untried;
+  const otherwise = step.hasOtherwise ? tryBranch("otherwise") : untried;
+  const expiresMs = Math.min(checked.expiresMs, part.expiresMs);
+  const stored = { key, prepare: step, sinceMicros: shard.clockMicros, wallMicros, expiresMs };
+  shard.transactions.addPart(stored, commandTxn(command), tx);
+  return { kind: "voted", holds, steps, otherwise, isLocked: true, counts };
+}
+
+/**
+ * Executes a part as decided, stores its receipt and unlocks it. A part that has finished before only has its receipt.
+ * @returns the encoded response
+ */
+export function finish(
+  shard: ShardState,
+  { txnId, key, verdict }: { readonly txnId: string; readonly key: Uint8Array; readonly verdict: Verdict },
+  tx: OverlayBatch,
+): Uint8Array {
+  const { transactions, idempotency } = shard;
+  const part = transactions.part(txnId, key);
+  if (part !== undefined) transactions.removePart(part, tx);
+  if (verdict === "abort") return noReceipt;
+  const { keyspace } = shard.currentDescriptor;
+  const request = receiptRequest(keyspace, key, txnId);
+  if (part === undefined) {
+    const known = idempotency.find(tx, request, { clockMicros: shard.clockMicros, wallMicros: 0 });
+    return known?.kind === "done" ? known.response : noReceipt;
+  }
+  const receipt = new PartEvaluator(shard, part.prepare.part, tx, part.wallMicros).execute(verdict);
+  const response = encodeCommitResponse({ kind: "finished", receipt });
+  // After a recovery, the row may belong to another shard (R57).
+  if (shard.holds(keyspace, key)) idempotency.record(tx, request, response, shard.clockMicros);
+  return response;
+}

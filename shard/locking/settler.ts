@@ -1,0 +1,111 @@
+import type { GroupId, SettleCommand, TxnResolver } from "#proto";
+import type { Cancel, Clock } from "#runtime";
+import type { ShardStateMachine } from "../apply/state-machine.ts";
+import type { StoredCommit } from "../transactions/rows.ts";
+import type { Part } from "../transactions/transaction-state.ts";
+import type { LockStats } from "./stats.ts";
+
+const pollEveryMs = 250;
+/** How long after the first poll that finds it a part or a commit record is left to its coordinator. */
+const graceMs = 750;
+/** Limit of the parts, and of the commit records, that the node settles at once. */
+const inFlightMax = 1_024;
+
+/** Proposes a command in a shard led here. `done` receives false if it may not have been applied. */
+export type SettleLog = (group: GroupId, command: SettleCommand, done: (isApplied: boolean) => void) => void;
+
+/**
+ * Completes the transactions of failed coordinators, for all shards that this node leads. It resolves old parts at
+ * their homes, and finishes the parts of old commit records. Its timer affects only liveness: the fence keeps a slow
+ * coordinator from contradicting it (R47). There is no timer while no such shard has a transaction.
+ */
+export class Settler {
+  readonly #clock: Clock;
+  readonly #log: SettleLog;
+  readonly #stats: LockStats;
+  readonly #isLed: (machine: ShardStateMachine) => boolean;
+  readonly #active = new Set<ShardStateMachine>();
+  /** When each part or record is due, on the monotonic clock. Infinite while it is being settled. */
+  readonly #dueMs = new WeakMap<Part | StoredCommit, number>();
+  /** Counted apart, so that records with an unavailable participant cannot delay the release of locks. */
+  readonly #inFlight = { parts: 0, commits: 0 };
+  #timer: Cancel | undefined;
+  #isClosed = false;
+  /** Nothing is settled until the node has set it. */
+  resolver: TxnResolver | undefined;
+
+  constructor(
+    clock: Clock,
+    log: SettleLog,
+    stats: LockStats,
+    isLed: (machine: ShardStateMachine) => boolean,
+  ) {
+    this.#clock = clock;
+    this.#log = log;
+    this.#stats = stats;
+    this.#isLed = isLed;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#timer?.();
+  }
+
+  /** Called when the shard's transactions or its leader have changed. */
+  changed(machine: ShardStateMachine): void {
+    if (!machine.leadership.isLeader || machine.transactions.isSettled) return;
+    this.#active.add(machine);
+    this.#schedule();
+  }
+
+  #schedule(): void {
+    if (!this.#isClosed) this.#timer ??= this.#clock.after(pollEveryMs, () => this.#poll());
+  }
+
+  #poll(): void {
+    this.#timer = undefined;
+    for (const machine of this.#active) {
+      if (!this.#isLed(machine) || machine.transactions.isSettled) this.#active.delete(machine);
+      else if (this.resolver !== undefined && machine.frozen === undefined)
+        this.#settleDue(machine, this.resolver);
+    }
+    if (this.#active.size > 0) this.#schedule();
+  }
+
+  #settleDue({ group, transactions }: ShardStateMachine, resolver: TxnResolver): void {
+    for (const part of transactions.locks.holders) {
+      const { txnId, key, prepare } = part;
+      this.#settleIfDue(group, part, "parts", (then) =>
+        resolver.resolve(prepare, (verdict) => then(verdict && { kind: "finish", txnId, key, verdict })),
+      );
+    }
+    for (const commit of transactions.commits.values()) {
+      const forget = { kind: "forget", txnId: commit.txnId } as const;
+      this.#settleIfDue(group, commit, "commits", (then) =>
+        resolver.finishParts(commit, (areFinished) => then(areFinished ? forget : undefined)),
+      );
+    }
+  }
+
+  /** @param inquire - finds the command that settles the item; undefined if it has to be tried again */
+  #settleIfDue(
+    group: GroupId,
+    item: Part | StoredCommit,
+    kind: "parts" | "commits",
+    inquire: (then: (command: SettleCommand | undefined) => void) => void,
+  ): void {
+    const nowMs = this.#clock.nowMs();
+    const dueMs = this.#dueMs.get(item);
+    if (dueMs === undefined) this.#dueMs.set(item, nowMs + graceMs);
+    if (dueMs === undefined || dueMs > nowMs || this.#inFlight[kind] >= inFlightMax) return;
+    this.#dueMs.set(item, Number.POSITIVE_INFINITY);
+    this.#inFlight[kind] += 1;
+    const end = (isSettled: boolean): void => {
+      this.#inFlight[kind] -= 1;
+      // Skipping a poll gives the items beyond the limit their turn.
+      this.#dueMs.set(item, this.#clock.nowMs() + (this.#inFlight[kind] > inFlightMax / 2 ? pollEveryMs : 0));
+      if (isSettled) this.#stats.settled += 1;
+    };
+    inquire((command) => (command === undefined ? end(false) : this.#log(group, command, end)));
+  }
+}

@@ -1,0 +1,83 @@
+import type { Engine } from "#storage";
+import type { ShardStateMachine } from "../apply/state-machine.ts";
+import { type Access, isOutdated } from "../transactions/access.ts";
+import { type Holder, LockTable } from "../transactions/lock-table.ts";
+
+/** A command that needs keys of the shard. */
+export interface Contender extends Access, Holder {
+  /** A prepare keeps its locks. Every other command needs its keys only while it is applied. */
+  readonly isPrepare: boolean;
+  /** Its transaction may hold locks in other shards, so its waiting could close a cycle. */
+  readonly holdsLocks: boolean;
+}
+
+/**
+ * - `run`: nothing is in the way.
+ * - `fail`: its conditions certainly fail, so it takes no lock and need not wait.
+ * - `die`: waiting could deadlock.
+ */
+export type Ruling = "run" | "fail" | "wait" | "die";
+
+/**
+ * The order in which the leader of one shard lets contending commands into the log: wait-die. It affects only liveness,
+ * because apply enforces the locks (R44).
+ *
+ * A command whose transaction holds locks waits only for younger holders, so no cycle can form, and the oldest
+ * transaction never dies. A prepare does not overtake an older waiter, so shared locks cannot starve a write.
+ */
+export class WriteQueue<Waiter extends Contender> {
+  readonly machine: ShardStateMachine;
+  readonly waiting: LockTable<Waiter> = new LockTable();
+  /** Prepares that are proposed but not applied. A command proposed after them would meet their locks. */
+  readonly proposed: LockTable<Contender> = new LockTable();
+  /** Splits and freezes that wait for the shard to have no parts (R53). While there is one, no prepare runs. */
+  readonly drains: Set<() => void> = new Set();
+  readonly #rows: Pick<Engine, "get">;
+
+  constructor(machine: ShardStateMachine, rows: Pick<Engine, "get">) {
+    this.machine = machine;
+    this.#rows = rows;
+  }
+
+  get isIdle(): boolean {
+    return this.waiting.size === 0 && this.proposed.size === 0 && this.drains.size === 0;
+  }
+
+  get isDrained(): boolean {
+    return this.proposed.size === 0 && this.machine.transactions.locks.size === 0;
+  }
+
+  /** The waiters in the order in which they are served. Commands that keep no lock delay no other, and go first. */
+  inOrder(): Waiter[] {
+    return [...this.waiting.holders].sort(
+      (a, b) => Number(a.isPrepare) - Number(b.isPrepare) || compareAge(a, b),
+    );
+  }
+
+  rule(contender: Contender): Ruling {
+    const { txnId, isPrepare, holdsLocks } = contender;
+    const isOther = (holder: Holder): boolean => txnId === "" || holder.txnId !== txnId;
+    const isOlder = (holder: Holder): boolean => isOther(holder) && compareAge(holder, contender) < 0;
+    const isLocked = this.#isLocked(contender, isOther);
+    if (!isLocked && !isPrepare) return "run";
+    if (isOutdated(contender, this.#rows, this.machine.clockMicros)) return "fail";
+    if (isLocked) return holdsLocks && this.#isLocked(contender, isOlder) ? "die" : "wait";
+    const isNext =
+      this.drains.size === 0 && this.waiting.conflict(contender.footprint, 0, isOlder) === undefined;
+    if (isNext) return "run";
+    return holdsLocks ? "die" : "wait";
+  }
+
+  #isLocked({ footprint }: Contender, counts: (holder: Holder) => boolean): boolean {
+    const { transactions, watermarkMs } = this.machine;
+    const holder =
+      transactions.locks.conflict(footprint, watermarkMs, counts) ??
+      this.proposed.conflict(footprint, 0, counts);
+    return holder !== undefined;
+  }
+}
+
+/** Negative if `a` is older. */
+function compareAge(a: Holder, b: Holder): number {
+  return a.priority - b.priority || Number(a.txnId > b.txnId) - Number(a.txnId < b.txnId);
+}

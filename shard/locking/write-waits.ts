@@ -1,0 +1,194 @@
+import {
+  commandAttempt,
+  commandKey,
+  commandKeyspace,
+  commandStep,
+  commandTag,
+  operationTags,
+  type WriteResult,
+} from "#proto";
+import type { Cancel, Clock } from "#runtime";
+import type { Engine } from "#storage";
+import type { ShardStateMachine } from "../apply/state-machine.ts";
+import { hashOfKey } from "../dedup/sessions/page.ts";
+import { accessOf } from "../transactions/access.ts";
+import type { LockStats } from "./stats.ts";
+import { type Contender, type Ruling, WriteQueue } from "./write-queue.ts";
+
+/** Limits of the commands that wait for locks: in one shard, and on the node. */
+const waitersMax = 4_096;
+const waitingBytesMax = 64 * 2 ** 20;
+/** How long a split or a freeze keeps new prepares out. Placement repeats the order. */
+const drainMsMax = 500;
+/** A part of this age waits for a home that does not respond, so draining would only delay other transactions. */
+const stalledMicros = 3_000_000;
+
+/** A validated command at the leader. Exactly one of its methods is called, once. */
+export interface PendingWrite {
+  readonly command: Uint8Array;
+  /** How long it may wait. */
+  readonly timeoutMs: number;
+  /**
+   * Proposes the command; after a wait, it is validated again first.
+   * @param done - must be called when the command has an outcome or was rejected
+   */
+  propose(hasWaited: boolean, done?: () => void): void;
+  reject(result: WriteResult): void;
+}
+
+interface Waiter extends Contender {
+  readonly write: PendingWrite;
+  /** Set while it waits. */
+  wait?: { readonly sinceMs: number; readonly cancel: Cancel };
+}
+
+/** Holds back the writes that would meet a lock, before the log, for all shards that this node leads. */
+export class WriteWaits {
+  readonly #clock: Clock;
+  readonly #rows: Pick<Engine, "get">;
+  readonly #stats: LockStats;
+  readonly #queues = new Map<ShardStateMachine, WriteQueue<Waiter>>();
+  readonly #changed = new Set<WriteQueue<Waiter>>();
+  readonly #isLed: (machine: ShardStateMachine) => boolean;
+  #waitingBytes = 0;
+
+  constructor(
+    clock: Clock,
+    rows: Pick<Engine, "get">,
+    stats: LockStats,
+    isLed: (machine: ShardStateMachine) => boolean,
+  ) {
+    this.#clock = clock;
+    this.#rows = rows;
+    this.#stats = stats;
+    this.#isLed = isLed;
+  }
+
+  /** False if the command can be proposed without `enter`. Every write calls this. */
+  concerns(machine: ShardStateMachine, command: Uint8Array): boolean {
+    if (machine.transactions.locks.size > 0 || command[0] === operationTags.step) return true;
+    return this.#queues.size > 0 && this.#queues.has(machine);
+  }
+
+  enter(machine: ShardStateMachine, write: PendingWrite): void {
+    const waiter = this.#waiterOf(write);
+    if (waiter === undefined) return write.propose(false);
+    const queue = this.#queueOf(machine);
+    const ruling = queue.rule(waiter);
+    // A retry of an applied command only fetches the recorded result.
+    if (ruling !== "run" && isRecorded(machine, write.command)) write.propose(false);
+    else if (ruling === "wait") this.#wait(queue, waiter);
+    else this.#act(queue, waiter, ruling);
+    if (queue.isIdle) this.#queues.delete(machine);
+  }
+
+  /** Runs `then` once the shard has no parts, or when waiting for that has become pointless. */
+  drain(machine: ShardStateMachine, then: () => void): void {
+    const queue = this.#queueOf(machine);
+    const stalledBefore = this.#clock.wallMicros() - stalledMicros;
+    const isStalled = [...machine.transactions.locks.holders].some((part) => part.wallMicros < stalledBefore);
+    if (queue.isDrained || isStalled) {
+      if (queue.isIdle) this.#queues.delete(machine);
+      return then();
+    }
+    const end = (): void => {
+      cancel();
+      queue.drains.delete(end);
+      then();
+      this.changed(machine);
+    };
+    const cancel = this.#clock.after(drainMsMax, end);
+    queue.drains.add(end);
+  }
+
+  /** Reconsiders the shard's waiters after this turn. Called when its locks or its leader have changed. */
+  changed(machine: ShardStateMachine): void {
+    const queue = this.#queues.get(machine);
+    if (queue === undefined) return;
+    if (queue.isIdle) return void this.#queues.delete(machine);
+    if (queue.waiting.size === 0 && queue.drains.size === 0) return;
+    if (this.#changed.size === 0) this.#clock.soon(() => this.#serveChanged());
+    this.#changed.add(queue);
+  }
+
+  #serveChanged(): void {
+    const queues = [...this.#changed];
+    this.#changed.clear();
+    for (const queue of queues) {
+      const { machine } = queue;
+      // Without leadership, every waiter is released, and its validation redirects it.
+      const isLed = this.#isLed(machine);
+      if (queue.isDrained || !isLed) for (const end of [...queue.drains]) end();
+      for (const waiter of queue.inOrder()) {
+        const ruling = isLed ? queue.rule(waiter) : "fail";
+        if (ruling !== "wait") this.#act(queue, waiter, ruling);
+      }
+      if (queue.isIdle && this.#queues.get(machine) === queue) this.#queues.delete(machine);
+    }
+  }
+
+  #wait(queue: WriteQueue<Waiter>, waiter: Waiter): void {
+    const { write } = waiter;
+    if (write.timeoutMs <= 0) return this.#act(queue, waiter, "die");
+    if (queue.waiting.size >= waitersMax || this.#waitingBytes >= waitingBytesMax)
+      return write.reject({ kind: "too_busy", detail: "too many writes are waiting for locks" });
+    const cancel = this.#clock.after(write.timeoutMs, () => {
+      this.#act(queue, waiter, "die");
+      this.changed(queue.machine);
+    });
+    waiter.wait = { sinceMs: this.#clock.nowMs(), cancel };
+    queue.waiting.add(waiter);
+    this.#waitingBytes += write.command.length;
+    this.#stats.waits += 1;
+  }
+
+  /**
+   * A command that gives up goes through the log, where `locked` is recorded against its duplicates (R51). A prepare is
+   * rejected here instead, because it would overtake the waiters. A duplicate of it can only leave a part that is
+   * resolved as aborted (R49).
+   */
+  #act(queue: WriteQueue<Waiter>, waiter: Waiter, ruling: Exclude<Ruling, "wait">): void {
+    const { write, wait, isPrepare } = waiter;
+    if (wait !== undefined) {
+      wait.cancel();
+      queue.waiting.remove(waiter);
+      this.#waitingBytes -= write.command.length;
+      this.#stats.waitedMs += this.#clock.nowMs() - wait.sinceMs;
+    }
+    if (!isPrepare || ruling === "fail") return write.propose(wait !== undefined);
+    if (ruling === "die") {
+      this.#stats.conflicts += 1;
+      return write.reject({ kind: "locked", revision: queue.machine.clockMicros });
+    }
+    queue.proposed.add(waiter);
+    write.propose(wait !== undefined, () => {
+      queue.proposed.remove(waiter);
+      this.changed(queue.machine);
+    });
+  }
+
+  #queueOf(machine: ShardStateMachine): WriteQueue<Waiter> {
+    const queue = this.#queues.get(machine) ?? new WriteQueue<Waiter>(machine, this.#rows);
+    this.#queues.set(machine, queue);
+    return queue;
+  }
+
+  #waiterOf(write: PendingWrite): Waiter | undefined {
+    const access = accessOf(write.command);
+    if (access === undefined) return undefined;
+    const step = commandTag(write.command) === operationTags.step ? commandStep(write.command) : undefined;
+    return {
+      ...access,
+      write,
+      priority: step !== undefined && "priority" in step ? step.priority : this.#clock.wallMicros(),
+      expiresMs: Number.POSITIVE_INFINITY,
+      isPrepare: step?.kind === "prepare",
+      holdsLocks: step?.kind === "prepare" ? !step.isSole : step?.kind === "decide" && step.parts.length > 0,
+    };
+  }
+}
+
+function isRecorded({ sessions }: ShardStateMachine, command: Uint8Array): boolean {
+  const keyHash = hashOfKey(commandKeyspace(command), commandKey(command));
+  return sessions.find(commandAttempt(command), keyHash) !== undefined;
+}

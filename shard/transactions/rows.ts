@@ -1,0 +1,121 @@
+/**
+ * The rows of transactions in a shard's own state: the fence, the prepared parts and the commit records.
+ * @module
+ */
+import {
+  addressFields,
+  type CommitRecord,
+  concatBytes,
+  decodeCommitStep,
+  encode,
+  FieldReader,
+  type GroupId,
+  type Prepare,
+  ProtocolError,
+  readAddress,
+} from "#proto";
+import type { Engine } from "#storage";
+import { allRows } from "../store/ranges.ts";
+import { type RowWriter, stateParts, stateRow } from "../store/state-rows.ts";
+
+/** A prepared part, as it is stored. */
+export interface StoredPart {
+  /** The key by which the prepare was routed. */
+  readonly key: Uint8Array;
+  readonly prepare: Prepare;
+  /** The shard's clock at the prepare. */
+  readonly sinceMicros: number;
+  /** The wall clock at the prepare. TTLs count from it, so that the finish does what the vote has promised. */
+  readonly wallMicros: number;
+  /** The earliest end of a TTL among the locked rows, in ms since 1970; infinite if there is none. */
+  readonly expiresMs: number;
+}
+
+export interface StoredCommit extends CommitRecord {
+  /** The key by which the decide was routed. The record follows it through splits. */
+  readonly key: Uint8Array;
+}
+
+export interface TransactionRows {
+  fence: number;
+  readonly parts: StoredPart[];
+  readonly commits: StoredCommit[];
+}
+
+const format = 1;
+const branches = ["steps", "otherwise"] as const;
+
+/** A transaction id has no space, so this is unique. A merge can bring two parts of one transaction together. */
+function partRow(group: GroupId, txnId: string, key: Uint8Array): Uint8Array {
+  return concatBytes(stateRow(group, stateParts.parts), Buffer.from(`${txnId} `), key);
+}
+
+function commitRow(group: GroupId, txnId: string): Uint8Array {
+  return concatBytes(stateRow(group, stateParts.commits), Buffer.from(txnId));
+}
+
+/** @param encoded - the prepare as it is in the log */
+export function putPart(tx: RowWriter, group: GroupId, part: StoredPart, encoded: Uint8Array): void {
+  const { key, prepare, sinceMicros, wallMicros, expiresMs } = part;
+  const value = encode([
+    format,
+    key,
+    encoded,
+    sinceMicros,
+    wallMicros,
+    Number.isFinite(expiresMs) ? expiresMs : null,
+  ]);
+  tx.put("meta", partRow(group, prepare.txnId, key), value);
+}
+
+export function deletePart(tx: RowWriter, group: GroupId, { prepare, key }: StoredPart): void {
+  tx.delete("meta", partRow(group, prepare.txnId, key));
+}
+
+export function putCommit(tx: RowWriter, group: GroupId, { txnId, key, verdict, parts }: StoredCommit): void {
+  tx.put("meta", commitRow(group, txnId), encode([format, txnId, key, verdict, parts.map(addressFields)]));
+}
+
+export function deleteCommit(tx: RowWriter, group: GroupId, txnId: string): void {
+  tx.delete("meta", commitRow(group, txnId));
+}
+
+export function putFence(tx: RowWriter, group: GroupId, fence: number): void {
+  tx.put("meta", stateRow(group, stateParts.fence), encode([format, fence]));
+}
+
+/** Reads all three kinds with one scan; their numbers are adjacent. @throws ProtocolError */
+export function loadTransactionRows(engine: Pick<Engine, "scan">, group: GroupId): TransactionRows {
+  const start = stateRow(group, stateParts.fence);
+  const end = stateRow(group, stateParts.commits + 1);
+  const found: TransactionRows = { fence: 0, parts: [], commits: [] };
+  for (const [row, value] of allRows(engine, { family: "meta", start, end })) {
+    // The fields are views that outlive the scan.
+    const f = FieldReader.of(Uint8Array.from(value), "transaction state");
+    f.choice([format]);
+    const kind = row[start.length - 1];
+    if (kind === stateParts.fence) found.fence = f.integer();
+    else if (kind === stateParts.parts) found.parts.push(readPart(f));
+    else
+      found.commits.push({
+        txnId: f.text(),
+        key: f.bytes(),
+        verdict: f.choice(branches),
+        parts: f.list(readAddress),
+      });
+  }
+  return found;
+}
+
+function readPart(f: FieldReader): StoredPart {
+  const key = f.bytes();
+  const prepare = decodeCommitStep(f.bytes());
+  if (prepare.kind !== "prepare") throw new ProtocolError("stored part: not a prepare");
+  return {
+    key,
+    prepare,
+    sinceMicros: f.integer(),
+    wallMicros: f.integer(),
+    expiresMs: f.optional((r) => r.integer()) ?? Number.POSITIVE_INFINITY,
+  };
+}

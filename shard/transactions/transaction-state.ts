@@ -1,0 +1,135 @@
+import { type GroupId, inRange, latin1Of, type ShardDescriptor } from "#proto";
+import type { Engine } from "#storage";
+import type { RowsCopy, RowWriter } from "../store/state-rows.ts";
+import { footprintOf } from "./footprint.ts";
+import { type Holder, LockTable } from "./lock-table.ts";
+import {
+  deleteCommit,
+  deletePart,
+  loadTransactionRows,
+  putCommit,
+  putFence,
+  putPart,
+  type StoredCommit,
+  type StoredPart,
+} from "./rows.ts";
+
+/** A part that holds its locks, from its prepare to its finish (R44). */
+export interface Part extends StoredPart, Holder {}
+
+/**
+ * A shard's replicated state of two-phase commits (ADR 28): its parts with their locks and, as a home, its commit
+ * records and its fence. Every change is written at once, and memory mirrors the rows.
+ */
+export class TransactionState {
+  readonly #group: GroupId;
+  readonly #parts = new Map<string, Part>();
+  readonly #commits = new Map<string, StoredCommit>();
+  #locks = new LockTable<Part>();
+  #fence = 0;
+  /** Called during apply when a part or a commit record was added, or a part removed. It must only schedule work. */
+  onChange: () => void = ignore;
+
+  constructor(group: GroupId) {
+    this.#group = group;
+  }
+
+  get locks(): Omit<LockTable<Part>, "add" | "remove"> {
+    return this.#locks;
+  }
+
+  /** By transaction id. */
+  get commits(): ReadonlyMap<string, StoredCommit> {
+    return this.#commits;
+  }
+
+  /** The highest ticket that was resolved as aborted. No decide at or below it may commit (R47). */
+  get fence(): number {
+    return this.#fence;
+  }
+
+  /** Whether the shard has neither parts nor commit records. */
+  get isSettled(): boolean {
+    return this.#parts.size === 0 && this.#commits.size === 0;
+  }
+
+  part(txnId: string, key: Uint8Array): Part | undefined {
+    return this.#parts.get(nameOf(txnId, key));
+  }
+
+  /** @param encoded - the prepare as it is in the log */
+  addPart(part: StoredPart, encoded: Uint8Array, tx: RowWriter): void {
+    putPart(tx, this.#group, part, encoded);
+    this.#lock(part);
+    this.onChange();
+  }
+
+  removePart(part: Part, tx: RowWriter): void {
+    deletePart(tx, this.#group, part);
+    this.#parts.delete(nameOf(part.txnId, part.key));
+    this.#locks.remove(part);
+    this.onChange();
+  }
+
+  addCommit(commit: StoredCommit, tx: RowWriter): void {
+    putCommit(tx, this.#group, commit);
+    this.#commits.set(commit.txnId, commit);
+    this.onChange();
+  }
+
+  forget(txnId: string, tx: RowWriter): void {
+    if (this.#commits.delete(txnId)) deleteCommit(tx, this.#group, txnId);
+  }
+
+  raiseFence(ticket: number, tx: RowWriter): void {
+    if (ticket <= this.#fence) return;
+    this.#fence = ticket;
+    putFence(tx, this.#group, ticket);
+  }
+
+  /**
+   * Gives a split's child the commit records of its keys, and a copy of the fence (R47). A shard that splits has no
+   * parts (R53).
+   * @returns a function that writes the child's rows
+   */
+  splitOff({ start, end }: ShardDescriptor, tx: RowWriter): RowsCopy {
+    const fence = this.#fence;
+    const moved = [...this.#commits.values()].filter(({ key }) => inRange(key, start, end));
+    for (const { txnId } of moved) this.forget(txnId, tx);
+    return (id, rows) => {
+      if (fence > 0) putFence(rows, id, fence);
+      for (const commit of moved) putCommit(rows, id, commit);
+    };
+  }
+
+  /** Takes over the commit records and the fence of a merge's source, which has no parts (R47, R53). */
+  absorb(source: TransactionState, tx: RowWriter): void {
+    this.raiseFence(source.#fence, tx);
+    for (const commit of source.#commits.values()) this.addCommit(commit, tx);
+  }
+
+  /** @throws ProtocolError */
+  load(engine: Pick<Engine, "scan">): void {
+    const { fence, parts, commits } = loadTransactionRows(engine, this.#group);
+    this.#fence = fence;
+    this.#parts.clear();
+    this.#commits.clear();
+    this.#locks = new LockTable();
+    for (const part of parts) this.#lock(part);
+    for (const commit of commits) this.#commits.set(commit.txnId, commit);
+    this.onChange();
+  }
+
+  #lock(stored: StoredPart): void {
+    const { txnId, priority, part } = stored.prepare;
+    const held = { ...stored, txnId, priority, footprint: footprintOf(part.txn, part.ranges) };
+    this.#parts.set(nameOf(txnId, stored.key), held);
+    this.#locks.add(held);
+  }
+}
+
+function ignore(): void {}
+
+function nameOf(txnId: string, key: Uint8Array): string {
+  return `${txnId} ${latin1Of(key)}`;
+}
