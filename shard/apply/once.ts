@@ -14,6 +14,7 @@ import {
   type IdempotencyRejection,
   idempotencyKeyOf,
 } from "#proto";
+import { invariant } from "#runtime";
 import type { OverlayBatch } from "#storage";
 import { idempotencyRowOf } from "../dedup/idempotency/record-row.ts";
 import type { IdempotentRequest } from "../dedup/idempotency/records.ts";
@@ -112,6 +113,7 @@ function findRow(
 /** A compact command has the response of the transaction that it stands for, so either encoding can replay the other. */
 function responseOf(effect: Effect): Uint8Array {
   if (effect.kind === "ran") return effect.answer;
+  invariant(effect.kind !== "locked", "locks are checked before a write is evaluated (R51)");
   const { kind, revision } = effect;
   const result =
     kind === "precondition_failed" ? ({ kind: "refused", reason: kind, revision } as const) : effect;
