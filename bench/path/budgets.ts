@@ -22,6 +22,8 @@ const loads: readonly Load[] = [
   { shards: 16, clients: [256] },
   { shards: 64, clients: [64] },
   { shards: 1_000, clients: [256] },
+  // Three copysets. A request must cost no more here than on three nodes.
+  { nodes: 9, shards: 48, clients: [576] },
 ].map((cell) => ({
   ...cell,
   operations: ["put", "get", "stale", ...(cell.shards === 16 ? (["put-keyed"] as const) : [])],

@@ -1,3 +1,4 @@
+import { encodeKey } from "#proto";
 import { executeSteps } from "#router/routing";
 import { invariant, type Random } from "#runtime";
 import type { Member, PathCluster } from "./cluster.ts";
@@ -5,6 +6,10 @@ import type { Member, PathCluster } from "./cluster.ts";
 /** `put-keyed` is a put with a new idempotency key. */
 export type Operation = "put" | "put-keyed" | "get" | "stale";
 export const operations: readonly Operation[] = ["put", "get", "stale", "put-keyed"];
+
+/** `leader`: each request goes to the node that leads its key. `any`: each client stays with one node. */
+export type Routing = "leader" | "any";
+export const routings: readonly Routing[] = ["leader", "any"];
 
 const valueBytes = 128;
 /**
@@ -25,6 +30,8 @@ export class Clients {
   readonly #timeoutMs: number;
   readonly #random: Random;
   readonly #keys: readonly Uint8Array[];
+  /** The leader of each key. Leaders do not change during a measurement. */
+  #leaders: readonly Member[] | undefined;
   readonly #values: readonly Uint8Array[];
 
   constructor(cluster: PathCluster, keys: number, random: Random) {
@@ -40,33 +47,67 @@ export class Clients {
   /** Writes every key once. */
   fill(): void {
     let next = 0;
-    this.#run("put", 256, this.#keys.length, () => next++);
+    this.#finish(this.#start("put", 256, this.#keys.length, () => next++, undefined));
   }
 
   /** @returns the elapsed virtual time, ms */
-  run(operation: Operation, clients: number, requests: number): number {
-    return this.#run(operation, clients, requests, () => this.#random.below(this.#keys.length));
+  run(operation: Operation, clients: number, requests: number, routing: Routing): number {
+    const startMs = this.#cluster.nowMs;
+    this.#finish(this.start(operation, clients, requests, routing));
+    return this.#cluster.nowMs - startMs;
   }
 
-  #run(operation: Operation, clients: number, requests: number, draw: () => number): number {
-    const startMs = this.#cluster.nowMs;
+  /** Starts the clients. The caller runs the cluster. @returns whether all requests have completed */
+  start(operation: Operation, clients: number, requests: number, routing: Routing): () => boolean {
+    if (routing === "leader") this.#leaders ??= this.#keys.map((key) => this.#leaderOf(key));
+    const draw = (): number => this.#random.below(this.#keys.length);
+    return this.#start(operation, clients, requests, draw, routing === "leader" ? this.#leaders : undefined);
+  }
+
+  #finish(isDone: () => boolean): void {
+    while (!isDone()) this.#cluster.turn();
+  }
+
+  #leaderOf(key: Uint8Array): Member {
+    const { members } = this.#cluster;
+    const routes = members[0]?.node.routes;
+    const keyspace = routes?.keyspace("default");
+    invariant(routes !== undefined && keyspace !== undefined, "the default keyspace is routed");
+    const { partition, slots } = keyspace.descriptor;
+    const shard = routes.lookup(keyspace, encodeKey(key, partition, slots))?.shard;
+    const leader = members.find(
+      ({ node }) => shard !== undefined && node.host.view(shard.id)?.role === "leader",
+    );
+    invariant(leader !== undefined, "every key has a leader");
+    return leader;
+  }
+
+  #start(
+    operation: Operation,
+    clients: number,
+    requests: number,
+    draw: () => number,
+    leaders: readonly Member[] | undefined,
+  ): () => boolean {
     const { members } = this.#cluster;
     let left = requests;
     let completed = 0;
-    const next = (member: Member): void => {
+    const next = (previous: Member, delayMs: number): void => {
+      if (leaders === undefined) return previous.loop.arrive(delayMs, () => send(previous, draw));
+      const at = draw();
+      const leader = leaders[at] as Member;
+      leader.loop.arrive(delayMs, () => send(leader, () => at));
+    };
+    const send = (member: Member, key: () => number): void => {
       if (left === 0) return;
       left -= 1;
-      this.#send(member, operation, draw(), () => {
+      this.#send(member, operation, key(), () => {
         completed += 1;
-        member.loop.arrive(clientMs, () => next(member));
+        next(member, clientMs);
       });
     };
-    for (let i = 0; i < clients; i++) {
-      const member = members[i % members.length];
-      if (member !== undefined) member.loop.arrive(0, () => next(member));
-    }
-    while (completed < requests) this.#cluster.turn();
-    return this.#cluster.nowMs - startMs;
+    for (let i = 0; i < clients; i++) next(members[i % members.length] as Member, 0);
+    return () => completed >= requests;
   }
 
   #send(member: Member, operation: Operation, at: number, done: () => void): void {

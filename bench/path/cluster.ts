@@ -8,6 +8,8 @@ import { MapEngine } from "./map-engine.ts";
 import { Network } from "./network.ts";
 
 export interface ClusterOptions {
+  /** Defaults to 3. */
+  readonly nodes?: number | undefined;
   readonly shards: number;
   readonly syncMs: number;
 }
@@ -31,8 +33,6 @@ const journalLimits: JournalLimits = {
 };
 const compactLogBytes = journalLimits.journalBytes / 32;
 
-const nodeNames = ["n1", "n2", "n3"];
-
 /** The limit in virtual time for each step of forming the cluster. */
 const formMsMax = 600_000;
 
@@ -46,20 +46,23 @@ export interface Member {
   readonly node: AssembledNode;
 }
 
-/** Three nodes in this process, assembled as in production, on the cheapest possible clock, network and disk. */
+/** Nodes in this process, assembled as in production, on the cheapest possible clock, network and disk. */
 export class PathCluster {
   readonly network: Network = new Network(pollMs);
   readonly members: readonly Member[];
+  /** The CPU time of each member in `timedTurn`, µs. */
+  readonly cpuMicros: number[];
   readonly #loops: readonly EventLoop[];
   readonly #options: ClusterOptions;
 
   /** Returns when every shard has its replicas and the leaders are spread evenly. */
   constructor(options: ClusterOptions) {
     this.#options = options;
-    this.#loops = nodeNames.map(() => new EventLoop(pollMs));
+    this.#loops = Array.from({ length: options.nodes ?? 3 }, () => new EventLoop(pollMs));
+    this.cpuMicros = this.#loops.map(() => 0);
     const members: Member[] = [];
-    for (const [at, loop] of this.#loops.entries()) this.#start(nodeNames[at] ?? "", loop, members);
-    this.runUntil(() => members.length === nodeNames.length, "every node has joined");
+    for (const [at, loop] of this.#loops.entries()) this.#start(`n${at + 1}`, loop, members);
+    this.runUntil(() => members.length === this.#loops.length, "every node has joined");
     this.members = members;
     this.runUntil(() => this.#isFormed(), "every shard has its replicas");
     this.#configure();
@@ -77,6 +80,22 @@ export class PathCluster {
   /** Runs one iteration of each node's event loop. */
   turn(): void {
     for (const loop of this.#loops) loop.turn();
+  }
+
+  /** Like `turn`, and charges the process's CPU time to the member whose event loop is running. */
+  timedTurn(): void {
+    let before = processMicros();
+    for (const [at, { loop }] of this.members.entries()) {
+      loop.turn();
+      const after = processMicros();
+      this.cpuMicros[at] = (this.cpuMicros[at] ?? 0) + after - before;
+      before = after;
+    }
+  }
+
+  runFor(durationMs: number): void {
+    const untilMs = this.nowMs + durationMs;
+    while (this.nowMs < untilMs) this.turn();
   }
 
   runUntil(holds: () => boolean, what: string): void {
@@ -117,17 +136,22 @@ export class PathCluster {
     });
   }
 
-  get #shards(): readonly GroupId[] {
-    const groups = this.members[0]?.node.host.groups() ?? [];
-    return groups.filter((group) => group !== placementGroup).sort((a, b) => a - b);
+  /** The members that hold each shard, in the order of the shards' ids. */
+  #shards(): (readonly [GroupId, readonly Member[]])[] {
+    const holders = new Map<GroupId, Member[]>();
+    for (const member of this.members) {
+      for (const group of member.node.host.groups())
+        holders.set(group, [...(holders.get(group) ?? []), member]);
+    }
+    return [...holders].filter(([group]) => group !== placementGroup).sort(([a], [b]) => a - b);
   }
 
   #isFormed(): boolean {
-    return this.members.every(({ node }) => {
-      const groups = node.host.groups();
-      const isHealthy = groups.every((group) => node.host.view(group)?.conf.voters.length === 3);
-      return isHealthy && groups.length === this.#options.shards + 1 && node.ready();
-    });
+    const isHealthy = ({ node }: Member): boolean =>
+      node.ready() && node.host.groups().every((group) => node.host.view(group)?.conf.voters.length === 3);
+    if (!this.members.every(isHealthy)) return false;
+    const shards = this.#shards();
+    return shards.length === this.#options.shards && shards.every(([, holders]) => holders.length === 3);
   }
 
   /** Disables automatic moves and splits. */
@@ -145,7 +169,12 @@ export class PathCluster {
   }
 
   #spreadLeaders(): void {
-    const wanted = this.#shards.map((group, at) => ({ group, to: this.members[at % this.members.length] }));
+    const counts = new Map<Member | undefined, number>();
+    const wanted = this.#shards().map(([group, holders]) => {
+      const [to] = holders.toSorted((a, b) => (counts.get(a) ?? 0) - (counts.get(b) ?? 0));
+      counts.set(to, (counts.get(to) ?? 0) + 1);
+      return { group, to };
+    });
     let askedMs = 0;
     this.runUntil(() => {
       const left = wanted.filter(({ group, to }) => to?.node.host.view(group)?.role !== "leader");
@@ -169,4 +198,9 @@ export class PathCluster {
       void base.close();
     }
   }
+}
+
+function processMicros(): number {
+  const { user, system } = process.cpuUsage();
+  return user + system;
 }

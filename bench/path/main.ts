@@ -1,18 +1,28 @@
 /** `npm run bench:path`: deterministic counts of what a request costs between the router and the engine. @module */
-import { writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { Command, CommanderError } from "commander";
+import { Command, CommanderError, InvalidArgumentError } from "commander";
 import { root } from "#test/support";
 import { count, counts, positive, someOf } from "../arguments.ts";
+import { describeEnvironment, isReproducible } from "../report/machine.ts";
+import { describeEnvironment as environmentLines } from "../report/report.ts";
+import { replaceSection } from "../report/table.ts";
 import { budgetsFor, measureBudgeted } from "./budgets.ts";
-import { type Operation, operations } from "./clients.ts";
+import { type Operation, operations, type Routing, routings } from "./clients.ts";
 import { type Load, measureCounts, measureCpu, measureProfile, nameOf } from "./measure.ts";
+import { clientsPerNode, measureScale } from "./scale.ts";
+import { scaleReport } from "./scale-report.ts";
 import { type PathRow, pathTable } from "./table.ts";
 
 interface Settings {
   readonly shards: readonly number[];
   readonly clients: readonly number[];
-  readonly only: readonly Operation[];
+  readonly only?: readonly Operation[];
+  readonly nodes?: readonly number[];
+  readonly routing: readonly Routing[];
+  readonly rounds: number;
+  readonly docs: boolean;
   readonly requests: number;
   readonly keys: number;
   readonly syncMs: number;
@@ -21,14 +31,23 @@ interface Settings {
   readonly writeBudgets: boolean;
 }
 
+function nodeCounts(text: string): readonly number[] {
+  const nodes = counts(text);
+  if (nodes.some((each) => each % 3 !== 0 || each > 102))
+    throw new InvalidArgumentError("expected multiples of 3, up to 102");
+  return nodes;
+}
+
 function parseSettings(argv: readonly string[]): Settings {
   return new Command("npm run bench:path --")
-    .description(
-      "count what a request costs between the router and the engine, on three nodes in one process",
-    )
+    .description("count what a request costs between the router and the engine, on nodes in one process")
     .option("--shards <N,…>", "one cluster for each count", counts, [1, 3, 16, 64, 1000])
     .option("--clients <N,…>", "clients, each with one request in flight", counts, [64, 256])
-    .option("--only <OPERATIONS>", `any of ${operations.join(", ")}`, someOf(operations), operations)
+    .option("--only <OPERATIONS>", `any of ${operations.join(", ")}`, someOf(operations))
+    .option("--nodes <N,…>", "compare cluster sizes instead, such as 3,6,12,48", nodeCounts)
+    .option("--routing <KINDS>", `with --nodes: any of ${routings.join(", ")}`, someOf(routings), routings)
+    .option("--rounds <N>", "with --nodes: measurements of each cell", count, 5)
+    .option("--docs", "with --nodes: update docs/benchmarks.md, from a clean commit", false)
     .option("--requests <N>", "requests per measurement, and per warm-up", count, 20_000)
     .option("--keys <N>", "keys, written beforehand and drawn uniformly", count, 10_000)
     .option("--sync-ms <N>", "duration of a disk sync, in virtual time", positive, 0.3)
@@ -50,10 +69,31 @@ function writeBudgets(): void {
   process.stdout.write(`written: ${path}\n`);
 }
 
+function runScale(settings: Settings, nodes: readonly number[]): void {
+  const environment = describeEnvironment(root, tmpdir(), 1);
+  const log = (line: string): void => void process.stderr.write(`${line}\n`);
+  const { only = ["put", "get"], routing, rounds, syncMs } = settings;
+  const result = measureScale({ nodes, operations: only, routings: routing, rounds, syncMs, log });
+  const report = [
+    `- \`npm run bench:path -- ${process.argv.slice(2).join(" ")}\``,
+    ...environmentLines(environment),
+    `- ${clientsPerNode} requests in flight per node, 16 shards per three nodes, median of ${rounds} rounds`,
+    "",
+    scaleReport(result),
+  ].join("\n");
+  process.stdout.write(`\n${report}\n`);
+  if (!settings.docs) return;
+  if (!isReproducible(environment))
+    return log("the working tree is not a clean commit, so docs/benchmarks.md is not updated");
+  const path = join(root, "docs/benchmarks.md");
+  writeFileSync(path, replaceSection(readFileSync(path, "utf8"), "path-scale", report));
+}
+
 function run(settings: Settings): void {
   if (settings.writeBudgets) return writeBudgets();
-  const { shards, only, cpu } = settings;
-  const loads: readonly Load[] = shards.map((count) => ({ ...settings, shards: count, operations: only }));
+  const { nodes, shards, only = operations, cpu, ...common } = settings;
+  if (nodes !== undefined) return runScale(settings, nodes);
+  const loads: readonly Load[] = shards.map((count) => ({ ...common, shards: count, operations: only }));
   if (settings.profile) {
     for (const load of loads) {
       measureProfile(load, (cell, report) => process.stdout.write(`${nameOf(cell)}\n${report}\n\n`));

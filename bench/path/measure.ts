@@ -1,17 +1,20 @@
 import { seededRandom } from "#runtime";
-import { Clients, type Operation } from "./clients.ts";
+import { Clients, type Operation, type Routing } from "./clients.ts";
 import { PathCluster } from "./cluster.ts";
 import { Counters } from "./counters.ts";
 import { profiled, profileReport } from "./profile.ts";
 
 /** One cell of the table. */
 export interface Cell {
+  readonly nodes?: number | undefined;
   readonly shards: number;
   readonly clients: number;
   readonly operation: Operation;
 }
 
 export interface Load {
+  /** If set, requests go to the leaders of this many nodes. By default they go to any of three nodes. */
+  readonly nodes?: number | undefined;
   readonly shards: number;
   readonly clients: readonly number[];
   readonly operations: readonly Operation[];
@@ -44,9 +47,12 @@ export type Counts = Readonly<Record<CountName, number>> & {
   readonly kinds: Readonly<Record<string, number>>;
 };
 
-export function nameOf({ shards, clients, operation }: Cell): string {
-  return `${operation}, ${clients} clients, ${shards} shards`;
+export function nameOf({ nodes, shards, clients, operation }: Cell): string {
+  const name = `${operation}, ${clients} clients, ${shards} shards`;
+  return nodes === undefined ? name : `${name}, to the leaders on ${nodes} nodes`;
 }
+
+const routingOf = ({ nodes }: Cell | Load): Routing => (nodes === undefined ? "any" : "leader");
 
 const slicesOfCpu = 20;
 
@@ -56,7 +62,7 @@ export function measureCpu(load: Load, report: (cell: Cell, cpuMicros: number) =
     const requests = Math.ceil(load.requests / slicesOfCpu);
     const slices = Array.from({ length: slicesOfCpu }, () => {
       const before = process.cpuUsage();
-      clients.run(cell.operation, cell.clients, requests);
+      clients.run(cell.operation, cell.clients, requests, routingOf(cell));
       const { user, system } = process.cpuUsage(before);
       return (user + system) / requests;
     });
@@ -68,7 +74,9 @@ export function measureCpu(load: Load, report: (cell: Cell, cpuMicros: number) =
 /** Profiles each cell. */
 export function measureProfile(load: Load, report: (cell: Cell, report: string) => void): void {
   overCells(load, (cell, clients) => {
-    const profile = profiled(() => void clients.run(cell.operation, cell.clients, load.requests));
+    const profile = profiled(
+      () => void clients.run(cell.operation, cell.clients, load.requests, routingOf(cell)),
+    );
     report(cell, profileReport(profile));
   });
 }
@@ -78,7 +86,7 @@ export function measureCounts(load: Load, report: (cell: Cell, counts: Counts) =
   try {
     overCells(load, (cell, clients, cluster) => {
       const before = totals(cluster, counters);
-      const elapsedMs = clients.run(cell.operation, cell.clients, load.requests);
+      const elapsedMs = clients.run(cell.operation, cell.clients, load.requests, routingOf(cell));
       const after = totals(cluster, counters);
       const per = (name: string): number => ((after[name] ?? 0) - (before[name] ?? 0)) / load.requests;
       const kinds = [...counters.counts.messages.keys()].map((kind) => [kind, per(kind)] as const);
@@ -104,14 +112,14 @@ export function measureCounts(load: Load, report: (cell: Cell, counts: Counts) =
 }
 
 function overCells(load: Load, measure: (cell: Cell, clients: Clients, cluster: PathCluster) => void): void {
-  const { shards, syncMs, keys, requests } = load;
-  const cluster = new PathCluster({ shards, syncMs });
+  const { nodes, shards, syncMs, keys, requests } = load;
+  const cluster = new PathCluster({ nodes, shards, syncMs });
   const clients = new Clients(cluster, keys, seededRandom("path/clients"));
   clients.fill();
   for (const count of load.clients) {
     for (const operation of load.operations) {
-      clients.run(operation, count, requests);
-      measure({ shards, clients: count, operation }, clients, cluster);
+      clients.run(operation, count, requests, routingOf(load));
+      measure({ nodes, shards, clients: count, operation }, clients, cluster);
     }
   }
   cluster.close();
