@@ -531,6 +531,27 @@ export const logLevel: Setting<"debug" | "info" | "warn" | "error"> = choiceSett
   ["debug", "info", "warn", "error"],
 );
 
+// A host with a node per core
+
+export const hostName: Setting<string> = {
+  ...name,
+  help: "name of the host, unique in the cluster; its nodes are NAME-1, NAME-2 and so on",
+};
+export const hostNodes: Setting<number> = integerSetting(
+  { flag: "nodes", value: "N", help: "number of node processes (default: as in the last run, or one per core)" },
+  1,
+  64,
+);
+export const hostData: Setting<string> = { ...nodeData, help: "directory for the data directories of the nodes" };
+export const hostHttp: Setting<HostPort> = {
+  ...http,
+  help: "HTTP address of the first node; on every listener, the other nodes use the following ports",
+};
+export const hostNodeId: Setting<number> = {
+  ...nodeId,
+  help: "first of the consecutive node IDs that the NATS login is restricted to (default: the next free IDs)",
+};
+
 // The dev cluster
 
 export const nodes: Setting<number> = integerSetting(

@@ -1,14 +1,21 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, fstatSync, openSync, readSync } from "node:fs";
-import type { Writable } from "node:stream";
+import type { Duplex } from "node:stream";
+import { addressText } from "#node/config";
+import { isHostPort, type Setting, type Values } from "../../args/setting.ts";
 
 export interface NodeProcessOptions {
   readonly name: string;
   /** Program and arguments. */
   readonly command: readonly string[];
   readonly environment: Readonly<Record<string, string | undefined>>;
-  /** Receives stdout and stderr directly, so that a suspended or dead supervisor cannot block the node. */
-  readonly logPath: string;
+  /**
+   * Receives stdout and stderr directly, so that a suspended or dead supervisor cannot block the node. By default they go
+   * to the supervisor's stderr.
+   */
+  readonly logPath?: string;
+  /** The node has joined its cluster and is listening. */
+  readonly onStarted?: () => void;
   readonly onExit: (exit: NodeExit) => void;
 }
 
@@ -22,7 +29,7 @@ export interface NodeExit {
 }
 
 /** The file descriptor of a node's stop pipe. */
-export const stopFd = 3;
+const stopFd = 3;
 
 /**
  * One node process. It has its own process group, so Ctrl-C reaches only the supervisor. It stops on any data in its
@@ -31,7 +38,7 @@ export const stopFd = 3;
 export class NodeProcess {
   readonly #options: NodeProcessOptions;
   #child: ChildProcess | undefined;
-  #exited: Promise<void> = Promise.resolve();
+  #exited: Promise<NodeExit> | undefined;
 
   constructor(options: NodeProcessOptions) {
     this.#options = options;
@@ -42,8 +49,8 @@ export class NodeProcess {
   }
 
   start(): void {
-    const { command, environment, logPath, name, onExit } = this.#options;
-    const log = openSync(logPath, "a");
+    const { command, environment, logPath, name, onStarted, onExit } = this.#options;
+    const log = logPath === undefined ? process.stderr.fd : openSync(logPath, "a");
     const logStart = fstatSync(log).size;
     const startedMs = performance.now();
     const [program = "", ...args] = command;
@@ -52,41 +59,49 @@ export class NodeProcess {
       env: environment,
       stdio: ["ignore", log, log, "pipe"],
     });
-    closeSync(log);
+    if (logPath !== undefined) closeSync(log);
     this.#child = child;
     // The pipe breaks if the node dies during shutdown. The exit event reports that.
     this.#stopPipe(child)?.on("error", () => {});
+    this.#stopPipe(child)?.once("data", () => onStarted?.());
     this.#exited = new Promise((resolve) => {
       let hasExited = false;
       const end = (code: number | null, signal: NodeJS.Signals | null, errors: readonly string[]): void => {
         if (hasExited) return;
         hasExited = true;
         this.#child = undefined;
-        resolve();
-        onExit({ name, code, signal, livedMs: performance.now() - startedMs, lastErrors: errors });
+        const exit = { name, code, signal, livedMs: performance.now() - startedMs, lastErrors: errors };
+        resolve(exit);
+        onExit(exit);
       };
-      child.once("exit", (code, signal) => end(code, signal, lastErrors(logPath, logStart)));
+      child.once("exit", (code, signal) => end(code, signal, logPath === undefined ? [] : lastErrors(logPath, logStart)));
       child.once("error", (error) => end(1, null, [error.message]));
     });
   }
 
-  /** Stops the node without leader transfer, and kills it after `limitMs`. Resolves when it has exited. */
-  async stop(limitMs: number): Promise<void> {
+  /**
+   * Stops the node, and kills it after `limitMs`.
+   * @param handOver - whether it transfers its leaderships first
+   * @returns its exit, or undefined if it was not running
+   */
+  async stop(limitMs: number, { handOver } = { handOver: false }): Promise<NodeExit | undefined> {
     const child = this.#child;
-    if (child === undefined) return;
-    this.#stopPipe(child)?.end("stop\n");
+    if (child === undefined) return undefined;
+    if (handOver) child.kill("SIGTERM");
+    else this.#stopPipe(child)?.end("stop\n");
     const timer = setTimeout(() => child.kill("SIGKILL"), limitMs);
-    await this.#exited;
+    const exit = await this.#exited;
     clearTimeout(timer);
+    return exit;
   }
 
-  kill(): void {
-    this.#child?.kill("SIGKILL");
+  kill(signal: NodeJS.Signals = "SIGKILL"): void {
+    this.#child?.kill(signal);
   }
 
-  #stopPipe(child: ChildProcess): Writable | undefined {
-    const pipe = child.stdio[stopFd];
-    return pipe !== null && pipe !== undefined && "write" in pipe ? pipe : undefined;
+  #stopPipe(child: ChildProcess): Duplex | undefined {
+    // Node creates each further pipe as a socket, which works in both directions.
+    return (child.stdio[stopFd] ?? undefined) as Duplex | undefined;
   }
 }
 
@@ -110,3 +125,30 @@ function lastErrors(path: string, from: number): readonly string[] {
     closeSync(file);
   }
 }
+
+/**
+ * Makes glibc use huge pages: a node allocates and frees memory constantly, and each new page costs a fault. glibc
+ * reads the variable only at process start; other systems ignore it.
+ */
+const hugePagesEnvironment = { GLIBC_TUNABLES: "glibc.malloc.hugetlb=1" };
+
+/** Removes the KVORUM_ variables, which are meant for the supervisor or for clients. Nodes get their settings as flags. */
+export function nodeEnvironment(environment: NodeProcessOptions["environment"]): Record<string, string | undefined> {
+  const own = Object.entries(environment).filter(([name]) => !name.startsWith("KVORUM_"));
+  return { ...hugePagesEnvironment, ...Object.fromEntries(own), KVORUM_STOP_FD: String(stopFd) };
+}
+
+/** Converts settings back to flags, for a node's command line. */
+export function flagsOf(values: Values, settings: readonly Setting<unknown>[]): readonly string[] {
+  return settings.flatMap((setting) => {
+    const value: unknown = values.get(setting);
+    if (value === undefined || value === false) return [];
+    if (value === true) return [`--${setting.flag}`];
+    const texts: readonly unknown[] = Array.isArray(value) ? value : [value];
+    return texts.flatMap((text) => [
+      `--${setting.flag}`,
+      isHostPort(text) ? addressText(text) : String(text),
+    ]);
+  });
+}
+

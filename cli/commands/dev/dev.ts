@@ -1,12 +1,12 @@
 import { readFileSync } from "node:fs";
-import { addressText } from "#node/config";
 import { parseTokenLines, tokenComment } from "#proto";
 import { decodeText } from "#runtime";
 import { startNatsServer } from "#transport";
 import * as set from "../../args/flags.ts";
-import { isHostPort, type Setting, type Source, UsageError, type Values } from "../../args/setting.ts";
+import { type Source, UsageError, type Values } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
+import { flagsOf } from "./child.ts";
 import { DevFailure } from "./failure.ts";
 import { type DevOptions, runDev } from "./supervisor.ts";
 
@@ -71,20 +71,6 @@ function dataDirOf(values: Values): string | undefined {
   if (data !== undefined && dataRank === ephemeralRank)
     throw new UsageError("--data and --ephemeral are mutually exclusive");
   return dataRank > ephemeralRank ? data : undefined;
-}
-
-/** Converts settings back to flags, for a node's command line. */
-function flagsOf(values: Values, settings: readonly Setting<unknown>[]): readonly string[] {
-  return settings.flatMap((setting) => {
-    const value: unknown = values.get(setting);
-    if (value === undefined || value === false) return [];
-    if (value === true) return [`--${setting.flag}`];
-    const texts: readonly unknown[] = Array.isArray(value) ? value : [value];
-    return texts.flatMap((text) => [
-      `--${setting.flag}`,
-      isHostPort(text) ? addressText(text) : String(text),
-    ]);
-  });
 }
 
 /** Finds an unrestricted admin token, for the readiness checks. */

@@ -1,8 +1,8 @@
 import { createServer } from "node:net";
 
-/** The ports among `ports` that cannot be bound on the loopback address. */
-export async function portsInUse(ports: readonly number[]): Promise<readonly number[]> {
-  const used = await Promise.all(ports.map(async (port) => ((await isFree(port)) ? [] : [port])));
+/** The ports among `ports` that cannot be bound on `host`. */
+export async function portsInUse(ports: readonly number[], host = "127.0.0.1"): Promise<readonly number[]> {
+  const used = await Promise.all(ports.map(async (port) => ((await isFree(port, host)) ? [] : [port])));
   return used.flat();
 }
 
@@ -14,10 +14,10 @@ export async function freePorts(count: number, from: number): Promise<number> {
   }
 }
 
-function isFree(port: number): Promise<boolean> {
+function isFree(port: number, host: string): Promise<boolean> {
   return new Promise((resolve) => {
     const server = createServer();
     server.once("error", () => resolve(false));
-    server.listen({ port, host: "127.0.0.1", exclusive: true }, () => server.close(() => resolve(true)));
+    server.listen({ port, host, exclusive: true }, () => server.close(() => resolve(true)));
   });
 }

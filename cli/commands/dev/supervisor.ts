@@ -9,7 +9,7 @@ import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { constants, tmpdir } from "node:os";
 import { join, resolve as resolvePath } from "node:path";
 import { sameSignalMs } from "../server/lifecycle.ts";
-import { type NodeExit, NodeProcess, stopFd } from "./child.ts";
+import { type NodeExit, NodeProcess, nodeEnvironment } from "./child.ts";
 import {
   type Marker,
   natsFolder,
@@ -372,16 +372,4 @@ class DevCluster {
     }, delayMs);
     this.#timers.add(timer);
   }
-}
-
-/**
- * Makes glibc use huge pages: a node allocates and frees memory constantly, and each new page costs a fault. glibc
- * reads the variable only at process start; other systems ignore it.
- */
-const hugePagesEnvironment = { GLIBC_TUNABLES: "glibc.malloc.hugetlb=1" };
-
-/** Removes the KVORUM_ variables, which are meant for `kvorum dev` or for clients. Nodes get their settings as flags. */
-function nodeEnvironment(environment: DevDependencies["environment"]): Record<string, string | undefined> {
-  const own = Object.entries(environment).filter(([name]) => !name.startsWith("KVORUM_"));
-  return { ...hugePagesEnvironment, ...Object.fromEntries(own), KVORUM_STOP_FD: String(stopFd) };
 }

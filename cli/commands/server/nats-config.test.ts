@@ -194,3 +194,11 @@ it.each([
   expect(code).toBe(2);
   expect(err).toContain(names);
 });
+
+it("lets a host use a range of node IDs, which no other host may have", async () => {
+  const config = (...hosts: string[]) => fixture.kvorum(["nats-config", "--cluster", "p", ...hosts]);
+  const { out } = await config("a.test=1-2", "b.test=3-4");
+  expect(out).toContain('publish: ["kvorum.p.*.3","kvorum-bulk.p.*.3","kvorum.p.*.4","kvorum-bulk.p.*.4"]');
+  expect((await config("a.test=1-2", "b.test")).err).toContain("the same ID");
+  expect((await config("a.test=2-1")).err).toContain("ascending range");
+});

@@ -10,9 +10,12 @@ import { exitCodes } from "../../exit-codes.ts";
 interface User {
   /** A DNS name, or an IP address as it was typed, without brackets. */
   readonly host: string;
-  /** Its address in NATS subjects: a node ID, or `x` followed by a router's name. */
-  readonly address: string;
+  /** Its addresses in NATS subjects: the IDs of its nodes, or `x` followed by a router's name. */
+  readonly addresses: readonly string[];
 }
+
+/** The most nodes that `kvorum host` runs. */
+const nodesPerHostMax = 64;
 
 /** `kvorum nats-config` */
 export const natsConfig: Run = ({ values, args, io }) => {
@@ -20,10 +23,10 @@ export const natsConfig: Run = ({ values, args, io }) => {
   if (name === undefined) throw new UsageError(`--${cluster.flag} is required: ${cluster.help}`);
   const servers = args.map((text, at) => userOf(text, String(at + 1)));
   const users = [...servers, ...values.get(natsClient, []).map((text) => userOf(text))];
-  for (const [at, { host, address }] of users.entries()) {
+  for (const [at, { host, addresses }] of users.entries()) {
     const other = users
       .slice(0, at)
-      .find((user) => identityOf(user.host) === identityOf(host) || user.address === address);
+      .find((user) => identityOf(user.host) === identityOf(host) || user.addresses.some((each) => addresses.includes(each)));
     if (other !== undefined)
       throw new UsageError(`${other.host} and ${host} have the same host or the same ID`);
   }
@@ -44,9 +47,16 @@ function userOf(text: string, nodeId?: string): User {
     throw new UsageError(
       `expected a host name or an IP address, without a port or zone, got ${JSON.stringify(text)}`,
     );
-  if (who !== undefined && /^[1-9]\d{0,5}$/.test(who)) return { host, address: who };
+  if (who !== undefined && /^[1-9]\d{0,5}$/.test(who)) return { host, addresses: [who] };
+  const [, first, last] = /^([1-9]\d{0,5})-([1-9]\d{0,5})$/.exec(who ?? "")?.map(Number) ?? [];
+  if (first !== undefined && last !== undefined) {
+    const length = last - first + 1;
+    if (length < 1 || length > nodesPerHostMax)
+      throw new UsageError(`expected an ascending range of at most ${nodesPerHostMax} IDs, got ${JSON.stringify(text)}`);
+    return { host, addresses: Array.from({ length }, (_, at) => String(first + at)) };
+  }
   if (who !== undefined && nodeId === undefined && /^[a-z][a-z0-9_-]{0,62}$/.test(who))
-    return { host, address: `x${who}` };
+    return { host, addresses: [`x${who}`] };
   const wanted = nodeId === undefined ? "HOST=N for node N, or HOST=NAME for a router" : "HOST=N for node N";
   throw new UsageError(`expected ${wanted}, got ${JSON.stringify(text)}`);
 }
@@ -86,11 +96,11 @@ ${hosts.map((host) => `    "nats-route://server:${secret}@${addressText({ host, 
 `;
 }
 
-function userLines(cluster: string, { host, address }: User): string {
-  const publish = [`kvorum.${cluster}.*.${address}`, `kvorum-bulk.${cluster}.*.${address}`];
-  const subscribe = [`kvorum.${cluster}.${address}.*`, `kvorum-bulk.${cluster}.${address}.*`];
+function userLines(cluster: string, { host, addresses }: User): string {
+  const publish = addresses.flatMap((each) => [`kvorum.${cluster}.*.${each}`, `kvorum-bulk.${cluster}.*.${each}`]);
+  const subscribe = addresses.flatMap((each) => [`kvorum.${cluster}.${each}.*`, `kvorum-bulk.${cluster}.${each}.*`]);
   // Only nodes respond to join requests.
-  if (!address.startsWith("x")) subscribe.push(`kvorum.${cluster}.join.*`);
+  if (!addresses.some((each) => each.startsWith("x"))) subscribe.push(`kvorum.${cluster}.join.*`);
   // nats-server maps a certificate to a user by its DNS names or its subject, but not by its IP addresses.
   const user = isIP(host) === 0 ? host : `CN=${host}`;
   return `    { user: "${user}", permissions: {

@@ -18,7 +18,7 @@ import { serveUntilStopped } from "./lifecycle.ts";
 import { stderrLogger } from "./logger.ts";
 import { natsAccess } from "./nats-access.ts";
 
-/** Internal: the file descriptor of the pipe through which `kvorum dev` stops its nodes. */
+/** Internal: the file descriptor of the pipe through which a supervisor stops its nodes, and learns that they started. */
 const stopFdVariable = "KVORUM_STOP_FD";
 
 const natsMaxPendingBytes = 64 * 2 ** 20;
@@ -149,9 +149,13 @@ function serve(
     });
   }
   const fd = Number(environment[stopFdVariable] ?? Number.NaN);
-  const pipe = Number.isInteger(fd) ? new Socket({ fd, readable: true, writable: false }) : undefined;
+  const pipe = Number.isInteger(fd) ? new Socket({ fd, readable: true, writable: true }) : undefined;
   return serveUntilStopped({
-    start,
+    start: async () => {
+      const running = await start();
+      pipe?.write("started\n");
+      return running;
+    },
     signals: process,
     ...(pipe === undefined ? {} : { stopPipe: pipe }),
     clock: realClock(),

@@ -1,0 +1,109 @@
+/** The CPU cost of a call by cluster size, on real processes and through the client. @module */
+import { setTimeout as delay } from "node:timers/promises";
+import type { Scope } from "#test/support";
+import type { Environment } from "../report/machine.ts";
+import { describeEnvironment } from "../report/report.ts";
+import { busiestOf, median, medianRatio } from "../report/statistics.ts";
+import { formatNumber, markdownTable } from "../report/table.ts";
+import { Admin } from "../servers/admin.ts";
+import type { Kvorum } from "../servers/kvorum.ts";
+import { cpuUs, processTree } from "../servers/proc.ts";
+import { urlOf } from "../servers/served.ts";
+import { Application } from "./client/application.ts";
+import type { ClientCall } from "./client/process.ts";
+import { assertSuccess, fill, settleMs, type ThroughputOptions } from "./throughput.ts";
+
+export interface ScaleOptions extends ThroughputOptions {
+  readonly clientCalls: readonly ClientCall[];
+  /** The first is the baseline. */
+  readonly scaleNodes: readonly number[];
+  /** Per three nodes: a node's code is compiled after a number of calls, and all nodes share the processors. */
+  readonly clientWarmUpSeconds: number;
+}
+
+export interface ScaleSample {
+  readonly call: ClientCall;
+  readonly nodes: number;
+  readonly perSecond: number;
+  /** The CPU time of each node per call of the whole cluster. */
+  readonly nodeCpuUs: readonly number[];
+  readonly natsCpuUs: number;
+}
+
+const inFlightPerNode = 64;
+/** Three nodes have the default 16 shards. */
+export const shardsFor = (nodes: number): number => Math.round((16 * nodes) / 3);
+
+/** All clusters run throughout. Each repetition loads them back to back, in alternating order. */
+export async function measureScale(
+  start: (nodes: number) => Promise<Kvorum>,
+  options: ScaleOptions,
+  scope: Scope,
+): Promise<readonly ScaleSample[]> {
+  const { keys, valueBytes, clientCalls, repetitions, warmUpMs, measureMs, log } = options;
+  const targets = [];
+  for (const nodes of options.scaleNodes) {
+    log(`${nodes} nodes: writing ${keys} keys, and warming up`);
+    const kvorum = await start(nodes);
+    await fill(kvorum, options);
+    const application = new Application({ system: "kvorum", urls: kvorum.hosts.map(urlOf), keys, valueBytes });
+    scope.defer(() => application.stop());
+    const run = (call: ClientCall, forMs: number, seed: string) =>
+      application.run({ call, inFlight: inFlightPerNode * nodes, warmUpMs: 0, measureMs: forMs, seed, serverPids: [] });
+    const eachMs = (options.clientWarmUpSeconds * 1000 * nodes) / 3 / clientCalls.length;
+    for (const call of clientCalls) await run(call, eachMs, "warm-up");
+    const nodePids = (await new Admin(kvorum).nodes()).flatMap(({ pid }) => pid ?? []);
+    const nats = processTree(kvorum.supervisor).filter(({ name }) => name === "nats-server");
+    targets.push({ nodes, kvorum, run, pids: [...nats.map(({ pid }) => pid), ...nodePids] });
+  }
+  const samples: ScaleSample[] = [];
+  for (const call of clientCalls) {
+    for (let repetition = 1; repetition <= repetitions; repetition++) {
+      for (const { nodes, kvorum, run, pids } of repetition % 2 === 1 ? targets : targets.toReversed()) {
+        await delay(settleMs);
+        const seed = `${options.seed}/${call}/${repetition}`;
+        await run(call, warmUpMs, `${seed}/warm-up`);
+        const before = pids.map((pid) => cpuUs([pid]));
+        const { calls, seconds, failures, lastFailure } = await run(call, measureMs, seed);
+        const [natsCpuUs = 0, ...nodeCpuUs] = pids.map((pid, at) => (cpuUs([pid]) - (before[at] ?? 0)) / calls);
+        assertSuccess(kvorum, call, { operations: calls, failures, lastFailure });
+        samples.push({ call, nodes, perSecond: calls / seconds, nodeCpuUs, natsCpuUs });
+        const each = nodeCpuUs.map((us) => us.toFixed(1)).join(" ");
+        log(`${repetition}/${repetitions} ${call}, ${nodes} nodes: ${Math.round(calls / seconds)}/s, CPU µs by node ${each}`);
+      }
+    }
+  }
+  return samples;
+}
+
+export function scaleReport(environment: Environment, options: ScaleOptions, samples: readonly ScaleSample[]): string {
+  const { clientCalls, scaleNodes, repetitions, measureMs, valueBytes, keys } = options;
+  const rows = clientCalls.flatMap((call) => {
+    const samplesOf = (nodes: number | undefined): readonly ScaleSample[] =>
+      samples.filter((sample) => sample.call === call && sample.nodes === nodes);
+    const busiest = (nodes: number | undefined): readonly number[] =>
+      busiestOf(samplesOf(nodes).map(({ nodeCpuUs }) => nodeCpuUs));
+    return scaleNodes.map((nodes) => {
+      const own = samplesOf(nodes);
+      const ratios = busiest(nodes).map((us, at) => (busiest(scaleNodes[0])[at] ?? Number.NaN) / us);
+      return [
+        call.toUpperCase(),
+        String(nodes),
+        formatNumber(median(own.map(({ perSecond }) => perSecond))),
+        formatNumber(median(own.map(({ nodeCpuUs }) => nodeCpuUs.reduce((sum, us) => sum + us, 0))), 1),
+        formatNumber(median(busiest(nodes)), 1),
+        formatNumber(median(own.map(({ natsCpuUs }) => natsCpuUs)), 1),
+        formatNumber(medianRatio(busiest(scaleNodes[0]), busiest(nodes)), 2),
+        `${formatNumber(Math.min(...ratios), 2)} … ${formatNumber(Math.max(...ratios), 2)}`,
+      ];
+    });
+  });
+  const titles = ["nodes", "calls/s", "CPU µs/call, all nodes", "busiest node", "NATS", "projected capacity", "min … max"];
+  return [
+    ...describeEnvironment(environment),
+    `- one application with ${inFlightPerNode} calls in flight per node; 16 shards per three nodes`,
+    `- ${valueBytes}-byte values, ${formatNumber(keys)} keys drawn uniformly, each measurement ${repetitions} × ${measureMs / 1000} s`,
+    "",
+    markdownTable([{ title: "call", align: "left" }, ...titles.map((title) => ({ title }))], rows),
+  ].join("\n");
+}

@@ -1,0 +1,49 @@
+import { readdirSync } from "node:fs";
+import { availableParallelism } from "node:os";
+import { addressText } from "#node/config";
+import * as set from "../../args/flags.ts";
+import { UsageError } from "../../args/setting.ts";
+import type { Run } from "../../command.ts";
+import { CommandError, exitCodes } from "../../exit-codes.ts";
+import { portsInUse } from "../dev/ports.ts";
+import { stderrLogger } from "../server/logger.ts";
+import { type HostNode, planHost } from "./plan.ts";
+import { HostSupervisor } from "./supervisor.ts";
+
+/** `kvorum host` */
+export const host: Run = async ({ values, environment }) => {
+  const nodes = planHost(values, { cores: availableParallelism(), entries: entriesOf(values.get(set.hostData)) });
+  await checkAddressesFree(nodes);
+  const logger = stderrLogger({
+    level: values.get(set.logLevel, "info"),
+    pretty: values.get(set.logPretty, false),
+    fields: { host: values.get(set.hostName) },
+  });
+  const kvorum = [process.execPath, ...process.execArgv, process.argv[1] ?? ""];
+  const failure = await new HostSupervisor(nodes, { kvorum, environment, signals: process, logger }).run();
+  if (failure !== undefined) throw new CommandError(exitCodes.failed, failure);
+  return exitCodes.ok;
+};
+
+function entriesOf(directory: string | undefined): readonly string[] {
+  try {
+    return directory === undefined ? [] : readdirSync(directory);
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    if (code === "ENOENT") return [];
+    throw new UsageError(`--data: ${message}`);
+  }
+}
+
+/** Runs before any node starts, so that a host does not join with only some of its nodes. */
+async function checkAddressesFree(nodes: readonly HostNode[]): Promise<void> {
+  for (const { name, addresses } of nodes) {
+    for (const [flag, address] of addresses) {
+      if ((await portsInUse([address.port], address.host)).length === 0) continue;
+      throw new CommandError(
+        exitCodes.failed,
+        `--${flag}: ${name} needs ${addressText(address)}, which is in use or is not an address of this host`,
+      );
+    }
+  }
+}
