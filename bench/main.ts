@@ -21,6 +21,7 @@ import {
 import { measureRedis, type RedisTarget, redisReport } from "./scenarios/redis.ts";
 import { measureReshape } from "./scenarios/reshape/measure.ts";
 import { reshapeReport } from "./scenarios/reshape/report.ts";
+import { measureScale, scaleReport, shardsFor } from "./scenarios/scale.ts";
 import { measureShards, type ShardsResult } from "./scenarios/shards.ts";
 import { measureThroughput, type ThroughputOptions } from "./scenarios/throughput.ts";
 import { measureWatchers, watchersReport } from "./scenarios/watchers.ts";
@@ -33,6 +34,7 @@ import {
   isCompleteClient,
   isCompleteRedis,
   isCompleteReshape,
+  isCompleteScale,
   isCompleteShards,
   isCompleteThroughput,
   isCompleteWatchers,
@@ -70,6 +72,7 @@ async function run(requested: Settings): Promise<void> {
     }
     const settings = { ...requested, docs: requested.docs && isReproducible(environment) };
     if (settings.only.includes("client")) await runClient(settings, directory, environment);
+    if (settings.only.includes("scale")) await runScale(settings, directory, environment);
     if (hasThroughput(settings)) await runThroughput(settings, directory, environment);
     if (ycsbWorkloads.some((part) => settings.only.includes(part)))
       await runYcsb(settings, directory, environment);
@@ -95,6 +98,19 @@ async function runClient(settings: Settings, directory: string, environment: Env
   await scope.end();
   const report = clientReport({ ...options, environment, versions: served, samples });
   publish("client", report, settings.docs && isCompleteClient(settings));
+}
+
+async function runScale(settings: Settings, directory: string, environment: Environment): Promise<void> {
+  const version = versionOf(root);
+  const start = (nodes: number): Promise<Kvorum> => {
+    const own = join(directory, `scale-${nodes}`);
+    return startKvorum({ directory: own, version, nodes, shards: shardsFor(nodes), restart: false }, scope);
+  };
+  const measured = measuring({ ...settings, warmUpSeconds: settings.warmUpSeconds / 2 }, []);
+  const options = { ...measured, keys: settings.clientKeys };
+  const samples = await measureScale(start, options, scope);
+  await scope.end();
+  publish("scale", scaleReport(environment, options, samples), settings.docs && isCompleteScale(settings));
 }
 
 async function runThroughput(settings: Settings, directory: string, environment: Environment): Promise<void> {

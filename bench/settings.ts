@@ -9,6 +9,7 @@ import type { ReshapePart } from "./scenarios/reshape/measure.ts";
 
 export type Part =
   | "client"
+  | "scale"
   | Workload
   | "beside"
   | "data-growth"
@@ -30,6 +31,7 @@ export interface Settings {
   readonly clientSeconds: number;
   readonly clientWarmUpSeconds: number;
   readonly clientKeys: number;
+  readonly scaleNodes: readonly number[];
   readonly keys: number;
   readonly valueBytes: number;
   readonly ycsbValueBytes: number;
@@ -61,6 +63,7 @@ export const workloads: readonly Workload[] = ["put", "put-keyed", "get", "stale
 const throughputParts: readonly Part[] = [...workloads, "beside"];
 const parts: readonly Part[] = [
   "client",
+  "scale",
   ...throughputParts,
   ...ycsbWorkloads,
   ...(["data-growth", "shard-growth", "shards", "reshape", "watchers", "redis"] as const),
@@ -80,14 +83,25 @@ export function parseSettings(argv: readonly string[]): Settings {
     .option("--connections <N,…>", "connections, spread over the three nodes", counts, [64, 256])
     .option(
       "--client-calls <NAMES>",
-      `client: any of ${clientCalls.join(", ")}`,
+      `client, scale: any of ${clientCalls.join(", ")}`,
       someOf(clientCalls),
       clientCalls,
     )
     .option("--in-flight <N,…>", "client: concurrent calls", counts, [1, 64, 256])
     .option("--client-seconds <N>", "client: length of each measurement", positive, 2)
-    .option("--client-warm-up-seconds <N>", "client: warm-up of each system at the start", positive, 20)
-    .option("--client-keys <N>", "client: number of keys", atMost(keysMax), 10_000)
+    .option(
+      "--client-warm-up-seconds <N>",
+      "client, scale: warm-up of each system at the start",
+      positive,
+      20,
+    )
+    .option("--client-keys <N>", "client, scale: number of keys", atMost(keysMax), 10_000)
+    .option(
+      "--scale-nodes <N,…>",
+      "scale: one cluster for each count; the first is the baseline",
+      counts,
+      [3, 6],
+    )
     .option("--keys <N>", `number of keys, at most ${keysMax}`, atMost(keysMax), 100_000)
     .option("--value-bytes <N>", "value size", count, 128)
     .option("--ycsb-value-bytes <N>", "value size for ycsb-*", count, 1_000)
@@ -105,6 +119,24 @@ export function parseSettings(argv: readonly string[]): Settings {
     .option("--growth-mib <N,…>", "data-growth: one cluster for each data size", counts, [100, 1024])
     .option("--growth-shards <N,…>", "shard-growth: one cluster for each count", counts, [3, 16, 1000])
     .option("--growth-seconds <N>", "data-growth, shard-growth: length of each measurement", positive, 15)
+    .option("--watchers <N>", "watchers: number of clients", count, 1_000)
+    .option("--redis-requests <N>", "redis: requests per measurement", count, 100_000)
+    .option("--seed <N>", "seed for keys and values", count, 1)
+    .option(
+      "--data <DIR>",
+      "directory for the servers' data, on the disk to measure; the data is removed afterwards",
+      "data/bench",
+    )
+    .option(
+      "--no-docs",
+      "only print the results; by default each complete section of docs/benchmarks.md is updated",
+    )
+    .exitOverride();
+  return withReshapeOptions(command).parse(argv, { from: "user" }).opts<Settings>();
+}
+
+function withReshapeOptions(command: Command): Command {
+  return command
     .option(
       "--reshape-parts <NAMES>",
       `any of ${reshapeParts.join(", ")}`,
@@ -120,21 +152,7 @@ export function parseSettings(argv: readonly string[]): Settings {
       "reshape: length of the baseline before each operation",
       positive,
       5,
-    )
-    .option("--watchers <N>", "watchers: number of clients", count, 1_000)
-    .option("--redis-requests <N>", "redis: requests per measurement", count, 100_000)
-    .option("--seed <N>", "seed for keys and values", count, 1)
-    .option(
-      "--data <DIR>",
-      "directory for the servers' data, on the disk to measure; the data is removed afterwards",
-      "data/bench",
-    )
-    .option(
-      "--no-docs",
-      "only print the results; by default each complete section of docs/benchmarks.md is updated",
-    )
-    .exitOverride();
-  return command.parse(argv, { from: "user" }).opts<Settings>();
+    );
 }
 
 /** Whether the run covers everything that its section of docs/benchmarks.md describes. */
@@ -150,6 +168,10 @@ export function isCompleteClient(settings: Settings): boolean {
     clientCalls.every((call) => settings.clientCalls.includes(call)) &&
     [1, 64, 256].every((count) => settings.inFlight.includes(count))
   );
+}
+
+export function isCompleteScale({ scaleNodes, clientCalls: calls }: Settings): boolean {
+  return scaleNodes[0] === 3 && scaleNodes.includes(6) && clientCalls.every((call) => calls.includes(call));
 }
 
 export function isCompleteYcsb({ only, connections }: Settings): boolean {

@@ -46,7 +46,7 @@ function parseSettings(argv: readonly string[]): Settings {
     .option("--only <OPERATIONS>", `any of ${operations.join(", ")}`, someOf(operations))
     .option("--nodes <N,…>", "compare cluster sizes instead, such as 3,6,12,48", nodeCounts)
     .option("--routing <KINDS>", `with --nodes: any of ${routings.join(", ")}`, someOf(routings), routings)
-    .option("--rounds <N>", "with --nodes: measurements of each cell", count, 5)
+    .option("--rounds <N>", "with --nodes: least number of measurements of each cell", count, 5)
     .option("--docs", "with --nodes: update docs/benchmarks.md, from a clean commit", false)
     .option("--requests <N>", "requests per measurement, and per warm-up", count, 20_000)
     .option("--keys <N>", "keys, written beforehand and drawn uniformly", count, 10_000)
@@ -77,7 +77,7 @@ function runScale(settings: Settings, nodes: readonly number[]): void {
   const report = [
     `- \`npm run bench:path -- ${process.argv.slice(2).join(" ")}\``,
     ...environmentLines(environment),
-    `- ${clientsPerNode} requests in flight per node, 16 shards per three nodes, median of ${rounds} rounds`,
+    `- ${clientsPerNode} requests in flight per node, 16 shards per three nodes, median of at least ${rounds} rounds`,
     "",
     scaleReport(result),
   ].join("\n");

@@ -1,4 +1,4 @@
-import { median, medianRatio } from "../report/statistics.ts";
+import { busiestOf, median, medianRatio } from "../report/statistics.ts";
 import { formatNumber, markdownTable } from "../report/table.ts";
 import { type CostName, costNames, type NodeCosts, type ScaleCell, type ScaleResult } from "./scale.ts";
 
@@ -10,15 +10,6 @@ const titles: Readonly<Record<CostName, string>> = {
 };
 
 const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
-
-/**
- * The busiest node's cost in each round. The node is chosen once, by its median, because the maximum of each round would
- * grow with the number of nodes from noise alone.
- */
-export function busiestOf(rounds: readonly (readonly number[])[]): readonly number[] {
-  const byNode = (rounds[0] ?? []).map((_, node) => rounds.map((round) => round[node] ?? Number.NaN));
-  return byNode.toSorted((a, b) => median(b) - median(a))[0] ?? [];
-}
 
 const roundsOf = (rounds: readonly NodeCosts[], name: CostName): (readonly number[])[] =>
   rounds.map((round) => round[name]);

@@ -8,6 +8,7 @@ export interface ScaleLoad {
   readonly nodes: readonly number[];
   readonly operations: readonly Operation[];
   readonly routings: readonly Routing[];
+  /** The least number of rounds. */
   readonly rounds: number;
   readonly syncMs: number;
   readonly log: (line: string) => void;
@@ -18,8 +19,10 @@ const shardsPerThreeNodes = 16;
 const keysPerNode = 1_000;
 /** Per round. */
 const requestsPerNode = 1_000;
+/** Small clusters get more rounds, because theirs are short and vary more. */
+const nodeRoundsMin = 96;
 /** The least number of unmeasured requests of each kind, during which Node compiles the code. */
-const warmUpRequestsMin = 12_000;
+const warmUpRequestsMin = 24_000;
 /** Idle time in virtual ms: first for the groups to quiesce, then for the measurement. */
 const [quiesceMs, idleMs] = [1_500, 1_000];
 
@@ -71,7 +74,10 @@ export function measureScale(load: ScaleLoad): ScaleResult {
           runTogether(all, operation, routing, perNode);
         for (const all of [[subject], controls])
           run(all, Math.ceil(Math.max(300, warmUpRequestsMin / nodes)));
-        const pairs = Array.from({ length: load.rounds }, () => [run([subject]), run(controls)] as const);
+        const pairs = Array.from(
+          { length: Math.max(load.rounds, Math.ceil(nodeRoundsMin / nodes)) },
+          () => [run([subject]), run(controls)] as const,
+        );
         const rounds = pairs.flatMap(([own]) => own);
         const control = controls.map((_, at) => pairs.flatMap(([, each]) => each[at] ?? []));
         cells.push({ nodes, operation, routing, rounds, control });

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { median, medianRatio } from "./statistics.ts";
+import { busiestOf, median, medianRatio } from "./statistics.ts";
 
 it.each([
   { name: "of one", values: [7], want: 7 },
@@ -14,4 +14,14 @@ it.each([
 it("the ratio is that of pairs, so that drift of the machine cancels out", () => {
   expect(medianRatio([100, 50, 200], [50, 25, 100])).toBe(2);
   expect(medianRatio([100, 50], [])).toBeNaN();
+});
+
+it("the busiest node is chosen by its median, not by one round", () => {
+  expect(
+    busiestOf([
+      [9, 5],
+      [1, 6],
+      [2, 4],
+    ]),
+  ).toEqual([5, 6, 4]);
 });

@@ -17,3 +17,13 @@ export function medianRatio(ours: readonly number[], theirs: readonly number[]):
     Array.from({ length: pairs }, (_, at) => (ours[at] ?? Number.NaN) / (theirs[at] ?? Number.NaN)),
   );
 }
+
+/**
+ * The busiest node's cost in each round. The node is chosen once, by its median, because the maximum of each round would
+ * grow with the number of nodes from noise alone.
+ * @param rounds - for each round, the cost at each node
+ */
+export function busiestOf(rounds: readonly (readonly number[])[]): readonly number[] {
+  const byNode = (rounds[0] ?? []).map((_, node) => rounds.map((round) => round[node] ?? Number.NaN));
+  return byNode.toSorted((a, b) => median(b) - median(a))[0] ?? [];
+}

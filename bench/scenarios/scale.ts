@@ -46,10 +46,22 @@ export async function measureScale(
     log(`${nodes} nodes: writing ${keys} keys, and warming up`);
     const kvorum = await start(nodes);
     await fill(kvorum, options);
-    const application = new Application({ system: "kvorum", urls: kvorum.hosts.map(urlOf), keys, valueBytes });
+    const application = new Application({
+      system: "kvorum",
+      urls: kvorum.hosts.map(urlOf),
+      keys,
+      valueBytes,
+    });
     scope.defer(() => application.stop());
     const run = (call: ClientCall, forMs: number, seed: string) =>
-      application.run({ call, inFlight: inFlightPerNode * nodes, warmUpMs: 0, measureMs: forMs, seed, serverPids: [] });
+      application.run({
+        call,
+        inFlight: inFlightPerNode * nodes,
+        warmUpMs: 0,
+        measureMs: forMs,
+        seed,
+        serverPids: [],
+      });
     const eachMs = (options.clientWarmUpSeconds * 1000 * nodes) / 3 / clientCalls.length;
     for (const call of clientCalls) await run(call, eachMs, "warm-up");
     const nodePids = (await new Admin(kvorum).nodes()).flatMap(({ pid }) => pid ?? []);
@@ -65,18 +77,26 @@ export async function measureScale(
         await run(call, warmUpMs, `${seed}/warm-up`);
         const before = pids.map((pid) => cpuUs([pid]));
         const { calls, seconds, failures, lastFailure } = await run(call, measureMs, seed);
-        const [natsCpuUs = 0, ...nodeCpuUs] = pids.map((pid, at) => (cpuUs([pid]) - (before[at] ?? 0)) / calls);
+        const [natsCpuUs = 0, ...nodeCpuUs] = pids.map(
+          (pid, at) => (cpuUs([pid]) - (before[at] ?? 0)) / calls,
+        );
         assertSuccess(kvorum, call, { operations: calls, failures, lastFailure });
         samples.push({ call, nodes, perSecond: calls / seconds, nodeCpuUs, natsCpuUs });
         const each = nodeCpuUs.map((us) => us.toFixed(1)).join(" ");
-        log(`${repetition}/${repetitions} ${call}, ${nodes} nodes: ${Math.round(calls / seconds)}/s, CPU µs by node ${each}`);
+        log(
+          `${repetition}/${repetitions} ${call}, ${nodes} nodes: ${Math.round(calls / seconds)}/s, CPU µs by node ${each}`,
+        );
       }
     }
   }
   return samples;
 }
 
-export function scaleReport(environment: Environment, options: ScaleOptions, samples: readonly ScaleSample[]): string {
+export function scaleReport(
+  environment: Environment,
+  options: ScaleOptions,
+  samples: readonly ScaleSample[],
+): string {
   const { clientCalls, scaleNodes, repetitions, measureMs, valueBytes, keys } = options;
   const rows = clientCalls.flatMap((call) => {
     const samplesOf = (nodes: number | undefined): readonly ScaleSample[] =>
@@ -98,7 +118,15 @@ export function scaleReport(environment: Environment, options: ScaleOptions, sam
       ];
     });
   });
-  const titles = ["nodes", "calls/s", "CPU µs/call, all nodes", "busiest node", "NATS", "projected capacity", "min … max"];
+  const titles = [
+    "nodes",
+    "calls/s",
+    "CPU µs/call, all nodes",
+    "busiest node",
+    "NATS",
+    "projected capacity",
+    "min … max",
+  ];
   return [
     ...describeEnvironment(environment),
     `- one application with ${inFlightPerNode} calls in flight per node; 16 shards per three nodes`,

@@ -5,12 +5,13 @@ import type { RunningSystem } from "./served.ts";
 import { slowSyncEnvironment } from "./slow-sync.ts";
 
 const readyLimitMs = 300_000;
-const nodeCount = 3;
 
 export interface KvorumOptions {
   /** For its data and logs. */
   readonly directory: string;
   readonly version: string;
+  /** Defaults to 3. */
+  readonly nodes?: number;
   readonly shards: number;
   /** Whether the supervisor restarts a node that dies. */
   readonly restart: boolean;
@@ -28,9 +29,9 @@ export interface Kvorum extends RunningSystem {
   readonly supervisor: number;
 }
 
-/** Starts `kvorum dev` as a user would: three nodes, a nats-server and a supervisor. It stops when `scope` ends. */
+/** Starts `kvorum dev` as a user would: the nodes, a nats-server and a supervisor. It stops when `scope` ends. */
 export async function startKvorum(options: KvorumOptions, scope: Scope): Promise<Kvorum> {
-  const { directory, version, shards, restart, syncDelayMs = 0, redisPort } = options;
+  const { nodes: nodeCount = 3, directory, version, shards, restart, syncDelayMs = 0, redisPort } = options;
   mkdirSync(directory, { recursive: true });
   const ports = await devPorts(nodeCount);
   const flags = [
@@ -55,12 +56,12 @@ export async function startKvorum(options: KvorumOptions, scope: Scope): Promise
     supervisor,
     assertAlive: () => dev.process.assertAlive(),
     lastOutput: () => [...dev.lines.slice(-20), dev.process.logTail].join("\n"),
-    pids: () => serverPids(supervisor),
+    pids: () => serverPids(supervisor, nodeCount),
   };
 }
 
 /** @throws Error if a process is missing, because a figure for the whole cluster would then be too low */
-function serverPids(supervisor: number): readonly number[] {
+function serverPids(supervisor: number, nodeCount: number): readonly number[] {
   const tree = processTree(supervisor);
   const natsServers = tree.filter(({ name }) => name === "nats-server").length;
   if (natsServers !== 1 || tree.length < nodeCount + 2) {

@@ -538,11 +538,18 @@ export const hostName: Setting<string> = {
   help: "name of the host, unique in the cluster; its nodes are NAME-1, NAME-2 and so on",
 };
 export const hostNodes: Setting<number> = integerSetting(
-  { flag: "nodes", value: "N", help: "number of node processes (default: as in the last run, or one per core)" },
+  {
+    flag: "nodes",
+    value: "N",
+    help: "number of node processes (default: as in the last run, or one per core)",
+  },
   1,
   64,
 );
-export const hostData: Setting<string> = { ...nodeData, help: "directory for the data directories of the nodes" };
+export const hostData: Setting<string> = {
+  ...nodeData,
+  help: "directory for the data directories of the nodes",
+};
 export const hostHttp: Setting<HostPort> = {
   ...http,
   help: "HTTP address of the first node; on every listener, the other nodes use the following ports",

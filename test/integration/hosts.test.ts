@@ -30,10 +30,15 @@ it("kvorum host: one replica per host (R60), restart after a crash, clear errors
     const response = await fetch(`http://127.0.0.1:${port}${path}`).catch(() => undefined);
     return response?.ok === true ? ((await response.json()) as T) : undefined;
   };
-  const list = async <T>(what: string): Promise<T[]> => (await get<{ items: T[] }>(`/v1/admin/${what}`))?.items ?? [];
+  const list = async <T>(what: string): Promise<T[]> =>
+    (await get<{ items: T[] }>(`/v1/admin/${what}`))?.items ?? [];
   const pidOf = async (node: string): Promise<number | undefined> =>
     (await list<ApiType<"Node">>("nodes")).find(({ name }) => name === node)?.pid ?? undefined;
-  const hostsOf = (nodes: readonly string[]): string => nodes.map((node) => node.charAt(0)).sort().join("");
+  const hostsOf = (nodes: readonly string[]): string =>
+    nodes
+      .map((node) => node.charAt(0))
+      .sort()
+      .join("");
 
   // The first host alone has enough nodes for three replicas.
   const a = start("a", 3, 0, "--bootstrap", "--shards", "6");
@@ -44,7 +49,9 @@ it("kvorum host: one replica per host (R60), restart after a crash, clear errors
     return cluster?.shards.healthy === 6 && cluster.placement.members.length === 3;
   });
   const shards = await list<ApiType<"Shard">>("shards");
-  expect(shards.map(({ replicas }) => hostsOf(replicas.map(({ node }) => node)))).toEqual(Array(6).fill("abc"));
+  expect(shards.map(({ replicas }) => hostsOf(replicas.map(({ node }) => node)))).toEqual(
+    Array(6).fill("abc"),
+  );
   expect(hostsOf((await get<ApiType<"Cluster">>("/v1/admin/cluster"))?.placement.members ?? [])).toBe("abc");
 
   const crashed = await until("a-2 reports its process", () => pidOf("a-2"));
@@ -53,13 +60,22 @@ it("kvorum host: one replica per host (R60), restart after a crash, clear errors
     kvorum(flagsOf("d", 2, 4), folder),
     kvorum([...flagsOf("d", 1, 5), "--bootstrap"], folder),
   ]);
-  expect(taken).toMatchObject({ code: 1, err: expect.stringContaining(`d-1 needs 127.0.0.1:${port + 4}, which is in use`) });
-  expect(second).toMatchObject({ code: 1, err: expect.stringMatching(/already exists[\s\S]*d-1 could not start/) });
+  expect(taken).toMatchObject({
+    code: 1,
+    err: expect.stringContaining(`d-1 needs 127.0.0.1:${port + 4}, which is in use`),
+  });
+  expect(second).toMatchObject({
+    code: 1,
+    err: expect.stringMatching(/already exists[\s\S]*d-1 could not start/),
+  });
   await until("a-2 runs again", async () => ((await pidOf("a-2")) ?? crashed) !== crashed);
 
   await a.stop();
   expect(a.exit).toEqual({ code: 0, signal: null });
   expect(processesNaming(join(folder, "host-a"))).toEqual([]);
   await Promise.all([b.kill(), c.kill()]);
-  await until("the nodes of killed supervisors stop", () => processesNaming(join(folder, "host-")).length === 0);
+  await until(
+    "the nodes of killed supervisors stop",
+    () => processesNaming(join(folder, "host-")).length === 0,
+  );
 });

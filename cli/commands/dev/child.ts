@@ -74,7 +74,9 @@ export class NodeProcess {
         resolve(exit);
         onExit(exit);
       };
-      child.once("exit", (code, signal) => end(code, signal, logPath === undefined ? [] : lastErrors(logPath, logStart)));
+      child.once("exit", (code, signal) =>
+        end(code, signal, logPath === undefined ? [] : lastErrors(logPath, logStart)),
+      );
       child.once("error", (error) => end(1, null, [error.message]));
     });
   }
@@ -84,7 +86,10 @@ export class NodeProcess {
    * @param handOver - whether it transfers its leaderships first
    * @returns its exit, or undefined if it was not running
    */
-  async stop(limitMs: number, { handOver } = { handOver: false }): Promise<NodeExit | undefined> {
+  async stop(
+    limitMs: number,
+    { handOver = false }: { readonly handOver?: boolean } = {},
+  ): Promise<NodeExit | undefined> {
     const child = this.#child;
     if (child === undefined) return undefined;
     if (handOver) child.kill("SIGTERM");
@@ -133,7 +138,9 @@ function lastErrors(path: string, from: number): readonly string[] {
 const hugePagesEnvironment = { GLIBC_TUNABLES: "glibc.malloc.hugetlb=1" };
 
 /** Removes the KVORUM_ variables, which are meant for the supervisor or for clients. Nodes get their settings as flags. */
-export function nodeEnvironment(environment: NodeProcessOptions["environment"]): Record<string, string | undefined> {
+export function nodeEnvironment(
+  environment: NodeProcessOptions["environment"],
+): Record<string, string | undefined> {
   const own = Object.entries(environment).filter(([name]) => !name.startsWith("KVORUM_"));
   return { ...hugePagesEnvironment, ...Object.fromEntries(own), KVORUM_STOP_FD: String(stopFd) };
 }
@@ -151,4 +158,3 @@ export function flagsOf(values: Values, settings: readonly Setting<unknown>[]): 
     ]);
   });
 }
-

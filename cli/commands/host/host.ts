@@ -12,7 +12,10 @@ import { HostSupervisor } from "./supervisor.ts";
 
 /** `kvorum host` */
 export const host: Run = async ({ values, environment }) => {
-  const nodes = planHost(values, { cores: availableParallelism(), entries: entriesOf(values.get(set.hostData)) });
+  const nodes = planHost(values, {
+    cores: availableParallelism(),
+    entries: entriesOf(values.get(set.hostData)),
+  });
   await checkAddressesFree(nodes);
   const logger = stderrLogger({
     level: values.get(set.logLevel, "info"),

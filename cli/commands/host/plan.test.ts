@@ -22,7 +22,9 @@ function plan(flags: string, cores = 2, entries: readonly string[] = []) {
 
 describe("the nodes of a host", () => {
   it("each have a name, directory, ports and id of their own, and the labels for R60", () => {
-    const nodes = plan("--node-id 5 --labels zone=z --redis [::1]:6379 --nats-max-pending 256MiB --token-file /t");
+    const nodes = plan(
+      "--node-id 5 --labels zone=z --redis [::1]:6379 --nats-max-pending 256MiB --token-file /t",
+    );
     expect(nodes).toMatchObject(
       [1, 2].map((core) => ({
         name: `a-${core}`,

@@ -36,12 +36,19 @@ export function planHost(values: Values, machine: Machine): readonly HostNode[] 
   const count = countNodes(values.get(set.hostNodes), machine, dataDir);
   if (`${name}-${count}`.length > nameLengthMax)
     throw new UsageError(`--name: ${name}-${count} is longer than ${nameLengthMax} characters`);
-  const common = flagsOf(values, [set.cluster, ...set.natsSettings, ...set.tlsSettings, ...set.serverSettings]);
+  const common = flagsOf(values, [
+    set.cluster,
+    ...set.natsSettings,
+    ...set.tlsSettings,
+    ...set.serverSettings,
+  ]);
   const nodes = Array.from({ length: count }, (_, at): HostNode => {
     const addresses = [set.http, ...set.listenerSettings].flatMap((setting) => {
       const first = values.get(setting);
       // With port 0, each node takes a free port.
-      return first === undefined ? [] : [[setting.flag, { ...first, port: first.port && first.port + at }] as const];
+      return first === undefined
+        ? []
+        : [[setting.flag, { ...first, port: first.port && first.port + at }] as const];
     });
     const own = {
       name: `${name}-${at + 1}`,
@@ -57,7 +64,9 @@ export function planHost(values: Values, machine: Machine): readonly HostNode[] 
       name: own.name,
       addresses,
       flags: [...Object.entries(own).flatMap(([flag, text]) => [`--${flag}`, text]), ...common],
-      bootstrapFlags: bootstraps ? flagsOf(values, [set.bootstrap, set.shards, set.replicas, set.partition]) : [],
+      bootstrapFlags: bootstraps
+        ? flagsOf(values, [set.bootstrap, set.shards, set.replicas, set.partition])
+        : [],
     };
   });
   checkPorts(nodes);
@@ -84,7 +93,8 @@ function checkPorts(nodes: readonly HostNode[]): void {
     const need = `${nodes.length} nodes need ${nodes.length} consecutive ports`;
     if (address.port > portMax) throw new UsageError(`--${flag}: ${need}, up to ${portMax}`);
     const other = address.port === 0 ? undefined : taken.get(addressText(address));
-    if (other !== undefined) throw new UsageError(`--${flag} and --${other} both use port ${address.port}: ${need} for each`);
+    if (other !== undefined)
+      throw new UsageError(`--${flag} and --${other} both use port ${address.port}: ${need} for each`);
     taken.set(addressText(address), flag);
   }
 }

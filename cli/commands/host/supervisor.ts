@@ -122,8 +122,12 @@ export class HostSupervisor {
   async #stop(): Promise<readonly string[]> {
     this.#stoppingSinceMs = performance.now();
     for (const { restart } of this.#members) clearTimeout(restart);
-    const exits = await Promise.all(this.#members.map(({ process }) => process?.stop(stopLimitMs, { handOver: true })));
+    const exits = await Promise.all(
+      this.#members.map(({ process }) => process?.stop(stopLimitMs, { handOver: true })),
+    );
     // A node that is still loading its code has no signal handler yet, and nothing to clean up.
-    return exits.flatMap((exit) => (exit === undefined || exit.code === 0 || exit.signal === "SIGTERM" ? [] : exit.name));
+    return exits.flatMap((exit) =>
+      exit === undefined || exit.code === 0 || exit.signal === "SIGTERM" ? [] : exit.name,
+    );
   }
 }

@@ -26,7 +26,11 @@ export const natsConfig: Run = ({ values, args, io }) => {
   for (const [at, { host, addresses }] of users.entries()) {
     const other = users
       .slice(0, at)
-      .find((user) => identityOf(user.host) === identityOf(host) || user.addresses.some((each) => addresses.includes(each)));
+      .find(
+        (user) =>
+          identityOf(user.host) === identityOf(host) ||
+          user.addresses.some((each) => addresses.includes(each)),
+      );
     if (other !== undefined)
       throw new UsageError(`${other.host} and ${host} have the same host or the same ID`);
   }
@@ -52,7 +56,9 @@ function userOf(text: string, nodeId?: string): User {
   if (first !== undefined && last !== undefined) {
     const length = last - first + 1;
     if (length < 1 || length > nodesPerHostMax)
-      throw new UsageError(`expected an ascending range of at most ${nodesPerHostMax} IDs, got ${JSON.stringify(text)}`);
+      throw new UsageError(
+        `expected an ascending range of at most ${nodesPerHostMax} IDs, got ${JSON.stringify(text)}`,
+      );
     return { host, addresses: Array.from({ length }, (_, at) => String(first + at)) };
   }
   if (who !== undefined && nodeId === undefined && /^[a-z][a-z0-9_-]{0,62}$/.test(who))
@@ -97,8 +103,14 @@ ${hosts.map((host) => `    "nats-route://server:${secret}@${addressText({ host, 
 }
 
 function userLines(cluster: string, { host, addresses }: User): string {
-  const publish = addresses.flatMap((each) => [`kvorum.${cluster}.*.${each}`, `kvorum-bulk.${cluster}.*.${each}`]);
-  const subscribe = addresses.flatMap((each) => [`kvorum.${cluster}.${each}.*`, `kvorum-bulk.${cluster}.${each}.*`]);
+  const publish = addresses.flatMap((each) => [
+    `kvorum.${cluster}.*.${each}`,
+    `kvorum-bulk.${cluster}.*.${each}`,
+  ]);
+  const subscribe = addresses.flatMap((each) => [
+    `kvorum.${cluster}.${each}.*`,
+    `kvorum-bulk.${cluster}.${each}.*`,
+  ]);
   // Only nodes respond to join requests.
   if (!addresses.some((each) => each.startsWith("x"))) subscribe.push(`kvorum.${cluster}.join.*`);
   // nats-server maps a certificate to a user by its DNS names or its subject, but not by its IP addresses.
