@@ -14,7 +14,7 @@ const scope = testScope();
 it("kvorum host: one replica per host (R60), restart after a crash, clear errors, and no process left (R35)", async () => {
   const folder = scope.folder();
   const port = await freePorts(7);
-  const nats = await startNatsServer({ port: port + 6, storeDir: join(folder, "nats") });
+  const nats = await startNatsServer({ port: port + 6, storeDir: folder });
   scope.defer(() => nats.stop());
   const flagsOf = (name: string, nodes: number, offset: number): string[] => [
     ...["host", "--name", name, "--nodes", `${nodes}`, "--cluster", "cores", "--nats", nats.url],
