@@ -16,7 +16,7 @@ describe("the command line", () => {
     const settings = parseSettings([]);
     expect(settings).toMatchObject({
       only: [
-        ...["put", "get", "stale", "beside"],
+        ...["client", "scale", "put", "put-keyed", "get", "stale", "beside"],
         ...["ycsb-a", "ycsb-b", "ycsb-c", "ycsb-d", "ycsb-e", "ycsb-f"],
         ...["data-growth", "shard-growth", "shards", "reshape", "watchers", "redis"],
       ],
