@@ -1,6 +1,7 @@
 import {
   type AdminRequest,
   type Code,
+  clientSessionsSince,
   keyAfter,
   type NodeId,
   noBytes,
@@ -44,6 +45,7 @@ import { Transactions } from "./transactions/transactions.ts";
 import { plainWriteOf, type TxnIntent, txnBytes } from "./txn.ts";
 import type { WatchListener } from "./watch/watch.ts";
 import { Watches, type WatchIntent } from "./watch/watches.ts";
+import { compactOperation } from "./write-identity.ts";
 
 /** Approximate size of a command without its key and value. */
 const overheadBytes = 512;
@@ -178,7 +180,13 @@ export class Router {
   #execute(intent: TxnIntent, maySpan: boolean, done: (outcome: TxnOutcome) => void): void {
     this.stats.writes++;
     const reject = (failure: Failure): void => done({ ...failure, outcome: "not_applied" });
-    const plain = plainWriteOf(intent);
+    const version = this.clusterVersion();
+    if (intent.client !== undefined && version < clientSessionsSince) {
+      // Another router may already know of the version, so this one must not record the write in any other way (R59).
+      const detail = `client sessions need cluster version ${clientSessionsSince}`;
+      return reject(failureOf(this.stats, "unavailable", detail, noAttempts));
+    }
+    const plain = plainWriteOf(intent, version);
     if (plain !== undefined) {
       const bytes = overheadBytes + plain.key.length + payloadBytes(plain);
       this.#admit(intent, bytes, reject, (keyspace, timeoutMs) => {
@@ -186,7 +194,7 @@ export class Router {
           this.#context,
           keyspace,
           encodedIn(keyspace, plain.key),
-          plain,
+          compactOperation(plain, intent, keyspace),
           timeoutMs,
           bytes,
           done,

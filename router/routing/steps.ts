@@ -1,4 +1,4 @@
-import type { TxnOp, TxnOpFailure, TxnOpResult } from "#proto";
+import type { ClientWrite, TxnOp, TxnOpFailure, TxnOpResult } from "#proto";
 import type { ReadSpec } from "./calls/replica-read-call.ts";
 import type { Failure, Served, TxnOutcome } from "./outcome.ts";
 import type { Router } from "./router.ts";
@@ -17,6 +17,8 @@ export interface StepsRequest {
   readonly timeoutMs: number;
   /** Idempotency key of the writes. */
   readonly id?: string | undefined;
+  /** In place of `id`. */
+  readonly client?: ClientWrite | undefined;
   /** Applies if all operations are gets. Linearizable by default. */
   readonly freshness?: ReadSpec;
 }
@@ -31,7 +33,7 @@ const none = [] as const;
  */
 export function executeSteps(
   router: Pick<Router, "read" | "execute">,
-  { keyspace, steps, timeoutMs, id, freshness = linearizable }: StepsRequest,
+  { keyspace, steps, timeoutMs, id, client, freshness = linearizable }: StepsRequest,
   done: (outcome: StepOutcome, index: number) => void,
 ): void {
   const first = steps[0];
@@ -42,7 +44,7 @@ export function executeSteps(
     return;
   }
   const program = { guards: none, steps, otherwise: none, isSeries: true } as const;
-  router.execute({ keyspace, program, timeoutMs, id }, (outcome) => {
+  router.execute({ keyspace, program, timeoutMs, id, client }, (outcome) => {
     for (let i = 0; i < steps.length; i++) done(outcomeOfStep(outcome, i), i);
   });
 }

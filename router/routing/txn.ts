@@ -1,7 +1,8 @@
 import {
+  type ClientWrite,
+  clientSessionsSince,
   commitStepsSince,
   type IdempotencyRejection,
-  type KvOperation,
   type PlainOperation,
   type Txn,
   txnKeys,
@@ -21,6 +22,8 @@ export interface TxnIntent {
    * record is stored with the transaction's first key.
    */
   readonly id?: string | undefined;
+  /** In place of `id`: the write belongs to a client session (R59). Needs cluster version 5. */
+  readonly client?: ClientWrite | undefined;
   readonly timeoutMs: number;
 }
 
@@ -28,21 +31,15 @@ export type PlainWrite = PlainOperation & { readonly key: Uint8Array };
 
 /**
  * Returns the transaction's only operation if the compact log encoding can express it: an independent put without a TTL,
- * or a delete, with no idempotency key.
+ * or a delete. With an idempotency key, that depends on the cluster version.
  */
-export function plainWriteOf({ program, id }: TxnIntent): PlainWrite | undefined {
+export function plainWriteOf({ program, id }: TxnIntent, clusterVersion = 1): PlainWrite | undefined {
   const { steps, isSeries } = program;
   const step = steps[0];
-  if (step === undefined || steps.length > 1 || isSeries !== true || id !== undefined) return undefined;
+  if (step === undefined || steps.length > 1 || isSeries !== true) return undefined;
+  if (id !== undefined && clusterVersion < clientSessionsSince) return undefined;
   if (step.keyspace !== undefined) return undefined;
   return step.kind === "delete" || (step.kind === "put" && step.ttlMs === undefined) ? step : undefined;
-}
-
-/** The fields of a command by which a shard recognises a request that its client has sent before. */
-export type WriteIdentity = Omit<Extract<KvOperation, { readonly program: Uint8Array }>, "kind" | "program">;
-
-export function identityOf({ id }: TxnIntent): WriteIdentity | undefined {
-  return id === undefined ? undefined : { id };
 }
 
 /** Estimates the encoded size of a transaction. */
@@ -59,17 +56,17 @@ type TxnRejection = Required<Pick<Failure, "code" | "detail" | "outcome">>;
 export const idRejections: Readonly<Record<IdempotencyRejection, TxnRejection>> = {
   conflict: {
     code: "idempotency_conflict",
-    detail: "this Idempotency-Key was already used for a different request on this key",
+    detail: "this Idempotency-Key or sequence number was already used for a different request",
     outcome: "not_applied",
   },
   expired: {
     code: "idempotency_expired",
-    detail: "the record of this Idempotency-Key has expired, and the key cannot be used again",
+    detail: "the record of this Idempotency-Key or sequence number has expired, and it cannot be used again",
     outcome: "unknown",
   },
   ahead: {
     code: "bad_parameter",
-    detail: "Idempotency-Key: the timestamp of this UUIDv7 is more than 60 s in the future",
+    detail: "the time in this Idempotency-Key (a UUIDv7) or Kvorum-Session is more than 60 s in the future",
     outcome: "not_applied",
   },
 };

@@ -1,4 +1,4 @@
-import { type AdminRequest, inRange, keyAfter } from "#proto";
+import { type AdminRequest, idempotencyKeyOf, inRange, keyAfter } from "#proto";
 import type {
   KeyRange,
   RangeDeleteIntent,
@@ -28,7 +28,7 @@ import { type Span, transactionGroups, UserTransactions } from "./user-transacti
 
 type WriteIntent = Omit<TxnIntent, "timeoutMs">;
 
-/** A write that may be in flight. Retries with the same idempotency key are copies of one write. */
+/** A write that may be in flight. Retries with the same idempotency key or sequence number are copies of one write. */
 interface Write {
   readonly called: Moment;
   readonly keyspace: string;
@@ -200,7 +200,7 @@ export class UserHistory {
     return keyspace !== undefined && this.#removed.has(keyspace);
   }
 
-  #writeOf({ keyspace, program, id }: WriteIntent): Write {
+  #writeOf({ keyspace, program, client, id = client && idempotencyKeyOf(client) }: WriteIntent): Write {
     const [first] = [...program.guards, ...program.steps, ...program.otherwise];
     const name = id && first && `${id} ${this.#name(first.keyspace ?? keyspace, first.key)}`;
     const known = name === undefined ? undefined : this.#writesById.get(name);

@@ -19,7 +19,8 @@ export const dataResources = {
     POST: {
       id: "transact",
       summary: "Run a transaction atomically on any keys",
-      headers: ["Idempotency-Key"],
+      query: ["session"],
+      headers: ["Idempotency-Key", "Kvorum-Session"],
       body: "Transaction",
       responses: { 200: "TransactionResults" },
       formats: ["application/json", "application/msgpack"],

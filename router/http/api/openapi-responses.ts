@@ -8,11 +8,11 @@ import type { ResponseHeader } from "./parameters.ts";
 const headersOf: Readonly<Partial<Record<SchemaName, readonly ResponseHeader[]>>> = {
   Value: ["ETag", "Kvorum-Expires", "Kvorum-Staleness-Ms"],
   ScannedItem: ["Kvorum-Staleness-Ms", "Kvorum-Shard-Count"],
-  Written: ["ETag", "Idempotent-Replay"],
-  Deleted: ["Idempotent-Replay"],
-  Counted: ["ETag", "Idempotent-Replay"],
+  Written: ["ETag", "Idempotent-Replay", "Kvorum-Sessions"],
+  Deleted: ["Idempotent-Replay", "Kvorum-Sessions"],
+  Counted: ["ETag", "Idempotent-Replay", "Kvorum-Sessions"],
   BatchResults: ["Idempotent-Replay", "Kvorum-Shard-Count"],
-  TransactionResults: ["Idempotent-Replay"],
+  TransactionResults: ["Idempotent-Replay", "Kvorum-Sessions"],
   Begun: ["Location", "Idempotent-Replay"],
   Plan: ["Location", "Idempotent-Replay"],
 };

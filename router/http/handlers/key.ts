@@ -5,14 +5,14 @@ import { authorise } from "../auth/access.ts";
 import { jsonOfBytes } from "../request/byte-values.ts";
 import { matches, parseConditions } from "../request/conditions.ts";
 import { type KeyedRequest, readContentType, readFreshness, readKeyed } from "../request/data-request.ts";
-import { idempotencyKey } from "../request/idempotency-key.ts";
+import { readWriteIdentity, sessionsOffer } from "../request/write-identity.ts";
 import { type Exchange, fieldValue } from "../server/exchange.ts";
 import { announcesBody } from "../server/linger.ts";
 import { type NodeName, preconditionFailed, problemOf, servedHead } from "./failures.ts";
 import { resultFields } from "./results.ts";
 
 export interface KeyOptions {
-  readonly router: Pick<Router, "read" | "execute">;
+  readonly router: Pick<Router, "read" | "execute" | "clusterVersion">;
   readonly nodeName: NodeName;
 }
 
@@ -80,15 +80,16 @@ export class KeyHandlers {
     this.#execute(exchange, request, readChange(request, exchange));
   }
 
-  #execute(exchange: Exchange, { keyspace, timeoutMs }: KeyedRequest, step: TxnOp): void {
-    const id = idempotencyKey(exchange);
-    executeSteps(this.#options.router, { keyspace, steps: [step], timeoutMs, id }, (outcome) =>
-      this.#respondToWrite(exchange, outcome),
+  #execute(exchange: Exchange, { keyspace, query, timeoutMs }: KeyedRequest, step: TxnOp): void {
+    const { router } = this.#options;
+    const { id, client } = readWriteIdentity(exchange, query);
+    executeSteps(router, { keyspace, steps: [step], timeoutMs, id, client }, (outcome) =>
+      this.#respondToWrite(exchange, outcome, sessionsOffer(id, router)),
     );
   }
 
-  #respondToWrite(exchange: Exchange, outcome: StepOutcome): void {
-    const head = servedHead(outcome, this.#options.nodeName);
+  #respondToWrite(exchange: Exchange, outcome: StepOutcome, offer: string): void {
+    const head = servedHead(outcome, this.#options.nodeName) + offer;
     switch (outcome.kind) {
       case "put": {
         const { revision } = outcome;

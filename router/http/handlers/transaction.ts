@@ -2,15 +2,15 @@ import type { TxnResult } from "#proto";
 import { type Router, stepFailureTexts, type TxnOutcome } from "#router/routing";
 import { Problem } from "../api/problem.ts";
 import type { Format } from "../request/formats.ts";
-import { idempotencyKey } from "../request/idempotency-key.ts";
 import { readOperationsRequest } from "../request/operations.ts";
 import { readTransaction } from "../request/transaction.ts";
+import { readWriteIdentity, sessionsOffer } from "../request/write-identity.ts";
 import type { Exchange } from "../server/exchange.ts";
 import { type NodeName, problemOf, servedHead } from "./failures.ts";
 import { resultFields } from "./results.ts";
 
 export interface TransactionOptions {
-  readonly router: Pick<Router, "execute">;
+  readonly router: Pick<Router, "execute" | "clusterVersion">;
   readonly nodeName: NodeName;
   readonly limits: () => { readonly maxValueBytes: number };
 }
@@ -26,19 +26,21 @@ export class TransactionHandler {
   /** @throws Problem if the request is invalid */
   serve(exchange: Exchange, body: Uint8Array): void {
     const { maxValueBytes } = this.#options.limits();
-    const { keyspace, timeoutMs, format, rules, parse } = readOperationsRequest(
+    const { keyspace, query, timeoutMs, format, rules, parse } = readOperationsRequest(
       exchange,
       body,
       maxValueBytes,
     );
     const program = readTransaction(parse(), rules, exchange.grant);
-    const id = idempotencyKey(exchange);
-    const intent = { keyspace, program, timeoutMs, ...(id === undefined ? {} : { id }) };
-    this.#options.router.execute(intent, (outcome) => this.#respond(exchange, format, outcome));
+    const { router } = this.#options;
+    const identity = readWriteIdentity(exchange, query);
+    router.execute({ keyspace, program, timeoutMs, ...identity }, (outcome) =>
+      this.#respond(exchange, format, outcome, sessionsOffer(identity.id, router)),
+    );
   }
 
-  #respond(exchange: Exchange, format: Format, outcome: TxnOutcome): void {
-    const head = servedHead(outcome, this.#options.nodeName);
+  #respond(exchange: Exchange, format: Format, outcome: TxnOutcome, offer: string): void {
+    const head = servedHead(outcome, this.#options.nodeName) + offer;
     if (outcome.kind === "failed") {
       exchange.fail(problemOf(outcome, head));
       return;

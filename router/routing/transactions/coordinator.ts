@@ -2,7 +2,7 @@ import { type Code, type Fingerprint, systemKeyspace, txnReadBytesMax, txnShards
 import type { Context } from "../calls/call.ts";
 import { lastAttemptMs } from "../calls/write-call.ts";
 import { type Failure, failureOf, type Served, type TxnOutcome } from "../outcome.ts";
-import type { WriteIdentity } from "../txn.ts";
+import type { WriteIdentity } from "../write-identity.ts";
 import { Completion } from "./completion.ts";
 import { fingerprintOfRequest, homeOf, type Plan, planOf, type Resolved, type Target } from "./plan.ts";
 import type { StepResult, StepSender } from "./step-sender.ts";

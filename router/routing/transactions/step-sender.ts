@@ -3,7 +3,7 @@ import type { Cancel } from "#runtime";
 import type { Context } from "../calls/call.ts";
 import { type Responded, WriteCall } from "../calls/write-call.ts";
 import { type Failure, failureOf, type TxnOutcome } from "../outcome.ts";
-import type { WriteIdentity } from "../txn.ts";
+import type { WriteIdentity } from "../write-identity.ts";
 import type { Target } from "./plan.ts";
 
 /** The timeout of a step for which no caller waits. If it fails, the shard's leader settles the transaction. */

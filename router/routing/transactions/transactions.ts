@@ -4,7 +4,8 @@ import type { Context } from "../calls/call.ts";
 import { type Responded, WriteCall } from "../calls/write-call.ts";
 import { failureOf, type TxnOutcome } from "../outcome.ts";
 import { encodedIn, type KeyspaceRoutes } from "../routes/route-map.ts";
-import { crossShardDetail, identityOf, type TxnIntent } from "../txn.ts";
+import { crossShardDetail, type TxnIntent } from "../txn.ts";
+import { entryIdentityOf, identityOf } from "../write-identity.ts";
 import { Completion } from "./completion.ts";
 import { Coordinator } from "./coordinator.ts";
 import { neutralKeyspace } from "./plan.ts";
@@ -63,7 +64,7 @@ export class Transactions {
     });
     // If it cannot span, only the shard may reject it, because it may have applied the transaction before a split.
     if (spans && this.#canSpan(txn)) return this.#coordinate(txn, deadlineMs);
-    const operation = { kind: "program", program: encoded, ...identityOf(intent) } as const;
+    const operation = { kind: "program", program: encoded, ...entryIdentityOf(intent, keyspace) } as const;
     const onResponse = (responded: Responded): void => this.#onResponse(txn, key, deadlineMs, responded);
     new WriteCall(context, keyspace, key, operation, timeoutMs, bytes, done, onResponse).advance();
   }

@@ -1,5 +1,5 @@
 import type { CountedRange, Decide, Fingerprint, PartAddress, TxnPart, TxnTry, Vote } from "#proto";
-import type { WriteIdentity } from "../txn.ts";
+import type { WriteIdentity } from "../write-identity.ts";
 import type { Part, Plan } from "./plan.ts";
 import type { TxnRequest } from "./request.ts";
 import { backgroundMs, type StepResult, type StepSender } from "./step-sender.ts";

@@ -1,0 +1,51 @@
+import { type ClientWrite, clientSessionsSince, sequenceMax } from "#proto";
+import type { Router } from "#router/routing";
+import { Problem } from "../api/problem.ts";
+import type { Exchange } from "../server/exchange.ts";
+import { idempotencyKey } from "./idempotency-key.ts";
+import type { Query } from "./query.ts";
+
+/** How a client identifies a write for its retries: by at most one of these. */
+interface WriteIdentity {
+  readonly id?: string | undefined;
+  readonly client?: ClientWrite;
+}
+
+const anonymous: WriteIdentity = {};
+const sessionHeader = /^([\da-f]{16})\.(\d{1,15})\.(\d{1,15})\.(\d{1,14})$/;
+
+/**
+ * Parses `Idempotency-Key`, or `Kvorum-Session` with `session=true`. The header keeps the session's id out of access logs.
+ * The parameter makes an older server, or one whose proxy drops the header, reject the write instead of applying it
+ * without deduplication (R59).
+ * @throws Problem bad_parameter
+ */
+export function readWriteIdentity(exchange: Exchange, query: Query): WriteIdentity {
+  const id = idempotencyKey(exchange);
+  const header = exchange.headers["kvorum-session"];
+  if ((query.take("session") === true) !== (header !== undefined))
+    throw new Problem("bad_parameter", "session=true and the header Kvorum-Session must be sent together");
+  if (header === undefined) return id === undefined ? anonymous : { id };
+  if (id !== undefined)
+    throw new Problem("bad_parameter", "Kvorum-Session cannot be combined with Idempotency-Key");
+  return { client: parseSession(String(header)) };
+}
+
+function parseSession(header: string): ClientWrite {
+  const parts = sessionHeader.exec(header);
+  const sequence = Number(parts?.[2]);
+  const lowestUnanswered = Number(parts?.[3]);
+  if (parts !== null && lowestUnanswered <= sequence && sequence <= sequenceMax)
+    return { session: parts[1] as string, sequence, lowestUnanswered, startedMs: Number(parts[4]) };
+  throw new Problem(
+    "bad_parameter",
+    "header Kvorum-Session: must be ID.SEQUENCE.LOWEST.START, with 16 lower-case hex digits, LOWEST <= SEQUENCE < 2^48, and ms since 1970",
+  );
+}
+
+/** The header that offers sessions to a client that sends idempotency keys. */
+export function sessionsOffer(id: string | undefined, router: Pick<Router, "clusterVersion">): string {
+  return id !== undefined && router.clusterVersion() >= clientSessionsSince
+    ? "Kvorum-Sessions: true\r\n"
+    : "";
+}

@@ -1,0 +1,59 @@
+/** The fields of a command by which a shard recognises a request that its client has sent before. @module */
+import {
+  compareBytes,
+  encodeTxn,
+  fingerprintOf,
+  idempotencyKeyOf,
+  type KvOperation,
+  type PlainOperation,
+  txnKeys,
+} from "#proto";
+import { encodedIn, type KeyspaceRoutes } from "./routes/route-map.ts";
+import type { TxnIntent } from "./txn.ts";
+
+export type WriteIdentity = Omit<Extract<KvOperation, { readonly program: Uint8Array }>, "kind" | "program">;
+
+/** The length of the slot at the start of a hash keyspace's encoded key. */
+const slotBytes = 2;
+
+/** The identity of a transaction that may span shards. Only an idempotency key can follow it through splits and merges. */
+export function identityOf({ id, client }: TxnIntent): WriteIdentity | undefined {
+  if (client !== undefined) return { id: idempotencyKeyOf(client) };
+  return id === undefined ? undefined : { id };
+}
+
+/**
+ * The identity of a transaction that runs as one entry. It stays in its client's session only if no split can divide its
+ * keys. The choice must not depend on the current shards, or a retry would look for the record in the wrong place (R59).
+ */
+export function entryIdentityOf(intent: TxnIntent, keyspace: KeyspaceRoutes): WriteIdentity | undefined {
+  const { client, program } = intent;
+  return client !== undefined && areInseparable(txnKeys(program), keyspace) ? { client } : identityOf(intent);
+}
+
+function areInseparable(keys: readonly Uint8Array[], keyspace: KeyspaceRoutes): boolean {
+  if (keys.length === 1) return true;
+  const unitBytes = keyspace.descriptor.partition === "hash" ? slotBytes : undefined;
+  const units = keys.map((key) => encodedIn(keyspace, key).subarray(0, unitBytes));
+  return units.every((unit) => compareBytes(unit, units[0] as Uint8Array) === 0);
+}
+
+/** Adds the intent's idempotency key or session to `plain`, which is its only operation. */
+export function compactOperation(
+  plain: PlainOperation,
+  intent: TxnIntent,
+  keyspace: KeyspaceRoutes,
+): KvOperation {
+  const { program, id, client } = intent;
+  if (id === undefined && client === undefined) return plain;
+  // A record has the fingerprint of the general encoding, in which an earlier attempt may have been applied.
+  const keyed =
+    id === undefined
+      ? undefined
+      : { id, fingerprint: fingerprintOf(encodeTxn(program, (key) => encodedIn(keyspace, key))) };
+  const operation =
+    plain.kind === "put"
+      ? { kind: plain.kind, value: plain.value, contentType: plain.contentType, keyed, client }
+      : { kind: plain.kind, keyed, client };
+  return plain.condition === undefined ? operation : { ...operation, condition: plain.condition };
+}
