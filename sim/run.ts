@@ -147,7 +147,7 @@ class Run {
         ({ answer: response }) => response !== undefined && isCertain(response),
       ).length,
       faults: faults.counts,
-      exercised: this.#store?.workload.counts ?? {},
+      exercised: { ...this.#store?.workload.counts, ...this.#monitor.commits.counts },
       elections: this.#monitor.leaders.elections,
       statesCompared: this.#monitor.agreement.statesCompared,
       virtualMs: this.#clock.nowMs(),

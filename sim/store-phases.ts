@@ -23,7 +23,7 @@ export class StorePhases {
     this.#cluster = cluster;
     this.#await = wait;
     // A lease that was renewed under a clock that had jumped ahead lasts that much longer.
-    this.#healMs = 30_000 + 20 * plan.timing.electionMaxMs;
+    this.#healMs = 12_000 + 10 * plan.timing.electionMaxMs;
     this.workload = new StoreWorkload({
       ...{ plan: store, clock, history, random: random.fork("store"), mayMerge: mayMerge(plan) },
       endpoints: () => cluster.endpoints,
@@ -69,5 +69,18 @@ export class StorePhases {
     for (const watcher of workload.watchers.all) watcher.disableBackpressure();
     this.#await("watchers receive every change", this.#healMs, () => workload.undelivered());
     for (const watcher of workload.watchers.all) watcher.stop();
+    this.#await("nothing is left behind", this.#healMs, () => this.#leftover());
+  }
+
+  #leftover(): string | undefined {
+    for (const { name, shards } of this.#cluster.nodes) {
+      for (const { transactions, cuts, currentDescriptor } of shards) {
+        const where = `shard ${currentDescriptor.id} on ${name} has`;
+        const { locks, commits, isSettled } = transactions;
+        if (!isSettled) return `${where} ${locks.size} parts and ${commits.size} commit records`;
+        if (!cuts.isClean) return `${where} a cut or undo rows`;
+      }
+    }
+    return undefined;
   }
 }

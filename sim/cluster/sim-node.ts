@@ -3,7 +3,7 @@ import { type GroupId, groupRow, metaTags, type NodeId } from "#proto";
 import { Core } from "#raft/core";
 import type { StateMachine } from "#raft/host";
 import { type Clock, invariant, type Random, seededRandom, VirtualClock } from "#runtime";
-import { readExpiryRow } from "#shard";
+import { readExpiryRow, ShardStateMachine } from "#shard";
 import { type Engine, families, type Range, StorageError } from "#storage";
 import { type CrashOptions, MemoryDisk } from "#storage/testing";
 import type { Wire } from "#transport";
@@ -11,6 +11,7 @@ import type { LeaseHolder } from "../checker/invariants/leader-lease.ts";
 import { Violation } from "../checker/violation.ts";
 import { damageJournal } from "../faults/journal-damage.ts";
 import type { MutantSite } from "../mutants/mutant.ts";
+import { CommitProbe } from "../probes/commit-probe.ts";
 import { probedCore } from "../probes/core-probe.ts";
 import { EngineProbe } from "../probes/engine-probe.ts";
 import { hashOfRows, MachineProbe } from "../probes/machine-probe.ts";
@@ -259,7 +260,9 @@ export class SimNode implements Endpoint {
       wrapMachine: (machine, group) => {
         boot.machines.set(group, machine);
         const mutated = mutant?.machine?.(machine, group, site) ?? machine;
-        return new MachineProbe(mutated, group, this.name, monitor, () => boot.clock.wallMicros());
+        const probed =
+          machine instanceof ShardStateMachine ? new CommitProbe(mutated, machine, group, monitor) : mutated;
+        return new MachineProbe(probed, group, this.name, monitor, () => boot.clock.wallMicros());
       },
     };
   }
@@ -393,6 +396,12 @@ export class SimNode implements Endpoint {
     const { rows } = engine.scan(range, { limit: Number.MAX_SAFE_INTEGER });
     const nowMs = clock.wallMicros() / 1_000;
     return rows.some((row, i) => i % 2 === 1 && readExpiryRow(rows[i - 1] ?? row, row).expiresMs <= nowMs);
+  }
+
+  /** The state machines of the shards that this node runs. */
+  get shards(): readonly ShardStateMachine[] {
+    const machines = [...(this.process?.host.groups() ?? [])].map((group) => this.#boot?.machines.get(group));
+    return machines.filter((machine) => machine instanceof ShardStateMachine);
   }
 
   /** Hashes the group's state on this disk. Returns undefined while a snapshot is being installed (R4). */

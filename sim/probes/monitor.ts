@@ -1,5 +1,6 @@
 import type { GroupId, ReplicaId } from "#proto";
 import { ApplyAgreement } from "../checker/invariants/apply-agreement.ts";
+import { AtomicCommit } from "../checker/invariants/atomic-commit.ts";
 import { CommittedEntries } from "../checker/invariants/committed-entries.ts";
 import { Durability } from "../checker/invariants/durability.ts";
 import { LeaderLease } from "../checker/invariants/leader-lease.ts";
@@ -20,6 +21,9 @@ export class Monitor {
   readonly durability: Durability = new Durability();
   readonly agreement: ApplyAgreement = new ApplyAgreement();
   readonly witnessed: Witnessed = new Witnessed();
+  readonly commits: AtomicCommit = new AtomicCommit();
+  /** The highest index that any replica of each group has applied. */
+  readonly #applied = new Map<GroupId, number>();
   readonly #onElected: (group: GroupId, term: number, replica: ReplicaId, disk: string) => void;
   #violation: Violation | undefined;
 
@@ -39,6 +43,13 @@ export class Monitor {
       if (error instanceof Violation) this.#violation ??= error;
       throw error;
     }
+  }
+
+  /** Whether this is the first call for the entry. */
+  isFirstApply(group: GroupId, index: number): boolean {
+    if (index <= (this.#applied.get(group) ?? 0)) return false;
+    this.#applied.set(group, index);
+    return true;
   }
 
   report(violation: Violation): void {

@@ -5,6 +5,7 @@ import { appliedSteps } from "../../checker/store/history.ts";
 import { Violation } from "../../checker/violation.ts";
 import { Requests } from "../requests.ts";
 import { Bank, Lists, OrderedWriter, Reservations } from "./applications.ts";
+import { scratchKeyspace } from "./names.ts";
 import type { ScenarioName } from "./plan.ts";
 import { RandomCalls } from "./random-calls.ts";
 import { type Scenario, valueIn } from "./scenario.ts";
@@ -12,7 +13,17 @@ import { runScript, type Script } from "./script.ts";
 import { readSnapshot } from "./snapshot-reader.ts";
 import { StoreClient, type StoreContext } from "./store-client.ts";
 import { StoreWatchers } from "./store-watchers.ts";
-import { outcomeOfFailure } from "./translation.ts";
+
+/** The codes with which a valid request may fail: always, under faults, and before an upgrade has finished. */
+const endedCodes: ReadonlySet<string> = new Set(["no_such_lease", "snapshot_gone"]);
+const faultCodes: ReadonlySet<string> = new Set([
+  "timeout",
+  "unavailable",
+  "too_busy",
+  "storage_full",
+  "contention",
+]);
+const oldVersionCodes: ReadonlySet<string> = new Set(["cross_shard", "not_implemented"]);
 
 export interface StoreWorkloadOptions extends Omit<StoreContext, "requests" | "count" | "onFailure"> {
   readonly random: Random;
@@ -85,8 +96,8 @@ export class StoreWorkload {
 
   /** Reads all keys until that succeeds, and until no key remains that belongs to a lease. */
   startFinalReads(): void {
-    for (const scenario of this.#scenarios.keys())
-      this.#spawn(`last of ${scenario.name}`, (client) => this.#readFinally(client, scenario));
+    for (const [i, scenario] of [...this.#scenarios.keys()].entries())
+      this.#spawn(`last-${i + 1}`, (client) => this.#readFinally(client, scenario));
   }
 
   /** Describes a committed change that the watchers have not received, if there is one. */
@@ -135,11 +146,13 @@ export class StoreWorkload {
     }
   }
 
-  #onFailure(failure: Failure, what: string): void {
-    const { code, detail } = failure;
-    if (code === "contention") this.#context.count("contention failures");
-    const isOrdinary = outcomeOfFailure(failure).kind === "stopped" || code === "snapshot_gone";
-    if (this.#context.plan.mustProgress && !isOrdinary)
-      throw new Violation("clients make progress", `${what}: ${code}: ${detail}`);
+  #onFailure({ code, detail }: Failure, what: string): void {
+    const { plan, count } = this.#context;
+    if (code === "contention") count("contention failures");
+    if (endedCodes.has(code) || (code === "no_such_keyspace" && detail.includes(scratchKeyspace))) return;
+    if (plan.faultKinds.includes("upgrade") && oldVersionCodes.has(code)) return;
+    if (!faultCodes.has(code))
+      throw new Violation("valid requests are not rejected", `${what}: ${code}: ${detail}`);
+    if (plan.mustProgress) throw new Violation("clients make progress", `${what}: ${code}: ${detail}`);
   }
 }

@@ -3,17 +3,10 @@ import type { StoredValue, TxnOpResult } from "#proto";
 import { type Failure, type TxnOutcome, type TxnRequest } from "#router/routing";
 import type { KeyResponse } from "../../checker/history.ts";
 import type { StoreCall, StoreCondition, StoreOutcome, StoreStep } from "../../checker/store/history.ts";
-import { Violation } from "../../checker/violation.ts";
 import { keyOf } from "../router-calls.ts";
 import { addressOf, leaseIdOf, textOf } from "./names.ts";
 
 const contentType = "text/plain";
-
-/** Codes with which a correct cluster may fail a valid request, given faults, an upgrade or a deleted keyspace. */
-const expectedCodes: ReadonlySet<string> = new Set([
-  ...["timeout", "unavailable", "too_busy", "storage_full", "contention", "cross_shard"],
-  ...["no_such_keyspace", "no_such_lease", "snapshot_gone"],
-]);
 
 /** A single put or delete is sent in independent mode, as the HTTP layer does. */
 export function requestOf({ conditions, steps, otherwise }: StoreCall): {
@@ -74,11 +67,8 @@ export function outcomeOf(outcome: TxnOutcome | undefined): StoreOutcome {
   return { kind: "ran", held: answer.kind === "series" || answer.succeeded, results };
 }
 
-/** @throws Violation if a correct cluster never fails a valid request in this way */
 export function outcomeOfFailure(failure: Failure | undefined): StoreOutcome {
   if (failure === undefined) return { kind: "unknown" };
-  if (!expectedCodes.has(failure.code))
-    throw new Violation("valid requests are not rejected", `${failure.code}: ${failure.detail}`);
   return { kind: failure.outcome === "not_applied" ? "notApplied" : "unknown" };
 }
 

@@ -1,0 +1,68 @@
+import {
+  commandKey,
+  commandKeyspace,
+  commandStep,
+  commandTag,
+  decodeCommitResponse,
+  decodeSettle,
+  type GroupId,
+  operationTags,
+  settleTag,
+  type WriteResponse,
+} from "#proto";
+import type { Entry } from "#raft/core";
+import type { StateMachine, TakeOver } from "#raft/host";
+import { decodeEntry, type ShardStateMachine } from "#shard";
+import type { OverlayBatch } from "#storage";
+import { MachineWrapper } from "./machine-wrapper.ts";
+import type { Monitor } from "./monitor.ts";
+
+/** Reports the steps of two-phase commits, each when the first replica of its shard applies it. */
+export class CommitProbe extends MachineWrapper {
+  readonly #shard: ShardStateMachine;
+  readonly #group: GroupId;
+  readonly #monitor: Monitor;
+
+  /** @param shard - the state machine inside `inner` */
+  constructor(inner: StateMachine, shard: ShardStateMachine, group: GroupId, monitor: Monitor) {
+    super(inner);
+    this.#shard = shard;
+    this.#group = group;
+    this.#monitor = monitor;
+  }
+
+  override apply(entry: Entry, tx: OverlayBatch, takeOver: TakeOver): readonly unknown[] {
+    const results = super.apply(entry, tx, takeOver);
+    if (entry.data.length === 0 || !this.#monitor.isFirstApply(this.#group, entry.index)) return results;
+    this.#monitor.check(() => {
+      for (const [i, command] of decodeEntry(entry.data).commands.entries()) {
+        if (commandTag(command) === operationTags.step)
+          this.#observeStep(command, results[i] as WriteResponse);
+        if (commandTag(command) === settleTag) this.#observeSettle(command);
+      }
+    });
+    return results;
+  }
+
+  #observeStep(command: Uint8Array, { result }: WriteResponse): void {
+    if (result.kind !== "ran") return;
+    const { commits } = this.#monitor;
+    const step = commandStep(command);
+    const part = { keyspace: commandKeyspace(command), key: commandKey(command) };
+    if (step.kind === "prepare" && this.#shard.transactions.part(step.txnId, part.key) !== undefined)
+      commits.prepared(step.txnId, part);
+    if (step.kind === "finish") commits.finished(step.txnId, part, step.verdict, "router");
+    if (step.kind !== "decide") return;
+    const response = decodeCommitResponse(result.answer);
+    if (response.kind === "fenced") commits.count("decides that met the fence");
+    if (response.kind === "decided" && response.verdict !== "abort")
+      commits.committed(response.txnId, response.verdict, response.parts);
+  }
+
+  #observeSettle(command: Uint8Array): void {
+    const settle = decodeSettle(command);
+    if (settle.kind !== "finish") return;
+    const part = { keyspace: this.#shard.currentDescriptor.keyspace, key: settle.key };
+    this.#monitor.commits.finished(settle.txnId, part, settle.verdict, "leader");
+  }
+}
