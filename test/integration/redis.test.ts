@@ -150,12 +150,44 @@ describe("ioredis", () => {
     }
   });
 
-  it("a transaction over several shards applies nothing", async () => {
+  it("MULTI, WATCH and MSETNX span shards", async () => {
     const redis = client();
+    const names = Array.from({ length: 20 }, (_, i) => `far${i}`);
+    await redis.watch(names);
     const multi = redis.multi();
-    for (let i = 0; i < 20; i++) multi.set(`far${i}`, "x");
-    await expect(multi.exec()).rejects.toThrow("CROSSSLOT Keys in request don't hash to the same slot");
-    expect(await redis.exists("far0", "far1", "far2")).toBe(0);
+    for (const name of names) multi.set(name, "x");
+    const replies = await multi.incr("far0").get("far19").exec();
+    expect(replies?.slice(-3).map(([error, reply]) => error ?? reply)).toEqual([
+      "OK",
+      expect.any(Error),
+      "x",
+    ]);
+    await redis.watch(names);
+    await client().del("far7");
+    expect(await redis.multi().del(names).exec()).toBeNull();
+    expect([await redis.msetnx("far7", "y", "far8", "y"), await redis.get("far7")]).toEqual([0, null]);
+    expect([await redis.msetnx("far7", "y", "far20", "y"), await redis.exists(names)]).toEqual([1, 20]);
+  });
+
+  it("MGET never sees a part of an MSET or a DEL", async () => {
+    const [writer, reader] = [client(), client()];
+    const names = Array.from({ length: 8 }, (_, i) => `together${i}`);
+    let isWriting = true;
+    const write = async (): Promise<void> => {
+      for (let i = 0; i < 12; i++)
+        await (i % 4 === 3 ? writer.del(names) : writer.mset(names.flatMap((name) => [name, `${i}`])));
+      isWriting = false;
+    };
+    const read = async (): Promise<void> => {
+      while (isWriting) expect(new Set(await reader.mget(names)).size).toBe(1);
+    };
+    await Promise.all([write(), read()]);
+  });
+
+  it("a script's error names what to use instead", async () => {
+    await expect(client().eval("return 1", 0)).rejects.toThrow(
+      /^ERR unknown command 'eval': .*WATCH and MULTI/,
+    );
   });
 
   it("SCAN goes over all shards, and SELECT creates its database with the first write", async () => {

@@ -1,4 +1,4 @@
-import type { TxnOp } from "#proto";
+import type { TxnCompare, TxnOp } from "#proto";
 import type { StepOutcome } from "#router/routing";
 import type { Reply } from "./reply.ts";
 
@@ -23,8 +23,10 @@ export const replyBytesMax: number = 64 * 1024 * 1024;
 /** The steps that a command executes on the shards, and the function that builds its reply from their outcomes. */
 export interface KeyWork {
   readonly steps: readonly TxnOp[];
-  /** The steps are on one key and must execute atomically. */
+  /** The steps must execute atomically. */
   readonly isAtomic?: true;
+  /** For an atomic command: unless these hold, nothing executes and the reply is 0. */
+  readonly guards?: readonly TxnCompare[];
   reply(outcomes: readonly StepOutcome[]): Reply;
 }
 

@@ -1,6 +1,6 @@
 import type { Code } from "#proto";
 import { Problem } from "#router/http";
-import type { Failure, StepOutcome } from "#router/routing";
+import { type Failure, type StepOutcome, stepFailureTexts } from "#router/routing";
 import { ReplyError } from "./reply.ts";
 
 /** Error replies for failures caused by the request or the value. All other failures are caused by the cluster. */
@@ -18,6 +18,8 @@ const texts: Partial<Readonly<Record<Code, string>>> = {
  */
 export function errorOf({ code, detail, outcome }: Failure): ReplyError {
   if (outcome === "unknown") return new ReplyError(`TRYAGAIN outcome unknown: ${detail}`);
+  if (code === "request_too_large" && detail !== stepFailureTexts[code])
+    return new ReplyError(`ERR ${detail}`);
   return new ReplyError(texts[code] ?? `CLUSTERDOWN ${detail}`);
 }
 

@@ -1,4 +1,4 @@
-import { type TxnCompare, type TxnOp, txnOpsMax } from "#proto";
+import { commitStepsSince, type TxnCompare, type TxnOp, txnOpsMax, txnReadBytesMax } from "#proto";
 import {
   countedBytesMin,
   firstReadWindow,
@@ -15,15 +15,16 @@ import type { Clock } from "#runtime";
 import { type KeyWork, type Responder, replyBytesMax } from "./command.ts";
 import { type Databases, timeoutMs } from "./databases.ts";
 import { errorOf, failureIn, rejectionOf } from "./errors.ts";
+import { confirmReads, fitsTransaction } from "./multi-key.ts";
 import { nullArray, type Reply, ReplyError } from "./reply.ts";
 
-/** The most that one transaction may read (`request_too_large`), and the most that a batch of writes should carry. */
-const txnReadBytesMax = 4 * 1024 * 1024;
+/** The most that a batch of writes should carry. */
 const batchBytesMax = 256 * 1024;
 
 export interface PipelineOptions {
   readonly databases: Databases;
   readonly clock: Clock;
+  readonly clusterVersion: () => number;
   readonly limits: () => HttpLimits;
   /** Accounts for the memory held for clients: incomplete commands, commands in flight and unread replies. */
   readonly unread: UnreadResponses;
@@ -81,14 +82,76 @@ export class Pipeline {
 
   /** Queues a command until the next `dispatch`. */
   add(work: KeyWork, responder: Responder): void {
-    const { steps, isAtomic } = work;
+    const { steps, isAtomic, guards = [] } = work;
+    const { clusterVersion, choice } = this.#options;
     if (isAtomic === true) {
-      const keys = steps.map(({ key }) => key);
-      this.transact([work], { keys, guards: () => [] }, (reply) =>
-        responder.respond(Array.isArray(reply) ? (reply[0] as Reply) : reply),
+      this.transact([work], { keys: keysOf(work), guards: () => guards }, (reply) =>
+        responder.respond(Array.isArray(reply) ? (reply[0] as Reply) : reply === nullArray ? 0 : reply),
       );
-      return;
-    }
+    } else if (!fitsTransaction(steps) || clusterVersion() < commitStepsSince)
+      this.#addByKey(work, responder);
+    else if (steps.every(({ kind }) => kind === "put" || kind === "delete")) this.#addWrites(work, responder);
+    else if (steps.every(({ kind }) => kind === "get") && choice().freshness.consistency !== "stale")
+      this.#addReads(work, responder);
+    else this.#addByKey(work, responder);
+  }
+
+  #addWrites(work: KeyWork, responder: Responder): void {
+    const run = (finished: () => void): void => this.#runTogether(work, responder, finished);
+    this.#sequence.addExclusive(keysOf(work), { run });
+  }
+
+  /** Reads the keys independently, and in a transaction only if one of them changes meanwhile. */
+  #addReads(work: KeyWork, responder: Responder): void {
+    const { databases, choice } = this.#options;
+    let first: readonly StepOutcome[] = [];
+    let firstReply: Reply = null;
+    const reply = (outcomes: readonly StepOutcome[]): Reply => {
+      first = outcomes;
+      return work.reply(outcomes);
+    };
+    const respond = (given: Reply): void => {
+      firstReply = given;
+    };
+    this.#addByKey({ ...work, reply }, { ...responder, respond });
+    const run = (finished: () => void): void => {
+      const end = (areCurrent: boolean): void => {
+        if (!areCurrent) return this.#runTogether(work, responder, finished);
+        responder.respond(firstReply);
+        finished();
+      };
+      if (first.length === 0 || !fitsTransaction(work.steps, first)) return end(true);
+      const { database, freshness } = choice();
+      confirmReads(
+        work.steps,
+        first,
+        (get, done) => databases.perform(database, { steps: [get], freshness }, done),
+        end,
+      );
+    };
+    this.#sequence.addExclusive(keysOf(work), { run });
+  }
+
+  /** Runs a command that holds its keys as one transaction, or key by key if it turns out to exceed a limit. */
+  #runTogether(work: KeyWork, responder: Responder, finished: () => void): void {
+    const { databases, choice } = this.#options;
+    const respond = (reply: Reply): void => {
+      responder.respond(reply);
+      finished();
+    };
+    databases.transact(choice().database, [], work.steps, (result = []) => {
+      if (!("kind" in result)) respond(replyOf(work, result));
+      else if (result.code !== "request_too_large") respond(errorOf(result));
+      else {
+        const byKey = new Pipeline(this.#options);
+        byKey.#addByKey(work, { ...responder, respond });
+        byKey.dispatch(true);
+      }
+    });
+  }
+
+  #addByKey(work: KeyWork, responder: Responder): void {
+    const { steps } = work;
     const pending: Pending = {
       work,
       outcomes: new Array(steps.length),
@@ -217,6 +280,10 @@ export class Pipeline {
       reject,
     });
   }
+}
+
+function keysOf({ steps }: KeyWork): Uint8Array[] {
+  return steps.map(({ key }) => key);
 }
 
 function isBlocking({ slots }: Task<Place>): boolean {

@@ -28,10 +28,9 @@ import { Transaction } from "./transaction.ts";
 /** Dependencies that all sessions share. */
 export interface SessionOptions
   extends Pick<ClientContext, "version">,
-    Pick<PipelineOptions, "databases" | "limits" | "unread"> {
+    Pick<PipelineOptions, "databases" | "limits" | "unread" | "clusterVersion"> {
   readonly router: DatabaseRouter;
   readonly tokens: TokenStore;
-  readonly clusterVersion: () => number;
   readonly cursors: Cursors;
   readonly random: Random;
   readonly clock: Clock;
@@ -87,9 +86,9 @@ export class Session {
     this.#socket = socket;
     this.#options = options;
     this.#client = new ClientState(id, options.tokens);
-    const { databases, limits, unread, clock } = options;
+    const { databases, limits, unread, clock, clusterVersion } = options;
     const choice = () => ({ database: this.#client.database, freshness: this.#freshness });
-    this.#pipeline = new Pipeline({ databases, limits, unread, clock, choice });
+    this.#pipeline = new Pipeline({ databases, limits, unread, clock, clusterVersion, choice });
   }
 
   readonly #wallMs = (): number => Math.floor(this.#options.clock.wallMicros() / 1000);
@@ -266,7 +265,7 @@ export class Session {
     const number = integerIn(database);
     if (number < 0 || number >= databasesCount) throw new ReplyError("ERR DB index is out of range");
     if (this.#transaction?.isWatching === true && number !== this.#client.database)
-      throw new ReplyError("ERR SELECT after WATCH is not supported: its keys must share a shard");
+      throw new ReplyError("ERR SELECT after WATCH is not supported: a transaction has one database");
     this.#client.database = number;
   }
 
@@ -285,7 +284,13 @@ export class Session {
   /** @throws ReplyError, Problem */
   #queue(name: string, args: Arguments, bytes: number): Reply {
     const isChange = isSessionCommand(name) && name !== "UNWATCH";
-    if (isChange || name in databaseCommands || clientCommands[name]?.allowsAnonymous === true)
+    // The conditions of MSETNX would be those of the whole transaction.
+    if (
+      isChange ||
+      name === "MSETNX" ||
+      name in databaseCommands ||
+      clientCommands[name]?.allowsAnonymous === true
+    )
       throw new ReplyError("ERR Command not allowed inside a transaction");
     // Copy the arguments, because they are views that would keep a much larger chunk alive.
     const work = this.#queuedWorkOf(
@@ -341,7 +346,13 @@ export function nameOf(argument: Uint8Array | undefined): string {
   return argument === undefined || argument.length > 128 ? "" : latin1Of(argument).toUpperCase();
 }
 
+const scriptCommands = ["EVAL", "EVAL_RO", "EVALSHA", "EVALSHA_RO", "SCRIPT", "FCALL", "FCALL_RO"];
+
 function unknownCommand([name = noValue, ...args]: Arguments): ReplyError {
+  if (scriptCommands.includes(nameOf(name))) {
+    const instead = "use WATCH and MULTI, SET with NX or IFEQ, or kv.transaction of the Kvorum client";
+    return new ReplyError(`ERR unknown command '${name}': Lua scripts are not supported; ${instead}`);
+  }
   const shown = args.slice(0, 8).map((argument) => `'${argument.subarray(0, 64)}' `);
   const text = `ERR unknown command '${name.subarray(0, 128)}', with args beginning with: ${shown.join("")}`;
   return new ReplyError(text);

@@ -1,4 +1,4 @@
-import { type Condition, type Lifetime, latin1Of, type TxnOp, ttlMsMax } from "#proto";
+import { type Condition, type Lifetime, latin1Of, type TxnOp, ttlMsMax, txnOpsMax } from "#proto";
 import { defaultContentType } from "#router/http";
 import type { StepOutcome } from "#router/routing";
 import {
@@ -70,10 +70,18 @@ export const stringCommands: Readonly<Record<string, KeyCommand>> = {
     arity: -3,
     flags: ["write"],
     keys: [1, -1, 2],
-    work([, ...pairs], { name }) {
-      if (pairs.length % 2 !== 0) throw wrongArity(name);
-      const steps = pairs.flatMap((key, i) => (i % 2 === 0 ? [plainPut(key, pairs[i + 1] ?? noValue)] : []));
-      return { steps, reply: () => ok };
+    work: (args, { name }) => ({ steps: putsIn(args, name), reply: () => ok }),
+  },
+  MSETNX: {
+    arity: -3,
+    flags: ["write"],
+    keys: [1, -1, 2],
+    work(args, { name }) {
+      const steps = putsIn(args, name);
+      if (steps.length > txnOpsMax / 2)
+        throw new ReplyError(`ERR MSETNX is limited to ${txnOpsMax / 2} keys`);
+      const guards = steps.map(({ key }) => ({ kind: "exists", key, exists: false }) as const);
+      return { steps, isAtomic: true, guards, reply: () => 1 };
     },
   },
   APPEND: writing(3, ([, key = noValue, value = noValue], { valueBytesMax }) => ({
@@ -120,6 +128,12 @@ export function isDone(outcome: StepOutcome | undefined): boolean {
 /** Executes `step` and replies with the previous value, atomically. */
 function returningOld(key: Uint8Array, step: TxnOp): KeyWork {
   return { steps: [{ kind: "get", key }, step], isAtomic: true, reply: ([old]) => valueIn(old) };
+}
+
+/** @throws ReplyError */
+function putsIn([, ...pairs]: Arguments, name: string): TxnOp[] {
+  if (pairs.length % 2 !== 0) throw wrongArity(name);
+  return pairs.flatMap((key, i) => (i % 2 === 0 ? [plainPut(key, pairs[i + 1] ?? noValue)] : []));
 }
 
 function increment(key: Uint8Array = noValue, by: number): KeyWork {
