@@ -7,7 +7,7 @@ import { assertSuccess, describeFigures, fill, settleMs, type ThroughputOptions 
 import { Application } from "./application.ts";
 import type { ClientCall } from "./process.ts";
 
-export const clientCalls: readonly ClientCall[] = ["put", "get"];
+export const clientCalls: readonly ClientCall[] = ["put", "get", "transfer", "hot-transfer"];
 
 export interface ClientOptions extends ThroughputOptions {
   readonly clientCalls: readonly ClientCall[];

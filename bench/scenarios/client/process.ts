@@ -10,7 +10,9 @@ import { Histogram } from "../../report/histogram.ts";
 import { cpuUs } from "../../servers/proc.ts";
 import { connect } from "./stores.ts";
 
-export type ClientCall = "put" | "get";
+/** A `transfer` is between two of as many accounts as there are keys, a `hot-transfer` between two of 10. */
+export type ClientCall = "put" | "get" | "transfer" | "hot-transfer";
+const hotAccounts = 10;
 
 export interface ApplicationSpec {
   readonly system: System;
@@ -53,12 +55,17 @@ async function run({ call, inFlight, warmUpMs, measureMs, seed, serverPids }: Ro
   let failures = 0;
   let lastFailure = "";
   let running = true;
+  const transfer = (accounts: number): Promise<unknown> => {
+    const from = random.below(accounts);
+    return store.transfer(`account-${from}`, `account-${(from + 1 + random.below(accounts - 1)) % accounts}`);
+  };
   const caller = async (): Promise<void> => {
     while (running) {
       const key = keys[random.below(keys.length)] as string;
       const startMs = performance.now();
       try {
         if (call === "put") await store.put(key, values[random.below(values.length)] as Buffer);
+        else if (call !== "get") await transfer(call === "transfer" ? Math.max(2, keys.length) : hotAccounts);
         else if ((await store.get(key)) !== spec.valueBytes) throw new Error(`${key} has a wrong value`);
         latencies.record((performance.now() - startMs) * 1000);
       } catch (error) {

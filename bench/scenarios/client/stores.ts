@@ -1,12 +1,14 @@
 /** The calls of the client benchmark, written as an application would write them for each store. @module */
 import { Etcd3 } from "etcd3";
-import { bytes, Kvorum } from "#client";
+import { bytes, counter, Kvorum } from "#client";
 import type { System } from "../../load/requests.ts";
 
 export interface Store {
   put(key: string, value: Buffer): Promise<unknown>;
   /** A linearizable read. @returns the length of the value, or 0 if the key is absent */
   get(key: string): Promise<number>;
+  /** Reads two accounts, and moves 1 between them in a serializable transaction. An absent account has 0. */
+  transfer(from: string, to: string): Promise<unknown>;
 }
 
 /** Both clients get the addresses of all nodes, and otherwise their defaults. */
@@ -15,10 +17,18 @@ export function connect(system: System, urls: readonly string[]): Store {
 }
 
 function kvorumStore(urls: readonly string[]): Store {
-  const values = new Kvorum(urls).at("", bytes);
+  const kv = new Kvorum(urls);
+  const values = kv.at("", bytes);
   return {
     put: (key, value) => values.put(key, value),
     get: async (key) => (await values.get(key))?.value.length ?? 0,
+    transfer: (from, to) =>
+      kv.transaction(async (tx) => {
+        const accounts = tx.at("", counter);
+        const [a, b] = await Promise.all([accounts.get(from), accounts.get(to)]);
+        accounts.put(from, (a?.value ?? 0) - 1);
+        accounts.put(to, (b?.value ?? 0) + 1);
+      }),
   };
 }
 
@@ -27,5 +37,11 @@ function etcdStore(urls: readonly string[]): Store {
   return {
     put: (key, value) => etcd.put(key).value(value).exec(),
     get: async (key) => (await etcd.get(key).buffer())?.length ?? 0,
+    // By default, etcd3 gives up after 3 conflicts.
+    transfer: (from, to) =>
+      etcd.stm({ retries: 10_000 }).transact(async (tx) => {
+        const [a, b] = await Promise.all([tx.get(from).number(), tx.get(to).number()]);
+        await Promise.all([tx.put(from).value((a ?? 0) - 1), tx.put(to).value((b ?? 0) + 1)]);
+      }),
   };
 }
