@@ -8,6 +8,8 @@ import { add, finish, take } from "./recipes/queue.ts";
 import { announce, follow } from "./recipes/services.ts";
 import { Sessions } from "./recipes/sessions.ts";
 import { openFeatures, rollOut } from "./recipes/settings.ts";
+import { transfer } from "./recipes/transfer.ts";
+import { setEmail } from "./recipes/unique-index.ts";
 
 let cluster: TestCluster;
 
@@ -118,4 +120,27 @@ it("queue: only one worker finishes a job, even if another has failed", async ()
   expect(await finish(kv, first)).toBe(false);
   expect(again && (await finish(kv, again))).toBe(true);
   expect(await take(kv, "w1")).toBeUndefined();
+});
+
+it("transfer: concurrent transfers never overdraw an account", async () => {
+  const kv = cluster.client();
+  await kv.increment("accounts/ada", 100);
+  const results = await Promise.allSettled(
+    ["b", "c", "d"].map((to) => transfer(cluster.client(), "ada", to, 40)),
+  );
+  expect(results.map(({ status }) => status).sort()).toEqual(["fulfilled", "fulfilled", "rejected"]);
+  const accounts = await kv.getMany(["accounts/ada", "accounts/b", "accounts/c", "accounts/d"]);
+  expect(accounts.flatMap((entry) => (entry === null ? [] : `${entry.value}`)).sort()).toEqual([
+    "20",
+    "40",
+    "40",
+  ]);
+});
+
+it("unique index: one of two users gets an address, and changing it frees it", async () => {
+  const kv = cluster.client();
+  const won = await Promise.all(["ada", "bob"].map((user) => setEmail(cluster.client(), user, "a@x")));
+  expect(won.toSorted()).toEqual([false, true]);
+  expect(await setEmail(kv, won[0] ? "ada" : "bob", "b@x")).toBe(true);
+  expect(await setEmail(kv, "eve", "a@x")).toBe(true);
 });

@@ -2,6 +2,7 @@
  * Mutants, which are deliberate bugs, and the search that shows that the checks catch them.
  * @module
  */
+import { coordinatorMutants } from "./coordinator-mutants.ts";
 import { coreMutants } from "./core-mutants.ts";
 import { diskHealthMutants } from "./disk-health-mutants.ts";
 import { historyMutants } from "./history-mutants.ts";
@@ -26,6 +27,7 @@ export const mutants: readonly Mutant[] = [
   ...reshapeMutants,
   ...mergeMutants,
   ...txnMutants,
+  ...coordinatorMutants,
   ...historyMutants,
   ...serviceMutants,
   ...diskHealthMutants,

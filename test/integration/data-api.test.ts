@@ -384,17 +384,11 @@ describe("a transaction", () => {
     expect((await ask("GET /v1/kv/%7Bf%7Dnew")).status).toBe(404);
   });
 
-  it("keys in several shards are rejected and named", async () => {
-    const reply = await post("/v1/txn", {
-      then: Array.from({ length: 40 }, (_, i) => ({ delete: { key: `${i}` } })),
-    });
-    expect(failureOf(reply)).toEqual({
-      status: 409,
-      code: "cross_shard",
-      outcome: "not_applied",
-      retryable: false,
-    });
-    expect(jsonOf(reply).detail).toMatch(/shards \d+(, \d+)+/);
+  it("spans shards, with a condition on a range", async () => {
+    const then = Array.from({ length: 40 }, (_, i) => ({ put: { key: `wide/${i}`, value: "x" } }));
+    const txn = { if: [{ prefix: "wide/", count: 0 }], then };
+    expect(jsonOf(await post("/v1/txn", txn))).toMatchObject({ succeeded: true, results: { length: 40 } });
+    expect(jsonOf(await post("/v1/txn", txn))).toEqual({ succeeded: false, results: [] });
   });
 
   it("of nearly 4 MiB, in one go", async () => {

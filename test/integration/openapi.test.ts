@@ -172,7 +172,6 @@ const special: Readonly<Record<string, readonly Sent[]>> = {
     { method: "PUT", path: "/v1/kv/number", body: String(Number.MAX_SAFE_INTEGER) },
     { method: "POST", path: "/v1/kv/number?increment=1" },
   ],
-  cross_shard: [json("/v1/txn", { then: Array.from({ length: 50 }, (_, i) => ({ get: { key: `k${i}` } })) })],
   conflict: [json("/v1/admin/keyspaces", { name: "default" })],
   blocked: [json("/v1/admin/keyspaces", { name: "wide", replicas: 5 })],
   idempotency_conflict: [
@@ -185,9 +184,11 @@ const special: Readonly<Record<string, readonly Sent[]>> = {
   ],
 };
 
-/** These need a full disk, a silent leader, a server bug or an hour of waiting. Unit tests cover them. */
+/** These need a full disk, a silent leader, a server bug, an older node, a held lock or an hour of waiting. Unit tests cover them. */
 const unprovoked = [
   "compacted",
+  "contention",
+  "cross_shard",
   "internal",
   "storage_full",
   "timeout",

@@ -111,6 +111,7 @@ export const dataCommands: readonly Command[] = [
     summary: "Run a transaction; reads JSON from stdin or --file",
     examples: [
       `echo '{"if":[{"key":"{a}x","exists":false}],"then":[{"put":{"key":"{a}y","value":"1"}}]}' | kvorum txn`,
+      `echo '{"if":[{"prefix":"jobs/","count":0}],"then":[{"delete":{"keyspace":"app","key":"busy"}}]}' | kvorum txn`,
     ],
     ...document,
     load: async () => (await import("./batch.ts")).txn,

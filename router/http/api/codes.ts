@@ -36,6 +36,7 @@ export function codesOf(
     if (body !== undefined) add("request_too_large", "unsupported_media_type");
   }
   if (headers.includes("Idempotency-Key")) add("idempotency_conflict", "idempotency_expired");
+  if (codes.includes("storage_full") || (method === "DELETE" && kind !== "admin")) add("contention");
   if (kind === "admin") {
     add("not_acceptable");
     if (path.includes("{")) add("not_found");

@@ -21,7 +21,7 @@ export const errorTexts: Readonly<Record<Code, string>> = {
     "The route exists but does not support this method. The `Allow` header lists the supported methods.",
   not_acceptable: "The `Accept` header excludes every media type in which this resource is available.",
   cross_shard:
-    "The keys of a transaction are in different shards; `detail` names the shards. In a hash keyspace, give the keys the same `{tag}`.",
+    "The transaction spans shards, keyspaces or a range, but the cluster is below version 5. Upgrade every node and router, or give the keys the same `{tag}`.",
   contention:
     "Other transactions held keys of this request until its timeout. Nothing was applied. Retry, with the same `Idempotency-Key` if there is one.",
   not_a_number: "The value cannot be incremented because it is not a decimal integer.",

@@ -1,0 +1,75 @@
+import type { Router } from "#router/routing";
+import type { NodeProcess } from "../cluster/assembly.ts";
+import type { Plan } from "../plan.ts";
+import { planStoreRun } from "../store-plan.ts";
+import type { Mutant } from "./mutant.ts";
+
+type Send = Router["transactions"]["sender"]["send"];
+type StepResult = Parameters<Parameters<Send>[3]>[0];
+
+const plan = ({ seed }: Plan): Plan => planStoreRun(seed);
+
+/** Replaces the function through which a node's router sends every commit step. */
+function sending(wrap: (send: Send) => Send): (node: NodeProcess) => void {
+  return ({ router }) => {
+    const { sender } = router.transactions;
+    sender.send = wrap(sender.send.bind(sender));
+  };
+}
+
+/**
+ * Replaces the result of a decide whose outcome is unknown. Faults rarely hit that moment, so every tenth decide also
+ * loses its response, which a correct coordinator tolerates.
+ */
+function afterUnknownDecide(replacement: StepResult): (node: NodeProcess) => void {
+  return sending((send) => {
+    let decides = 0;
+    return (target, step, timeoutMs, done, identity) => {
+      const isLost = step.kind === "decide" && ++decides % 10 === 0;
+      const isUnknown = (result: StepResult): boolean =>
+        isLost || (step.kind === "decide" && result.kind === "failed" && result.outcome === "unknown");
+      send(target, step, timeoutMs, (result) => done(isUnknown(result) ? replacement : result), identity);
+    };
+  });
+}
+
+export const coordinatorMutants: readonly Mutant[] = [
+  {
+    name: "abort-after-unknown-decide",
+    about: "R48: the router aborts the parts of a decide that got no response",
+    plan,
+    // The one failure after which the coordinator aborts and still reports `unknown`, so only the abort is wrong.
+    node: afterUnknownDecide({
+      kind: "failed",
+      code: "idempotency_expired",
+      detail: "",
+      outcome: "unknown",
+      attempts: 1,
+    }),
+  },
+  {
+    name: "retry-after-unknown-decide",
+    about: "R48: the router starts another try after a decide that got no response",
+    plan,
+    node: afterUnknownDecide({ kind: "responded", response: { kind: "locked" }, attempts: 1 }),
+  },
+  {
+    name: "forget-before-finish",
+    about: "R50: the router deletes the commit record although a finish was lost",
+    plan,
+    node: sending((send) => {
+      let finishes = 0;
+      return (target, step, timeoutMs, done, identity) => {
+        const isLost = step.kind === "finish" && step.verdict !== "abort" && ++finishes % 10 === 0;
+        if (isLost) done({ kind: "responded", response: { kind: "finished" }, attempts: 1 });
+        else send(target, step, timeoutMs, done, identity);
+      };
+    }),
+  },
+  {
+    name: "decide-without-id",
+    about: "R22: a decide lacks the idempotency key, so a retried transaction commits twice",
+    plan,
+    node: sending((send) => (target, step, timeoutMs, done) => send(target, step, timeoutMs, done)),
+  },
+];
