@@ -64,7 +64,9 @@ function startMember(
   fence.start(entry.isNew ? undefined : roundMs, (rejection) => {
     if (rejection !== undefined) return done({ ok: false, rejection });
     isStarted = true;
-    done({ ok: true, node: new AssembledNode(options, identity, fence, entry.members) });
+    const node = new AssembledNode(options, identity, fence, entry.members);
+    node.shards.setResolver(node.router.resolver);
+    done({ ok: true, node });
   });
   return () => {
     if (!isStarted) fence.kill();
