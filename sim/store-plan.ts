@@ -6,7 +6,7 @@ import { type Random, seededRandom } from "#runtime";
 import { type Fault, type FaultKind, planFaults } from "./faults/schedule.ts";
 import { type StoreFaultKind, storeFaultKinds } from "./faults/store-faults.ts";
 import { planStoreFaults } from "./faults/store-schedule.ts";
-import { type Plan, pick, planRun } from "./plan.ts";
+import { type Plan, pick, planRun, type TimingPlan } from "./plan.ts";
 import type { StorePlan } from "./workload/store/plan.ts";
 
 /** Long enough for a lease to expire, and for a leader to resolve a part, while clients still run. */
@@ -15,14 +15,27 @@ const storeFaultMs = 3000;
 /** Plans a short run in which nearly all load is the store workload. */
 export function planStoreRun(seed: number): Plan {
   const plan = planRun(seed, storeFaultMs);
-  const nodes = Math.min(plan.nodes, 3 + (seed % 3));
+  const random = seededRandom(`small/${seed}`);
+  const nodes = pick(random, [3, 3, 3, 3, 3, 4, 4, 5]);
   const small: Plan = {
     ...plan,
-    ...{ nodes, replicas: Math.min(plan.replicas, nodes < 5 ? 3 : 5), shards: 1 + (seed % 2) },
-    ...{ clients: 1, keys: 1, counters: 0, pairs: 0, watchers: 0, valueBytesMax: 16, thinkMsMax: 200 },
+    ...{
+      nodes,
+      replicas: nodes === 5 ? plan.replicas : Math.min(plan.replicas, 3),
+      shards: pick(random, [1, 1, 2]),
+    },
+    ...{ clients: 1, keys: 1, counters: 0, pairs: 0, watchers: 0, valueBytesMax: 16, thinkMsMax: 500 },
+    // Heartbeats and ticks would otherwise be most of the run's cost.
+    timing: plan.timing.tickMs < 25 ? slowed(plan.timing, 25 / plan.timing.tickMs) : plan.timing,
+    statelessRouters: 1,
   };
   const planned = withStore(small);
-  return seededRandom(`progress/${seed}`).chance(0.1) ? withProgress(planned) : planned;
+  return random.chance(0.08) ? withProgress(planned) : planned;
+}
+
+function slowed(timing: TimingPlan, factor: number): TimingPlan {
+  const entries = Object.entries(timing).map(([name, ms]) => [name, Math.round(ms * factor)]);
+  return { ...timing, ...Object.fromEntries(entries) };
 }
 
 /** Gives every fourth seed the store workload, in place of half its clients and half its duration. */
@@ -55,8 +68,15 @@ function withStore(plan: Plan): Plan {
   return {
     ...{ ...plan, store, faultKinds, statelessRouters, early: false },
     ...(isUpgraded ? { initialVersion: 4 } : {}),
-    faults: faults.sort((a, b) => a.atMs - b.atMs),
+    faults: faults.map((fault) => nearBurst(fault, store, random)).sort((a, b) => a.atMs - b.atMs),
   };
+}
+
+/** Moves most faults to a moment at which transactions are in flight. */
+function nearBurst(fault: Fault, { burstEveryMs, jitterMsMax }: StorePlan, random: Random): Fault {
+  if (random.chance(0.2)) return fault;
+  const burstMs = burstEveryMs * Math.max(1, Math.floor(fault.atMs / burstEveryMs));
+  return { ...fault, atMs: burstMs - 2 + random.below(jitterMsMax + 12) };
 }
 
 /** Each run has leases and snapshots, and two of the other scenarios, so that their few keys are contended. */
@@ -64,7 +84,7 @@ function planStore(random: Random, faultKinds: readonly StoreFaultKind[]): Store
   const first = pick(random, ["randomCalls", "randomCalls", "lists"] as const);
   const second = pick(random, ["lists", "bank", "reservations", "orderedWriter"] as const);
   const clients = { randomCalls: 0, lists: 0, bank: 0, reservations: 0, orderedWriter: 0 };
-  clients[first] += 2 + random.below(2);
+  clients[first] += 3;
   clients[second] += second === "orderedWriter" ? 1 : 2;
   return {
     shards: { hash: 2 + random.below(2), range: pick(random, [1, 2, 2]) },
@@ -74,7 +94,8 @@ function planStore(random: Random, faultKinds: readonly StoreFaultKind[]): Store
     isWatched: random.chance(0.5),
     hasScratch: faultKinds.includes("deleteKeyspace"),
     idShare: pick(random, [0, 0.2, 0.6]),
-    thinkMsMax: pick(random, [30, 60, 120]),
+    burstEveryMs: pick(random, [200, 300, 400]),
+    jitterMsMax: pick(random, [2, 8, 20]),
     timeoutMs: pick(random, [300, 1000, 3000]),
     mustProgress: false,
     faultKinds,
@@ -84,13 +105,13 @@ function planStore(random: Random, faultKinds: readonly StoreFaultKind[]): Store
 /** Replaces all faults by splits. Writers of hot keys, snapshots and the splits must then all make progress. */
 export function withProgress({ initialVersion: _, ...plan }: Plan): Plan {
   const splits = [0, 1, 2].map(
-    (i): Fault => ({ kind: "split", atMs: 200 * i, forMs: 1, shard: plan.shards + i, ways: 2 }),
+    (i): Fault => ({ kind: "split", atMs: 100 + 50 * i, forMs: 1, shard: plan.shards + i, ways: 2 }),
   );
-  const calm = { hasScratch: false, faultKinds: [], timeoutMs: 5000, mustProgress: true };
+  const calm = { hasScratch: false, faultKinds: [], timeoutMs: 5000, mustProgress: true, burstEveryMs: 10 };
   return {
     ...plan,
     ...(plan.store === undefined ? {} : { store: { ...plan.store, ...calm } }),
     network: { ...plan.network, delayMsMax: Math.min(2, plan.network.delayMsMax), loss: 0, reorder: 0 },
-    ...{ faultKinds: ["split"], faults: splits, downAfterMs: undefined },
+    ...{ faultKinds: ["split"], faults: splits, downAfterMs: undefined, faultMs: 1000 },
   };
 }

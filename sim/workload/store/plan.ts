@@ -15,7 +15,10 @@ export interface StorePlan {
   readonly hasScratch: boolean;
   /** The fraction of transactions that have an idempotency key. */
   readonly idShare: number;
-  readonly thinkMsMax: number;
+  /** All clients start an action at this interval, so that few operations suffice for many conflicts. */
+  readonly burstEveryMs: number;
+  /** Each client starts up to this long after the others. */
+  readonly jitterMsMax: number;
   readonly timeoutMs: number;
   /** No request may fail, and splits must finish under load. */
   readonly mustProgress: boolean;

@@ -32,7 +32,7 @@ export function* readSnapshot(client: StoreClient, scenarios: readonly Scenario[
     .flatMap(({ keys }) => keys)
     .filter((name) => covered.some((keyspace) => name.startsWith(keyspace)));
   const readings: (readonly [string, KeyResponse])[] = [];
-  for (let round = 0; round < 2; round++) {
+  for (let round = 0; round < (random.chance(0.3) ? 2 : 1); round++) {
     yield* client.sleep(random.below(context.plan.snapshotPauseMsMax));
     readings.push(...(yield* readKeys(client, opened.id, names)));
     for (const keyspace of covered) {
@@ -66,7 +66,7 @@ function* readKeys(
   names: readonly string[],
 ): Script<[string, KeyResponse][]> {
   const readings: [string, KeyResponse][] = [];
-  for (const name of pickSome(client.random, names, 2)) {
+  for (const name of pickSome(client.random, names, 1)) {
     const { timeoutMs } = client.context.plan;
     const intent = { ...addressOf(name), consistency: "linearizable", snapshot, timeoutMs } as const;
     const outcome = yield* client.send<ReadOutcome>(`get ${name} in a snapshot`, (router, done) =>

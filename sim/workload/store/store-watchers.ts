@@ -76,8 +76,14 @@ export class StoreWatchers {
 
 /** Returns the changes that an operation has made, and those whose result it has read. */
 function changesOf(operation: StoreOperation): KnownChange[] {
-  return appliedSteps(operation).flatMap(({ step, result }): KnownChange[] => {
+  const steps = appliedSteps(operation);
+  return steps.flatMap(({ step, result }, i): KnownChange[] => {
     const { key } = step;
+    // Only a transaction's last write to a key is a change.
+    const writes = steps.flatMap((other, j) =>
+      other.step.key === key && other.step.kind !== "get" ? j : [],
+    );
+    if (writes.length > 0 && i !== writes.at(-1)) return [];
     if (result?.kind === "found")
       return [{ key, kind: "put", revision: result.revision, value: result.value, called: undefined }];
     const change = changeOf(step.kind === "put" ? step.value : undefined, result);

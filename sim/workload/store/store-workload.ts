@@ -125,9 +125,11 @@ export class StoreWorkload {
   }
 
   *#repeat(client: StoreClient, act: () => Script): Script {
-    const { thinkMsMax } = this.#context.plan;
+    const { plan, clock } = this.#context;
+    const startMs = clock.nowMs();
     for (;;) {
-      yield* client.sleep(1 + client.random.below(thinkMsMax * 1000) / 1000);
+      const untilBurstMs = plan.burstEveryMs - ((clock.nowMs() - startMs) % plan.burstEveryMs);
+      yield* client.sleep(untilBurstMs + client.random.below(plan.jitterMsMax * 1000) / 1000);
       if (this.#stopped) return;
       yield* act();
     }
